@@ -1,5 +1,13 @@
 // Moves CSI volumes between hosts through drains and failures, with a driver that rejects calls out of order.
-import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -12,11 +20,14 @@ const cluster = new TestCluster('e2e-csi');
 const storage = mkdtempSync(join(tmpdir(), 'shoal-csi-'));
 const ids = new Map<string, string>();
 
-const docker = (command: string, ...args: string[]) => cluster.okOnceLet(cluster.host(1), [OVERTAKEN], command, ...args);
+const docker = (command: string, ...args: string[]) =>
+  cluster.okOnceLet(cluster.host(1), [OVERTAKEN], command, ...args);
 const shoal = (command: string) => cluster.shoal(cluster.host(1), ...command.split(' '));
 const read = (path: string) => (existsSync(path) ? readFileSync(path, 'utf8') : '');
-const fileOf = (volume: string, name: string) => read(join(storage, 'volumes', ids.get(volume) ?? '', name));
-const faultOf = (method: string, volume: string) => join(storage, 'faults', `${method}.${ids.get(volume)}`);
+const fileOf = (volume: string, name: string) =>
+  read(join(storage, 'volumes', ids.get(volume) ?? '', name));
+const faultOf = (method: string, volume: string) =>
+  join(storage, 'faults', `${method}.${ids.get(volume)}`);
 const linesOf = (volume: string) => fileOf(volume, 'data/log').split('\n').slice(0, -1);
 
 async function createVolume(name: string, flags = ''): Promise<void> {
@@ -37,7 +48,9 @@ async function startWriter(name: string): Promise<void> {
 async function writesOn(volume: string, host: string): Promise<void> {
   const before = linesOf(volume).length;
   await until(`${host} to write to ${volume}`, async () =>
-    linesOf(volume).slice(before).some((line) => line.startsWith(`${host}/`)),
+    linesOf(volume)
+      .slice(before)
+      .some((line) => line.startsWith(`${host}/`)),
   );
 }
 
@@ -58,10 +71,15 @@ test.before(async () => {
     cluster.host(1),
     'driver',
     `-d --no-resolve-image --mode global --restart-delay 0s --label shoal.csi.id=${DRIVER} --label shoal.csi.type=monolith -e NODE={{.Node.Hostname}} --mount type=bind,src=${storage},dst=/storage ${binds.join(' ')}`,
-    ...['sh', '-c', `exec ${process.execPath} ${ROOT}test/e2e/support/csi-driver.ts /storage $NODE`],
+    ...[
+      'sh',
+      '-c',
+      `exec ${process.execPath} ${ROOT}test/e2e/support/csi-driver.ts /storage $NODE`,
+    ],
   );
-  await until('the driver on all nodes', async () =>
-    (await docker('node inspect h1 h2 h3')).split(DRIVER).length === 4,
+  await until(
+    'the driver on all nodes',
+    async () => (await docker('node inspect h1 h2 h3')).split(DRIVER).length === 4,
   );
 });
 
@@ -80,7 +98,9 @@ test.serial('a volume whose driver call hangs delays no other volume', async (t)
   await createVolume('stuck');
   writeFileSync(faultOf('nodeStageVolume', 'stuck'), 'hang');
   await startWriter('stuck');
-  await until('the call to hang', async () => existsSync(`${faultOf('nodeStageVolume', 'stuck')}.hit`));
+  await until('the call to hang', async () =>
+    existsSync(`${faultOf('nodeStageVolume', 'stuck')}.hit`),
+  );
   await createVolume('plain');
   await createVolume('leased', '--label shoal.volume.watchdog=10s');
   await Promise.all(['plain', 'leased'].map(startWriter));
@@ -88,14 +108,19 @@ test.serial('a volume whose driver call hangs delays no other volume', async (t)
   t.deepEqual(linesOf('stuck'), []);
 
   writeFileSync(faultOf('nodeStageVolume', 'stuck'), 'lost');
-  await until('the problem to be shown', async () => (await docker('volume inspect stuck')).includes('injected loss'));
+  await until('the problem to be shown', async () =>
+    (await docker('volume inspect stuck')).includes('injected loss'),
+  );
   await docker('service rm stuck');
   await until('the volume to be detached', async () => fileOf('stuck', 'attached') === '');
 });
 
 test.serial('a mounted volume is expanded, and a snapshot becomes a new volume', async (t) => {
   await shoal('volume expand plain 2M');
-  await until('the node to expand the volume', async () => fileOf('plain', 'node-size') === String(2 << 20));
+  await until(
+    'the node to expand the volume',
+    async () => fileOf('plain', 'node-size') === String(2 << 20),
+  );
   await shoal('volume snapshot create plain first');
   await shoal('volume create --from-snapshot plain/first copy');
   ids.set('copy', await docker('volume inspect -f {{.ClusterVolume.ID}} copy'));
@@ -113,9 +138,10 @@ test.serial('volumes follow their services from a drained node', async (t) => {
 
 test.serial('a volume leaves a node without shoald only after that node is fenced', async (t) => {
   writeFileSync(join(storage, 'lost-h3'), '');
-  const agent = /^agent (\d+)$/m.exec(await cluster.local('pids', '--host', 'h3'))?.[1];
+  const pids = await cluster.local('pids', '--host', 'h3');
+  const agent = /^shoald (\d+)$/m.exec(pids)?.[1];
   const init = Number(/^PPid:\s+(\d+)$/m.exec(read(`/proc/${agent}/status`))?.[1]);
-  if (!(init > 1)) throw new Error('h3 has no init process');
+  if (!pids.split('\n').includes(`init ${init}`)) throw new Error('h3 has no init process');
   process.kill(init, 'SIGSTOP'); // Otherwise the host restarts shoald.
   await cluster.local('kill', '--host', 'h3', '--only', 'agent');
 
@@ -128,7 +154,9 @@ test.serial('a volume leaves a node without shoald only after that node is fence
   await writesOn('plain', 'h2');
   await cluster.local('start', '--host', 'h3');
   await until('h3 to clean up its old mounts', async () =>
-    ['plain', 'leased'].every((name) => !existsSync(join(storage, 'volumes', ids.get(name) ?? '', 'staged-h3'))),
+    ['plain', 'leased'].every(
+      (name) => !existsSync(join(storage, 'volumes', ids.get(name) ?? '', 'staged-h3')),
+    ),
   );
   await cluster.ready(cluster.host(1), 3);
 });
@@ -155,7 +183,13 @@ test.serial('restarts of shoald, the driver and the leader leak no claim', async
   });
   t.deepEqual([fileOf('plain', 'attached'), fileOf('leased', 'attached')], ['', '']);
   await shoal('volume snapshot rm plain first');
-  await until('the snapshot to be deleted', async () => (await shoal('volume snapshot ls plain')).includes('first') === false);
+  await until(
+    'the snapshot to be deleted',
+    async () => (await shoal('volume snapshot ls plain')).includes('first') === false,
+  );
   await docker('volume rm plain leased stuck copy');
-  await until('the data to be deleted', async () => readdirSync(join(storage, 'volumes')).length === 0);
+  await until(
+    'the data to be deleted',
+    async () => readdirSync(join(storage, 'volumes')).length === 0,
+  );
 });

@@ -41,7 +41,8 @@ const controller = {
     const snapshot = volumeContentSource?.snapshot?.snapshotId;
     const capacityBytes = capacityRange?.requiredBytes ?? 0;
     fs.mkdirSync(file(name, 'data'), { recursive: true });
-    if (snapshot) fs.cpSync(`${root}/snapshots/${snapshot}`, file(name, 'data'), { recursive: true });
+    if (snapshot)
+      fs.cpSync(`${root}/snapshots/${snapshot}`, file(name, 'data'), { recursive: true });
     const volumeContext = { created: name };
     return { volume: { volumeId: name, capacityBytes, volumeContext, accessibleTopology: [] } };
   },

@@ -1,0 +1,102 @@
+import { setImmediate } from 'node:timers/promises';
+import test from 'ava';
+import { CsiVolumes } from '../../../../../agent/cluster/volumes/csi/csi-volumes.ts';
+import type {
+  CsiVolumeDeps,
+  MountRecord,
+  Watchdog,
+} from '../../../../../agent/cluster/volumes/csi/types.ts';
+import { AssignedVolume } from '../../../../../shared/gen/shoal/v1/dispatcher.ts';
+import { ClaimState } from '../../../../../shared/gen/shoal/v1/storage.ts';
+import type { Log } from '../../../../../shared/log.ts';
+
+const PATHS = { staging: '/staged', target: '/published' };
+const RECORD = { ...PATHS, driver: 'd', driverVolumeId: 'x', generation: 2, published: true };
+const MOUNT = ['save', 'mount', 'save'];
+const UNMOUNT = ['unmount', 'forget'];
+
+/** Returns a backend whose timers never fire, so that only assignments and releases advance it. */
+function host(record?: MountRecord) {
+  const steps: string[] = [];
+  const running = new Set<string>();
+  const step = async (name: string) => void steps.push(name);
+  const ignore = () => undefined;
+  const deps: CsiVolumeDeps = {
+    mounter: {
+      pathsOf: () => PATHS,
+      isPublished: async () => true,
+      mount: () => step('mount'),
+      expand: () => step('expand'),
+      unmount: () => step('unmount'),
+      unmountWithoutDriver: () => step('umount'),
+    },
+    watchdog: {
+      state: () => 'none',
+      uptimeMs: () => 0,
+      disarm: ignore,
+      removeUser: ignore,
+    } as unknown as Watchdog,
+    save: (_id, saved) => step(saved === undefined ? 'forget' : 'save'),
+    containersUsing: async () => [...running],
+    kill: async (id) => void (running.delete(id) && steps.push('kill')),
+    report: ({ result }) => step(`report ${result?.$case}`),
+    renewLeases: async () => [],
+    onChange: ignore,
+    clock: {
+      now: () => 0,
+      monotonicMs: () => 0,
+      after: (delayMs, fn) => {
+        if (delayMs === 0) queueMicrotask(fn);
+        return { cancel: ignore };
+      },
+    },
+    log: { warn: ignore, debug: ignore } as unknown as Log,
+  };
+  const volumes = new CsiVolumes(deps, new Map(record && [['v', record]]));
+  const assign = async (state?: ClaimState, generation = 2, leaseMs = 0) => {
+    const item = AssignedVolume.fromPartial({
+      volume: { id: 'v' },
+      claim: { state, generation, leaseMs },
+    });
+    volumes.assign(state === undefined ? [] : [item]);
+    await setImmediate();
+    return steps.splice(0);
+  };
+  return { volumes, running, assign };
+}
+
+test('a volume is unpublished only after its holders and containers are gone', async (t) => {
+  const { volumes, running, assign } = host();
+  t.deepEqual(await assign(ClaimState.PENDING_PUBLISH), []);
+  t.deepEqual(await assign(ClaimState.PUBLISHED), MOUNT);
+  volumes.hold('v', 'c');
+  t.deepEqual(await assign(ClaimState.PENDING_NODE_UNPUBLISH), []);
+  t.false('path' in volumes.mountpoint('v'));
+  running.add('c');
+  await volumes.release('c');
+  t.deepEqual(await assign(ClaimState.PENDING_NODE_UNPUBLISH), []);
+  running.clear();
+  t.deepEqual(await assign(ClaimState.PENDING_NODE_UNPUBLISH), [...UNMOUNT, 'report unpublished']);
+});
+
+test('an adopted mount is kept, unless the node was fenced', async (t) => {
+  for (const [state, generation, expected] of [
+    [ClaimState.PUBLISHED, 2, []],
+    [ClaimState.PENDING_CONTROLLER_UNPUBLISH, 1, []],
+    [undefined, 2, ['kill', ...UNMOUNT]],
+    [ClaimState.PENDING_CONTROLLER_UNPUBLISH, 2, ['kill', ...UNMOUNT]],
+    [ClaimState.PUBLISHED, 3, ['kill', ...UNMOUNT, ...MOUNT]],
+  ] as const) {
+    const { running, assign } = host(RECORD);
+    running.add('c');
+    t.deepEqual(await assign(state, generation), [...expected]);
+  }
+});
+
+test('a volume that needs a lease is not mounted without one', async (t) => {
+  const { volumes, assign } = host();
+  t.deepEqual(await assign(ClaimState.PUBLISHED, 2, 10_000), ['save', 'report problem']);
+  t.deepEqual(volumes.mountpoint('v'), {
+    waiting: 'the managers did not grant a lease for the volume',
+  });
+});
