@@ -1,3 +1,4 @@
+import { driverServiceOf } from '../../../shared/csi/driver-labels.ts';
 import { nsToMs } from '../../../shared/docker/units.ts';
 import { ShoalError } from '../../../shared/errors.ts';
 import {
@@ -240,7 +241,9 @@ export function containerSpec(task: Task): ContainerSpec {
 function hostnameOf(task: Task, host: HostFacts, containerId: string): string {
   const requested = containerSpec(task).hostname;
   if (requested !== '') return expand(requested, templateData(task, host));
-  return usesHostNetwork(task) ? host.hostname : containerId.slice(0, 12);
+  // CSI drivers use the hostname as their node id and topology, which must not change with each task.
+  const isDriver = driverServiceOf(task.serviceLabels) !== undefined;
+  return usesHostNetwork(task) || isDriver ? host.hostname : containerId.slice(0, 12);
 }
 
 function swarmLabels(task: Task, nodeId: string): Record<string, string> {

@@ -56,7 +56,7 @@ function host(record?: MountRecord) {
   const assign = async (state?: ClaimState, generation = 2, leaseMs = 0) => {
     const item = AssignedVolume.fromPartial({
       volume: { id: 'v' },
-      claim: { state, generation, leaseMs },
+      claim: { state: state ?? ClaimState.PUBLISHED, generation, leaseMs },
     });
     volumes.assign(state === undefined ? [] : [item]);
     await setImmediate();
