@@ -2,6 +2,7 @@
 //   volumes/ID/data        the volume's files
 //   volumes/ID/attached    the id of the node to which the volume is attached
 //   volumes/ID/size        the capacity, and in `node-size` the size that the node has expanded to
+//   volumes/ID/fenced-NODE allows a detach from the node while the volume is staged there
 //   snapshots/ID           a copy of a volume's files
 //   faults/METHOD.ID       `fail` rejects the call, `hang` delays it while the file exists, `lost` fails it after its effect
 //   violations             one line for each call that was out of order
@@ -57,8 +58,11 @@ const controller = {
   },
   controllerUnpublishVolume({ volumeId, nodeId: node }: csi.ControllerUnpublishRequest) {
     if (read(file(volumeId, 'attached')) !== node) return;
-    const isFenced = fs.existsSync(`${root}/lost-${node}`);
-    check(isFenced || !fs.existsSync(file(volumeId, `staged-${node}`)), 'detached a staged volume');
+    const isFenced = fs.existsSync(file(volumeId, `fenced-${node}`));
+    check(
+      isFenced || !fs.existsSync(file(volumeId, `staged-${node}`)),
+      `detached staged ${volumeId}`,
+    );
     remove(file(volumeId, 'attached'));
   },
   controllerExpandVolume({ volumeId, capacityRange }: csi.ControllerExpandRequest) {
