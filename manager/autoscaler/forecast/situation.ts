@@ -19,7 +19,10 @@ export function situationOf(
   // While the effect of more replicas is in doubt, the load does not determine how many are needed.
   if (!rules.forecast || reads.some(({ finding }) => finding !== undefined)) return undefined;
   const { replicas, tasks } = input;
-  let demand = replicas === 0 ? 0 : -1;
+  // Latency has no demand until a replica's limit is known. The model must not be trained on the idle periods alone.
+  const isUnsized = ({ capacity, demand }: Read) =>
+    capacity?.limitRate === 0 && demand === undefined;
+  let demand = replicas === 0 && !reads.every(isUnsized) ? 0 : -1;
   reads.forEach((read, index) => {
     const measured = demandOf(read, index, rules, input, nowMs);
     if (measured !== undefined && measured > demand) demand = Math.min(measured, MAX_DEMAND);

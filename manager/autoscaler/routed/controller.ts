@@ -82,11 +82,13 @@ function startTrial(window: RouteWindow, objective: Objective, situation: Situat
   const { windows, ready, nowMs } = situation;
   // Saturated replicas hide the arrival rate, which is their throughput plus the growth of their queues.
   const arrivals = window.rate + backlogGrowth(windows);
-  const isSaturated = window.timed >= ENOUGH_RESPONSES && arrivals > GROWTH.min * window.rate;
+  // Requests that time out are not throughput. A small step would leave all of them timing out, and look useless.
+  const throughput = window.served < window.rate / 2 ? window.served : window.rate;
+  const isSaturated = window.timed >= ENOUGH_RESPONSES && arrivals > GROWTH.min * throughput;
   const factor = Math.max(
     GROWTH.min,
     Math.min(GROWTH.blind, objective.growth(window, ready)),
-    isSaturated ? Math.min(GROWTH.max, arrivals / window.rate / HEADROOM) : 0,
+    isSaturated ? Math.min(GROWTH.max, arrivals / throughput / HEADROOM) : 0,
   );
   return {
     before: pointOf(window, objective, ready),

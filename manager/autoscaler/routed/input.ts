@@ -28,8 +28,13 @@ export function routedInput(
 
 function summarize(window: TrafficWindow, percentile: number): RouteWindow {
   const { counts, requestsPerSecond, errorsPerSecond } = window;
-  const { timed } = counts;
-  const at = (quantile: number) => rounded(latencyQuantileMs(counts, quantile) ?? 0);
+  // A proxy records no latency for a request that times out. While most requests fail without one, their mean duration
+  // (by Little's law) is used as a lower bound. Otherwise a service in which every request times out would look idle.
+  const isFailing = counts.errors >= Math.max(MIN_RESPONSES, counts.requests / 2, 2 * counts.timed);
+  const meanMs = isFailing ? counts.busyMs / counts.requests : 0;
+  const timed = isFailing ? Math.max(counts.timed, counts.errors) : counts.timed;
+  const at = (quantile: number) =>
+    rounded(Math.max(meanMs, latencyQuantileMs(counts, quantile) ?? 0));
   const uncertainty = CONFIDENCE * Math.sqrt((percentile * (1 - percentile)) / timed) + 2 / timed;
   const hasBound = timed >= MIN_RESPONSES && uncertainty < percentile;
   return {

@@ -1,3 +1,4 @@
+import { nsToMs } from '../../../shared/docker/units.ts';
 import type { CapacityState } from '../../../shared/gen/shoal/v1/autoscale.ts';
 import { METRIC_WINDOW_MS } from '../../../shared/model/autoscale/autoscale.ts';
 import { ceil, proposeByTotal, toleranceOf } from '../ratio.ts';
@@ -84,7 +85,12 @@ export class LatencyObjective implements Objective {
   size(state: CapacityState): Sizing {
     const { rules, windows, replicas, nowMs } = this.#situation;
     const window = currentWindow(windows);
-    const isUnreachable = window.lowerBoundMs > this.#toleratedMs && this.#isUnreachable(window);
+    // Slow responses of the first task after a start from zero do not show a bottleneck.
+    const warm = windowsSince(windows, state.wokenAtMs + nsToMs(rules.warmupNs), nowMs);
+    const isUnreachable =
+      warm.includes(window) &&
+      window.lowerBoundMs > this.#toleratedMs &&
+      this.#isUnreachable(window);
     if (state.limitRate === 0 || isUnreachable) {
       const reduced = Math.min(replicas, this.#reduced(state, window));
       return { replicas: reduced, fast: undefined, demand: undefined, isUnreachable };

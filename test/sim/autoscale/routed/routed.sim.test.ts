@@ -40,6 +40,27 @@ for (const [name, recoveredAt] of [
   });
 }
 
+test('a service in which every request times out is scaled up until it recovers', (t) => {
+  const { min, max, throughput, slowShare } = summarize(run(t, 'step, short timeout'), 400);
+  between(t, min, 9, 20);
+  between(t, max, 9, 20);
+  between(t, throughput, 390, 410);
+  between(t, slowShare, 0, 0.01);
+});
+
+test('a dependency that hangs is reported, and does not remove the replicas that the load needs', (t) => {
+  const result = run(t, 'a dependency hangs');
+  between(t, summarize(result).min, 5, 8);
+  between(t, summarize(result, 100, 500).bottleneckShare, 0.7, 1);
+});
+
+test('a cold start from zero is no bottleneck, and idle time alone trains no forecast', (t) => {
+  const result = run(t, 'cold start from zero');
+  t.like(summarize(result), { max: 1, bottleneckShare: 0 });
+  t.is(result.seconds.at(-1)?.replicas, 0);
+  t.false(result.records.some(({ inputJson }) => inputJson.includes('"outlook"')));
+});
+
 test('a ramp is followed up and down', (t) => {
   const { slowShare, max, mean, bottleneckShare } = summarize(run(t, 'ramp'));
   between(t, slowShare, 0, 0.015);

@@ -31,6 +31,35 @@ export const SCENARIOS = {
   'step, cold tasks': { ...step, at: (second) => ({ ...step.at(second), coldMs: 10_000 }) },
   'step, new leaders': { ...step, leaderTerm: 47 },
   'step, sampled latency': { ...step, at: (second) => ({ ...step.at(second), sampling: 32 }) },
+  'step, short timeout': {
+    ...step,
+    seconds: 600,
+    at: (second) => ({ ...step.at(second), timeoutMs: 500 }),
+  },
+  'a dependency hangs': {
+    settings: LATENCY,
+    seconds: 700,
+    replicas: 8,
+    at: (second) => ({
+      cpuMs,
+      rate: 200,
+      clients: 20_000,
+      timeoutMs: 60_000,
+      dependencyMs: second >= 30 && second < 500 ? 600_000 : 0,
+    }),
+  },
+  'cold start from zero': {
+    settings: { ...LATENCY, min: '0' },
+    seconds: 2600,
+    replicas: 0,
+    at: (second) => ({
+      cpuMs,
+      // The open connection stands for the held request.
+      webSockets: second >= 2000 && second < 2003 ? 1 : 0,
+      rate: second >= 2003 && second < 2008 ? 5 : 1e-9,
+      dependencyMs: 600,
+    }),
+  },
   'a fixed number of clients': {
     settings: LATENCY,
     seconds: 300,

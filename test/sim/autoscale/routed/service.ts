@@ -15,6 +15,8 @@ export type Conditions = Readonly<{
   /** Maximum number of requests in progress. Further clients give up. */
   clients?: number;
   webSockets?: number;
+  /** After this long, the proxy responds with 504 and records no latency. The replica still processes the request. */
+  timeoutMs?: number;
   /** The proxy measures the latency of one in this many responses. */
   sampling?: number;
   /** For this long after it becomes ready, a replica needs five times the CPU time. */
@@ -22,7 +24,7 @@ export type Conditions = Readonly<{
 }>;
 
 export type Replica = { readonly readyAtMs: number; freeAtMs: number; inProgress: number };
-type Response = Readonly<{ replica: Replica; latencyMs: number }>;
+type Response = Readonly<{ replica: Replica; latencyMs: number | undefined }>;
 
 const TICK_MS = 10;
 const DEFAULT_CLIENTS = 500;
@@ -54,6 +56,7 @@ export class QueueingService {
   run(startMs: number, conditions: Conditions): RouteSample {
     const latencyCounts = LATENCY_BOUNDS_MS.map(() => 0);
     let requests = 0;
+    let errors = 0;
     let busyMs = 0;
     let arrivalMs = startMs + this.#exponential(1000 / conditions.rate);
     for (let nowMs = startMs; nowMs < startMs + 1000; nowMs += TICK_MS) {
@@ -64,6 +67,10 @@ export class QueueingService {
         replica.inProgress -= 1;
         this.#inProgress -= 1;
         requests += 1;
+        if (latencyMs === undefined) {
+          errors += 1;
+          continue;
+        }
         if (this.#responses++ % (conditions.sampling ?? 1) !== 0) continue;
         const found = LATENCY_BOUNDS_MS.findIndex((boundMs) => latencyMs <= boundMs);
         const bucket = found < 0 ? latencyCounts.length - 1 : found;
@@ -74,7 +81,7 @@ export class QueueingService {
     }
     const concurrent = busyMs / 1000 + (conditions.webSockets ?? 0);
     const route = { serviceId: 'web', route: 'default', canary: false };
-    return { ...route, requests, errors: 0, concurrent, latencyCounts };
+    return { ...route, requests, errors, concurrent, latencyCounts };
   }
 
   #arrive(nowMs: number, conditions: Conditions): void {
@@ -83,6 +90,7 @@ export class QueueingService {
       databaseRate,
       dependencyMs = 0,
       coldMs = 0,
+      timeoutMs = Infinity,
       clients = DEFAULT_CLIENTS,
     } = conditions;
     let replica: Replica | undefined;
@@ -98,12 +106,14 @@ export class QueueingService {
     }
     const slowdown = nowMs - replica.readyAtMs < coldMs ? 5 : 1;
     replica.freeAtMs = Math.max(atMs, replica.freeAtMs) + this.#exponential(cpuMs * slowdown);
-    const endMs = replica.freeAtMs + dependencyMs;
+    const latencyMs = replica.freeAtMs + dependencyMs - nowMs;
+    const isLate = latencyMs > timeoutMs;
+    const endMs = isLate ? nowMs + timeoutMs : replica.freeAtMs + dependencyMs;
     replica.inProgress += 1;
     this.#inProgress += 1;
     const tick = Math.floor(endMs / TICK_MS);
     const responses = this.#responsesByTick.get(tick) ?? [];
-    responses.push({ replica, latencyMs: endMs - nowMs });
+    responses.push({ replica, latencyMs: isLate ? undefined : latencyMs });
     this.#responsesByTick.set(tick, responses);
   }
 
