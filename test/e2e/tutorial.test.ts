@@ -11,7 +11,7 @@ import { type Host, IMAGE, TestCluster, until } from './support/cluster.ts';
 const ROOT = fileURLToPath(new URL('../../', import.meta.url));
 const BASE_IMAGE = 'busybox:1.37';
 /** Keeps the daemons and clients from reaching a registry. */
-const OFFLINE = { HTTPS_PROXY: 'http://127.0.0.1:9' };
+const OFFLINE = { HTTPS_PROXY: 'http://127.0.0.1:9', NO_PROXY: 'hello.example.com' };
 
 /** An `sh` block of the page. Its first line names the hosts, and a `text` block directly after it is its output. */
 type Step = Readonly<{ hostNames: readonly string[]; script: string; shown: string | undefined }>;
@@ -24,6 +24,7 @@ type Step = Readonly<{ hostNames: readonly string[]; script: string; shown: stri
 const OBSERVATIONS: readonly (readonly [script: RegExp, holds: (output: string) => boolean])[] = [
   [/^docker node ls$/, (out) => count(out, /Ready +Active +(Leader|Reachable)/g) === 3],
   [/\.3; do curl/, (out) => count(out, /^Hello from task \d on h[123]$/gm) === 3],
+  [/https:\/\/hello/, (out) => /^Hello from task \d on h[123]$/.test(out)],
   [/service explain/, (out) => /^demo_web: [456] replicas/.test(out) && /\d -> [456]/.test(out)],
   [
     /service ps .*--filter/,
