@@ -7,7 +7,7 @@ import assert from 'node:assert/strict';
 import { loadavg } from 'node:os';
 import { parseArgs } from 'node:util';
 import { messageOf } from '../../../shared/errors.ts';
-import { Cluster, guests, POSTGRES_IMAGE, SERVICE, VOLUME } from './cluster.ts';
+import { Cluster, GUESTS, guests, POSTGRES_IMAGE, SERVICE, VOLUME } from './cluster.ts';
 import { STEPS } from './steps.ts';
 import { waitFor } from './wait-for.ts';
 import { WriteLoad } from './write-load.ts';
@@ -53,14 +53,23 @@ async function deploy(cluster: Cluster): Promise<void> {
   // Without KVM, a busy guest delays its heartbeats by more than the default period allows.
   await cluster.docker('swarm', 'update', '--dispatcher-heartbeat', values.heartbeat);
   await check('a host without the module is refused', async () => {
-    await guests('join', 'g1');
-    const message = await cluster.docker(...CREATE_VOLUME).then(() => 'created', messageOf);
-    assert.match(message, /h1.*install/s);
-    return message;
+    const index = '/lib/modules/$(uname -r)/modules.dep';
+    await guests('exec', 'g2', `rmmod drbd && sed -i.original /drbd/d ${index}`);
+    await guests('join', ...GUESTS);
+    const message = await waitFor('the refusal', async () => {
+      const result = await cluster.docker(...CREATE_VOLUME).then(() => 'created', messageOf);
+      // A node reports its storage shortly after it has joined.
+      return (result === 'created' || /only one.*g2: the kernel/.test(result)) && result;
+    });
+    assert.match(message, /g2: the kernel has no drbd module: install the package linux-image/);
+    await guests('exec', 'g2', `mv ${index}.original ${index} && sync`);
+    // Joining again is faster than waiting for the node's next check.
+    await guests('api', 'g2', '/swarm/leave', '-X', 'POST');
+    await cluster.docker('node', 'rm', '--force', 'g2');
+    return message.slice(message.indexOf('g2: ')).split(';')[0] ?? '';
   });
   await check('create', async () => {
     await guests('join', 'g2');
-    // A node reports its storage shortly after it has joined.
     await waitFor('the volume', () => cluster.docker(...CREATE_VOLUME));
     const mount = `src=${VOLUME},dst=/var/lib/postgresql/data`;
     const flags = ['--name', SERVICE, '--mount', mount, '--publish', `${PORT}:${PORT}`];
