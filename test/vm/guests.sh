@@ -100,7 +100,8 @@ boot() {
   ! is_running "$1" || return 0
   [ "${VM_KVM:-}" = no ] || accel=(-accel kvm "${accel[@]}")
   options="console=ttyS0 quiet no_timer_check mitigations=off apparmor=0 audit=0 net.ifnames=0 cryptomgr.notests init_on_alloc=0"
-  options+=" tsc=reliable systemd.unit=basic.target systemd.hostname=$1"
+  # With fixed addresses, QEMU reuses its translations of shared libraries, and short commands run three times faster.
+  options+=" norandmaps tsc=reliable systemd.unit=basic.target systemd.hostname=$1"
   options+=" systemd.setenv=VM_ADDRESS=$(address "$1") systemd.setenv=VM_SHOALD=${VM_SHOALD:-yes}"
   in_switch nice -n "$((${VM_NICE:-0} - $(nice)))" qemu-system-x86_64 -name "shoal-$name-$1" -nodefaults -display none -daemonize -pidfile "$guest/pid" \
     -M q35,sata=off,smbus=off "${accel[@]}" -cpu Westmere -smp 1 -m "${VM_MEMORY:-1536M}" \
