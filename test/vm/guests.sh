@@ -76,7 +76,8 @@ pack() {
 }
 
 install() {
-  run "$1" 'rm -rf /opt/shoal/{dist,deploy,agent} && tar -C /opt/shoal -x && cp /opt/shoal/deploy/systemd/shoald.service /etc/systemd/system/ &&
+  run "$1" 'set -e; rm -rf /opt/shoal/{dist,deploy,agent}; tar -C /opt/shoal -x; cd /opt/shoal/deploy/systemd
+    cmp -s shoald.service /etc/systemd/system/shoald.service || { cp shoald.service /etc/systemd/system/; systemctl daemon-reload; }
     sync' "$dir/shoal.tar"
   [ "${VM_SHOALD:-}" != no ] || return 0
   restart "$1"

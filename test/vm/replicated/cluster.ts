@@ -21,7 +21,7 @@ const IMAGE_DIRECTORY = join(
 );
 const SETTINGS: Readonly<Record<Backing, string>> = {
   lvm: 'replication-volume-group: shoal',
-  files: 'replication-directory: /var/lib/shoal-copies',
+  files: 'replication-directory: /srv',
 };
 
 interface VolumeJson {

@@ -28,9 +28,14 @@ const { values, positionals } = parseArgs({
 const { backing } = values;
 if (backing !== 'lvm' && backing !== 'files') throw new RangeError('--backing takes lvm or files');
 if (!/^[1-9]\d{0,2}$/.test(values.cuts)) throw new RangeError('--cuts takes 1 to 999');
-const steps = (positionals.length > 0 ? positionals : Object.keys(STEPS)).flatMap((name) => {
-  const [, step] = Object.entries(STEPS).find(([known]) => known === name) ?? [];
-  if (step === undefined) throw new RangeError(`the steps are: ${Object.keys(STEPS).join(', ')}`);
+const LVM_STEPS = ['disk', 'control'];
+const available = Object.entries(STEPS).filter(
+  ([name]) => backing === 'lvm' || !LVM_STEPS.includes(name),
+);
+const names = available.map(([name]) => name);
+const steps = (positionals.length > 0 ? positionals : names).flatMap((name) => {
+  const [, step] = available.find(([known]) => known === name) ?? [];
+  if (step === undefined) throw new RangeError(`the steps are: ${names.join(', ')}`);
   return Array.from({ length: name === 'power-cut' ? Number(values.cuts) : 1 }, () => ({
     name,
     step,
@@ -86,12 +91,27 @@ async function runSteps(cluster: Cluster, load: WriteLoad): Promise<void> {
   for (const { name, step } of steps) {
     await check(name, async () => {
       const result = await step({ cluster, load, primary: await cluster.healthy() });
-      await cluster.healthy();
+      await load.throttledDuring(cluster.healthy());
       await load.resumed();
       assert.deepEqual(await load.missing(), [], 'acknowledged commits are missing');
       return `${result}; ${load.commits.length} commits verified`;
     });
   }
+}
+
+async function remove(cluster: Cluster): Promise<string> {
+  await cluster.docker('service', 'rm', SERVICE);
+  // The volume is in use until its task has stopped.
+  await waitFor('the removal', () => cluster.docker('volume', 'rm', VOLUME));
+  const leftovers =
+    'ls /sys/block /sys/class/net /srv | grep -E "drbd|shoal-"; lvs --noheadings; true';
+  for (const guest of GUESTS) {
+    await waitFor(`${guest} to delete its copy`, async () => {
+      assert.equal(await guests('exec', guest, leftovers), '');
+      return true;
+    });
+  }
+  return 'no device or backing store is left';
 }
 
 const tearDown = async () => values.keep || (await guests('down'));
@@ -106,6 +126,7 @@ try {
   if (!values.reuse) await deploy(cluster);
   load = new WriteLoad(cluster.address, PORT);
   await runSteps(cluster, load);
+  if (!values.keep) await check('remove', remove.bind(null, cluster));
 } catch (error) {
   console.error((await cluster?.diagnostics()) ?? error);
   process.exitCode = 1;

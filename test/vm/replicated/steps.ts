@@ -22,10 +22,17 @@ async function recovered({ cluster, load }: Scenario, sinceMs: number, expected?
 }
 
 async function powerCut(scenario: Scenario): Promise<string> {
-  const { primary } = scenario;
+  const { cluster, primary } = scenario;
   await guests('cut', primary);
-  const result = await recovered(scenario, performance.now(), otherThan(primary));
-  await guests('boot', primary);
+  const cutMs = performance.now();
+  await waitFor(
+    'the failover',
+    async () => (await cluster.replication()).primary === otherThan(primary),
+  );
+  const [result] = await Promise.all([
+    recovered(scenario, cutMs, otherThan(primary)),
+    guests('boot', primary),
+  ]);
   return result;
 }
 

@@ -7,6 +7,7 @@ import { waitFor } from './wait-for.ts';
 const WRITE_TIMEOUT_MS = 4_000;
 const READ_TIMEOUT_MS = 60_000;
 const COMMIT_PAUSE_MS = 20;
+const THROTTLED_PAUSE_MS = 300;
 const RECONNECT_PAUSE_MS = 500;
 
 interface Commit {
@@ -24,6 +25,7 @@ export class WriteLoad {
   /** Starts at the current time, so that a run on a reused cluster repeats no id. */
   #nextId = Date.now() * 1_000;
   #lastError = '';
+  #pauseMs = COMMIT_PAUSE_MS;
   #isStopped = false;
 
   constructor(host: string, port: number) {
@@ -63,6 +65,14 @@ export class WriteLoad {
     return ids.filter((id) => !stored.has(String(id)));
   }
 
+  /** Commits less often until `work` has finished, which leaves an emulated guest the CPU time for a resync. */
+  async throttledDuring(work: Promise<unknown>): Promise<void> {
+    this.#pauseMs = THROTTLED_PAUSE_MS;
+    await work.finally(() => {
+      this.#pauseMs = COMMIT_PAUSE_MS;
+    });
+  }
+
   /** Removes commits whose loss was expected. */
   forget(ids: readonly number[]): void {
     this.commits = this.commits.filter(({ id }) => !ids.includes(id));
@@ -92,7 +102,7 @@ export class WriteLoad {
       const sentMs = performance.now();
       await connection.query(`INSERT INTO commits VALUES (${id})`);
       this.commits.push({ id, sentMs, acknowledgedMs: performance.now() });
-      await sleep(COMMIT_PAUSE_MS);
+      await sleep(this.#pauseMs);
     }
     connection.close();
   }
