@@ -31,6 +31,7 @@ import { Control } from './control/control.ts';
 import { runAlerts } from './events/alerts.ts';
 import { sinkOpener } from './events/io/sinks.ts';
 import { runEvents } from './events/runner.ts';
+import { runVolumeAlerts } from './events/volume-alerts.ts';
 import { runHostPool } from './host-pool/runner.ts';
 import { superviseLeadership } from './leadership.ts';
 import { LogLock } from './log-lock.ts';
@@ -39,6 +40,7 @@ import type { ExternalSigner } from './model/external-signer.ts';
 import type { LeaderDeps } from './model/loop.ts';
 import { runCron } from './orchestrator/cron-runner.ts';
 import { runOrchestrator } from './orchestrator/runner.ts';
+import { nodeClient } from './outbound/io/node-get.ts';
 import { operatorProgram } from './outbound/io/operator-program.ts';
 import type { Consensus } from './raft/client/consensus.ts';
 import { logOpens } from './raft/io/log-owner.ts';
@@ -215,6 +217,7 @@ async function main(): Promise<void> {
     start.hostProgram === undefined
       ? undefined
       : operatorProgram('host provisioning program', start.hostProgram, log);
+  const getFromNode = nodeClient(identity);
   const leading = superviseLeadership(
     consensus,
     [
@@ -246,10 +249,14 @@ async function main(): Promise<void> {
         run: (signal) => {
           const partial = join(start.stateDir, 'backup.partial');
           const openStore = backupStoreOpener(store, systemClock, partial);
-          return runBackups({ ...deps, store, consensus, openStore, seal: sealBackup }, signal);
+          return runBackups(
+            { ...deps, store, consensus, openStore, getFromNode, seal: sealBackup },
+            signal,
+          );
         },
       },
       { name: 'certificates', run: certificateLoop(deps, start, services.liveness) },
+      { name: 'volume-alerts', run: (signal) => runVolumeAlerts({ ...deps, getFromNode }, signal) },
       { name: 'alerts', run: (signal) => runAlerts({ ...deps, consensus }, signal) },
     ],
     systemClock,

@@ -34,6 +34,11 @@ export type FileHeader = Readonly<{
   index: number;
   objects: number;
   kdf: KeyDerivation;
+  /**
+   * Set in the backup of a volume, whose `index` and `objects` are 0. Its first segment holds the volume's labels as
+   * JSON, and the other segments hold a compressed tar archive.
+   */
+  volume?: Readonly<{ name: string; consistency: string }>;
 }>;
 
 /** A backup file cannot be used. The message gives the reason. */

@@ -10,6 +10,7 @@ export type MetricInfo = Readonly<{
     | 'autoscaling'
     | 'routes'
     | 'pool'
+    | 'volumes'
     | 'backups';
   /** A counter only increases until the process restarts, and its name must end in `_total`. */
   type: 'gauge' | 'counter' | 'histogram';
@@ -404,6 +405,36 @@ export const METRICS = {
     help: 'Total number of provisioned hosts that never joined the cluster.',
   },
 
+  shoal_volume_health: {
+    topic: 'volumes',
+    type: 'gauge',
+    labels: ['volume', 'volume_id', 'driver', 'health'],
+    help: 'Whether a cluster volume is healthy, degraded, waiting, creating or removing: 1 or 0.',
+  },
+  shoal_volume_size_bytes: {
+    topic: 'volumes',
+    type: 'gauge',
+    labels: ['volume', 'volume_id'],
+    help: 'Size of the file system of a cluster volume that is in use on this host.',
+  },
+  shoal_volume_used_bytes: {
+    topic: 'volumes',
+    type: 'gauge',
+    labels: ['volume', 'volume_id'],
+    help: 'Used space of that file system.',
+  },
+  shoal_volume_free_bytes: {
+    topic: 'volumes',
+    type: 'gauge',
+    labels: ['volume', 'volume_id'],
+    help: 'Space of that file system that is available to users other than root.',
+  },
+  shoal_backup_volumes_failed: {
+    topic: 'backups',
+    type: 'gauge',
+    labels: [],
+    help: 'Number of volumes and nodes whose backup failed in the last run.',
+  },
   shoal_backup_failed: {
     topic: 'backups',
     type: 'gauge',

@@ -1,11 +1,11 @@
 import type { Level } from '../shared/dashboard/tasks.ts';
 import type { ContainerJson } from '../shared/docker/api/container.ts';
-import type { NetworkJson, VolumeJson } from '../shared/docker/api/engine.ts';
+import type { NetworkJson } from '../shared/docker/api/engine.ts';
 import type { FileJson } from '../shared/docker/api/swarm.ts';
 import { COMPOSE_PROJECT_LABEL, STACK_LABEL, TASK_ID_LABEL } from '../shared/labels/names.ts';
 import { imageName } from './model.ts';
 
-/** A row in the list of networks, volumes, secrets, configs or containers. */
+/** A row in the list of networks, secrets, configs or containers. */
 export type ObjectRow = Readonly<{
   id: string;
   name: string;
@@ -49,23 +49,6 @@ export function networkRows(networks: readonly NetworkJson[]): readonly ObjectRo
         isFixed: PREDEFINED.has(network.Name),
       };
     })
-    .sort(byName);
-}
-
-export function volumeRows(volumes: readonly VolumeJson[]): readonly ObjectRow[] {
-  return volumes
-    .map(
-      (volume): ObjectRow => ({
-        id: volume.Name,
-        name: volume.Name,
-        kind: volume.Driver,
-        level: 'ok',
-        details: volume.Mountpoint ?? '',
-        stack: volume.Labels?.[STACK_LABEL] ?? '',
-        atMs: timeOf(volume.CreatedAt),
-        isFixed: false,
-      }),
-    )
     .sort(byName);
 }
 

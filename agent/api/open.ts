@@ -25,6 +25,8 @@ import {
 import { cdiDeviceNames } from '../containers/runtime/cdi.ts';
 import { readCdiSpecs } from '../containers/runtime/io/devices.ts';
 import { linkToPort } from '../containers/runtime/io/port-link.ts';
+import { PausedUsers } from '../containers/volume/io/paused-users.ts';
+import { VolumeUsage } from '../containers/volume/io/volume-usage.ts';
 import { CONTAINERD, FILE_TOOL, provide, resolve, token } from '../host/open.ts';
 import { IMAGES, TRUST } from '../image/open.ts';
 import { hostRoutes } from '../network/host-routes/io/host-routes.ts';
@@ -60,6 +62,9 @@ import { TaskServer } from './relay/io/task-server.ts';
 import { relayedRoutes } from './relay/relayed-routes.ts';
 import { taskRoutes } from './relay/task-routes.ts';
 import { volumeRoutes, volumeRoutesOfNodes } from './relay/volume-routes.ts';
+import { nodeVolumeRoutes } from './volumes/node-routes.ts';
+import { readVolumeOverview } from './volumes/overview.ts';
+import { volumeRestoreRoutes } from './volumes/restore-route.ts';
 
 export const TASK_SERVER = token<TaskServer>('TaskServer');
 const CONTEXT_CACHE = token<ContextCache>('KeptContexts');
@@ -143,6 +148,11 @@ async function serve(context: DaemonContext, options: ServeOptions): Promise<voi
   lifetime.defer(() => authenticator.close());
   const deps = await engineDeps(context, options, access, authenticator);
   const { runtime } = deps;
+  const pausedUsers = new PausedUsers({ runtime, marker: paths.pausedForBackup, clock, log });
+  lifetime.background(
+    pausedUsers.recover(),
+    'cannot resume the containers of an interrupted backup',
+  );
   const routes = engineRoutes(deps);
   const usage = resolve(USAGE);
 
@@ -152,6 +162,7 @@ async function serve(context: DaemonContext, options: ServeOptions): Promise<voi
       ...taskRoutes(routes, runtime),
       ...volumeRoutes(routes),
       ...usageRoutes(usage),
+      ...nodeVolumeRoutes({ ...deps, pausedUsers }),
     ]),
   );
   lifetime.defer(() => taskServer.close());
@@ -164,6 +175,7 @@ async function serve(context: DaemonContext, options: ServeOptions): Promise<voi
   const api = engineDispatch([
     ...relayedRoutes(routes, { ...relay, runtime, log }),
     ...volumeRoutesOfNodes(routes, relay),
+    ...volumeRestoreRoutes({ ...deps, ...relay, pausedUsers }),
     ...recommendationRoutes({ ...relay, access, usage, clock }),
   ]);
   const server = new EngineServer(api, {
@@ -232,6 +244,18 @@ async function engineDeps(
     identity: node.storedIdentity,
     clock,
   };
+  const volumes = resolve(VOLUMES);
+  const volumeUsage = new VolumeUsage({ volumes, runtime, clock });
+  const hosts = new RemoteTaskHosts(node.identity);
+  const overview = {
+    access,
+    clock,
+    membership: node.membership,
+    volumes,
+    volumeUsage,
+    hosts,
+    hostname: flags.hostname,
+  };
   return {
     membership: node.membership,
     builder: withCachedContexts(resolve(BUILDER), contextCache),
@@ -244,7 +268,9 @@ async function engineDeps(
     linkToPort: (pid, port) => linkToPort(paths.portLinkProgram, pid, port),
     standalone: resolve(STANDALONE),
     lifecycle: resolve(LIFECYCLE),
-    volumes: resolve(VOLUMES),
+    volumes,
+    volumeUsage,
+    volumeOverview: (call, clusterOnly) => readVolumeOverview(overview, call, clusterOnly),
     volumeArchives: resolve(VOLUME_ARCHIVES),
     volumeClaims: resolve(VOLUME_CLAIMS),
     files: resolve(FILES),

@@ -4,8 +4,8 @@
 import { fileURLToPath } from 'node:url';
 import { DamagedFileError, ifDamaged } from '../../shared/io/state-file.ts';
 import { systemClock as clock, systemRandom as random } from '../../shared/io/system.ts';
+import { TASKS_PROTOCOL } from '../../shared/rpc/tasks-protocol.ts';
 import { type NodePorts, TASK_SERVER } from '../api/open.ts';
-import { TASKS_PROTOCOL } from '../api/relay/protocol.ts';
 import { DISK, EVENTS, HEALTH, RUNTIME, VOLUME_CLAIMS, VOLUMES } from '../containers/open.ts';
 import { provide, resolve, token } from '../host/open.ts';
 import { Supervisor } from '../host/process/io/supervisor.ts';

@@ -49,6 +49,7 @@ export function hostPaths(
     replicatedRun: run('replicated'),
     runcRoot: run('runc'),
     volumeMounts: run('volumes'),
+    pausedForBackup: run('paused-for-backup'),
 
     apiSocket: flags.socket,
     /** The Engine API socket for containers that bind-mount it. It stays open while shoald restarts. */

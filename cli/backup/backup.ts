@@ -1,3 +1,4 @@
+import { printable } from '../../shared/text.ts';
 import { ageText } from '../terminal/table.ts';
 
 /** The fields of the `GET /cluster/backup-schedule` response that the CLI uses. */
@@ -6,6 +7,9 @@ export type BackupJson = Readonly<{
   TimeZone: string;
   Target: string;
   Endpoint: string;
+  Region: string;
+  VirtualHosted?: boolean;
+  Volumes?: Readonly<{ Selected: readonly string[]; Labeled: boolean }>;
   KeepCount: number;
   KeepForMs: number;
   Status: Readonly<{
@@ -15,6 +19,7 @@ export type BackupJson = Readonly<{
     Bytes: number;
     FailedAtMs: number;
     Error: string;
+    Volumes?: Readonly<{ Stored: number; Failed: number; Errors: readonly string[] }>;
   }>;
 }>;
 
@@ -40,6 +45,21 @@ export function backupText(backup: BackupJson, nowMs: number): string {
         : `${ago(Status.MadeAtMs)}: ${Status.Name} (${Status.Bytes} bytes)`,
     ],
     ...(Status.Error === '' ? [] : [['FAILED', `${ago(Status.FailedAtMs)}: ${Status.Error}`]]),
+    ...volumeLines(backup),
   ];
   return lines.map(([name = '', text]) => `${name.padEnd(13)}${text}\n`).join('');
+}
+
+function volumeLines({ Volumes: settings, Status: { Volumes: last } }: BackupJson): string[][] {
+  if (!settings) return [];
+  const selection = [...settings.Selected, ...(settings.Labeled ? ['labeled volumes'] : [])].join(
+    ', ',
+  );
+  return [
+    [
+      'volumes',
+      last ? `${selection} (last run: ${last.Stored} stored, ${last.Failed} failed)` : selection,
+    ],
+    ...(last?.Errors ?? []).map((error) => ['FAILED', printable(error)]),
+  ];
 }

@@ -1,15 +1,17 @@
+import { parseDuration } from '../../shared/docker/duration.ts';
 import { type BackupJson, backupText } from '../backup/backup.ts';
 import { runBackup } from '../backup/io/run-backup.ts';
 import { oneArgument, positiveInteger, UsageError } from '../command-line/arguments.ts';
 import { command, type Group } from '../command-line/command.ts';
 import { printLine, printOutput } from '../output/io/output.ts';
+import { ls, restore } from './stored-backups.ts';
 
 const PATH = '/cluster/backup-schedule';
 const DAY_MS = 24 * 3600_000;
 
 const schedule = command({
   name: 'schedule',
-  about: 'Back up the cluster state on a cron schedule',
+  about: 'Back up the cluster state and selected volumes on a cron schedule',
   takes: 'SCHEDULE',
   flags: {
     to: {
@@ -39,6 +41,19 @@ const schedule = command({
     },
     keep: { value: 'NUMBER', about: 'Maximum number of backups to keep' },
     'keep-days': { value: 'DAYS', about: 'Remove backups that are older than this number of days' },
+    volume: {
+      value: 'VOLUME[:live]',
+      many: true,
+      about:
+        'Also back up the volumes with this name. Their containers are paused meanwhile, unless you add :live',
+    },
+    'labeled-volumes': {
+      about: 'Also back up the volumes with the label shoal.backup=pause or shoal.backup=live',
+    },
+    'max-pause': {
+      value: 'DURATION',
+      about: "Fail a volume's backup instead of pausing its containers for longer (default: 10m)",
+    },
   },
   examples: [
     'shoal backup schedule "0 3 * * *" --to /mnt/backups --passphrase-secret backup-key --keep 14',
@@ -47,7 +62,13 @@ const schedule = command({
   async run({ engine, flags, rest }) {
     if (flags.to === undefined)
       throw new UsageError('--to is required: specify a directory or s3://BUCKET/PREFIX');
+    const Volumes = volumeSettings(
+      flags.volume ?? [],
+      flags['labeled-volumes'] === true,
+      flags['max-pause'],
+    );
     await engine.post(PATH, {
+      Volumes,
       Schedule: oneArgument(rest, 'a cron schedule, for example "0 3 * * *"'),
       Target: flags.to,
       PassphraseSecret: flags['passphrase-secret'] ?? '',
@@ -61,9 +82,33 @@ const schedule = command({
       KeepCount: positiveInteger('--keep', flags.keep),
       KeepForMs: positiveInteger('--keep-days', flags['keep-days']) * DAY_MS,
     });
+    // An older daemon ignores the field.
+    if (Volumes !== undefined && !(await engine.get<BackupJson>(PATH)).Volumes) {
+      throw new Error(
+        'only the cluster state is scheduled, because this manager cannot back up volumes: upgrade it',
+      );
+    }
     printLine('backups are scheduled: to test the settings, run "shoal backup now"');
   },
 });
+
+function volumeSettings(
+  Selected: readonly string[],
+  Labeled: boolean,
+  maxPause: string | undefined,
+) {
+  if (Selected.length === 0 && !Labeled) {
+    if (maxPause !== undefined)
+      throw new UsageError('--max-pause requires --volume or --labeled-volumes');
+    return undefined;
+  }
+  const MaxPauseMs = maxPause === undefined ? 0 : Math.ceil((parseDuration(maxPause) ?? 0) / 1e6);
+  if (maxPause !== undefined && MaxPauseMs <= 0)
+    throw new UsageError(
+      `invalid --max-pause "${maxPause}": expected a duration such as 30s or 5m`,
+    );
+  return { Selected, Labeled, MaxPauseMs };
+}
 
 const now = command({
   name: 'now',
@@ -72,6 +117,7 @@ const now = command({
   async run({ engine }) {
     const { Target, Status } = await runBackup(engine, PATH);
     printLine(`wrote backup ${Status.Name} (${Status.Bytes} bytes) to ${Target}`);
+    if (Status.Volumes) printLine(`volumes backed up: ${Status.Volumes.Stored}`);
   },
 });
 
@@ -97,5 +143,5 @@ const off = command({
 export const backup: Group = {
   name: 'backup',
   about: 'Manage scheduled backups (for a single backup to a file, see "shoal cluster backup")',
-  commands: [schedule, now, status, off],
+  commands: [schedule, now, status, ls, restore, off],
 };

@@ -1,11 +1,47 @@
+import type { VolumeOverviewJson } from '../../shared/docker/api/volume-overview.ts';
+import { volumeTexts } from '../../shared/volumes/row-text.ts';
 import { oneArgument, UsageError } from '../command-line/arguments.ts';
 import { command, type Group } from '../command-line/command.ts';
-import { clearProgress, printLine, showBytes } from '../output/io/output.ts';
+import { EngineError } from '../engine/io/engine.ts';
+import { clearProgress, printLine, printList, showBytes, warn } from '../output/io/output.ts';
 import { untilStopped } from '../output/io/until-stopped.ts';
 import { moveVolume } from '../volume/io/move-volume.ts';
 import { backupVolume, restoreVolume } from '../volume/io/volume-file.ts';
 import { create, detach, expand, inspect, promote, rm, update } from './cluster-volume.ts';
 import { snapshot } from './volume-snapshot.ts';
+
+const ls = command({
+  name: 'ls',
+  about: 'List the volumes of all nodes with their size, usage, location and health',
+  flags: { cluster: { about: 'List only replicated and CSI volumes' } },
+  examples: ['shoal volume ls', 'shoal volume ls --cluster --format json'],
+  async run({ engine, flags }) {
+    const path = `/cluster/volumes${flags.cluster ? '?cluster=1' : ''}`;
+    const { Volumes, Warnings } = await engine
+      .get<VolumeOverviewJson>(path)
+      .catch((error: unknown) => {
+        if (!(error instanceof EngineError && error.status === 404)) throw error;
+        throw new Error(
+          'this daemon cannot list the volumes of all nodes: upgrade it, or use "docker volume ls"',
+        );
+      });
+    printList(flags, Volumes, {
+      headings: ['NAME', 'DRIVER', 'SIZE', 'USED', 'NODES', 'HEALTH'],
+      rows: Volumes.map((row) => {
+        const { size, used, nodes, health } = volumeTexts(row);
+        return [
+          row.Name,
+          row.Driver,
+          size,
+          used,
+          nodes,
+          row.Message === '' ? health : `${health}: ${row.Message}`,
+        ];
+      }),
+    });
+    for (const warning of Warnings) warn(warning);
+  },
+});
 
 const backup = command({
   name: 'backup',
@@ -77,5 +113,18 @@ function volumeAndFile([name, file, ...more]: readonly string[]): readonly [stri
 export const volume: Group = {
   name: 'volume',
   about: 'Manage volumes',
-  commands: [create, inspect, update, rm, expand, snapshot, backup, restore, move, detach, promote],
+  commands: [
+    ls,
+    create,
+    inspect,
+    update,
+    rm,
+    expand,
+    snapshot,
+    backup,
+    restore,
+    move,
+    detach,
+    promote,
+  ],
 };

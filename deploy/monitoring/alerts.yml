@@ -51,6 +51,25 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: 'The last backup of the cluster failed: see shoal backup status'
+      - alert: ShoalVolumeDegraded
+        expr: max by (volume) (shoal_volume_health{health="degraded"}) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Volume {{ $labels.volume }} is degraded: see shoal volume ls'
+      - alert: ShoalVolumeWaiting
+        expr: max by (volume) (shoal_volume_health{health="waiting"}) == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: 'Volume {{ $labels.volume }} cannot be used: see shoal volume ls'
+      - alert: ShoalVolumeNearlyFull
+        expr: >-
+          max by (volume) (shoal_volume_used_bytes / (shoal_volume_used_bytes + shoal_volume_free_bytes)) >= 0.9
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Volume {{ $labels.volume }} is {{ $value | humanizePercentage }} full'
       - alert: ShoalRouteCertificateExpiring
         expr: >-
           max by (host) (shoal_route_certificate_expiry_timestamp_seconds) - time()

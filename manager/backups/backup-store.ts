@@ -1,9 +1,11 @@
-import type { BackupTarget } from '../model/backup-target.ts';
+import type { BackupTarget } from '../../shared/backups/backup-target.ts';
 
 /** A storage location for backup files. */
 export interface BackupStore {
   /** Writes a file, atomically replacing any file with the same name. Resolves with its size. */
   put(name: string, parts: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<number>;
+  /** Like `put`, for a file of any size. It is never held whole in memory or in a temporary copy. */
+  putStream(name: string, parts: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<number>;
   /** Returns the file names that have the prefix `start`. */
   list(start: string, signal: AbortSignal): Promise<string[]>;
   /** Deletes a file. Resolves with `locked` if the store's retention lock still protects it. */

@@ -1,5 +1,5 @@
+import { backupName, backupsOf, expired, type Limits } from '../../shared/backups/names.ts';
 import type { BackupStore } from './backup-store.ts';
-import { backupName, backupsOf, expired, type Limits } from './names.ts';
 
 /** Deleting expired backups stops after this many failures, which bounds the time spent on an unreachable store. */
 const MAX_FAILURES = 10;

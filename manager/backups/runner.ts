@@ -1,3 +1,5 @@
+import { backupPassphrase, backupTarget } from '../../shared/backups/backup-target.ts';
+import { backupName } from '../../shared/backups/names.ts';
 import { sleep } from '../../shared/clock.ts';
 import { isShoalError, messageOf, ShoalError } from '../../shared/errors.ts';
 import { BackupMessage } from '../../shared/gen/shoal/v1/control.ts';
@@ -7,26 +9,19 @@ import {
   type Cluster,
 } from '../../shared/gen/shoal/v1/objects.ts';
 import { type BackupDeps, backup } from '../control/backup.ts';
-import { backupPassphrase, backupTarget } from '../model/backup-target.ts';
 import type { LeaderDeps } from '../model/loop.ts';
 import { secretData } from '../model/secret-data.ts';
 import { WakeSignal } from '../model/wake-signal.ts';
 import { updateAction } from '../store/tables.ts';
 import type { OpenBackupStore } from './backup-store.ts';
 import { type Due, nextBackup } from './due.ts';
-import { backupName } from './names.ts';
 import { applyRetention } from './retention.ts';
+import { backUpVolumes, type VolumeBackupDeps } from './volumes.ts';
 
 export type BackupsDeps = LeaderDeps &
   BackupDeps &
-  Readonly<{
-    openStore: OpenBackupStore;
-    /** Encrypts a stream of backup messages into a backup file (see `shared/io/sealed-backup.ts`). */
-    seal(
-      passphrase: string,
-      messages: AsyncIterable<Uint8Array>,
-    ): AsyncIterable<Readonly<{ bytes: Uint8Array }>>;
-  }>;
+  VolumeBackupDeps &
+  Readonly<{ openStore: OpenBackupStore }>;
 
 /**
  * Maximum sleep time. Timers do not follow wall clock changes, so this limits how long a clock change goes unnoticed.
@@ -79,7 +74,7 @@ type Outcome = (before: BackupStatus) => BackupStatus;
 
 async function createBackup(
   deps: BackupsDeps,
-  { id }: Cluster,
+  { id, backupStatus }: Cluster,
   schedule: BackupSchedule,
   { forMs, requests }: Due,
   signal: AbortSignal,
@@ -95,8 +90,14 @@ async function createBackup(
     const files = deps.openStore(backupTarget(schedule), schedule);
     const passphrase = passphraseOf(deps, schedule.passphraseSecret);
     const bytes = await files.put(name, fileOf(deps, passphrase, signal), signal);
-    const completed = { doneUntilMs: forMs, requests, madeAtMs: clock.now(), name, bytes };
+    const madeAtMs = clock.now();
     log.info('backup created', { name, bytes });
+    const isScheduled = requests === (backupStatus?.requests ?? 0);
+    const volumeRun = { clusterId: id, schedule, files, passphrase, forMs, isScheduled };
+    const volumes =
+      schedule.volumes &&
+      (await backUpVolumes(deps, { ...volumeRun, settings: schedule.volumes }, signal));
+    const completed = { doneUntilMs: forMs, requests, madeAtMs, name, bytes, volumes };
     try {
       const run = { clusterId: id, limits: schedule, writtenForMs: forMs, nowMs: clock.now() };
       const locked = await applyRetention(files, run, signal);
@@ -108,11 +109,16 @@ async function createBackup(
       const message = `backup ${name} was created, but older backups cannot be removed: ${messageOf(error)}`;
       return () => ({ ...completed, ...failed(new Error(message)) });
     }
+    if (volumes !== undefined && volumes.failed > 0) {
+      // Users with a scope receive this message in an event, so it names no volume.
+      const message = `backup ${name} was created, but the backup of volumes had failures (${volumes.failed}): see "shoal backup status"`;
+      return () => ({ ...completed, ...failed(new Error(message)) });
+    }
     return () => ({ ...completed, failedAtMs: 0, error: '' });
   } catch (error) {
     const facts = failed(error);
     // A manual request counts as handled even if it fails. A scheduled backup is retried.
-    return (before) => ({ ...before, requests, ...facts });
+    return (before) => ({ ...before, requests, ...facts, volumes: undefined });
   }
 }
 
@@ -143,7 +149,9 @@ async function recordOutcome(
   for (let tries = 1; ; tries++) {
     const cluster = store.cluster();
     if (cluster === undefined) return;
-    const backupStatus = outcome(cluster.backupStatus ?? BackupStatus.fromPartial({}));
+    const { volumes, ...status } = outcome(cluster.backupStatus ?? BackupStatus.fromPartial({}));
+    // Older managers can rejoin once the schedule has no volumes, and would drop the field.
+    const backupStatus = { ...status, volumes: cluster.spec?.backupSchedule?.volumes && volumes };
     try {
       await writer.write([updateAction('cluster', { ...cluster, backupStatus })], signal);
       return;

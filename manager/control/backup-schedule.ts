@@ -1,15 +1,21 @@
+import { backupPassphrase, backupTarget } from '../../shared/backups/backup-target.ts';
+import { checkS3Keys } from '../../shared/backups/s3-keys.ts';
+import {
+  LONGEST_PAUSE_MS,
+  MAX_SELECTED_VOLUMES,
+  selectedVolumes,
+} from '../../shared/backups/volume-selection.ts';
 import {
   type BackupSchedule,
   BackupStatus,
   type Cluster,
   type ClusterSpec,
+  type VolumeBackupSettings,
 } from '../../shared/gen/shoal/v1/objects.ts';
 import { sameValue } from '../../shared/model/equal.ts';
 import { nextTime, parseCron } from '../../shared/model/jobs/cron.ts';
 import { isTimeZone } from '../../shared/model/jobs/time-zone.ts';
-import { backupPassphrase, backupTarget } from '../model/backup-target.ts';
 import { invalid, notFound } from '../model/errors.ts';
-import { checkS3Keys } from '../model/s3-keys.ts';
 import { secretData } from '../model/secret-data.ts';
 import type { ReadView } from '../store/types.ts';
 
@@ -35,10 +41,15 @@ export function backupStatusOf(
     return backupStatus;
   }
   check(backupSchedule, store);
-  return { ...(backupStatus ?? BackupStatus.fromPartial({})), doneUntilMs: nowMs };
+  return {
+    ...(backupStatus ?? BackupStatus.fromPartial({})),
+    doneUntilMs: nowMs,
+    volumes: backupSchedule.volumes && backupStatus?.volumes,
+  };
 }
 
 function check(schedule: BackupSchedule, store: Pick<ReadView, 'byName'>): void {
+  if (schedule.volumes !== undefined) checkVolumes(schedule.volumes, schedule.target);
   if (schedule.target === '') return;
   const target = backupTarget(schedule);
   if (schedule.schedule !== '') {
@@ -67,4 +78,18 @@ function check(schedule: BackupSchedule, store: Pick<ReadView, 'byName'>): void 
     checkS3Keys(credentials, schedule.credentialsProfile);
   }
   if (schedule.caSecret !== '') secret(schedule.caSecret, 'root certificates');
+}
+
+function checkVolumes(
+  { selected, labeled, maxPauseMs }: VolumeBackupSettings,
+  target: string,
+): void {
+  if (target === '') throw invalid('backups: volumes require a backup target');
+  if (selected.length === 0 && !labeled) throw invalid('backups: no volumes are selected');
+  if (selected.length > MAX_SELECTED_VOLUMES) {
+    throw invalid(`backups: at most ${MAX_SELECTED_VOLUMES} volumes can be listed: use labels`);
+  }
+  if (maxPauseMs < 0 || maxPauseMs > LONGEST_PAUSE_MS)
+    throw invalid('backups: the maximum pause must be between 0 and 24 hours');
+  selectedVolumes(selected);
 }

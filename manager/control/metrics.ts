@@ -1,8 +1,10 @@
+import { VOLUME_HEALTHS } from '../../shared/docker/api/volume-overview.ts';
 import type { Metric, ServiceAutoscaling } from '../../shared/gen/shoal/v1/control.ts';
 import { NodeRole, NodeState, TaskState } from '../../shared/gen/shoal/v1/objects.ts';
 import { metric } from '../../shared/metrics.ts';
 import { POOL_HOST_STATES } from '../../shared/model/cluster/host-pool.ts';
 import { taskStateName } from '../../shared/model/service/task-state.ts';
+import { volumeHealth } from '../../shared/volumes/health.ts';
 import { expiryAlertAtMs, servedCertificate } from '../model/certificates.ts';
 import type { ConsensusStatus } from '../raft/client/consensus.ts';
 import { isPending } from '../store/task-index.ts';
@@ -39,10 +41,25 @@ export function managerMetrics(
     ...raftMetrics(status, now.monotonicMs),
     ...clusterMetrics(view, now.wallMs),
     ...serviceMetrics(view),
+    ...volumeMetrics(view),
     ...backupMetrics(view),
     ...hostPoolMetrics(view),
     ...certificateMetrics(view, now.wallMs),
   ];
+}
+
+function volumeMetrics(view: ReadView): Metric[] {
+  const samples = [...view.all('volume')].flatMap((volume) => {
+    const { id, spec } = volume;
+    const now = volumeHealth(volume, view.byKey('claim', 'volume', id), (nodeId) =>
+      view.get('node', nodeId),
+    );
+    const labels = { volume: spec?.name ?? '', volume_id: id, driver: spec?.driver ?? '' };
+    return VOLUME_HEALTHS.map(
+      (health) => [{ ...labels, health }, Number(health === now.health)] as const,
+    );
+  });
+  return samples.length === 0 ? [] : [metric('shoal_volume_health', samples)];
 }
 
 /** Returns no metrics if no backup target is configured. */
@@ -50,10 +67,11 @@ function backupMetrics(view: ReadView): Metric[] {
   const cluster = view.cluster();
   const target = cluster?.spec?.backupSchedule?.target ?? '';
   if (target === '') return [];
-  const { madeAtMs = 0, error = '' } = cluster?.backupStatus ?? {};
+  const { madeAtMs = 0, error = '', volumes } = cluster?.backupStatus ?? {};
   return [
     metric('shoal_backup_failed', Number(error !== '')),
     metric('shoal_backup_last_made_timestamp_seconds', madeAtMs / 1000),
+    ...(volumes ? [metric('shoal_backup_volumes_failed', volumes.failed)] : []),
   ];
 }
 

@@ -1,6 +1,8 @@
+import type { VolumeRowJson } from '../../shared/docker/api/volume-overview.ts';
 import {
   type Alert,
   type Autoscaling,
+  type Cluster,
   type Node,
   NodeState,
   type RouteCertificate,
@@ -11,6 +13,7 @@ import {
 import { isMeasuredPerTask, metricName } from '../../shared/model/autoscale/autoscale.ts';
 import { effectiveAutoscale } from '../../shared/model/autoscale/labels.ts';
 import { isWanted } from '../../shared/model/service/task-state.ts';
+import { NEARLY_FULL_PERCENT, usedPercent } from '../../shared/volumes/row-text.ts';
 import { expiryAlertAtMs, servedCertificate } from '../model/certificates.ts';
 import type { MemberStatus } from '../raft/client/consensus.ts';
 
@@ -22,7 +25,11 @@ export type AlertKind =
   | 'disk-pressure'
   | 'certificate-failed'
   | 'certificate-expiring'
-  | 'quorum-at-risk';
+  | 'quorum-at-risk'
+  | 'volume-degraded'
+  | 'volume-waiting'
+  | 'volume-nearly-full'
+  | 'volume-backup-failed';
 
 /**
  * The result of an alert rule. `message` is set if the alert is active. `recheckAtMs` is when the passing of time alone
@@ -33,6 +40,7 @@ export type Finding = Readonly<{ message?: string; recheckAtMs?: number }>;
 /** A crash loop is this many failures in one slot within CRASH_WINDOW_MS. */
 const CRASHES = 3;
 const CRASH_WINDOW_MS = 5 * 60_000;
+const FULL_HYSTERESIS_PERCENT = 5;
 const MAX_MESSAGE = 500;
 /** Number of temporary errors of a certificate order that raise an alert. */
 const ORDER_RETRIES = 3;
@@ -151,4 +159,30 @@ export function certificateExpiring(record: RouteCertificate | undefined, nowMs:
   const atMs = expiryAlertAtMs(served);
   if (nowMs < atMs) return { recheckAtMs: Math.min(atMs, nowMs + EXPIRY_RECHECK_MS) };
   return { message: `the certificate is valid until ${new Date(served.notAfterMs).toISOString()}` };
+}
+
+/** Detects a volume that is degraded or waiting. A degraded volume that starts waiting stays degraded. */
+export function unhealthyVolume(
+  { Health, Message }: VolumeRowJson,
+  health: 'degraded' | 'waiting',
+  isActive: boolean,
+): Finding {
+  const matches = Health === health || (isActive && Health === 'waiting');
+  return matches ? { message: Message || `the volume is ${Health}` } : {};
+}
+
+/** Detects a nearly full volume. An active alert ends only at a clearly lower usage, and not while the usage is unknown. */
+export function nearlyFullVolume(row: VolumeRowJson, isActive: boolean): Finding {
+  const percent = usedPercent(row);
+  if (percent === undefined) return isActive ? { message: 'the usage is unknown' } : {};
+  const threshold = NEARLY_FULL_PERCENT - (isActive ? FULL_HYSTERESIS_PERCENT : 0);
+  return percent >= threshold ? { message: `the volume is ${percent}% full` } : {};
+}
+
+/** A run that fails before it reaches the volumes has not backed them up either. */
+export function volumeBackupFailed(cluster: Cluster | undefined): Finding {
+  const { error = '', volumes } = cluster?.backupStatus ?? {};
+  if (cluster?.spec?.backupSchedule?.volumes === undefined || error === '') return {};
+  if (volumes === undefined) return { message: error };
+  return volumes.failed > 0 ? { message: volumes.errors.join('; ') } : {};
 }

@@ -19,10 +19,12 @@ export type SealedPart = Readonly<{ bytes: Uint8Array; objects: number }>;
 
 /**
  * Encrypts the messages of a backup with a passphrase. Yields the bytes of the file in order, and returns its header.
+ * Without `described`, the header is derived from the first message of a cluster backup.
  */
 export async function* sealBackup(
   passphrase: string,
   messages: AsyncIterable<Uint8Array>,
+  described?: Omit<FileHeader, 'kdf'>,
 ): AsyncGenerator<SealedPart, FileHeader> {
   const hash = createHash('sha256');
   let started: { header: FileHeader; preamble: Uint8Array; key: Uint8Array } | undefined;
@@ -45,7 +47,7 @@ export async function* sealBackup(
   for await (const message of messages) {
     if (started === undefined) {
       const kdf = { ...SCRYPT, salt: randomBytes(SALT_BYTES).toString('hex') };
-      const header = headerFrom(message, kdf);
+      const header = described ? { ...described, kdf } : headerFrom(message, kdf);
       const preamble = encodePreamble(header);
       started = { header, preamble, key: await keyOf(passphrase, kdf) };
       yield part(preamble, header.objects);

@@ -61,6 +61,7 @@ export const CSI_ID_LABEL = 'shoal.csi.id';
 export const CSI_TYPE_LABEL = 'shoal.csi.type';
 export const CSI_SOCKET_LABEL = 'shoal.csi.socket';
 export const CSI_FENCING_LABEL = 'shoal.csi.fencing';
+export const VOLUME_BACKUP_LABEL = 'shoal.backup';
 export const VOLUME_WATCHDOG_LABEL = 'shoal.volume.watchdog';
 
 export const EVENT_SINK_LABEL = 'shoal.event-sink';

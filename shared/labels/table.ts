@@ -258,6 +258,12 @@ export const LABELS: Readonly<Record<LabelName, LabelInfo>> = {
     description:
       "Declares on a controller that detaching a volume cuts the node off from it, so that a lost node's volumes can move.",
   },
+  [names.VOLUME_BACKUP_LABEL]: {
+    ...setting('storage', 'volume'),
+    format: '`pause`, `live` or `off`',
+    description:
+      'Includes the volume in a backup schedule that has `--labeled-volumes`. `pause` pauses its containers during the backup.',
+  },
   [names.VOLUME_WATCHDOG_LABEL]: {
     ...setting('storage', 'volume'),
     format: 'A duration between `10s` and `1h`',

@@ -158,6 +158,13 @@ const TABLE = {
     detect: { cluster: ({ backupSchedule }) => usesS3Options(backupSchedule) },
     requiredInLog: true,
   },
+  'volume-backups': {
+    title: 'scheduled backups of volumes',
+    usage: '`shoal backup schedule` with `--volume` or `--labeled-volumes`',
+    since: '0.2.0',
+    detect: { cluster: ({ backupSchedule }) => backupSchedule?.volumes },
+    requiredInLog: true,
+  },
   'secret-drivers': {
     title: 'secret drivers',
     usage: '`docker secret create --driver`',

@@ -1,5 +1,5 @@
 // Tests scheduled cluster backups and volume backups by restoring them on a new host.
-import { mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
+import { mkdir, mkdtemp, readdir, rm, stat, truncate, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
@@ -10,12 +10,92 @@ let folder = '';
 
 test.before(async () => {
   folder = await mkdtemp(join(tmpdir(), 'shoal-backups-'));
-  await cluster.up(1, 1);
+  await cluster.up(2, 1);
 });
 test.after.always(async () => {
   if (process.env.KEEP) return;
   await cluster.down();
   await rm(folder, { recursive: true });
+});
+
+test.serial('scheduled backups copy the volumes of all nodes at one point in time', async (t) => {
+  const [manager, worker] = [cluster.host(1), cluster.host(2)];
+  const [key, target] = [join(folder, 'volume-key.txt'), join(folder, 'volumes')];
+  await writeFile(key, 'staple\n');
+  await mkdir(target);
+  await cluster.ok(manager, 'secret create volume-key', key);
+  await cluster.ok(worker, 'volume create --label shoal.backup=pause ledger');
+  // The counter in `a` is never behind the one in `z`, and at most one ahead. Copying `m` takes many increments.
+  const writer =
+    'head -c 12000000 /dev/urandom >m; i=0; while :; do i=$((i+1)); echo $i >>a; echo $i >>z; done';
+  await cluster.ok(
+    worker,
+    `run -d --name writer --cpus 0.1 --pull never -v ledger:/data -w /data ${IMAGE} sh -c`,
+    writer,
+  );
+  await cluster.ok(worker, 'exec writer sh -c', 'until test -s z; do sleep 0.1; done');
+  t.regex(await cluster.shoal(manager, 'volume', 'ls'), /ledger +local +- +\S+ +h2 +healthy/);
+
+  const schedule = (...more: string[]) =>
+    cluster.shoal(
+      manager,
+      'backup',
+      'schedule',
+      '0 3 1 1 *',
+      '--to',
+      target,
+      '--passphrase-secret',
+      'volume-key',
+      '--keep',
+      '1',
+      '--labeled-volumes',
+      ...more,
+    );
+  const state = () => cluster.ok(worker, 'inspect writer --format', '{{.State.Status}}');
+  await schedule('--max-pause', '1ms');
+  await t.throwsAsync(cluster.shoal(manager, 'backup', 'now'), {
+    message: /ledger on h2: .*--max-pause/,
+  });
+  t.is(await state(), 'running');
+  await schedule('--volume', 'absent');
+  await t.throwsAsync(cluster.shoal(manager, 'backup', 'now'), {
+    message: /volume absent: not found/,
+  });
+  t.regex(await cluster.shoal(manager, 'backup', 'status'), /1 stored, 1 failed/);
+  t.is(await state(), 'running');
+  await cluster.ok(worker, 'rm -f writer');
+
+  const listed = await cluster.shoal(manager, 'backup', 'ls', '--volume', 'ledger');
+  const name = /shoal-volume-\S+/.exec(listed)?.[0] ?? '';
+  const restore = (...more: string[]) =>
+    cluster.shoal(
+      manager,
+      'backup',
+      'restore',
+      name,
+      '--passphrase-file',
+      key,
+      '--node',
+      'h2',
+      ...more,
+    );
+  await t.throwsAsync(restore(), { message: /not empty/ });
+  await restore('--volume', 'restored');
+  const check = 'echo $(($(wc -l <a) - $(wc -l <z))) $(wc -c <m)';
+  t.regex(
+    await cluster.ok(
+      worker,
+      `run --rm --pull never -v restored:/data -w /data ${IMAGE} sh -c`,
+      check,
+    ),
+    /^[01] 12000000$/,
+  );
+  await truncate(join(target, name), (await stat(join(target, name))).size - 1);
+  await t.throwsAsync(restore('--volume', 'partial'), { message: /truncated/ });
+  t.is(await cluster.ok(worker, 'volume ls -q'), 'ledger\nrestored');
+  await cluster.shoal(manager, 'backup', 'off');
+  await cluster.ok(manager, 'secret rm volume-key');
+  await cluster.local('remove', '--host', worker.name);
 });
 
 test.serial('a scheduled backup restores the cluster on a new host', async (t) => {
@@ -52,10 +132,10 @@ test.serial('a scheduled backup restores the cluster on a new host', async (t) =
   t.deepEqual(more, []);
 
   await cluster.local('remove', '--host', first.name);
-  const second = await cluster.add('h2');
+  const second = await cluster.add('h3');
   await cluster.shoal(
     second,
-    ...['cluster', 'restore', join(target, name ?? ''), '--advertise-addr', second.address],
+    ...['backup', 'restore', name ?? '', '--from', target, '--advertise-addr', second.address],
     ...['--passphrase-file', passphrase],
   );
   t.is(await cluster.ok(second, 'service ls --format', '{{.Name}}'), 'web');
@@ -63,7 +143,7 @@ test.serial('a scheduled backup restores the cluster on a new host', async (t) =
 });
 
 test.serial('a volume can be transferred to another host as an archive', async (t) => {
-  const host = await cluster.add('h3');
+  const host = await cluster.add('h4');
   const inVolume = (volume: string, script: string) =>
     cluster.ok(host, `run --rm --pull never -v ${volume}:/data ${IMAGE} sh -c`, script);
   await inVolume('data', 'echo kept >/data/file; ln -s file /data/link; chmod 600 /data/file');

@@ -33,6 +33,9 @@ import { recommendationRoutes, usageRoutes } from '../../agent/api/recommend/rou
 import { type RelayedCall, relayedRoutes } from '../../agent/api/relay/relayed-routes.ts';
 import { taskRoutes } from '../../agent/api/relay/task-routes.ts';
 import { volumeRoutes, volumeRoutesOfNodes } from '../../agent/api/relay/volume-routes.ts';
+import { nodeVolumeRoutes } from '../../agent/api/volumes/node-routes.ts';
+import { readVolumeOverview } from '../../agent/api/volumes/overview.ts';
+import { volumeRestoreRoutes } from '../../agent/api/volumes/restore-route.ts';
 import { FetchedContexts } from '../../agent/builder/context/io/fetched-contexts.ts';
 import { spdxDocument } from '../../agent/builder/sbom/spdx.ts';
 import type { Inventory } from '../../agent/builder/sbom/types.ts';
@@ -51,7 +54,9 @@ import { Lifecycle } from '../../agent/containers/standalone/lifecycle.ts';
 import type { UsageProfiles } from '../../agent/containers/usage/recorder.ts';
 import { LocalVolumes } from '../../agent/containers/volume/io/local-volumes.ts';
 import { kernelMounter } from '../../agent/containers/volume/io/mounter.ts';
+import { PausedUsers } from '../../agent/containers/volume/io/paused-users.ts';
 import { VolumeArchives } from '../../agent/containers/volume/io/volume-archives.ts';
+import { VolumeUsage } from '../../agent/containers/volume/io/volume-usage.ts';
 import { FileTool } from '../../agent/host/file-tool/io/file-tool.ts';
 import type { FoundImage } from '../../agent/image/found-image.ts';
 import { ImageTrust } from '../../agent/image/trust/image-trust.ts';
@@ -313,6 +318,13 @@ export class EngineHost {
       health: this.health,
       networks: this.networks,
       volumes,
+      volumeUsage: new VolumeUsage({ volumes, runtime: this.runtime, clock: systemClock }),
+      volumeOverview: (call, clusterOnly) =>
+        readVolumeOverview(
+          { ...deps, hosts: relay.hosts, hostname: this.self.description?.hostname ?? '' },
+          call,
+          clusterOnly,
+        ),
       volumeArchives: new VolumeArchives({ directory: join(folder, 'volumes'), volumes, tool }),
       volumeClaims: this.volumeClaims,
       files: new ContainerFiles({
@@ -350,7 +362,14 @@ export class EngineHost {
       random: systemRandom,
       log: silentLog,
     };
-    const farRoutes = engineRoutes({
+    const pausedUsers = (runtime: EngineDeps['runtime']) =>
+      new PausedUsers({
+        runtime,
+        marker: join(folder, 'paused'),
+        clock: systemClock,
+        log: silentLog,
+      });
+    const farDeps: EngineDeps = {
       ...deps,
       runtime: this.farRuntime,
       volumes: farVolumes,
@@ -359,8 +378,15 @@ export class EngineHost {
         volumes: farVolumes,
         tool,
       }),
-    });
+      volumeUsage: new VolumeUsage({
+        volumes: farVolumes,
+        runtime: this.farRuntime,
+        clock: systemClock,
+      }),
+    };
+    const farRoutes = engineRoutes(farDeps);
     const far = engineDispatch([
+      ...nodeVolumeRoutes({ ...farDeps, pausedUsers: pausedUsers(this.farRuntime) }),
       ...taskRoutes(farRoutes, this.farRuntime),
       ...volumeRoutes(farRoutes),
       ...usageRoutes({ profiles: () => this.usage.far }),
@@ -375,6 +401,7 @@ export class EngineHost {
     const served = [
       ...relayedRoutes(routes, { ...relay, runtime, log: silentLog }),
       ...volumeRoutesOfNodes(routes, relay),
+      ...volumeRestoreRoutes({ ...deps, ...relay, pausedUsers: pausedUsers(runtime) }),
       ...recommendationRoutes({ ...relay, ...deps, usage: { profiles: () => this.usage.own } }),
     ];
     this.routePatterns = served.map(([pattern]) => pattern);

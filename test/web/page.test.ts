@@ -18,6 +18,7 @@ import { BROWSER_WITHIN_MS, openBrowser } from '../support/browser.ts';
 import { createCrashedService } from '../support/crashed-service.ts';
 import { EngineHost } from '../support/engine-host.ts';
 import { measuredTraffic, routeSample } from '../support/traffic.ts';
+import { provision, publishOn } from '../support/volumes.ts';
 
 type Context = {
   host: EngineHost;
@@ -440,3 +441,25 @@ function replicas(host: EngineHost): unknown {
   const mode = serviceNamed(host, 'web')?.spec?.mode;
   return mode?.$case === 'replicated' ? mode.value.replicas : undefined;
 }
+
+test.serial('the volumes page shows local and cluster volumes with their health', async (t) => {
+  const { host, engine, page, server } = t.context;
+  await engine.post('/volumes/create', { Name: 'cache' });
+  await engine.post('/volumes/create', {
+    Name: 'files',
+    Driver: 'disk',
+    ClusterVolumeSpec: {
+      AccessMode: { MountVolume: {} },
+      CapacityRange: { RequiredBytes: 2 ** 30 },
+    },
+  });
+  await provision(host, 'files', { problem: MARKUP });
+  await publishOn(host, 'files', host.self.id);
+  await page.goto(`${new URL(server.url).origin}/#volumes`);
+  await row(page, 'volumes', 'files').getByText(`degraded: ${MARKUP}`).waitFor();
+  t.regex((await row(page, 'volumes', 'files').textContent()) ?? '', /1GiB/);
+  await page.screenshot({ path: '/tmp/ops-page.png' });
+  await row(page, 'volumes', 'cache').getByRole('button').click();
+  await page.getByRole('button', { name: 'Remove', exact: true }).click();
+  await row(page, 'volumes', 'cache').waitFor({ state: 'detached' });
+});

@@ -1,5 +1,6 @@
 import { removeStack } from '../../shared/compose/apply.ts';
 import type { NodeJson, ServiceJson } from '../../shared/docker/api/swarm.ts';
+import type { VolumeRowJson } from '../../shared/docker/api/volume-overview.ts';
 import { type Action, scaledTo, tasksText, withForceUpdate } from '../actions.ts';
 import type { NodeRow, ServiceRow } from '../model.ts';
 import type { ObjectRow } from '../objects.ts';
@@ -77,7 +78,7 @@ export function removeService({ id, name, running }: ServiceRow): Action {
 
 const PATHS = { secret: 'secrets', config: 'configs' } as const;
 
-export function removeObject(page: 'networks' | 'volumes' | 'secrets', row: ObjectRow): Action {
+export function removeObject(page: 'networks' | 'secrets', row: ObjectRow): Action {
   const path = page === 'secrets' ? PATHS[row.kind as keyof typeof PATHS] : page;
   const dataWarning = page === 'networks' ? '' : ' Its data will be permanently deleted.';
   return {
@@ -86,6 +87,20 @@ export function removeObject(page: 'networks' | 'volumes' | 'secrets', row: Obje
     button: 'Remove',
     isDanger: true,
     run: () => remove(`${path}/${encodeURIComponent(row.id)}`),
+  };
+}
+
+/** `nodeId` is the node that serves the API. */
+export function removeVolume({ ID, Name, Nodes }: VolumeRowJson, nodeId: string): Action {
+  const node = ID === '' ? Nodes[0] : undefined;
+  const host = node === undefined || node.ID === nodeId ? '' : `nodes/${node.ID}/`;
+  return {
+    title: node === undefined ? `Remove ${Name}` : `Remove ${Name} from ${node.Hostname}`,
+    effect: () =>
+      'It can only be removed if it is not in use. Its data will be permanently deleted.',
+    button: 'Remove',
+    isDanger: true,
+    run: () => remove(`${host}volumes/${ID || `${encodeURIComponent(Name)}?local=1`}`),
   };
 }
 

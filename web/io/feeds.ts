@@ -1,11 +1,11 @@
 import type { ContainerJson } from '../../shared/docker/api/container.ts';
-import type { EventJson, NetworkJson, VolumeJson } from '../../shared/docker/api/engine.ts';
+import type { EventJson, NetworkJson } from '../../shared/docker/api/engine.ts';
 import type { AutoscalingJson, NodeLoadJson } from '../../shared/docker/api/extensions.ts';
 import type { FileJson, NodeJson, ServiceJson } from '../../shared/docker/api/swarm.ts';
 import { type EventRow, eventRow } from '../events.ts';
 import { type LogLine, LogReader } from '../log-frames.ts';
 import { type Cluster, clusterOf } from '../model.ts';
-import { containerRows, fileRows, networkRows, type ObjectRow, volumeRows } from '../objects.ts';
+import { containerRows, fileRows, networkRows, type ObjectRow } from '../objects.ts';
 import { ApiError, filtersQuery, get, stream } from './api.ts';
 import { pause, poll, untilVisible } from './poll.ts';
 import { fetchTaskSummary } from './tasks.ts';
@@ -112,15 +112,11 @@ export function watchValue<T>(
 
 const READERS: Readonly<
   Record<
-    'networks' | 'volumes' | 'secrets' | 'containers',
+    'networks' | 'secrets' | 'containers',
     (signal: AbortSignal) => Promise<readonly ObjectRow[]>
   >
 > = {
   networks: async (signal) => networkRows(await get<NetworkJson[]>('networks', signal)),
-  volumes: async (signal) => {
-    const value = await get<{ Volumes: VolumeJson[] | null }>('volumes', signal);
-    return volumeRows(value.Volumes ?? []);
-  },
   secrets: async (signal) => {
     const [secrets, configs] = await Promise.all([
       get<FileJson[]>('secrets', signal),

@@ -25,6 +25,7 @@ import { TaskTable } from './task-table.ts';
 
 const Editor = lazy(async () => (await import('./editor.ts')).Editor);
 const HttpRoutes = lazy(async () => (await import('./http-routes.ts')).HttpRoutes);
+const Volumes = lazy(async () => (await import('./volumes.ts')).Volumes);
 const NewService = lazy(async () => (await import('./new-service.ts')).NewService);
 
 export function App() {
@@ -140,6 +141,8 @@ function Page({ route, shared, scaled, events }: PageProps) {
       return h(TaskTable, { shared });
     case 'nodes':
       return h(Nodes, { shared });
+    case 'volumes':
+      return h(Volumes, { shared });
     case 'events':
       return h(Events, { shared, events });
     default:

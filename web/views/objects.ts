@@ -8,13 +8,12 @@ import { List } from './list.ts';
 import { matches } from './overview.ts';
 import { ActionButton, Age, Panel, StatusDot, type ViewContext } from './parts.ts';
 
-export type ObjectPage = 'networks' | 'volumes' | 'secrets' | 'containers';
+export type ObjectPage = 'networks' | 'secrets' | 'containers';
 
 type PageLabels = Readonly<{ title: string; empty: string; isLocal: boolean }>;
 
 const PAGE_LABELS: Readonly<Record<ObjectPage, PageLabels>> = {
   networks: { title: 'Networks', empty: 'No networks.', isLocal: false },
-  volumes: { title: 'Volumes', empty: 'No volumes on this host.', isLocal: true },
   secrets: { title: 'Secrets and configs', empty: 'No secrets or configs.', isLocal: false },
   containers: {
     title: 'Standalone containers',
@@ -23,7 +22,7 @@ const PAGE_LABELS: Readonly<Record<ObjectPage, PageLabels>> = {
   },
 };
 
-/** The list page for networks, volumes, secrets and configs, or containers. */
+/** The list page for networks, secrets and configs, or containers. */
 export function Objects({
   shared,
   page,
@@ -50,7 +49,7 @@ export function Objects({
         ? undefined
         : 'Your user needs the host access permission (--use-hosts)';
     }
-    const kind = page === 'networks' ? 'network' : page === 'volumes' ? 'volume' : row.kind;
+    const kind = page === 'networks' ? 'network' : row.kind;
     return changeDeniedReason(session.caller, kind as 'network', row);
   };
   const remove = (row: ObjectRow) =>

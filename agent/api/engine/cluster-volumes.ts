@@ -29,6 +29,18 @@ export async function listClusterVolumes(deps: ClusterVolumeDeps, call: Call) {
   return found ?? [];
 }
 
+/** Returns the nodes, and the cluster volumes and claims that the caller can see. Returns undefined on a worker. */
+export function readClusterVolumes(deps: ClusterVolumeDeps, call: Call) {
+  return read(deps, call, async (control, signal) => {
+    const [volumes, claims, nodes] = await Promise.all([
+      control.list('volume', {}, signal),
+      control.list('claim', {}, signal),
+      control.list('node', {}, signal),
+    ]);
+    return { volumes: volumes.objects, claims: claims.objects, nodes: nodes.objects };
+  });
+}
+
 /** Returns a cluster volume by name or id, or undefined if there is none or this host is not a manager. */
 export function findClusterVolume(
   deps: ClusterVolumeDeps,

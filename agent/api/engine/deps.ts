@@ -1,5 +1,6 @@
 import type { Caller } from '../../../shared/access/caller.ts';
 import type { Clock } from '../../../shared/clock.ts';
+import type { VolumeOverviewJson } from '../../../shared/docker/api/volume-overview.ts';
 import type { Metric } from '../../../shared/gen/shoal/v1/control.ts';
 import type { Log } from '../../../shared/log.ts';
 import type { NamedHostRoutes } from '../../../shared/model/network/host-routes.ts';
@@ -16,6 +17,7 @@ import type { PortLink, Runtime } from '../../containers/runtime/types.ts';
 import type { StandaloneContainers } from '../../containers/standalone/containers.ts';
 import type { Lifecycle } from '../../containers/standalone/lifecycle.ts';
 import type { VolumeArchives } from '../../containers/volume/io/volume-archives.ts';
+import type { VolumeUsage } from '../../containers/volume/io/volume-usage.ts';
 import type { Volumes } from '../../containers/volume/types.ts';
 import type { ImageTrust } from '../../image/trust/image-trust.ts';
 import type { Images } from '../../image/types.ts';
@@ -24,6 +26,7 @@ import type { UserAdministration } from '../access/user-administration.ts';
 import type { SessionInputs } from '../buildkit/session-inputs.ts';
 import type { Sessions } from '../buildkit/sessions.ts';
 import type { HostCheck } from '../doctor/types.ts';
+import type { Call } from '../http/http.ts';
 import type { ControlAccess } from './control-access.ts';
 import type { HostFacts, Membership, ProcessTable } from './types.ts';
 
@@ -52,7 +55,13 @@ export type EngineDeps = Readonly<{
   /** Starts and stops containers. */
   lifecycle: Lifecycle;
   volumes: Volumes;
-  volumeArchives: Pick<VolumeArchives, 'pack' | 'restore' | 'state'>;
+  volumeArchives: Pick<
+    VolumeArchives,
+    'pack' | 'packMounted' | 'restore' | 'restoreMounted' | 'state'
+  >;
+  volumeUsage: Pick<VolumeUsage, 'report'>;
+  /** Returns the volumes of all nodes that the caller can see. */
+  volumeOverview(call: Call, clusterOnly: boolean): Promise<VolumeOverviewJson>;
   volumeClaims: VolumeClaims;
   files: ContainerFiles;
   /** Networks local to this host. They are available with or without a cluster. */

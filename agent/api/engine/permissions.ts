@@ -82,6 +82,7 @@ export const UNRESTRICTED_ROUTES: ReadonlySet<string> = new Set([
   'DELETE /networks/{id}',
   // The same applies to cluster volumes and local volumes.
   'GET /volumes',
+  'GET /cluster/volumes',
   'POST /volumes/create',
   'GET /volumes/{name}',
   'PUT /volumes/{name}',

@@ -90,7 +90,7 @@ export class BackupReader {
         throw damaged('an encrypted segment is missing');
       const sealed = await readAt(this.#file, at, length);
       at += length;
-      const open = (by: Uint8Array) => this.#open(by, segment, isLast, sealed);
+      const open = (by: Uint8Array) => openSegment(this.#preamble, by, segment, isLast, sealed);
       let message: Buffer | undefined;
       if (key === undefined) {
         for (const passphrase of passphrases) {
@@ -106,19 +106,6 @@ export class BackupReader {
       yield message;
     }
     if (at !== this.#end) throw damaged('there is unexpected data after the last segment');
-  }
-
-  /** Decrypts a segment. Returns undefined if the key is wrong or the segment was modified. */
-  #open(key: Uint8Array, segment: number, isLast: boolean, sealed: Buffer): Buffer | undefined {
-    const decipher = createDecipheriv(BACKUP_CIPHER, key, nonceOf(segment));
-    decipher.setAAD(associatedData(this.#preamble, isLast));
-    decipher.setAuthTag(sealed.subarray(-TAG_BYTES));
-    const content = decipher.update(sealed.subarray(0, -TAG_BYTES));
-    try {
-      return Buffer.concat([content, decipher.final()]);
-    } catch {
-      return undefined;
-    }
   }
 
   close(): Promise<void> {
@@ -146,4 +133,23 @@ async function readAt(file: FileHandle, at: number, length: number): Promise<Buf
     done += bytesRead;
   }
   return buffer;
+}
+
+/** Decrypts a segment. Returns undefined if the key is wrong or the segment was modified. */
+export function openSegment(
+  preamble: Uint8Array,
+  key: Uint8Array,
+  segment: number,
+  isLast: boolean,
+  sealed: Buffer,
+): Buffer | undefined {
+  const decipher = createDecipheriv(BACKUP_CIPHER, key, nonceOf(segment));
+  decipher.setAAD(associatedData(preamble, isLast));
+  decipher.setAuthTag(sealed.subarray(-TAG_BYTES));
+  const content = decipher.update(sealed.subarray(0, -TAG_BYTES));
+  try {
+    return Buffer.concat([content, decipher.final()]);
+  } catch {
+    return undefined;
+  }
 }

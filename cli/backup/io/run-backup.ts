@@ -15,7 +15,8 @@ export async function runBackup(engine: Engine, path: string): Promise<BackupJso
   for (;;) {
     const found = await engine.get<BackupJson>(path);
     if (found.Status.Requests >= Requests) {
-      if (found.Status.Error !== '') throw new Error(found.Status.Error);
+      if (found.Status.Error !== '')
+        throw new Error([found.Status.Error, ...(found.Status.Volumes?.Errors ?? [])].join('\n'));
       return found;
     }
     if (Date.now() > endMs)

@@ -71,6 +71,49 @@ export const VOLUMES: Section = {
     }),
   },
   operations: {
+    'GET /cluster/volumes': {
+      id: 'VolumeOverview',
+      summary: 'List the volumes of all nodes with their usage and health',
+      description:
+        'Local and plugin volumes require the hosts permission. A host that is not a manager lists only its own volumes.',
+      role: 'viewer',
+      isScoped: true,
+      query: { 'cluster?': boolean('List only cluster volumes.') },
+      responses: returns(
+        'The volumes.',
+        object({
+          NodeID: string('The node that responded.'),
+          Volumes: array(
+            object({
+              ID: string('Empty for a volume that belongs to one host.'),
+              Name: string(),
+              Driver: string(),
+              Labels: stringMap(),
+              Nodes: array(
+                object({
+                  ID: string(),
+                  Hostname: string(),
+                  Role: string('`local`, `attached`, `primary` or `copy`.'),
+                }),
+              ),
+              'SizeBytes?': integer(),
+              'UsedBytes?': integer(),
+              'FreeBytes?': integer(),
+              Health: string('`healthy`, `degraded`, `waiting`, `creating` or `removing`.'),
+              Message: string('The reason for the health.'),
+            }),
+          ),
+          Warnings: array(string(), 'The nodes and plugins that did not respond.'),
+        }),
+      ),
+    },
+    'POST /cluster/volumes/{name}/archive': {
+      id: 'ClusterVolumeImport',
+      summary: 'Restore a tar archive into an empty cluster volume',
+      description: 'A running task must have the volume mounted. The archive can be compressed.',
+      body: { type: TAR },
+      responses: DONE,
+    },
     ...ON_THIS_HOST,
     'DELETE /volumes/{name}': {
       ...REMOVE,

@@ -33,6 +33,26 @@ export class DirectoryStore implements BackupStore {
     });
   }
 
+  async putStream(
+    name: string,
+    parts: AsyncIterable<Uint8Array>,
+    signal: AbortSignal,
+  ): Promise<number> {
+    // An error of the source is not an error of the directory.
+    let failure: unknown;
+    async function* source(): AsyncGenerator<Uint8Array> {
+      try {
+        yield* parts;
+      } catch (error) {
+        failure = error;
+        throw error;
+      }
+    }
+    return await this.put(name, source(), signal).catch((error: unknown) => {
+      throw failure ?? error;
+    });
+  }
+
   async list(start: string): Promise<string[]> {
     return await this.#withPathInError(async () =>
       (await readdir(this.#path)).filter((name) => name.startsWith(start)),

@@ -1,19 +1,29 @@
 import { createHash } from 'node:crypto';
 import { createReadStream } from 'node:fs';
 import { open, rm } from 'node:fs/promises';
-import type { Clock } from '../../../shared/clock.ts';
+import { Readable } from 'node:stream';
+import { setImmediate } from 'node:timers/promises';
+import { addressOf } from '../../../shared/address.ts';
+import { type BackupTarget, s3Location } from '../../../shared/backups/backup-target.ts';
+import { s3Keys } from '../../../shared/backups/s3-keys.ts';
+import {
+  elementsOf,
+  errorText,
+  isLocked,
+  listKeys,
+  type S3Query,
+  type S3Response,
+} from '../../../shared/backups/s3-responses.ts';
+import { type Clock, sleep } from '../../../shared/clock.ts';
 import { ShoalError } from '../../../shared/errors.ts';
 import { SourceAuth } from '../../../shared/gen/shoal/v1/autoscale.ts';
 import { EMPTY_HASH, signed } from '../../../shared/io/aws-signature.ts';
-import { fetchText } from '../../../shared/io/http-request.ts';
-import { addressOf } from '../../model/address.ts';
-import type { BackupTarget } from '../../model/backup-target.ts';
-import { s3Keys } from '../../model/s3-keys.ts';
+import { readLimited, sendRequest } from '../../../shared/io/http-request.ts';
 import type { Credentials } from '../../outbound/credentials.ts';
 import type { Dialer } from '../../outbound/io/dialer.ts';
 import { httpRoute, statusError } from '../../outbound/io/http.ts';
 import type { BackupStore, StoreSecrets } from '../backup-store.ts';
-import { errorText, isLocked, listKeys, type S3Query, type S3Response } from '../s3-responses.ts';
+import { completionXml, uploadParts } from '../multipart.ts';
 
 export type S3Deps = Readonly<{
   dialer: Dialer;
@@ -25,7 +35,12 @@ export type S3Deps = Readonly<{
 }>;
 
 /** `hash` is the SHA-256 in hex, and `md5` is the value of the Content-MD5 header. */
-type Body = Readonly<{ path: string; length: number; hash: string; md5: string }>;
+type Body = Readonly<{
+  read(): AsyncIterable<Uint8Array>;
+  length: number;
+  hash: string;
+  md5: string;
+}>;
 type S3Request = Readonly<{
   method: string;
   key?: string;
@@ -36,6 +51,10 @@ type S3Request = Readonly<{
 }>;
 
 const TIMEOUTS = { responseMs: 60_000, idleMs: 60_000 };
+const ABORT_TIMEOUT_MS = 5_000;
+const PART_ATTEMPTS = 3;
+const PART_RETRY_MS = 500;
+const HASH_SLICE_BYTES = 1 << 20;
 const MAX_RESPONSE_BYTES = 4 << 20;
 
 /** A bucket of an S3-compatible store. */
@@ -70,11 +89,72 @@ export class S3Store implements BackupStore {
       } finally {
         await file.close();
       }
-      const body = { path, length, hash: hash.digest('hex'), md5: md5.digest('base64') };
+      const body = {
+        read: () => createReadStream(path),
+        length,
+        hash: hash.digest('hex'),
+        md5: md5.digest('base64'),
+      };
       await this.#request({ method: 'PUT', key: `${this.#target.prefix}${name}`, body }, signal);
       return length;
     } finally {
       await rm(path, { force: true });
+    }
+  }
+
+  async putStream(
+    name: string,
+    parts: AsyncIterable<Uint8Array>,
+    signal: AbortSignal,
+  ): Promise<number> {
+    const key = `${this.#target.prefix}${name}`;
+    const started = await this.#request({ method: 'POST', key, query: { uploads: '' } }, signal);
+    const [uploadId] = elementsOf(started.text, 'UploadId');
+    if (uploadId === undefined)
+      throw new ShoalError('unavailable', 'the S3 store did not start a multipart upload');
+    try {
+      const etags: string[] = [];
+      let length = 0;
+      for await (const part of uploadParts(parts)) {
+        const query = { partNumber: String(etags.length + 1), uploadId };
+        etags.push(
+          (await this.#sendPart({ method: 'PUT', key, query, body: await bodyOf(part) }, signal))
+            .etag,
+        );
+        length += part.length;
+      }
+      const body = await bodyOf(Buffer.from(completionXml(etags)));
+      const completed = await this.#request(
+        { method: 'POST', key, query: { uploadId }, body },
+        signal,
+      );
+      // S3 sends the status 200 before it knows the result, so only the body shows a failure.
+      if (!completed.text.includes('<CompleteMultipartUploadResult')) {
+        throw new ShoalError(
+          'unavailable',
+          `the S3 store did not complete the upload (${elementsOf(completed.text, 'Code')[0]?.slice(0, 50) ?? 'no reason'})`,
+        );
+      }
+      return length;
+    } catch (error) {
+      // The upload's own error is the one to report. The guide recommends a lifecycle rule for leftover parts.
+      await this.#request(
+        { method: 'DELETE', key, query: { uploadId } },
+        AbortSignal.timeout(ABORT_TIMEOUT_MS),
+      ).catch(() => undefined);
+      throw error;
+    }
+  }
+
+  /** Retries a part, because one failed request among thousands would otherwise fail a large backup. */
+  async #sendPart(request: S3Request, signal: AbortSignal) {
+    for (let attempt = 1; ; attempt++) {
+      try {
+        return await this.#request(request, signal);
+      } catch (error) {
+        if (attempt === PART_ATTEMPTS) throw error;
+        await sleep(this.#deps.clock, attempt * PART_RETRY_MS, signal);
+      }
     }
   }
 
@@ -98,16 +178,10 @@ export class S3Store implements BackupStore {
   async #request(
     { method, key, query = {}, body, tolerates }: S3Request,
     signal: AbortSignal,
-  ): Promise<S3Response> {
+  ): Promise<S3Response & Readonly<{ etag: string }>> {
     const { dialer, clock } = this.#deps;
-    const { endpoint, region, bucket, virtualHosted } = this.#target;
-    const url = new URL(endpoint);
-    if (virtualHosted && !url.hostname.startsWith(`${bucket}.`)) {
-      url.hostname = `${bucket}.${url.hostname}`;
-    }
-    // A host name without dots, such as a service name, has no DNS records of the form BUCKET.HOST, so connect to the
-    // host itself.
-    const address = addressOf(endpoint.hostname.includes('.') ? url : endpoint);
+    const { endpoint, region } = this.#target;
+    const { url, address, path } = s3Location(this.#target, key);
     let known: Credentials | undefined;
     try {
       const { caSecret, credentialsSecret, credentialsProfile } = this.#secrets;
@@ -118,12 +192,11 @@ export class S3Store implements BackupStore {
         password: keys.secret,
         token: keys.sessionToken,
       };
-      const segments = [...(virtualHosted ? [] : [bucket]), ...(key === undefined ? [] : [key])];
       const request = {
         service: 's3',
         method,
         host: url.host,
-        path: `/${segments.join('/')}`,
+        path,
         query,
         headers: body === undefined ? {} : { 'content-md5': body.md5 },
         bodyHash: body?.hash ?? EMPTY_HASH,
@@ -131,18 +204,17 @@ export class S3Store implements BackupStore {
       };
       const { target, headers } = signed(request, region, keys);
       const dial = { ...(await dialer.resolve(address)), serverName: addressOf(url).host };
-      const response = await fetchText(
-        {
-          ...httpRoute(endpoint.protocol === 'https:', dial, known),
-          method,
-          path: target,
-          headers: { ...headers, 'content-length': body?.length ?? 0, 'user-agent': 'shoal' },
-          body: body && (() => createReadStream(body.path)),
-          signal,
-          timeouts: TIMEOUTS,
-        },
-        MAX_RESPONSE_BYTES,
-      );
+      const reply = await sendRequest({
+        ...httpRoute(endpoint.protocol === 'https:', dial, known),
+        method,
+        path: target,
+        headers: { ...headers, 'content-length': body?.length ?? 0, 'user-agent': 'shoal' },
+        body: body?.read,
+        signal,
+        timeouts: TIMEOUTS,
+      });
+      const text = (await readLimited(reply.body, MAX_RESPONSE_BYTES)).toString();
+      const response = { status: reply.status, text, etag: reply.headers.etag ?? '' };
       const isOk = response.status >= 200 && response.status <= 299;
       if (isOk || tolerates?.(response)) return response;
       throw responseError(response);
@@ -161,4 +233,21 @@ export class S3Store implements BackupStore {
 function responseError(response: S3Response): ShoalError {
   const reason = errorText(response);
   return statusError(response.status, reason === '' ? '' : ` (${reason.slice(0, 300)})`);
+}
+
+/** Hashes in slices, so that a large part does not delay the manager's other work. */
+async function bodyOf(data: Buffer): Promise<Body> {
+  const [hash, md5] = [createHash('sha256'), createHash('md5')];
+  for (let at = 0; at < data.length; at += HASH_SLICE_BYTES) {
+    const slice = data.subarray(at, at + HASH_SLICE_BYTES);
+    hash.update(slice);
+    md5.update(slice);
+    await setImmediate();
+  }
+  return {
+    read: () => Readable.from([data]),
+    length: data.length,
+    hash: hash.digest('hex'),
+    md5: md5.digest('base64'),
+  };
 }

@@ -1,11 +1,5 @@
 // Rules for the managers' outbound connections (metric sources, event sinks and backups), and for the secrets that they use.
-import { isShoalError } from '../../../shared/errors.ts';
-import type { AutoscaleMetric, SourceAuth } from '../../../shared/gen/shoal/v1/autoscale.ts';
-import { Service, type ServiceSpec } from '../../../shared/gen/shoal/v1/objects.ts';
-import { SIGN_IN_LABEL, STACK_LABEL } from '../../../shared/labels/names.ts';
-import { specInLabels } from '../../../shared/model/autoscale/labels.ts';
-import { parseProvider } from '../../access/provider.ts';
-import { isSink, parseSink, type SinkSettings } from '../../events/settings.ts';
+
 import {
   type Address,
   addressOf,
@@ -13,7 +7,14 @@ import {
   parseHttpUrl,
   parseNatsUrls,
   parseRedisAddresses,
-} from '../../model/address.ts';
+} from '../../../shared/address.ts';
+import { isShoalError } from '../../../shared/errors.ts';
+import type { AutoscaleMetric, SourceAuth } from '../../../shared/gen/shoal/v1/autoscale.ts';
+import { Service, type ServiceSpec } from '../../../shared/gen/shoal/v1/objects.ts';
+import { SIGN_IN_LABEL, STACK_LABEL } from '../../../shared/labels/names.ts';
+import { specInLabels } from '../../../shared/model/autoscale/labels.ts';
+import { parseProvider } from '../../access/provider.ts';
+import { isSink, parseSink, type SinkSettings } from '../../events/settings.ts';
 import { resolveAddress, type ServiceLookup } from '../../outbound/resolve.ts';
 import type { ReadView } from '../../store/types.ts';
 import { hasScopePrefix } from './other-teams.ts';

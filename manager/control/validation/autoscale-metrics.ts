@@ -1,3 +1,4 @@
+import { parseHttpUrl, parseNatsUrls, parseRedisAddresses } from '../../../shared/address.ts';
 import { msToNs } from '../../../shared/docker/units.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import type {
@@ -9,7 +10,6 @@ import type { Resources, ServiceSpec } from '../../../shared/gen/shoal/v1/object
 import { metricName, withAutoscaleDefaults } from '../../../shared/model/autoscale/autoscale.ts';
 import { metricKey } from '../../../shared/model/autoscale/settings-of.ts';
 import { routeErrors, routesOf } from '../../../shared/model/http/routes.ts';
-import { parseHttpUrl, parseNatsUrls, parseRedisAddresses } from '../../model/address.ts';
 import { parseJsonPath } from '../../model/json-path.ts';
 import {
   type AutoscaleErrors,

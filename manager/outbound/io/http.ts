@@ -1,6 +1,7 @@
 // HTTP requests to external systems. They go directly to the resolved address, never through a proxy, and redirects
 // are not followed. Callers set the Host header, because it can differ from the resolved address.
 import type { Agent, OutgoingHttpHeaders } from 'node:http';
+import type { Dial } from '../../../shared/address.ts';
 import { ShoalError } from '../../../shared/errors.ts';
 import {
   type BufferedResponse,
@@ -8,7 +9,6 @@ import {
   fetchText,
   type HttpRoute,
 } from '../../../shared/io/http-request.ts';
-import type { Dial } from '../../model/address.ts';
 import type { Credentials } from '../credentials.ts';
 import { tlsOptions } from './tls.ts';
 

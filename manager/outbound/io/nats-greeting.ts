@@ -1,6 +1,6 @@
 import { connect } from 'node:net';
+import type { Address } from '../../../shared/address.ts';
 import { ShoalError } from '../../../shared/errors.ts';
-import type { Address } from '../../model/address.ts';
 
 /** Maximum size of the INFO line, which lists every server of a cluster. */
 const MAX_GREETING_BYTES = 256 * 1024;

@@ -1,7 +1,7 @@
 import type { Authenticator, ConnectionOptions, NatsConnection } from '@nats-io/transport-node';
+import type { Dial, Server } from '../../../shared/address.ts';
 import { ShoalError } from '../../../shared/errors.ts';
 import { joinHostPort } from '../../../shared/model/network/host-port.ts';
-import type { Dial, Server } from '../../model/address.ts';
 import type { Credentials } from '../credentials.ts';
 import { readGreeting } from './nats-greeting.ts';
 import { tlsOptions } from './tls.ts';

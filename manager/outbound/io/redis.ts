@@ -1,6 +1,6 @@
 import type { Redis } from 'ioredis';
+import type { Dial } from '../../../shared/address.ts';
 import { isShoalError, messageOf, ShoalError } from '../../../shared/errors.ts';
-import type { Dial } from '../../model/address.ts';
 import type { Credentials } from '../credentials.ts';
 import { tlsOptions } from './tls.ts';
 

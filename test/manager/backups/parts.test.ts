@@ -1,8 +1,8 @@
 import test from 'ava';
 import { nextBackup, RETRY_MS } from '../../../manager/backups/due.ts';
-import { backupName, expired } from '../../../manager/backups/names.ts';
-import { backupPassphrase, backupTarget } from '../../../manager/model/backup-target.ts';
-import { s3Keys } from '../../../manager/model/s3-keys.ts';
+import { backupPassphrase, backupTarget } from '../../../shared/backups/backup-target.ts';
+import { backupName, expired } from '../../../shared/backups/names.ts';
+import { s3Keys } from '../../../shared/backups/s3-keys.ts';
 import { BackupSchedule, BackupStatus } from '../../../shared/gen/shoal/v1/objects.ts';
 
 const at = (text: string) => Date.parse(`2026-05-${text}Z`);

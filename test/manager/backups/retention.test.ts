@@ -1,7 +1,7 @@
 import test from 'ava';
-import { backupName } from '../../../manager/backups/names.ts';
 import { applyRetention } from '../../../manager/backups/retention.ts';
-import { listKeys, type S3Query } from '../../../manager/backups/s3-responses.ts';
+import { backupName } from '../../../shared/backups/names.ts';
+import { listKeys, type S3Query } from '../../../shared/backups/s3-responses.ts';
 import fc from '../../support/properties.ts';
 
 const never = new AbortController().signal;

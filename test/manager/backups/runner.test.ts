@@ -61,6 +61,7 @@ test('the leader backs up on schedule, reports failures and removes old backups'
       log: silentLog,
       openStore: backupStoreOpener(store, clock, join(folder, 'partial')),
       seal: sealBackup,
+      getFromNode: () => Promise.reject(new Error('no volumes are selected')),
     },
     stop.signal,
   );

@@ -1,13 +1,14 @@
 import { createHash } from 'node:crypto';
-import { mkdtemp, readdir, rm } from 'node:fs/promises';
+import { mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import test, { type ExecutionContext } from 'ava';
+import { openSource } from '../../../cli/backup/io/backup-source.ts';
 import { backupStoreOpener } from '../../../manager/backups/io/open-store.ts';
-import { backupTarget } from '../../../manager/model/backup-target.ts';
+import { backupTarget } from '../../../shared/backups/backup-target.ts';
 import { BackupSchedule } from '../../../shared/gen/shoal/v1/objects.ts';
 import { EMPTY_HASH, signed } from '../../../shared/io/aws-signature.ts';
 import { systemClock } from '../../../shared/io/system.ts';
@@ -44,6 +45,8 @@ test('signed() produces the signature in the AWS example', (t) => {
 async function s3Server(t: ExecutionContext) {
   const objects = new Map<string, Buffer>();
   const hostedRequests: string[] = [];
+  /** The parts of the unfinished multipart uploads, by key. */
+  const uploads = new Map<string, Buffer[]>();
   const server = createServer(async (request, response) => {
     const body = await buffer(request);
     const url = new URL(request.url ?? '', 'http://s3');
@@ -56,7 +59,7 @@ async function s3Server(t: ExecutionContext) {
         host: request.headers.host ?? '',
         path: decodeURIComponent(url.pathname),
         query: Object.fromEntries(url.searchParams),
-        headers: request.method === 'PUT' ? { 'content-md5': md5 } : {},
+        headers: request.method === 'PUT' || body.length > 0 ? { 'content-md5': md5 } : {},
         bodyHash: createHash('sha256').update(body).digest('hex'),
         atMs: Date.parse(time.replace(/^(....)(..)(..T..)(..)/, '$1-$2-$3:$4:')),
       },
@@ -76,6 +79,24 @@ async function s3Server(t: ExecutionContext) {
     if (hosted.length > 0) hostedRequests.push(`${request.method} ${url.pathname}`);
     const key = rest.join('/');
     if (bucket !== 'shoal') refuse(404, 'NoSuchBucket', 'The bucket &quot;x&quot; does not exist');
+    else if (url.searchParams.has('uploads'))
+      response.end(uploads.set(key, []) && '<R><UploadId>a+b</UploadId></R>');
+    else if (url.searchParams.get('uploadId') === 'a+b') {
+      const sent = uploads.get(key) ?? [];
+      if (request.method === 'PUT') {
+        sent[Number(url.searchParams.get('partNumber')) - 1] = body;
+        response.setHeader('etag', `"${sent.length}"`).end();
+      } else if (request.method === 'DELETE') response.end(String(uploads.delete(key)));
+      else if (key === 'late-error' || !body.includes(`<ETag>"${sent.length}"</ETag>`))
+        refuse(200, 'InternalError', '');
+      else if (sent.slice(0, -1).some(({ length }) => length < 5 << 20))
+        refuse(400, 'EntityTooSmall', '');
+      else {
+        objects.set(key, Buffer.concat(sent));
+        uploads.delete(key);
+        response.end('<CompleteMultipartUploadResult/>');
+      }
+    } else if (request.method === 'GET' && objects.has(key)) response.end(objects.get(key));
     else if (request.method === 'PUT') response.end(objects.set(key, body) && '');
     else if (key === 'locked') refuse(403, 'AccessDenied', 'object protected by object lock');
     else if (key === 'denied') refuse(403, 'AccessDenied', 'Access Denied');
@@ -97,6 +118,7 @@ async function s3Server(t: ExecutionContext) {
   t.teardown(() => server.close());
   return {
     objects,
+    uploads,
     hostedRequests,
     endpoint: `http://127.0.0.1:${(server.address() as AddressInfo).port}`,
   };
@@ -176,4 +198,44 @@ test('an S3 store uploads, lists and removes backups, and reports the reason for
   await t.throwsAsync(files.put('half', broken(), never), { message: /went away/ });
   t.false(objects.has("of a&b's/half"));
   t.deepEqual(await readdir(folder), [], 'nothing is left on the host');
+});
+
+test('a stream is uploaded in parts, and the CLI lists and reads it', async (t) => {
+  const { open, folder, endpoint, uploads } = await setUp(t);
+  const texts = ['a'.repeat(5 << 20), 'b'.repeat(5 << 20), 'c'];
+  t.is(await open('s3://shoal/dir').putStream('shoal-v@h', parts(...texts), never), (10 << 20) + 1);
+  t.deepEqual([await readdir(folder), uploads.size], [[], 0]);
+  const credentialsFile = join(folder, 'keys');
+  await writeFile(credentialsFile, `${KEYS.id}:${KEYS.secret}`);
+  const options = {
+    target: 's3://shoal/dir',
+    endpoint,
+    region: 'eu-1',
+    virtualHosted: false,
+    credentialsProfile: '',
+    credentialsFile,
+    caFile: undefined,
+  };
+  const source = await openSource(options);
+  t.deepEqual(await source.list(), ['shoal-v@h']);
+  t.true((await buffer(await source.read('shoal-v@h'))).toString() === texts.join(''));
+  const denied = await t.throwsAsync((await openSource({ ...options, region: 'other' })).list(), {
+    message: /403/,
+  });
+  t.false(denied.message.includes(KEYS.secret));
+});
+
+test('a failed multipart upload is aborted and leaves no object', async (t) => {
+  const { open, objects, uploads } = await setUp(t);
+  async function* broken(): AsyncGenerator<Uint8Array> {
+    yield Buffer.alloc(9 << 20);
+    throw new Error('the node is gone');
+  }
+  await t.throwsAsync(open('s3://shoal').putStream('v', broken(), never), {
+    message: 'the node is gone',
+  });
+  await t.throwsAsync(open('s3://shoal').putStream('late-error', parts('a'), never), {
+    message: /InternalError/,
+  });
+  t.deepEqual([objects.size, uploads.size], [0, 0]);
 });

@@ -16,6 +16,7 @@ const CURRENT = { features: [...FEATURES], shoalVersion: '0.2.0' };
 test('every name that was ever announced is still announced', (t) => {
   const later = [
     's3-options',
+    'volume-backups',
     'provider-accounts',
     'extended-specs',
     'subnet-growth',
@@ -36,6 +37,7 @@ test('supports() accepts commit b03e9246 for the features that it has, and faa16
     [
       'provider-accounts',
       's3-options',
+      'volume-backups',
       'extended-specs',
       'route-certificates',
       'paced-sessions',

@@ -3,6 +3,7 @@ import {
   flag,
   int64,
   isObject,
+  maybe,
   sparse,
   struct,
   text,
@@ -16,6 +17,8 @@ import {
   type Cluster,
   type ClusterSpec,
   ImagePolicy,
+  type VolumeBackupSettings,
+  type VolumeBackupStatus,
 } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { DEFAULT_HOST_POOL } from '../../../../shared/model/cluster/host-pool.ts';
 import { ingressSettingsOf } from '../../../../shared/model/http/ingress-settings.ts';
@@ -49,6 +52,16 @@ export const scheduleJson = struct<Omit<BackupSchedule, 'requests'>>({
   caSecret: ['CASecret', text],
   keepCount: ['KeepCount', uint32],
   keepForMs: ['KeepForMs', int64],
+  volumes: [
+    'Volumes',
+    maybe(
+      struct<VolumeBackupSettings>({
+        selected: ['Selected', texts],
+        labeled: ['Labeled', flag],
+        maxPauseMs: ['MaxPauseMs', int64],
+      }),
+    ),
+  ],
 });
 
 export const statusJson = struct<BackupStatus>({
@@ -59,6 +72,16 @@ export const statusJson = struct<BackupStatus>({
   bytes: ['Bytes', int64],
   failedAtMs: ['FailedAtMs', int64],
   error: ['Error', text],
+  volumes: [
+    'Volumes',
+    maybe(
+      struct<VolumeBackupStatus>({
+        stored: ['Stored', uint32],
+        failed: ['Failed', uint32],
+        errors: ['Errors', texts],
+      }),
+    ),
+  ],
 });
 
 /**

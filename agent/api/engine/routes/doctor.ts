@@ -4,36 +4,46 @@ import { diskPressureFindings } from '../../doctor/disk-pressure.ts';
 import { warning } from '../../doctor/finding.ts';
 import { findings } from '../../doctor/findings.ts';
 import type { Finding } from '../../doctor/types.ts';
+import { volumeFindings } from '../../doctor/volume-findings.ts';
 import { json } from '../../http/http.ts';
 import type { Route } from '../../http/router.ts';
 import type { EngineDeps } from '../deps.ts';
 import type { ControlClient } from '../types.ts';
 import { withDeadline } from './common.ts';
 
-type Deps = Pick<EngineDeps, 'access' | 'clock' | 'disk' | 'examine'>;
+type Deps = Pick<EngineDeps, 'access' | 'clock' | 'disk' | 'examine' | 'volumeOverview'>;
 
 const TIMEOUT_MS = 20_000;
 const CERTIFICATES_TIMEOUT_MS = 5_000;
 
 /** Route for `shoal doctor`. Docker has no equivalent. */
-export function doctorRoutes({ access, clock, examine, disk }: Deps): Route[] {
+export function doctorRoutes({ access, clock, examine, disk, volumeOverview }: Deps): Route[] {
   return [
     [
       'GET /doctor',
-      async ({ caller, signal }) => {
-        const [check, ofCertificates] = await Promise.all([
+      async (call) => {
+        const { caller, signal } = call;
+        const [check, ...ofCluster] = await Promise.all([
           withDeadline(clock, TIMEOUT_MS, signal, examine),
           checkCertificates(access.controlIfManager(caller), clock, signal),
+          volumeOverview(call, true).then(volumeFindings, (error: unknown) => [
+            warning(
+              'volumes',
+              `cannot read the volumes: ${messageOf(error)}`,
+              'make sure that the manager is running',
+            ),
+          ]),
         ]);
         return json({
-          Findings: [...diskPressureFindings(disk.check()), ...findings(check, ofCertificates)].map(
-            ({ check, level, text, remedy }) => ({
-              Check: check,
-              Level: level,
-              Text: text,
-              Remedy: remedy,
-            }),
-          ),
+          Findings: [
+            ...diskPressureFindings(disk.check()),
+            ...findings(check, ofCluster.flat()),
+          ].map(({ check, level, text, remedy }) => ({
+            Check: check,
+            Level: level,
+            Text: text,
+            Remedy: remedy,
+          })),
         });
       },
     ],

@@ -2,6 +2,7 @@ import { messageOf } from '../../../../shared/errors.ts';
 import type { Metric } from '../../../../shared/gen/shoal/v1/control.ts';
 import { metricsText } from '../../../../shared/metrics.ts';
 import { diskMetrics } from '../../../containers/disk/metrics.ts';
+import { volumeSpaceMetrics } from '../../../containers/volume/metrics.ts';
 import type { Call, Reply } from '../../http/http.ts';
 import type { Route } from '../../http/router.ts';
 import type { EngineDeps } from '../deps.ts';
@@ -10,7 +11,16 @@ import { withDeadline } from './common.ts';
 
 type Deps = Pick<
   EngineDeps,
-  'access' | 'clock' | 'disk' | 'host' | 'images' | 'log' | 'membership' | 'ownMetrics' | 'runtime'
+  | 'access'
+  | 'clock'
+  | 'disk'
+  | 'host'
+  | 'images'
+  | 'log'
+  | 'membership'
+  | 'ownMetrics'
+  | 'runtime'
+  | 'volumeUsage'
 >;
 
 /** Must be shorter than Prometheus's default scrape timeout of 10 s. */
@@ -27,9 +37,10 @@ export function metricsRoutes(deps: Deps): Route[] {
 }
 
 async function metrics(deps: Deps, call: Call): Promise<Reply> {
-  const [containers, ofManager] = await Promise.all([
+  const [containers, ofManager, { mounted }] = await Promise.all([
     deps.runtime.list(),
     managerMetrics(deps, call),
+    deps.volumeUsage.report('mounted'),
   ]);
   const measured = await Promise.all(
     containers.map(async (container) => ({
@@ -41,6 +52,7 @@ async function metrics(deps: Deps, call: Call): Promise<Reply> {
     [
       ...hostMetrics(deps.host, deps.membership.localStatus(), measured),
       ...diskMetrics(deps.disk.check()),
+      ...volumeSpaceMetrics(mounted),
       ...deps.ownMetrics(),
       ...ofManager,
     ],

@@ -26,7 +26,10 @@ import { checkHostUse, usesHosts } from '../permissions.ts';
 import { createClusterVolume } from './cluster-volumes.ts';
 
 type Deps = ClusterVolumeDeps &
-  Pick<EngineDeps, 'events' | 'log' | 'runtime' | 'volumeArchives' | 'volumeClaims'>;
+  Pick<
+    EngineDeps,
+    'events' | 'log' | 'runtime' | 'volumeArchives' | 'volumeClaims' | 'volumeOverview'
+  >;
 
 const volumeCreate = struct<
   Pick<VolumeSpec, 'name' | 'driver' | 'labels' | 'driverOptions'> & {
@@ -44,6 +47,10 @@ const volumeCreate = struct<
 export function volumeRoutes(deps: Deps): Route[] {
   return [
     ['GET /volumes', (call) => list(deps, call)],
+    [
+      'GET /cluster/volumes',
+      async (call) => json(await deps.volumeOverview(call, isTrue(call.query.get('cluster')))),
+    ],
     ['POST /volumes/create', (call) => create(deps, call)],
     ['GET /volumes/{name}', (call) => inspect(deps, call)],
     ['DELETE /volumes/{name}', (call) => remove(deps, call)],

@@ -1,23 +1,16 @@
 import type { IncomingMessage } from 'node:http';
 import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
-import { connect, type TLSSocket } from 'node:tls';
+import type { TLSSocket } from 'node:tls';
 import { CLAIM_KEY, claimOf } from '../../../../shared/access/claim.ts';
-import { messageOf, ShoalError } from '../../../../shared/errors.ts';
+import { messageOf } from '../../../../shared/errors.ts';
 import type { TaskContainer } from '../../../../shared/gen/shoal/v1/control.ts';
 import { sendRequest } from '../../../../shared/io/http-request.ts';
 import type { IdentitySource } from '../../../../shared/pki/identity.ts';
-import { holderOf } from '../../../../shared/pki/roles.ts';
-import { parseTarget } from '../../../../shared/rpc/io/cluster-listener.ts';
-import { contextOptions } from '../../../../shared/rpc/io/credentials.ts';
+import { connectToNode, unreachable } from '../../../../shared/rpc/io/node-connection.ts';
 import { type Duplex, HttpError, RAW_STREAM, type Reply } from '../../http/http.ts';
-import { TASKS_PROTOCOL } from '../protocol.ts';
 import type { RelayedCall, TaskHosts } from '../relayed-routes.ts';
 
-/** The timeout is short because latency within a cluster is low. */
-const CONNECT_TIMEOUT_MS = 10_000;
-/** TCP keepalive detects a host that lost power without closing its connections. */
-const KEEP_ALIVE_AFTER_MS = 15_000;
 const PASSED_HEADERS = ['x-docker-container-path-stat'];
 
 /**
@@ -34,7 +27,7 @@ export class RemoteTaskHosts implements TaskHosts {
 
   async send(location: TaskContainer, call: RelayedCall): Promise<Reply> {
     call.signal.throwIfAborted(); // An aborted signal does not fire its event again.
-    const socket = await this.#connect(location, call.signal);
+    const socket = await connectToNode(this.#identity(), location, call.signal);
     const abort = () => socket.destroy();
     call.signal.addEventListener('abort', abort, { once: true });
     socket.once('close', () => call.signal.removeEventListener('abort', abort));
@@ -48,69 +41,6 @@ export class RemoteTaskHosts implements TaskHosts {
       throw unreachable(location, messageOf(error), error);
     }
   }
-
-  async #connect(location: TaskContainer, signal: AbortSignal): Promise<TLSSocket> {
-    const identity = this.#identity()?.current();
-    if (identity === undefined) throw unreachable(location, 'this host is not part of a cluster');
-    if (location.address === '') {
-      const why =
-        'the node is down, or runs Shoal 0.1.0, which might not accept requests from other nodes';
-      throw unreachable(location, why);
-    }
-    const socket = connect({
-      ...contextOptions(identity),
-      ...parseTarget(location.address),
-      ALPNProtocols: [TASKS_PROTOCOL, 'http/1.1'],
-      checkServerIdentity: (_name, { subject }) => {
-        const holder = holderOf(subject);
-        const isRight =
-          holder?.nodeId === location.nodeId && holder.clusterId === identity.holder.clusterId;
-        return isRight
-          ? undefined
-          : new Error(`a different node is listening at ${location.address}`);
-      },
-    });
-    const late = setTimeout(
-      () => socket.destroy(new Error(`no response within ${CONNECT_TIMEOUT_MS / 1_000} seconds`)),
-      CONNECT_TIMEOUT_MS,
-    );
-    try {
-      await waitForConnection(socket, signal);
-    } catch (error) {
-      socket.destroy();
-      signal.throwIfAborted();
-      throw unreachable(location, messageOf(error), error);
-    } finally {
-      clearTimeout(late);
-    }
-    if (socket.alpnProtocol !== TASKS_PROTOCOL) {
-      socket.destroy();
-      const why = `node ${location.nodeName} runs Shoal 0.1.0, and access to its containers from other nodes requires 0.2.0: upgrade it, or connect to its daemon directly`;
-      throw new ShoalError('unimplemented', why);
-    }
-    socket.setNoDelay(true);
-    socket.setKeepAlive(true, KEEP_ALIVE_AFTER_MS);
-    return socket;
-  }
-}
-
-function unreachable(location: TaskContainer, why: string, cause?: unknown): ShoalError {
-  const { nodeName, address } = location;
-  const at = address === '' ? '' : ` at ${address}`;
-  return new ShoalError('unavailable', `cannot reach node ${nodeName}${at}: ${why}`, { cause });
-}
-
-function waitForConnection(socket: TLSSocket, signal: AbortSignal): Promise<void> {
-  return new Promise((resolve, reject) => {
-    const abort = () => reject(signal.reason);
-    signal.addEventListener('abort', abort, { once: true });
-    // This listener also absorbs errors after the connection is established. The stream's reader reports those errors.
-    socket.on('error', reject);
-    socket.once('secureConnect', () => {
-      signal.removeEventListener('abort', abort);
-      resolve();
-    });
-  });
 }
 
 async function answerOf(socket: TLSSocket, call: RelayedCall): Promise<Reply> {

@@ -1,5 +1,5 @@
-import { lstat, mkdir, readdir, rename, rm, statfs } from 'node:fs/promises';
-import { join } from 'node:path';
+import { chmod, chown, lstat, mkdir, readdir, rename, rm, statfs } from 'node:fs/promises';
+import { basename, dirname, join } from 'node:path';
 import { isShoalError, messageOf, ShoalError } from '../../../../shared/errors.ts';
 import { syncDirectory } from '../../../../shared/io/disk-sync.ts';
 import { syncTree } from '../../../host/disk/io/tree-sync.ts';
@@ -33,6 +33,8 @@ export type VolumeState = Readonly<{
 /** The single top-level directory of an archive. Its entry preserves the owner and mode of the volume's root. */
 const TOP = 'data';
 const UNFINISHED = '.restore-';
+const STAGING = '.shoal-restore';
+const LOST_AND_FOUND = 'lost+found';
 
 /**
  * Exports and restores volumes as tar streams. The helper binary in `agent/host/file-tool` chroots into the volume
@@ -87,23 +89,13 @@ export class VolumeArchives {
     labels: Volume['labels'] = {},
   ): Promise<void> {
     checkVolumeName(name);
-    const { volumes, directory, tool } = this.#deps;
+    const { volumes, directory } = this.#deps;
     if (this.#restoring.has(name)) throw restoreError(name, 'another restore is in progress');
     this.#restoring.add(name);
     const dir = join(directory, `${UNFINISHED}${name}`);
     try {
       const before = await this.#free(name, users);
-      await rm(dir, { recursive: true, force: true });
-      await mkdir(dir, { recursive: true, mode: 0o700 });
-      await tool.feed(['unpack', dir, '/', '-', '-'], requireCompleteArchive(tar), signal);
-      const [top, ...others] = await readdir(dir);
-      if (top !== TOP || others.length > 0 || !(await lstat(join(dir, TOP))).isDirectory()) {
-        throw new ShoalError(
-          'invalid-argument',
-          `invalid volume archive: all files must be under "${TOP}/"`,
-        );
-      }
-      await syncTree(dir);
+      await this.#unpack(dir, tar, signal);
       await this.#free(name, users);
       const { mountpoint } = before ?? (await volumes.ensure(name, { labels }));
       try {
@@ -118,6 +110,68 @@ export class VolumeArchives {
       await rm(dir, { recursive: true, force: true });
       this.#restoring.delete(name);
     }
+  }
+
+  /** Returns a mounted cluster volume as a tar stream. */
+  async packMounted(path: string, signal: AbortSignal): Promise<AsyncIterable<Uint8Array>> {
+    await requireFileSystem(path);
+    const { output } = this.#deps.tool.start(
+      ['pack', dirname(path), `/${basename(path)}`, TOP],
+      signal,
+    );
+    return (await splitOnNul(output)).rest;
+  }
+
+  /**
+   * Restores an archive into a mounted cluster volume, which must be empty. A mount point cannot be replaced, so the
+   * top-level entries are moved into place one by one, after the whole archive has been unpacked.
+   */
+  async restoreMounted(
+    { name, path }: Readonly<{ name: string; path: string }>,
+    tar: AsyncIterable<Uint8Array>,
+    signal: AbortSignal,
+  ): Promise<void> {
+    if (this.#restoring.has(path)) throw restoreError(name, 'another restore is in progress');
+    this.#restoring.add(path);
+    const dir = join(path, STAGING);
+    const requireEmpty = async () => {
+      if ((await readdir(path)).every((entry) => entry === STAGING || entry === LOST_AND_FOUND))
+        return;
+      throw restoreError(name, 'the volume is not empty: restore into a new volume');
+    };
+    try {
+      await requireFileSystem(path);
+      await requireEmpty();
+      try {
+        await this.#unpack(dir, tar, signal);
+        await requireEmpty();
+        const top = join(dir, TOP);
+        const entries = (await readdir(top)).filter((entry) => entry !== STAGING);
+        const { uid, gid, mode } = await lstat(top);
+        for (const entry of entries) await rename(join(top, entry), join(path, entry));
+        await chown(path, uid, gid);
+        await chmod(path, mode);
+      } finally {
+        await rm(dir, { recursive: true, force: true });
+      }
+      await syncDirectory(path);
+    } finally {
+      this.#restoring.delete(path);
+    }
+  }
+
+  async #unpack(dir: string, tar: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<void> {
+    await rm(dir, { recursive: true, force: true });
+    await mkdir(dir, { recursive: true, mode: 0o700 });
+    await this.#deps.tool.feed(['unpack', dir, '/', '-', '-'], requireCompleteArchive(tar), signal);
+    const [top, ...others] = await readdir(dir);
+    if (top !== TOP || others.length > 0 || !(await lstat(join(dir, TOP))).isDirectory()) {
+      throw new ShoalError(
+        'invalid-argument',
+        `invalid volume archive: all files must be under "${TOP}/"`,
+      );
+    }
+    await syncTree(dir);
   }
 
   /** Removes the temporary directories of restores that a daemon exit interrupted. Call it at startup. */
@@ -168,4 +222,12 @@ function requirePlainDirectory(volume: Volume): void {
 
 function restoreError(name: string, why: string): ShoalError {
   return new ShoalError('failed-precondition', `cannot restore volume ${name}: ${why}`);
+}
+
+async function requireFileSystem(path: string): Promise<void> {
+  if ((await lstat(path)).isDirectory()) return;
+  throw new ShoalError(
+    'unimplemented',
+    'the volume is a block device: use the snapshots of its driver',
+  );
 }

@@ -1,8 +1,3 @@
-import { messageOf } from '../../../../shared/errors.ts';
-import type {
-  RedisListMetric,
-  RedisStreamMetric,
-} from '../../../../shared/gen/shoal/v1/autoscale.ts';
 import {
   type Dial,
   isStackServiceName,
@@ -10,7 +5,12 @@ import {
   REDIS_PORT,
   SENTINEL_PORT,
   type Server,
-} from '../../../model/address.ts';
+} from '../../../../shared/address.ts';
+import { messageOf } from '../../../../shared/errors.ts';
+import type {
+  RedisListMetric,
+  RedisStreamMetric,
+} from '../../../../shared/gen/shoal/v1/autoscale.ts';
 import type { Credentials } from '../../../outbound/credentials.ts';
 import type { Dialer } from '../../../outbound/io/dialer.ts';
 import { openRedis, type RedisCall, type RedisConnection } from '../../../outbound/io/redis.ts';

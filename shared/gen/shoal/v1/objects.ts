@@ -982,6 +982,25 @@ export interface BackupSchedule {
   credentialsProfile: string;
   /** Puts the bucket name in the host name of S3 requests instead of in their path. */
   virtualHosted: boolean;
+  /** Absent if no volumes are backed up. */
+  volumes?: VolumeBackupSettings | undefined;
+}
+
+export interface VolumeBackupSettings {
+  /** Volume names, each optionally followed by `:pause` or `:live`. */
+  selected: string[];
+  /** Also backs up the volumes that have the label `shoal.backup`. */
+  labeled: boolean;
+  /** A backup fails if it would pause containers for longer than this. 0 selects the default. */
+  maxPauseMs: number;
+}
+
+/** The volume backups of the last run. */
+export interface VolumeBackupStatus {
+  stored: number;
+  failed: number;
+  /** The first failures, each of which names its volume or node. */
+  errors: string[];
 }
 
 /** The results of automatic backups. Written by the leader. */
@@ -996,6 +1015,7 @@ export interface BackupStatus {
   /** The last failure. It is cleared by the next successful backup. */
   failedAtMs: number;
   error: string;
+  volumes?: VolumeBackupStatus | undefined;
 }
 
 /** Settings for node autoscaling. A program that the operator supplies provisions and removes the hosts. */
@@ -10408,6 +10428,7 @@ function createBaseBackupSchedule(): BackupSchedule {
     requests: 0,
     credentialsProfile: "",
     virtualHosted: false,
+    volumes: undefined,
   };
 }
 
@@ -10451,6 +10472,9 @@ export const BackupSchedule: MessageFns<BackupSchedule> = {
     }
     if (message.virtualHosted !== false) {
       writer.uint32(104).bool(message.virtualHosted);
+    }
+    if (message.volumes !== undefined) {
+      VolumeBackupSettings.encode(message.volumes, writer.uint32(114).fork()).join();
     }
     return writer;
   },
@@ -10572,6 +10596,14 @@ export const BackupSchedule: MessageFns<BackupSchedule> = {
             message.virtualHosted = reader.bool();
             continue;
           }
+          case 14: {
+            if (tag !== 114) {
+              break;
+            }
+
+            message.volumes = VolumeBackupSettings.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -10602,12 +10634,173 @@ export const BackupSchedule: MessageFns<BackupSchedule> = {
     message.requests = object.requests ?? 0;
     message.credentialsProfile = object.credentialsProfile ?? "";
     message.virtualHosted = object.virtualHosted ?? false;
+    message.volumes = (object.volumes !== undefined && object.volumes !== null)
+      ? VolumeBackupSettings.fromPartial(object.volumes)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseVolumeBackupSettings(): VolumeBackupSettings {
+  return { selected: [], labeled: false, maxPauseMs: 0 };
+}
+
+export const VolumeBackupSettings: MessageFns<VolumeBackupSettings> = {
+  encode(message: VolumeBackupSettings, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.selected) {
+      writer.uint32(10).string(v!);
+    }
+    if (message.labeled !== false) {
+      writer.uint32(16).bool(message.labeled);
+    }
+    if (message.maxPauseMs !== 0) {
+      writer.uint32(24).int64(message.maxPauseMs);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): VolumeBackupSettings {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseVolumeBackupSettings();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.selected.push(reader.string());
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.labeled = reader.bool();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.maxPauseMs = longToNumber(reader.int64());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<VolumeBackupSettings>): VolumeBackupSettings {
+    return VolumeBackupSettings.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<VolumeBackupSettings>): VolumeBackupSettings {
+    const message = createBaseVolumeBackupSettings();
+    message.selected = object.selected?.map((e) => e) || [];
+    message.labeled = object.labeled ?? false;
+    message.maxPauseMs = object.maxPauseMs ?? 0;
+    return message;
+  },
+};
+
+function createBaseVolumeBackupStatus(): VolumeBackupStatus {
+  return { stored: 0, failed: 0, errors: [] };
+}
+
+export const VolumeBackupStatus: MessageFns<VolumeBackupStatus> = {
+  encode(message: VolumeBackupStatus, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.stored !== 0) {
+      writer.uint32(8).uint32(message.stored);
+    }
+    if (message.failed !== 0) {
+      writer.uint32(16).uint32(message.failed);
+    }
+    for (const v of message.errors) {
+      writer.uint32(26).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): VolumeBackupStatus {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseVolumeBackupStatus();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.stored = reader.uint32();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.failed = reader.uint32();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.errors.push(reader.string());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<VolumeBackupStatus>): VolumeBackupStatus {
+    return VolumeBackupStatus.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<VolumeBackupStatus>): VolumeBackupStatus {
+    const message = createBaseVolumeBackupStatus();
+    message.stored = object.stored ?? 0;
+    message.failed = object.failed ?? 0;
+    message.errors = object.errors?.map((e) => e) || [];
     return message;
   },
 };
 
 function createBaseBackupStatus(): BackupStatus {
-  return { doneUntilMs: 0, requests: 0, madeAtMs: 0, name: "", bytes: 0, failedAtMs: 0, error: "" };
+  return { doneUntilMs: 0, requests: 0, madeAtMs: 0, name: "", bytes: 0, failedAtMs: 0, error: "", volumes: undefined };
 }
 
 export const BackupStatus: MessageFns<BackupStatus> = {
@@ -10632,6 +10825,9 @@ export const BackupStatus: MessageFns<BackupStatus> = {
     }
     if (message.error !== "") {
       writer.uint32(58).string(message.error);
+    }
+    if (message.volumes !== undefined) {
+      VolumeBackupStatus.encode(message.volumes, writer.uint32(66).fork()).join();
     }
     return writer;
   },
@@ -10705,6 +10901,14 @@ export const BackupStatus: MessageFns<BackupStatus> = {
             message.error = reader.string();
             continue;
           }
+          case 8: {
+            if (tag !== 66) {
+              break;
+            }
+
+            message.volumes = VolumeBackupStatus.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -10729,6 +10933,9 @@ export const BackupStatus: MessageFns<BackupStatus> = {
     message.bytes = object.bytes ?? 0;
     message.failedAtMs = object.failedAtMs ?? 0;
     message.error = object.error ?? "";
+    message.volumes = (object.volumes !== undefined && object.volumes !== null)
+      ? VolumeBackupStatus.fromPartial(object.volumes)
+      : undefined;
     return message;
   },
 };

@@ -7,7 +7,6 @@ import { type Duplex, HttpError, json, type Reply } from '../../../../agent/api/
 import type { Route } from '../../../../agent/api/http/router.ts';
 import { RemoteTaskHosts } from '../../../../agent/api/relay/io/task-hosts.ts';
 import { TaskServer } from '../../../../agent/api/relay/io/task-server.ts';
-import { TASKS_PROTOCOL } from '../../../../agent/api/relay/protocol.ts';
 import type { RelayedCall } from '../../../../agent/api/relay/relayed-routes.ts';
 import { PeerServer } from '../../../../agent/image/peers/io/peer-server.ts';
 import { PeerRequestHandler } from '../../../../agent/image/peers/request-handler.ts';
@@ -19,6 +18,7 @@ import { systemClock } from '../../../../shared/io/system.ts';
 import { silentLog } from '../../../../shared/log.ts';
 import { IdentityHolder, type TlsIdentity } from '../../../../shared/pki/identity.ts';
 import { createRootCa } from '../../../../shared/pki/io/x509.ts';
+import { TASKS_PROTOCOL } from '../../../../shared/rpc/tasks-protocol.ts';
 import { issueIdentity } from '../../../support/identity.ts';
 
 const root = createRootCa();

@@ -1,8 +1,8 @@
-import { ShoalError } from '../../shared/errors.ts';
-import type { BackupSchedule } from '../../shared/gen/shoal/v1/objects.ts';
-import { decodeText } from '../../shared/text.ts';
-import { usesS3Options } from '../../shared/version-gates/table.ts';
-import { parseHttpUrl } from './address.ts';
+import { type Address, addressOf, parseHttpUrl } from '../address.ts';
+import { ShoalError } from '../errors.ts';
+import type { BackupSchedule } from '../gen/shoal/v1/objects.ts';
+import { decodeText } from '../text.ts';
+import { usesS3Options } from '../version-gates/table.ts';
 
 /** The destination of scheduled backups. */
 export type BackupTarget =
@@ -82,4 +82,19 @@ export function backupPassphrase(data: Uint8Array): string {
 
 function invalidTarget(why: string): ShoalError {
   return new ShoalError('invalid-argument', `backups: ${why}`);
+}
+
+/** Returns where to send a request for an object, or for the bucket if `key` is undefined. */
+export function s3Location(
+  { endpoint, bucket, virtualHosted }: Extract<BackupTarget, { kind: 's3' }>,
+  key: string | undefined,
+): Readonly<{ url: URL; address: Address; path: string }> {
+  const url = new URL(endpoint);
+  if (virtualHosted && !url.hostname.startsWith(`${bucket}.`))
+    url.hostname = `${bucket}.${url.hostname}`;
+  // A host name without dots, such as a service name, has no DNS records of the form BUCKET.HOST, so connect to the
+  // host itself.
+  const address = addressOf(endpoint.hostname.includes('.') ? url : endpoint);
+  const segments = [...(virtualHosted ? [] : [bucket]), ...(key === undefined ? [] : [key])];
+  return { url, address, path: `/${segments.join('/')}` };
 }

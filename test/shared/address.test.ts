@@ -5,7 +5,7 @@ import {
   parseHttpUrl,
   parseNatsUrls,
   parseRedisAddresses,
-} from '../../../manager/model/address.ts';
+} from '../../shared/address.ts';
 
 const ADDRESSES: readonly [string, string, number][] = [
   ['redis:6380', 'redis', 6380],

@@ -1,4 +1,4 @@
-import { ShoalError } from '../../shared/errors.ts';
+import { ShoalError } from './errors.ts';
 
 /** The address of an external metric source, as given in its spec. */
 export type Address = Readonly<{ host: string; port: number }>;

@@ -54,3 +54,36 @@ export function expired(
     .map(({ name }) => name)
     .reverse();
 }
+
+/**
+ * Returns the name of the series of a volume's backups, which takes the place of the cluster id in the functions above.
+ * Local volumes of different nodes can have the same name, so their series includes the node.
+ */
+export function volumeSeries(
+  clusterId: string,
+  volume: string,
+  node?: Readonly<{ ID: string; Hostname: string }>,
+): string {
+  const host =
+    node && `@${node.Hostname.replace(/[^\w.-]/g, '_').slice(0, 40)}.${node.ID.slice(0, 8)}`;
+  return `volume-${clusterId}-${volume}${host ?? ''}`;
+}
+
+/** `volume` is empty for a backup of the cluster's state, and `node` is empty unless the volume is local. */
+export type NamedBackup = Readonly<{
+  name: string;
+  clusterId: string;
+  volume: string;
+  node: string;
+  atMs: number;
+}>;
+
+/** Returns undefined if the file is not a scheduled backup. */
+export function parseBackupName(name: string): NamedBackup | undefined {
+  const [, series = ''] = /^shoal-(.+)-\d{8}T\d{6}Z\.backup$/.exec(name) ?? [];
+  const atMs = timeOf(name, series);
+  if (atMs === undefined) return undefined;
+  const [, clusterId = series, volume = '', node = ''] =
+    /^volume-([^-]+)-([^@]+)(?:@(.*)\.[^.]+)?$/.exec(series) ?? [];
+  return { name, clusterId, volume, node, atMs };
+}

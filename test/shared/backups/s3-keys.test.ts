@@ -1,5 +1,5 @@
 import test from 'ava';
-import { checkS3Keys, s3Keys } from '../../../manager/model/s3-keys.ts';
+import { checkS3Keys, s3Keys } from '../../../shared/backups/s3-keys.ts';
 import fc from '../../support/properties.ts';
 
 const OWN = 'aws_access_key_id = OWN\naws_secret_access_key = a/b+c=\n';

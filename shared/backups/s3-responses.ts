@@ -1,4 +1,4 @@
-import { ShoalError } from '../../shared/errors.ts';
+import { ShoalError } from '../errors.ts';
 
 export type S3Response = Readonly<{ status: number; text: string }>;
 export type S3Query = Readonly<Record<string, string>>;
@@ -58,7 +58,8 @@ export function isLocked(response: S3Response): boolean {
   );
 }
 
-function elementsOf(xml: string, name: string): string[] {
+/** Returns the text of each element with this name. */
+export function elementsOf(xml: string, name: string): string[] {
   const found = xml.matchAll(new RegExp(`<${name}>([^<]*)</${name}>`, 'g'));
   return [...found].map(([, text = '']) => unescaped(text));
 }

@@ -1,7 +1,9 @@
-import { type AwsProfile, awsProfiles } from '../../shared/aws-profiles.ts';
-import type { AwsKeys } from '../../shared/io/aws-signature.ts';
-import { decodeText } from '../../shared/text.ts';
-import { invalid } from './errors.ts';
+import { type AwsProfile, awsProfiles } from '../aws-profiles.ts';
+import { ShoalError } from '../errors.ts';
+import type { AwsKeys } from '../io/aws-signature.ts';
+import { decodeText } from '../text.ts';
+
+const invalid = (message: string) => new ShoalError('invalid-argument', message);
 
 /**
  * Returns the S3 access keys in a secret that contains `ID:KEY` or an AWS credentials file. All values come from one

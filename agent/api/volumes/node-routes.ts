@@ -1,0 +1,82 @@
+import { BACKUP_CONTENT_TYPE } from '../../../shared/backup.ts';
+import { LONGEST_PAUSE_MS } from '../../../shared/backups/volume-selection.ts';
+import { framedArchive, VOLUME_BACKUP_PATH } from '../../../shared/volumes/backup-stream.ts';
+import { VOLUME_REPORT_PATH, volumeReportJson } from '../../../shared/volumes/node-report.ts';
+import type { Container, Runtime } from '../../containers/runtime/types.ts';
+import { clusterMountsOf, mountedClusterVolumes } from '../../containers/volume/cluster-mounts.ts';
+import type { PausedUsers } from '../../containers/volume/io/paused-users.ts';
+import type { VolumeArchives } from '../../containers/volume/io/volume-archives.ts';
+import type { VolumeUsage } from '../../containers/volume/io/volume-usage.ts';
+import { decompressed } from '../../image/io/decompress.ts';
+import { type Call, empty, HttpError, json, type Reply } from '../http/http.ts';
+import type { Route } from '../http/router.ts';
+import { compressed } from './io/compress.ts';
+
+export const VOLUME_RESTORE_PATH = '/volume-restore';
+
+export type NodeVolumeDeps = Readonly<{
+  runtime: Pick<Runtime, 'list'>;
+  volumeUsage: Pick<VolumeUsage, 'report'>;
+  volumeArchives: Pick<VolumeArchives, 'pack' | 'packMounted' | 'restoreMounted'>;
+  pausedUsers: Pick<PausedUsers, 'whilePaused'>;
+}>;
+
+/** Returns the routes that managers call on this node. The manager has already authorized the user. */
+export function nodeVolumeRoutes(deps: NodeVolumeDeps): Route[] {
+  return [
+    [`GET ${VOLUME_REPORT_PATH}`, (call) => report(deps, call)],
+    [`GET ${VOLUME_BACKUP_PATH}`, (call) => backup(deps, call)],
+    [
+      `POST ${VOLUME_RESTORE_PATH}`,
+      (call) => restoreMounted(deps, call.query.get('id') ?? '', call),
+    ],
+  ];
+}
+
+async function report({ volumeUsage }: NodeVolumeDeps, { query }: Call): Promise<Reply> {
+  const detail = query.get('detail');
+  const known = detail === 'names' || detail === 'sizes' ? detail : 'mounted';
+  return json(volumeReportJson.encode(await volumeUsage.report(known)));
+}
+
+/** Sends the cluster volume `id` or the local volume `name`. With `maxPauseMs`, its containers are paused meanwhile. */
+function backup(deps: NodeVolumeDeps, { query, signal }: Call): Reply {
+  const [id, name] = [query.get('id'), query.get('name') ?? ''];
+  const maxPauseMs = Math.min(Number(query.get('maxPauseMs')), LONGEST_PAUSE_MS);
+  const isUser = (container: Container) =>
+    id === null
+      ? container.config.mounts.some((mount) => mount.type === 'volume' && mount.name === name)
+      : clusterMountsOf(container).some((mount) => mount.id === id);
+  const pack = async (within: AbortSignal) =>
+    id === null
+      ? deps.volumeArchives.pack(name, within)
+      : deps.volumeArchives.packMounted((await mounted(deps, id)).path, within);
+  async function* tar(): AsyncGenerator<Uint8Array> {
+    yield* maxPauseMs > 0
+      ? deps.pausedUsers.whilePaused(isUser, maxPauseMs, signal, pack)
+      : await pack(signal);
+    // A volume that was unmounted too early would look empty.
+    if (id !== null) await mounted(deps, id);
+  }
+  return {
+    kind: 'stream',
+    status: 200,
+    contentType: BACKUP_CONTENT_TYPE,
+    chunks: framedArchive(compressed(tar())),
+  };
+}
+
+export async function restoreMounted(deps: NodeVolumeDeps, id: string, call: Call): Promise<Reply> {
+  await deps.volumeArchives.restoreMounted(
+    await mounted(deps, id),
+    decompressed(call.body()),
+    call.signal,
+  );
+  return empty();
+}
+
+async function mounted({ runtime }: NodeVolumeDeps, id: string) {
+  const mount = mountedClusterVolumes(await runtime.list()).get(id);
+  if (mount === undefined) throw new HttpError(409, 'no running task has the volume mounted');
+  return mount;
+}

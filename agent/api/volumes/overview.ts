@@ -1,0 +1,58 @@
+import type { VolumeOverviewJson } from '../../../shared/docker/api/volume-overview.ts';
+import {
+  collectReports,
+  type NodeGet,
+  type NodeReport,
+} from '../../../shared/volumes/node-report.ts';
+import {
+  claimingNodes,
+  type VolumeObjects,
+  volumeOverview,
+} from '../../../shared/volumes/overview.ts';
+import { readClusterVolumes } from '../engine/cluster-volumes.ts';
+import type { EngineDeps } from '../engine/deps.ts';
+import { usesHosts } from '../engine/permissions.ts';
+import type { Call } from '../http/http.ts';
+import { type TaskHosts, toRelayedCall } from '../relay/relayed-routes.ts';
+
+type Deps = Pick<EngineDeps, 'access' | 'clock' | 'membership' | 'volumes' | 'volumeUsage'> &
+  Readonly<{ hosts: TaskHosts; hostname: string }>;
+
+const NO_OBJECTS: VolumeObjects = { volumes: [], claims: [], nodes: [] };
+
+/** Returns the volumes that the caller can see. A host that is not a manager returns only its own. */
+export async function readVolumeOverview(
+  deps: Deps,
+  call: Call,
+  clusterOnly: boolean,
+): Promise<VolumeOverviewJson> {
+  const { nodeId, localState } = deps.membership.localStatus();
+  const found = await readClusterVolumes(deps, call);
+  const objects = found ?? NO_OBJECTS;
+  const detail = usesHosts(call.caller) && !clusterOnly ? 'sizes' : 'mounted';
+  const others = (detail === 'sizes' ? objects.nodes : claimingNodes(objects)).filter(
+    ({ id }) => id !== nodeId,
+  );
+  const get: NodeGet = async (node, path, signal) => {
+    const relayed = toRelayedCall(
+      { ...call, query: new URLSearchParams(), signal },
+      '',
+      path,
+      undefined,
+    );
+    const reply = await deps.hosts.send(node, relayed);
+    if (reply.kind !== 'stream') throw new Error('the node returned no volumes');
+    return reply;
+  };
+  const [report, reports] = await Promise.all([
+    deps.volumeUsage.report(detail),
+    collectReports({ get, clock: deps.clock }, others, detail, call.signal),
+  ]);
+  const own: NodeReport = { nodeId, hostname: deps.hostname, report };
+  const { Volumes, Warnings } = volumeOverview(objects, [own, ...reports]);
+  const isPartial = found === undefined && localState === 'active' && !clusterOnly;
+  const notes = isPartial
+    ? ['only the volumes of this host are listed: use a manager to list all']
+    : [];
+  return { NodeID: nodeId, Volumes, Warnings: [...notes, ...Warnings] };
+}

@@ -1,0 +1,129 @@
+import { readFile, rm } from 'node:fs/promises';
+import type { Clock } from '../../../../shared/clock.ts';
+import { messageOf } from '../../../../shared/errors.ts';
+import { replaceFileSync } from '../../../../shared/io/replace-file.ts';
+import { Limiter } from '../../../../shared/limiter.ts';
+import type { Log } from '../../../../shared/log.ts';
+import type { Container, Runtime } from '../../runtime/types.ts';
+
+type Deps = Readonly<{
+  runtime: Pick<Runtime, 'list' | 'pause' | 'unpause'>;
+  /** A file in the run directory that lists the paused containers, for the next daemon if this one exits. */
+  marker: string;
+  clock: Clock;
+  log: Log;
+}>;
+
+/** Pauses the containers of a volume while it is read, so that the result is the volume at one point in time. */
+export class PausedUsers {
+  readonly #deps: Deps;
+  /** Backups take turns, because two volumes can share a container. */
+  readonly #turns = new Limiter(1);
+
+  constructor(deps: Deps) {
+    this.#deps = deps;
+  }
+
+  /** Resumes the containers that an earlier daemon left paused. Call it at startup. */
+  recover(): Promise<void> {
+    return this.#turns.run(async () => {
+      const ids = await readFile(this.#deps.marker, 'utf8').catch(() => undefined); // Usually there is no file.
+      if (ids !== undefined) await this.#resume(ids.split('\n').filter(Boolean));
+    });
+  }
+
+  /**
+   * Yields what `read` yields. The containers resume when it ends, when the signal aborts or after `limitMs`, even if
+   * the consumer has stopped reading. Throws at the end if any user of the volume could have written meanwhile.
+   */
+  async *whilePaused(
+    isUser: (container: Container) => boolean,
+    limitMs: number,
+    signal: AbortSignal,
+    read: (signal: AbortSignal) => Promise<AsyncIterable<Uint8Array>>,
+  ): AsyncGenerator<Uint8Array> {
+    const done = new AbortController();
+    const within = AbortSignal.any([signal, done.signal]);
+    const paused = Promise.withResolvers<string>();
+    const turn = this.#turns
+      .run(() => this.#hold(isUser, limitMs, { within, done, onPaused: paused.resolve }), within)
+      .catch(paused.reject);
+    try {
+      const before = await paused.promise;
+      yield* await read(within);
+      const after = await this.#activity(isUser);
+      within.throwIfAborted();
+      if (after !== before)
+        throw new Error(
+          'a container that uses the volume was started or resumed during the backup',
+        );
+    } catch (error) {
+      throw within.aborted ? within.reason : error;
+    } finally {
+      done.abort();
+      await turn;
+    }
+  }
+
+  async #hold(
+    isUser: (container: Container) => boolean,
+    limitMs: number,
+    {
+      within,
+      done,
+      onPaused,
+    }: Readonly<{ within: AbortSignal; done: AbortController; onPaused(activity: string): void }>,
+  ): Promise<void> {
+    const { runtime, marker, clock } = this.#deps;
+    const ended = new Promise((resolve) =>
+      within.addEventListener('abort', resolve, { once: true }),
+    );
+    within.throwIfAborted();
+    const running = (await runtime.list()).filter(
+      (one) => isUser(one) && one.state.status === 'running',
+    );
+    const ids: string[] = [];
+    const tooLong = `the backup would pause the volume's containers for more than ${limitMs / 1000} s: raise --max-pause`;
+    const timer =
+      running.length === 0 ? undefined : clock.after(limitMs, () => done.abort(new Error(tooLong)));
+    try {
+      for (const { config } of running) {
+        ids.push(config.id);
+        replaceFileSync(marker, ids.join('\n'));
+        await runtime.pause(config.id);
+      }
+      onPaused(await this.#activity(isUser));
+      await ended;
+    } finally {
+      timer?.cancel();
+      await this.#resume(ids);
+    }
+  }
+
+  /** Returns a string that changes when a user starts or stops. Throws if a user is running. */
+  async #activity(isUser: (container: Container) => boolean): Promise<string> {
+    const users = (await this.#deps.runtime.list()).filter(
+      (one) => isUser(one) && one.state.startedAtMs > 0,
+    );
+    if (users.some(({ state }) => state.status === 'running')) {
+      throw new Error('a container that uses the volume was started or resumed during the backup');
+    }
+    return users
+      .map(({ config, state }) => `${config.id} ${state.startedAtMs} ${state.status}`)
+      .sort()
+      .join();
+  }
+
+  async #resume(ids: readonly string[]): Promise<void> {
+    const { runtime, marker, log } = this.#deps;
+    for (const container of ids) {
+      await runtime.unpause(container).catch((error: unknown) => {
+        log.warn('failed to unpause a container after a volume backup', {
+          container,
+          error: messageOf(error),
+        });
+      });
+    }
+    await rm(marker, { force: true });
+  }
+}

@@ -1,0 +1,110 @@
+import { createReadStream } from 'node:fs';
+import { readdir } from 'node:fs/promises';
+import { join } from 'node:path';
+import {
+  type BackupTarget,
+  backupTarget,
+  s3Location,
+} from '../../../shared/backups/backup-target.ts';
+import { checkS3Keys, s3Keys } from '../../../shared/backups/s3-keys.ts';
+import { errorText, listKeys, type S3Query } from '../../../shared/backups/s3-responses.ts';
+import { messageOf } from '../../../shared/errors.ts';
+import { BackupSchedule } from '../../../shared/gen/shoal/v1/objects.ts';
+import { type AwsKeys, EMPTY_HASH, signed } from '../../../shared/io/aws-signature.ts';
+import { readLimited, sendRequest } from '../../../shared/io/http-request.ts';
+import { redact } from '../../../shared/redact.ts';
+import { inputFile } from '../../files/io/input-file.ts';
+
+/** Read access to a backup store. It needs neither a daemon nor a cluster. */
+export type BackupSource = Readonly<{
+  list(): Promise<string[]>;
+  read(name: string): Promise<AsyncIterable<Uint8Array>>;
+}>;
+
+export type SourceOptions = Readonly<{
+  target: string;
+  endpoint: string;
+  region: string;
+  virtualHosted: boolean;
+  credentialsProfile: string;
+  credentialsFile: string | undefined;
+  caFile: string | undefined;
+}>;
+
+const PREFIX = 'shoal-';
+const TIMEOUTS = { responseMs: 60_000, idleMs: 300_000 };
+const MAX_RESPONSE_BYTES = 4 << 20;
+
+export async function openSource(options: SourceOptions): Promise<BackupSource> {
+  const { credentialsFile, caFile, ...settings } = options;
+  const target = backupTarget(BackupSchedule.fromPartial(settings));
+  if (target.kind === 'directory') {
+    return {
+      list: () => readdir(target.path),
+      read: async (name) => createReadStream(join(target.path, name)),
+    };
+  }
+  const ca = caFile === undefined ? undefined : (await inputFile(caFile)).text;
+  return s3Source(target, await keysOf(credentialsFile, settings.credentialsProfile), ca);
+}
+
+async function keysOf(file: string | undefined, profile: string): Promise<AwsKeys> {
+  if (file !== undefined) {
+    const { bytes } = await inputFile(file);
+    checkS3Keys(bytes, profile);
+    return s3Keys(bytes, profile);
+  }
+  const { AWS_ACCESS_KEY_ID: id, AWS_SECRET_ACCESS_KEY: secret, AWS_SESSION_TOKEN } = process.env;
+  if (id && secret && profile === '') return { id, secret, sessionToken: AWS_SESSION_TOKEN ?? '' };
+  throw new Error(
+    'S3 credentials are required: use --credentials-file, or set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY and omit --profile',
+  );
+}
+
+function s3Source(
+  target: Extract<BackupTarget, { kind: 's3' }>,
+  keys: AwsKeys,
+  ca: string | undefined,
+): BackupSource {
+  const get = async (key: string | undefined, query: S3Query) => {
+    const { url, address, path } = s3Location(target, key);
+    const request = {
+      service: 's3',
+      method: 'GET',
+      host: url.host,
+      path,
+      query,
+      bodyHash: EMPTY_HASH,
+      atMs: Date.now(),
+    };
+    const { target: signedPath, headers } = signed(request, target.region, keys);
+    const secure = url.protocol === 'https:';
+    const tls = ca === undefined ? {} : { ca };
+    try {
+      const { status, body } = await sendRequest({
+        ...address,
+        secure,
+        tls,
+        agent: false,
+        path: signedPath,
+        headers,
+        timeouts: TIMEOUTS,
+      });
+      if (status === 200) return body;
+      const text = (await readLimited(body, MAX_RESPONSE_BYTES)).toString();
+      throw new Error(`the server returned status ${status} (${errorText({ status, text })})`);
+    } catch (error) {
+      const secrets = [keys.secret, keys.sessionToken].filter(Boolean);
+      throw new Error(`${url.host}: ${redact(messageOf(error), secrets)}`);
+    }
+  };
+  const page = async (query: S3Query) =>
+    (await readLimited(await get(undefined, query), MAX_RESPONSE_BYTES)).toString();
+  return {
+    list: async () =>
+      (await listKeys(`${target.prefix}${PREFIX}`, page)).map((key) =>
+        key.slice(target.prefix.length),
+      ),
+    read: (name) => get(`${target.prefix}${name}`, {}),
+  };
+}

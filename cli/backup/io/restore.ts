@@ -1,0 +1,107 @@
+import { createWriteStream } from 'node:fs';
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { pipeline } from 'node:stream/promises';
+import type { VolumeJson } from '../../../shared/docker/api/engine.ts';
+import { type Engine, EngineError } from '../../engine/io/engine.ts';
+import { createFileAtomically } from '../../files/io/atomic-file.ts';
+import { countBytes, TAR, volumePath } from '../../volume/io/volume-file.ts';
+import type { BackupSource } from './backup-source.ts';
+import { openVolumeBackup } from './volume-backup.ts';
+
+export type VolumeDestination =
+  | Readonly<{ file: string }>
+  /** `mustExist` is set if the name was that of a cluster volume, which a new local volume must not replace. */
+  | Readonly<{ volume: string; node: string | undefined; mustExist: boolean }>;
+
+/** Restores the backup of a volume, and returns a message for the user. */
+export async function restoreVolumeBackup(
+  engine: Engine,
+  from: Readonly<{ source: BackupSource; name: string; volume: string; passphrase: string }>,
+  to: VolumeDestination,
+  progress: (bytes: number) => void,
+): Promise<string> {
+  const chunks = (await from.source.read(from.name))[Symbol.asyncIterator]();
+  try {
+    const { header, labels, archive } = await openVolumeBackup(chunks, from.passphrase);
+    if (header.volume?.name !== from.volume) {
+      throw new Error(`${from.name} was renamed: it contains the volume ${header.volume?.name}`);
+    }
+    const counted = countBytes(archive, progress);
+    const kind =
+      header.volume.consistency === 'live'
+        ? 'a live copy, which can be inconsistent'
+        : 'a point-in-time copy';
+    const origin = `as of ${header.createdAt} (${kind})`;
+    if ('file' in to) {
+      await createFileAtomically(to.file, async (file) => {
+        for await (const chunk of counted) await file.writeFile(chunk);
+      });
+      return `wrote volume ${from.volume} ${origin} to ${to.file}`;
+    }
+    await upload(engine, await archivePath(engine, to, labels), counted);
+    return `restored volume ${to.volume} ${origin}`;
+  } finally {
+    await chunks.return?.();
+  }
+}
+
+/** Reports a damaged backup as such, and not as the broken connection that it causes. */
+async function upload(
+  engine: Engine,
+  path: string,
+  archive: AsyncIterable<Uint8Array>,
+): Promise<void> {
+  let failure: unknown;
+  async function* body(): AsyncGenerator<Uint8Array> {
+    try {
+      yield* archive;
+    } catch (error) {
+      failure = error;
+      throw error;
+    }
+  }
+  await engine.send(path, body(), TAR).catch((error: unknown) => {
+    throw failure instanceof Error && failure.name !== 'AbortError' ? failure : error;
+  });
+}
+
+async function archivePath(
+  engine: Engine,
+  { volume, node, mustExist }: Exclude<VolumeDestination, { file: string }>,
+  labels: Readonly<Record<string, string>>,
+): Promise<string> {
+  const query = new URLSearchParams(
+    Object.entries(labels).map(([key, value]): [string, string] => ['label', `${key}=${value}`]),
+  );
+  if (node !== undefined) return `/nodes/${encodeURIComponent(node)}${volumePath(volume)}?${query}`;
+  const found = await engine
+    .get<VolumeJson>(`/volumes/${encodeURIComponent(volume)}`)
+    .catch((error: unknown) => {
+      if (!(error instanceof EngineError && error.status === 404)) throw error;
+    });
+  if (found?.ClusterVolume !== undefined) return `/cluster${volumePath(volume)}`;
+  if (mustExist) {
+    throw new Error(
+      `${volume} was a cluster volume: create it first, or name a local volume with --volume`,
+    );
+  }
+  return `${volumePath(volume)}?${query}`;
+}
+
+/** Calls `use` with a temporary copy of a backup, which stays encrypted. */
+export async function withDownload<T>(
+  source: BackupSource,
+  name: string,
+  use: (file: string) => Promise<T>,
+): Promise<T> {
+  const directory = await mkdtemp(join(tmpdir(), 'shoal-restore-'));
+  try {
+    const file = join(directory, 'backup');
+    await pipeline(await source.read(name), createWriteStream(file));
+    return await use(file);
+  } finally {
+    await rm(directory, { recursive: true, force: true });
+  }
+}

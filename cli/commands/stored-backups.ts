@@ -1,0 +1,169 @@
+import { parseBackupName } from '../../shared/backups/names.ts';
+import { messageOf } from '../../shared/errors.ts';
+import type { BackupJson } from '../backup/backup.ts';
+import { passphrase } from '../backup/io/passphrase.ts';
+import { oneArgument, UsageError } from '../command-line/arguments.ts';
+import { command, type Flags } from '../command-line/command.ts';
+import type { Engine } from '../engine/io/engine.ts';
+import { inputFile } from '../files/io/input-file.ts';
+import {
+  clearProgress,
+  printLine,
+  printList,
+  showBytes,
+  showProgress,
+} from '../output/io/output.ts';
+
+const SOURCE = {
+  from: {
+    value: 'TARGET',
+    about: 'An absolute path or s3://BUCKET/PREFIX (default: the target of the schedule)',
+  },
+  endpoint: { value: 'URL', about: 'URL of the S3 endpoint' },
+  region: { value: 'REGION', about: 'S3 region (default: us-east-1)' },
+  'credentials-file': {
+    value: 'FILE',
+    about:
+      'File with ID:KEY, or an AWS credentials file (default: $AWS_ACCESS_KEY_ID and $AWS_SECRET_ACCESS_KEY)',
+  },
+  profile: { value: 'NAME', about: 'Profile to use in the credentials file (default: default)' },
+  'virtual-hosted': { about: 'Address the bucket as BUCKET.ENDPOINT instead of ENDPOINT/BUCKET' },
+  'ca-file': { value: 'FILE', about: 'CA certificates of the S3 endpoint, in PEM format' },
+} as const satisfies Flags;
+
+type SourceFlags = Readonly<
+  { [Name in Exclude<keyof typeof SOURCE, 'virtual-hosted'>]?: string | undefined } & {
+    'virtual-hosted'?: boolean | undefined;
+  }
+>;
+
+async function sourceOf(engine: Engine, flags: SourceFlags) {
+  const schedule = flags.from === undefined ? await scheduleOf(engine) : undefined;
+  // Imported lazily, like the backup format, to keep the startup of other commands fast.
+  const { openSource } = await import('../backup/io/backup-source.ts');
+  return openSource({
+    target: flags.from ?? schedule?.Target ?? '',
+    endpoint: flags.endpoint ?? schedule?.Endpoint ?? '',
+    region: flags.region ?? schedule?.Region ?? '',
+    virtualHosted: flags['virtual-hosted'] || schedule?.VirtualHosted === true,
+    credentialsProfile: flags.profile ?? '',
+    credentialsFile: flags['credentials-file'],
+    caFile: flags['ca-file'],
+  });
+}
+
+async function scheduleOf(engine: Engine): Promise<BackupJson> {
+  const schedule = await engine
+    .get<BackupJson>('/cluster/backup-schedule')
+    .catch((error: unknown) => {
+      throw new Error(
+        `--from is required, because the schedule cannot be read: ${messageOf(error)}`,
+      );
+    });
+  if (schedule.Target === '')
+    throw new UsageError('--from is required, because no backups are scheduled');
+  return schedule;
+}
+
+export const ls = command({
+  name: 'ls',
+  about: 'List the backups in a directory or S3 bucket. With --from, no cluster is needed',
+  flags: { ...SOURCE, volume: { value: 'VOLUME', about: 'List only the backups of this volume' } },
+  examples: [
+    'shoal backup ls',
+    'shoal backup ls --from s3://backups/shoal --endpoint https://s3.example --credentials-file keys.txt',
+  ],
+  async run({ engine, flags }) {
+    const found = (await (await sourceOf(engine, flags)).list())
+      .sort()
+      .flatMap((name) => parseBackupName(name) ?? [])
+      .filter(({ volume }) => flags.volume === undefined || volume === flags.volume)
+      .map(({ name, clusterId, volume, node, atMs }) => ({
+        Name: name,
+        ClusterID: clusterId,
+        Volume: volume,
+        Node: node,
+        Time: new Date(atMs).toISOString().replace('.000', ''),
+      }));
+    printList(flags, found, {
+      headings: ['TIME', 'CONTENT', 'NODE', 'NAME'],
+      rows: found.map(({ Time, Volume, Node, Name }) => [
+        Time,
+        Volume === '' ? 'cluster' : `volume ${Volume}`,
+        Node || '-',
+        Name,
+      ]),
+    });
+  },
+});
+
+export const restore = command({
+  name: 'restore',
+  about:
+    'Restore a cluster or a volume from a directory or S3 bucket. Existing data is never overwritten',
+  takes: 'BACKUP',
+  flags: {
+    ...SOURCE,
+    'passphrase-file': {
+      value: 'FILE',
+      about:
+        'Read the passphrase from the first line of a file (default: $SHOAL_PASSPHRASE, or prompt)',
+    },
+    volume: {
+      value: 'VOLUME',
+      about: 'New or empty volume to restore into (default: the original name)',
+    },
+    node: { value: 'NODE', about: 'Node on which to restore a local volume (default: this host)' },
+    output: { value: 'FILE', about: "Write a volume's files to a new .tar.gz archive instead" },
+    'advertise-addr': {
+      value: 'ADDRESS',
+      about: 'Address that a restored cluster advertises to other nodes',
+    },
+    'ca-key': {
+      value: 'FILE',
+      about: 'Private key of the root CA, for a cluster with an external CA',
+    },
+  },
+  examples: [
+    'shoal backup restore shoal-k3x9-20260105T030000Z.backup --from /mnt/backups --advertise-addr 10.0.0.1',
+    'shoal backup restore shoal-volume-k3x9-pgdata-20260105T030000Z.backup --volume pgdata2',
+  ],
+  async run({ engine, flags, rest }) {
+    const name = oneArgument(rest, 'the name of a backup');
+    const backup = name.includes('/') ? undefined : parseBackupName(name);
+    if (backup === undefined)
+      throw new UsageError(`"${name}" is not the name of a backup: see "shoal backup ls"`);
+    const { volume, node, output, 'advertise-addr': address, 'ca-key': caKey } = flags;
+    if (backup.volume === '' ? (volume ?? node ?? output) : (address ?? caKey)) {
+      throw new UsageError(
+        '--volume, --node and --output apply only to the backup of a volume, and --advertise-addr and --ca-key only to that of a cluster',
+      );
+    }
+    if (output && (volume ?? node))
+      throw new UsageError('--output cannot be combined with --volume or --node');
+    const source = await sourceOf(engine, flags);
+    const secret = () => passphrase(flags['passphrase-file'], false);
+    const { restoreVolumeBackup, withDownload } = await import('../backup/io/restore.ts');
+    if (backup.volume === '') {
+      const { clusterRestore } = await import('../backup/cluster.ts');
+      const options = {
+        advertiseAddress: address ?? '',
+        ...(caKey && { caKeyPem: (await inputFile(caKey)).text }),
+      };
+      return printLine(
+        await withDownload(source, name, (file) =>
+          clusterRestore(engine, file, secret, options, showProgress('read')),
+        ),
+      );
+    }
+    const from = { source, name, volume: backup.volume, passphrase: (await secret()).value };
+    const mustExist = backup.node === '' && volume === undefined;
+    const to =
+      output === undefined
+        ? { volume: volume ?? backup.volume, node, mustExist }
+        : { file: output };
+    const result = await restoreVolumeBackup(engine, from, to, showBytes('read'));
+    clearProgress();
+    printLine(result);
+  },
+});

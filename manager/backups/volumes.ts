@@ -1,0 +1,198 @@
+import type { FileHeader } from '../../shared/backup-format.ts';
+import { backupName, backupsOf, volumeSeries } from '../../shared/backups/names.ts';
+import {
+  type Consistency,
+  DEFAULT_MAX_PAUSE_MS,
+  labeledConsistency,
+  selectedVolumes,
+} from '../../shared/backups/volume-selection.ts';
+import type { Clock } from '../../shared/clock.ts';
+import type { VolumeRowJson } from '../../shared/docker/api/volume-overview.ts';
+import { messageOf } from '../../shared/errors.ts';
+import type {
+  BackupSchedule,
+  Node,
+  VolumeBackupSettings,
+  VolumeBackupStatus,
+} from '../../shared/gen/shoal/v1/objects.ts';
+import { ClaimState } from '../../shared/gen/shoal/v1/storage.ts';
+import type { Log } from '../../shared/log.ts';
+import { isVolumeName } from '../../shared/model/volume/volume-name.ts';
+import { unframedArchive, VOLUME_BACKUP_PATH } from '../../shared/volumes/backup-stream.ts';
+import { isDown } from '../../shared/volumes/health.ts';
+import {
+  checkResponse,
+  collectReports,
+  locationOf,
+  type NodeGet,
+} from '../../shared/volumes/node-report.ts';
+import { volumeOverview } from '../../shared/volumes/overview.ts';
+import { volumeObjects } from '../model/volume-objects.ts';
+import type { ReadView } from '../store/types.ts';
+import type { BackupStore } from './backup-store.ts';
+import { applyRetention } from './retention.ts';
+
+export type VolumeBackupDeps = Readonly<{
+  store: ReadView;
+  clock: Clock;
+  log: Log;
+  getFromNode: NodeGet;
+  /** Encrypts a stream of backup messages into a backup file (see `shared/io/sealed-backup.ts`). */
+  seal(
+    passphrase: string,
+    messages: AsyncIterable<Uint8Array>,
+    header?: Omit<FileHeader, 'kdf'>,
+  ): AsyncIterable<Readonly<{ bytes: Uint8Array }>>;
+}>;
+
+export type VolumeRun = Readonly<{
+  clusterId: string;
+  schedule: BackupSchedule;
+  settings: VolumeBackupSettings;
+  files: BackupStore;
+  passphrase: string;
+  forMs: number;
+  /** A scheduled run has the same file names under every leader, so it skips the backups that are already stored. */
+  isScheduled: boolean;
+}>;
+
+const REPORT_TIMEOUT_MS = 30_000;
+const MAX_ERRORS = 20;
+const MAX_ERROR = 400;
+
+/** Backs up the selected volumes one at a time. A failure does not stop the others. */
+export async function backUpVolumes(
+  deps: VolumeBackupDeps,
+  run: VolumeRun,
+  signal: AbortSignal,
+): Promise<VolumeBackupStatus> {
+  const { store, clock, log } = deps;
+  const selected = selectedVolumes(run.settings.selected);
+  const objects = volumeObjects(store);
+  const clusterNames = new Set(objects.volumes.map(({ spec }) => spec?.name));
+  const needsHosts =
+    run.settings.labeled || [...selected.keys()].some((name) => !clusterNames.has(name));
+  const nodes = needsHosts ? objects.nodes : [];
+  const reports = await collectReports(
+    { get: deps.getFromNode, clock },
+    nodes,
+    'names',
+    signal,
+    REPORT_TIMEOUT_MS,
+  );
+  const { Volumes, Warnings } = volumeOverview(objects, reports);
+  const found = new Set(Volumes.map(({ Name }) => Name));
+  const errors = [...selected.keys()]
+    .filter((name) => !found.has(name))
+    .map((name) => `volume ${name}: not found on any reachable node`);
+  let stored = 0;
+  for (const row of Volumes) {
+    if (row.Health === 'removing') continue;
+    // "shoal backup off" ends the run, so that no more containers are paused.
+    if (store.cluster()?.spec?.backupSchedule?.volumes === undefined) break;
+    try {
+      const consistency =
+        selected.get(row.Name) ??
+        (run.settings.labeled ? labeledConsistency(row.Labels) : undefined);
+      if (consistency === undefined) continue;
+      await backUpVolume(deps, run, row, consistency, signal);
+      stored++;
+    } catch (error) {
+      signal.throwIfAborted();
+      const place = row.ID === '' ? ` on ${row.Nodes[0]?.Hostname}` : '';
+      errors.push(`volume ${row.Name}${place}: ${messageOf(error)}`);
+    }
+  }
+  errors.push(...Warnings);
+  for (const error of errors) log.warn('failed to back up volumes', { error });
+  return {
+    stored,
+    failed: errors.length,
+    errors: errors.slice(0, MAX_ERRORS).map((error) => error.slice(0, MAX_ERROR)),
+  };
+}
+
+async function backUpVolume(
+  deps: VolumeBackupDeps,
+  run: VolumeRun,
+  row: VolumeRowJson,
+  consistency: Consistency,
+  signal: AbortSignal,
+): Promise<void> {
+  const { clusterId, files, forMs } = run;
+  // The name comes from a node or a plugin, and becomes part of a path.
+  if (!isVolumeName(row.Name)) throw new Error('the name cannot be used in a file name');
+  const series = volumeSeries(clusterId, row.Name, row.ID === '' ? row.Nodes[0] : undefined);
+  const name = backupName(series, forMs);
+  if (!run.isScheduled || !(await files.list(backupsOf(series), signal)).includes(name)) {
+    const done = new AbortController();
+    const within = AbortSignal.any([signal, done.signal]);
+    try {
+      const bytes = await files.putStream(
+        name,
+        fileOf(deps, run, row, consistency, within),
+        within,
+      );
+      deps.log.info('backup created', { name, bytes });
+    } finally {
+      done.abort(); // Closing the connection resumes the volume's containers.
+    }
+  }
+  const retention = {
+    clusterId: series,
+    limits: run.schedule,
+    writtenForMs: forMs,
+    nowMs: deps.clock.now(),
+  };
+  await applyRetention(files, retention, signal).catch((error: unknown) => {
+    throw new Error(
+      `the backup was created, but older backups cannot be removed: ${messageOf(error)}`,
+    );
+  });
+}
+
+async function* fileOf(
+  { store, clock, seal, getFromNode }: VolumeBackupDeps,
+  { clusterId, passphrase, settings }: VolumeRun,
+  row: VolumeRowJson,
+  consistency: Consistency,
+  signal: AbortSignal,
+): AsyncGenerator<Uint8Array> {
+  async function* messages(): AsyncGenerator<Uint8Array> {
+    yield Buffer.from(JSON.stringify(row.Labels));
+    const query = new URLSearchParams(row.ID === '' ? { name: row.Name } : { id: row.ID });
+    if (consistency === 'pause')
+      query.set('maxPauseMs', String(settings.maxPauseMs || DEFAULT_MAX_PAUSE_MS));
+    const node = sourceNode(store, row, consistency);
+    const response = await getFromNode(locationOf(node), `${VOLUME_BACKUP_PATH}?${query}`, signal);
+    await checkResponse(response);
+    yield* unframedArchive(response.chunks as AsyncIterable<Uint8Array>);
+    sourceNode(store, row, consistency); // Another node can have attached the volume meanwhile.
+  }
+  const createdAt = new Date(clock.now()).toISOString();
+  const header = {
+    clusterId,
+    createdAt,
+    index: 0,
+    objects: 0,
+    volume: { name: row.Name, consistency },
+  };
+  for await (const { bytes } of seal(passphrase, messages(), header)) yield bytes;
+}
+
+function sourceNode(view: ReadView, { ID, Nodes }: VolumeRowJson, consistency: Consistency): Node {
+  const claims = ID === '' ? [] : view.byKey('claim', 'volume', ID);
+  if (claims.length > 1 && consistency === 'pause') {
+    throw new Error(
+      'several nodes use the volume, so it cannot be paused: use the mode "live", or a snapshot',
+    );
+  }
+  const ids =
+    ID === ''
+      ? Nodes.map((node) => node.ID)
+      : claims.filter(({ state }) => state === ClaimState.PUBLISHED).map(({ nodeId }) => nodeId);
+  if (ids.length === 0) throw new Error('no running task has the volume mounted');
+  const node = ids.map((id) => view.get('node', id)).find((one) => !isDown(one));
+  if (node === undefined) throw new Error('the node that has the volume is down');
+  return node;
+}

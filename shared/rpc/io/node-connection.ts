@@ -1,0 +1,84 @@
+import { connect, type TLSSocket } from 'node:tls';
+import { messageOf, ShoalError } from '../../errors.ts';
+import type { TaskContainer } from '../../gen/shoal/v1/control.ts';
+import type { IdentitySource } from '../../pki/identity.ts';
+import { holderOf } from '../../pki/roles.ts';
+import { TASKS_PROTOCOL } from '../tasks-protocol.ts';
+import { parseTarget } from './cluster-listener.ts';
+import { contextOptions } from './credentials.ts';
+
+/** The timeout is short because latency within a cluster is low. */
+const CONNECT_TIMEOUT_MS = 10_000;
+/** TCP keepalive detects a host that lost power without closing its connections. */
+const KEEP_ALIVE_AFTER_MS = 15_000;
+
+/**
+ * Opens a mutual TLS connection to the server that a node runs for managers. Throws ShoalError `unavailable`, or
+ * `unimplemented` if the node has no such server.
+ */
+export async function connectToNode(
+  source: IdentitySource | undefined,
+  location: TaskContainer,
+  signal: AbortSignal,
+): Promise<TLSSocket> {
+  const identity = source?.current();
+  if (identity === undefined) throw unreachable(location, 'this host is not part of a cluster');
+  if (location.address === '') {
+    const why =
+      'the node is down, or runs Shoal 0.1.0, which might not accept requests from other nodes';
+    throw unreachable(location, why);
+  }
+  const socket = connect({
+    ...contextOptions(identity),
+    ...parseTarget(location.address),
+    ALPNProtocols: [TASKS_PROTOCOL, 'http/1.1'],
+    checkServerIdentity: (_name, { subject }) => {
+      const holder = holderOf(subject);
+      const isRight =
+        holder?.nodeId === location.nodeId && holder.clusterId === identity.holder.clusterId;
+      return isRight
+        ? undefined
+        : new Error(`a different node is listening at ${location.address}`);
+    },
+  });
+  const late = setTimeout(
+    () => socket.destroy(new Error(`no response within ${CONNECT_TIMEOUT_MS / 1_000} seconds`)),
+    CONNECT_TIMEOUT_MS,
+  );
+  try {
+    await waitForConnection(socket, signal);
+  } catch (error) {
+    socket.destroy();
+    signal.throwIfAborted();
+    throw unreachable(location, messageOf(error), error);
+  } finally {
+    clearTimeout(late);
+  }
+  if (socket.alpnProtocol !== TASKS_PROTOCOL) {
+    socket.destroy();
+    const why = `node ${location.nodeName} runs Shoal 0.1.0, and access to its containers from other nodes requires 0.2.0: upgrade it, or connect to its daemon directly`;
+    throw new ShoalError('unimplemented', why);
+  }
+  socket.setNoDelay(true);
+  socket.setKeepAlive(true, KEEP_ALIVE_AFTER_MS);
+  return socket;
+}
+
+export function unreachable(location: TaskContainer, why: string, cause?: unknown): ShoalError {
+  const { nodeName, address } = location;
+  const at = address === '' ? '' : ` at ${address}`;
+  return new ShoalError('unavailable', `cannot reach node ${nodeName}${at}: ${why}`, { cause });
+}
+
+function waitForConnection(socket: TLSSocket, signal: AbortSignal): Promise<void> {
+  return new Promise((resolve, reject) => {
+    const abort = () => reject(signal.reason);
+    signal.addEventListener('abort', abort, { once: true });
+    // This listener also absorbs errors after the connection is established. The stream's reader reports those errors.
+    socket.on('error', reject);
+    socket.once('secureConnect', () => {
+      signal.removeEventListener('abort', abort);
+      resolve();
+    });
+  });
+}

@@ -1,0 +1,147 @@
+import type { Clock } from '../clock.ts';
+import { int64, list, maybe, struct, text, textMap, texts } from '../codec.ts';
+import { isShoalError, messageOf, ShoalError } from '../errors.ts';
+import type { TaskContainer } from '../gen/shoal/v1/control.ts';
+import type { Node } from '../gen/shoal/v1/objects.ts';
+import { jsonFields, parseJson, textOf } from '../json-fields.ts';
+import { Limiter } from '../limiter.ts';
+import { joinHostPort } from '../model/network/host-port.ts';
+import { isDown } from './health.ts';
+
+/** The route on which a node reports its volumes to managers. */
+export const VOLUME_REPORT_PATH = '/volume-report';
+
+/** `mounted` covers only cluster volumes, `names` adds the host's own volumes, and `sizes` also measures those. */
+export type ReportDetail = 'mounted' | 'names' | 'sizes';
+
+export type HostVolume = {
+  name: string;
+  driver: string;
+  labels: Record<string, string>;
+  /** Undefined until the volume has been measured, and for a device or plugin volume. */
+  usedBytes: number | undefined;
+  problem: string;
+};
+export type MountedVolume = {
+  id: string;
+  name: string;
+  sizeBytes: number;
+  usedBytes: number;
+  freeBytes: number;
+};
+export type VolumeReport = { own: HostVolume[]; mounted: MountedVolume[]; warnings: string[] };
+
+export const volumeReportJson = struct<VolumeReport>({
+  own: [
+    'Own',
+    list(
+      struct<HostVolume>({
+        name: ['Name', text],
+        driver: ['Driver', text],
+        labels: ['Labels', textMap],
+        usedBytes: ['UsedBytes', maybe(int64)],
+        problem: ['Problem', text],
+      }),
+    ),
+  ],
+  mounted: [
+    'Mounted',
+    list(
+      struct<MountedVolume>({
+        id: ['ID', text],
+        name: ['Name', text],
+        sizeBytes: ['SizeBytes', int64],
+        usedBytes: ['UsedBytes', int64],
+        freeBytes: ['FreeBytes', int64],
+      }),
+    ),
+  ],
+  warnings: ['Warnings', texts],
+});
+
+export type NodeResponse = Readonly<{ status: number; chunks: AsyncIterable<Uint8Array | string> }>;
+/** Sends a GET request to the server that a node runs for managers. Aborting the signal also ends the response. */
+export type NodeGet = (
+  node: TaskContainer,
+  path: string,
+  signal: AbortSignal,
+) => Promise<NodeResponse>;
+
+/** A node's report, or the reason why there is none. */
+export type NodeReport = Readonly<{
+  nodeId: string;
+  hostname: string;
+  report?: VolumeReport;
+  problem?: string;
+}>;
+
+const TIMEOUT_MS = 5_000;
+const CONCURRENT_NODES = 128;
+const MAX_RESPONSE_BYTES = 8 << 20;
+const TOO_OLD = 'the node runs an older version of Shoal: upgrade it';
+
+export function locationOf({ id, status, description }: Node): TaskContainer {
+  const [host, port] = [status?.address ?? '', description?.imagePort ?? 0];
+  const address = host === '' || port === 0 ? '' : joinHostPort(host, port);
+  return { nodeId: id, nodeName: description?.hostname || id, address, containerId: '' };
+}
+
+/** Requests the reports of nodes within one deadline. Nodes that are down are not contacted. */
+export async function collectReports(
+  { get, clock }: Readonly<{ get: NodeGet; clock: Clock }>,
+  nodes: readonly Node[],
+  detail: ReportDetail,
+  signal: AbortSignal,
+  timeoutMs = TIMEOUT_MS,
+): Promise<NodeReport[]> {
+  const limiter = new Limiter(CONCURRENT_NODES);
+  const deadline = new AbortController();
+  const timer = clock.after(timeoutMs, () =>
+    deadline.abort(new Error(`no response within ${timeoutMs / 1000} s`)),
+  );
+  const request = async (node: Node): Promise<NodeReport> => {
+    const location = locationOf(node);
+    const from = { nodeId: node.id, hostname: location.nodeName };
+    if (isDown(node)) return { ...from, problem: 'the node is down' };
+    const within = AbortSignal.any([signal, deadline.signal]);
+    try {
+      const body = await limiter.run(async () => {
+        const response = await get(location, `${VOLUME_REPORT_PATH}?detail=${detail}`, within);
+        await checkResponse(response);
+        return bodyOf(response);
+      }, within);
+      return { ...from, report: volumeReportJson.decode(parseJson(body), '') };
+    } catch (error) {
+      const cause = within.aborted ? within.reason : error;
+      return {
+        ...from,
+        problem: isShoalError(cause, 'unimplemented') ? TOO_OLD : messageOf(cause),
+      };
+    }
+  };
+  try {
+    return await Promise.all(nodes.map(request));
+  } finally {
+    timer.cancel();
+  }
+}
+
+/** Throws unless the request succeeded. The volume routes never respond with 404, so that status means an older node. */
+export async function checkResponse(response: NodeResponse): Promise<void> {
+  if (response.status === 200) return;
+  const message = textOf(jsonFields(await bodyOf(response)).message);
+  if (response.status === 404) throw new ShoalError('unimplemented', TOO_OLD);
+  throw new Error(message || `the node responded with status ${response.status}`);
+}
+
+async function bodyOf({ chunks }: NodeResponse): Promise<string> {
+  const parts: Uint8Array[] = [];
+  let sizeBytes = 0;
+  for await (const chunk of chunks) {
+    const part = Buffer.from(chunk);
+    sizeBytes += part.length;
+    if (sizeBytes > MAX_RESPONSE_BYTES) throw new Error("the node's response is too large");
+    parts.push(part);
+  }
+  return Buffer.concat(parts).toString();
+}

@@ -1,0 +1,86 @@
+import type { VolumeOverviewJson, VolumeRowJson } from '../docker/api/volume-overview.ts';
+import type { Node, Volume, VolumeClaim } from '../gen/shoal/v1/objects.ts';
+import { volumeHealth } from './health.ts';
+import type { MountedVolume, NodeReport } from './node-report.ts';
+
+export type VolumeObjects = Readonly<{
+  volumes: readonly Volume[];
+  claims: readonly VolumeClaim[];
+  nodes: readonly Node[];
+}>;
+
+/** Returns the nodes that have a claim on one of the volumes. */
+export function claimingNodes({ claims, nodes }: VolumeObjects): Node[] {
+  const ids = new Set(claims.map(({ nodeId }) => nodeId));
+  return nodes.filter(({ id }) => ids.has(id));
+}
+
+/** Combines cluster volumes with node reports. A mounted volume that is not in `volumes` is left out. */
+export function volumeOverview(
+  { volumes, claims, nodes }: VolumeObjects,
+  reports: readonly NodeReport[],
+): Omit<VolumeOverviewJson, 'NodeID'> {
+  const byId = new Map(nodes.map((node) => [node.id, node]));
+  const claimsOf = Map.groupBy(claims, ({ volumeId }) => volumeId);
+  const usage = new Map(
+    reports.flatMap(({ report }) => report?.mounted ?? []).map((one) => [one.id, one]),
+  );
+  const rows = [
+    ...volumes.map((volume) =>
+      clusterRow(volume, claimsOf.get(volume.id) ?? [], byId, usage.get(volume.id)),
+    ),
+    ...reports.flatMap(hostRows),
+  ];
+  const key = ({ Name, Nodes }: VolumeRowJson) => `${Name} ${Nodes[0]?.Hostname}`;
+  return {
+    Volumes: rows.sort((a, b) => (key(a) < key(b) ? -1 : 1)),
+    Warnings: reports.flatMap(({ hostname, report, problem }) =>
+      (report?.warnings ?? [`cannot read its volumes: ${problem}`]).map(
+        (text) => `node ${hostname}: ${text}`,
+      ),
+    ),
+  };
+}
+
+function clusterRow(
+  volume: Volume,
+  claims: readonly VolumeClaim[],
+  nodes: ReadonlyMap<string, Node>,
+  usage: MountedVolume | undefined,
+): VolumeRowJson {
+  const { id, spec, info, replication } = volume;
+  const { health, message } = volumeHealth(volume, claims, (nodeId) => nodes.get(nodeId));
+  const place = (ID: string, Role: string) => ({
+    ID,
+    Hostname: nodes.get(ID)?.description?.hostname || ID,
+    Role,
+  });
+  const SizeBytes = replication?.sizeBytes || info?.capacityBytes || usage?.sizeBytes;
+  return {
+    ID: id,
+    Name: spec?.name ?? '',
+    Driver: spec?.driver ?? '',
+    Labels: spec?.labels ?? {},
+    Nodes:
+      replication?.copies.map((copy) =>
+        place(copy, copy === replication.primary ? 'primary' : 'copy'),
+      ) ?? claims.map(({ nodeId }) => place(nodeId, 'attached')),
+    ...(SizeBytes ? { SizeBytes } : {}),
+    ...(usage && { UsedBytes: usage.usedBytes, FreeBytes: usage.freeBytes }),
+    Health: health,
+    Message: message,
+  };
+}
+
+function hostRows({ nodeId, hostname, report }: NodeReport): VolumeRowJson[] {
+  return (report?.own ?? []).map(({ name, driver, labels, usedBytes, problem }) => ({
+    ID: '',
+    Name: name,
+    Driver: driver,
+    Labels: labels,
+    Nodes: [{ ID: nodeId, Hostname: hostname, Role: 'local' }],
+    ...(usedBytes !== undefined && { UsedBytes: usedBytes }),
+    Health: problem === '' ? 'healthy' : 'degraded',
+    Message: problem,
+  }));
+}

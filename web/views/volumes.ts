@@ -1,0 +1,120 @@
+import { h } from 'preact';
+import { useEffect, useState } from 'preact/hooks';
+import type { Level } from '../../shared/dashboard/tasks.ts';
+import type {
+  VolumeHealth,
+  VolumeOverviewJson,
+  VolumeRowJson,
+} from '../../shared/docker/api/volume-overview.ts';
+import { STACK_LABEL } from '../../shared/labels/names.ts';
+import { isNearlyFull, volumeTexts } from '../../shared/volumes/row-text.ts';
+import { removeVolume } from '../io/actions.ts';
+import { get } from '../io/api.ts';
+import { messageOf } from '../io/feeds.ts';
+import { poll } from '../io/poll.ts';
+import { changeDeniedReason } from '../permissions.ts';
+import { List } from './list.ts';
+import { matches } from './overview.ts';
+import { ActionButton, Panel, StatusDot, type ViewContext } from './parts.ts';
+import { emptyText } from './tables.ts';
+
+const MAX_WARNINGS = 3;
+const HEADINGS = ['', 'Volume', 'Driver', 'Nodes', 'Size', 'Used', ''];
+const LEVELS: Readonly<Record<VolumeHealth, Level>> = {
+  healthy: 'ok',
+  degraded: 'busy',
+  waiting: 'bad',
+  creating: 'busy',
+  removing: 'off',
+};
+
+const stackOf = ({ Labels }: VolumeRowJson) => Labels[STACK_LABEL] ?? '';
+
+/** The list page for the volumes of all nodes. */
+export function Volumes({ shared }: Readonly<{ shared: ViewContext }>) {
+  const { query, session, confirm } = shared;
+  const { listed, problem } = useVolumes();
+  const rows = (listed?.Volumes ?? []).filter((row) => {
+    const { nodes, health } = volumeTexts(row);
+    return matches(query, row.Name, row.Driver, stackOf(row), nodes, health);
+  });
+  const warnings = listed?.Warnings ?? [];
+  const more = warnings.length - MAX_WARNINGS;
+  const problems = [
+    ...(problem === '' ? [] : [problem]),
+    ...warnings.slice(0, MAX_WARNINGS),
+    ...(more > 0 ? [`And ${more} more. "shoal volume ls" lists all of them.`] : []),
+  ];
+  const removeButton = (row: VolumeRowJson) =>
+    h(ActionButton, {
+      label: 'Remove…',
+      deniedReason: changeDeniedReason(session.caller, 'volume', {
+        name: row.Name,
+        stack: stackOf(row),
+      }),
+      onClick: () => confirm(removeVolume(row, listed?.NodeID ?? '')),
+    });
+  return h(
+    Panel,
+    { name: 'page', title: 'Volumes', ...(listed && { count: rows.length }) },
+    problems.map((text) => h('p', { key: text, class: 'problem', role: 'alert' }, text)),
+    rows.length > 0 &&
+      h(
+        'div',
+        { class: 'cells volume headings', 'aria-hidden': 'true' },
+        HEADINGS.map((text) => h('span', null, text)),
+      ),
+    h(List<VolumeRowJson>, {
+      label: 'volumes',
+      items: rows,
+      rowHeight: 52,
+      keyOf: ({ ID, Name, Nodes }) => ID || `${Nodes[0]?.ID}/${Name}`,
+      empty: listed ? emptyText(query, 'No volumes.') : '',
+      draw: (row) =>
+        h(
+          'div',
+          { class: 'cells volume' },
+          ...cellsOf(row),
+          h('span', { class: 'act' }, removeButton(row)),
+        ),
+    }),
+  );
+}
+
+function cellsOf(row: VolumeRowJson) {
+  const { size, used, nodes, health } = volumeTexts(row);
+  const level = row.Health === 'healthy' && isNearlyFull(row) ? 'busy' : LEVELS[row.Health];
+  const note = row.Message === '' ? health : `${health}: ${row.Message}`;
+  return [
+    h(StatusDot, { level }),
+    h(
+      'span',
+      { class: 'two' },
+      h('span', { class: 'name', title: row.Name }, row.Name),
+      h('span', { class: level === 'bad' ? 'reason bad' : 'quiet', title: note }, note),
+    ),
+    h('span', { class: 'quiet', title: row.Driver }, row.Driver),
+    h('span', { class: 'quiet', title: nodes }, nodes),
+    h('span', { class: 'figure', title: 'Size' }, size),
+    h('span', { class: 'figure', title: 'Used' }, used),
+  ];
+}
+
+function useVolumes() {
+  const [listed, setListed] = useState<VolumeOverviewJson>();
+  const [problem, setProblem] = useState('');
+  useEffect(() => {
+    const stop = new AbortController();
+    const round = async () => {
+      try {
+        setListed(await get<VolumeOverviewJson>('cluster/volumes', stop.signal));
+        setProblem('');
+      } catch (error) {
+        if (!stop.signal.aborted) setProblem(messageOf(error));
+      }
+    };
+    poll(round, stop.signal);
+    return () => stop.abort();
+  }, []);
+  return { listed, problem };
+}
