@@ -860,6 +860,22 @@ paths:
                     description: Maximum age of a backup in milliseconds. 0 disables this limit.
                     type: integer
                     format: int64
+                  Volumes:
+                    description: The volumes to back up. If absent, only the cluster state is backed up.
+                    type: object
+                    properties:
+                      Selected:
+                        description: Entries of the form `NAME`, `NAME:pause` or `NAME:live`.
+                        type: array
+                        items:
+                          type: string
+                      Labeled:
+                        description: Whether to add the volumes with the label `shoal.backup`.
+                        type: boolean
+                      MaxPauseMs:
+                        description: Maximum time for which containers are paused. 0 means ten minutes.
+                        type: integer
+                        format: int64
                   Status:
                     type: object
                     properties:
@@ -891,6 +907,27 @@ paths:
                       Error:
                         description: The last failure. The next successful backup clears it.
                         type: string
+                      Volumes:
+                        description: The volume backups of the last run.
+                        type: object
+                        properties:
+                          Stored:
+                            description: Number of volumes that were backed up.
+                            type: integer
+                            format: int64
+                            minimum: 0
+                            maximum: 4294967295
+                          Failed:
+                            description: Number of failures.
+                            type: integer
+                            format: int64
+                            minimum: 0
+                            maximum: 4294967295
+                          Errors:
+                            description: The first 20 failures.
+                            type: array
+                            items:
+                              type: string
                 required:
                   - Status
         default:
@@ -951,6 +988,22 @@ paths:
                   description: Maximum age of a backup in milliseconds. 0 disables this limit.
                   type: integer
                   format: int64
+                Volumes:
+                  description: The volumes to back up. If absent, only the cluster state is backed up.
+                  type: object
+                  properties:
+                    Selected:
+                      description: Entries of the form `NAME`, `NAME:pause` or `NAME:live`.
+                      type: array
+                      items:
+                        type: string
+                    Labeled:
+                      description: Whether to add the volumes with the label `shoal.backup`.
+                      type: boolean
+                    MaxPauseMs:
+                      description: Maximum time for which containers are paused. 0 means ten minutes.
+                      type: integer
+                      format: int64
       responses:
         '200':
           description: The request succeeded.
@@ -2085,6 +2138,128 @@ paths:
                 required:
                   - spdxVersion
                 additionalProperties: true
+        default:
+          $ref: '#/components/responses/Error'
+  /cluster/volumes:
+    get:
+      operationId: VolumeOverview
+      tags:
+        - Volumes
+      summary: List the volumes of all nodes with their usage and health
+      description: Local and plugin volumes require the hosts permission. A host that is not a manager lists only its own volumes.
+      x-shoal-permission:
+        role: viewer
+        scoped: true
+        hosts: false
+      parameters:
+        - name: cluster
+          in: query
+          description: List only cluster volumes.
+          required: false
+          schema:
+            type: boolean
+      responses:
+        '200':
+          description: The volumes.
+          content:
+            application/json:
+              schema:
+                type: object
+                properties:
+                  NodeID:
+                    description: The node that responded.
+                    type: string
+                  Volumes:
+                    type: array
+                    items:
+                      type: object
+                      properties:
+                        ID:
+                          description: Empty for a volume that belongs to one host.
+                          type: string
+                        Name:
+                          type: string
+                        Driver:
+                          type: string
+                        Labels:
+                          type: object
+                          additionalProperties:
+                            type: string
+                        Nodes:
+                          type: array
+                          items:
+                            type: object
+                            properties:
+                              ID:
+                                type: string
+                              Hostname:
+                                type: string
+                              Role:
+                                description: '`local`, `attached`, `primary` or `copy`.'
+                                type: string
+                            required:
+                              - ID
+                              - Hostname
+                              - Role
+                        SizeBytes:
+                          type: integer
+                          format: int64
+                        UsedBytes:
+                          type: integer
+                          format: int64
+                        FreeBytes:
+                          type: integer
+                          format: int64
+                        Health:
+                          description: '`healthy`, `degraded`, `waiting`, `creating` or `removing`.'
+                          type: string
+                        Message:
+                          description: The reason for the health.
+                          type: string
+                      required:
+                        - ID
+                        - Name
+                        - Driver
+                        - Labels
+                        - Nodes
+                        - Health
+                        - Message
+                  Warnings:
+                    description: The nodes and plugins that did not respond.
+                    type: array
+                    items:
+                      type: string
+                required:
+                  - NodeID
+                  - Volumes
+                  - Warnings
+        default:
+          $ref: '#/components/responses/Error'
+  /cluster/volumes/{name}/archive:
+    post:
+      operationId: ClusterVolumeImport
+      tags:
+        - Volumes
+      summary: Restore a tar archive into an empty cluster volume
+      description: A running task must have the volume mounted. The archive can be compressed.
+      x-shoal-permission:
+        role: viewer
+        scoped: false
+        hosts: true
+      parameters:
+        - name: name
+          in: path
+          description: Name of the volume.
+          required: true
+          schema:
+            type: string
+      requestBody:
+        required: true
+        content:
+          application/x-tar: {}
+      responses:
+        '200':
+          description: The request succeeded.
         default:
           $ref: '#/components/responses/Error'
   /volumes/{name}/state:

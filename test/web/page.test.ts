@@ -458,7 +458,6 @@ test.serial('the volumes page shows local and cluster volumes with their health'
   await page.goto(`${new URL(server.url).origin}/#volumes`);
   await row(page, 'volumes', 'files').getByText(`degraded: ${MARKUP}`).waitFor();
   t.regex((await row(page, 'volumes', 'files').textContent()) ?? '', /1GiB/);
-  await page.screenshot({ path: '/tmp/ops-page.png' });
   await row(page, 'volumes', 'cache').getByRole('button').click();
   await page.getByRole('button', { name: 'Remove', exact: true }).click();
   await row(page, 'volumes', 'cache').waitFor({ state: 'detached' });

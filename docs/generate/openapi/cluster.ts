@@ -31,8 +31,10 @@ const SCHEDULE = fromCodec(scheduleJson, {
   CredentialsProfile: 'Profile in `CredentialsSecret`. If empty, the default profile is used.',
   VirtualHosted: 'Whether S3 requests have the bucket in the host name instead of the path.',
   CASecret: 'Name of the secret with the root certificates for `Endpoint`.',
-  Volumes:
-    'The volumes to back up. `Selected` has entries of the form `NAME`, `NAME:pause` or `NAME:live`. `Labeled` adds the volumes with the label `shoal.backup`. `MaxPauseMs` defaults to ten minutes.',
+  Volumes: 'The volumes to back up. If absent, only the cluster state is backed up.',
+  Selected: 'Entries of the form `NAME`, `NAME:pause` or `NAME:live`.',
+  Labeled: 'Whether to add the volumes with the label `shoal.backup`.',
+  MaxPauseMs: 'Maximum time for which containers are paused. 0 means ten minutes.',
   KeepCount: 'Maximum number of backups to keep. 0 disables this limit.',
   KeepForMs: 'Maximum age of a backup in milliseconds. 0 disables this limit.',
 });
@@ -43,8 +45,10 @@ const STATUS = fromCodec(statusJson, {
   MadeAtMs: 'Unix time of the last successful backup, in milliseconds.',
   Name: 'Name of the last successful backup.',
   Bytes: 'Size of the last successful backup.',
-  Volumes:
-    'The numbers of stored and failed volume backups in the last run, and its first 20 errors.',
+  Volumes: 'The volume backups of the last run.',
+  Stored: 'Number of volumes that were backed up.',
+  Failed: 'Number of failures.',
+  Errors: 'The first 20 failures.',
   FailedAtMs: 'Unix time of the last failure, in milliseconds.',
   Error: 'The last failure. The next successful backup clears it.',
 });

@@ -183,3 +183,20 @@ test('a restore does not change a volume that is in use or not empty, or if it i
   await archives.sweep();
   t.deepEqual(await readdir(directory), ['data']);
 });
+
+test('a mounted cluster volume is restored only from a complete archive, and only while empty', async (t) => {
+  const { archives, directory } = await volumesIn(t);
+  const [from, path] = [join(directory, 'from'), join(directory, 'to')];
+  for (const root of [from, path]) await mkdir(join(root, 'lost+found'), { recursive: true });
+  await writeFile(join(from, 'file'), 'content');
+  await chmod(from, 0o700);
+  const tar = await buffer(await archives.packMounted(from, never));
+  const restore = (bytes: Uint8Array) =>
+    archives.restoreMounted({ name: 'to', path }, streamOf(bytes), never);
+  await t.throwsAsync(restore(tar.subarray(0, 700)));
+  t.deepEqual(await readdir(path), ['lost+found']);
+  await restore(tar);
+  t.deepEqual(await readdir(path), ['file', 'lost+found']);
+  t.like(await stat(path), { mode: 0o40700 });
+  await t.throwsAsync(restore(tar), { message: /not empty/ });
+});

@@ -1,0 +1,136 @@
+import { Readable } from 'node:stream';
+import test from 'ava';
+import { volumeFindings } from '../../../../agent/api/doctor/volume-findings.ts';
+import { openVolumeBackup } from '../../../../cli/backup/io/volume-backup.ts';
+import { runVolumeAlerts } from '../../../../manager/events/volume-alerts.ts';
+import { BackupFileError } from '../../../../shared/backup-format.ts';
+import { NodeState, Volume, VolumeClaim } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { sealBackup } from '../../../../shared/io/sealed-backup.ts';
+import { EVENT_SINK_LABEL } from '../../../../shared/labels/names.ts';
+import { volumeHealth } from '../../../../shared/volumes/health.ts';
+import { collectReports } from '../../../../shared/volumes/node-report.ts';
+import { volumeOverview } from '../../../../shared/volumes/overview.ts';
+import { clusterFixture, configFixture, nodeFixture } from '../../../support/objects.ts';
+import { storeFixture } from '../../../support/store.ts';
+
+const never = new AbortController().signal;
+const node = (id: string, state: NodeState = NodeState.READY) =>
+  nodeFixture({ id, description: { hostname: id }, status: { state } });
+const VOLUME = Volume.fromPartial({ id: 'v', spec: { name: 'data' }, info: {} });
+const CLAIM = VolumeClaim.fromPartial({ id: 'v/a', volumeId: 'v', nodeId: 'a' });
+const usage = (UsedBytes: number) => ({
+  status: 200,
+  chunks: Readable.from([
+    JSON.stringify({
+      Mounted: ['v', 'hidden'].map((ID) => ({ ID, UsedBytes, FreeBytes: 100 - UsedBytes })),
+    }),
+  ]),
+});
+
+test('the health of a replicated volume follows its current copies', (t) => {
+  const cases = [
+    [{}, '', 'healthy'],
+    [{}, 'b', 'degraded'],
+    [{}, 'a', 'waiting'],
+    [{ current: ['a'] }, '', 'degraded'],
+    [{ current: ['b'], primary: '' }, 'b', 'waiting'],
+    [{ unverified: true }, '', 'waiting'],
+    [{ formatted: false }, '', 'creating'],
+  ] satisfies [object, string, string][];
+  for (const [change, down, health] of cases) {
+    const replication = {
+      formatted: true,
+      copies: ['a', 'b'],
+      current: ['a', 'b'],
+      primary: 'a',
+      ...change,
+    };
+    const nodeOf = (id: string) => node(id, id === down ? NodeState.DOWN : NodeState.READY);
+    t.is(volumeHealth(Volume.fromPartial({ replication }), [], nodeOf).health, health);
+  }
+});
+
+test('the overview names down and older nodes, and omits volumes outside the scope', async (t) => {
+  const { clock } = await storeFixture({});
+  const nodes = [node('a'), node('old'), node('off', NodeState.DOWN)];
+  const reports = await collectReports(
+    {
+      clock,
+      get: async ({ nodeId }) =>
+        nodeId === 'a' ? usage(95) : { status: 404, chunks: Readable.from([]) },
+    },
+    nodes,
+    'sizes',
+    never,
+  );
+  const overview = volumeOverview({ volumes: [VOLUME], claims: [CLAIM], nodes }, reports);
+  t.deepEqual(
+    overview.Volumes.map(({ ID }) => ID),
+    ['v'],
+  );
+  t.regex(
+    volumeFindings({ ...overview, NodeID: 'a' })
+      .map(({ text }) => text)
+      .join(),
+    /data is 95% full,node old: .*older version.*node off: .*is down/,
+  );
+});
+
+test('the alert for a nearly full volume needs two samples, and ends below 85%', async (t) => {
+  const data = Buffer.from('{"type":"redis","url":"redis:6379"}');
+  const config = [
+    configFixture({ spec: { name: 'sink', labels: { [EVENT_SINK_LABEL]: '' }, data } }),
+  ];
+  const fixture = await storeFixture({
+    cluster: [clusterFixture()],
+    config,
+    node: [node('a')],
+    volume: [VOLUME],
+    claim: [CLAIM],
+  });
+  const samples = [95, 50, 95, 96, 87, 80];
+  const seen: number[] = [];
+  const stop = new AbortController();
+  const getFromNode = async () => {
+    seen.push(fixture.store.count('alert'));
+    return usage(samples.shift() ?? 0);
+  };
+  const running = runVolumeAlerts({ ...fixture, getFromNode }, stop.signal);
+  for (let step = 0; step < 1000 && seen.length < 7; step++) await fixture.clock.advance(1_000);
+  stop.abort();
+  await running;
+  t.deepEqual(seen, [0, 0, 0, 0, 1, 1, 0]);
+});
+
+test('a truncated or modified volume backup never yields its last chunk', async (t) => {
+  const header = {
+    clusterId: 'c',
+    createdAt: '',
+    index: 0,
+    objects: 0,
+    volume: { name: 'v', consistency: 'pause' },
+  };
+  const messages = Readable.from(['{}', 'one', 'last'].map((text) => Buffer.from(text)));
+  const parts = await Array.fromAsync(sealBackup('key', messages, header), ({ bytes }) => bytes);
+  const file = Buffer.concat(parts);
+  const read = async (bytes: Buffer, into: string[]) => {
+    const { archive } = await openVolumeBackup(
+      Readable.from([bytes])[Symbol.asyncIterator](),
+      'key',
+    );
+    for await (const chunk of archive) into.push(String(chunk));
+    return into;
+  };
+  t.deepEqual(await read(file, []), ['one', 'last']);
+  const modified = Buffer.from(file).fill('x', file.length - 40, file.length - 35);
+  for (const bytes of [
+    file.subarray(0, 20),
+    Buffer.concat(parts.slice(0, -2)),
+    file.subarray(0, -1),
+    modified,
+  ]) {
+    const chunks: string[] = [];
+    await t.throwsAsync(read(bytes, chunks), { instanceOf: BackupFileError });
+    t.false(chunks.includes('last'));
+  }
+});
