@@ -13,7 +13,7 @@ const NAME = '[\\w.-]+';
 const CALLS: Readonly<Record<string, readonly string[]>> = {
   GET: [
     'nodes|services|tasks|autoscale|routes|events|networks|volumes|secrets|configs',
-    'cluster/(load|task-summary|task-page)',
+    'cluster/(load|task-summary|task-page|volumes)',
     'containers/json',
     `services/${NAME}(/logs|/autoscale|/failures)?`,
     `(tasks|containers)/${NAME}/logs`,
@@ -29,7 +29,10 @@ const CALLS: Readonly<Record<string, readonly string[]>> = {
     `containers/${NAME}/exec`,
     `exec/${NAME}/resize`,
   ],
-  DELETE: [`(services|networks|volumes|secrets|configs|containers)/${NAME}`],
+  DELETE: [
+    `(services|networks|volumes|secrets|configs|containers)/${NAME}`,
+    `nodes/${NAME}/volumes/${NAME}`,
+  ],
 };
 const PATTERNS = new Map(
   Object.entries(CALLS).map(([method, calls]) => [method, new RegExp(`^(${calls.join('|')})$`)]),

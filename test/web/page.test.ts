@@ -455,7 +455,8 @@ test.serial('the volumes page shows local and cluster volumes with their health'
   });
   await provision(host, 'files', { problem: MARKUP });
   await publishOn(host, 'files', host.self.id);
-  await page.goto(`${new URL(server.url).origin}/#volumes`);
+  await page.goto(server.url);
+  await page.getByRole('link', { name: 'Volumes' }).click();
   await row(page, 'volumes', 'files').getByText(`degraded: ${MARKUP}`).waitFor();
   t.regex((await row(page, 'volumes', 'files').textContent()) ?? '', /1GiB/);
   await row(page, 'volumes', 'cache').getByRole('button').click();
