@@ -4,6 +4,7 @@ import { volumeFindings } from '../../../../agent/api/doctor/volume-findings.ts'
 import { openVolumeBackup } from '../../../../cli/backup/io/volume-backup.ts';
 import { runVolumeAlerts } from '../../../../manager/events/volume-alerts.ts';
 import { BackupFileError } from '../../../../shared/backup-format.ts';
+import type { VolumeHealth } from '../../../../shared/docker/api/volume-overview.ts';
 import { NodeState, Volume, VolumeClaim } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { sealBackup } from '../../../../shared/io/sealed-backup.ts';
 import { EVENT_SINK_LABEL } from '../../../../shared/labels/names.ts';
@@ -36,7 +37,7 @@ test('the health of a replicated volume follows its current copies', (t) => {
     [{ current: ['b'], primary: '' }, 'b', 'waiting'],
     [{ unverified: true }, '', 'waiting'],
     [{ formatted: false }, '', 'creating'],
-  ] satisfies [object, string, string][];
+  ] satisfies [object, string, VolumeHealth][];
   for (const [change, down, health] of cases) {
     const replication = {
       formatted: true,
