@@ -26,6 +26,7 @@ test('every name that was ever announced is still announced', (t) => {
     'load-forecasts',
     'http-autoscaling',
     'http-routes',
+    'cluster-volumes',
   ];
   const of020 = ['scheduled-jobs', 'event-sinks', 'backup-schedules', 'image-policy'];
   t.deepEqual([...FEATURES].sort(), [...B03E9246_FEATURES, ...later, ...of020].sort());
@@ -46,6 +47,7 @@ test('supports() accepts commit b03e9246 for the features that it has, and faa16
       'load-forecasts',
       'http-autoscaling',
       'http-routes',
+      'cluster-volumes',
     ],
   );
   t.false(FEATURES.some((feature) => supports([], feature)));
