@@ -104,7 +104,7 @@ function shortage(view: ReadView, needs: Needs, found: number): string {
   return `a replicated volume needs two nodes, but ${found === 0 ? 'none' : 'only one'} can hold a copy of ${needs.spec.name}: ${advice}`;
 }
 
-/** The search starts at a random slot, so that concurrent requests are unlikely to choose the same one. */
+/** The search starts at a random slot, so that the slot of a deleted volume is rarely reused immediately. */
 function freeSlot(view: ReadView, random: Random): number {
   const used = new Set([...view.all('volume')].map(({ replication }) => replication?.minor));
   const start = Math.floor(random.next() * MAX_VOLUMES);
