@@ -105,7 +105,7 @@ class PoolLoop implements LoopBody {
     }
     let needsRound = false;
     for (const { table, action, object } of batch.changes) {
-      if (table === 'cluster' || table === 'node') needsRound = true;
+      if (['cluster', 'node', 'volume', 'claim'].includes(table)) needsRound = true;
       if (table !== 'task') continue;
       const before = this.#waiting.size;
       if (action === 'remove') this.#waiting.delete(object.id);
@@ -271,10 +271,19 @@ class PoolLoop implements LoopBody {
         ({ status, desiredState }) =>
           !isTerminal(status?.state ?? 0) && (!isDown || isWanted(desiredState)),
       );
+      const hasVolumes = this.#hasVolumes(nodeId);
       const isBusy =
-        !spare.has(nodeId) && tasks.some(({ serviceId }) => !this.#isEverywhere(serviceId));
+        hasVolumes ||
+        (!spare.has(nodeId) && tasks.some(({ serviceId }) => !this.#isEverywhere(serviceId)));
       const idleSinceMs = isBusy ? undefined : (this.#idleSinceMs.get(nodeId) ?? nowMs);
-      nodes.set(nodeId, { node, isReady: isReady(node), isDown, idleSinceMs, tasks: tasks.length });
+      nodes.set(nodeId, {
+        node,
+        isReady: isReady(node),
+        isDown,
+        idleSinceMs,
+        tasks: tasks.length,
+        hasVolumes,
+      });
     }
     // Idle times are kept only in memory. A new leader starts them from zero, so an idle host may be removed a little
     // later.
@@ -291,16 +300,17 @@ class PoolLoop implements LoopBody {
     return spareNodes({
       nodes: [...store.all('node')],
       tasksOfNode: (id) => store.tasksOfNode(id),
-      // A node with a claim or a copy of a cluster volume is never removed.
-      pool: joined
-        .map(({ nodeId }) => nodeId)
-        .filter(
-          (id) =>
-            store.countByKey('claim', 'node', id) + store.countByKey('volume', 'copy', id) === 0,
-        ),
+      pool: joined.map(({ nodeId }) => nodeId).filter((id) => !this.#hasVolumes(id)),
       isEverywhere: (id) => this.#isEverywhere(id),
       pluginsOf: (task) => pluginsOf(store, task),
     });
+  }
+
+  #hasVolumes(nodeId: string): boolean {
+    const { store } = this.#deps;
+    return (
+      store.countByKey('claim', 'node', nodeId) + store.countByKey('volume', 'copy', nodeId) > 0
+    );
   }
 
   #isEverywhere(serviceId: string): boolean {

@@ -12,6 +12,8 @@ export type PoolNode = Readonly<{
   idleSinceMs: number | undefined;
   /** Number of tasks that have not terminated, including those of global services. */
   tasks: number;
+  /** True if the node has a claim on a cluster volume, or a copy of one. Such a node is never idle. */
+  hasVolumes: boolean;
 }>;
 
 export type ProgramAction = 'add' | 'remove';
@@ -144,12 +146,12 @@ class Step {
         }
       }
     } else if (host.state === 'draining') {
-      if (seen === undefined || seen.tasks === 0) this.#move(host, 'removing', host.reason);
+      // A volume can be placed on the node between the decision to drain it and the commit of that decision.
+      if (seen?.hasVolumes) this.#reactivate(host, 'the node has a cluster volume');
+      else if (seen === undefined || seen.tasks === 0) this.#move(host, 'removing', host.reason);
       else if (demand.hosts > this.#reactivated && seen.isReady) {
         this.#reactivated += 1;
-        this.#effects.push({ kind: 'activate', nodeId: host.nodeId });
-        this.#move(host, 'joined', '');
-        this.#report('info', host, 'host reactivated: tasks are waiting for capacity');
+        this.#reactivate(host, 'tasks are waiting for capacity');
       } else if (this.#hasPassed(host.sinceMs + DRAIN_TIMEOUT_MS)) {
         this.#move(host, 'removing', host.reason);
       }
@@ -241,6 +243,12 @@ class Step {
     this.#pool = { ...this.#pool, lastGivenUpAtMs: nowMs, givenUp };
     this.#move(host, 'removing', reason);
     this.#report('warn', host, reason);
+  }
+
+  #reactivate(host: PoolHost, reason: string): void {
+    this.#effects.push({ kind: 'activate', nodeId: host.nodeId });
+    this.#move(host, 'joined', '');
+    this.#report('info', host, `host reactivated: ${reason}`);
   }
 
   #move(host: PoolHost, state: PoolHostState, reason: string): void {
