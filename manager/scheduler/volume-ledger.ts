@@ -111,9 +111,8 @@ export class VolumeLedger {
     const { previous = [], attachments = [] } = task.volumes ?? {};
     const ownId = [...attachments, ...previous].find((one) => one.target === target)?.volumeId;
     const own = volumes.find(({ id }) => id === ownId);
-    if (own !== undefined && inactiveReason(own) === undefined && !this.#isTaken(task, own)) {
-      return [own];
-    }
+    const isGivenUp = own?.pendingDelete || own?.spec?.availability === 'drain';
+    if (own !== undefined && !isGivenUp && !this.#isTaken(task, own)) return [own];
     const awaited = this.#awaitedBy(task.serviceId);
     const free = volumes.filter((one) => sharingOf(one) !== 'none' || !awaited.has(one.id));
     return free.sort((a, b) => (nameOf(a) < nameOf(b) ? -1 : 1));

@@ -150,6 +150,25 @@ test('slots keep their volumes of a group, within the topology and the node limi
   t.deepEqual(layout(), before);
 });
 
+test('a slot waits for its paused volume of a group, and takes another after a drain', async (t) => {
+  const world = await start(t);
+  for (const name of 'ab') await world.addVolume(name, { driver: 'disk', group: 'g' });
+  await world.addService('db', 'group:g');
+  const volumesAfter = async (availability: string) => {
+    await world.change('volume', 'a', (now) => ({
+      ...now,
+      spec: now.spec && { ...now.spec, availability },
+    }));
+    for (const { nodeId } of world.running('db')) world.host(nodeId).containers.clear();
+    await world.run(15);
+    return world.running('db').map((task) => task.volumes?.attachments[0]?.volumeId);
+  };
+  t.deepEqual(await volumesAfter('active'), ['a']);
+  t.deepEqual(await volumesAfter('pause'), []);
+  t.deepEqual(await volumesAfter('active'), ['a']);
+  t.deepEqual(await volumesAfter('drain'), ['b']);
+});
+
 test('a hanging or rejected volume delays no other, and secrets are masked', async (t) => {
   const world = await start(t);
   const secret = Secret.fromPartial({ id: 's', spec: { name: 's', data: Buffer.from('hunter2') } });
