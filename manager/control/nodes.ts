@@ -108,11 +108,16 @@ export async function removeNode(
   for (const batch of splitActions(actions)) await writer.write(batch, signal);
 }
 
-/** A forced removal confirms that the node is off, which releases its CSI volumes. A down node might still write. */
+/** Releases a node's CSI volumes. A down node might still write, so `force` must confirm that it is powered off. */
 function fenceActions(view: ReadView, node: Node, force: boolean): StoreAction[] {
   return view.byKey('claim', 'node', node.id).flatMap((claim) => {
     const volume = view.get('volume', claim.volumeId);
     if (volume === undefined || isReplicated(volume) || claim.detachRequested) return [];
+    if (node.status?.state === NodeState.READY) {
+      throw precondition(
+        `node ${node.id} is running and can still write to volume ${volume.spec?.name}: drain the node, or power it off first`,
+      );
+    }
     if (force) return [updateAction('claim', { ...claim, detachRequested: true })];
     throw precondition(
       `node ${node.id} might still write to volume ${volume.spec?.name}: power the node off, and then remove it with --force`,

@@ -258,6 +258,17 @@ test('a volume is detached only from a node that is not running', async (t) => {
   t.deepEqual(requested, [false, true]);
 });
 
+test('a node with a CSI volume is removed only by force, and only when it is not running', async (t) => {
+  const the = await setUp();
+  const id = await the.create(volume('data'));
+  for (const node of ['n1', 'n2']) await publishOn(the, 'data', node);
+  await t.throwsAsync(the.remove('node', 'n1', true), { message: /n1 is running .* volume data/ });
+  await t.throwsAsync(the.remove('node', 'n2'), { message: /might still write to volume data/ });
+  await the.remove('node', 'n2', true);
+  const requested = ['n1', 'n2'].map((n) => the.store.get('claim', `${id}/${n}`)?.detachRequested);
+  t.deepEqual(requested, [false, true]);
+});
+
 test('a copy is promoted only after the possible loss is accepted', async (t) => {
   const the = await setUp();
   await the.addReplicated('data');
