@@ -1,0 +1,174 @@
+import { MIB } from '../../../shared/docker/units.ts';
+import { ShoalError } from '../../../shared/errors.ts';
+import type { ContainerConfig, ContainerMount } from '../runtime/types.ts';
+import { environmentOf } from './names.ts';
+import {
+  CSI_CONTROLLER,
+  CSI_NODE,
+  LOG_DRIVER,
+  type Plugin,
+  type PluginConfig,
+  type PluginMount,
+  VOLUME_DRIVER,
+} from './types.ts';
+
+/** Host directories of one plugin. */
+export type PluginPaths = Readonly<{
+  rootfs: string;
+  propagated: string;
+  sockets: string;
+  logging: string;
+}>;
+
+/** The directory in the plugin that contains the FIFOs of container logs. */
+export const LOGGING_DIRECTORY = '/run/docker/logging';
+const SUPPORTED = [VOLUME_DRIVER, LOG_DRIVER, CSI_CONTROLLER, CSI_NODE];
+const HTTP_SCHEME = 'moby.plugins.http/v1';
+const PROPAGATION = /^r?(shared|slave|private)$/;
+/** Options of a bind mount that are applied, or that a bind mount inherits from its source. */
+const BIND_OPTION = /^(r?bind|ro|rw|(no)?(suid|dev|exec))$/;
+
+/** Returns the container that runs a plugin. Throws if the plugin needs something that Shoal cannot provide. */
+export function pluginContainer(
+  { id, name, reference, effective: config }: Plugin,
+  paths: PluginPaths,
+  nowMs: number,
+): ContainerConfig {
+  checkInterface(name, config);
+  const { Linux, User } = config;
+  const isOnHost = config.Network.Type === 'host';
+  const propagated = propagatedPath(config);
+  const own = (config.Mounts ?? []).map(mountOf);
+  const hostFiles = (isOnHost ? ['/etc/hosts', '/etc/resolv.conf'] : []).filter(
+    (path) => !own.some(({ target }) => target === path),
+  );
+  return {
+    id,
+    name,
+    image: reference,
+    imageId: '',
+    chainId: '',
+    rootDirectory: paths.rootfs,
+    createdAtMs: nowMs,
+    entrypoint: config.Entrypoint ?? [],
+    cmd: config.Args.Value ?? [],
+    env: environmentOf(config),
+    workingDir: config.WorkDir,
+    user: `${User.UID ?? 0}:${User.GID ?? 0}`,
+    groups: [],
+    tty: false,
+    openStdin: false,
+    hostname: '',
+    readOnly: false,
+    init: false,
+    labels: {},
+    stopSignal: 'SIGTERM',
+    stopGraceMs: 10_000,
+    mounts: [
+      bind(paths.sockets, '/run/docker/plugins'),
+      bind(paths.logging, LOGGING_DIRECTORY),
+      ...(propagated === '' ? [] : [bind(paths.propagated, propagated, ['rbind', 'rshared'])]),
+      ...hostFiles.map((path) => bind(path, path, ['ro'])),
+      ...own,
+    ],
+    files: [],
+    resources: { nanoCpus: 0, memoryBytes: 0, memoryReservationBytes: 0, pids: 0 },
+    capabilityAdd: Linux.Capabilities ?? [],
+    capabilityDrop: [],
+    sysctls: {},
+    ulimits: [],
+    oomScoreAdj: 0,
+    security: { seccomp: 'unconfined', apparmor: 'unconfined', labels: ['disable'] },
+    namespaces: { ...(config.PidHost && { pid: 'host' }), ...(config.IpcHost && { ipc: 'host' }) },
+    devices: {
+      mappings: (Linux.Devices ?? []).flatMap(({ Path }) =>
+        Path ? [{ source: Path, target: Path, access: 'rwm' }] : [],
+      ),
+      rules: Linux.AllowAllDevices ? ['a *:* rwm'] : [],
+      cdi: [],
+      gpus: [],
+    },
+    network: { mode: isOnHost ? 'host' : 'none' },
+    resolvConf: '',
+    hosts: '127.0.0.1\tlocalhost\n',
+    logDriver: 'json-file',
+    logMaxBytes: 5 * MIB,
+    logMaxFiles: 2,
+  };
+}
+
+/** Returns the propagated mount as a clean absolute path in the plugin, or an empty string if there is none. */
+export function propagatedPath({ PropagatedMount }: PluginConfig): string {
+  return cleanPath(PropagatedMount);
+}
+
+/** Translates a path that a plugin returned to the host. `base` is the host directory that must contain it. */
+export function hostPathOf(
+  config: PluginConfig,
+  paths: PluginPaths,
+  path: string,
+): Readonly<{ base: string; path: string }> {
+  const [inside, propagated] = [cleanPath(path), propagatedPath(config)];
+  return propagated !== '' && `${inside}/`.startsWith(`${propagated}/`)
+    ? { base: paths.propagated, path: paths.propagated + inside.slice(propagated.length) }
+    : { base: paths.rootfs, path: paths.rootfs + inside };
+}
+
+function cleanPath(path: string): string {
+  const parts: string[] = [];
+  for (const part of path.split('/')) {
+    if (part === '..') parts.pop();
+    else if (part !== '' && part !== '.') parts.push(part);
+  }
+  return parts.map((part) => `/${part}`).join('');
+}
+
+function checkInterface(name: string, config: PluginConfig): void {
+  const { Types, ProtocolScheme = HTTP_SCHEME } = config.Interface;
+  const other = Types.find((type) => !SUPPORTED.includes(type));
+  if (other !== undefined) {
+    throw new ShoalError(
+      'unimplemented',
+      `plugin ${name} has the type ${other}, which is not supported: the supported types are ${SUPPORTED.join(', ')}`,
+    );
+  }
+  const usesHttp = Types.includes(VOLUME_DRIVER) || Types.includes(LOG_DRIVER);
+  if (usesHttp && ProtocolScheme !== HTTP_SCHEME) {
+    throw invalid(`plugin ${name} has the protocolScheme "${ProtocolScheme}": use ${HTTP_SCHEME}`);
+  }
+  if (Types.includes(CSI_NODE) && config.PropagatedMount === '') {
+    throw invalid(`plugin ${name} has the type ${CSI_NODE}, which needs a propagatedMount`);
+  }
+}
+
+function mountOf({ Name, Type, Source, Destination, Options }: PluginMount): ContainerMount {
+  const options = Options ?? [];
+  const target = cleanPath(Destination);
+  const refuse = (problem: string) => invalid(`plugin mount "${Name || Destination}": ${problem}`);
+  if (target === '') throw refuse('the destination must be a path below the root');
+  if (Type === 'tmpfs') {
+    return { type: 'tmpfs', target, readOnly: false, sizeBytes: 0, mode: 0, options };
+  }
+  if (Type !== 'bind' && !options.includes('bind') && !options.includes('rbind')) {
+    throw refuse(`the type "${Type}" is not supported: use bind or tmpfs`);
+  }
+  if (!Source?.startsWith('/')) {
+    throw refuse('the source must be an absolute path: set it with "docker plugin set"');
+  }
+  const unknown = options.find((each) => !BIND_OPTION.test(each) && !PROPAGATION.test(each));
+  if (unknown !== undefined) throw refuse(`the option "${unknown}" is not supported`);
+  return bind(Source, target, options);
+}
+
+function bind(source: string, target: string, options: readonly string[] = []): ContainerMount {
+  return {
+    type: 'bind',
+    source,
+    target,
+    readOnly: options.includes('ro'),
+    propagation: options.findLast((each) => PROPAGATION.test(each)) ?? '',
+    recursive: options.includes('rbind'),
+  };
+}
+
+const invalid = (message: string) => new ShoalError('invalid-argument', message);

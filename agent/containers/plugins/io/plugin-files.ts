@@ -1,0 +1,155 @@
+import { execFile } from 'node:child_process';
+import { chown, mkdir, readdir, readFile, rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { messageOf, ShoalError } from '../../../../shared/errors.ts';
+import { createDirectory, removeDurably } from '../../../../shared/io/disk-sync.ts';
+import { replaceFile } from '../../../../shared/io/replace-file.ts';
+import { readStateFile } from '../../../../shared/io/state-file.ts';
+import { isBoolean, isString, objectWith, recordOf } from '../../../../shared/json-shape.ts';
+import type { Log } from '../../../../shared/log.ts';
+import { mountPoints } from '../../../host/disk/mountinfo.ts';
+import { parsePluginConfig } from '../config.ts';
+import type { PluginPaths } from '../container-config.ts';
+import type { PluginRecord } from '../types.ts';
+
+const RECORD = objectWith({
+  id: isString,
+  name: isString,
+  reference: isString,
+  enabled: isBoolean,
+  content: isString,
+  manifestDigest: isString,
+  settings: recordOf(isString),
+});
+const RECORD_FILE = 'plugin.json';
+const PROPAGATED = 'propagated-mount';
+const COMMAND = { timeout: 10_000, killSignal: 'SIGKILL' } as const;
+const run = promisify(execFile);
+
+/**
+ * Stores each plugin in `<directory>/<id>/`. plugin.json is written last and removed first, so a directory without it
+ * is the remainder of an interrupted operation. Commands that touch a plugin's mounts run in child processes, because
+ * a FUSE mount can block forever.
+ */
+export class PluginFiles {
+  readonly #directory: string;
+  readonly #runDir: string;
+
+  constructor(directory: string, runDir: string) {
+    this.#directory = directory;
+    this.#runDir = runDir;
+  }
+
+  /** Returns the installed plugins and removes the files of interrupted operations. Damaged plugins are left alone. */
+  async load(log: Log): Promise<PluginRecord[]> {
+    await createDirectory(this.#directory, 0o700);
+    const records: PluginRecord[] = [];
+    for (const id of await readdir(this.#directory)) {
+      try {
+        const home = join(this.#directory, id);
+        const remedy = `remove ${home} and install the plugin again`;
+        const record = await readStateFile<PluginRecord>(join(home, RECORD_FILE), RECORD, remedy);
+        if (record === undefined) {
+          await this.remove(id);
+          continue;
+        }
+        records.push({ ...record, config: parsePluginConfig(JSON.stringify(record.config)) });
+        for (const name of await readdir(home)) {
+          if (![RECORD_FILE, PROPAGATED, record.content].includes(name)) {
+            await this.removeContent(id, name);
+          }
+        }
+      } catch (error) {
+        log.error('cannot load a plugin', { plugin: id, error: messageOf(error) });
+      }
+    }
+    return records;
+  }
+
+  contentPath(id: string, content: string): string {
+    return join(this.#directory, id, content);
+  }
+
+  paths({ id, content }: PluginRecord): PluginPaths {
+    return {
+      rootfs: join(this.contentPath(id, content), 'rootfs'),
+      propagated: join(this.#directory, id, PROPAGATED),
+      sockets: join(this.#runPath(id), 's'),
+      logging: join(this.#runPath(id), 'logging'),
+    };
+  }
+
+  save({ id, name, reference, enabled, content, manifestDigest, config, settings }: PluginRecord) {
+    const record = { id, name, reference, enabled, content, manifestDigest, config, settings };
+    return replaceFile(join(this.#directory, id, RECORD_FILE), JSON.stringify(record));
+  }
+
+  /** Creates the directories that a plugin mounts, and removes the socket and FIFOs of its previous process. */
+  async prepare(record: PluginRecord): Promise<void> {
+    const { sockets, logging, propagated } = this.paths(record);
+    const { User, PropagatedMount } = record.config;
+    await mkdir(this.#runDir, { recursive: true, mode: 0o700 });
+    await rm(this.#runPath(record.id), { recursive: true, force: true });
+    for (const path of [sockets, logging, propagated]) {
+      await createDirectory(path, 0o755);
+      await chown(path, User.UID ?? 0, User.GID ?? 0);
+    }
+    if (PropagatedMount === '') return;
+    const real = await realPath(propagated);
+    if (!(await mountsIn(real)).includes(real)) await run('mount', ['--bind', real, real], COMMAND);
+    await run('mount', ['--make-rshared', real], COMMAND);
+  }
+
+  /** Reports whether the plugin has mounted anything below its propagated mount. */
+  async hasMounts(record: PluginRecord): Promise<boolean> {
+    const real = await realPath(this.paths(record).propagated);
+    return (await mountsIn(real)).some((path) => path !== real);
+  }
+
+  /** Makes the removal of a plugin durable. Call `remove` afterwards. */
+  forget(id: string): Promise<void> {
+    return removeDurably(join(this.#directory, id, RECORD_FILE));
+  }
+
+  async remove(id: string): Promise<void> {
+    await removeUnmounted(join(this.#directory, id));
+    await rm(this.#runPath(id), { recursive: true, force: true });
+  }
+
+  removeContent(id: string, content: string): Promise<void> {
+    return removeUnmounted(this.contentPath(id, content));
+  }
+
+  /** Uses the short ID, because the path of a socket has at most 107 bytes. */
+  #runPath(id: string): string {
+    return join(this.#runDir, id.slice(0, 12));
+  }
+}
+
+/** Resolves the symbolic links in a path, whose last components need not exist. */
+export async function realPath(path: string): Promise<string> {
+  return (await run('realpath', ['--canonicalize-missing', '--', path], COMMAND)).stdout.slice(0, -1);
+}
+
+async function mountsIn(directory: string): Promise<string[]> {
+  const all = mountPoints(await readFile('/proc/self/mountinfo', 'utf8'));
+  return all.filter((path) => `${path}/`.startsWith(`${directory}/`));
+}
+
+/** Deletes a directory after it has detached all mounts in it, so that the files of volumes are never deleted. */
+async function removeUnmounted(directory: string): Promise<void> {
+  const real = await realPath(directory);
+  let failure = '';
+  for (const path of (await mountsIn(real)).reverse()) {
+    // One unmount can propagate to other entries of the list, so only the final check decides.
+    await run('umount', ['--lazy', '--no-canonicalize', path], COMMAND).catch((error: unknown) => {
+      failure = messageOf(error);
+    });
+  }
+  const [left] = await mountsIn(real);
+  if (left !== undefined) {
+    throw new ShoalError('failed-precondition', `cannot unmount ${left}: ${failure}`);
+  }
+  await removeDurably(directory);
+}
