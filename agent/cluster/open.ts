@@ -6,7 +6,15 @@ import { DamagedFileError, ifDamaged } from '../../shared/io/state-file.ts';
 import { systemClock as clock, systemRandom as random } from '../../shared/io/system.ts';
 import { TASKS_PROTOCOL } from '../../shared/rpc/tasks-protocol.ts';
 import { type NodePorts, TASK_SERVER } from '../api/open.ts';
-import { DISK, EVENTS, HEALTH, RUNTIME, VOLUME_CLAIMS, VOLUMES } from '../containers/open.ts';
+import {
+  DISK,
+  EVENTS,
+  HEALTH,
+  PLUGINS,
+  RUNTIME,
+  VOLUME_CLAIMS,
+  VOLUMES,
+} from '../containers/open.ts';
 import { provide, resolve, token } from '../host/open.ts';
 import { Supervisor } from '../host/process/io/supervisor.ts';
 import { IMAGES, TRUST } from '../image/open.ts';
@@ -95,6 +103,7 @@ function createMembership(context: DaemonContext): NodeMembership {
     runtime: resolve(RUNTIME),
     images: resolve(IMAGES),
     gate: trust,
+    plugins: resolve(PLUGINS),
     volumes: resolve(VOLUMES),
     volumeClaims: resolve(VOLUME_CLAIMS),
     events: resolve(EVENTS),

@@ -4,12 +4,15 @@ import { messageOf } from '../../shared/errors.ts';
 import { newId } from '../../shared/ids.ts';
 import { systemClock as clock, systemRandom as random } from '../../shared/io/system.ts';
 import { SERVICE_ID_LABEL } from '../../shared/labels/names.ts';
+import { isLogPlugin } from '../../shared/model/logging/log-driver.ts';
 import type { ProxySettings } from '../../shared/model/network/http-proxy.ts';
 import { DOCKER_PLUGIN_DIRECTORIES, PluginClient } from '../../shared/plugins/io/plugin-client.ts';
+import { within } from '../../shared/within.ts';
+import { ContainerdClient } from '../host/containerd/io/containerd.ts';
 import { CONTAINERD, FILE_TOOL, type OpenContext, provide, resolve, token } from '../host/open.ts';
 import { cpuDemandMs } from '../host/process/io/cpu-demand.ts';
 import { StartLimit } from '../host/process/start-limit.ts';
-import { IMAGES, TRUST } from '../image/open.ts';
+import { IMAGES, REGISTRIES, TRUST } from '../image/open.ts';
 import type { HostAttachment, NamedNetworkChange } from '../network/bridge/types.ts';
 import { HOST_NETWORKS } from '../network/open.ts';
 import { HealthStore } from './common/health-store.ts';
@@ -30,6 +33,7 @@ import { ContainerFiles } from './files/container-files.ts';
 import { ContainerLayers } from './files/io/container-layers.ts';
 import type { LogForwarders } from './log-drivers/forwarders.ts';
 import { hostForwarders } from './log-drivers/io/host-forwarders.ts';
+import { ManagedPlugins } from './plugins/io/managed-plugins.ts';
 import { cgroupMounts } from './runtime/io/cgroup-files.ts';
 import { hostConfinement } from './runtime/io/confinement.ts';
 import { waitReady } from './runtime/io/containerd-daemon.ts';
@@ -38,7 +42,7 @@ import { dockerDataRootSource } from './runtime/io/docker-data-root.ts';
 import { engineSocketSource } from './runtime/io/engine-socket.ts';
 import { coreCount, limitFacts } from './runtime/io/host.ts';
 import { isShuttingDown } from './runtime/io/systemd.ts';
-import { ContainerdRuntime } from './runtime/runtime.ts';
+import { ContainerdRuntime, type RuntimeOptions } from './runtime/runtime.ts';
 import { shimGroups } from './runtime/shim-group.ts';
 import type { ContainerConfig } from './runtime/types.ts';
 import { HostConnections } from './standalone/connections.ts';
@@ -60,6 +64,7 @@ export const EVENTS = token<EventBus>('Events');
 export const FILES = token<ContainerFiles>('Files');
 export const HEALTH = token<HealthStore>('Health');
 export const LIFECYCLE = token<Lifecycle>('Lifecycle');
+export const PLUGINS = token<ManagedPlugins>('Plugins');
 export const RUNTIME = token<ContainerdRuntime>('Runtime');
 export const STANDALONE = token<StandaloneContainers>('Standalone');
 export const USAGE = token<UsageRecorder>('Usage');
@@ -76,6 +81,10 @@ const PENDING_OPERATIONS = token<PendingOperationFiles>('PendingOperations');
  * service.
  */
 const STANDALONE_SHIMS = 'standalone';
+/** The containerd namespace of managed plugins. */
+const PLUGIN_NAMESPACE = 'shoal-plugins';
+/** On a host with plugins, the maximum time that startup waits for standalone containers. */
+const PLUGIN_WAIT_MS = 5_000;
 
 type Context = OpenContext<
   {
@@ -96,6 +105,9 @@ type Context = OpenContext<
   | 'fileTool'
   | 'keptSocket'
   | 'pendingOperations'
+  | 'pluginContainers'
+  | 'pluginRun'
+  | 'plugins'
   | 'pluginVolumeMounts'
   | 'runcRoot'
   | 'serviceUsage'
@@ -125,6 +137,7 @@ export function openContainers(context: Context, ports: ContainersPorts) {
   const { lifetime, log } = context;
   const { signal } = lifetime;
   registerRuntime(context);
+  registerPlugins(context);
   registerStorage(context);
   registerStandalone(context);
   return {
@@ -174,7 +187,13 @@ export function openContainers(context: Context, ports: ContainersPorts) {
       lifetime.background(standalone.follow(signal), 'cannot remove partially created containers');
       lifetime.background(lifecycle.follow(signal), 'cannot watch for container exits');
       lifetime.defer(() => lifecycle.close());
-      await lifecycle.open(isColdStart);
+      const opening = lifecycle.open(isColdStart);
+      if (resolve(PLUGINS).list().length === 0) return opening;
+      // A container that waits for a hung plugin must not keep shoald from starting.
+      opening.catch((error: unknown) => {
+        log.error('cannot apply the restart policies', { error: messageOf(error) });
+      });
+      await within(clock, PLUGIN_WAIT_MS, Promise.allSettled([opening]));
     },
 
     removeInterruptedRestores(): void {
@@ -201,6 +220,8 @@ async function startRuntime(context: Context, ports: ContainersPorts): Promise<R
   const limit = new StartLimit(clock, () => cpuDemandMs(process.pid) + containerd.demandMs());
   const starting = AbortSignal.any([lifetime.signal, limit.signal]);
   const containerdVersion = await waitReady(paths.containerdSocket, starting);
+  const plugins = resolve(PLUGINS);
+  await plugins.open();
   const runtime = resolve(RUNTIME);
   await runtime.open(starting);
   limit.end();
@@ -208,9 +229,12 @@ async function startRuntime(context: Context, ports: ContainersPorts): Promise<R
     const isSystemShutdown = await isShuttingDown();
     await resolve(LOG_FORWARDERS).close();
     await runtime.close();
-    if (!isSystemShutdown) return;
-    log.info('stopping all containers, because the system is shutting down');
-    await runtime.stopAll();
+    if (isSystemShutdown) {
+      log.info('stopping all containers, because the system is shutting down');
+      await runtime.stopAll();
+    }
+    // Plugins stop last, because containers can use their volumes until they exit.
+    await plugins.close(isSystemShutdown);
   });
   return { containerdVersion, isColdStart: !isRunning };
 }
@@ -226,6 +250,8 @@ function registerRuntime({ flags, paths, log }: Context): void {
       hostname: flags.hostname,
       datagramProgram: paths.datagramProgram,
       proxies: flags.proxies,
+      pluginDestination: async (config) =>
+        (await resolve(PLUGINS).manager()).logDestination(config),
       log: log.with({ part: 'log drivers' }),
     }),
   );
@@ -246,11 +272,7 @@ function registerRuntime({ flags, paths, log }: Context): void {
       defaults: flags.taskDefaults,
       logFollower: resolve(LOG_FORWARDERS),
       dockerRoot: paths.stateDir,
-      bindSource: (bind) =>
-        engineSocketSource(dockerDataRootSource(bind, { own: paths.stateDir }), {
-          own: paths.apiSocket,
-          kept: paths.keptSocket,
-        }),
+      bindSource: bindSourceOf(paths),
       shimGroup: shimGroups(
         (config) => config.labels[SERVICE_ID_LABEL] ?? STANDALONE_SHIMS,
         newId(random),
@@ -270,6 +292,60 @@ function registerRuntime({ flags, paths, log }: Context): void {
     const deps = { runtime: resolve(RUNTIME), events: resolve(EVENTS), log };
     return new HealthStore((id, status) => void publishHealth(deps, id, status));
   });
+}
+
+/** Returns a function that redirects bind mounts of Docker's socket and data directory to Shoal's. */
+function bindSourceOf(paths: Context['paths']): NonNullable<RuntimeOptions['bindSource']> {
+  return (bind) =>
+    engineSocketSource(dockerDataRootSource(bind, { own: paths.stateDir }), {
+      own: paths.apiSocket,
+      kept: paths.keptSocket,
+    });
+}
+
+function registerPlugins({ flags, paths, lifetime, log: daemonLog }: Context): void {
+  const log = daemonLog.with({ part: 'plugins' });
+  const newRuntime = () =>
+    new ContainerdRuntime({
+      client: new ContainerdClient({
+        address: paths.containerdSocket,
+        namespace: PLUGIN_NAMESPACE,
+      }),
+      stateDir: paths.pluginContainers,
+      runDir: `${paths.pluginRun}/runtime`,
+      cgroupParent: () => resolve(CONTAINERD_PROCESS).cgroupParent(),
+      runcRoot: paths.runcRoot,
+      ...(flags.containerd === '' ? { containerdState: paths.containerdRun } : {}),
+      loggerPath: paths.logger,
+      fileToolPath: paths.fileTool,
+      bindSource: bindSourceOf(paths),
+      clock,
+      log,
+    });
+  const driversInUse = async () => [
+    ...(await resolve(VOLUMES).driversInUse()).filter((name) => name.includes(':')),
+    ...(await resolve(RUNTIME).list())
+      .filter(({ state }) => state.status === 'running' || state.status === 'paused')
+      .map(({ config }) => config.logDriver ?? '')
+      .filter(isLogPlugin),
+  ];
+  provide(
+    PLUGINS,
+    () =>
+      new ManagedPlugins(paths.plugins, () => ({
+        runDir: paths.pluginRun,
+        newRuntime,
+        driversInUse,
+        registries: resolve(REGISTRIES),
+        trust: resolve(TRUST),
+        tool: resolve(FILE_TOOL),
+        events: resolve(EVENTS),
+        signal: lifetime.signal,
+        clock,
+        random,
+        log,
+      })),
+  );
 }
 
 function registerStorage({ flags, paths, log }: Context): void {
@@ -293,9 +369,10 @@ function registerStorage({ flags, paths, log }: Context): void {
       clock,
       random,
       plugins: new VolumePlugins(
-        new PluginClient(DOCKER_PLUGIN_DIRECTORIES),
+        resolve(PLUGINS).volumeClient(new PluginClient(DOCKER_PLUGIN_DIRECTORIES)),
         paths.pluginVolumeMounts,
       ),
+      driverName: (name) => resolve(PLUGINS).volumeDriverName(name),
       onChange: (change) => events.publish(volumeEvent(change)),
     });
   });
@@ -306,6 +383,7 @@ function registerStorage({ flags, paths, log }: Context): void {
         folders: resolve(VOLUMES),
         // Resolve the container runtime lazily. It depends on MountedVolumes, so it does not exist yet.
         containers: () => resolve(RUNTIME).list(),
+        clock,
         log,
       }),
   );
@@ -371,6 +449,7 @@ function registerStandalone({ flags, paths, log }: Context): void {
       lifecycle: resolve(LIFECYCLE),
       images: resolve(IMAGES),
       gate: resolve(TRUST),
+      checkLogPlugin: (name) => resolve(PLUGINS).checkLogDriver(name),
       volumes: resolve(VOLUMES),
       volumeClaims: resolve(VOLUME_CLAIMS),
       networks: resolve(HOST_NETWORKS),

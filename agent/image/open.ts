@@ -24,6 +24,7 @@ import { clusterPolicy, type ImagePolicy } from './trust/policy.ts';
 import type { Image } from './types.ts';
 
 export const IMAGES = token<ContainerdImages>('Images');
+export const REGISTRIES = token<RegistryOptions>('Registries');
 export const TRUST = token<ImageTrust>('Trust');
 
 type Context = OpenContext<
@@ -88,6 +89,7 @@ function register({ flags, paths, log }: Context, ports: ImagePorts): void {
     certificates: ['/etc/shoal/certs.d', '/etc/docker/certs.d'],
     credentials: (host) => hostCredentials(host, flags.credentialHelpers),
   };
+  provide(REGISTRIES, () => registries);
   provide(
     IMAGES,
     () =>

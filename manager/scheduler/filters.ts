@@ -161,7 +161,9 @@ function pluginFilter(plugins: readonly string[]): Filter {
     const has = node.description?.plugins ?? [];
     return plugins.find((plugin) => {
       const type = plugin.slice(0, plugin.indexOf('/') + 1);
-      return has.some((other) => other.startsWith(type)) && !has.includes(plugin);
+      // Nodes list a managed plugin with its tag, which a service can omit if it is `latest`.
+      const isListed = has.includes(plugin) || has.includes(`${plugin}:latest`);
+      return has.some((other) => other.startsWith(type)) && !isListed;
     });
   };
   return {

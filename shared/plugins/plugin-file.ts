@@ -4,6 +4,11 @@ import { textOf } from '../json-fields.ts';
 
 export const PLUGIN_NAME = /^[a-zA-Z0-9][a-zA-Z0-9_.-]*$/;
 
+/** Reports whether a name has the form of a managed plugin's name, such as `loki` or `vieux/sshfs:latest`. */
+export function isManagedPluginName(name: string): boolean {
+  return /^[a-z0-9][\w./:-]{0,399}$/.test(name);
+}
+
 /** The address of a plugin, in one of the forms that Docker's protocol allows. */
 export type PluginAddress =
   | Readonly<{ kind: 'unix'; path: string }>

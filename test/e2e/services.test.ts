@@ -266,7 +266,7 @@ test.serial(
       Junk: 'x'.repeat(10 << 20),
     });
     t.true(big.status === 413 || big.status === 400, `${big.status}`);
-    const missing = await cluster.api(manager, 'POST', '/plugins/pull', {});
+    const missing = await cluster.api(manager, 'POST', '/containers/web/checkpoints', {});
     t.is(missing.status, 501);
     t.is((await cluster.api(manager, 'GET', '/no/such/page')).status, 404);
     t.deepEqual((await cluster.ok(manager, 'service ls --format {{.Name}}')).split('\n'), ['web']);

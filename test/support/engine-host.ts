@@ -48,6 +48,7 @@ import { LocalEventBus } from '../../agent/containers/events/events.ts';
 import { networkEvent } from '../../agent/containers/events/network-events.ts';
 import { volumeEvent } from '../../agent/containers/events/volume-events.ts';
 import { ContainerFiles } from '../../agent/containers/files/container-files.ts';
+import { ManagedPlugins } from '../../agent/containers/plugins/io/managed-plugins.ts';
 import { StandaloneContainers } from '../../agent/containers/standalone/containers.ts';
 import { PendingOperationFiles } from '../../agent/containers/standalone/io/pending-operations.ts';
 import { Lifecycle } from '../../agent/containers/standalone/lifecycle.ts';
@@ -273,7 +274,23 @@ export class EngineHost {
       clock: systemClock,
       log: silentLog,
     });
+    const plugins = new ManagedPlugins(join(folder, 'plugins'), () => ({
+      runDir: join(folder, 'plugin-run'),
+      newRuntime: () => {
+        throw new Error('this test host cannot run plugins');
+      },
+      driversInUse: async () => [],
+      registries: { insecure: [] },
+      trust: this.trust,
+      tool,
+      events: this.events,
+      signal: new AbortController().signal,
+      clock: systemClock,
+      random: systemRandom,
+      log: silentLog,
+    }));
     const standalone = new StandaloneContainers({
+      checkLogPlugin: (name) => plugins.checkLogDriver(name),
       runtime: this.runtime,
       lifecycle,
       images: this.images,
@@ -325,6 +342,7 @@ export class EngineHost {
           call,
           clusterOnly,
         ),
+      plugins,
       volumeArchives: new VolumeArchives({ directory: join(folder, 'volumes'), volumes, tool }),
       volumeClaims: this.volumeClaims,
       files: new ContainerFiles({

@@ -13,6 +13,7 @@ import type { VolumeClaims } from '../../containers/common/volume-claims.ts';
 import type { DiskMonitor } from '../../containers/disk/monitor.ts';
 import type { EventBus } from '../../containers/events/events.ts';
 import type { ContainerFiles } from '../../containers/files/container-files.ts';
+import type { ManagedPlugins } from '../../containers/plugins/io/managed-plugins.ts';
 import type { PortLink, Runtime } from '../../containers/runtime/types.ts';
 import type { StandaloneContainers } from '../../containers/standalone/containers.ts';
 import type { Lifecycle } from '../../containers/standalone/lifecycle.ts';
@@ -54,6 +55,7 @@ export type EngineDeps = Readonly<{
   standalone: StandaloneContainers;
   /** Starts and stops containers. */
   lifecycle: Lifecycle;
+  plugins: ManagedPlugins;
   volumes: Volumes;
   volumeArchives: Pick<
     VolumeArchives,

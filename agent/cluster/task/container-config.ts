@@ -18,6 +18,7 @@ import {
 import {
   checkMergedLogOptions,
   isLogDriver,
+  isLogPlugin,
   logRetention,
   storedLogOptions,
 } from '../../../shared/model/logging/log-driver.ts';
@@ -378,7 +379,7 @@ function devicesOf(
 
 function logOf(task: Task) {
   const { name = '', options = {} } = task.spec?.logDriver ?? {};
-  const logDriver = isLogDriver(name) ? name : 'json-file';
+  const logDriver = isLogDriver(name) || isLogPlugin(name) ? name : 'json-file';
   checkMergedLogOptions(logDriver, options);
   return {
     logDriver,

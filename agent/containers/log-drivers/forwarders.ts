@@ -2,7 +2,7 @@ import { Backoff, backoffMs } from '../../../shared/backoff.ts';
 import { type Clock, sleep } from '../../../shared/clock.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import type { Log } from '../../../shared/log.ts';
-import { isForwarding, logBufferBytes } from '../../../shared/model/logging/log-driver.ts';
+import { isCachedLog, logBufferBytes } from '../../../shared/model/logging/log-driver.ts';
 import type { Random } from '../../../shared/random.ts';
 import { BLOCK_BYTES } from '../runtime/io/log-file.ts';
 import type { ContainerConfig, LogLine } from '../runtime/types.ts';
@@ -47,7 +47,7 @@ export class LogForwarders {
    * if the log driver is local or the log is already being forwarded.
    */
   follow(config: ContainerConfig, directory: string): void {
-    if (!isForwarding(config.logDriver ?? '') || this.#all.has(config.id)) return;
+    if (!isCachedLog(config.logDriver ?? '') || this.#all.has(config.id)) return;
     const { log } = this.#options;
     const logFields = { container: config.id, driver: config.logDriver };
     try {

@@ -279,7 +279,7 @@ export class ContainerdRuntime implements Runtime {
 
   async create(
     requested: ContainerConfig,
-    _image: Image,
+    _image: Image | undefined,
     files: readonly Uint8Array[],
     signal: AbortSignal,
   ): Promise<void> {

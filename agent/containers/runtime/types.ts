@@ -1,4 +1,3 @@
-import type { LogDriverName } from '../../../shared/model/logging/log-driver.ts';
 import type { Image } from '../../image/types.ts';
 import type { BlockCounter } from './cgroup.ts';
 import type {
@@ -142,6 +141,8 @@ export type ContainerConfig = Readonly<{
   image: string;
   imageId: string;
   chainId: string;
+  /** A host directory that is the writable root file system, in place of a snapshot of the image. Plugins use it. */
+  rootDirectory?: string;
   createdAtMs: number;
   /**
    * The boot in which a task's container was created (see `io/boot-id.ts`). The runtime sets this field. Such a
@@ -200,8 +201,8 @@ export type ContainerConfig = Readonly<{
   /** Contents of /etc/resolv.conf and /etc/hosts. */
   resolvConf: string;
   hosts: string;
-  /** The log driver. Absent in containers from earlier Shoal versions, which use json-file. */
-  logDriver?: LogDriverName;
+  /** The log driver or log plugin. Absent in containers from earlier Shoal versions, which use json-file. */
+  logDriver?: string;
   /** Log driver options as requested. Set only if they go beyond the rotation limits. */
   logOptions?: Readonly<Record<string, string>>;
   /** Log rotation limits, as bytes per file and number of files. */

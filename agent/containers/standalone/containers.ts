@@ -4,6 +4,7 @@ import { isShoalError, messageOf, ShoalError } from '../../../shared/errors.ts';
 import { newHexId } from '../../../shared/ids.ts';
 import type { Log } from '../../../shared/log.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
+import { isLogPlugin } from '../../../shared/model/logging/log-driver.ts';
 import type { Random } from '../../../shared/random.ts';
 import type { ImageGate } from '../../image/trust/types.ts';
 import type { Image, Images } from '../../image/types.ts';
@@ -38,6 +39,8 @@ export type StandaloneDeps = Readonly<{
   lifecycle: Lifecycle;
   images: Images;
   gate: ImageGate;
+  /** Throws unless the name refers to an enabled log plugin. */
+  checkLogPlugin: (name: string) => void;
   volumes: Volumes;
   volumeClaims: VolumeClaims;
   networks: Pick<HostNetworks, 'rename' | 'unlink'>;
@@ -162,6 +165,8 @@ export class StandaloneContainers {
         );
         const config = planned.configWith(created);
         checkLogTag(config, host.hostname);
+        const { logDriver = '' } = config;
+        if (isLogPlugin(logDriver)) this.#deps.checkLogPlugin(logDriver);
         await runtime.create(config, image, [], new AbortController().signal);
         events.publish(containerEvent(config, 'create'));
       } catch (error) {

@@ -1,6 +1,8 @@
+import type { Clock } from '../../../shared/clock.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import { Limiter } from '../../../shared/limiter.ts';
 import type { Log } from '../../../shared/log.ts';
+import { within } from '../../../shared/within.ts';
 import type { Container, ContainerConfig, RuntimeEvent, VolumeMounter } from '../runtime/types.ts';
 import type { VolumeMounts } from './types.ts';
 
@@ -8,8 +10,12 @@ export type MountedVolumesDeps = Readonly<{
   folders: VolumeMounts;
   /** Returns all containers on this host. */
   containers(): Promise<readonly Container[]>;
+  clock: Clock;
   log: Log;
 }>;
+
+/** How long callers wait for an unmount. A slower one continues in the background, so a hung plugin blocks nobody. */
+const UNMOUNT_WAIT_MS = 2_000;
 
 /**
  * Keeps device and plugin volumes mounted while a container that uses them is running or about to run. Usage is derived
@@ -21,6 +27,8 @@ export class MountedVolumes implements VolumeMounter {
   readonly #pendingUsers = new Map<string, number>();
   /** Serializes mounts and unmounts per volume, so that one unresponsive server does not block other volumes. */
   readonly #locks = new Map<string, Limiter>();
+  /** Volumes with an unmount that waits for the volume's lock. */
+  readonly #queued = new Set<string>();
 
   constructor(deps: MountedVolumesDeps) {
     this.#deps = deps;
@@ -51,15 +59,16 @@ export class MountedVolumes implements VolumeMounter {
 
   /** Unmounts the named volumes, or all volumes, if they are unused. A failed unmount is retried on the next call. */
   async unmountUnused(names?: readonly string[]): Promise<void> {
-    const { folders, log } = this.#deps;
+    const { folders, clock, log } = this.#deps;
     // An error here must not fail the creation or removal of a container.
     const mounted = await folders.mounted().catch((error: unknown) => {
       log.warn('failed to list mounted volumes', { error: messageOf(error) });
       return [];
     });
-    for (const name of mounted) {
-      if (names === undefined || names.includes(name)) await this.#unmountUnused(name);
-    }
+    const chosen = mounted.filter((name) => names?.includes(name) ?? true);
+    if (chosen.length === 0) return;
+    const all = Promise.all(chosen.map((name) => this.#unmountUnused(name)));
+    await within(clock, UNMOUNT_WAIT_MS, all);
   }
 
   /** Unmounts unused volumes at startup and after each container exit, until the event stream ends. */
@@ -71,8 +80,11 @@ export class MountedVolumes implements VolumeMounter {
 
   async #unmountUnused(name: string): Promise<void> {
     const { folders, containers, log } = this.#deps;
+    if (this.#queued.has(name)) return;
+    this.#queued.add(name);
     try {
       await this.#withLock(name, async () => {
+        this.#queued.delete(name);
         if (this.#pendingUsers.has(name)) return;
         const users = (await containers()).filter(({ state }) => state.status !== 'exited');
         if (users.some(({ config }) => volumesOf(config).includes(name))) return;

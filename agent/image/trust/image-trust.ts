@@ -4,8 +4,8 @@ import {
   type Reference,
 } from '../../../shared/docker/reference.ts';
 import { messageOf, ShoalError } from '../../../shared/errors.ts';
-import type { Image, RegistryAuth } from '../types.ts';
-import { appliesTo, type ImagePolicy, type ScanPolicy } from './policy.ts';
+import type { RegistryAuth } from '../types.ts';
+import { appliesTo, type ImageNames, type ImagePolicy, type ScanPolicy } from './policy.ts';
 import {
   checkSignature,
   MAX_SIGNATURES,
@@ -28,6 +28,10 @@ export type TrustDeps = Readonly<{
   /** Returns the current policies. `of` names the owner of a policy in error messages. */
   policies(): readonly Readonly<{ of: string; policy: ImagePolicy }>[];
 }>;
+
+type Scan = (policy: ScanPolicy) => Promise<void>;
+/** An image or a plugin, with the fields that are needed to find its signatures and policies. */
+type Signed = Omit<Candidate, 'image'> & Readonly<{ image: ImageNames }>;
 
 /** Manages image signatures and enforces image policies on this host. */
 export class ImageTrust implements ImageGate {
@@ -86,7 +90,7 @@ export class ImageTrust implements ImageGate {
   }
 
   /** Throws `permission-denied` unless one of the keys (PEM) signed the image. */
-  async verify(candidate: Candidate, keys: readonly string[], signal: AbortSignal): Promise<void> {
+  async verify(candidate: Signed, keys: readonly string[], signal: AbortSignal): Promise<void> {
     const { image, name, auth, neighbours } = candidate;
     const digest = image.targetDigest;
     const isValid = ({ payload, signature }: Signature) =>
@@ -140,12 +144,36 @@ export class ImageTrust implements ImageGate {
     await this.#deps.local.save(digest, [...found.values()].slice(-MAX_SIGNATURES));
   }
 
-  async admit(candidate: Candidate, signal: AbortSignal): Promise<void> {
+  admit(candidate: Candidate, signal: AbortSignal): Promise<void> {
+    return this.#admit(candidate, (policy) => this.#deps.scan(candidate, policy, signal), signal);
+  }
+
+  /** Applies the image policies to a managed plugin. A policy that requires a vulnerability scan rejects it. */
+  admitPlugin(
+    plugin: Readonly<{
+      name: string;
+      reference: string;
+      manifestDigest: string;
+      auth?: RegistryAuth | undefined;
+    }>,
+    signal: AbortSignal,
+  ): Promise<void> {
+    const { name, reference, manifestDigest: targetDigest, auth } = plugin;
+    const repoDigests = [`${familiarRepository(parseReference(reference))}@${targetDigest}`];
+    const refuseScan = () => {
+      const message = `the policy requires a vulnerability scan, which is not available for plugins: limit the policy to repositories other than ${reference}`;
+      throw new ShoalError('failed-precondition', message);
+    };
+    const image = { tags: [name], repoDigests, targetDigest };
+    return this.#admit({ image, name: reference, auth }, refuseScan, signal);
+  }
+
+  async #admit(candidate: Signed, runScan: Scan, signal: AbortSignal): Promise<void> {
     const { image, name } = candidate;
     for (const { of, policy } of this.#deps.policies()) {
       try {
         if (!appliesTo(policy, name, image)) continue;
-        await this.#enforce(policy, candidate, signal);
+        await this.#enforce(policy, candidate, runScan, signal);
       } catch (error) {
         signal.throwIfAborted();
         // Fail closed. Any error during verification rejects the image.
@@ -155,7 +183,12 @@ export class ImageTrust implements ImageGate {
     }
   }
 
-  async #enforce(policy: ImagePolicy, candidate: Candidate, signal: AbortSignal): Promise<void> {
+  async #enforce(
+    policy: ImagePolicy,
+    candidate: Signed,
+    runScan: Scan,
+    signal: AbortSignal,
+  ): Promise<void> {
     const { signedBy, command, scan } = policy;
     if (signedBy.length === 0 && command.length === 0 && scan === undefined) {
       throw new ShoalError(
@@ -169,7 +202,7 @@ export class ImageTrust implements ImageGate {
       );
       await this.verify(candidate, keys, signal);
     }
-    if (scan !== undefined) await this.#deps.scan(candidate, scan, signal);
+    if (scan !== undefined) await runScan(scan);
     if (command.length > 0) {
       await this.#deps.runCommand(
         [...command, candidate.name, candidate.image.targetDigest],
@@ -195,7 +228,10 @@ export class ImageTrust implements ImageGate {
 }
 
 /** Returns the repositories that contain the image, starting with the one that `name` refers to. */
-function registriesOf({ repoDigests, targetDigest }: Image, name: string): readonly Reference[] {
+function registriesOf(
+  { repoDigests, targetDigest }: ImageNames,
+  name: string,
+): readonly Reference[] {
   const all = repoDigests.map(parseReference).filter(({ digest }) => digest === targetDigest);
   const isRequested = (reference: Reference) => {
     const repository = familiarRepository(reference);

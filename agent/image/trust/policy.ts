@@ -4,6 +4,8 @@ import { severityNamed } from '../../../shared/scan/scan.ts';
 import type { Severity } from '../../../shared/scan/severity.ts';
 import type { Image } from '../types.ts';
 
+export type ImageNames = Pick<Image, 'tags' | 'repoDigests' | 'targetDigest'>;
+
 /** Restricts which images can run. An image must pass every check that the policy configures. */
 export type ImagePolicy = Readonly<{
   /**
@@ -42,7 +44,7 @@ export function clusterPolicy(
  * Reports whether a policy applies to an image. Every name of the image is checked, not only the requested one, so
  * retagging cannot bypass the policy. A policy also applies to an image without names.
  */
-export function appliesTo(policy: ImagePolicy, name: string, image: Image): boolean {
+export function appliesTo(policy: ImagePolicy, name: string, image: ImageNames): boolean {
   if (policy.for.length === 0) return true;
   const repositories = [name, ...image.tags, ...image.repoDigests].flatMap(repositoryOf);
   if (repositories.length === 0) return true;

@@ -5,6 +5,7 @@ import { PROPAGATIONS } from '../../../shared/model/volume/propagation.ts';
 import { isPropagation, tmpfsOptions } from '../../../shared/model/volume/tmpfs-options.ts';
 import { isVolumeName } from '../../../shared/model/volume/volume-name.ts';
 import { checkVolumeOptions } from '../../../shared/model/volume/volume-options.ts';
+import { isManagedPluginName } from '../../../shared/plugins/plugin-file.ts';
 import { invalid, unimplemented } from '../../model/errors.ts';
 
 const TYPES = ['bind', 'volume', 'tmpfs', 'cluster'];
@@ -114,11 +115,7 @@ function checkVolume({ source, target, volume }: Mount): void {
     } catch (error) {
       throw invalid(`mount ${target}: ${messageOf(error)}`);
     }
-  } else if (/^[a-z0-9][\w.-]*[/:][\w./:-]{1,200}$/.test(driver)) {
-    throw unimplemented(
-      `mount ${target}: volume driver ${JSON.stringify(driver)} is a managed plugin ("docker plugin install"), which is not supported yet: run the plugin on each host, and use the name of its socket`,
-    );
-  } else if (!/^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,199}$/.test(driver)) {
+  } else if (!isManagedPluginName(driver) && !/^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,199}$/.test(driver)) {
     throw invalid(
       `mount ${target}: volume driver ${JSON.stringify(driver)} is not a valid plugin name`,
     );

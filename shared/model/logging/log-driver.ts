@@ -2,6 +2,7 @@ import { parseSize } from '../../docker/size.ts';
 import { MIB } from '../../docker/units.ts';
 import { ShoalError } from '../../errors.ts';
 import type { LogDriver } from '../../gen/shoal/v1/objects.ts';
+import { isManagedPluginName } from '../../plugins/plugin-file.ts';
 import {
   httpLogOptionError,
   isHttpLogDriver,
@@ -49,6 +50,16 @@ export function isLogDriver(name: string): name is LogDriverName {
   return (LOG_DRIVERS as readonly string[]).includes(name);
 }
 
+/** Reports whether a name can refer to a log plugin. `etwlogs` is Docker's built-in driver for Windows. */
+export function isLogPlugin(name: string): boolean {
+  return !isLogDriver(name) && name !== 'etwlogs' && isManagedPluginName(name);
+}
+
+/** Reports whether a driver sends the log elsewhere, so that the file on the host is only a cache. */
+export function isCachedLog(name: string): boolean {
+  return isForwarding(name) || isLogPlugin(name);
+}
+
 export function isForwarding(name: string): name is ForwardingDriver {
   return (FORWARDING_DRIVERS as readonly string[]).includes(name);
 }
@@ -58,7 +69,7 @@ export function isForwarding(name: string): name is ForwardingDriver {
  * defaults.
  */
 export function logRetention(
-  driver: LogDriverName,
+  driver: string,
   options: Readonly<Record<string, string>>,
 ): Readonly<{
   logMaxBytes: number;
@@ -66,8 +77,9 @@ export function logRetention(
   logCompress?: boolean;
   logBufferBytes?: number;
 }> {
-  const prefix = isForwarding(driver) ? 'cache-' : '';
-  const { maxBytes, maxFiles } = isForwarding(driver) ? LOCAL : DEFAULT_RETENTION[driver];
+  const prefix = isCachedLog(driver) ? 'cache-' : '';
+  const { maxBytes, maxFiles } =
+    isLogDriver(driver) && !isForwarding(driver) ? DEFAULT_RETENTION[driver] : LOCAL;
   const size = options[`${prefix}${SIZE_OPTION}`] ?? '';
   const isCompressed =
     driver === 'local' ? options.compress !== 'false' : isOn(options[`${prefix}compress`]);
@@ -95,11 +107,11 @@ export function isLogOption(name: string): boolean {
  * much of the log is retained.
  */
 export function storedLogOptions(
-  driver: LogDriverName,
+  driver: string,
   options: Readonly<Record<string, string>>,
 ): { logOptions?: Readonly<Record<string, string>> } {
   const isNeeded =
-    isForwarding(driver) || Object.keys(options).some((name) => !isRetentionLogOption(name));
+    isCachedLog(driver) || Object.keys(options).some((name) => !isRetentionLogOption(name));
   return isNeeded ? { logOptions: options } : {};
 }
 
@@ -108,7 +120,7 @@ export function storedLogOptions(
  * `invalid-argument`.
  */
 export function checkMergedLogOptions(
-  driver: LogDriverName,
+  driver: string,
   options: Readonly<Record<string, string>>,
 ): void {
   if (!isHttpLogDriver(driver)) return;
@@ -128,7 +140,7 @@ export function isRetentionLogOption(name: string): boolean {
  */
 export function checkLogDriver(field: string, driver: LogDriver | undefined): void {
   const { name = '', options = {} } = driver ?? {};
-  if (name !== '' && !isLogDriver(name)) {
+  if (name !== '' && !isLogDriver(name) && !isLogPlugin(name)) {
     throw new ShoalError(
       'unimplemented',
       `${field}: log driver ${JSON.stringify(name)} is not supported yet: use ${LOG_DRIVERS.slice(0, -1).join(', ')} or ${LOG_DRIVERS.at(-1)}`,
@@ -142,6 +154,7 @@ export function checkLogDriver(field: string, driver: LogDriver | undefined): vo
   if (name === 'none') return;
   const modeProblem = logModeError(options);
   if (modeProblem !== undefined) throw refuse(modeProblem);
+  if (isLogPlugin(name)) return; // A plugin validates its own options.
   if (options.compress !== undefined && !/^(true|false)$/.test(options.compress)) {
     throw refuse(`invalid value for compress: "${options.compress}": use true or false`);
   }

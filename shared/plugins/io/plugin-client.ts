@@ -69,21 +69,7 @@ export class PluginClient {
     timeoutMs: number,
   ): Promise<Record<string, unknown>> {
     const address = await this.#addressOf(name);
-    let response: BufferedResponse;
-    try {
-      response = await post(address, method, JSON.stringify(body), timeoutMs);
-    } catch (error) {
-      const message = `plugin "${name}" did not respond to ${method}: ${messageOf(error)}`;
-      throw new ShoalError('unavailable', message, { cause: error });
-    }
-    const fields = fieldsOf(response.text);
-    const pluginError = textOf(fields?.Err);
-    if (pluginError !== '' || response.status !== 200 || fields === undefined) {
-      const quoted = this.#isSecret ? 'invalid response' : response.text.slice(0, 200).trim();
-      const reason = pluginError || `status ${response.status}: ${quoted}`;
-      throw new ShoalError('failed-precondition', `${method}: plugin "${name}": ${reason}`);
-    }
-    return fields;
+    return callPlugin({ name, address, isSecret: this.#isSecret }, method, body, timeoutMs);
   }
 
   async #addressOf(name: string): Promise<PluginAddress> {
@@ -100,6 +86,34 @@ export class PluginClient {
     }
     throw new ShoalError('not-found', `plugin "${name}" not found`);
   }
+}
+
+/** Calls a method of the plugin at an address. Throws the same errors as `PluginClient.call`. */
+export async function callPlugin(
+  {
+    name,
+    address,
+    isSecret,
+  }: Readonly<{ name: string; address: PluginAddress; isSecret?: boolean }>,
+  method: string,
+  body: Readonly<Record<string, unknown>>,
+  timeoutMs: number,
+): Promise<Record<string, unknown>> {
+  let response: BufferedResponse;
+  try {
+    response = await post(address, method, JSON.stringify(body), timeoutMs);
+  } catch (error) {
+    const message = `plugin "${name}" did not respond to ${method}: ${messageOf(error)}`;
+    throw new ShoalError('unavailable', message, { cause: error });
+  }
+  const fields = fieldsOf(response.text);
+  const pluginError = textOf(fields?.Err);
+  if (pluginError !== '' || response.status !== 200 || fields === undefined) {
+    const quoted = isSecret ? 'invalid response' : response.text.slice(0, 200).trim();
+    const reason = pluginError || `status ${response.status}: ${quoted}`;
+    throw new ShoalError('failed-precondition', `${method}: plugin "${name}": ${reason}`);
+  }
+  return fields;
 }
 
 async function post(

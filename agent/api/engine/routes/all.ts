@@ -27,6 +27,7 @@ import { metricsRoutes } from './metrics.ts';
 import { networkMemberRoutes } from './network-members.ts';
 import { networkRoutes } from './networks.ts';
 import { nodeRoutes } from './nodes.ts';
+import { pluginRoutes } from './plugins.ts';
 import { portRoutes } from './ports.ts';
 import { pruneRoutes } from './prune.ts';
 import { serviceRoutes } from './services.ts';
@@ -80,6 +81,7 @@ export function engineRoutes(deps: EngineDeps): Route[] {
     ...signatureRoutes(deps),
     ...volumeRoutes(deps),
     ...clusterVolumeRoutes(deps),
+    ...pluginRoutes(deps),
     ...unsupportedRoutes,
   ];
   return withDiskGuard(routes, deps);

@@ -28,7 +28,10 @@ export function pluginRoutes(deps: Deps): Route[] {
   return [
     // `docker inspect` queries the first two routes when it searches for an object, so they reject nobody. Settings
     // can contain credentials, so only administrators see any plugins.
-    ['GET /plugins', (call) => json(listed(isAdministrator(call) ? deps.plugins.list() : [], call))],
+    [
+      'GET /plugins',
+      (call) => json(listed(isAdministrator(call) ? deps.plugins.list() : [], call)),
+    ],
     [
       'GET /plugins/{name*}/json',
       (call) => {
@@ -158,7 +161,8 @@ async function pull(
   const download = await prepare({ ...transfer, remote, granted: await call.json() });
   const status = `Status: Downloaded newer image for ${withTag(remote)}`;
   const done = download().then(() => transfer.onProgress({ status }));
-  return { ...streamed(deps, lines, done), headers: { 'Docker-Plugin-Name': name } };
+  const reply = streamed(deps, lines, done);
+  return reply.kind === 'stream' ? { ...reply, headers: { 'Docker-Plugin-Name': name } } : reply;
 }
 
 function streamed({ disk }: Deps, lines: Channel<ProgressLine>, work: Promise<void>) {

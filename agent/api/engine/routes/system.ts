@@ -34,6 +34,7 @@ type Deps = Pick<
   | 'images'
   | 'membership'
   | 'networks'
+  | 'plugins'
   | 'runtime'
   | 'volumeClaims'
   | 'volumes'
@@ -149,7 +150,7 @@ async function infoJson(deps: Deps, call: Call) {
       Volume: await deps.volumes.drivers(),
       Network: ['bridge', 'host', 'ipvlan', 'macvlan', 'null', 'overlay'],
       Authorization: null,
-      Log: LOG_DRIVERS.filter((name) => name !== 'none').sort(),
+      Log: [...LOG_DRIVERS.filter((name) => name !== 'none').sort(), ...deps.plugins.logDrivers()],
     },
     ...host.limits,
     IPv4Forwarding: host.forwardsIpv4,

@@ -181,7 +181,12 @@ export async function startMember(
     });
   const followDrivers = async (signal: AbortSignal) => {
     while (!signal.aborted) {
-      const drivers = (await parts.volumes.drivers()).map((name) => `Volume/${name}`);
+      const changed = new AbortController();
+      const unsubscribe = parts.plugins.onChange(() => changed.abort());
+      const drivers = [
+        ...(await parts.volumes.drivers()).map((name) => `Volume/${name}`),
+        ...parts.plugins.logDrivers().map((name) => `Log/${name}`),
+      ];
       const now = [...new Set([...host.plugins, ...drivers])];
       const routesNow = await hostRoutes();
       if (!sameValue(now, plugins) || !sameValue(routesNow, routes)) {
@@ -189,7 +194,12 @@ export async function startMember(
         routes = routesNow;
         session.describe(description());
       }
-      await sleep(clock, DRIVERS_MS, signal).catch(() => undefined); // The loop condition handles the abort.
+      const wake = () => changed.abort();
+      signal.addEventListener('abort', wake);
+      // The loop condition handles the abort.
+      if (!signal.aborted) await sleep(clock, DRIVERS_MS, changed.signal).catch(() => undefined);
+      signal.removeEventListener('abort', wake);
+      unsubscribe();
     }
   };
   const followDisk = async (signal: AbortSignal) => {

@@ -11,6 +11,7 @@ import type { VolumeClaims } from '../../../containers/common/volume-claims.ts';
 import type { DiskMonitor } from '../../../containers/disk/monitor.ts';
 import { eventedRuntime } from '../../../containers/events/evented-runtime.ts';
 import type { EventBus } from '../../../containers/events/events.ts';
+import type { ManagedPlugins } from '../../../containers/plugins/io/managed-plugins.ts';
 import type { ContainerdRuntime } from '../../../containers/runtime/runtime.ts';
 import type { LocalVolumes } from '../../../containers/volume/io/local-volumes.ts';
 import type { ContainerdImages } from '../../../image/images.ts';
@@ -54,6 +55,7 @@ export type HostParts = Readonly<{
   runtime: ContainerdRuntime;
   images: ContainerdImages;
   gate: ImageGate;
+  plugins: ManagedPlugins;
   volumes: LocalVolumes;
   volumeClaims: VolumeClaims;
   events: EventBus;

@@ -2,16 +2,19 @@ import { homedir } from 'node:os';
 import { systemClock as clock, systemRandom as random } from '../../../../shared/io/system.ts';
 import type { Log } from '../../../../shared/log.ts';
 import { isHttpLogDriver } from '../../../../shared/model/logging/http-log-options.ts';
+import { isLogPlugin } from '../../../../shared/model/logging/log-driver.ts';
 import type { ProxySettings } from '../../../../shared/model/network/http-proxy.ts';
+import type { ContainerConfig } from '../../runtime/types.ts';
 import { LogForwarders } from '../forwarders.ts';
 import { cloudAddresses } from '../http/addresses.ts';
 import type { HttpDestinations } from '../http/io/http-destinations.ts';
-import { destinationOf } from './destination.ts';
+import { type Destination, destinationOf } from './destination.ts';
 
 type Options = Readonly<{
   hostname: string;
   datagramProgram: string;
   proxies: ProxySettings;
+  pluginDestination: (config: ContainerConfig) => Promise<Destination>;
   log: Log;
 }>;
 
@@ -20,6 +23,7 @@ export function hostForwarders({
   hostname,
   datagramProgram,
   proxies,
+  pluginDestination,
   log,
 }: Options): LogForwarders {
   const host = {
@@ -33,6 +37,7 @@ export function hostForwarders({
   return new LogForwarders({
     destination: async (config) => {
       const { logDriver = '' } = config;
+      if (isLogPlugin(logDriver)) return pluginDestination(config);
       if (!isHttpLogDriver(logDriver)) return destinationOf(config, host);
       http ??= import('../http/io/http-destinations.ts').then(({ httpDestinations }) =>
         httpDestinations({

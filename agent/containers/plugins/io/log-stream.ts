@@ -108,7 +108,10 @@ export class PluginLogStream {
         progressAtMs = clock.monotonicMs();
         poll.reset();
       } else if (clock.monotonicMs() - progressAtMs > STALL_MS) {
-        throw new ShoalError('unavailable', `plugin "${process.plugin.name}" does not read the log`);
+        throw new ShoalError(
+          'unavailable',
+          `plugin "${process.plugin.name}" does not read the log`,
+        );
       } else await sleep(clock, poll.next());
     }
     if (process.instance !== instance) {

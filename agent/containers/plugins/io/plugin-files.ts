@@ -129,7 +129,10 @@ export class PluginFiles {
 
 /** Resolves the symbolic links in a path, whose last components need not exist. */
 export async function realPath(path: string): Promise<string> {
-  return (await run('realpath', ['--canonicalize-missing', '--', path], COMMAND)).stdout.slice(0, -1);
+  return (await run('realpath', ['--canonicalize-missing', '--', path], COMMAND)).stdout.slice(
+    0,
+    -1,
+  );
 }
 
 async function mountsIn(directory: string): Promise<string[]> {

@@ -147,7 +147,12 @@ export class PluginManager {
           this.#download(remote, content, pull),
         );
         const settings = stillSettable(version.config, old.settings);
-        await this.#save({ ...old, ...version, settings, reference: normalizedName(remote.reference) });
+        await this.#save({
+          ...old,
+          ...version,
+          settings,
+          reference: normalizedName(remote.reference),
+        });
         await this.#files.removeContent(old.id, old.content);
         this.#publish('pull', old);
       });

@@ -158,6 +158,8 @@ export class PluginProcess {
   async #lastOutput(runtime: ContainerdRuntime, signal: AbortSignal): Promise<string> {
     const lines = (await Array.fromAsync(runtime.logs(this.plugin.id, LAST_LINES, signal))).flat();
     const text = lines.map(({ data }) => Buffer.from(data).toString().trim()).join('\n');
-    return text === '' ? '' : `: its last output was ${JSON.stringify(text.slice(-MAX_OUTPUT_CHARS))}`;
+    return text === ''
+      ? ''
+      : `: its last output was ${JSON.stringify(text.slice(-MAX_OUTPUT_CHARS))}`;
   }
 }

@@ -124,7 +124,7 @@ export class ContainerStore {
       },
       spec: { typeUrl: SPEC_TYPE, value: Buffer.from(ociJson(spec)) },
       snapshotter,
-      snapshotKey: config.id,
+      snapshotKey: config.rootDirectory === undefined ? config.id : '',
       createdAt: undefined,
       updatedAt: undefined,
       extensions: {
@@ -132,7 +132,7 @@ export class ContainerStore {
       },
     };
     await this.#client.call(ContainersService.create, { container });
-    return this.#createSnapshot(config);
+    return directoryMounts(config) ?? this.#createSnapshot(config);
   }
 
   /** Replaces the stored configuration, and the OCI spec if one is given. */
@@ -164,6 +164,8 @@ export class ContainerStore {
 
   /** Returns the root mounts of an existing container. Finishes creating the snapshot if a crash interrupted that. */
   async mounts(config: ContainerConfig): Promise<readonly Mount[]> {
+    const own = directoryMounts(config);
+    if (own !== undefined) return own;
     const key = { snapshotter: this.#snapshotter, key: config.id };
     try {
       const { mounts } = await this.#client.call(SnapshotsService.mounts, key);
@@ -414,6 +416,12 @@ export class ContainerStore {
     const { processes } = await this.#client.call(TasksService.listPids, { containerId: id });
     return processes.map(({ pid }) => pid);
   }
+}
+
+/** Returns the root mounts of a container whose root is a host directory, or undefined if it uses a snapshot. */
+function directoryMounts({ rootDirectory }: ContainerConfig): Mount[] | undefined {
+  if (rootDirectory === undefined) return undefined;
+  return [{ type: 'bind', source: rootDirectory, target: '', options: ['bind', 'rw'] }];
 }
 
 /** Returns false if the call failed with `not-found`. */

@@ -6,9 +6,10 @@ import { isSysctlName } from '../../../../shared/model/container/sysctl.ts';
 import { ulimitProblem } from '../../../../shared/model/container/ulimit.ts';
 import {
   checkLogDriver,
-  isForwarding,
+  isCachedLog,
   isLogDriver,
   isLogOption,
+  isLogPlugin,
   isRetentionLogOption,
   UNLIMITED_LOG,
 } from '../../../../shared/model/logging/log-driver.ts';
@@ -102,12 +103,12 @@ export function checkHostConfig(config: ConfigRequest, requested: HostConfigRequ
   checkStorage(requested.storageOpt);
   const { type: name, config: options } = requested.logConfig;
   rejectIf(
-    name !== '' && !isLogDriver(name) && !MISSING_LOG_DRIVERS.includes(name),
+    name !== '' && !isLogDriver(name) && !isLogPlugin(name) && !MISSING_LOG_DRIVERS.includes(name),
     `logger: no log driver named '${name}' is registered`,
   );
   checkLogDriver('LogConfig', { name, options });
   checkLogPatterns('LogConfig', options);
-  if (isForwarding(name)) return;
+  if (isCachedLog(name)) return;
   // Without a driver name, the host's default applies. Its options are validated later, when the driver is known.
   const isKnown = (option: string) =>
     isLogOption(option) || (name === '' && isForwardingOption(option));

@@ -4,6 +4,7 @@ import {
   checkMergedLogOptions,
   isLogDriver,
   isLogOption,
+  isLogPlugin,
   logRetention,
   storedLogOptions,
 } from '../../../../shared/model/logging/log-driver.ts';
@@ -325,7 +326,7 @@ function parentOf({ cgroupParent }: HostConfigRequest, { hasSlices }: LimitFacts
 }
 
 function logOf({ logConfig: { type, config } }: HostConfigRequest) {
-  const logDriver = isLogDriver(type) ? type : 'json-file';
+  const logDriver = isLogDriver(type) || isLogPlugin(type) ? type : 'json-file';
   checkMergedLogOptions(logDriver, config);
   return {
     logDriver,

@@ -42,6 +42,8 @@ export type LocalVolumesDeps = Readonly<{
   random: Random;
   /** Handles volumes whose driver is not `local`. */
   plugins?: VolumePlugins | undefined;
+  /** Returns the full name of a driver, such as `sshfs:latest` for the managed plugin `sshfs`. */
+  driverName?: (name: string) => string;
   /** Called after a volume has been created or removed. */
   onChange?: (change: VolumeChange) => void;
 }>;
@@ -58,6 +60,7 @@ export class LocalVolumes implements Volumes, VolumeMounts {
   readonly #mounter: Mounter;
   readonly #plugins: VolumePlugins | undefined;
   readonly #onChange: LocalVolumesDeps['onChange'];
+  readonly #driverName: (name: string) => string;
   #warnings: readonly string[] = [];
   /** Creations in progress. Several tasks can request the same new volume at once, and it must be created only once. */
   readonly #creating = new Map<string, Promise<Volume>>();
@@ -65,7 +68,9 @@ export class LocalVolumes implements Volumes, VolumeMounts {
   /** Names of the mounted volumes. Loaded on first use. */
   #mounted: Promise<Set<string>> | undefined;
 
-  constructor(directory: string, { mounter, clock, random, plugins, onChange }: LocalVolumesDeps) {
+  constructor(directory: string, deps: LocalVolumesDeps) {
+    const { mounter, clock, random, plugins, onChange, driverName = (name) => name } = deps;
+    this.#driverName = driverName;
     this.#onChange = onChange;
     this.#directory = directory;
     this.#mounter = mounter;
@@ -85,6 +90,11 @@ export class LocalVolumes implements Volumes, VolumeMounts {
 
   async drivers(): Promise<readonly string[]> {
     return [LOCAL_DRIVER, ...((await this.#plugins?.drivers()) ?? [])];
+  }
+
+  /** Returns the drivers of this host's volumes, without calling any plugin. */
+  async driversInUse(): Promise<string[]> {
+    return (await this.#listRecorded()).map(({ driver }) => driver);
   }
 
   get warnings(): readonly string[] {
@@ -115,7 +125,8 @@ export class LocalVolumes implements Volumes, VolumeMounts {
   }
 
   async ensure(requested: string, wanted: Parameters<Volumes['ensure']>[1] = {}): Promise<Volume> {
-    const { driver = '', labels = {}, options = {} } = wanted;
+    const { driver: given = '', labels = {}, options = {} } = wanted;
+    const driver = given === '' || given === LOCAL_DRIVER ? given : this.#driverName(given);
     const anonymous = wanted.anonymous ?? requested === '';
     const name = requested === '' ? newHexId(this.#random) : requested;
     checkVolumeName(name);
@@ -129,7 +140,7 @@ export class LocalVolumes implements Volumes, VolumeMounts {
       creating.then(done, done);
     }
     const volume = await creating;
-    if (driver !== '' && driver !== volume.driver) {
+    if (driver !== '' && driver !== volume.driver && given !== volume.driver) {
       throw new ShoalError(
         'already-exists',
         `create ${name}: driver '${volume.driver}' already has volume '${name}': volume name must be unique`,

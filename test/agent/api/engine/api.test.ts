@@ -155,7 +155,7 @@ const BAD: [
   [
     'an unsupported endpoint',
     'POST',
-    '/plugins/pull',
+    '/containers/web/checkpoints',
     { body: '{}', headers: JSON_TYPE },
     501,
     'is not supported yet',
@@ -568,10 +568,12 @@ test('an exec start without Tty gets multiplexed output, even if the exec has a 
 test('an upgrade request to a non-streaming route gets a normal response', async (t) => {
   const answer = await rawExchange(
     t.context.host.socketPath,
-    'POST /plugins/pull HTTP/1.1\r\nHost: d\r\nConnection: Upgrade\r\nUpgrade: h2c\r\n\r\n',
+    'POST /containers/web/checkpoints HTTP/1.1\r\nHost: d\r\nConnection: Upgrade\r\nUpgrade: h2c\r\n\r\n',
   );
   t.true(answer.startsWith('HTTP/1.1 501 Not Implemented\r\n'));
-  t.true(answer.endsWith('{"message":"this is not supported yet: plugins (docker plugin)"}\n'));
+  t.true(
+    answer.endsWith('{"message":"this is not supported yet: checkpoints (docker checkpoint)"}\n'),
+  );
 });
 
 test('logs have the multiplexed-stream media type, or raw-stream before API 1.42', async (t) => {

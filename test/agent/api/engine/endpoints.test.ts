@@ -64,6 +64,15 @@ GET /system/df
 POST /auth
 GET /plugins
 GET /plugins/org/nope/json
+GET /plugins/privileges
+POST /plugins/pull
+POST /plugins/create
+DELETE /plugins/org/nope
+POST /plugins/org/nope/enable
+POST /plugins/org/nope/disable
+POST /plugins/org/nope/upgrade
+POST /plugins/org/nope/push
+POST /plugins/org/nope/set
 GET /swarm
 POST /swarm/init
 POST /swarm/join
@@ -115,16 +124,7 @@ POST /commit`;
 const MISSING = `
 GET ${CONTAINER}/checkpoints
 POST ${CONTAINER}/checkpoints
-DELETE ${CONTAINER}/checkpoints/one
-GET /plugins/privileges
-POST /plugins/pull
-POST /plugins/create
-DELETE /plugins/org/nope
-POST /plugins/org/nope/enable
-POST /plugins/org/nope/disable
-POST /plugins/org/nope/upgrade
-POST /plugins/org/nope/push
-POST /plugins/org/nope/set`;
+DELETE ${CONTAINER}/checkpoints/one`;
 
 const rows = (text: string) =>
   text
@@ -152,8 +152,8 @@ test('every unsupported endpoint names the missing feature', async (t) => {
 
 test('an unsupported endpoint also returns its error for an upgrade request', async (t) => {
   for (const [request, protocol] of [
-    ['POST /plugins/pull', 'h2c'],
-    ['POST /plugins/create', 'tcp'],
+    ['POST /containers/web/checkpoints', 'h2c'],
+    ['POST /containers/web/checkpoints', 'tcp'],
   ]) {
     const head = `${request} HTTP/1.1\r\nHost: d\r\nConnection: Upgrade\r\nUpgrade: ${protocol}\r\n\r\n`;
     const answer = await rawExchange(t.context.host.socketPath, head);

@@ -84,6 +84,7 @@ function host(t: { teardown(fn: () => void): void }) {
     lifecycle,
     images: new FakeImages({ ...image, config: { ...image.config, volumes: ['/data'] } }),
     gate: { admit: async () => undefined },
+    checkLogPlugin: () => undefined,
     volumes,
     volumeClaims,
     networks: {

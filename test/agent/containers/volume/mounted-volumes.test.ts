@@ -1,6 +1,7 @@
 import test from 'ava';
 import type { Container } from '../../../../agent/containers/runtime/types.ts';
 import { MountedVolumes } from '../../../../agent/containers/volume/mounted-volumes.ts';
+import { systemClock } from '../../../../shared/io/system.ts';
 import { silentLog } from '../../../../shared/log.ts';
 import { containerConfig } from '../../../support/container-config.ts';
 import { settle } from '../../../support/manual-clock.ts';
@@ -25,6 +26,7 @@ function setUp(mounted: string[] = []) {
     },
   };
   const volumes = new MountedVolumes({
+    clock: systemClock,
     folders,
     containers: async () => containers,
     log: silentLog,

@@ -23,7 +23,8 @@ const ROUTES = `
   GET /secrets, POST /secrets/create, GET /secrets/{id}, POST /secrets/{id}/update, DELETE /secrets/{id}
   GET /configs, POST /configs/create, GET /configs/{id}, POST /configs/{id}/update, DELETE /configs/{id}
   GET /plugins, GET /plugins/privileges, POST /plugins/pull, POST /plugins/create, GET /plugins/{name*}/json
-  DELETE /plugins/{name*}, POST /plugins/{name*}/{verb}
+  DELETE /plugins/{name*}, POST /plugins/{name*}/enable, POST /plugins/{name*}/disable, POST /plugins/{name*}/set
+  POST /plugins/{name*}/upgrade, POST /plugins/{name*}/push
 `;
 
 /** The routes that dockerd also serves, as Shoal's patterns. Every other route must be in the OpenAPI description. */

@@ -258,9 +258,8 @@ const refused: [ServiceSpec, string, ErrorCode?][] = [
     'mount /x: ReadOnlyNonRecursive and ReadOnlyForceRecursive conflict: set one of them',
   ],
   [
-    withMount({ type: 'volume', target: '/x', volume: { driver: 'rexray/dobs:1' } }),
-    'mount /x: volume driver "rexray/dobs:1" is a managed plugin ("docker plugin install"), which is not supported yet: run the plugin on each host, and use the name of its socket',
-    'unimplemented',
+    withMount({ type: 'volume', target: '/x', volume: { driver: 'rexray/dobs 1' } }),
+    'mount /x: volume driver "rexray/dobs 1" is not a valid plugin name',
   ],
   // ---- network options
   [

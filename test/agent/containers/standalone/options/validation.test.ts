@@ -169,8 +169,8 @@ test('unsupported log and endpoint options are rejected by name', (t) => {
     /'splunk-index' for json-file/,
   );
   t.regex(refusal({ LogConfig: { Type: 'etwlogs' } }), /^unimplemented: .*"etwlogs"/);
-  const unknown = wrong("logger: no log driver named 'asdf' is registered");
-  t.is(refusal({ LogConfig: { Type: 'asdf' } }), unknown);
+  const unknown = wrong("logger: no log driver named 'as df' is registered");
+  t.is(refusal({ LogConfig: { Type: 'as df' } }), unknown);
   const optioned = (name: string, value: string) =>
     refusal({ NetworkMode: 'front' }, {}, { front: { DriverOpts: { [name]: value } } });
   t.regex(
