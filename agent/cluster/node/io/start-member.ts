@@ -24,6 +24,7 @@ import { ContainerReader } from '../../signals/io/container-reader.ts';
 import { Signals } from '../../signals/signals.ts';
 import { ClusterVolumes } from '../../volumes/cluster-volumes.ts';
 import { HostCsi } from '../../volumes/csi/io/host-csi.ts';
+import { pluginEndpoints } from '../../volumes/csi/plugin-endpoints.ts';
 import { HostReplication } from '../../volumes/replicated/io/host-replication.ts';
 import { ClusterMember } from '../cluster-member.ts';
 import { InboundMonitor } from '../inbound.ts';
@@ -202,6 +203,14 @@ export async function startMember(
       unsubscribe();
     }
   };
+  const followCsiPlugins = async (signal: AbortSignal) => {
+    const update = () =>
+      csi.drivers.setSource('plugins', pluginEndpoints(parts.plugins.csiPlugins()));
+    const unsubscribe = parts.plugins.onChange(update);
+    update();
+    await aborted(signal);
+    unsubscribe();
+  };
   const followDisk = async (signal: AbortSignal) => {
     const describe = () => session.describe(description());
     const unsubscribe = parts.disk.onChange(describe);
@@ -308,6 +317,7 @@ export async function startMember(
     followHost: async (signal) => {
       await Promise.all([
         followDrivers(signal),
+        followCsiPlugins(signal),
         followDisk(signal),
         followListeners(signal),
         csi.follow(() => session.describe(description()), signal),
