@@ -171,7 +171,7 @@ test('watch() streams changes of the requested kinds with sensitive fields redac
   );
   t.false(JSON.stringify(chunks).includes('hush'));
   t.throws(() => control.watch({ kinds: ['widget'], sinceMs: 0, afterIndex: 0 }, stop.signal), {
-    message: /"volume"/,
+    message: /"widget"/,
   });
 });
 
