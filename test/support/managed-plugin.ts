@@ -36,5 +36,5 @@ export function pluginConfig(store: string) {
 export function buildPlugin(directory: string, config: object): void {
   mkdirSync(`${directory}/rootfs`, { recursive: true });
   writeFileSync(`${directory}/config.json`, JSON.stringify(config));
-  execFileSync('gcc', ['-static', '-s', '-o', `${directory}/rootfs/plugin`, SOURCE]);
+  execFileSync('cc', ['-static', '-s', '-o', `${directory}/rootfs/plugin`, SOURCE]);
 }
