@@ -16,8 +16,6 @@ export type ContainerMount =
       readOnly: boolean;
       propagation: string;
       recursive: boolean;
-      /** Set if the source is in a cluster volume. `path` is the volume's root on the host. */
-      clusterVolume?: Readonly<{ id: string; name: string; path: string }>;
       /** Creates the source as a directory if it does not exist. */
       createSource?: boolean;
       /**

@@ -3,7 +3,7 @@ import type { Container } from '../runtime/types.ts';
 export type ClusterMount = Readonly<{ id: string; name: string; path: string }>;
 
 export function clusterMountsOf({ config }: Container): ClusterMount[] {
-  return config.mounts.flatMap((mount) => (mount.type === 'bind' && mount.clusterVolume) || []);
+  return config.mounts.flatMap((mount) => (mount.type === 'volume' && mount.clusterVolume) || []);
 }
 
 export function isAlive({ state }: Container): boolean {
