@@ -96,7 +96,7 @@ export class VolumeContents {
     const { source, name } = mount;
     const base = dirname(dirname(layers[0] ?? ''));
     const below = layers.map((layer) => relative(base, layer)).join(':');
-    const copying = join(dirname(source), COPYING);
+    const copying = join(dirname(source), stagingName(mount));
     const paths = [base, below, this.#view, directory, source, copying, this.#tool];
     try {
       await run('unshare', ['--mount', 'sh', '-c', COPY, 'sh', ...paths]);
@@ -111,7 +111,14 @@ export class VolumeContents {
   }
 }
 
-async function canPopulate({ source, noCopy }: VolumeMount): Promise<boolean> {
+/** The volumes of a CSI driver share their parent directory, so each needs its own staging directory. */
+function stagingName({ clusterVolume }: VolumeMount): string {
+  return clusterVolume === undefined ? COPYING : `${COPYING}-${clusterVolume.id}`;
+}
+
+async function canPopulate(mount: VolumeMount): Promise<boolean> {
+  const { source, noCopy } = mount;
   if (noCopy === true) return false;
-  return (await readdir(source)).length === 0 || (await readdir(dirname(source))).includes(COPYING);
+  if ((await readdir(source)).length === 0) return true;
+  return (await readdir(dirname(source))).includes(stagingName(mount));
 }

@@ -184,6 +184,24 @@ test.serial(
   },
 );
 
+test.serial('cluster volumes in one directory are populated independently', async (t) => {
+  const folder = mkdtempSync(join(tmpdir(), 'shoal-volume-'));
+  t.teardown(() => rmSync(folder, { recursive: true, force: true }));
+  const volume = (name: string) => {
+    const source = join(folder, name);
+    mkdirSync(source);
+    writeFileSync(join(source, 'own'), 'mine');
+    const clusterVolume = { id: name, name, path: source };
+    const mount = { name, source, target: '/etc', readOnly: false, driver: 'cluster' };
+    return { ...mount, type: 'volume', clusterVolume } as const;
+  };
+  const [used, interrupted] = [volume('used'), volume('interrupted')];
+  mkdirSync(join(folder, '.copying-interrupted'));
+  t.false((await host.outputOf('ls /etc', { mounts: [used] })).includes('1passwd'));
+  t.true((await host.outputOf('ls /etc', { mounts: [interrupted] })).includes('1passwd'));
+  t.deepEqual(readdirSync(folder).sort(), ['interrupted', 'used']);
+});
+
 test.serial('a volume or image subpath cannot escape to the host', async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'shoal-volume-'));
   t.teardown(() => rmSync(folder, { recursive: true, force: true }));
