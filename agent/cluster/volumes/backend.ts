@@ -10,7 +10,7 @@ export interface VolumeBackend {
   hold?(volumeId: string, containerId: string): void;
   /** Ends the holds of a container whose task has terminated. */
   release?(containerId: string): Promise<void>;
-  /** Unmounts all volumes and keeps their data. Called after the last task has stopped, when the node leaves the cluster. */
+  /** Unmounts all volumes and keeps their data. Called when the node leaves the cluster. Kills the containers that still use a volume. */
   releaseAll(): Promise<void>;
   /** Stops the backend and leaves its volumes mounted. */
   close(): Promise<void>;

@@ -8,6 +8,8 @@ import type { CsiVolumeDeps, MountRecord } from './types.ts';
 const RENEWAL_RETRY_MS = 500;
 /** A quarter of the shortest lease. It is also the timeout for each manager. */
 const RENEWAL_INTERVAL_MS = 2_500;
+const EXIT_POLL_MS = 100;
+const EXIT_TIMEOUT_MS = 10_000;
 
 /** The backend for CSI volumes. Each volume has its own loop, so a failing volume delays no other. */
 export class CsiVolumes implements VolumeBackend {
@@ -61,6 +63,7 @@ export class CsiVolumes implements VolumeBackend {
     const release = async ([id, { record }]: [string, NodeVolume]) => {
       if (record === undefined) return;
       try {
+        await this.#killUsers(record);
         await mounter.unmountWithoutDriver(record);
         await watchdog.disarm(id);
         await save(id, undefined);
@@ -74,6 +77,17 @@ export class CsiVolumes implements VolumeBackend {
   async close(): Promise<void> {
     this.#stop.abort();
     await this.#deps.watchdog.close();
+  }
+
+  /** Kills a volume's containers and waits for them. Unmounting on the host would not stop their writes. */
+  async #killUsers({ target }: MountRecord): Promise<void> {
+    const deps = this.#deps;
+    // A container can exit before the signal arrives, so only the list below decides.
+    await Promise.allSettled((await deps.containersUsing(target)).map((id) => deps.kill(id)));
+    for (let ms = 0; (await deps.containersUsing(target)).length > 0; ms += EXIT_POLL_MS) {
+      if (ms >= EXIT_TIMEOUT_MS) throw new Error('a container that uses the volume did not exit');
+      await sleep(deps.clock, EXIT_POLL_MS);
+    }
   }
 
   /** Renews the leases for as long as a claim has one. Renewals never wait for a driver. */

@@ -62,7 +62,7 @@ function host(record?: MountRecord) {
     await setImmediate();
     return steps.splice(0);
   };
-  return { volumes, running, assign };
+  return { volumes, running, steps, assign };
 }
 
 test('a volume is unpublished only after its holders and containers are gone', async (t) => {
@@ -91,6 +91,14 @@ test('an adopted mount is kept, unless the node was fenced', async (t) => {
     running.add('c');
     t.deepEqual(await assign(state, generation), [...expected]);
   }
+});
+
+test('a leaving node kills the remaining containers before it unmounts their volume', async (t) => {
+  const { volumes, running, steps, assign } = host(RECORD);
+  running.add('c');
+  await assign(ClaimState.PUBLISHED);
+  await volumes.releaseAll();
+  t.deepEqual(steps, ['kill', 'umount', 'forget']);
 });
 
 test('a volume that needs a lease is not mounted without one', async (t) => {
