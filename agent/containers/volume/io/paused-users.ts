@@ -1,6 +1,6 @@
 import { readFile, rm } from 'node:fs/promises';
 import type { Clock } from '../../../../shared/clock.ts';
-import { messageOf } from '../../../../shared/errors.ts';
+import { isShoalError, messageOf } from '../../../../shared/errors.ts';
 import { replaceFileSync } from '../../../../shared/io/replace-file.ts';
 import { Limiter } from '../../../../shared/limiter.ts';
 import type { Log } from '../../../../shared/log.ts';
@@ -19,6 +19,8 @@ export class PausedUsers {
   readonly #deps: Deps;
   /** Backups take turns, because two volumes can share a container. */
   readonly #turns = new Limiter(1);
+  /** Containers that could not be resumed. They stay in the marker, and the next backup or daemon resumes them. */
+  #leftPaused: readonly string[] = [];
 
   constructor(deps: Deps) {
     this.#deps = deps;
@@ -82,7 +84,7 @@ export class PausedUsers {
     const running = (await runtime.list()).filter(
       (one) => isUser(one) && one.state.status === 'running',
     );
-    const ids: string[] = [];
+    const ids = [...this.#leftPaused];
     const tooLong = `the backup would pause the volume's containers for more than ${limitMs / 1000} s: raise --max-pause`;
     const timer =
       running.length === 0 ? undefined : clock.after(limitMs, () => done.abort(new Error(tooLong)));
@@ -116,14 +118,20 @@ export class PausedUsers {
 
   async #resume(ids: readonly string[]): Promise<void> {
     const { runtime, marker, log } = this.#deps;
-    for (const container of ids) {
+    const failed: string[] = [];
+    for (const container of new Set(ids)) {
       await runtime.unpause(container).catch((error: unknown) => {
+        const isNotPaused =
+          isShoalError(error, 'not-found') || isShoalError(error, 'failed-precondition');
+        if (!isNotPaused) failed.push(container);
         log.warn('failed to unpause a container after a volume backup', {
           container,
           error: messageOf(error),
         });
       });
     }
-    await rm(marker, { force: true });
+    this.#leftPaused = failed;
+    if (failed.length > 0) replaceFileSync(marker, failed.join('\n'));
+    else await rm(marker, { force: true });
   }
 }
