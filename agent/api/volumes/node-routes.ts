@@ -45,7 +45,9 @@ function backup(deps: NodeVolumeDeps, { query, signal }: Call): Reply {
   const maxPauseMs = Math.min(Number(query.get('maxPauseMs')), LONGEST_PAUSE_MS);
   const isUser = (container: Container) =>
     id === null
-      ? container.config.mounts.some((mount) => mount.type === 'volume' && mount.name === name)
+      ? container.config.mounts.some(
+          (mount) => mount.type === 'volume' && mount.name === name && !mount.clusterVolume,
+        )
       : clusterMountsOf(container).some((mount) => mount.id === id);
   const pack = async (within: AbortSignal) =>
     id === null
