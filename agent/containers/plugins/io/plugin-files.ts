@@ -48,7 +48,8 @@ export class PluginFiles {
     for (const id of await readdir(this.#directory)) {
       try {
         const home = join(this.#directory, id);
-        const remedy = `remove ${home} and install the plugin again`;
+        // The directory can contain mounted volumes, so the user must not delete it recursively.
+        const remedy = 'remove only this file, restart shoald and install the plugin again';
         const record = await readStateFile<PluginRecord>(join(home, RECORD_FILE), RECORD, remedy);
         if (record === undefined) {
           await this.remove(id);
