@@ -125,13 +125,23 @@ test('Prometheus scrapes the metrics, and every dashboard and alert query return
     ],
     { stdio: 'ignore' },
   );
-  const ask = async (expression: string) => {
-    const query = new URLSearchParams({ query: expression });
+  const ask = async (expression: string, time = '') => {
+    const query = new URLSearchParams({ query: expression, ...(time !== '' && { time }) });
     const answer = await fetch(`http://127.0.0.1:${port}/api/v1/query?${query}`);
-    return (await answer.json()) as { status: string; error?: string; data: { result: unknown[] } };
+    return (await answer.json()) as {
+      status: string;
+      error?: string;
+      data: { result: { value: [number, string] }[] };
+    };
   };
-  const twice = 'count_over_time(swarm_node_manager[1m]) > 1';
-  while ((await ask(twice).catch(() => undefined))?.data?.result.length !== 1) await delay(100);
+  // A scrape times out after one interval, and Prometheus then marks every series as stale. The queries therefore run
+  // at the time of a successful scrape that has a predecessor.
+  const twice = 'timestamp(shoal_raft_term) and count_over_time(shoal_raft_term[1m]) > 1';
+  let scrapedAt: string | undefined;
+  while (scrapedAt === undefined) {
+    await delay(100);
+    scrapedAt = (await ask(twice).catch(() => undefined))?.data?.result[0]?.value[1];
+  }
   const dashboard = JSON.parse(
     readFileSync(join(MONITORING, 'grafana-dashboard.json'), 'utf8'),
   ) as { panels: { title: string; targets?: { expr: string }[] }[] };
@@ -142,7 +152,7 @@ test('Prometheus scrapes the metrics, and every dashboard and alert query return
   // These panels can be empty, because this cluster has no missing tasks and no autoscaled services.
   const mayBeEmpty = /Missing|autoscaled services|relative to target/;
   for (const { title, expr } of queries) {
-    const { status, error, data } = await ask(expr);
+    const { status, error, data } = await ask(expr, scrapedAt);
     t.is(status, 'success', `${title}: ${error}`);
     if (!mayBeEmpty.test(title)) t.not(data.result.length, 0, title);
   }
