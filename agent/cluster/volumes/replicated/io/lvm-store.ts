@@ -7,8 +7,8 @@ import { tool } from './tool.ts';
 const CONFIG = ['--config', 'devices{filter=["r|^/dev/drbd|"]}'];
 const REPORT = ['--noheadings', '--nosuffix', '--units', 'b', '--separator', ' '];
 /** Marks the logical volumes that Shoal created. No others are changed. */
-const OWNER_TAG = 'shoal.replicated';
-const SIZE_TAG = 'shoal.size=';
+const OWNER_TAG = 'shoal-replicated';
+const SIZE_TAG = 'shoal-size=';
 const EXTEND_STEP_BYTES = 1024 * MIB;
 
 type LogicalVolume = Readonly<{ name: string; sizeBytes: number; tags: readonly string[] }>;
