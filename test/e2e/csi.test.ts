@@ -134,6 +134,39 @@ test.serial('a mounted volume is expanded, and a snapshot becomes a new volume',
   t.true(fileOf('plain', 'data/log').startsWith(fileOf('copy', 'data/log')));
 });
 
+test.serial('a mounted volume is backed up, and restored into another volume', async (t) => {
+  const [target, passphrase] = [join(storage, 'backups'), join(storage, 'passphrase')];
+  mkdirSync(target);
+  writeFileSync(passphrase, 'correct horse battery staple');
+  await docker('secret create backup-key', passphrase);
+  await cluster.shoal(
+    cluster.host(1),
+    ...['backup', 'schedule', '0 3 1 1 *', '--to', target],
+    ...['--passphrase-secret', 'backup-key', '--volume', 'plain'],
+  );
+  await shoal('backup now');
+  const backup = /shoal-volume-\S+/.exec(await shoal('backup ls --volume plain'))?.[0];
+  await shoal('backup off');
+
+  await createVolume('restored');
+  const mount = '--mount type=cluster,src=restored,dst=/data';
+  await cluster.create(
+    cluster.host(1),
+    'hold',
+    `-d --no-resolve-image --init ${mount}`,
+    'sleep',
+    '1d',
+  );
+  await cluster.running(cluster.host(1), 'hold', 1);
+  await shoal(
+    `backup restore ${backup} --from ${target} --passphrase-file ${passphrase} --volume restored`,
+  );
+  t.not(linesOf('restored').length, 0);
+  t.true(fileOf('plain', 'data/log').startsWith(fileOf('restored', 'data/log')));
+  await docker('service rm hold');
+  await until('the volume to be detached', async () => fileOf('restored', 'attached') === '');
+});
+
 test.serial('volumes follow their services from a drained node', async (t) => {
   await docker('node update --availability active h3');
   await docker('node update --availability drain h2');
@@ -187,7 +220,7 @@ test.serial('restarts of the driver and the leader leak no claim', async (t) => 
     'the snapshot to be deleted',
     async () => (await shoal('volume snapshot ls plain')).includes('first') === false,
   );
-  await docker('volume rm plain leased stuck copy');
+  await docker('volume rm plain leased stuck copy restored');
   await until(
     'the data to be deleted',
     async () => readdirSync(join(storage, 'volumes')).length === 0,

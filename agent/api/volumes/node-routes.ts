@@ -18,7 +18,7 @@ export type NodeVolumeDeps = Readonly<{
   runtime: Pick<Runtime, 'list'>;
   volumeUsage: Pick<VolumeUsage, 'report'>;
   volumeArchives: Pick<VolumeArchives, 'pack' | 'packMounted' | 'restoreMounted'>;
-  pausedUsers: Pick<PausedUsers, 'whilePaused'>;
+  pausedUsers: Pick<PausedUsers, 'whilePaused' | 'runPaused'>;
 }>;
 
 /** Returns the routes that managers call on this node. The manager has already authorized the user. */
@@ -48,7 +48,7 @@ function backup(deps: NodeVolumeDeps, { query, signal }: Call): Reply {
       ? container.config.mounts.some(
           (mount) => mount.type === 'volume' && mount.name === name && !mount.clusterVolume,
         )
-      : clusterMountsOf(container).some((mount) => mount.id === id);
+      : mountsClusterVolume(container, id);
   const pack = async (within: AbortSignal) =>
     id === null
       ? deps.volumeArchives.pack(name, within)
@@ -68,13 +68,20 @@ function backup(deps: NodeVolumeDeps, { query, signal }: Call): Reply {
   };
 }
 
+/** The volume's containers are paused meanwhile, so that they cannot redirect the writes with a symbolic link. */
 export async function restoreMounted(deps: NodeVolumeDeps, id: string, call: Call): Promise<Reply> {
-  await deps.volumeArchives.restoreMounted(
-    await mounted(deps, id),
-    decompressed(call.body()),
+  const mount = await mounted(deps, id);
+  await deps.pausedUsers.runPaused(
+    (container) => mountsClusterVolume(container, id),
+    LONGEST_PAUSE_MS,
     call.signal,
+    (within) => deps.volumeArchives.restoreMounted(mount, decompressed(call.body()), within),
   );
   return empty();
+}
+
+function mountsClusterVolume(container: Container, id: string): boolean {
+  return clusterMountsOf(container).some((mount) => mount.id === id);
 }
 
 async function mounted({ runtime }: NodeVolumeDeps, id: string) {

@@ -42,7 +42,7 @@ export class PausedUsers {
     isUser: (container: Container) => boolean,
     limitMs: number,
     signal: AbortSignal,
-    read: (signal: AbortSignal) => Promise<AsyncIterable<Uint8Array>>,
+    read: (signal: AbortSignal) => Promise<AsyncIterable<Uint8Array> | Iterable<Uint8Array>>,
   ): AsyncGenerator<Uint8Array> {
     const done = new AbortController();
     const within = AbortSignal.any([signal, done.signal]);
@@ -57,7 +57,7 @@ export class PausedUsers {
       within.throwIfAborted();
       if (after !== before)
         throw new Error(
-          'a container that uses the volume was started or resumed during the backup',
+          'a container that uses the volume was started or resumed during the backup or restore',
         );
     } catch (error) {
       throw within.aborted ? within.reason : error;
@@ -65,6 +65,16 @@ export class PausedUsers {
       done.abort();
       await turn;
     }
+  }
+
+  /** Like `whilePaused`, for work that produces no data. */
+  async runPaused(
+    isUser: (container: Container) => boolean,
+    limitMs: number,
+    signal: AbortSignal,
+    work: (signal: AbortSignal) => Promise<void>,
+  ): Promise<void> {
+    await this.whilePaused(isUser, limitMs, signal, (within) => work(within).then(() => [])).next();
   }
 
   async #hold(
@@ -108,7 +118,9 @@ export class PausedUsers {
       (one) => isUser(one) && one.state.startedAtMs > 0,
     );
     if (users.some(({ state }) => state.status === 'running')) {
-      throw new Error('a container that uses the volume was started or resumed during the backup');
+      throw new Error(
+        'a container that uses the volume was started or resumed during the backup or restore',
+      );
     }
     return users
       .map(({ config, state }) => `${config.id} ${state.startedAtMs} ${state.status}`)
