@@ -90,7 +90,7 @@ export const COMMAND_RUNS: readonly (readonly [line: string, output: RegExp, out
     ],
     ['ingress certificate ca', /BEGIN CERTIFICATE/],
 
-    ['volume create --detach --driver absent.csi.test files', /files/],
+    ['volume create --detach --driver absent.csi.test --type mount files', /files/],
     ['volume inspect files', /absent\.csi\.test/],
     ['volume update --availability pause files', /files/],
     ['volume ls', /files/],
@@ -117,8 +117,8 @@ export const COMMAND_RUNS: readonly (readonly [line: string, output: RegExp, out
     ['backup ls', /\.backup/],
     [
       'backup restore missing.backup --passphrase-file passphrase',
-      /missing\.backup/,
-      'is rejected',
+      /not the name of a backup/,
+      'reports',
     ],
     ['backup off', /^$/],
     ['stack rm shop', /shop_app/],
