@@ -218,6 +218,11 @@ test.serial('no request is lost and no WebSocket is closed by any change', async
   await step('renew', () => Promise.all([api, chat].map((name) => renew(name, cluster.hosts))));
   await step('remove a route', () => cluster.ok(manager, 'service rm blog'));
   await step('restart shoald', async () => {
+    // As for an upgrade, the heartbeat timeout must outlast the restart. Otherwise the node's tasks are replaced.
+    const setHeartbeat = (period: string) =>
+      cluster.okOnceLet(manager, [OVERTAKEN], `swarm update --dispatcher-heartbeat ${period}`);
+    await setHeartbeat('20s');
+    t.teardown(() => setHeartbeat('1s'));
     await cluster.local('restart', '--host', 'h2');
     await cluster.ready(manager, 3);
   });
