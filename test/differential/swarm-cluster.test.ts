@@ -87,7 +87,11 @@ compare('a cluster volume without a running driver matches Docker', async (engin
   };
   const body = { Name: 'data', Driver: 'disk', DriverOpts: { a: 'b' }, ClusterVolumeSpec };
   await engine.observe('cluster-volume', 'POST /volumes/create', { body });
-  const { ID, Version } = (await engine.request('GET /volumes/data')).body.ClusterVolume;
+  // Shoal's leader records that the driver is missing, which also changes the volume's version.
+  const { ID, Version } = await until('the volume to settle', async () => {
+    const { ClusterVolume } = (await engine.request('GET /volumes/data')).body;
+    return (engine.running.name === 'dockerd' || 'Problem' in ClusterVolume) && ClusterVolume;
+  });
   const update = `PUT /volumes/${ID}?version=${Version.Index}`;
   const paused = { Spec: { Availability: 'pause' } };
   await engine.observe('cluster-volume-update', update, { body: paused, label: 'pause' });
