@@ -1,5 +1,5 @@
 import { aborted } from '../shared/abort.ts';
-import { type Clock, sleep } from '../shared/clock.ts';
+import { type Clock, sleepOrAbort } from '../shared/clock.ts';
 import { messageOf } from '../shared/errors.ts';
 import type { Log } from '../shared/log.ts';
 import type { Consensus, ConsensusStatus } from './raft/client/consensus.ts';
@@ -72,6 +72,6 @@ async function guarded(
         stack,
       });
     }
-    await sleep(clock, RESTART_AFTER_MS, signal).catch(() => undefined); // The loop condition handles an abort.
+    await sleepOrAbort(clock, RESTART_AFTER_MS, signal);
   }
 }

@@ -32,3 +32,9 @@ export function sleep(clock: Clock, delayMs: number, signal?: AbortSignal): Prom
     signal?.addEventListener('abort', onAbort, { once: true });
   });
 }
+
+/** Resolves after `delayMs`, or as soon as the signal aborts. The caller checks the signal if the difference matters. */
+export function sleepOrAbort(clock: Clock, delayMs: number, signal: AbortSignal): Promise<void> {
+  // `sleep` rejects for no other reason than the abort.
+  return sleep(clock, delayMs, signal).catch(() => undefined);
+}

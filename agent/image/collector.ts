@@ -1,4 +1,4 @@
-import { type Clock, sleep } from '../../shared/clock.ts';
+import { type Clock, sleepOrAbort } from '../../shared/clock.ts';
 import { isShoalError, messageOf } from '../../shared/errors.ts';
 import type { Log } from '../../shared/log.ts';
 import { type GarbageSettings, garbage, type LastUses, usesAt } from './garbage.ts';
@@ -46,7 +46,7 @@ export class ImageCollector {
       await this.collect().catch((error: unknown) => {
         log.warn('failed to collect unused images', { error: messageOf(error) });
       });
-      await sleep(clock, periodMs, signal).catch(() => undefined);
+      await sleepOrAbort(clock, periodMs, signal);
     }
   }
 

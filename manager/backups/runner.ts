@@ -1,6 +1,6 @@
 import { backupPassphrase, backupTarget } from '../../shared/backups/backup-target.ts';
 import { backupName } from '../../shared/backups/names.ts';
-import { sleep } from '../../shared/clock.ts';
+import { sleep, sleepOrAbort } from '../../shared/clock.ts';
 import { isShoalError, messageOf, ShoalError } from '../../shared/errors.ts';
 import { BackupMessage } from '../../shared/gen/shoal/v1/control.ts';
 import {
@@ -56,11 +56,11 @@ export async function runBackups(deps: BackupsDeps, signal: AbortSignal): Promis
       }
       const untilMs = next.kind === 'wait' ? next.untilMs : undefined;
       const woken = new AbortController();
-      const timer = sleep(
+      const timer = sleepOrAbort(
         clock,
         Math.min(MAX_SLEEP_MS, untilMs === undefined ? MAX_SLEEP_MS : untilMs - nowMs),
         AbortSignal.any([signal, woken.signal]),
-      ).catch(() => undefined); // an abort only ends the sleep early
+      );
       await Promise.race([timer, wakeup.wait(AbortSignal.any([signal, woken.signal]))]);
       woken.abort();
     }

@@ -1,4 +1,4 @@
-import { type Clock, sleep } from '../../shared/clock.ts';
+import { type Clock, sleepOrAbort } from '../../shared/clock.ts';
 import { isShoalError, messageOf, NodeRemovedError, ShoalError } from '../../shared/errors.ts';
 import type { AgentMessage, LogSubscriptionChange } from '../../shared/gen/shoal/v1/dispatcher.ts';
 import { type Node, NodeState } from '../../shared/gen/shoal/v1/objects.ts';
@@ -334,7 +334,7 @@ export class Dispatcher {
         this.#deps.log.debug('failed to catch up with the leader, retrying', {
           error: messageOf(error),
         });
-        await sleep(clock, BARRIER_RETRY_MS, signal).catch(() => undefined);
+        await sleepOrAbort(clock, BARRIER_RETRY_MS, signal);
       }
     }
     const { nodeId } = session;
@@ -371,7 +371,7 @@ export class Dispatcher {
     const clock = stallAwareClock(this.#deps.clock);
     while (!signal.aborted) {
       const leaseMs = this.#leaderSeenMs + this.#leaderLeaseMs() - clock.monotonicMs();
-      await sleep(clock, Math.max(SUPERVISE_MS, leaseMs + 1), signal).catch(() => undefined);
+      await sleepOrAbort(clock, Math.max(SUPERVISE_MS, leaseMs + 1), signal);
       if (!this.#hasLeader() && this.#sessions.size > 0) {
         log.warn('no leader: closing agent sessions', { sessions: this.#sessions.size });
         this.#closeAll(leaderless());

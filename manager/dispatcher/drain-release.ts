@@ -1,4 +1,4 @@
-import { type Clock, sleep } from '../../shared/clock.ts';
+import { type Clock, sleepOrAbort } from '../../shared/clock.ts';
 import { messageOf } from '../../shared/errors.ts';
 import type {
   AwaitAppliedRequest,
@@ -83,13 +83,13 @@ export class DrainRelease {
     const waiting = new Set<Promise<void>>();
     while (!signal.aborted) {
       await this.#wakeup.wait(signal);
-      await sleep(this.#deps.clock, BATCH_DELAY_MS, signal).catch(() => undefined);
+      await sleepOrAbort(this.#deps.clock, BATCH_DELAY_MS, signal);
       const group = this.#drains.take();
       if (group === undefined) continue;
       const released = this.#release(group, signal);
       waiting.add(released);
       void released.finally(() => waiting.delete(released));
-      await sleep(this.#deps.clock, BATCH_PAUSE_MS, signal).catch(() => undefined);
+      await sleepOrAbort(this.#deps.clock, BATCH_PAUSE_MS, signal);
     }
     await Promise.all(waiting);
   }
@@ -122,7 +122,7 @@ export class DrainRelease {
       if (!isResumed && !drains.some(({ nodeId }) => hasSession(nodeId))) {
         // Only the manager that has the agent's session queries the leader. Keep checking in case the agent reconnects
         // to this manager.
-        await sleep(clock, POLL_MS, signal).catch(() => undefined);
+        await sleepOrAbort(clock, POLL_MS, signal);
         continue;
       }
       const { behind, lagging } = await this.#queryLeader(request, signal);
@@ -175,7 +175,7 @@ export class DrainRelease {
             error: messageOf(error),
           },
         );
-        await sleep(clock, RETRY_MS, signal).catch(() => undefined);
+        await sleepOrAbort(clock, RETRY_MS, signal);
       }
     }
     return { behind: [], lagging: [] };

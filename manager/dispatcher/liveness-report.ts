@@ -1,4 +1,4 @@
-import { type Clock, sleep, type Timer } from '../../shared/clock.ts';
+import { type Clock, sleepOrAbort, type Timer } from '../../shared/clock.ts';
 import { messageOf } from '../../shared/errors.ts';
 import { NodeState } from '../../shared/gen/shoal/v1/objects.ts';
 import type {
@@ -145,7 +145,7 @@ export class LivenessReport {
       timer.cancel();
       const gapMs = admission.isSurging ? DIGEST_SURGE_MS : DIGEST_SOON_MS;
       const pauseMs = this.#isAllDue ? 0 : partialAtMs + gapMs - clock.monotonicMs();
-      if (pauseMs > 0) await sleep(clock, pauseMs, signal).catch(() => undefined);
+      if (pauseMs > 0) await sleepOrAbort(clock, pauseMs, signal);
       if (signal.aborted) break;
       this.#wakeup.clear();
       const isAll = this.#isAllDue;

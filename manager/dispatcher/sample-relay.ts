@@ -1,4 +1,4 @@
-import { type Clock, sleep } from '../../shared/clock.ts';
+import { type Clock, sleepOrAbort } from '../../shared/clock.ts';
 import { messageOf } from '../../shared/errors.ts';
 import type { Knock, TaskSample, TaskSamples } from '../../shared/gen/shoal/v1/autoscale.ts';
 import type { ProxySample, RouteSample } from '../../shared/gen/shoal/v1/ingress.ts';
@@ -111,7 +111,7 @@ export class SampleRelay {
         });
         // Wait a full batch period even if requests to scale up from zero are pending, because a new leader will not be
         // available within their usual interval of 5 ms.
-        await sleep(clock, BATCH_PERIOD_MS, signal).catch(() => undefined);
+        await sleepOrAbort(clock, BATCH_PERIOD_MS, signal);
         this.#requeue(taken.slice(sent));
       }
     }
@@ -125,13 +125,11 @@ export class SampleRelay {
     if (!this.#isUrgent) {
       const untilMs = sentAtMs + BATCH_PERIOD_MS;
       const either = AbortSignal.any([signal, earlyWake.signal]);
-      await sleep(clock, Math.max(BATCH_DELAY_MS, untilMs - clock.monotonicMs()), either).catch(
-        () => undefined,
-      );
+      await sleepOrAbort(clock, Math.max(BATCH_DELAY_MS, untilMs - clock.monotonicMs()), either);
     }
     this.#wakeEarly = undefined;
     const remainingMs = sentAtMs + BATCH_DELAY_MS - clock.monotonicMs();
-    if (remainingMs > 0) await sleep(clock, remainingMs, signal).catch(() => undefined);
+    if (remainingMs > 0) await sleepOrAbort(clock, remainingMs, signal);
   }
 
   #pendingOf(nodeId: string): Pending {

@@ -1,5 +1,5 @@
 import { backoffMs } from '../../shared/backoff.ts';
-import { type Clock, sleep } from '../../shared/clock.ts';
+import { type Clock, sleep, sleepOrAbort } from '../../shared/clock.ts';
 import { messageOf, ShoalError } from '../../shared/errors.ts';
 import type { TaskStatusReport } from '../../shared/gen/shoal/v1/dispatcher.ts';
 import type { TaskStatusBatch } from '../../shared/gen/shoal/v1/peer.ts';
@@ -100,7 +100,7 @@ export class StatusRelay {
         failures += 1;
         const code = error instanceof ShoalError ? error.code : 'internal';
         log.debug('failed to report task statuses, retrying', { code, error: messageOf(error) });
-        await sleep(clock, backoffMs(failures, RETRY, random), signal).catch(() => undefined);
+        await sleepOrAbort(clock, backoffMs(failures, RETRY, random), signal);
         this.#wakeup.notify();
       }
     }

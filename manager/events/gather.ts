@@ -1,4 +1,4 @@
-import { type Clock, sleep } from '../../shared/clock.ts';
+import { type Clock, sleepOrAbort } from '../../shared/clock.ts';
 import type { ChangeBatch } from '../store/types.ts';
 import type { CloudEvent } from './cloud-event.ts';
 
@@ -44,9 +44,7 @@ export async function* gather(
     add(result.value);
     if (events.length > 0) {
       const done = new AbortController();
-      const timeout = sleep(clock, GATHER_MS, AbortSignal.any([signal, done.signal])).catch(
-        () => undefined,
-      );
+      const timeout = sleepOrAbort(clock, GATHER_MS, AbortSignal.any([signal, done.signal]));
       while (events.length < maxEvents) {
         const following = await Promise.race([next.catch(() => undefined), timeout]);
         if (following === undefined || following.done === true) break;

@@ -1,4 +1,4 @@
-import { sleep } from '../../shared/clock.ts';
+import { sleepOrAbort } from '../../shared/clock.ts';
 import { messageOf } from '../../shared/errors.ts';
 import type { Config } from '../../shared/gen/shoal/v1/objects.ts';
 import { WakeSignal } from '../model/wake-signal.ts';
@@ -66,7 +66,7 @@ async function keepDelivering(
       await deliver(deps, config, signal);
     } catch (error) {
       deps.log.error('event sink delivery failed, restarting', { error: messageOf(error) });
-      await sleep(deps.clock, RESTART_AFTER_MS, signal).catch(() => undefined); // the loop condition handles the abort
+      await sleepOrAbort(deps.clock, RESTART_AFTER_MS, signal);
     }
   }
 }

@@ -1,4 +1,4 @@
-import { sleep } from '../../shared/clock.ts';
+import { sleepOrAbort } from '../../shared/clock.ts';
 import type { Alert } from '../../shared/gen/shoal/v1/objects.ts';
 import { collectReports, type NodeGet, type NodeReport } from '../../shared/volumes/node-report.ts';
 import { claimingNodes, volumeOverview } from '../../shared/volumes/overview.ts';
@@ -60,7 +60,7 @@ export async function runVolumeAlerts(deps: Deps, signal: AbortSignal): Promise<
       ];
       for (const action of actions) await writer.write([action], signal);
       seen = ids;
-      await sleep(clock, ROUND_MS, signal).catch(() => undefined); // An abort ends the loop.
+      await sleepOrAbort(clock, ROUND_MS, signal);
     }
   } finally {
     unsubscribe();

@@ -1,5 +1,5 @@
 import { Channel } from '../../shared/channel.ts';
-import { type Clock, sleep, type Timer } from '../../shared/clock.ts';
+import { type Clock, sleepOrAbort, type Timer } from '../../shared/clock.ts';
 import { messageOf, ShoalError } from '../../shared/errors.ts';
 import type { LogSubscriptionChange } from '../../shared/gen/shoal/v1/dispatcher.ts';
 import type {
@@ -109,7 +109,7 @@ export class LogBroker {
     while (!signal.aborted) {
       yield* this.#round(subscription, positions, signal);
       subscription = resumed(first, positions);
-      await sleep(this.#deps.clock, ROUND_PAUSE_MS, signal).catch(() => undefined);
+      await sleepOrAbort(this.#deps.clock, ROUND_PAUSE_MS, signal);
     }
   }
 
@@ -137,7 +137,7 @@ export class LogBroker {
       if (missing.size === 0) break;
       const taskIds = [...missing.values()].flatMap((ids) => [...ids]);
       subscription = { ...resumed(first, positions), selector: { serviceIds: [], taskIds } };
-      await sleep(clock, ROUND_PAUSE_MS, signal).catch(() => undefined);
+      await sleepOrAbort(clock, ROUND_PAUSE_MS, signal);
     }
     if (reasons.length > 0) throw incomplete(reasons);
   }
@@ -289,7 +289,7 @@ export class LogBroker {
         });
         if (subscription.options?.follow !== true) return false;
         if (hasStarted) return part(emptyStream()).then(() => false);
-        await sleep(clock, PEER_RETRY_MS, signal).catch(() => undefined);
+        await sleepOrAbort(clock, PEER_RETRY_MS, signal);
       }
     }
     return false;

@@ -1,4 +1,4 @@
-import { type Clock, sleep } from '../../shared/clock.ts';
+import { type Clock, sleepOrAbort } from '../../shared/clock.ts';
 import { messageOf } from '../../shared/errors.ts';
 import type { JoinRaftRequest } from '../../shared/gen/shoal/v1/peer.ts';
 import type { Log } from '../../shared/log.ts';
@@ -62,6 +62,6 @@ export async function announceAddresses(deps: AnnounceDeps, signal: AbortSignal)
         });
       }
     }
-    await sleep(clock, RETRY_MS, signal).catch(() => undefined);
+    await sleepOrAbort(clock, RETRY_MS, signal);
   }
 }

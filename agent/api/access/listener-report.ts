@@ -1,4 +1,4 @@
-import { type Clock, sleep } from '../../../shared/clock.ts';
+import { type Clock, sleepOrAbort } from '../../../shared/clock.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import type { Log } from '../../../shared/log.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
@@ -56,7 +56,7 @@ export async function reportListeners(
     } catch (error) {
       deps.log.warn('cannot read the listening ports of this host', { error: messageOf(error) });
     }
-    await sleep(deps.clock, INTERVAL_MS, signal).catch(() => undefined); // The loop condition handles the abort.
+    await sleepOrAbort(deps.clock, INTERVAL_MS, signal);
   }
 }
 

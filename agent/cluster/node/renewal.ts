@@ -1,5 +1,5 @@
 import { Backoff } from '../../../shared/backoff.ts';
-import { type Clock, sleep } from '../../../shared/clock.ts';
+import { type Clock, sleepOrAbort } from '../../../shared/clock.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import type { SessionUpdate } from '../../../shared/gen/shoal/v1/dispatcher.ts';
 import type { Log } from '../../../shared/log.ts';
@@ -168,9 +168,7 @@ export class CertificateRenewer {
   async #pause(ms: number, signal: AbortSignal): Promise<void> {
     const woken = new AbortController();
     this.#wake = () => woken.abort();
-    await sleep(this.#deps.clock, ms, AbortSignal.any([signal, woken.signal])).catch(
-      () => undefined,
-    );
+    await sleepOrAbort(this.#deps.clock, ms, AbortSignal.any([signal, woken.signal]));
     this.#wake = () => undefined;
   }
 }

@@ -1,5 +1,5 @@
 import { Backoff } from '../../../shared/backoff.ts';
-import { type Clock, sleep } from '../../../shared/clock.ts';
+import { type Clock, sleepOrAbort } from '../../../shared/clock.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import type { SessionUpdate } from '../../../shared/gen/shoal/v1/dispatcher.ts';
 import { NodeRole } from '../../../shared/gen/shoal/v1/objects.ts';
@@ -68,7 +68,7 @@ export class RoleReconciler {
           againInMs: backoff.delayMs,
         });
         this.#pendingUpdate ??= update;
-        await sleep(clock, backoff.next(), signal).catch(() => undefined);
+        await sleepOrAbort(clock, backoff.next(), signal);
       }
     }
   }

@@ -1,5 +1,5 @@
 import { Backoff } from '../../../shared/backoff.ts';
-import { sleep } from '../../../shared/clock.ts';
+import { sleep, sleepOrAbort } from '../../../shared/clock.ts';
 import { isShoalError, messageOf, NodeRemovedError, ShoalError } from '../../../shared/errors.ts';
 import type { TaskSamples } from '../../../shared/gen/shoal/v1/autoscale.ts';
 import type {
@@ -235,7 +235,7 @@ export class AgentSession implements Session {
 
   /** Resolves after the delay, or as soon as the session is closed. */
   #pause(delayMs: number): Promise<void> {
-    return sleep(this.#deps.clock, delayMs, this.#end.signal).catch(() => undefined);
+    return sleepOrAbort(this.#deps.clock, delayMs, this.#end.signal);
   }
 
   /**

@@ -1,6 +1,6 @@
 import { aborted } from '../../../shared/abort.ts';
 import { doubledMs } from '../../../shared/backoff.ts';
-import { type Clock, sleep } from '../../../shared/clock.ts';
+import { type Clock, sleepOrAbort } from '../../../shared/clock.ts';
 import type { Task } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { Log } from '../../../shared/log.ts';
 import { drainDelayMs } from '../../../shared/model/service/drain-delay.ts';
@@ -102,7 +102,7 @@ export class Drain {
     const { signal } = this.#unlisted;
     for (let polls = 1; !signal.aborted && this.#clock.monotonicMs() < untilMs; polls += 1) {
       if (!(await hasUnread())) return;
-      await sleep(this.#clock, doubledMs(polls, POLL_INTERVALS), signal).catch(() => undefined);
+      await sleepOrAbort(this.#clock, doubledMs(polls, POLL_INTERVALS), signal);
     }
   }
 }

@@ -1,5 +1,5 @@
 import { doubledMs } from '../../../shared/backoff.ts';
-import { type Clock, sleep } from '../../../shared/clock.ts';
+import { type Clock, sleepOrAbort } from '../../../shared/clock.ts';
 import type { Task } from '../../../shared/gen/shoal/v1/objects.ts';
 import { routesOfTask } from '../../../shared/model/http/service-routes.ts';
 import { PROXY_ADDRESS } from '../../network/model/names.ts';
@@ -151,6 +151,6 @@ export async function untilReady(
     if (polls === 1) notYet();
     const intervals = isAwaited?.() ? AWAITED_POLL_INTERVALS : POLL_INTERVALS;
     // After an abort, check one last time.
-    await sleep(clock, doubledMs(polls, intervals), signal).catch(() => undefined);
+    await sleepOrAbort(clock, doubledMs(polls, intervals), signal);
   }
 }

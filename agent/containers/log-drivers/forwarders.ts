@@ -1,5 +1,5 @@
 import { Backoff, backoffMs } from '../../../shared/backoff.ts';
-import { type Clock, sleep } from '../../../shared/clock.ts';
+import { type Clock, sleep, sleepOrAbort } from '../../../shared/clock.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import type { Log } from '../../../shared/log.ts';
 import { isCachedLog, logBufferBytes } from '../../../shared/model/logging/log-driver.ts';
@@ -262,7 +262,7 @@ class Forwarder {
   }
 
   async #pause(ms: number): Promise<void> {
-    await sleep(this.#options.clock, ms, this.#wake.signal).catch(() => undefined);
+    await sleepOrAbort(this.#options.clock, ms, this.#wake.signal);
     if (this.#wake.signal.aborted) this.#wake = new AbortController();
   }
 

@@ -1,5 +1,5 @@
 import { Backoff } from '../../../shared/backoff.ts';
-import { type Clock, sleep, type Timer } from '../../../shared/clock.ts';
+import { type Clock, sleepOrAbort, type Timer } from '../../../shared/clock.ts';
 import { isShoalError, messageOf, ShoalError } from '../../../shared/errors.ts';
 import { type TaskProcess, TaskStatus } from '../../../shared/gen/containerd/tasks.ts';
 import { Limiter } from '../../../shared/limiter.ts';
@@ -157,7 +157,7 @@ export class ContainerTable {
         log.warn('lost connection to containerd, reconnecting', { error: messageOf(error) });
       }
       if (!signal.aborted) this.#outageWatcher.start();
-      await sleep(clock, backoff.next(), signal).catch(() => undefined);
+      await sleepOrAbort(clock, backoff.next(), signal);
     }
   }
 

@@ -1,6 +1,6 @@
 import type { Caller } from '../../../../shared/access/caller.ts';
 import { Channel } from '../../../../shared/channel.ts';
-import { type Clock, sleep } from '../../../../shared/clock.ts';
+import { type Clock, sleep, sleepOrAbort } from '../../../../shared/clock.ts';
 import { isShoalError, messageOf } from '../../../../shared/errors.ts';
 import type { WatchChunk } from '../../../../shared/gen/shoal/v1/control.ts';
 import { EVENT_KINDS, swarmEvents } from '../../../../shared/model/cluster/swarm-events.ts';
@@ -224,7 +224,7 @@ async function watch(
     }
     sink.past(past);
     if (isPast) start = 'now';
-    await sleep(clock, RETRY_MS, signal).catch(() => undefined);
+    await sleepOrAbort(clock, RETRY_MS, signal);
   }
 }
 

@@ -1,5 +1,5 @@
 import { aborted } from '../../../../shared/abort.ts';
-import { sleep } from '../../../../shared/clock.ts';
+import { sleepOrAbort } from '../../../../shared/clock.ts';
 import {
   type Codec,
   flag,
@@ -319,7 +319,7 @@ async function hangUp({ clock }: Deps, process: ExecProcess): Promise<void> {
   const over = new AbortController();
   const end = process.wait().finally(() => over.abort());
   await process.kill(SIGHUP);
-  await sleep(clock, HANG_UP_MS, over.signal).catch(() => undefined);
+  await sleepOrAbort(clock, HANG_UP_MS, over.signal);
   if (!over.signal.aborted) await process.kill(SIGKILL);
   await end;
 }

@@ -1,5 +1,5 @@
 import { aborted } from '../../../../shared/abort.ts';
-import { sleep } from '../../../../shared/clock.ts';
+import { sleepOrAbort } from '../../../../shared/clock.ts';
 import { CSI_RELAY_PROTOCOL } from '../../../../shared/csi/io/relay-frames.ts';
 import { messageOf } from '../../../../shared/errors.ts';
 import { NodeDescription } from '../../../../shared/gen/shoal/v1/objects.ts';
@@ -198,7 +198,7 @@ export async function startMember(
       const wake = () => changed.abort();
       signal.addEventListener('abort', wake);
       // The loop condition handles the abort.
-      if (!signal.aborted) await sleep(clock, DRIVERS_MS, changed.signal).catch(() => undefined);
+      if (!signal.aborted) await sleepOrAbort(clock, DRIVERS_MS, changed.signal);
       signal.removeEventListener('abort', wake);
       unsubscribe();
     }

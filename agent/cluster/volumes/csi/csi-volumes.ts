@@ -1,4 +1,4 @@
-import { sleep } from '../../../../shared/clock.ts';
+import { sleep, sleepOrAbort } from '../../../../shared/clock.ts';
 import { messageOf } from '../../../../shared/errors.ts';
 import type { AssignedVolume } from '../../../../shared/gen/shoal/v1/dispatcher.ts';
 import type { VolumeBackend } from '../backend.ts';
@@ -109,7 +109,7 @@ export class CsiVolumes implements VolumeBackend {
         log.debug('failed to renew the leases of volumes', { error: messageOf(error) });
         delayMs = RENEWAL_RETRY_MS;
       }
-      await sleep(clock, delayMs, signal).catch(() => undefined); // The loop condition handles the abort.
+      await sleepOrAbort(clock, delayMs, signal);
     }
     this.#isRenewing = false;
   }

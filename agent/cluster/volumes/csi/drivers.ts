@@ -1,4 +1,4 @@
-import { type Clock, sleep } from '../../../../shared/clock.ts';
+import { type Clock, sleepOrAbort } from '../../../../shared/clock.ts';
 import { messageOf } from '../../../../shared/errors.ts';
 import type { CsiDriver } from '../../../../shared/gen/shoal/v1/storage.ts';
 import type { Log } from '../../../../shared/log.ts';
@@ -97,7 +97,7 @@ export class CsiDrivers {
         this.#deps.onChange();
       }
       const delayMs = ready === undefined ? STARTING_PROBE_MS : READY_PROBE_MS;
-      await sleep(clock, delayMs, signal).catch(() => undefined); // The loop condition handles the abort.
+      await sleepOrAbort(clock, delayMs, signal);
     }
   }
 }

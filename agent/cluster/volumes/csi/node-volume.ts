@@ -1,6 +1,6 @@
 import { aborted } from '../../../../shared/abort.ts';
 import { doubledMs } from '../../../../shared/backoff.ts';
-import { sleep } from '../../../../shared/clock.ts';
+import { sleepOrAbort } from '../../../../shared/clock.ts';
 import { redactError } from '../../../../shared/csi/requests.ts';
 import { messageOf } from '../../../../shared/errors.ts';
 import type { AssignedVolume, VolumeReport } from '../../../../shared/gen/shoal/v1/dispatcher.ts';
@@ -101,7 +101,7 @@ export class NodeVolume {
       this.#deps.onChange();
       const wake = AbortSignal.any([signal, this.#wake.signal]);
       if (delayMs === undefined) await aborted(wake);
-      else await sleep(this.#deps.clock, delayMs, wake).catch(() => undefined); // An abort only ends the delay.
+      else await sleepOrAbort(this.#deps.clock, delayMs, wake);
     }
   }
 

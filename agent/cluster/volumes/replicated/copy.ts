@@ -1,5 +1,5 @@
 import { doubledMs } from '../../../../shared/backoff.ts';
-import { type Clock, sleep } from '../../../../shared/clock.ts';
+import { type Clock, sleep, sleepOrAbort } from '../../../../shared/clock.ts';
 import { messageOf } from '../../../../shared/errors.ts';
 import { Replication } from '../../../../shared/gen/shoal/v1/replication.ts';
 import type { Log } from '../../../../shared/log.ts';
@@ -119,7 +119,7 @@ export class Copy {
         continue;
       }
       // A rejection only means that the wait was cut short.
-      if (delayMs !== 'done') await sleep(clock, delayMs, wake.signal).catch(() => undefined);
+      if (delayMs !== 'done') await sleepOrAbort(clock, delayMs, wake.signal);
     }
     onEnd();
   }

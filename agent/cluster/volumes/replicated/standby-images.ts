@@ -1,4 +1,4 @@
-import { type Clock, sleep } from '../../../../shared/clock.ts';
+import { type Clock, sleep, sleepOrAbort } from '../../../../shared/clock.ts';
 import { messageOf } from '../../../../shared/errors.ts';
 import type { StandbyImage } from '../../../../shared/gen/shoal/v1/dispatcher.ts';
 import type { Log } from '../../../../shared/log.ts';
@@ -61,9 +61,7 @@ export class StandbyImages {
         warn(error);
       }
       // A rejection only means that the wait was cut short.
-      await sleep(clock, INTERVAL_MS, AbortSignal.any([signal, this.#changed.signal])).catch(
-        () => undefined,
-      );
+      await sleepOrAbort(clock, INTERVAL_MS, AbortSignal.any([signal, this.#changed.signal]));
     }
   }
 }

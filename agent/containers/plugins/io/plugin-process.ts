@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import { backoffMs } from '../../../../shared/backoff.ts';
-import { type Clock, sleep } from '../../../../shared/clock.ts';
+import { type Clock, sleep, sleepOrAbort } from '../../../../shared/clock.ts';
 import { messageOf, ShoalError } from '../../../../shared/errors.ts';
 import { acceptsConnections } from '../../../../shared/io/unix-socket.ts';
 import type { Log } from '../../../../shared/log.ts';
@@ -111,7 +111,7 @@ export class PluginProcess {
       this.#instance = undefined;
       log.warn('restarting a plugin', { plugin: this.plugin.name, reason: this.#problem });
       // The loop condition handles the abort.
-      await sleep(clock, backoffMs(failures, RESTART, random), signal).catch(() => undefined);
+      await sleepOrAbort(clock, backoffMs(failures, RESTART, random), signal);
     }
   }
 

@@ -2,7 +2,7 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { closeSync, mkdirSync, openSync, readFileSync, rmSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { Backoff } from '../../../../shared/backoff.ts';
-import { type Clock, sleep } from '../../../../shared/clock.ts';
+import { type Clock, sleep, sleepOrAbort } from '../../../../shared/clock.ts';
 import { isDiskFault } from '../../../../shared/disk-errors.ts';
 import { messageOf } from '../../../../shared/errors.ts';
 import { replaceFileSync } from '../../../../shared/io/replace-file.ts';
@@ -133,7 +133,7 @@ export class Supervisor {
           error: messageOf(error),
         }),
       );
-      await sleep(this.#clock, TRIM_PERIOD_MS, stopping).catch(() => undefined);
+      await sleepOrAbort(this.#clock, TRIM_PERIOD_MS, stopping);
     }
   }
 

@@ -1,4 +1,4 @@
-import { sleep } from '../../../../../shared/clock.ts';
+import { sleepOrAbort } from '../../../../../shared/clock.ts';
 import { messageOf } from '../../../../../shared/errors.ts';
 import type { ReplicationSupport } from '../../../../../shared/gen/shoal/v1/replication.ts';
 import { sameValue } from '../../../../../shared/model/equal.ts';
@@ -68,7 +68,7 @@ export class HostReplication {
         onChange();
       }
       const wake = AbortSignal.any([signal, this.#refresh.signal]);
-      await sleep(clock, REFRESH_MS, wake).catch(() => undefined); // The loop condition handles the abort.
+      await sleepOrAbort(clock, REFRESH_MS, wake);
     }
   }
 
