@@ -92,6 +92,20 @@ export type ClusterMemberDeps = Readonly<{
 
 /** Time for which a leaving node waits for its tasks before it shuts down their cluster volumes. */
 const STOP_TASKS_MS = 60_000;
+
+/** Removes the tasks of a node that leaves its cluster, and shuts down its cluster volumes. Their data is kept. */
+export async function removeTasksAndVolumes(
+  tasks: Readonly<{ removeAll(): Promise<void> }>,
+  volumes: Pick<ClusterVolumes, 'releaseAll' | 'close'>,
+  clock: Clock,
+): Promise<void> {
+  // A task on a frozen volume cannot exit until the volume has been shut down.
+  const removed = tasks.removeAll();
+  await within(clock, STOP_TASKS_MS, removed);
+  await volumes.releaseAll();
+  await removed;
+  await volumes.close();
+}
 const POLL_MS = 20;
 const LISTEN_POLL_MS = 5;
 const LISTEN_TIMEOUT_MS = 2_000;
@@ -292,12 +306,7 @@ export class ClusterMember implements Member {
     await this.#deps.images.close();
     await session.close();
     await this.#deps.proxy.remove();
-    // A task on a frozen volume cannot exit until the volume has been shut down.
-    const removed = tasks.removeAll();
-    await within(this.#deps.clock, STOP_TASKS_MS, removed);
-    await this.#deps.volumes.releaseAll();
-    await removed;
-    await this.#deps.volumes.close();
+    await removeTasksAndVolumes(tasks, this.#deps.volumes, this.#deps.clock);
     this.#deps.guests.leave(true);
     await dataPlane.removeAll();
     await dataPlane.close();

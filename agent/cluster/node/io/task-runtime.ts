@@ -1,9 +1,11 @@
 import { join } from 'node:path';
+import { ShoalError } from '../../../../shared/errors.ts';
 import type { TaskSamples } from '../../../../shared/gen/shoal/v1/autoscale.ts';
 import type { NodeDescription, TaskStatus } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { newHexId } from '../../../../shared/ids.ts';
 import { systemClock, systemRandom } from '../../../../shared/io/system.ts';
 import type { Log } from '../../../../shared/log.ts';
+import type { IdentitySource } from '../../../../shared/pki/identity.ts';
 import { registryAuth } from '../../../api/engine/registry-auth.ts';
 import type { HealthStore } from '../../../containers/common/health-store.ts';
 import { hostNameFiles } from '../../../containers/common/io/name-files.ts';
@@ -33,8 +35,10 @@ import type { FetchSecret } from '../../task/driver-secrets.ts';
 import { assignmentFile } from '../../task/io/assignment-file.ts';
 import { hasUnread, openPortsOf } from '../../task/io/listening.ts';
 import { TaskManager } from '../../task/manager.ts';
-import type { ClusterVolumes } from '../../volumes/cluster-volumes.ts';
+import { ClusterVolumes } from '../../volumes/cluster-volumes.ts';
 import type { DriverTasks } from '../../volumes/csi/io/driver-tasks.ts';
+import { HostReplication } from '../../volumes/replicated/io/host-replication.ts';
+import { removeTasksAndVolumes } from '../cluster-member.ts';
 import type { NodeRecord } from '../record.ts';
 import { describeHost } from './description.ts';
 
@@ -145,17 +149,34 @@ export function createTaskRuntime(
   return { tasks, dataPlane, proxy };
 }
 
+/** The identity of a node whose membership cannot be resumed. Such a node calls no manager. */
+const NO_IDENTITY: IdentitySource = {
+  current() {
+    throw new ShoalError('unavailable', 'the certificate of this node is not available');
+  },
+  onChange: () => () => undefined,
+};
+
 /**
- * Removes the tasks and networks of a membership that cannot be resumed, for example because its unlock key is lost.
+ * Removes the tasks and networks of a membership that cannot be resumed, for example because its unlock key is lost, and
+ * shuts down its cluster volumes.
  */
 export async function removeTasks(parts: HostParts, record: NodeRecord): Promise<void> {
   const log = parts.log.with({ node: record.nodeId });
   const host = describeNode(parts.flags, record.dataPathAddress);
   const { tasks, dataPlane, proxy } = createTaskRuntime(parts, record, host, log, () => undefined);
+  const { flags, paths } = parts;
+  const offline = { paths, identity: NO_IDENTITY, managers: () => [], clock: systemClock, log };
+  const replication = new HostReplication({
+    ...offline,
+    nodeId: record.nodeId,
+    settings: flags.replication,
+    pull: async () => undefined,
+  });
   try {
     await proxy.remove();
     await tasks.adopt();
-    await tasks.removeAll();
+    await removeTasksAndVolumes(tasks, new ClusterVolumes([replication.loader], log), systemClock);
     await dataPlane.removeAll();
   } finally {
     await dataPlane.close();

@@ -46,5 +46,7 @@ export interface BackingStore {
   extend(fromBytes: number, toBytes: number): Promise<void>;
   /** Activates the block devices. */
   open(): Promise<BackingDevices>;
+  /** Releases the block devices that only exist for DRBD, and keeps the data. */
+  close(): Promise<void>;
   remove(): Promise<void>;
 }

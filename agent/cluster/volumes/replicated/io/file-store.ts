@@ -77,13 +77,17 @@ export class FileStore implements BackingStore {
     return { data: await attach(this.#files.data), metadata: await attach(this.#files.metadata) };
   }
 
+  async close(): Promise<void> {
+    for (const file of Object.values(this.#files)) {
+      for (const device of await loopDevices(file)) await tool('losetup', ['--detach', device]);
+    }
+  }
+
   async remove(): Promise<void> {
     await stat(this.#parent);
     if (!existsSync(this.#directory)) return;
     await removeDurably(join(this.#directory, 'size'));
-    for (const file of Object.values(this.#files)) {
-      for (const device of await loopDevices(file)) await tool('losetup', ['--detach', device]);
-    }
+    await this.close();
     await removeDurably(this.#directory);
   }
 }

@@ -113,6 +113,7 @@ export class LinuxCopy implements CopyDevice {
 
   async forget(): Promise<void> {
     this.#fileSystem.removeMountpoint(); // Fails if a file system is mounted, whose files must not be removed.
+    await this.#deps.store?.close();
     rmSync(this.#deps.directory, { recursive: true, force: true });
   }
 

@@ -96,6 +96,10 @@ export class LvmStore implements BackingStore {
     return { data, metadata };
   }
 
+  async close(): Promise<void> {
+    // The logical volumes stay active, as they are after a boot.
+  }
+
   async remove(): Promise<void> {
     await this.#remove(await this.#list());
   }

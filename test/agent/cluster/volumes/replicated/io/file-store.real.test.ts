@@ -26,6 +26,10 @@ test('a copy in files is created once, grows, and is removed alone', async (t) =
   await store.extend(4 * MIB, 8 * MIB);
   t.is(await store.size(), 8 * MIB);
   t.is(Number(await tool('blockdev', ['--getsize64', devices.data])), 8 * MIB);
+  await store.close();
+  t.is(await tool('losetup', ['--associated', join(parent, 'shoal-v/data')]), '');
+  t.is(await store.size(), 8 * MIB);
+  await store.open();
   await store.remove();
   t.deepEqual(await readdir(parent), ['other']);
 });
