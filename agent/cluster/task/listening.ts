@@ -31,8 +31,11 @@ const OTHER_PORT_MS = 5_000;
 /** Maximum wait if nothing indicates that the task will ever listen. */
 const UNKNOWN_MS = 3_000;
 const POLL_INTERVALS = { firstMs: 10, lastMs: 250 };
-/** Poll intervals while clients are waiting for the task. */
-const AWAITED_POLL_INTERVALS = { firstMs: 5, lastMs: 20 };
+/**
+ * The pause between polls while clients are waiting for the task. It is a multiple of the time that the last poll took,
+ * so that polling takes little CPU time from the starting process.
+ */
+const AWAITED_PAUSE = { factor: 4, minMs: 4, maxMs: 50 };
 /** TCP socket states in /proc/net/tcp (see include/net/tcp_states.h). */
 const LISTEN = '0A';
 const ESTABLISHED = '01';
@@ -144,13 +147,21 @@ export async function untilReady(
   const { clock, signal, ranMs, notYet, isAwaited } = options;
   const sinceMs = clock.monotonicMs() - ranMs;
   for (let polls = 1; ; polls += 1) {
+    const pollAtMs = clock.monotonicMs();
     const open = await readPorts();
     const isOver =
       signal.aborted || clock.monotonicMs() - sinceMs >= readinessDelayMs(open, expected);
     if (isOver) return isListening(open, expected) ? 'listening' : 'silent';
     if (polls === 1) notYet();
-    const intervals = isAwaited?.() ? AWAITED_POLL_INTERVALS : POLL_INTERVALS;
+    const pauseMs = isAwaited?.()
+      ? awaitedPauseMs(clock.monotonicMs() - pollAtMs)
+      : doubledMs(polls, POLL_INTERVALS);
     // After an abort, check one last time.
-    await sleepOrAbort(clock, doubledMs(polls, intervals), signal);
+    await sleepOrAbort(clock, pauseMs, signal);
   }
+}
+
+function awaitedPauseMs(pollMs: number): number {
+  const { factor, minMs, maxMs } = AWAITED_PAUSE;
+  return Math.min(maxMs, Math.max(minMs, factor * pollMs));
 }

@@ -1,4 +1,5 @@
 import { spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { createServer } from 'node:net';
 import test, { type ExecutionContext } from 'ava';
 import { hasUnread, openPortsOf } from '../../../../agent/cluster/task/io/listening.ts';
@@ -9,6 +10,7 @@ import {
   readinessDelayMs,
   untilReady,
 } from '../../../../agent/cluster/task/listening.ts';
+import { sleep } from '../../../../shared/clock.ts';
 import { ManualClock, settle } from '../../../support/manual-clock.ts';
 import { taskFixture } from '../../../support/objects.ts';
 
@@ -142,12 +144,30 @@ test('a process that never listens is polled four times a second for a bounded t
   t.is(seen.over, 'silent');
 });
 
-test('a process that clients are waiting for is detected within 20 ms', async (t) => {
+test('a process that clients are waiting for is detected within 4 ms', async (t) => {
   const { clock, seen } = waiting(t, 0, true);
   await clock.advance(2_000);
   seen.open = set('80/tcp');
-  await clock.advance(20);
+  await clock.advance(4);
   t.is(seen.over, 'listening');
+});
+
+test('slow polls take a fifth of the time while clients are waiting', async (t) => {
+  const clock = new ManualClock();
+  const stop = new AbortController();
+  let polls = 0;
+  const slowPoll = async () => {
+    polls += 1;
+    await sleep(clock, 10);
+    return set('');
+  };
+  const options = { clock, signal: stop.signal, ranMs: 0, notYet: () => {}, isAwaited: () => true };
+  const ended = untilReady(slowPoll, { ports: set('80/tcp'), arePublished: true }, options);
+  await clock.advance(995);
+  t.is(polls, 20);
+  stop.abort();
+  await clock.advance(100);
+  t.is(await ended, 'silent');
 });
 
 for (const [remote, state, isPending] of [
@@ -187,6 +207,22 @@ test('openPortsOf() finds the listening port of a real process', async (t) => {
   t.false(open.has('1/tcp'));
   t.is((await openPortsOf(0x7fffffff)).size, 0);
 });
+
+for (const [socket, bind, expected] of [
+  ['no socket', 'ready()', ''],
+  ['an IPv4 listener', `require('net').createServer().listen(80, '0.0.0.0', ready)`, '80/tcp'],
+  ['an IPv6 listener', `require('net').createServer().listen(80, '::', ready)`, '80/tcp'],
+  ['an IPv4 UDP socket', `require('dgram').createSocket('udp4').bind(53, ready)`, '53/udp'],
+  ['an IPv6 UDP socket', `require('dgram').createSocket('udp6').bind(53, ready)`, '53/udp'],
+] as const) {
+  test(`openPortsOf() reads a network namespace that has ${socket}`, async (t) => {
+    const code = `const ready = () => console.log('ready'); process.stdin.resume(); ${bind}`;
+    const child = spawn('unshare', ['--net', process.execPath, '-e', code]);
+    t.teardown(() => child.kill('SIGKILL'));
+    await once(child.stdout, 'data');
+    t.deepEqual(await openPortsOf(child.pid ?? 0), set(expected));
+  });
+}
 
 test('a process has unread input while a connection is unaccepted or has unread data', async (t) => {
   // A server in this process would accept connections automatically, so use a separate process that the test can stop.
