@@ -3,6 +3,7 @@ import { type Clock, sleep, sleepOrAbort } from '../../../../shared/clock.ts';
 import { messageOf } from '../../../../shared/errors.ts';
 import { Replication } from '../../../../shared/gen/shoal/v1/replication.ts';
 import type { Log } from '../../../../shared/log.ts';
+import { sameValue } from '../../../../shared/model/equal.ts';
 import { answerFence, decide, isUsable } from '../../../../shared/replication/decide.ts';
 import type { Action, Command, Situation } from '../../../../shared/replication/types.ts';
 import { within } from '../../../../shared/within.ts';
@@ -155,7 +156,7 @@ export class Copy {
     const { ask, exitCode } = answerFence({
       nodeId,
       record,
-      observed: { ...state, abandoned: false },
+      observed: { ...state, abandoned: false, inUse: true },
     });
     if (ask !== undefined && (await this.#propose(ask, record.epoch)) === undefined)
       return undefined;
@@ -165,16 +166,14 @@ export class Copy {
   /** Observes the copy and starts the next step. Returns the time until the next observation. */
   async #reconcile(): Promise<number | 'done'> {
     const { nodeId, device } = this.#deps;
-    const [record, claimed, wasBusy] = [this.#currentRecord(), this.#isClaimed, this.#step];
+    const [record, wasClaimed, wasBusy] = [this.#currentRecord(), this.#isClaimed, this.#step];
     const state = await device.observe(record);
     if (state === 'changing' || this.#closed.signal.aborted) return RETRY.firstMs;
     this.#kernel = state.kernel;
-    const situation = {
-      nodeId,
-      record,
-      claimed,
-      observed: { ...state, abandoned: this.#isAbandoned(state) },
-    };
+    // The claim arrives just after a take-over. Ignoring it would release the volume, only to be granted it again.
+    const claimed = wasClaimed || this.#isClaimed;
+    const observed = { ...state, abandoned: this.#isAbandoned(state), inUse: true };
+    const situation = await this.#checkUsers({ nodeId, record, claimed, observed });
     const usable = isUsable(situation);
     if (!usable) this.#path = undefined;
     if (this.#awaitsStore(state)) return BUSY_MS;
@@ -183,7 +182,8 @@ export class Copy {
     if (record === NO_RECORD) {
       if (state.resource === undefined && !wasBusy) return device.forget().then(() => 'done');
       // A missing record is no reason to stop a database that can still write.
-      if (state.inUse && !state.resource?.suspended && !this.#isLeaving) return BUSY_MS;
+      if (situation.observed.inUse && !state.resource?.suspended && !this.#isLeaving)
+        return BUSY_MS;
     }
     if (action.command !== undefined && UNFREEZING.includes(action.command)) {
       this.#step?.abort();
@@ -202,6 +202,13 @@ export class Copy {
     const isChanging = state.resource?.suspended || state.kernel?.resyncBytes !== undefined;
     const isReleasing = state.mounted && !claimed;
     return isReleasing ? RETRY.firstMs * 4 : isChanging ? BUSY_MS : IDLE_MS;
+  }
+
+  /** Takes a situation in which the volume is assumed to be in use, and checks that if the next step depends on it. */
+  async #checkUsers(assumed: Situation): Promise<Situation> {
+    const unused = { ...assumed, observed: { ...assumed.observed, inUse: false } };
+    if (sameValue(decide(assumed), decide(unused))) return assumed;
+    return (await this.#deps.device.isInUse()) ? assumed : unused;
   }
 
   /** Starts a step in the background, because a step can block until the loop has ended a freeze. */
@@ -244,6 +251,7 @@ export class Copy {
     const epoch = ask === undefined ? record.epoch : await this.#propose(ask, record.epoch);
     if (epoch === undefined || signal.aborted) return;
     if (command !== undefined) await this.#deps.device.execute(command, record);
+    if (command === 'mount' && !signal.aborted) await this.#expose(signal);
     // After `resume-io`, a command can report success for writes that were lost.
     if (report !== undefined && !signal.aborted) await this.#propose(report, epoch);
   }

@@ -14,7 +14,7 @@ export type Propose = (
   signal: AbortSignal,
 ) => Promise<ReplicationVerdict>;
 
-export type CopyState = Omit<Observation, 'abandoned'> &
+export type CopyState = Omit<Observation, 'abandoned' | 'inUse'> &
   Readonly<{
     kernel: KernelState | undefined;
     /** Why the backing store cannot be read. `backingBytes` is then 0. */
@@ -25,6 +25,8 @@ export type CopyState = Omit<Observation, 'abandoned'> &
 export interface CopyDevice {
   /** Reads the current state. Returns `changing` if the caller has to observe again. */
   observe(record: Replication): Promise<CopyState | 'changing'>;
+  /** Reports whether a process uses the last observed device. It is slow, because it examines every process. */
+  isInUse(): Promise<boolean>;
   execute(command: Command, record: Replication): Promise<void>;
   /** Prepares the directory that tasks mount, and returns its path. */
   expose(): Promise<string>;

@@ -41,6 +41,8 @@ export class LinuxCopy implements CopyDevice {
   #backingBytes: Promise<number> | undefined;
   #connection: Connection | undefined;
   #kernel: KernelState | undefined;
+  /** The tunnel of the last connection. It is idle, and can be used again, if `disconnect` closed that connection. */
+  #tunnel: { settings: string; isIdle: boolean } | undefined;
 
   constructor(deps: LinuxCopyDeps) {
     this.#deps = deps;
@@ -61,14 +63,17 @@ export class LinuxCopy implements CopyDevice {
     const isLinked = kernel !== undefined && kernel.connection !== 'StandAlone';
     if (isLinked) this.#connection ??= await readConnection(this.#name);
     const secret = this.#connection?.secret === drbdSecret(record) ? record.secret : '';
-    const canBeUsed = kernel?.role === 'Primary' && kernel.minor !== undefined;
     return {
       ...backing,
       kernel,
       resource: kernel && { ...kernel, secret },
       mounted: this.#fileSystem.isMounted,
-      inUse: canBeUsed && (await this.#fileSystem.isInUse(this.#minor())),
     };
+  }
+
+  async isInUse(): Promise<boolean> {
+    const { role, minor } = this.#kernel ?? {};
+    return role === 'Primary' && minor !== undefined && this.#fileSystem.isInUse(minor);
   }
 
   execute(command: Command, record: Replication): Promise<void> {
@@ -170,7 +175,13 @@ export class LinuxCopy implements CopyDevice {
   async #connect(record: Replication, discard: boolean): Promise<void> {
     const { nodeId } = this.#deps;
     const link = linkOf(record, nodeId);
-    if (record.encrypted) await createTunnel(record, nodeId, link);
+    const tunnel = JSON.stringify([record.secret, record.port, link]);
+    const previous = this.#tunnel;
+    this.#tunnel = undefined;
+    // After a take-over, rebuilding the tunnel would compete with the start of the task.
+    const canReuse = previous?.isIdle === true && previous.settings === tunnel;
+    if (record.encrypted && !canReuse) await createTunnel(record, nodeId, link);
+    this.#tunnel = { settings: tunnel, isIdle: false };
     const connection = {
       local: drbdAddress(link.localAddress, record.port),
       remote: drbdAddress(link.remoteAddress, record.port),
@@ -186,12 +197,14 @@ export class LinuxCopy implements CopyDevice {
     this.#connection = undefined;
     if (connection !== undefined)
       await drbdsetup('disconnect', connection.local, connection.remote, '--force');
+    if (this.#tunnel !== undefined) this.#tunnel.isIdle = true;
   }
 
   async #down(): Promise<void> {
     const minor = this.#kernel?.minor;
     this.#fileSystem.removeMountpoint();
     this.#connection = undefined;
+    this.#tunnel = undefined;
     await drbdsetup('down', this.#name);
     if (minor !== undefined) await removeTunnel(minor);
   }

@@ -41,6 +41,8 @@ function setUp(record = RECORD) {
   const host = {
     mounted: true,
     inUse: true,
+    searches: 0,
+    onObserve: (): void => undefined,
     isUp: true,
     storeProblem: undefined as string | undefined,
   };
@@ -53,17 +55,24 @@ function setUp(record = RECORD) {
     unmount: () => Object.assign(host, { mounted: false }),
     down: () => Object.assign(host, { isUp: false }),
   };
-  const observe = async (): Promise<CopyState> => ({
-    ...host,
-    backingBytes: host.storeProblem ? 0 : 100,
-    kernel: undefined,
-    resource: host.isUp ? { ...resource } : undefined,
-  });
+  const observe = async (): Promise<CopyState> => {
+    host.onObserve();
+    return {
+      ...host,
+      backingBytes: host.storeProblem ? 0 : 100,
+      kernel: undefined,
+      resource: host.isUp ? { ...resource } : undefined,
+    };
+  };
   const copy = new Copy({
     nodeId: 'a',
     volumeId: 'v',
     device: {
       observe,
+      async isInUse() {
+        host.searches += 1;
+        return host.inUse;
+      },
       async execute(command) {
         steps.push(command);
         // A command without an effect never ends.
@@ -103,6 +112,23 @@ test('a mounted primary is adopted without any command', async (t) => {
   await clock.advance(0);
   t.deepEqual(steps, ['end']);
   t.is(clock.timers, 0);
+});
+
+test('a claim that arrives during an observation is served without a release or a search for users', async (t) => {
+  const { clock, copy, resource, host, steps, effects } = setUp();
+  Object.assign(resource, { role: 'Secondary' });
+  Object.assign(host, { mounted: false, inUse: false });
+  effects.promote = () => Object.assign(resource, { role: 'Primary' });
+  effects.mount = () => Object.assign(host, { mounted: true });
+  copy.assign(RECORD, false);
+  host.onObserve = () => {
+    host.onObserve = () => undefined;
+    copy.assign(RECORD, true);
+  };
+  await clock.advance(0);
+  t.deepEqual(steps, ['ask confirm', 'promote', 'mount']);
+  t.deepEqual(copy.mountpoint, { path: '/data' });
+  t.is(host.searches, 0);
 });
 
 test('the handler gets its answer only after the commit', async (t) => {
