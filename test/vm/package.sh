@@ -1,12 +1,27 @@
 #!/bin/bash
-# Installs, upgrades, removes and purges the Debian package while a container serves requests.
+# Installs, upgrades, removes and purges the Debian package while a container serves requests, and checks an HTTPS route.
 # Requires shoal.deb, checks.sh and web.tar (built by deploy/images/build.sh) in the same directory.
 . ./checks.sh
 answers() { curl -sf -m 10 http://10.0.2.15:8081/; }
 process() { docker inspect -f '{{.State.Pid}}' own; }
 runs() { kill -0 "$pid" && answers; }
-apt_do() { DEBIAN_FRONTEND=noninteractive apt-get -y -q -o APT::Sandbox::User=root "$@"; }
 started_again() { [ "$(systemctl show -p MainPID --value shoald)" != "$1" ]; }
+routed() { curl -sSfk -m 30 --resolve shop.example.com:443:10.0.2.15 https://shop.example.com/; }
+# Restarts shoald, and fails if a request to the route fails meanwhile.
+routed_through_restart() {
+  local proxies; proxies=$(pgrep -x haproxy)
+  { systemctl restart shoald && soon docker node ls && sleep 5; } &
+  while kill -0 $! 2>/dev/null; do routed >/dev/null && sleep 0.5 || return; done
+  wait $! && same "$proxies" "$(pgrep -x haproxy)"
+}
+# The VM has no package mirror, so this rebuilds haproxy.deb from the installed files before it purges them.
+uninstall_haproxy() {
+  mkdir -p haproxy/DEBIAN
+  dpkg -L haproxy | tar --no-recursion --ignore-failed-read -cf - -T - 2>/dev/null | tar -C haproxy -xf -
+  dpkg -s haproxy | sed '/^Status:/d; /^Conffiles:/d; /^ \/etc/d' >haproxy/DEBIAN/control
+  for file in /var/lib/dpkg/info/haproxy.{conffiles,p*}; do cp "$file" "haproxy/DEBIAN/${file##*.}"; done
+  dpkg-deb -Znone --build haproxy haproxy.deb && dpkg --purge haproxy
+}
 # Lists everything that a purge should have removed.
 traces() {
   pgrep -af 'shoal|containerd' | grep -v "vm/in/script"
@@ -19,7 +34,9 @@ traces() {
 }
 
 machine
-check 'the package is installed' apt_do install ./shoal.deb
+check 'the host has no haproxy' uninstall_haproxy
+check 'the package is installed' apt_do install ./shoal.deb ./haproxy.deb
+check "Debian's haproxy service is stopped and disabled" same 'inactive disabled' "$(echo $(systemctl is-active haproxy; systemctl is-enabled haproxy))"
 check 'the service runs' systemctl status --no-pager shoald
 check 'and starts at boot' systemctl is-enabled shoald
 check 'the API answers' soon docker version
@@ -46,7 +63,16 @@ check 'the API answers' soon docker version
 check 'the container is still the same' same "$pid" "$(process)"
 check 'another one starts' docker run --rm shoal-web:1 true
 
+# Without KVM, a busy VM can delay heartbeats by several seconds.
+check 'a cluster is created' docker swarm init --advertise-addr 10.0.2.15 --dispatcher-heartbeat 30s
+check 'a service has an HTTPS route' docker service create -qd --name shop --label shoal.http.host=shop.example.com --label shoal.http.port=80 shoal-web:1
+check 'the route responds' soon routed
+check 'no request fails during a restart of shoald' routed_through_restart
+check "Debian's haproxy service can run next to the route" systemctl start haproxy
+check 'the route still responds' routed
+
 check 'the package is purged' apt_do purge shoal
 check 'the container has ended' sh -c "! kill -0 $pid"
+check "Debian's haproxy service keeps running" systemctl is-active haproxy
 check 'nothing is left' same '' "$(traces)"
 finish
