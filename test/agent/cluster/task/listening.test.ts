@@ -161,7 +161,13 @@ test('slow polls take a fifth of the time while clients are waiting', async (t) 
     await sleep(clock, 10);
     return set('');
   };
-  const options = { clock, signal: stop.signal, ranMs: 0, notYet: () => {}, isAwaited: () => true };
+  const options = {
+    clock,
+    signal: stop.signal,
+    ranMs: 0,
+    notYet: () => undefined,
+    isAwaited: () => true,
+  };
   const ended = untilReady(slowPoll, { ports: set('80/tcp'), arePublished: true }, options);
   await clock.advance(995);
   t.is(polls, 20);
