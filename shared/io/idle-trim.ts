@@ -1,12 +1,12 @@
-import { join } from 'node:path';
 import { getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { isMainThread } from 'node:worker_threads';
 import { checksUntilNext, decideTrim, TRIM_START } from '../idle-trim.ts';
-import { LIB_DIRECTORY } from './lib-directory.ts';
+import { loadOptionalAddon } from './addon.ts';
 
 const CHECK_MS = 3_000;
-const ADDON = join(LIB_DIRECTORY, 'malloc-trim.node');
+
+type Addon = { mallocTrim(): void; collect(): void };
 
 /**
  * Releases memory while this thread is idle. V8 collects garbage only when something allocates, so the garbage from
@@ -19,7 +19,7 @@ const ADDON = join(LIB_DIRECTORY, 'malloc-trim.node');
  * uses little CPU on this thread. A collection during such work would discard compiled code that is about to run again.
  */
 export function trimWhenIdle(isAtWork: () => boolean = () => false): void {
-  const { collect = collectTwice, mallocTrim } = loadAddon();
+  const { collect = collectTwice, mallocTrim } = loadOptionalAddon<Addon>('malloc-trim');
   const trimMalloc = isMainThread ? mallocTrim : undefined;
   let state = TRIM_START;
   let seen = cpuAndTimeMs();
@@ -78,15 +78,4 @@ function collectTwice(): void {
   setFlagsFromString('--expose-gc');
   const gc: NodeJS.GCFunction = runInNewContext('gc');
   gc({ type: 'major', execution: 'sync', flavor: 'last-resort' });
-}
-
-/** Loads the native addon. Returns an empty object if it was not built. */
-function loadAddon(): { mallocTrim?: () => void; collect?: () => void } {
-  const addon = { exports: {} };
-  try {
-    process.dlopen(addon, ADDON);
-  } catch {
-    return {};
-  }
-  return addon.exports;
 }

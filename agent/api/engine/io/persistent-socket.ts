@@ -2,8 +2,7 @@ import { spawn } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
 import { rename, writeFile } from 'node:fs/promises';
 import { createServer, type Server } from 'node:net';
-import { join } from 'node:path';
-import { LIB_DIRECTORY } from '../../../../shared/io/lib-directory.ts';
+import { loadOptionalAddon } from '../../../../shared/io/addon.ts';
 import { grantSocket } from './socket-access.ts';
 
 // A container that bind-mounts the engine's socket is tied to that socket's inode, so a socket that shoald recreated on
@@ -102,13 +101,6 @@ function keeperOf(path: string): number | undefined {
  * failure.
  */
 function loadTakeDescriptor(): ((pid: number, fd: number) => number) | undefined {
-  const addon: { exports: { takeDescriptor?: (pid: number, fd: number) => number } } = {
-    exports: {},
-  };
-  try {
-    process.dlopen(addon, join(LIB_DIRECTORY, 'malloc-trim.node'));
-  } catch {
-    return undefined;
-  }
-  return addon.exports.takeDescriptor;
+  type Addon = { takeDescriptor(pid: number, fd: number): number };
+  return loadOptionalAddon<Addon>('malloc-trim').takeDescriptor;
 }

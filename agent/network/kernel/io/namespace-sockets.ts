@@ -1,8 +1,7 @@
 import { Socket } from 'node:net';
-import { join } from 'node:path';
 import { getSystemErrorMessage } from 'node:util';
 import { messageOf, ShoalError } from '../../../../shared/errors.ts';
-import { LIB_DIRECTORY } from '../../../../shared/io/lib-directory.ts';
+import { loadAddon } from '../../../../shared/io/addon.ts';
 
 /**
  * The kinds of socket that the native addon can open, in the order of `enum kind` in
@@ -84,14 +83,11 @@ function startWatcher(): Map<number, () => void> {
 }
 
 function addon(): Addon {
-  if (loaded !== undefined) return loaded;
-  const module = { exports: {} };
   try {
-    process.dlopen(module, join(LIB_DIRECTORY, 'namespace-sockets.node'));
+    loaded ??= loadAddon<Addon>('namespace-sockets');
   } catch (cause) {
     const message = `${messageOf(cause)}: run "shoal setup" on this host`;
     throw new ShoalError('failed-precondition', message, { cause });
   }
-  loaded = module.exports as Addon;
   return loaded;
 }
