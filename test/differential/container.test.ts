@@ -294,6 +294,7 @@ compare('container list filters and prune match Docker', async (engine) => {
     const kind = label.startsWith('filters={"exited') ? 'exited-filter' : 'filter';
     engine.record(kind, { status, found }, { label });
   }
+  await engine.observe('prune', 'POST /containers/prune?filters={"until":["0"]}');
   await observeEvents(engine, 'prune', async () => {
     await engine.observe('container-prune', 'POST /containers/prune?filters={"label":["a=2"]}');
   });

@@ -6,7 +6,7 @@ import { HttpError } from '../http/http.ts';
  * duration before now. Returns milliseconds since 1970, or undefined if the value is empty. Throws HttpError 400.
  */
 export function parseTime(name: string, raw: string | null, nowMs: number): number | undefined {
-  if (raw === null || raw === '' || raw === '0') return undefined;
+  if (raw === null || raw === '') return undefined;
   if (/^-?\d{1,19}(\.\d+)?$/.test(raw)) return Number(raw) * 1000;
   const duration = parseSignedDuration(raw);
   if (duration !== undefined) return nowMs - duration;
@@ -32,12 +32,11 @@ export function parseTimeNs(name: string, raw: string | null, nowMs: number): bi
 /** Inclusive bounds in nanoseconds since 1970. */
 export type TimeRange = Readonly<{ sinceNs: bigint | undefined; untilNs: bigint | undefined }>;
 
-/** Returns the parameters `since` and `until`. Throws HttpError 400. */
+/** Returns the parameters `since` and `until`. As in Docker's logs, 0 means no bound. Throws HttpError 400. */
 export function timeRange(query: URLSearchParams, nowMs: number): TimeRange {
-  return {
-    sinceNs: parseTimeNs('since', query.get('since'), nowMs),
-    untilNs: parseTimeNs('until', query.get('until'), nowMs),
-  };
+  const bound = (name: string) =>
+    query.get(name) === '0' ? undefined : parseTimeNs(name, query.get(name), nowMs);
+  return { sinceNs: bound('since'), untilNs: bound('until') };
 }
 
 export function isInRange(atNs: bigint, { sinceNs, untilNs }: TimeRange): boolean {

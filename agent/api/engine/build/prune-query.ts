@@ -15,7 +15,9 @@ export function parsePruneQuery(query: URLSearchParams, nowMs: number): PruneReq
   const limits = [...until, ...(filters['unused-for'] ?? [])];
   delete filters['unused-for'];
   if (limits.length > 1) throw new HttpError(400, 'more than one until filter specified');
-  const unusedSinceMs = parseTime('until', limits[0] ?? null, nowMs);
+  const [limit = null] = limits;
+  // Docker's builder reads 0 as a duration, whereas the other filters read it as the year 1970.
+  const unusedSinceMs = limit === '0' ? undefined : parseTime('until', limit, nowMs);
   if (label.length > 0) return undefined;
   return {
     all: isTrue(query.get('all')),

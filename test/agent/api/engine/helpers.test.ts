@@ -114,6 +114,7 @@ test('parseTime() reads Unix seconds, RFC 3339 and durations before now', (t) =>
   t.is(parseTime('since', '2024-01-01T00:00:00Z', 0), Date.UTC(2024, 0, 1));
   t.is(parseTime('since', '1m30s', 100_000), 10_000);
   t.is(parseTime('since', null, 0), undefined);
+  t.is(parseTime('until', '0', 100_000), 0);
   t.throws(() => parseTime('since', 'soon', 0), { message: /invalid value for "since"/ });
   t.is(parseDuration('10 m'), undefined);
 });
