@@ -1,6 +1,9 @@
 import { ShoalError } from '../../../shared/errors.ts';
 import type { Assignments } from '../../../shared/gen/shoal/v1/dispatcher.ts';
 
+/** Maximum number of chunks in one update. A chunk has up to 1 MiB. */
+const MAX_CHUNKS = 1024;
+
 /**
  * Reassembles the assignment messages of one session. It joins the chunks of an update, and it treats a gap in the
  * sequence numbers as an error because a message was lost.
@@ -9,7 +12,10 @@ export class AssignmentAssembler {
   #sequence = 0;
   #chunks: Assignments[] = [];
 
-  /** Returns the message to apply, or undefined while more chunks are expected. Throws `internal` on a gap. */
+  /**
+   * Returns the message to apply, or undefined while more chunks are expected. Throws `internal` on a gap, and
+   * `resource-exhausted` if an update has too many chunks.
+   */
   take(message: Assignments): Assignments | undefined {
     if (message.appliesTo !== this.#sequence) {
       throw new ShoalError(
@@ -19,7 +25,12 @@ export class AssignmentAssembler {
     }
     this.#sequence = message.resultsIn;
     if (!message.more && this.#chunks.length === 0) return message;
-    this.#chunks.push(message);
+    if (this.#chunks.push(message) > MAX_CHUNKS) {
+      throw new ShoalError(
+        'resource-exhausted',
+        `an assignment update has more than ${MAX_CHUNKS} chunks`,
+      );
+    }
     if (message.more) return undefined;
     const changes = this.#chunks.flatMap((chunk) => chunk.changes);
     const frames = this.#chunks.flatMap((chunk) => chunk.topics?.frames ?? []);
