@@ -79,6 +79,13 @@ export class Cluster {
     return run('deploy/shoal', ['--host', this.#socket, ...args]);
   }
 
+  /** Adds a guest that has left the cluster as a new node. */
+  async rejoin(guest: Guest): Promise<void> {
+    await this.docker('node', 'rm', '--force', guest);
+    await guests('join', guest);
+    this.#nodeIds.clear();
+  }
+
   /** Returns the ids of the service's tasks, including those that have stopped. */
   tasks(): Promise<string> {
     return this.docker('service', 'ps', '--quiet', SERVICE);

@@ -8,7 +8,7 @@ import { loadavg } from 'node:os';
 import { parseArgs } from 'node:util';
 import { messageOf } from '../../../shared/errors.ts';
 import { Cluster, GUESTS, guests, POSTGRES_IMAGE, SERVICE, VOLUME } from './cluster.ts';
-import { STEPS } from './steps.ts';
+import { LIST_DEVICES, LIST_STORES, STEPS } from './steps.ts';
 import { waitFor } from './wait-for.ts';
 import { WriteLoad } from './write-load.ts';
 
@@ -70,16 +70,23 @@ async function deploy(cluster: Cluster): Promise<void> {
     await guests('exec', 'g2', `mv ${index}.original ${index} && sync`);
     // Joining again is faster than waiting for the node's next check.
     await guests('api', 'g2', '/swarm/leave', '-X', 'POST');
-    await cluster.docker('node', 'rm', '--force', 'g2');
     return message.slice(message.indexOf('g2: ')).split(';')[0] ?? '';
   });
   await check('create', async () => {
-    await guests('join', 'g2');
+    await cluster.rejoin('g2');
     await waitFor('the volume', () => cluster.docker(...CREATE_VOLUME));
     const mount = `src=${VOLUME},dst=/var/lib/postgresql/data`;
     const flags = ['--name', SERVICE, '--mount', mount, '--publish', `${PORT}:${PORT}`];
     await cluster.docker('service', 'create', '-d', '--no-resolve-image', ...flags, POSTGRES_IMAGE);
     return `backed by ${backing}`;
+  });
+  await check('the secondary pulls the image in advance', async () => {
+    for (const guest of GUESTS) {
+      await waitFor(`the image on ${guest}`, async () => {
+        return (await guests('api', guest, '/images/json')).includes('shoal-postgres');
+      });
+    }
+    return 'both guests have it';
   });
 }
 
@@ -103,11 +110,9 @@ async function remove(cluster: Cluster): Promise<string> {
   await cluster.docker('service', 'rm', SERVICE);
   // The volume is in use until its task has stopped.
   await waitFor('the removal', () => cluster.docker('volume', 'rm', VOLUME));
-  const leftovers =
-    'ls /sys/block /sys/class/net /srv | grep -E "drbd|shoal-"; lvs --noheadings; true';
   for (const guest of GUESTS) {
     await waitFor(`${guest} to delete its copy`, async () => {
-      assert.equal(await guests('exec', guest, leftovers), '');
+      assert.equal(await guests('exec', guest, `${LIST_DEVICES}; ${LIST_STORES}`), '');
       return true;
     });
   }

@@ -11,6 +11,11 @@ export interface Scenario {
   readonly primary: Guest;
 }
 
+/** Scripts that print what a copy consists of on a guest. */
+export const LIST_DEVICES =
+  'ls /sys/block /sys/class/net | grep drbd; losetup --list | grep shoal-; true';
+export const LIST_STORES = 'ls /srv; lvs --noheadings';
+
 const seconds = (value: number) => `${value.toFixed(1)} s`;
 
 /** Waits for commits after `sinceMs`, and checks that the volume is on `expected` and has every acknowledged commit. */
@@ -100,6 +105,20 @@ async function drain(scenario: Scenario): Promise<string> {
   return `longest pause ${seconds(load.longestPause(startMs))}`;
 }
 
+/** A damaged membership file takes the same path as a locked node, and needs no second manager. */
+async function leave(scenario: Scenario): Promise<string> {
+  const { cluster, primary } = scenario;
+  await guests('exec', primary, 'echo damaged >/var/lib/shoal/node.json');
+  await guests('restart', primary);
+  await guests('api', primary, '/swarm/leave?force=true', '-X', 'POST');
+  const leftMs = performance.now();
+  assert.equal(await guests('exec', primary, LIST_DEVICES), '');
+  assert.notEqual(await guests('exec', primary, LIST_STORES), '', 'the copy was deleted');
+  const result = await recovered(scenario, leftMs, otherThan(primary));
+  await cluster.rejoin(primary);
+  return result;
+}
+
 /** The primary continues on its peer's disk. Its stale copy must not be used after the reboot. */
 async function diskFailure(scenario: Scenario): Promise<string> {
   const { cluster, load, primary } = scenario;
@@ -139,6 +158,7 @@ export const STEPS = {
   restart,
   grow,
   drain,
+  leave,
   disk: diskFailure,
   blackout,
   control,
