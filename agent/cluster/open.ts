@@ -7,6 +7,7 @@ import { systemClock as clock, systemRandom as random } from '../../shared/io/sy
 import { TASKS_PROTOCOL } from '../../shared/rpc/tasks-protocol.ts';
 import { type NodePorts, TASK_SERVER } from '../api/open.ts';
 import {
+  CONTAINERD_PROCESS,
   DISK,
   EVENTS,
   HEALTH,
@@ -101,6 +102,7 @@ function createMembership(context: DaemonContext): NodeMembership {
     flags,
     paths,
     runtime: resolve(RUNTIME),
+    detachedCommand: (argv) => resolve(CONTAINERD_PROCESS).detachedCommand(argv),
     images: resolve(IMAGES),
     gate: trust,
     plugins: resolve(PLUGINS),

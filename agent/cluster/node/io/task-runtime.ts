@@ -27,7 +27,7 @@ import type { SocketPortReserver } from '../../../network/kernel/io/host-ports.t
 import type { RuleChanges } from '../../../network/kernel/rule-changes.ts';
 import { taskNamespace } from '../../../network/model/names.ts';
 import { LinuxDataPlane } from '../../../network/overlay/io/linux-data-plane.ts';
-import { ProxyLauncher } from '../../../network/proxy/io/launcher.ts';
+import { ProxyLauncher, type ProxyLauncherOptions } from '../../../network/proxy/io/launcher.ts';
 import type { AgentFlags } from '../../../settings/flags.ts';
 import type { HostPaths } from '../../../settings/paths.ts';
 import { ProxyController } from '../../proxy/controller.ts';
@@ -57,6 +57,7 @@ export type HostParts = Readonly<{
     | 'replicatedRun'
   >;
   runtime: ContainerdRuntime;
+  detachedCommand: ProxyLauncherOptions['place'];
   images: ContainerdImages;
   gate: ImageGate;
   plugins: ManagedPlugins;
@@ -109,7 +110,7 @@ export function createTaskRuntime(
   const proxy = new ProxyController({
     ...proxyDeps,
     dataPlane,
-    launcher: new ProxyLauncher({ ...proxyDeps, program, directory }),
+    launcher: new ProxyLauncher({ ...proxyDeps, program, directory, place: parts.detachedCommand }),
     open: async (process, onHeld) => {
       const { openHaproxy } = await import('../../../network/proxy/haproxy/io/open-haproxy.ts');
       return openHaproxy({ ...proxyDeps, process, onHeld });

@@ -23,12 +23,18 @@ export const PROXY_USER = 65521;
 const SEARCH_PATH = ['/usr/local/sbin', '/usr/sbin', '/usr/bin', '/sbin'];
 /** Longer than the launcher's own grace period, after which it kills the proxy. */
 const STOP_MS = 5_000;
+/** Sends the launcher's errors to the standard output, which separates them from the warnings of a wrapper. */
+const REDIRECT = ['sh', '-c', 'exec "$@" 2>&1 >/dev/null', 'sh'] as const;
+
+type Argv = readonly [string, ...string[]];
 
 export type ProxyLauncherOptions = Readonly<{
   /** Path of `shoal-proxy`. */
   program: string;
   /** A directory on a tmpfs that belongs to the proxy alone. */
   directory: string;
+  /** Wraps a command so that it runs outside shoald's systemd unit. The wrapper must keep its process ID. */
+  place: (argv: Argv) => Argv;
   /** Overrides the paths at which HAProxy is expected. */
   binaries?: readonly string[];
   clock: Clock;
@@ -117,9 +123,11 @@ export class ProxyLauncher {
     replaceFileSync(this.#paths.binding, JSON.stringify(binding));
     const sandbox = [netnsPath, root, config, sockets, PROXY_USER];
     const listen = [hasIpv6 ? 'dual' : 'ipv4', binding.httpPort, binding.httpsPort];
-    const child = spawn(program, [...sandbox, log, ...listen, binary, ...args].map(String), {
+    const launcherArgs = [...sandbox, log, ...listen, binary, ...args].map(String);
+    const [command, ...commandArgs] = this.#options.place([...REDIRECT, program, ...launcherArgs]);
+    const child = spawn(command, commandArgs, {
       detached: true,
-      stdio: ['ignore', 'ignore', 'pipe'],
+      stdio: ['ignore', 'pipe', 'inherit'],
       env: TOOL_ENV,
     });
     child.unref();
@@ -130,7 +138,7 @@ export class ProxyLauncher {
       throw error;
     }
     await once(child, 'spawn');
-    const reason = (await text(child.stderr)).trim();
+    const reason = (await text(child.stdout)).trim();
     if (reason === '') return;
     await this.stop();
     throw refusal(reason);

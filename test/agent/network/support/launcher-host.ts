@@ -9,7 +9,15 @@ import { silentLog as log } from '../../../../shared/log.ts';
 
 const [program = '', directory = '', method, netns = '', binary = '', ...args] =
   process.argv.slice(2);
-const launcher = new ProxyLauncher({ program, directory, binaries: [binary], clock, log });
+const launcher = new ProxyLauncher({
+  program,
+  directory,
+  binaries: [binary],
+  // Like the wrapper for systemd, this one can print a warning and still run the command.
+  place: (argv) => ['sh', '-c', 'echo warning >&2; exec "$@"', 'sh', ...argv],
+  clock,
+  log,
+});
 
 async function run(): Promise<unknown> {
   if (method === 'running') return launcher.running();
