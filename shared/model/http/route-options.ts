@@ -15,7 +15,10 @@ const ACME_PATH = '/.well-known/acme-challenge';
 const PATH_SEGMENT = /^(?!\.\.?$)[\w.~@:+-]+$/;
 const SECRET_NAME = /^[a-zA-Z0-9]([\w.-]{0,253}[a-zA-Z0-9])?$/;
 
-/** The fields of `HttpRoute` in `ingress.proto`. The dashboard loads this file, and cannot import generated code. */
+/**
+ * The fields of `HttpRoute` in `ingress.proto`. The dashboard loads this file, and cannot import generated code.
+ * `service-routes.ts` makes the type checker compare the two types.
+ */
 export type HttpRoute = {
   name: string;
   hosts: string[];
