@@ -19,7 +19,7 @@ import {
 import { routesOfSpec, unroutableReason } from '../../shared/model/http/service-routes.ts';
 import { FIRST_DYNAMIC_PORT, LAST_DYNAMIC_PORT } from '../allocator/ports.ts';
 import { invalid, precondition } from '../model/errors.ts';
-import { proxyNodeFilter } from '../model/routes.ts';
+import { proxyNodeFilter, usersLoadMs } from '../model/routes.ts';
 import { secretData } from '../model/secret-data.ts';
 import { publishedPorts } from '../store/indexes.ts';
 import { ANY_ROUTE, claimedRoutes } from '../store/route-keys.ts';
@@ -29,6 +29,8 @@ import type { ReadView } from '../store/types.ts';
 export type InScope = ((spec: ServiceSpec | undefined) => boolean) | undefined;
 
 const MAX_LISTED_ERRORS = 5;
+/** Maximum time in which a proxy loads all htpasswd files. Changes of all routes wait for that at each reload. */
+const MAX_USERS_LOAD_MS = 10_000;
 
 /** Validates the routes of a new or updated service, and its published ports against the proxies' ports. */
 export function checkRoutes(
@@ -56,6 +58,7 @@ export function checkRoutes(
     }
   }
   for (const route of routes) checkSecrets(view, route);
+  checkUsersLoad(view, routes, stored);
 }
 
 /** Reports whether a cluster spec moves the proxies to other ports. */
@@ -191,6 +194,22 @@ function checkSecrets(view: ReadView, { name, basicAuth, certificateSecret }: Ht
       `${label}: secret ${basicAuth.secret} is not a usable htpasswd file: ${error.message}`,
     );
   }
+}
+
+/** A cluster that exceeds the limit because of an earlier version accepts every change that does not add to the time. */
+function checkUsersLoad(view: ReadView, routes: HttpRoute[], stored: Service | undefined): void {
+  const own = routesOfSpec(stored?.spec);
+  const known = new Set(own.map(({ basicAuth }) => basicAuth?.secret));
+  if (routes.every(({ basicAuth }) => basicAuth === undefined || known.has(basicAuth.secret)))
+    return;
+  const others = view
+    .byKey('service', 'route', ANY_ROUTE)
+    .flatMap(({ id, spec }) => (id === stored?.id ? [] : routesOfSpec(spec)));
+  const loadMs = usersLoadMs(view, [...others, ...routes]);
+  if (loadMs <= MAX_USERS_LOAD_MS || loadMs <= usersLoadMs(view, [...others, ...own])) return;
+  throw precondition(
+    `the proxies would need more than ${MAX_USERS_LOAD_MS / 1000} s to load the htpasswd files of all routes in the cluster: use fewer users, the default cost of "htpasswd -B", or the same file for several routes`,
+  );
 }
 
 function requireSecret(view: ReadView, label: string, name: string): Uint8Array {

@@ -1,13 +1,14 @@
 import { isShoalError } from '../../shared/errors.ts';
 import type { HttpRoute, ServiceRoutes } from '../../shared/gen/shoal/v1/ingress.ts';
 import type { ClusterSpec, Node, Service } from '../../shared/gen/shoal/v1/objects.ts';
-import { parseHtpasswd } from '../../shared/model/http/htpasswd.ts';
+import { estimatedLoadMs, parseHtpasswd } from '../../shared/model/http/htpasswd.ts';
 import { ingressSettingsOf } from '../../shared/model/http/ingress-settings.ts';
 import { routesOfSpec } from '../../shared/model/http/service-routes.ts';
 import { meetsConstraints, parseConstraints } from '../../shared/model/service/constraint.ts';
 import { supports } from '../../shared/version-gates/support.ts';
 import type { ReadView } from '../store/types.ts';
 import { canarySplitOf } from './canary.ts';
+import { previousTargetsOf } from './route-targets.ts';
 import { holdsConnections } from './scaling.ts';
 
 type Hashes = Record<string, string>;
@@ -34,18 +35,31 @@ export function serviceRoutesOf(view: ReadView, service: Service): ServiceRoutes
     // An update that stops a task before it starts the new one can leave the service without a backend.
     hold: holdsConnections(service) || state === 'updating' || state === 'rollback_started',
     ...(canary && { canary }),
+    previousTargets: previousTargetsOf(service, view.tasksOfService(service.id)),
   };
+}
+
+/** Returns the time in which a proxy loads the users of these routes. Routes with the same users share one list. */
+export function usersLoadMs(view: ReadView, routes: readonly HttpRoute[]): number {
+  const secrets = new Set(routes.flatMap(({ basicAuth }) => basicAuth?.secret ?? []));
+  const lists = new Map<string, Hashes>();
+  for (const secret of secrets) {
+    const hashes = hashesOfSecret(view, secret);
+    lists.set(Object.entries(hashes).sort().join(), hashes);
+  }
+  return [...lists.values()].reduce((sum, hashes) => sum + estimatedLoadMs(hashes), 0);
 }
 
 function withHashes(view: ReadView, route: HttpRoute): HttpRoute {
   if (route.basicAuth === undefined) return route;
   const { secret } = route.basicAuth;
-  const data = view.byName('secret', secret)?.spec?.data;
-  return { ...route, basicAuth: { secret, hashes: data === undefined ? {} : hashesOf(data) } };
+  return { ...route, basicAuth: { secret, hashes: hashesOfSecret(view, secret) } };
 }
 
-/** Returns no hashes for an invalid file, which makes the proxies reject all requests. */
-function hashesOf(data: Uint8Array): Hashes {
+/** Returns no hashes for a missing or invalid file, which makes the proxies reject all requests. */
+function hashesOfSecret(view: ReadView, name: string): Hashes {
+  const data = view.byName('secret', name)?.spec?.data;
+  if (data === undefined) return {};
   let hashes = parsedSecrets.get(data);
   try {
     hashes ??= parseHtpasswd(data);

@@ -8,6 +8,7 @@ import { stepJob } from './jobs.ts';
 import { explainMoves, forgetVolumeMove, leavingCheck, moveTasks } from './move.ts';
 import { orphanLost, reapSlot } from './reap.ts';
 import { replacePreempted, superviseSlot } from './restart.ts';
+import { recordRouteTargets } from './routes.ts';
 import { isOccupied, removeAll, scaleGlobal, scaleReplicated } from './scale.ts';
 import { startPrepared } from './start.ts';
 import { isHealthyReplica, isIndependent, type SteadyState, steadyStateOf } from './steady.ts';
@@ -32,6 +33,7 @@ export function reconcileService(
   const mode = service?.spec?.mode?.$case ?? 'replicated';
   const context = contextOf(service ?? emptyService, cluster);
   for (const slot of draft.slots.values()) orphanLost(draft, slot, context);
+  if (service !== undefined) recordRouteTargets(draft, service);
   if (service === undefined) {
     for (const slot of draft.slots.values()) removeAll(draft, slot);
   } else if (mode === 'replicated') {

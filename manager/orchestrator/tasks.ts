@@ -6,6 +6,7 @@ import {
 } from '../../shared/gen/shoal/v1/objects.ts';
 import { jobIterationOf } from '../../shared/model/jobs/jobs.ts';
 import { hasLocalVolume } from '../model/local-volume.ts';
+import { hasOtherTargets, withRouteLabels } from '../model/route-targets.ts';
 import type { ClusterContext } from './context.ts';
 import type { Slot } from './draft.ts';
 import { previousVolumes } from './volumes.ts';
@@ -35,7 +36,7 @@ export function newTask(
     specVersion: like?.specVersion ?? service.specVersion,
     serviceId: service.id,
     serviceName: service.spec?.name ?? '',
-    serviceLabels: service.spec?.labels ?? {},
+    serviceLabels: labelsOf(service, like),
     slot: slot.number,
     nodeId: slot.nodeId,
     desiredState,
@@ -56,6 +57,14 @@ export function newTask(
     volumeNodeId: volumeNodeOf(slot, spec),
     ...(volumes && { volumes }),
   };
+}
+
+/** A task with an earlier spec listens on the ports of the earlier routes. */
+function labelsOf(service: Service, like: Task | undefined): Task['serviceLabels'] {
+  const labels = service.spec?.labels ?? {};
+  return like && hasOtherTargets(like, service)
+    ? withRouteLabels(labels, like.serviceLabels)
+    : labels;
 }
 
 /** Returns the node where the slot last ran, which holds its local volumes. This does not apply to global services. */

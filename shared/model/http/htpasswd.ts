@@ -40,12 +40,18 @@ export function parseHtpasswd(bytes: Uint8Array): Record<string, string> {
     if (hashes.size > MAX_USERS) throw invalid(`the file has more than ${MAX_USERS} users`);
   }
   if (hashes.size === 0) throw invalid(`the file has no users: ${ADVICE}`);
-  if ([...hashes.values()].reduce((sum, hash) => sum + estimatedMs(hash), 0) > MAX_LOAD_MS) {
+  const byUser = Object.fromEntries(hashes);
+  if (estimatedLoadMs(byUser) > MAX_LOAD_MS) {
     throw invalid(
       'the proxies would need too long to load these hashes: use fewer users, or the default cost of "htpasswd -B"',
     );
   }
-  return Object.fromEntries(hashes);
+  return byUser;
+}
+
+/** Returns the approximate time in which a proxy loads the result of `parseHtpasswd`. */
+export function estimatedLoadMs(hashes: Readonly<Record<string, string>>): number {
+  return Object.values(hashes).reduce((sum, hash) => sum + estimatedMs(hash), 0);
 }
 
 /** Returns the approximate CPU time of computing a valid hash once. */

@@ -184,6 +184,24 @@ test('the secrets of a route must be usable, and cannot be removed', async (t) =
   });
 });
 
+test('the htpasswd files of all routes have a common limit', async (t) => {
+  const { createFile, createService, update } = await setUp();
+  const guarded = (name: string, secret: string) => ({
+    name,
+    labels: route(`${name}.test`, { 'basic-auth': secret }),
+  });
+  for (const [name, letter] of Object.entries({ a: 'a', b: 'b', c: 'c', copy: 'a' })) {
+    const lines = Array.from({ length: 70 }, (_, i) => `u${i}:$2y$10$${letter.repeat(53)}`);
+    await createFile('secret', name, lines.join('\n'));
+  }
+  await createFile('secret', 'small', USERS);
+  for (const name of ['a', 'b', 'copy', 'small']) await createService(guarded(name, name));
+  const refused = { code: 'failed-precondition', message: /more than 10 s to load the htpasswd/ };
+  await t.throwsAsync(createService(guarded('c', 'c')), refused);
+  await t.throwsAsync(update('small', guarded('small', 'c')), refused);
+  await update('b', guarded('b', 'c'));
+});
+
 test("a team cannot use another team's host names or secrets", async (t) => {
   const { createAsTeam, createFile, createService } = await setUp();
   await createAsTeam('shop_web', route('shop.example.com,*.shop.test'));

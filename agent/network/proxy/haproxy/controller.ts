@@ -50,10 +50,12 @@ export class HaproxyController implements Haproxy {
   readonly #version: string;
   readonly #queue = new Limiter(1);
   readonly #recoveryDelay = new Backoff({ firstMs: 10, lastMs: 10_000 });
+  readonly #saveRetryDelay = new Backoff({ firstMs: 250, lastMs: 30_000 });
   #desired: Desired | undefined;
   /** Undefined while the worker's state is unknown. */
   #worker: WorkerState | undefined;
   #unfollow: (() => void) | undefined;
+  /** Set while the files are outdated. */
   #saveTimer: Timer | undefined;
   #recoveryTimer: Timer | undefined;
   #isClosed = false;
@@ -214,9 +216,13 @@ export class HaproxyController implements Haproxy {
   /** Removes the configuration file until it is saved again, so that a restart cannot load a stale state. */
   #invalidateFiles(): void {
     if (this.#saveTimer !== undefined) return;
-    const { files, layout, clock } = this.#options;
+    const { files, layout } = this.#options;
     files.remove(layout.config);
-    this.#saveTimer = clock.after(SAVE_DELAY_MS, () => {
+    this.#saveAfter(SAVE_DELAY_MS);
+  }
+
+  #saveAfter(delayMs: number): void {
+    this.#saveTimer = this.#options.clock.after(delayMs, () => {
       void this.#queue.run(async () => {
         if (this.#saveTimer !== undefined) this.#trySave();
       });
@@ -230,6 +236,7 @@ export class HaproxyController implements Haproxy {
       this.#options.log.warn('cannot save the configuration of the HTTP proxy', {
         error: messageOf(error),
       });
+      if (!this.#isClosed) this.#saveAfter(this.#saveRetryDelay.next());
     }
   }
 
@@ -243,5 +250,6 @@ export class HaproxyController implements Haproxy {
     for (const [path, content] of renderFiles(this.#options, tables, pool.size, this.#version)) {
       files.write(path, content);
     }
+    this.#saveRetryDelay.reset();
   }
 }

@@ -4,7 +4,7 @@ import type { HttpRoute } from '../../../../shared/gen/shoal/v1/ingress.ts';
 import { bitsOf, formatIp, parseCidr, parseIp } from '../../../../shared/model/network/cidr.ts';
 import type { ProxiedService } from '../types.ts';
 import type { Entry } from './tables.ts';
-import { isUsableLogin } from './validate.ts';
+import { isPort, isUsableLogin } from './validate.ts';
 
 /** Returns a collision-resistant hash in hexadecimal. The result must be the same on all nodes. */
 export type Digest = (text: string) => string;
@@ -62,14 +62,19 @@ export type RoutePlan = Readonly<{
 
 export function planRoute(
   serviceId: string,
-  { routes: { canary, hold }, backends }: ProxiedService,
+  { routes: { canary, hold, previousTargets }, backends }: ProxiedService,
   route: HttpRoute,
   acquire: (owner: string) => string,
   digest: Digest,
 ): RoutePlan {
   const canaryIds = new Set(canary?.taskIds);
+  const previous = new Map(
+    previousTargets
+      .filter((each) => each.route === route.name)
+      .flatMap((each) => each.taskIds.map((taskId) => [taskId, each] as const)),
+  );
   const servers = [...backends].flatMap(([taskId, address]) => {
-    const target = targetOf(address, route);
+    const target = targetOf(address, previous.get(taskId) ?? route);
     if (target === undefined) return [];
     return { name: digest(`${taskId} ${target}`), target, isCanary: canaryIds.has(taskId) };
   });
@@ -157,9 +162,12 @@ export function hostEntries(host: string, plans: readonly RoutePlan[]): Entry[] 
   return entries;
 }
 
-function targetOf(address: string, { port, protocol }: HttpRoute): string | undefined {
+function targetOf(
+  address: string,
+  { port, protocol }: Pick<HttpRoute, 'port' | 'protocol'>,
+): string | undefined {
   const ip = parseIp(address);
-  if (ip === undefined) return undefined;
+  if (ip === undefined || !isPort(port)) return undefined;
   const host = ip.family === 4 ? formatIp(ip) : `[${formatIp(ip)}]`;
   return `${host}:${port}${protocol === 'h2c' ? ' proto h2' : ''}`;
 }

@@ -20,6 +20,10 @@ export function isHost(text: string): boolean {
   return HOST.test(text);
 }
 
+export function isPort(port: number): boolean {
+  return isBetween(port, 1, 65_535);
+}
+
 export function isChallenge(token: string, keyAuthorization: string): boolean {
   return TOKEN.test(token) && KEY_AUTHORIZATION.test(keyAuthorization);
 }
@@ -36,7 +40,7 @@ export function isUsableRoute(serviceId: string, route: HttpRoute): boolean {
     route.hosts.every(isHost) &&
     typeof parsed !== 'string' &&
     parsed.path === route.path &&
-    isBetween(route.port, 1, 65_535) &&
+    isPort(route.port) &&
     isBetween(route.timeoutMs, 1, MAX_TIMEOUT_MS) &&
     isBetween(route.maxBodyBytes, 0, Number.MAX_SAFE_INTEGER)
   );

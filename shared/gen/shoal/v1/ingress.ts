@@ -25,7 +25,20 @@ export interface ServiceRoutes {
   /** If true, the service scales to zero. The proxy then holds requests while there is no backend, and reports them. */
   hold: boolean;
   /** Set while the canary tasks of an update receive a fixed share of the requests. */
-  canary?: CanarySplit | undefined;
+  canary?:
+    | CanarySplit
+    | undefined;
+  /** Set during an update that replaces tasks and also changes the port or protocol of a route. */
+  previousTargets: PreviousTarget[];
+}
+
+/** The port and protocol with which outdated tasks serve a route. */
+export interface PreviousTarget {
+  /** The route's name. */
+  route: string;
+  port: number;
+  protocol: string;
+  taskIds: string[];
 }
 
 /** A validated route with its defaults filled in. */
@@ -219,7 +232,7 @@ export const HttpIngressSettings: MessageFns<HttpIngressSettings> = {
 };
 
 function createBaseServiceRoutes(): ServiceRoutes {
-  return { serviceId: "", serviceName: "", routes: [], hold: false, canary: undefined };
+  return { serviceId: "", serviceName: "", routes: [], hold: false, canary: undefined, previousTargets: [] };
 }
 
 export const ServiceRoutes: MessageFns<ServiceRoutes> = {
@@ -238,6 +251,9 @@ export const ServiceRoutes: MessageFns<ServiceRoutes> = {
     }
     if (message.canary !== undefined) {
       CanarySplit.encode(message.canary, writer.uint32(42).fork()).join();
+    }
+    for (const v of message.previousTargets) {
+      PreviousTarget.encode(v!, writer.uint32(50).fork()).join();
     }
     return writer;
   },
@@ -295,6 +311,14 @@ export const ServiceRoutes: MessageFns<ServiceRoutes> = {
             message.canary = CanarySplit.decode(reader, reader.uint32());
             continue;
           }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.previousTargets.push(PreviousTarget.decode(reader, reader.uint32()));
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -319,6 +343,98 @@ export const ServiceRoutes: MessageFns<ServiceRoutes> = {
     message.canary = (object.canary !== undefined && object.canary !== null)
       ? CanarySplit.fromPartial(object.canary)
       : undefined;
+    message.previousTargets = object.previousTargets?.map((e) => PreviousTarget.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBasePreviousTarget(): PreviousTarget {
+  return { route: "", port: 0, protocol: "", taskIds: [] };
+}
+
+export const PreviousTarget: MessageFns<PreviousTarget> = {
+  encode(message: PreviousTarget, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.route !== "") {
+      writer.uint32(10).string(message.route);
+    }
+    if (message.port !== 0) {
+      writer.uint32(16).uint32(message.port);
+    }
+    if (message.protocol !== "") {
+      writer.uint32(26).string(message.protocol);
+    }
+    for (const v of message.taskIds) {
+      writer.uint32(34).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): PreviousTarget {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBasePreviousTarget();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.route = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.port = reader.uint32();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.protocol = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.taskIds.push(reader.string());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<PreviousTarget>): PreviousTarget {
+    return PreviousTarget.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<PreviousTarget>): PreviousTarget {
+    const message = createBasePreviousTarget();
+    message.route = object.route ?? "";
+    message.port = object.port ?? 0;
+    message.protocol = object.protocol ?? "";
+    message.taskIds = object.taskIds?.map((e) => e) || [];
     return message;
   },
 };

@@ -1,10 +1,11 @@
 import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, readFileSync, rmdirSync } from 'node:fs';
 import { Agent } from 'node:http';
-import { type ClientHttp2Session, connect } from 'node:http2';
+import { type ClientHttp2Session, connect, createServer } from 'node:http2';
 import { text } from 'node:stream/consumers';
 import test from 'ava';
+import { freePort } from '../../../../support/ports.ts';
 import { until } from '../../../../support/until.ts';
 import { echoes, echoOf, fixture, issue, openWebSocket, SECRET_HASH } from './fixture.ts';
 import type { RealProxy } from './real-proxy.ts';
@@ -116,6 +117,42 @@ test.serial(
     });
   },
 );
+
+test.serial('an update to another port and protocol loses no request', async (t) => {
+  const { real, port } = await fixture(t);
+  const newPort = await freePort();
+  const server = createServer((request, response) =>
+    request.resume().on('end', () => response.end('new')),
+  );
+  await once(server.listen(newPort, '127.0.0.2'), 'listening');
+  t.teardown(() => server.close());
+  const { ca, certificates } = issue('a.test');
+  const site = serviceOf([routeOf('a.test', port)]);
+  await real.proxy.apply(updateOf({ site }, { complete: true, certificates }));
+  const load = startLoad(real, ca);
+  const routes = [routeOf('a.test', newPort, { protocol: 'h2c' })];
+  const previousTargets = [{ route: 'default', port, protocol: 'http', taskIds: ['t1'] }];
+  for (const tasks of [[1], [1, 2], [2]]) {
+    await real.proxy.apply(updateOf({ site: serviceOf(routes, tasks, { previousTargets }) }));
+    await load.progress();
+  }
+  t.deepEqual(await load.stop(), []);
+  t.is((await real.send('a.test')).body, 'new');
+});
+
+test.serial('a failed save of the configuration is retried without another change', async (t) => {
+  const { real, port } = await fixture(t);
+  const site = (task: number) => serviceOf([routeOf('a.test', port)], [task]);
+  await real.proxy.apply(updateOf({ site: site(1) }, { complete: true }));
+  const [obstacle, config] = [`${real.directory}/file.tmp`, `${real.directory}/haproxy.cfg`];
+  mkdirSync(obstacle);
+  await real.proxy.apply(updateOf({ site: site(2) }));
+  await until('the failure', async () => real.warnings.length > 0);
+  t.false(existsSync(config));
+  rmdirSync(obstacle);
+  await until('the configuration', async () => existsSync(config));
+  t.regex(readFileSync(config, 'utf8'), /server \w+ 127\.0\.0\.2:/);
+});
 
 test.serial('an idle connection survives a reload, and uses the new state', async (t) => {
   const { real, port } = await fixture(t);
