@@ -21,6 +21,7 @@ export type AgentClusterInfo = Readonly<{
   reconnectSpreadMs: number;
   imagePolicy: ImagePolicy;
   hostUsers: HostUsers;
+  hasClusterVolumes: boolean;
 }>;
 
 /** Returns the nodes that are members of the Raft group, sorted by id. */
@@ -51,6 +52,7 @@ export function agentClusterInfo(view: ReadView): AgentClusterInfo {
     ...sessionTiming(view, managers),
     imagePolicy: cluster?.spec?.imagePolicy ?? ImagePolicy.fromPartial({}),
     hostUsers: hostUsersOf(view),
+    hasClusterVolumes: view.count('volume') > 0,
   };
 }
 
@@ -78,6 +80,7 @@ function renewWithinMs(nodes: number): number {
 export function affectsAgentClusterInfo(batch: ChangeBatch): boolean {
   return batch.changes.some((change) => {
     if (change.table === 'cluster' || change.table === 'user') return true;
+    if (change.table === 'volume') return change.action !== 'update';
     if (change.table !== 'node') return false;
     if (change.action !== 'update') return true; // The node count affects the heartbeat period.
     const { object, previous } = change;
@@ -107,6 +110,7 @@ export function updateFor(node: Node, facts: AgentClusterInfo): SessionUpdate {
     reconnectSpreadMs: facts.reconnectSpreadMs || undefined,
     imagePolicy: facts.imagePolicy,
     hostUsers: facts.hostUsers,
+    hasClusterVolumes: facts.hasClusterVolumes,
   };
 }
 

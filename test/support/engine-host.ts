@@ -27,6 +27,7 @@ import type {
   Membership,
   ObjectKind,
   ObjectOf,
+  ClusterVolumePresence,
 } from '../../agent/api/engine/types.ts';
 import type { Reply } from '../../agent/api/http/http.ts';
 import { recommendationRoutes, usageRoutes } from '../../agent/api/recommend/routes.ts';
@@ -170,6 +171,8 @@ export class EngineHost {
   readonly elsewhere = new Map<string, FoundImage>();
   /** Cluster networks that this host reports when it acts as a worker. */
   joinedNetworks: Network[] = [];
+  clusterVolumePresence: ClusterVolumePresence = 'possible';
+  volumeNameLookups = 0;
   readonly events = new LocalEventBus(systemClock);
   readonly networks = fakeHostNetworks((change) => this.events.publish(networkEvent(change)));
   readonly builder = new FakeBuilder();
@@ -540,8 +543,11 @@ export class EngineHost {
       },
       clusterInfo: () => this.control.getCluster(),
       networks: () => this.joinedNetworks,
-      clusterVolumeNames: async (names) =>
-        names.filter((name) => this.store.byName('volume', name)),
+      clusterVolumePresence: () => this.clusterVolumePresence,
+      clusterVolumeNames: async (names) => {
+        this.volumeNameLookups += 1;
+        return names.filter((name) => this.store.byName('volume', name));
+      },
       findImage: async (name) => this.elsewhere.get(name),
       backup: async function* () {
         yield Uint8Array.of(1, 2, 3);

@@ -13,8 +13,11 @@ export type ClusterVolumeDeps = Pick<EngineDeps, 'access' | 'clock' | 'membershi
 
 /** The API version that introduced cluster volumes. Older clients do not see them. */
 export const CLUSTER_VOLUMES_API = 42;
-/** How long a read waits for the leader before it uses this manager's replica. */
-const LEADER_WAIT_MS = 2_000;
+/**
+ * How long a read waits for the leader before it uses this manager's replica. In a cluster without cluster volumes, the
+ * leader can only add a volume that was created a moment ago. A manager closes its sessions soon after it loses the leader.
+ */
+const LEADER_WAIT_MS = { possible: 2_000, none: 100, 'none-before': 0 };
 const STALE: Reads = { stale: true, note: () => undefined };
 
 /** Returns the JSON of the cluster volumes that the caller can see, or none if this host is not a manager. */
@@ -91,7 +94,8 @@ export async function checkLocalVolumes(
   if (wanted.some(({ driver }) => driver === REPLICATED_DRIVER)) {
     throw new ShoalError('invalid-argument', `cannot use a replicated volume: ${onlyServices}`);
   }
-  if (deps.membership.localStatus().localState !== 'active') return [];
+  const presence = deps.membership.clusterVolumePresence();
+  if (presence === 'none' || deps.membership.localStatus().localState !== 'active') return [];
   const names = wanted.map(({ name }) => name).filter((name) => name !== '');
   // A name that cannot be looked up is reported when the volume is created.
   const exists = await Promise.all(
@@ -99,13 +103,15 @@ export async function checkLocalVolumes(
   );
   const missing = names.filter((_, index) => !exists[index]);
   if (missing.length === 0) return [];
+  const unchecked = (why: string) => [
+    `cannot check whether ${missing.join(', ')} is a cluster volume, so an empty local volume was created: ${why}`,
+  ];
+  if (presence === 'none-before') return unchecked('this node has no contact with a cluster leader');
   let taken: readonly string[];
   try {
     taken = await deps.membership.clusterVolumeNames(missing);
   } catch (error) {
-    return [
-      `cannot check whether ${missing.join(', ')} is a cluster volume, so an empty local volume was created: ${messageOf(error)}`,
-    ];
+    return unchecked(messageOf(error));
   }
   if (taken.length === 0) return [];
   throw new ShoalError(
@@ -116,7 +122,7 @@ export async function checkLocalVolumes(
 
 /** Returns undefined if this host is not a manager, the object does not exist, or the manager predates cluster volumes. */
 async function read<T>(
-  { access, clock }: ClusterVolumeDeps,
+  { access, clock, membership }: ClusterVolumeDeps,
   call: Call,
   query: (control: ControlClient, signal: AbortSignal) => Promise<T>,
 ): Promise<T | undefined> {
@@ -130,10 +136,10 @@ async function read<T>(
       throw error;
     }
   };
+  const waitMs = LEADER_WAIT_MS[membership.clusterVolumePresence()];
+  if (waitMs === 0) return attempt(STALE, call.signal);
   try {
-    return await withDeadline(clock, LEADER_WAIT_MS, call.signal, (signal) =>
-      attempt(call.reads, signal),
-    );
+    return await withDeadline(clock, waitMs, call.signal, (signal) => attempt(call.reads, signal));
   } catch (error) {
     if (error instanceof HttpError && error.status < 500) throw error;
     return await attempt(STALE, call.signal);

@@ -90,6 +90,12 @@ export type RestoreRequest = Readonly<{
   messages: AsyncIterable<Uint8Array>;
 }>;
 
+/**
+ * Whether the cluster has cluster volumes, according to the node's session. `none-before` means that it had none when the
+ * node lost its session.
+ */
+export type ClusterVolumePresence = 'none' | 'none-before' | 'possible';
+
 /** This host's membership in a cluster; implemented by the node supervisor (agent/cluster/node). */
 export interface Membership {
   localStatus(): LocalNodeStatus;
@@ -113,6 +119,7 @@ export interface Membership {
    * Finds an image with this name on another node. Returns undefined if there is none or this host is not a manager.
    */
   findImage(name: string, signal: AbortSignal): Promise<FoundImage | undefined>;
+  clusterVolumePresence(): ClusterVolumePresence;
   /** Returns those of the names that belong to cluster volumes. Works on workers too. Throws if no manager responds. */
   clusterVolumeNames(names: readonly string[]): Promise<readonly string[]>;
   /**

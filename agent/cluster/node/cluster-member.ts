@@ -119,6 +119,7 @@ export class ClusterMember implements Member {
   #manager: LocalManager | undefined;
   #saving: Promise<void> = Promise.resolve();
   #managerStarted: Promise<void> | undefined;
+  #hasSession = false;
   #connected = Promise.withResolvers<void>();
   #demoted = Promise.withResolvers<void>();
   #background: Promise<unknown> | undefined;
@@ -161,6 +162,7 @@ export class ClusterMember implements Member {
       seen: (atMs) => member().#deps.tasks.seen(atMs),
       logs: (change) => member().#deps.publishLogs(change),
       connected: (isConnected) => {
+        member().#hasSession = isConnected;
         if (isConnected) member().#connected.resolve();
       },
       onRemoved: () => member().#deps.onRemoved(),
@@ -277,6 +279,11 @@ export class ClusterMember implements Member {
     return this.#deps.tasks.networks();
   }
 
+  clusterVolumePresence() {
+    if (this.#record.hasClusterVolumes !== false) return 'possible';
+    return this.#hasSession ? 'none' : 'none-before';
+  }
+
   clusterVolumeNames(names: readonly string[]) {
     return this.#deps.clusterVolumeNames(names);
   }
@@ -386,6 +393,7 @@ export class ClusterMember implements Member {
       ...(managers.length > 0 && { managers }),
       ...(imagePolicy && { imagePolicy }),
       ...(hostUsers && { hostUsers }),
+      hasClusterVolumes: update.hasClusterVolumes,
       dataPathPort: update.dataPathPort || this.#record.dataPathPort,
     }).catch((error) =>
       log.warn('failed to save the cluster settings received from the managers', {

@@ -8,6 +8,7 @@ import type {
 import type { Log } from '../../../shared/log.ts';
 import type { ManagerMode } from '../../../shared/manager-start.ts';
 import type { IdentitySource, TlsIdentity } from '../../../shared/pki/identity.ts';
+import type { ClusterVolumePresence } from '../../api/engine/types.ts';
 import type { FoundImage } from '../../image/found-image.ts';
 import type { InterfaceAddress } from './address.ts';
 import type { QuorumView } from './quorum.ts';
@@ -39,6 +40,7 @@ export interface Member {
   taskImages(): readonly string[];
   /** Returns the cluster networks that this host uses. */
   networks(): readonly Network[];
+  clusterVolumePresence(): ClusterVolumePresence;
   /** Returns those of the names that belong to cluster volumes. */
   clusterVolumeNames(names: readonly string[]): Promise<readonly string[]>;
   /** Searches all nodes for an image with this name. This works only on a manager. */

@@ -286,6 +286,10 @@ export class NodeMembership implements Membership {
     return this.#member?.networks() ?? [];
   }
 
+  clusterVolumePresence() {
+    return this.#member?.clusterVolumePresence() ?? 'none';
+  }
+
   async clusterVolumeNames(names: readonly string[]): Promise<readonly string[]> {
     return (await this.#member?.clusterVolumeNames(names)) ?? [];
   }

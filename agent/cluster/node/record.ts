@@ -36,4 +36,6 @@ export type NodeRecord = Readonly<{
   imagePolicy?: ImagePolicy;
   /** The last known users and roles for certificate-based access to this host's API. */
   hostUsers?: HostUsers;
+  /** Whether the cluster had a cluster volume at the last contact. Undefined if that manager did not report it. */
+  hasClusterVolumes?: boolean | undefined;
 }>;

@@ -294,6 +294,10 @@ export interface SessionUpdate {
   hostUsers?:
     | HostUsers
     | undefined;
+  /** Whether a cluster volume exists. Absent if the manager is too old to report that. */
+  hasClusterVolumes?:
+    | boolean
+    | undefined;
   /**
    * After losing a session, agents spread their connection attempts randomly over this period, and extend their
    * timeouts in proportion to it. Absent in a small cluster.
@@ -2862,6 +2866,7 @@ function createBaseSessionUpdate(): SessionUpdate {
     renewWithinMs: 0,
     imagePolicy: undefined,
     hostUsers: undefined,
+    hasClusterVolumes: undefined,
     reconnectSpreadMs: undefined,
   };
 }
@@ -2897,6 +2902,9 @@ export const SessionUpdate: MessageFns<SessionUpdate> = {
     }
     if (message.hostUsers !== undefined) {
       HostUsers.encode(message.hostUsers, writer.uint32(82).fork()).join();
+    }
+    if (message.hasClusterVolumes !== undefined) {
+      writer.uint32(88).bool(message.hasClusterVolumes);
     }
     if (message.reconnectSpreadMs !== undefined) {
       writer.uint32(320).uint32(message.reconnectSpreadMs);
@@ -2997,6 +3005,14 @@ export const SessionUpdate: MessageFns<SessionUpdate> = {
             message.hostUsers = HostUsers.decode(reader, reader.uint32());
             continue;
           }
+          case 11: {
+            if (tag !== 88) {
+              break;
+            }
+
+            message.hasClusterVolumes = reader.bool();
+            continue;
+          }
           case 40: {
             if (tag !== 320) {
               break;
@@ -3036,6 +3052,7 @@ export const SessionUpdate: MessageFns<SessionUpdate> = {
     message.hostUsers = (object.hostUsers !== undefined && object.hostUsers !== null)
       ? HostUsers.fromPartial(object.hostUsers)
       : undefined;
+    message.hasClusterVolumes = object.hasClusterVolumes ?? undefined;
     message.reconnectSpreadMs = object.reconnectSpreadMs ?? undefined;
     return message;
   },

@@ -178,3 +178,26 @@ test('volume events report changes of the spec and the capacity, but not other p
   ]);
   t.deepEqual(events('update', { createStarted: true }), []);
 });
+
+test('without cluster volumes, local volumes need neither a manager nor a leader', async (t) => {
+  const { host } = t.context;
+  const run = (name: string) => {
+    const HostConfig = { Binds: [`${name}:/data`] };
+    return send(host, 'POST /containers/create', { Image: 'web:1', Cmd: ['x'], HostConfig });
+  };
+  host.clusterVolumePresence = 'none';
+  t.is((await send(host, 'POST /volumes/create', { Name: 'a' })).status, 201);
+  t.notRegex((await run('b')).text, /cannot check/);
+  host.clusterVolumePresence = 'none-before';
+  let barriers = 0;
+  host.consensus.readBarrier = () => {
+    barriers += 1;
+    return Promise.reject(new ShoalError('unavailable', 'no leader'));
+  };
+  t.regex((await run('c')).text, /cannot check whether c is a cluster volume/);
+  t.notRegex((await run('a')).text, /cannot check/);
+  t.is((await send(host, 'GET /volumes')).status, 200);
+  t.is((await send(host, 'GET /volumes/missing')).status, 404);
+  t.is((await send(host, 'DELETE /volumes/missing')).status, 404);
+  t.deepEqual([host.volumeNameLookups, barriers], [0, 0]);
+});
