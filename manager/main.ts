@@ -54,7 +54,7 @@ import { prepareRaftStart } from './startup/io/raft-start.ts';
 import { Store } from './store/store.ts';
 import { StoreWriter } from './store/writer.ts';
 import { relayedController } from './volumes/io/relayed-controller.ts';
-import { distrustRecords } from './volumes/replicated/recovery.ts';
+import { beginForcedRecovery, finishForcedRecovery } from './startup/io/forced-recovery.ts';
 import { runReplication } from './volumes/replicated/runner.ts';
 import { runVolumes } from './volumes/runner.ts';
 
@@ -146,6 +146,7 @@ async function main(): Promise<void> {
   await using cleanup = new AsyncDisposableStack();
   const raftDir = join(start.stateDir, 'raft');
   await createDirectory(raftDir, 0o700);
+  await beginForcedRecovery(start);
   const startup = { store, identity, clock: systemClock, random: systemRandom, log };
   const consensus = await startWorkerConsensus({
     directory: raftDir,
@@ -173,9 +174,7 @@ async function main(): Promise<void> {
     .catch((error) => {
       log.warn('starting without a Raft leader', { error: messageOf(error) });
     });
-  if (start.mode.kind === 'force-new') {
-    await distrustRecords({ store, writer, consensus, clock: systemClock }, stop.signal);
-  }
+  await finishForcedRecovery({ store, writer, consensus, clock: systemClock }, start, stop.signal);
   const logLock = new LogLock(
     { store, consensus, clock: systemClock },
     {

@@ -1,9 +1,10 @@
 import type { AssignedVolume } from '../../shared/gen/shoal/v1/dispatcher.ts';
 import type { Volume } from '../../shared/gen/shoal/v1/objects.ts';
+import { ClaimState } from '../../shared/gen/shoal/v1/storage.ts';
 import { sameValue } from '../../shared/model/equal.ts';
 import { holdersOf } from '../../shared/replication/record.ts';
 import { keyOf } from '../../shared/topics/keys.ts';
-import { claimId } from '../model/claims.ts';
+import { claimId, isReleased, isUnverified } from '../model/claims.ts';
 import { secretsOfVolume } from '../model/volume-secrets.ts';
 import type { Change, ReadView } from '../store/types.ts';
 
@@ -21,7 +22,11 @@ export function volumeItem(
   const { replication } = stored;
   const hidesSecret = replication !== undefined && !replication.copies.includes(nodeId);
   const volume = hidesSecret ? { ...stored, replication: { ...replication, secret: '' } } : stored;
-  return { volume, claim, secrets: claim === undefined ? {} : secretsOfVolume(view, stored) };
+  if (claim === undefined) return { volume, claim, secrets: {} };
+  if (!isUnverified(claim)) return { volume, claim, secrets: secretsOfVolume(view, stored) };
+  // To the node the claim is released, so it mounts nothing, and reports as soon as no container uses the volume.
+  const state = isReleased(claim) ? claim.state : ClaimState.PENDING_NODE_UNPUBLISH;
+  return { volume, claim: { ...claim, state }, secrets: {} };
 }
 
 export function volumeKeysOf(view: ReadView, nodeId: string): string[] {

@@ -14,6 +14,11 @@ import { isHeld } from './items.ts';
 /** The part of the store that decisions about claims read. */
 export type StorageView = Pick<ReadView, 'get' | 'byKey' | 'tasksOfNode' | 'tasksOfService'>;
 
+/** The `fencedBy` of a published claim that predates a restore. */
+export const RESTORED = 'restore';
+/** A generation above all others. A released claim with it makes the node undo whichever mount it has. */
+export const ANY_GENERATION = Number.MAX_SAFE_INTEGER;
+
 export function claimId(volumeId: string, nodeId: string): string {
   return `${volumeId}/${nodeId}`;
 }
@@ -21,6 +26,11 @@ export function claimId(volumeId: string, nodeId: string): string {
 /** Reports whether the claim is being undone. A released claim accepts no task, and is never published again. */
 export function isReleased({ state }: VolumeClaim): boolean {
   return state > ClaimState.PUBLISHED;
+}
+
+/** Reports whether the claim predates a restore or was created by one, so that the node's real use is unknown. */
+export function isUnverified({ fencedBy, generation }: VolumeClaim): boolean {
+  return fencedBy === RESTORED || generation === ANY_GENERATION;
 }
 
 export function isReplicated({ spec }: Volume): boolean {
@@ -114,7 +124,9 @@ export function claimObstacle(view: StorageView, claim: VolumeClaim): string | u
       if (!isLost(view.get('node', claim.nodeId))) {
         return `volume ${name} is still mounted on ${host}${because}`;
       }
-      return `volume ${name} might still be mounted on ${host}, which is down: ${fenceAdvice(view, claim)}`;
+      return isUnverified(claim)
+        ? `the cluster was restored, and volume ${name} might be mounted on ${host}, which is down: ${fenceAdvice(view, claim)}`
+        : `volume ${name} might still be mounted on ${host}, which is down: ${fenceAdvice(view, claim)}`;
     default:
       return `volume ${name} is being detached from ${host}${because}`;
   }

@@ -6,6 +6,7 @@ import {
   isReleased,
   isReplicated,
   isSingleNode,
+  isUnverified,
   needsPlugin,
   sharingOf,
   writesTo,
@@ -21,7 +22,10 @@ export function losesVolume({ storage }: ClusterContext, { volumes, nodeId }: Ta
   return volumes.attachments.some(({ volumeId }) => {
     const claim = storage.get('claim', claimId(volumeId, nodeId));
     if (claim === undefined || isReleased(claim)) return true;
-    return storage.get('volume', volumeId)?.spec?.availability === 'drain';
+    const volume = storage.get('volume', volumeId);
+    // A claim from before a restore admits no task, so the tasks that share it would block each other's replacements.
+    if (volume && isUnverified(claim) && sharingOf(volume) !== 'none') return true;
+    return volume?.spec?.availability === 'drain';
   });
 }
 

@@ -75,7 +75,7 @@ export class Mirror implements ClusterView {
         return { roomMayHaveGrown: this.#applyNode(change) };
       case 'task':
         return {
-          roomMayHaveGrown: this.#applyTask(change),
+          roomMayHaveGrown: this.#applyTask(change) || endsReservation(change),
           isUp: isServing(change.object) && !isServing(change.previous),
         };
       case 'service':
@@ -209,6 +209,12 @@ export class Mirror implements ClusterView {
     this.#usage.set(nodeId, usage);
     return usage;
   }
+}
+
+/** Reports whether a task with cluster volumes was deleted or stopped, which can free its slot's volume of a group. */
+function endsReservation({ action, object, previous }: Extract<Change, { table: 'task' }>): boolean {
+  if (object.volumes === undefined) return false;
+  return action === 'remove' || object.desiredState !== previous?.desiredState;
 }
 
 /** Reports whether a task is allocated, is meant to run, and has not been assigned yet. */

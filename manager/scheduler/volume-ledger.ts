@@ -11,15 +11,16 @@ import {
   isReleased,
   isReplicated,
   isSingleNode,
+  isUnverified,
   isWithin,
   type StorageView,
   sharingOf,
   usersOn,
   writesTo,
 } from '../model/claims.ts';
-import { isHeld } from '../model/items.ts';
 import { replicatedRefusal } from '../model/replicated-placement.ts';
 import { volumesOfSource } from '../model/volumes.ts';
+import { ownVolumeId, type Reservation, reservationsOf } from './volume-reservations.ts';
 
 /** The volumes that one mount can use, in order of preference. */
 type MountOptions = Readonly<{ mount: Mount; volumes: readonly Volume[] }>;
@@ -36,7 +37,8 @@ export class VolumeLedger {
   /** The volumes that were placed in this round, by node id. */
   readonly #placedOn = new Map<string, Set<string>>();
   readonly #storedUsers = new Map<string, readonly Task[]>();
-  readonly #awaited = new Map<string, ReadonlySet<string>>();
+  /** By group, and then by volume id. */
+  readonly #reservations = new Map<string, ReadonlyMap<string, readonly Reservation[]>>();
 
   constructor(view: StorageView) {
     this.#view = view;
@@ -105,17 +107,14 @@ export class VolumeLedger {
   }
 
   /** A slot waits for the volume of a group that it had before, because another volume would not have its data. */
-  #candidates(task: Task, { source, target }: Mount): readonly Volume[] {
-    const volumes = volumesOfSource(this.#view, source);
+  #candidates(task: Task, mount: Mount): readonly Volume[] {
+    const volumes = volumesOfSource(this.#view, mount.source);
     if (volumes.length < 2) return volumes;
-    const { previous = [], attachments = [] } = task.volumes ?? {};
-    const ownId = [...attachments, ...previous].find((one) => one.target === target)?.volumeId;
+    const ownId = ownVolumeId(task, mount);
     const own = volumes.find(({ id }) => id === ownId);
     const isGivenUp = own?.pendingDelete || own?.spec?.availability === 'drain';
     if (own !== undefined && !isGivenUp && !this.#isTaken(task, own)) return [own];
-    const awaited = this.#awaitedBy(task.serviceId);
-    const free = volumes.filter((one) => sharingOf(one) !== 'none' || !awaited.has(one.id));
-    return free.sort((a, b) => (nameOf(a) < nameOf(b) ? -1 : 1));
+    return volumes.toSorted((a, b) => (nameOf(a) < nameOf(b) ? -1 : 1));
   }
 
   /** Reports whether a task of another slot has taken over the volume. */
@@ -130,18 +129,15 @@ export class VolumeLedger {
     );
   }
 
-  /** Returns the ids of the volumes that the service's slots had before their tasks exited or were replaced. */
-  #awaitedBy(serviceId: string): ReadonlySet<string> {
-    const known = this.#awaited.get(serviceId);
-    if (known !== undefined) return known;
-    const ids = new Set<string>();
-    for (const task of this.#view.tasksOfService(serviceId)) {
-      if (!isWanted(task.desiredState) || isHeld(task)) continue;
-      const { previous = [], attachments = [] } = task.volumes ?? {};
-      for (const { volumeId } of [...previous, ...attachments]) ids.add(volumeId);
-    }
-    this.#awaited.set(serviceId, ids);
-    return ids;
+  /** Returns a task of another slot that has this volume of a group, or had it last, and cannot share it with `mount`. */
+  #reservedBy(task: Task, mount: Mount, volume: Volume): Task | undefined {
+    const group = volume.spec?.group ?? '';
+    if (group === '' || ownVolumeId(task, mount) === volume.id) return undefined;
+    const known = this.#reservations.get(group) ?? reservationsOf(this.#view, group);
+    this.#reservations.set(group, known);
+    const conflicts = (other: Reservation) =>
+      isExclusive(volume, mount) && isExclusive(volume, other.mount);
+    return known.get(volume.id)?.find(conflicts)?.task;
   }
 
   #obstacle(task: Task, mount: Mount, volume: Volume): string | undefined {
@@ -152,21 +148,23 @@ export class VolumeLedger {
       return `volume ${nameOf(volume)} is shared read-only: add readonly to the mount`;
     }
     const isSingle = isSingleNode(volume);
-    const isExclusive = sharing === 'none' || (sharing === 'onewriter' && !mount.readOnly);
-    if (!isSingle && !isExclusive) return undefined;
-    const user = (isExclusive ? this.#users(volume, task) : []).find(
+    if (!isSingle && !isExclusive(volume, mount)) return undefined;
+    const user = (isExclusive(volume, mount) ? this.#users(volume, task) : []).find(
       (other) => sharing === 'none' || writesTo(other, volume.id),
     );
-    // The tasks of a removed node are orphaned, so any claim of such a node can have a writer.
-    const blocking = this.#claims(volume).find(
+    // The stored tasks do not list the writers on a removed node, or those that started after a restored backup.
+    const blocking = this.#claims(volume).filter(
       (claim) =>
         this.#view.get('node', claim.nodeId) === undefined ||
+        isUnverified(claim) ||
         (isReleased(claim) && (isSingle || claim.nodeId === user?.nodeId)),
     );
-    if (blocking !== undefined) {
-      return claimObstacle(this.#view, blocking) ?? this.#attachedTo(volume, blocking.nodeId);
+    const first = blocking.find(isReleased) ?? blocking[0];
+    if (first !== undefined) return this.#blockedBy(volume, first);
+    if (user === undefined) {
+      const owner = this.#reservedBy(task, mount, volume);
+      return owner && `volume ${nameOf(volume)} is reserved for task ${slotName(owner)}, which used it last`;
     }
-    if (user === undefined) return undefined;
     const where = `task ${slotName(user)} on ${hostnameOf(this.#view, user.nodeId)}`;
     return isWanted(user.desiredState)
       ? `volume ${nameOf(volume)} is in use by ${where}, and its sharing mode is ${sharing}`
@@ -180,7 +178,7 @@ export class VolumeLedger {
     chosen: readonly VolumeAttachment[],
   ): string | undefined {
     const own = this.#view.get('claim', claimId(volume.id, node.id));
-    if (own !== undefined && isReleased(own)) return claimObstacle(this.#view, own);
+    if (own && (isReleased(own) || isUnverified(own))) return this.#blockedBy(volume, own);
     const copyRefusal = isReplicated(volume) ? replicatedRefusal(volume, node.id) : undefined;
     if (copyRefusal !== undefined) return copyRefusal;
     if (own !== undefined || this.#placedOn.get(node.id)?.has(volume.id)) return undefined;
@@ -226,9 +224,19 @@ export class VolumeLedger {
     return [...stored.filter(({ id }) => id !== except.id), ...(this.#placed.get(volume.id) ?? [])];
   }
 
+  #blockedBy(volume: Volume, claim: VolumeClaim): string {
+    return claimObstacle(this.#view, claim) ?? this.#attachedTo(volume, claim.nodeId);
+  }
+
   #attachedTo(volume: Volume, nodeId: string): string {
     return `volume ${nameOf(volume)} is attached to ${hostnameOf(this.#view, nodeId)}`;
   }
+}
+
+/** Reports whether the mount excludes the other mounts for which this is true. */
+function isExclusive(volume: Volume, { readOnly }: Mount): boolean {
+  const sharing = sharingOf(volume);
+  return sharing === 'none' || (sharing === 'onewriter' && !readOnly);
 }
 
 function nameOf({ spec }: Volume): string {

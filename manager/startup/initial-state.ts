@@ -8,7 +8,7 @@ import { bootstrapObjects } from '../control/bootstrap.ts';
 import { restoredObjects } from '../control/restored.ts';
 import type { ConsensusStart } from '../raft/io/start.ts';
 import type { Store } from '../store/store.ts';
-import { distrustActions } from '../volumes/replicated/recovery.ts';
+import { distrustActions } from '../volumes/recovery.ts';
 
 export type InitialStateDeps = Readonly<{ store: Store; clock: Clock; random: Random }>;
 

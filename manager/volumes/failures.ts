@@ -1,3 +1,5 @@
+import type { VolumeClaim } from '../../shared/gen/shoal/v1/objects.ts';
+import { isUnverified } from '../model/claims.ts';
 import type { Step } from './steps.ts';
 
 const CALLS: Readonly<Record<Step['kind'], string>> = {
@@ -33,11 +35,18 @@ export function classify(step: Step, status: string | undefined, message: string
   const isMissing = status === 'NOT_FOUND';
   const hint = (step.kind === 'publish' && PUBLISH_HINTS[status ?? '']) || '';
   return {
-    // For a detach, NOT_FOUND means that the driver cannot find out whether the volume is attached.
-    isDone: isUndo && isMissing && (!('claim' in step) || step.claim.detachRequested),
+    isDone: isUndo && isMissing && (!('claim' in step) || acceptsMissing(step.claim)),
     // A step that undoes another is always retried, because giving up would leak the volume or its attachment.
     isPermanent: !isUndo && (isRejected || status === 'ALREADY_EXISTS'),
     createdNothing: isRejected || isMissing || status === 'RESOURCE_EXHAUSTED',
     problem: `${CALLS[step.kind]} failed: ${status ?? 'no answer'}: ${message}${hint}`,
   };
+}
+
+/**
+ * For a detach, NOT_FOUND means that the driver cannot find out whether the volume is attached. After a restore, most
+ * claims were never attached, so that is enough unless the detach is the fence.
+ */
+function acceptsMissing(claim: VolumeClaim): boolean {
+  return claim.detachRequested || (isUnverified(claim) && claim.fencedBy !== 'detach');
 }

@@ -4,7 +4,7 @@ import type { VolumeClaim } from '../../shared/gen/shoal/v1/objects.ts';
 import { ClaimState } from '../../shared/gen/shoal/v1/storage.ts';
 import { sameValue } from '../../shared/model/equal.ts';
 import { redact } from '../../shared/redact.ts';
-import { claimId, isReleased } from '../model/claims.ts';
+import { claimId, isReleased, isUnverified } from '../model/claims.ts';
 import { maskedValues } from '../model/volume-secrets.ts';
 import type { Consensus } from '../raft/client/consensus.ts';
 import { requireAction, updateAction } from '../store/tables.ts';
@@ -46,11 +46,11 @@ export async function reportVolume(
 }
 
 function afterReport(view: ReadView, claim: VolumeClaim, { result }: VolumeReport): VolumeClaim {
-  const isUnpublishing = claim.state === ClaimState.PENDING_NODE_UNPUBLISH;
-  if (!isUnpublishing && claim.state !== ClaimState.PUBLISHED) return claim;
+  const isPublished = claim.state === ClaimState.PUBLISHED;
+  if (!isPublished && claim.state !== ClaimState.PENDING_NODE_UNPUBLISH) return claim;
   switch (result?.$case) {
     case 'unpublished':
-      if (!isUnpublishing || !result.value) return claim;
+      if ((isPublished && !isUnverified(claim)) || !result.value) return claim;
       return { ...claim, state: ClaimState.PENDING_CONTROLLER_UNPUBLISH, problem: '' };
     case 'problem': {
       const volume = view.get('volume', claim.volumeId);

@@ -3,7 +3,7 @@ import { NodeAvailability } from '../../shared/gen/shoal/v1/objects.ts';
 import { ClaimState } from '../../shared/gen/shoal/v1/storage.ts';
 import { isWanted } from '../../shared/model/service/task-state.ts';
 import { fenceDelayMs } from '../../shared/model/volume/lease.ts';
-import { isLost, isReleased, isReplicated, usersOn } from '../model/claims.ts';
+import { ANY_GENERATION, isLost, isReleased, isReplicated, isUnverified, usersOn } from '../model/claims.ts';
 import { replicatedRefusal } from '../model/replicated-placement.ts';
 import type { ReadView } from '../store/types.ts';
 import { controllersOf, fencesByDetach } from './drivers.ts';
@@ -50,7 +50,9 @@ function ofCsi(view: ReadView, volume: Volume, claim: VolumeClaim): Transition |
   // A node mounts a volume only after the claim is published, so a pending claim has nothing to undo on the node.
   if (claim.state === ClaimState.PENDING_PUBLISH) return releaseOf(view, volume, claim, detaching);
   if (claim.state === ClaimState.PUBLISHED) {
-    return releaseOf(view, volume, claim, advanced(claim, ClaimState.PENDING_NODE_UNPUBLISH));
+    const generation = isUnverified(claim) ? ANY_GENERATION : claim.generation;
+    const released = advanced({ ...claim, generation }, ClaimState.PENDING_NODE_UNPUBLISH);
+    return releaseOf(view, volume, claim, released);
   }
   if (!isLost(view.get('node', claim.nodeId))) return undefined;
   if (controllersOf(view, volume).some(({ driver }) => fencesByDetach(driver))) {
@@ -72,6 +74,7 @@ function releaseOf(
   const users = usersOn(view, volume.id, claim.nodeId);
   if (users.some(({ desiredState }) => !isLost(node) || isWanted(desiredState))) return undefined;
   const canReturn =
+    !isUnverified(claim) &&
     !isLost(node) &&
     node?.spec?.availability === NodeAvailability.ACTIVE &&
     (volume.spec?.availability || 'active') === 'active' &&

@@ -3,7 +3,7 @@ import { removeAction } from '../../../manager/store/tables.ts';
 import { NodeAvailability } from '../../../shared/gen/shoal/v1/objects.ts';
 import { VolumeSnapshot } from '../../../shared/gen/shoal/v1/storage.ts';
 import { VOLUME_WATCHDOG_LABEL } from '../../../shared/labels/names.ts';
-import { type Loops, NODES, World } from './world.ts';
+import { type Backup, type Loops, NODES, World } from './world.ts';
 
 const VOLUMES = {
   disk: { driver: 'disk' },
@@ -27,8 +27,10 @@ export async function runHistory(seed: number, loops?: Loops): Promise<string[]>
   await world.addVolume('brief', { driver: 'disk' });
   await world.run(1);
   await world.change('volume', 'brief', (now) => ({ ...now, pendingDelete: true }));
+  const backups: Backup[] = [];
   for (let event = 0; event < EVENTS && world.violations.length === 0; event++) {
-    await disturb(world);
+    backups.push(world.backup());
+    await disturb(world, backups);
     await world.run(1 + Math.floor(world.random.next() ** 2 * 30));
   }
   if (world.violations.length === 0) await finish(world);
@@ -36,13 +38,25 @@ export async function runHistory(seed: number, loops?: Loops): Promise<string[]>
   return [...new Set(world.violations)];
 }
 
-async function disturb(world: World): Promise<void> {
+async function disturb(world: World, backups: readonly Backup[]): Promise<void> {
   const pick = <T>(items: readonly T[]) =>
     items[Math.floor(world.random.next() * items.length)] as T;
   const [nodeId, name] = [pick(NODES), pick(NAMES)];
   const host = world.host(nodeId);
   await pick<() => unknown>([
     () => world.changeLeader(),
+    () => world.restore(pick(backups)),
+    async () => {
+      await isolate(world, pick([name, 'onewriter']));
+      await world.restore(pick(backups));
+    },
+    async () => {
+      const service = pick([name, 'onewriter']);
+      await isolate(world, service);
+      await scale(world, service, 0);
+      await world.run(2);
+      await scale(world, service, 2);
+    },
     () => world.connect(nodeId, false),
     () => world.connect(nodeId, true),
     () => world.connect(nodeId, true),
@@ -57,11 +71,7 @@ async function disturb(world: World): Promise<void> {
       }
       await world.run(1);
     },
-    () =>
-      world.change('service', name, (now) => {
-        const mode = { $case: 'replicated', value: { replicas: pick([0, 2]) } } as const;
-        return { ...now, spec: now.spec && { ...now.spec, mode } };
-      }),
+    () => scale(world, name, pick([0, 2])),
     () =>
       world.change('volume', 'disk', (now) => ({
         ...now,
@@ -72,6 +82,17 @@ async function disturb(world: World): Promise<void> {
         ],
       })),
   ])();
+}
+
+/** Disconnects a node on which the service runs. */
+async function isolate(world: World, service: string): Promise<void> {
+  const [task] = world.running(service);
+  if (task !== undefined) await world.connect(task.nodeId, false);
+}
+
+function scale(world: World, service: string, replicas: number) {
+  const mode = { $case: 'replicated', value: { replicas } } as const;
+  return world.change('service', service, (now) => ({ ...now, spec: now.spec && { ...now.spec, mode } }));
 }
 
 export function setAvailability(world: World, id: string, availability: NodeAvailability) {

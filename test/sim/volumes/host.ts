@@ -1,5 +1,5 @@
 // A model of a host with its agent, containers, mounts and watchdog.
-import { claimId, usesVolume } from '../../../manager/model/claims.ts';
+import { usesVolume } from '../../../manager/model/claims.ts';
 import { isHeld } from '../../../manager/model/items.ts';
 import { taskStatusAction } from '../../../manager/store/tables.ts';
 import type { VolumeReport } from '../../../shared/gen/shoal/v1/dispatcher.ts';
@@ -16,6 +16,7 @@ export class Host {
   isConnected = true;
   readonly mounts = new Map<string, { generation: number; deadlineMs: number }>();
   readonly containers = new Map<string, Task>();
+  readonly #started = new Set<string>();
   readonly #world: World;
   readonly #id: string;
 
@@ -33,7 +34,7 @@ export class Host {
   async step(): Promise<void> {
     const { store, clock } = this.#world;
     for (const [volumeId, { deadlineMs, generation }] of this.mounts) {
-      const claim = store.get('claim', claimId(volumeId, this.#id));
+      const claim = this.#assignedClaim(volumeId);
       const isFenced =
         claim?.generation !== generation || claim.state === ClaimState.PENDING_CONTROLLER_UNPUBLISH;
       const isExpired = clock.monotonicMs() > deadlineMs + WATCHDOG_DELAY_MS;
@@ -42,7 +43,7 @@ export class Host {
       this.mounts.delete(volumeId);
     }
     if (!this.isConnected) return;
-    for (const { id } of store.byKey('claim', 'node', this.#id)) await this.#serve(id);
+    for (const { volumeId } of store.byKey('claim', 'node', this.#id)) await this.#serve(volumeId);
     for (const id of this.containers.keys()) {
       const desired = store.get('task', id)?.desiredState ?? TaskState.REMOVE;
       if (!isWanted(desired) && !this.#world.fault(0.7)) this.containers.delete(id);
@@ -56,13 +57,17 @@ export class Host {
     await this.#world.writer.write(reports);
   }
 
-  async #serve(id: string): Promise<void> {
+  async #serve(volumeId: string): Promise<void> {
     const { store, clock, loops, driver } = this.#world;
     const sentMs = clock.monotonicMs();
     const { leases } = await loops.renewLeases(this.#world, this.#id, NEVER);
-    const claim = store.get('claim', id);
+    const claim = this.#assignedClaim(volumeId);
     if (claim === undefined) return;
-    const { volumeId, generation, state, leaseMs } = claim;
+    const { generation, state, leaseMs } = claim;
+    const mount = this.mounts.get(volumeId);
+    if (mount && leases.some((lease) => lease.volumeId === volumeId)) {
+      mount.deadlineMs = sentMs + leaseMs;
+    }
     if (state === ClaimState.PENDING_NODE_UNPUBLISH && this.#users(volumeId).length === 0) {
       this.mounts.delete(volumeId);
       await this.#report(claim, { $case: 'unpublished', value: true });
@@ -76,6 +81,11 @@ export class Host {
     if (sizeBytes) await this.#report(claim, { $case: 'expandedBytes', value: sizeBytes });
   }
 
+  #assignedClaim(volumeId: string): VolumeClaim | undefined {
+    const { loops, store } = this.#world;
+    return loops.volumeItem(store, volumeId, this.#id)?.claim;
+  }
+
   #report({ volumeId, generation }: VolumeClaim, result: VolumeReport['result']): Promise<void> {
     const report = { volumeId, generation, result };
     return this.#world.loops.reportVolume(this.#world, this.#id, report, NEVER);
@@ -84,11 +94,14 @@ export class Host {
   /** Returns the task's new state, if it has changed. */
   #run(task: Task): TaskState | undefined {
     if (this.containers.has(task.id)) return undefined;
+    // A restore can revive a task that has ended. The agent then starts it again.
+    const hasExited = this.#started.delete(task.id);
     if (!isWanted(task.desiredState)) return TaskState.SHUTDOWN;
-    if (task.status?.state === TaskState.RUNNING) return TaskState.FAILED;
-    const isMounted = task.volumes?.attachments.every(({ volumeId }) => this.mounts.has(volumeId));
+    if (hasExited) return TaskState.FAILED;
+    const isMounted = task.volumes?.attachments.every(({ volumeId }) => this.mounts.has(volumeId) && this.#assignedClaim(volumeId)?.state === ClaimState.PUBLISHED);
     if (isMounted === false || task.desiredState < TaskState.RUNNING) return undefined;
     this.containers.set(task.id, task);
+    this.#started.add(task.id);
     return TaskState.RUNNING;
   }
 

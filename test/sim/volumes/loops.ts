@@ -5,3 +5,5 @@ export { runScheduler } from '../../../manager/scheduler/runner.ts';
 export { DriverError } from '../../../manager/volumes/controller.ts';
 export { renewLeases, reportVolume } from '../../../manager/volumes/node-calls.ts';
 export { runVolumes } from '../../../manager/volumes/runner.ts';
+export { volumeItem } from '../../../manager/dispatcher/volume-items.ts';
+export { distrustActions } from '../../../manager/volumes/recovery.ts';

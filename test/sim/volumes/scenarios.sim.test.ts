@@ -2,6 +2,7 @@ import test, { type ExecutionContext } from 'ava';
 import { createAction, removeAction, updateAction } from '../../../manager/store/tables.ts';
 import {
   NodeAvailability,
+  Placement,
   Secret,
   type Task,
   type Volume,
@@ -205,3 +206,89 @@ for (const [driver, expected] of [
     t.like(world.store.get('volume', 'data'), expected);
   });
 }
+
+const volumesOf = (world: World, id: string) =>
+  world.running(id).map((task) => task.volumes?.attachments[0]?.volumeId);
+
+for (const [source, names] of [
+  ['group:g', 'a'],
+  ['group:g', 'ab'],
+  ['a', 'ab'],
+] as const) {
+  test(`a service that mounts ${source} cannot take a waiting slot's volume of the group ${names}`, async (t) => {
+    const world = await start(t);
+    for (const name of names) await world.addVolume(name, { driver: 'disk', group: 'g' });
+    await world.addService('db', 'group:g');
+    await world.run(5);
+    await constrain(world, 'db', ['node.hostname==none']);
+    await world.run(10);
+    await world.addService('other', source);
+    await world.run(10);
+    const hasSpare = source === 'group:g' && names === 'ab';
+    t.deepEqual(volumesOf(world, 'other'), hasSpare ? ['b'] : []);
+    if (!hasSpare) t.regex(reasons(world, 'other'), /volume a is reserved for task db\.1/);
+    await constrain(world, 'db', []);
+    await world.run(10);
+    t.deepEqual(volumesOf(world, 'db'), ['a']);
+    await constrain(world, 'db', ['node.hostname==none']);
+    await world.run(10);
+    await world.writer.write([removeAction('service', 'db')]);
+    await world.run(5);
+    t.deepEqual(volumesOf(world, 'other'), hasSpare ? ['b'] : ['a']);
+  });
+}
+
+function constrain(world: World, id: string, constraints: string[]) {
+  return world.change('service', id, (now) => {
+    const placement = Placement.fromPartial({ constraints });
+    const task = now.spec?.task && { ...now.spec.task, placement };
+    return { ...now, specVersion: now.specVersion + 1, spec: now.spec && { ...now.spec, task } };
+  });
+}
+
+test('a removed task on a down node still counts as the writer of a shared volume', async (t) => {
+  const world = await start(t);
+  await world.addVolume('data', { driver: 'nfs', access: { scope: 'multi', sharing: 'onewriter' } });
+  await world.addService('db', 'data');
+  await world.run(5);
+  const [{ nodeId }] = world.running('db') as [Task];
+  await world.connect(nodeId, false);
+  await world.run(5);
+  await world.clock.advance(25 * 3_600_000);
+  await world.run(2);
+  t.deepEqual(world.running('db'), [], 'the task is not orphaned');
+  await world.writer.write([removeAction('service', 'db')]);
+  await world.addService('next', 'data');
+  await world.run(10);
+  t.deepEqual(world.running('next'), [], 'the task is not deleted');
+  await world.connect(nodeId, true);
+  await world.run(10);
+  t.is(world.running('next').length, 1);
+});
+
+test('after a restore, a volume waits for a node that mounted it after the backup', async (t) => {
+  const { world, first } = await withDatabase(t, 'nfs');
+  const backup = world.backup();
+  await setAvailability(world, first.nodeId, NodeAvailability.DRAIN);
+  await world.run(10);
+  const [{ nodeId }] = world.running('db') as [Task];
+  await world.connect(nodeId, false);
+  await world.restore(backup);
+  await world.run(60);
+  t.deepEqual(world.running('db'), []);
+  t.regex(reasons(world, 'db'), new RegExp(`restored.*"shoal volume detach data ${nodeId}"`));
+  await world.connect(nodeId, true);
+  await world.run(10);
+  t.is(world.running('db').length, 1);
+});
+
+test('a restore does not stop the task that still has its volume', async (t) => {
+  const { world, first } = await withDatabase(t, 'disk');
+  await world.restore(world.backup());
+  await world.run(60);
+  t.deepEqual(world.running('db'), [first]);
+  t.is(world.store.count('claim'), 1);
+  await world.forceUpdate('db');
+  await world.run(15);
+  t.like(world.running('db'), [{ specVersion: 2 }]);
+});

@@ -1,5 +1,7 @@
 // Runs the leader's loops against models of a CSI driver and of three hosts, and checks the invariants after each step.
 import { isSingleNode, sharingOf, writesTo } from '../../../manager/model/claims.ts';
+import { Store } from '../../../manager/store/store.ts';
+import { StoreWriter } from '../../../manager/store/writer.ts';
 import { createAction, updateAction } from '../../../manager/store/tables.ts';
 import type { TableName, Tables, Writer } from '../../../manager/store/types.ts';
 import { ShoalError } from '../../../shared/errors.ts';
@@ -15,14 +17,17 @@ import {
   taskSpecFixture,
 } from '../../support/objects.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
-import { type StoreFixture, storeFixture } from '../../support/store.ts';
+import { InMemoryConsensus, type StoreFixture, storeFixture } from '../../support/store.ts';
 import { Driver } from './driver.ts';
 import { Host } from './host.ts';
 import * as production from './loops.ts';
 
 export type Loops = typeof production;
+export type Backup = Readonly<{ index: number; chunks: readonly Uint8Array[] }>;
 export const NODES = ['n0', 'n1', 'n2'] as const;
 const STEP_MS = 1000;
+/** A restore takes longer than a call of the previous leader can be in flight. */
+const RESTORE_MS = 33_000;
 const CAPABILITIES = ['CREATE_DELETE_VOLUME', 'PUBLISH_UNPUBLISH_VOLUME'];
 
 /** Detaching a `disk` volume cuts the node off. A node can write to an `nfs` volume for as long as it is mounted. */
@@ -43,8 +48,8 @@ function nodeWithDrivers(id: string): Node {
 }
 
 export class World {
-  readonly store: StoreFixture['store'];
-  readonly writer: Writer;
+  store: Store;
+  writer: Writer;
   readonly clock: StoreFixture['clock'];
   readonly consensus = { readBarrier: async () => this.store.index };
   readonly random: SeededRandom;
@@ -104,6 +109,29 @@ export class World {
     await settle();
     const runs = [loops.runAllocator, loops.runOrchestrator, loops.runScheduler, loops.runVolumes];
     this.#ended = Promise.all(runs.map((run) => run(deps, signal)));
+  }
+
+  backup(): Backup {
+    return { index: this.store.index, chunks: [...this.store.snapshot()] };
+  }
+
+  /** Replaces the managers' state by an earlier one. The hosts and the driver keep theirs. */
+  async restore({ index, chunks }: Backup): Promise<void> {
+    const { clock, random, driver } = this;
+    await this.stop();
+    await clock.advance(RESTORE_MS);
+    const store = new Store({});
+    store.restore(index, chunks);
+    const consensus = new InMemoryConsensus(store, { commitIndex: index, appliedIndex: index });
+    [this.store, this.writer] = [store, new StoreWriter({ consensus, store, clock, random })];
+    await this.writer.write(this.loops.distrustActions(store, clock.now()));
+    for (const id of NODES) await this.connect(id, this.host(id).isConnected);
+    // The operator deletes the snapshots that were taken after the backup.
+    const known = [...store.all('volume')].flatMap(({ snapshots }) => snapshots);
+    for (const id of driver.snapshots) {
+      if (!known.some((one) => one.id === id && one.createStarted)) driver.snapshots.delete(id);
+    }
+    await this.changeLeader();
   }
 
   async change<K extends TableName>(table: K, id: string, edit: (now: Tables[K]) => Tables[K]) {

@@ -879,11 +879,17 @@ export interface VolumeClaim {
   problem: string;
   /** True once an administrator has confirmed that the node is off, so the node's own unpublish steps are skipped. */
   detachRequested: boolean;
-  /** Distinguishes the claim from earlier claims with the same id, which had lower values. */
+  /**
+   * Distinguishes the claim from earlier claims with the same id, which had lower values. A claim that a restore
+   * has released has the highest value, so that it undoes any mount of the node.
+   */
   generation: number;
   /** If not 0, the node's watchdog stops the volume's users unless the node renews the lease within this time. */
   leaseMs: number;
-  /** Why the node's own unpublish steps were skipped: operator, watchdog or detach. Empty if they were not. */
+  /**
+   * Why the node's own unpublish steps were skipped: operator, watchdog or detach. Empty if they were not.
+   * On a published claim, `restore` means that the claim predates a restore, and only serves its running tasks.
+   */
   fencedBy: string;
   /** The size to which the node has expanded the volume. */
   expandedBytes: number;

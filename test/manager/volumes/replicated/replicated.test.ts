@@ -8,7 +8,7 @@ import {
   overrideActions,
 } from '../../../../manager/volumes/replicated/admission.ts';
 import { proposeReplication } from '../../../../manager/volumes/replicated/proposals.ts';
-import { distrustActions } from '../../../../manager/volumes/replicated/recovery.ts';
+import { distrustActions } from '../../../../manager/volumes/recovery.ts';
 import { REPLACE_AFTER_MS, runReplication } from '../../../../manager/volumes/replicated/runner.ts';
 import {
   Node,
