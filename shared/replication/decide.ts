@@ -4,6 +4,11 @@ import type { Action, FenceAnswer, Resource, Situation } from './types.ts';
 
 /** Returns the next step. The function keeps no state, so shoald can restart between any two steps. */
 export function decide(situation: Situation): Action {
+  const action = nextStep(situation);
+  return checkPeer(situation, action) ?? action;
+}
+
+function nextStep(situation: Situation): Action {
   const { nodeId, record, observed } = situation;
   const { resource } = observed;
   if (!record.copies.includes(nodeId)) return leave(situation);
@@ -38,6 +43,23 @@ export function answerFence({ nodeId, record, observed }: Omit<Situation, 'claim
   if (isWriter(record, nodeId) && hasData) return { ask: 'fence', exitCode: frozen ? 4 : 7 };
   // The kernel does not call the handler again, so the call stays open for an operator's decision.
   return frozen && resource.suspended ? {} : { exitCode: 1 };
+}
+
+/**
+ * Rule 12. A restored record can name a replaced copy. If the two connected, they would agree although the replacement has
+ * newer data. The peer is also stored before the node's own report makes the record unverified.
+ */
+function checkPeer({ nodeId, record, observed }: Situation, next: Action): Action | undefined {
+  const { lastPeer } = observed;
+  const peer = peerOf(record, nodeId);
+  const connects = next.command === 'connect' || next.command === 'connect-discarding';
+  const distrusts = next.ask === 'stale' || next.ask === 'disk-failed';
+  if (!(connects || distrusts) || peer === undefined || peer === lastPeer?.nodeId) return undefined;
+  if (!record.unverified && record.epoch > (lastPeer?.epoch ?? 0)) return { command: 'remember-peer' };
+  if (!connects || lastPeer === undefined) return undefined;
+  return {
+    problem: `the other copy was last on node ${lastPeer.nodeId}, which can have newer data, but the cluster's state names another node. Restore a newer cluster backup, or promote a copy`,
+  };
 }
 
 /** Rule 10. The data is deleted only if the record names this node, never because the node is missing from it. */

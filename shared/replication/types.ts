@@ -29,7 +29,12 @@ export type Observation = Readonly<{
   inUse: boolean;
   /** True if I/O has been frozen for a long time and no fence-peer handler is running, so that nothing will resume it. */
   abandoned: boolean;
+  /** The value that `remember-peer` has last stored. */
+  lastPeer?: LastPeer | undefined;
 }>;
+
+/** The node that held the other copy in the record with this epoch. */
+export type LastPeer = Readonly<{ nodeId: string; epoch: number }>;
 
 /**
  * The input of a node's decisions. Read `record` first and observe the copy afterwards. Never replace a record by one
@@ -68,8 +73,10 @@ export type Command =
   | 'create'
   /** Extends the backing store to `record.sizeBytes`. */
   | 'extend'
-  /** Deletes the backing store, including a partially created one. */
+  /** Deletes the backing store, including a partially created one, and the `LastPeer`. */
   | 'delete'
+  /** Durably stores the record's other copy and epoch as the `LastPeer`. */
+  | 'remember-peer'
   /** Creates the resource and its minor if they are missing, and runs `apply-al` and `attach`. It does not connect. */
   | 'attach'
   /** `drbdsetup detach --force` */
@@ -113,6 +120,8 @@ export type Action = Readonly<{
   report?: Proposal;
   /** Why a claimed volume cannot be used yet. */
   waiting?: string;
+  /** Why the copy needs an operator, even without a claim. It is reported to the managers. */
+  problem?: string;
 }>;
 
 /**

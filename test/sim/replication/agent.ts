@@ -112,7 +112,9 @@ export class Agent {
     }
     if (rest.command && !rest.ask) {
       this.#trace(`${this.#host.id} runs ${rest.command}`);
-      if (rest.command === 'delete' && this.#managers.state.record.copies.includes(this.#host.id)) {
+      const { state, hasForgottenCopies } = this.#managers;
+      const isListed = !hasForgottenCopies && state.record.copies.includes(this.#host.id);
+      if (rest.command === 'delete' && isListed) {
         throw new Error(`${this.#host.id} deletes a copy that is in use`);
       }
       const result = this.#host.run(rest.command, progress.record);

@@ -61,8 +61,11 @@ export class Faults {
     'erased disk': (host) => this.#destroy(host, false),
     'node removal': (host) => this.#destroy(host, true),
     restore: () => this.#restore(),
+    'restore from before a replacement': () => this.#restoreOtherCopies(),
     override: (host) => {
       const { record } = this.#world.managers.state;
+      // The operator would accept a loss, and would not know which hosts to shut down.
+      if (this.#world.managers.hasForgottenCopies) return;
       const others = this.#world.hosts.filter(
         (other) => other !== host && record.copies.includes(other.id),
       );
@@ -121,7 +124,20 @@ export class Faults {
     managers.lost.add(host.id);
   }
 
-  /** Restores an earlier record that names the same copies. See the limits in README.md. */
+  /** Restores a record that names a replaced copy, and lacks one that is now current. */
+  #restoreOtherCopies(): void {
+    const { managers, random } = this.#world;
+    const { current } = managers.state.record;
+    const candidates = managers.log
+      .slice(this.#restorableFrom)
+      .filter(({ record }) => record.formatted && current.some((id) => !record.copies.includes(id)));
+    if (candidates.length === 0) return;
+    managers.restore(random.pick(candidates));
+    managers.hasForgottenCopies = true;
+    this.#restorableFrom = 0;
+  }
+
+  /** Restores an earlier record that names the same copies. */
   #restore(): void {
     const { managers, random } = this.#world;
     const { log, state } = managers;

@@ -1,7 +1,7 @@
 /** A host with its disk, kernel and task, and the commands that the agent runs on it. */
 import type { Replication } from '../../../shared/gen/shoal/v1/replication.ts';
 import { peerOf } from '../../../shared/replication/record.ts';
-import type { Command, Observation } from '../../../shared/replication/types.ts';
+import type { Command, LastPeer, Observation } from '../../../shared/replication/types.ts';
 import { type Disk, Drbd, type Environment, type FenceCall, type Writes } from './drbd.ts';
 
 /** The write that `mkfs` makes. */
@@ -14,6 +14,7 @@ export class Host {
   powered = true;
   disk: Disk | undefined;
   diskFailing = false;
+  lastPeer: LastPeer | undefined;
   drbd: Drbd | undefined;
   mounted = false;
   /** True while the task's process runs. */
@@ -34,6 +35,7 @@ export class Host {
       mounted,
       inUse: writing,
       abandoned,
+      lastPeer: this.lastPeer,
     };
   }
 
@@ -63,6 +65,10 @@ export class Host {
         return true;
       case 'delete':
         this.disk = undefined;
+        this.lastPeer = undefined;
+        return true;
+      case 'remember-peer':
+        this.lastPeer = { nodeId: peerOf(record, this.id) ?? '', epoch: record.epoch };
         return true;
       case 'attach':
         this.drbd ??= new Drbd(this.#outside);

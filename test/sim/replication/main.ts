@@ -34,10 +34,10 @@ async function searchMutants(): Promise<number> {
 }
 
 function runHistories(): number {
-  const total = { failed: 0, writes: 0, failovers: 0, replacements: 0, overridden: 0 };
+  const total = { failed: 0, writes: 0, failovers: 0, replacements: 0, overridden: 0, forgotten: 0 };
   for (let seed = from; seed < from + seeds; seed++) {
     try {
-      const { writes, accepted, overridden } = runHistory(
+      const { writes, accepted, overridden, hasForgottenCopies } = runHistory(
         seed,
         PRODUCTION,
         values.trace ? print : undefined,
@@ -46,6 +46,7 @@ function runHistories(): number {
       total.failovers += Number(accepted.has('take-over'));
       total.replacements += Number(accepted.has('retire'));
       total.overridden += Number(overridden);
+      total.forgotten += Number(hasForgottenCopies);
     } catch (error) {
       total.failed++;
       print(`seed ${seed}: ${messageOf(error)}`);
@@ -57,6 +58,7 @@ function runHistories(): number {
   print(
     `${total.failovers} had a failover, ${total.replacements} replaced a copy, and ${total.overridden} needed an override to recover`,
   );
+  print(`${total.forgotten} restored a record from before a replacement, and were checked for safety only`);
   return total.failed;
 }
 

@@ -20,6 +20,8 @@ export class Managers {
   deleting = false;
   /** True after a restore, which can name another primary than the one that is running. */
   wasRestored = false;
+  /** True after the restore of a record from before a replacement, which does not list every copy. */
+  hasForgottenCopies = false;
   readonly lost = new Set<string>();
   readonly removed = new Set<string>();
   readonly due = new Set<string>();

@@ -75,6 +75,18 @@ export const MUTANTS: readonly Mutant[] = [
     ],
   },
   {
+    name: '3: keeps the secret in a failover',
+    file: 'transitions.ts',
+    seed: 1,
+    edits: [["successor: '', leaving: '', secret: newSecret() };", "successor: '', leaving: '' };"]],
+  },
+  {
+    name: '4: resumes frozen writes before detaching the disk',
+    file: 'decide.ts',
+    seed: 1,
+    edits: [["resource.suspended && resource.disk !== 'Diskless'", 'false']],
+  },
+  {
     name: '4: resumes frozen writes before killing the task',
     file: 'decide.ts',
     seed: 6,
@@ -129,6 +141,12 @@ export const MUTANTS: readonly Mutant[] = [
       ],
       ["resource.peerDisk !== 'UpToDate';", "resource.connection !== 'Connected';"],
     ],
+  },
+  {
+    name: '6: trusts the last current copy after it has failed',
+    file: 'transitions.ts',
+    seed: 1,
+    edits: [['{ ...cancelled, unverified: true }', 'cancelled']],
   },
   {
     name: '6: trusts a restored record',
@@ -191,6 +209,12 @@ export const MUTANTS: readonly Mutant[] = [
     file: 'decide.ts',
     seed: 7,
     edits: [['observed.backingBytes < record.sizeBytes', 'observed.backingBytes < 0']],
+  },
+  {
+    name: '12: connects to a replaced copy after a restore',
+    file: 'decide.ts',
+    seed: 1,
+    edits: [['!connects || lastPeer === undefined', 'true']],
   },
 ];
 

@@ -17,6 +17,8 @@ export type Summary = Readonly<{
   accepted: ReadonlySet<string>;
   /** True if the volume recovered only after an override. */
   overridden: boolean;
+  /** True if a restore forgot a copy. Such a history has to be safe, but does not have to recover. */
+  hasForgottenCopies: boolean;
 }>;
 
 /** Throws if an invariant is violated, or if the volume does not recover. */
@@ -28,9 +30,14 @@ export function runHistory(
   const world = new World(seed, protocol, print ?? (() => undefined));
   const history = new History(world, print);
   history.injectFaults();
-  const overridden = history.recover();
-  history.deleteVolume();
-  return { writes: world.writeCount, accepted: world.managers.accepted, overridden };
+  const { accepted, hasForgottenCopies } = world.managers;
+  let overridden = false;
+  if (hasForgottenCopies) history.runWithoutFaults();
+  else {
+    overridden = history.recover();
+    history.deleteVolume();
+  }
+  return { writes: world.writeCount, accepted, overridden, hasForgottenCopies };
 }
 
 class History {
@@ -65,6 +72,11 @@ class History {
         else this.#step(random.pick(weighted), this.#pickHost());
       }
     }
+  }
+
+  runWithoutFaults(): void {
+    for (const host of this.#world.hosts) this.#faults.heal(host);
+    this.#runUntil(() => false, STEPS_PER_PHASE * 5);
   }
 
   /** Returns whether an operator had to choose a copy. */
@@ -115,10 +127,10 @@ class History {
     if (left) throw new Error(`the deleted volume left a copy on ${left.id}`);
   }
 
-  #runUntil(isDone: () => boolean): boolean {
+  #runUntil(isDone: () => boolean, maxSteps = MAX_RECOVERY_STEPS): boolean {
     const { random, events, hosts } = this.#world;
     const all = Object.values(events);
-    for (let step = 0; step < MAX_RECOVERY_STEPS; step++) {
+    for (let step = 0; step < maxSteps; step++) {
       this.#step(random.pick(all), random.chance(0.5) ? random.pick(hosts) : this.#pickHost());
       if (step % 16 === 0 && isDone()) return true;
     }
