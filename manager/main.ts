@@ -49,12 +49,12 @@ import { runRebalancer } from './rebalancer/runner.ts';
 import { createManagerServices } from './rpc/io/services.ts';
 import { runScheduler } from './scheduler/runner.ts';
 import { followCertificate } from './startup/io/follow-certificate.ts';
+import { beginForcedRecovery, finishForcedRecovery } from './startup/io/forced-recovery.ts';
 import { joinAt } from './startup/io/join.ts';
 import { prepareRaftStart } from './startup/io/raft-start.ts';
 import { Store } from './store/store.ts';
 import { StoreWriter } from './store/writer.ts';
 import { relayedController } from './volumes/io/relayed-controller.ts';
-import { beginForcedRecovery, finishForcedRecovery } from './startup/io/forced-recovery.ts';
 import { runReplication } from './volumes/replicated/runner.ts';
 import { runVolumes } from './volumes/runner.ts';
 

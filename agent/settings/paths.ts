@@ -23,6 +23,7 @@ export function hostPaths(
     containerdRoot: state('containerd'),
     containerState: state('containers'),
     csiState: state('csi'),
+    replicatedState: state('replicated'),
     imageUses: state('image-uses.json'),
     keptContexts: state('build', 'kept-contexts'),
     networkDefinitions: state('networks.json'),

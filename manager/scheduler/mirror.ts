@@ -212,7 +212,11 @@ export class Mirror implements ClusterView {
 }
 
 /** Reports whether a task with cluster volumes was deleted or stopped, which can free its slot's volume of a group. */
-function endsReservation({ action, object, previous }: Extract<Change, { table: 'task' }>): boolean {
+function endsReservation({
+  action,
+  object,
+  previous,
+}: Extract<Change, { table: 'task' }>): boolean {
   if (object.volumes === undefined) return false;
   return action === 'remove' || object.desiredState !== previous?.desiredState;
 }

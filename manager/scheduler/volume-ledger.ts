@@ -163,7 +163,10 @@ export class VolumeLedger {
     if (first !== undefined) return this.#blockedBy(volume, first);
     if (user === undefined) {
       const owner = this.#reservedBy(task, mount, volume);
-      return owner && `volume ${nameOf(volume)} is reserved for task ${slotName(owner)}, which used it last`;
+      return (
+        owner &&
+        `volume ${nameOf(volume)} is reserved for task ${slotName(owner)}, which used it last`
+      );
     }
     const where = `task ${slotName(user)} on ${hostnameOf(this.#view, user.nodeId)}`;
     return isWanted(user.desiredState)

@@ -33,7 +33,8 @@ function continuing(tasks: readonly Task[]): Task[] {
     if (wanted.length > 0) return wanted.filter((task) => !isFinishedJob(task));
     const createdAtMs = ({ meta }: Task) => meta?.createdAtMs ?? 0;
     const newest = slot.reduce((a, b) => (createdAtMs(b) > createdAtMs(a) ? b : a));
-    const isPreempted = newest.stopReason !== undefined && newest.desiredState === TaskState.SHUTDOWN;
+    const isPreempted =
+      newest.stopReason !== undefined && newest.desiredState === TaskState.SHUTDOWN;
     return isPreempted && newest.spec?.restart?.condition !== 'none' ? [newest] : [];
   });
 }

@@ -9,7 +9,8 @@ import { createAction, updateAction } from '../store/tables.ts';
 import type { ReadView } from '../store/types.ts';
 import { recordActions } from './replicated/records.ts';
 
-const UNCONFIRMED = 'the cluster was restored, and the node has not confirmed that the volume is unmounted';
+const UNCONFIRMED =
+  'the cluster was restored, and the node has not confirmed that the volume is unmounted';
 
 /** Returns the writes that mark the volumes as possibly outdated. Commit them before the manager serves any node. */
 export function distrustActions(view: ReadView, nowMs: number): StoreAction[] {
@@ -43,7 +44,13 @@ function distrustClaims(view: ReadView, volume: Volume): StoreAction[] {
     const service = driverOn(node, volume)?.node;
     if (service === undefined || view.get('claim', id) !== undefined) continue;
     if (!isWithin(service.topology, volume.info?.accessible ?? [])) continue;
-    const claim = { id, volumeId: volume.id, nodeId: node.id, driverNodeId: service.nodeId, leaseMs };
+    const claim = {
+      id,
+      volumeId: volume.id,
+      nodeId: node.id,
+      driverNodeId: service.nodeId,
+      leaseMs,
+    };
     actions.push(createAction('claim', VolumeClaim.fromPartial({ ...claim, ...released })));
   }
   return actions;

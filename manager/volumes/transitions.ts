@@ -3,7 +3,14 @@ import { NodeAvailability } from '../../shared/gen/shoal/v1/objects.ts';
 import { ClaimState } from '../../shared/gen/shoal/v1/storage.ts';
 import { isWanted } from '../../shared/model/service/task-state.ts';
 import { fenceDelayMs } from '../../shared/model/volume/lease.ts';
-import { ANY_GENERATION, isLost, isReleased, isReplicated, isUnverified, usersOn } from '../model/claims.ts';
+import {
+  ANY_GENERATION,
+  isLost,
+  isReleased,
+  isReplicated,
+  isUnverified,
+  usersOn,
+} from '../model/claims.ts';
 import { replicatedRefusal } from '../model/replicated-placement.ts';
 import type { ReadView } from '../store/types.ts';
 import { controllersOf, fencesByDetach } from './drivers.ts';

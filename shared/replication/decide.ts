@@ -55,7 +55,8 @@ function checkPeer({ nodeId, record, observed }: Situation, next: Action): Actio
   const connects = next.command === 'connect' || next.command === 'connect-discarding';
   const distrusts = next.ask === 'stale' || next.ask === 'disk-failed';
   if (!(connects || distrusts) || peer === undefined || peer === lastPeer?.nodeId) return undefined;
-  if (!record.unverified && record.epoch > (lastPeer?.epoch ?? 0)) return { command: 'remember-peer' };
+  if (!record.unverified && record.epoch > (lastPeer?.epoch ?? 0))
+    return { command: 'remember-peer' };
   if (!connects || lastPeer === undefined) return undefined;
   return {
     problem: `the other copy was last on node ${lastPeer.nodeId}, which can have newer data, but the cluster's state names another node. Restore a newer cluster backup, or promote a copy`,

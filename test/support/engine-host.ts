@@ -21,13 +21,13 @@ import { EngineServer } from '../../agent/api/engine/io/server.ts';
 import { splitChunk } from '../../agent/api/engine/list-chunk.ts';
 import { engineRoutes } from '../../agent/api/engine/routes/all.ts';
 import type {
+  ClusterVolumePresence,
   ControlClient,
   HostFacts,
   LocalNodeStatus,
   Membership,
   ObjectKind,
   ObjectOf,
-  ClusterVolumePresence,
 } from '../../agent/api/engine/types.ts';
 import type { Reply } from '../../agent/api/http/http.ts';
 import { recommendationRoutes, usageRoutes } from '../../agent/api/recommend/routes.ts';

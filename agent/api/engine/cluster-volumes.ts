@@ -106,7 +106,8 @@ export async function checkLocalVolumes(
   const unchecked = (why: string) => [
     `cannot check whether ${missing.join(', ')} is a cluster volume, so an empty local volume was created: ${why}`,
   ];
-  if (presence === 'none-before') return unchecked('this node has no contact with a cluster leader');
+  if (presence === 'none-before')
+    return unchecked('this node has no contact with a cluster leader');
   let taken: readonly string[];
   try {
     taken = await deps.membership.clusterVolumeNames(missing);

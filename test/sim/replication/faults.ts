@@ -130,7 +130,9 @@ export class Faults {
     const { current } = managers.state.record;
     const candidates = managers.log
       .slice(this.#restorableFrom)
-      .filter(({ record }) => record.formatted && current.some((id) => !record.copies.includes(id)));
+      .filter(
+        ({ record }) => record.formatted && current.some((id) => !record.copies.includes(id)),
+      );
     if (candidates.length === 0) return;
     managers.restore(random.pick(candidates));
     managers.hasForgottenCopies = true;

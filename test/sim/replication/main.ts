@@ -34,7 +34,14 @@ async function searchMutants(): Promise<number> {
 }
 
 function runHistories(): number {
-  const total = { failed: 0, writes: 0, failovers: 0, replacements: 0, overridden: 0, forgotten: 0 };
+  const total = {
+    failed: 0,
+    writes: 0,
+    failovers: 0,
+    replacements: 0,
+    overridden: 0,
+    forgotten: 0,
+  };
   for (let seed = from; seed < from + seeds; seed++) {
     try {
       const { writes, accepted, overridden, hasForgottenCopies } = runHistory(
@@ -58,7 +65,9 @@ function runHistories(): number {
   print(
     `${total.failovers} had a failover, ${total.replacements} replaced a copy, and ${total.overridden} needed an override to recover`,
   );
-  print(`${total.forgotten} restored a record from before a replacement, and were checked for safety only`);
+  print(
+    `${total.forgotten} restored a record from before a replacement, and were checked for safety only`,
+  );
   return total.failed;
 }
 

@@ -78,7 +78,9 @@ export const MUTANTS: readonly Mutant[] = [
     name: '3: keeps the secret in a failover',
     file: 'transitions.ts',
     seed: 1,
-    edits: [["successor: '', leaving: '', secret: newSecret() };", "successor: '', leaving: '' };"]],
+    edits: [
+      ["successor: '', leaving: '', secret: newSecret() };", "successor: '', leaving: '' };"],
+    ],
   },
   {
     name: '4: resumes frozen writes before detaching the disk',

@@ -92,7 +92,10 @@ async function isolate(world: World, service: string): Promise<void> {
 
 function scale(world: World, service: string, replicas: number) {
   const mode = { $case: 'replicated', value: { replicas } } as const;
-  return world.change('service', service, (now) => ({ ...now, spec: now.spec && { ...now.spec, mode } }));
+  return world.change('service', service, (now) => ({
+    ...now,
+    spec: now.spec && { ...now.spec, mode },
+  }));
 }
 
 export function setAvailability(world: World, id: string, availability: NodeAvailability) {

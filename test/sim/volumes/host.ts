@@ -98,7 +98,10 @@ export class Host {
     const hasExited = this.#started.delete(task.id);
     if (!isWanted(task.desiredState)) return TaskState.SHUTDOWN;
     if (hasExited) return TaskState.FAILED;
-    const isMounted = task.volumes?.attachments.every(({ volumeId }) => this.mounts.has(volumeId) && this.#assignedClaim(volumeId)?.state === ClaimState.PUBLISHED);
+    const isMounted = task.volumes?.attachments.every(
+      ({ volumeId }) =>
+        this.mounts.has(volumeId) && this.#assignedClaim(volumeId)?.state === ClaimState.PUBLISHED,
+    );
     if (isMounted === false || task.desiredState < TaskState.RUNNING) return undefined;
     this.containers.set(task.id, task);
     this.#started.add(task.id);

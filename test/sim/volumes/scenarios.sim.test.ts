@@ -248,7 +248,10 @@ function constrain(world: World, id: string, constraints: string[]) {
 
 test('a removed task on a down node still counts as the writer of a shared volume', async (t) => {
   const world = await start(t);
-  await world.addVolume('data', { driver: 'nfs', access: { scope: 'multi', sharing: 'onewriter' } });
+  await world.addVolume('data', {
+    driver: 'nfs',
+    access: { scope: 'multi', sharing: 'onewriter' },
+  });
   await world.addService('db', 'data');
   await world.run(5);
   const [{ nodeId }] = world.running('db') as [Task];

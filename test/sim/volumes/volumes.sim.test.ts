@@ -44,10 +44,25 @@ const MUTANTS = [
     '&& isHeld(task)',
     `&& isHeld(task) && task.desiredState <= ${TaskState.RUNNING}`,
   ],
-  ['a lost writer is forgotten', 'orchestrator/reap.ts', '!holdsVolume(context.cluster, entry.task)', 'true'],
-  ['a restore trusts the list of claims', 'volumes/recovery.ts', 'service === undefined ||', 'true ||'],
+  [
+    'a lost writer is forgotten',
+    'orchestrator/reap.ts',
+    '!holdsVolume(context.cluster, entry.task)',
+    'true',
+  ],
+  [
+    'a restore trusts the list of claims',
+    'volumes/recovery.ts',
+    'service === undefined ||',
+    'true ||',
+  ],
   ['a restored claim is mounted again', 'volumes/recovery.ts', '{ fencedBy: RESTORED }', '{}'],
-  ['a restored claim does not block a writer', 'scheduler/volume-ledger.ts', 'isUnverified(claim) ||', ' '],
+  [
+    'a restored claim does not block a writer',
+    'scheduler/volume-ledger.ts',
+    'isUnverified(claim) ||',
+    ' ',
+  ],
 ] as const;
 
 for (const [name, file, find, replace] of MUTANTS) {

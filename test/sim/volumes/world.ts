@@ -1,9 +1,9 @@
 // Runs the leader's loops against models of a CSI driver and of three hosts, and checks the invariants after each step.
 import { isSingleNode, sharingOf, writesTo } from '../../../manager/model/claims.ts';
 import { Store } from '../../../manager/store/store.ts';
-import { StoreWriter } from '../../../manager/store/writer.ts';
 import { createAction, updateAction } from '../../../manager/store/tables.ts';
 import type { TableName, Tables, Writer } from '../../../manager/store/types.ts';
+import { StoreWriter } from '../../../manager/store/writer.ts';
 import { ShoalError } from '../../../shared/errors.ts';
 import { Node, NodeState, type Task, Volume } from '../../../shared/gen/shoal/v1/objects.ts';
 import { VolumeSpec } from '../../../shared/gen/shoal/v1/storage.ts';

@@ -55,6 +55,7 @@ export type HostParts = Readonly<{
     | 'drbdHandler'
     | 'drbdHelper'
     | 'replicatedRun'
+    | 'replicatedState'
   >;
   runtime: ContainerdRuntime;
   detachedCommand: ProxyLauncherOptions['place'];

@@ -198,7 +198,7 @@ export class Copy {
     const key = [action.ask, action.command, action.report].filter(Boolean).join(', ');
     if (key !== '') return this.#start(key, (signal) => this.#perform(action, situation, signal));
     this.#previous = undefined;
-    this.#setError(state.storeProblem ?? '');
+    this.#setError(state.storeProblem ?? action.problem ?? '');
     const isChanging = state.resource?.suspended || state.kernel?.resyncBytes !== undefined;
     const isReleasing = state.mounted && !claimed;
     return isReleasing ? RETRY.firstMs * 4 : isChanging ? BUSY_MS : IDLE_MS;

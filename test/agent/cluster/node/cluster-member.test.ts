@@ -6,6 +6,7 @@ import {
 } from '../../../../agent/cluster/node/cluster-member.ts';
 import { ManagerDirectory } from '../../../../agent/cluster/session/managers.ts';
 import { ShoalError } from '../../../../shared/errors.ts';
+import { SessionUpdate } from '../../../../shared/gen/shoal/v1/dispatcher.ts';
 import { systemClock, systemRandom } from '../../../../shared/io/system.ts';
 import { silentLog } from '../../../../shared/log.ts';
 import { IdentityHolder } from '../../../../shared/pki/identity.ts';
@@ -102,7 +103,7 @@ function sideOf(written: Role, certificate: Role) {
       close: async () => undefined,
     },
     signals: { refresh: () => undefined, close: async () => undefined },
-    certificates: partialFake({ run: async () => undefined }),
+    certificates: partialFake({ run: async () => undefined, update: () => undefined }),
     remember: async ({ role }: { role: Role }) => {
       done.push(`remember ${role}`);
     },
@@ -151,4 +152,24 @@ test('running tasks are adopted with the saved data path port', async (t) => {
   await member.start();
   t.is(tasks.portAtAdoption, 4790);
   await member.close();
+});
+
+test('only a manager that reports it proves that there are no cluster volumes', (t) => {
+  const { member } = sideOf('worker', 'worker');
+  const handler = ClusterMember.handler(() => member);
+  const after = (hasClusterVolumes: boolean | undefined) => {
+    handler.update(SessionUpdate.fromPartial({ hasClusterVolumes }));
+    return member.clusterVolumePresence();
+  };
+  t.is(member.clusterVolumePresence(), 'possible');
+  handler.connected(true);
+  t.deepEqual([false, true, false, undefined, false].map(after), [
+    'none',
+    'possible',
+    'none',
+    'possible',
+    'none',
+  ]);
+  handler.connected(false);
+  t.is(member.clusterVolumePresence(), 'none-before');
 });

@@ -2,13 +2,13 @@ import test, { type ExecutionContext } from 'ava';
 import { claimId } from '../../../../manager/model/claims.ts';
 import { replicatedRefusal } from '../../../../manager/model/replicated-placement.ts';
 import { createAction, removeAction, updateAction } from '../../../../manager/store/tables.ts';
+import { distrustActions } from '../../../../manager/volumes/recovery.ts';
 import {
   checkGrowth,
   newReplication,
   overrideActions,
 } from '../../../../manager/volumes/replicated/admission.ts';
 import { proposeReplication } from '../../../../manager/volumes/replicated/proposals.ts';
-import { distrustActions } from '../../../../manager/volumes/recovery.ts';
 import { REPLACE_AFTER_MS, runReplication } from '../../../../manager/volumes/replicated/runner.ts';
 import {
   Node,

@@ -1,6 +1,7 @@
 import { mkdirSync, rmSync } from 'node:fs';
 import { messageOf, ShoalError } from '../../../../../shared/errors.ts';
 import type { Replication } from '../../../../../shared/gen/shoal/v1/replication.ts';
+import { peerOf } from '../../../../../shared/replication/record.ts';
 import type { Command } from '../../../../../shared/replication/types.ts';
 import { type Connection, type KernelState, stateOf } from '../kernel-state.ts';
 import { drbdAddress, linkOf } from '../link.ts';
@@ -16,6 +17,7 @@ import {
   sizeOption,
 } from './drbd.ts';
 import { FileSystem } from './file-system.ts';
+import type { PeerFile } from './peer-file.ts';
 import { createTunnel, drbdSecret, removeTunnel } from './tunnel.ts';
 
 type LinuxCopyDeps = Readonly<{
@@ -24,6 +26,7 @@ type LinuxCopyDeps = Readonly<{
   /** The copy's directory in the run directory. It exists while the kernel may have the resource. */
   directory: string;
   helper: string;
+  peerFile: PeerFile;
   /** Undefined if the host has no backing store. */
   store: BackingStore | undefined;
   /** Loads the kernel module and installs the fence-peer handler, unless that has been done. */
@@ -56,6 +59,7 @@ export class LinuxCopy implements CopyDevice {
       (backingBytes) => ({ backingBytes, storeProblem: undefined }),
       (error) => ({ backingBytes: 0, storeProblem: messageOf(error) }),
     );
+    const lastPeer = await this.#deps.peerFile.read();
     const fields = (await readResources()).get(this.#name);
     const kernel = fields && stateOf(fields);
     if (kernel === 'changing') return kernel;
@@ -65,6 +69,7 @@ export class LinuxCopy implements CopyDevice {
     const secret = this.#connection?.secret === drbdSecret(record) ? record.secret : '';
     return {
       ...backing,
+      lastPeer,
       kernel,
       resource: kernel && { ...kernel, secret },
       mounted: this.#fileSystem.isMounted,
@@ -77,6 +82,7 @@ export class LinuxCopy implements CopyDevice {
   }
 
   execute(command: Command, record: Replication): Promise<void> {
+    const { nodeId, peerFile } = this.#deps;
     const fileSystem = this.#fileSystem;
     const sizeBytes = deviceBytes(record.sizeBytes);
     const commands: Record<Command, () => Promise<void>> = {
@@ -87,7 +93,9 @@ export class LinuxCopy implements CopyDevice {
           await store.commit(sizeBytes);
         }),
       extend: () => this.#changeStore(async (store) => store.extend(await this.#size(), sizeBytes)),
-      delete: () => this.#changeStore((store) => store.remove()),
+      delete: () => this.#changeStore((store) => store.remove()).then(() => peerFile.remove()),
+      'remember-peer': () =>
+        peerFile.write({ nodeId: peerOf(record, nodeId) ?? '', epoch: record.epoch }),
       attach: () => this.#attach(record),
       detach: () => drbdsetup('detach', this.#minor(), '--force'),
       down: () => this.#down(),

@@ -9,6 +9,7 @@ import { DrbdKernel } from './kernel.ts';
 import { LinuxCopy } from './linux-copy.ts';
 import { freeInGroup, LvmStore } from './lvm-store.ts';
 import { managerCalls } from './managers.ts';
+import { PeerFile } from './peer-file.ts';
 import type { ReplicationDeps } from './replication-deps.ts';
 
 export function openCopies(deps: ReplicationDeps, onChange: () => void, onAllocation: () => void) {
@@ -34,6 +35,7 @@ export function openCopies(deps: ReplicationDeps, onChange: () => void, onAlloca
         volumeId,
         directory: join(paths.replicatedRun, volumeId),
         helper: paths.drbdHelper,
+        peerFile: new PeerFile(join(paths.replicatedState, `${volumeId}.json`)),
         store: storeOf(settings, volumeId),
         prepareKernel: () => kernel.prepare(),
         onAllocation,

@@ -14,6 +14,7 @@ export type ReplicationPaths = Readonly<{
   /** A symbolic link to the binary, which the kernel runs. The binary connects to this path with `.sock` appended. */
   drbdHandler: string;
   replicatedRun: string;
+  replicatedState: string;
 }>;
 
 /** Returns why this host cannot hold copies, or an empty string. */
