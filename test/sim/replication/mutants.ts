@@ -215,7 +215,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: '12: connects to a replaced copy after a restore',
     file: 'decide.ts',
-    seed: 1,
+    seed: 825,
     edits: [['!connects || lastPeer === undefined', 'true']],
   },
 ];

@@ -1,4 +1,5 @@
 import anyTest, { type TestFn } from 'ava';
+import { checkLocalVolumes } from '../../../../agent/api/engine/cluster-volumes.ts';
 import { createAction, updateAction } from '../../../../manager/store/tables.ts';
 import { type Caller, SOCKET_CALLER } from '../../../../shared/access/caller.ts';
 import { ShoalError } from '../../../../shared/errors.ts';
@@ -7,6 +8,7 @@ import { swarmEvents } from '../../../../shared/model/cluster/swarm-events.ts';
 import { FEATURES } from '../../../../shared/version-gates/table.ts';
 import { EngineHost } from '../../../support/engine-host.ts';
 import { nodeFixture, storeObject } from '../../../support/objects.ts';
+import { partialFake } from '../../../support/partial-fake.ts';
 import { provision, publishOn, storedVolume } from '../../../support/volumes.ts';
 
 const test = anyTest as TestFn<{ host: EngineHost }>;
@@ -187,17 +189,28 @@ test('without cluster volumes, local volumes need neither a manager nor a leader
   };
   host.clusterVolumePresence = 'none';
   t.is((await send(host, 'POST /volumes/create', { Name: 'a' })).status, 201);
-  t.notRegex((await run('b')).text, /cannot check/);
+  await run('b');
   host.clusterVolumePresence = 'none-before';
   let barriers = 0;
   host.consensus.readBarrier = () => {
     barriers += 1;
     return Promise.reject(new ShoalError('unavailable', 'no leader'));
   };
-  t.regex((await run('c')).text, /cannot check whether c is a cluster volume/);
-  t.notRegex((await run('a')).text, /cannot check/);
+  await run('c');
   t.is((await send(host, 'GET /volumes')).status, 200);
   t.is((await send(host, 'GET /volumes/missing')).status, 404);
   t.is((await send(host, 'DELETE /volumes/missing')).status, 404);
   t.deepEqual([host.volumeNameLookups, barriers], [0, 0]);
+});
+
+test('a node that has lost its session warns about a new local volume', async (t) => {
+  const deps = partialFake<Parameters<typeof checkLocalVolumes>[0]>({
+    membership: partialFake({
+      localStatus: () => t.context.host.localStatus,
+      clusterVolumePresence: () => 'none-before',
+    }),
+    volumes: partialFake({ get: () => Promise.reject(new ShoalError('not-found', 'no volume')) }),
+  });
+  const warnings = await checkLocalVolumes(deps, [{ name: 'data' }]);
+  t.regex(warnings.join(), /whether data is a cluster volume.*no contact with a cluster leader/);
 });

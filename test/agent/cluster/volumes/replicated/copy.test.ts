@@ -44,6 +44,7 @@ function setUp(record = RECORD) {
     searches: 0,
     onObserve: (): void => undefined,
     isUp: true,
+    lastPeer: { nodeId: 'b', epoch: 1 },
     storeProblem: undefined as string | undefined,
   };
   const managers = { record, isReachable: true, errors: [] as string[] };
