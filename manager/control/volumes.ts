@@ -58,7 +58,7 @@ export async function updateVolume(
   if (!sameValue(given, { ...stored.spec, labels, availability })) {
     throw invalid('only the labels and the availability of a volume can be updated');
   }
-  checkVolumeSpec(given);
+  checkVolumeSpec(given, stored.spec);
   await writeVolume(deps, { ...stored, spec: given }, signal);
   return stored.id;
 }

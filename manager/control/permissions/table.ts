@@ -60,6 +60,7 @@ import {
   UPDATE_DEADLINE_LABEL,
   VERSION_LABEL,
   VERSION_OF_LABEL,
+  VOLUME_BACKUP_LABEL,
   VOLUME_WATCHDOG_LABEL,
 } from '../../../shared/labels/names.ts';
 import { specInLabels } from '../../../shared/model/autoscale/labels.ts';
@@ -454,7 +455,11 @@ export const CONFIG: Table<ConfigSpec, ConfigSpec> = {
 
 export const VOLUME: Table<VolumeSpec, VolumeSpec> = {
   name: (name, context) => [...objectName(name, context), ...volumeName(name, context)],
-  labels: labels<VolumeSpec>({ [STACK_LABEL]: stack, [VOLUME_WATCHDOG_LABEL]: own }),
+  labels: labels<VolumeSpec>({
+    [STACK_LABEL]: stack,
+    [VOLUME_BACKUP_LABEL]: own,
+    [VOLUME_WATCHDOG_LABEL]: own,
+  }),
   // Only administrators deploy CSI drivers.
   driver: own,
   // The parameters of a CSI driver can select any server, share or existing disk.

@@ -1,6 +1,7 @@
+import { labeledConsistency } from '../../../shared/backups/volume-selection.ts';
 import { parseSize } from '../../../shared/docker/size.ts';
 import type { VolumeAccessMode, VolumeSpec } from '../../../shared/gen/shoal/v1/storage.ts';
-import { VOLUME_WATCHDOG_LABEL } from '../../../shared/labels/names.ts';
+import { VOLUME_BACKUP_LABEL, VOLUME_WATCHDOG_LABEL } from '../../../shared/labels/names.ts';
 import { checkLabels } from '../../../shared/model/labels.ts';
 import { REPLICATED_DRIVER } from '../../../shared/model/volume/cluster-mounts.ts';
 import { leaseError } from '../../../shared/model/volume/lease.ts';
@@ -36,8 +37,8 @@ export function completeVolumeSpec(spec: VolumeSpec): VolumeSpec {
   };
 }
 
-/** Validates a spec that `completeVolumeSpec` has returned. */
-export function checkVolumeSpec(spec: VolumeSpec): void {
+/** Validates a spec that `completeVolumeSpec` has returned. For an update, `stored` is the current spec. */
+export function checkVolumeSpec(spec: VolumeSpec, stored?: VolumeSpec): void {
   const { name, group, driver, access } = spec;
   if (name === '') throw invalid('a cluster volume requires a name');
   checkName('volume', name);
@@ -45,6 +46,10 @@ export function checkVolumeSpec(spec: VolumeSpec): void {
   checkLabels('labels', spec.labels);
   const error = leaseError(spec.labels);
   if (error !== undefined) throw invalid(error);
+  // An earlier version stored this label without validation, so an unchanged value is accepted.
+  if (spec.labels[VOLUME_BACKUP_LABEL] !== stored?.labels[VOLUME_BACKUP_LABEL]) {
+    labeledConsistency(spec.labels);
+  }
   if (driver === '' || driver === 'local') {
     throw invalid(
       `the local driver cannot create cluster volumes: use the driver ${REPLICATED_DRIVER} or a CSI driver`,
@@ -105,7 +110,6 @@ function checkReplicated(spec: VolumeSpec, access: VolumeAccessMode | undefined)
     [!['', 'ext4'].includes(access?.fsType ?? ''), 'always has the file system ext4'],
     [access?.mountFlags.length, 'does not support mount flags'],
     [spec.secrets.length, 'does not use secrets'],
-    [spec.requisite.length + spec.preferred.length, 'does not support topology requirements'],
     [VOLUME_WATCHDOG_LABEL in spec.labels, `is fenced by DRBD: remove ${VOLUME_WATCHDOG_LABEL}`],
     [spec.source, 'cannot be created from a snapshot'],
   ];

@@ -1,7 +1,7 @@
 import test from 'ava';
 import { AuditLog } from '../../../manager/audit/audit-log.ts';
 import { AuthorizedControl } from '../../../manager/control/authorized-control.ts';
-import { createAction, removeAction } from '../../../manager/store/tables.ts';
+import { createAction, removeAction, updateAction } from '../../../manager/store/tables.ts';
 import { type Caller, SOCKET_CALLER } from '../../../shared/access/caller.ts';
 import {
   GetRequest,
@@ -89,6 +89,7 @@ test('an invalid volume is rejected with its reason, and nothing is stored', asy
     [{ secrets: [{ key: 'k', secret: 'none' }] }, /secret not found: none/],
     [{ secrets: [{ key: 'k' }, { key: 'k' }] }, /more than once/],
     [{ labels: { 'shoal.volume.watchdog': '1s' } }, /10s to 1h/],
+    [{ labels: { 'shoal.backup': 'true' } }, /pause, live or off/],
     [{ driver: 'replicated', requiredBytes: 0 }, /requires a size/],
     [{ ...REPLICATED, driverOptions: { size: 'big' } }, /invalid volume size/],
     [{ ...REPLICATED, requiredBytes: 5 }, /differ/],
@@ -103,6 +104,37 @@ test('an invalid volume is rejected with its reason, and nothing is stored', asy
     await t.throwsAsync(the.create(volume('data', spec)), { code: 'invalid-argument', message });
   }
   t.is(the.store.count('volume'), 0);
+});
+
+test('the required topology of a replicated volume reaches its placement', async (t) => {
+  const the = await setUp();
+  const spec = { ...REPLICATED, requisite: [{ segments: { zone: 'a' } }] };
+  await t.throwsAsync(the.create(volume('data', spec)), { message: /needs two nodes/ });
+});
+
+test('an invalid backup label that is already stored does not block an update', async (t) => {
+  const the = await setUp();
+  await the.create(volume('data'));
+  const created = storedVolume(the, 'data');
+  const spec = { ...created.spec, labels: { 'shoal.backup': 'true' } };
+  await the.writer.write([updateAction('volume', Volume.fromPartial({ ...created, spec }))]);
+  const update = (change: object) =>
+    the.control.update(
+      UpdateRequest.fromPartial({
+        id: 'data',
+        version: storedVolume(the, 'data').meta?.version ?? 0,
+        object: storeObject('volume', { spec: { ...spec, ...change } }),
+      }),
+    );
+  await t.notThrowsAsync(update({ availability: 'drain' }));
+  await t.throwsAsync(update({ labels: { 'shoal.backup': 'yes' } }), { message: /live or off/ });
+});
+
+test('a team can include its volume in the backups', async (t) => {
+  const the = await setUp();
+  const labels = { 'shoal.backup': 'pause', 'shoal.volume.watchdog': '30s' };
+  await the.by(shop).create({ object: volume('shop_data', { labels }) });
+  t.deepEqual(storedVolume(the, 'shop_data').spec?.labels, labels);
 });
 
 test('a volume keeps its secrets by id, and they cannot be removed', async (t) => {
