@@ -41,11 +41,20 @@ function parsed(input: string, file: string, directory: string): YamlEvents {
     const index = error.mark?.line ?? 0;
     throw errorAt(
       { file, line: index + 1, directory },
-      /^ *\t/.test(input.split('\n')[index] ?? '')
-        ? 'tabs are not allowed in indentation: use spaces'
-        : `not valid YAML: ${error.reason}`,
+      syntaxProblem(input.split('\n'), index, error.reason),
     );
   }
+}
+
+/** Describes a syntax error in the line at `index`, and names the causes that are typical of pasted text. */
+function syntaxProblem(lines: readonly string[], index: number, reason: string): string {
+  const line = lines[index] ?? '';
+  if (/^ *\t/.test(line)) return 'tabs are not allowed in indentation: use spaces';
+  if (line.startsWith('```')) return 'this line is a Markdown code fence: remove it';
+  // The parser reads a no-break space as text, so it often fails only in a later line.
+  const pasted = lines.slice(0, index + 1).findLastIndex((each) => /(^ *|[:-])\u00a0/.test(each));
+  const hint = `. Line ${pasted + 1} has a no-break space (U+00A0): replace it with a space`;
+  return `not valid YAML: ${reason}${pasted < 0 ? '' : hint}`;
 }
 
 class Builder {

@@ -32,6 +32,8 @@ test('a YAML list can close on a later line, at the indentation of its key', (t)
 for (const [text, message] of [
   ['a: 1\nb: 2\na: 3', 'a.yaml:3: duplicate key "a": first defined on line 1'],
   ['a:\n\tb: 1', 'a.yaml:2: tabs are not allowed in indentation: use spaces'],
+  ['```yaml\na: 1\n```', /^a.yaml:1: this line is a Markdown code fence/],
+  ['a:\n  b:\u00a0x:1\n  c:\n    d: 1', /^a.yaml:3: not valid YAML: .*Line 2 has a no-break space/],
   ['a: *x', 'a.yaml:1: *x has no anchor &x above it'],
   ['a: 1\n---\nb: 1', /^a.yaml:3: a compose file must contain a single YAML document/],
   ['a: [1', /^a.yaml:1: not valid YAML: /],
