@@ -530,6 +530,10 @@ paths:
               schema:
                 type: object
                 properties:
+                  Now:
+                    description: The daemon's time.
+                    type: string
+                    format: date-time
                   Routes:
                     type: array
                     items:
@@ -554,6 +558,7 @@ paths:
                         - Hostname
                         - Message
                 required:
+                  - Now
                   - Routes
                   - Proxies
                   - ProxyProblems

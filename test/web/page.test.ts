@@ -285,6 +285,8 @@ test.serial('the task table and the dialogs never download all tasks', async (t)
 
 test.serial('the routes page shows traffic and problems, and opens the service', async (t) => {
   const { host, engine, page, complaints } = t.context;
+  // The remaining lifetime of a certificate must not depend on the browser's clock.
+  await page.evaluate('globalThis.realNow = Date.now; Date.now = () => realNow() + 1e10; 0');
   await page.getByRole('link', { name: 'Routes' }).click();
   await page.getByText('No routes.').waitFor();
   const { ID: serviceId } = await engine.post<{ ID: string }>('/services/create', {
@@ -321,6 +323,7 @@ test.serial('the routes page shows traffic and problems, and opens the service',
     .getByText(`certificate of api.test: ${MARKUP}`)
     .waitFor();
   await page.getByRole('alert').getByText('Proxy on h2: the proxy has not').waitFor();
+  await page.evaluate('Date.now = realNow; 0');
   await shop.click();
   await opened(page, 'Service routed').waitFor();
   await page.keyboard.press('Escape');

@@ -17,8 +17,9 @@ const HEADINGS = ['', 'Route', 'Ready', 'Certificate', 'Requests/s', 'Errors', '
 export function HttpRoutes({ shared }: Readonly<{ shared: ViewContext }>) {
   const { query, navigate } = shared;
   const { listed, problem } = useRoutes();
-  const rows = httpRouteRows(listed?.Routes ?? [], Date.now()).filter(
-    ({ addresses, serviceName }) => matches(query, addresses, serviceName),
+  const nowMs = Date.parse(listed?.Now ?? '');
+  const rows = httpRouteRows(listed?.Routes ?? [], nowMs).filter(({ addresses, serviceName }) =>
+    matches(query, addresses, serviceName),
   );
   const problems = [...(problem === '' ? [] : [problem]), ...(listed ? proxyProblems(listed) : [])];
   const proxies = listed?.Proxies ?? 0;
@@ -64,7 +65,9 @@ function useRoutes() {
     const stop = new AbortController();
     const round = async () => {
       try {
-        setListed(await get<RoutesJson>('routes', stop.signal));
+        const routes = await get<RoutesJson>('routes', stop.signal);
+        // Only for an older daemon does the browser's clock replace the daemon's.
+        setListed({ Now: new Date().toISOString(), ...routes });
         setProblem('');
       } catch (error) {
         if (!stop.signal.aborted) setProblem(messageOf(error));

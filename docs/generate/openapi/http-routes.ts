@@ -58,6 +58,7 @@ export const HTTP_ROUTES: Section = {
       responses: returns(
         "The routes and proxy problems in the caller's scope.",
         object({
+          Now: time("The daemon's time."),
           Routes: array(ref('Route')),
           Proxies: integer('Number of nodes that should run a proxy.'),
           ProxyProblems: array(object({ NodeID: string(), Hostname: string(), Message: string() })),

@@ -1,5 +1,7 @@
 /** The response of `GET /routes`, which Docker does not have. */
 export type RoutesJson = Readonly<{
+  /** The daemon's time, for the remaining lifetime of the certificates. Older daemons omit it. */
+  Now?: string;
   Routes: readonly RouteJson[];
   /** Number of nodes that should run a proxy. */
   Proxies: number;

@@ -12,8 +12,12 @@ import type {
   RouteTraffic,
 } from '../../../../shared/gen/shoal/v1/route_status.ts';
 
-export function routesJson({ routes, proxies, problems }: ListRoutesResponse): RoutesJson {
+export function routesJson(
+  { routes, proxies, problems }: ListRoutesResponse,
+  nowMs: number,
+): RoutesJson {
   return {
+    Now: new Date(nowMs).toISOString(),
     Routes: routes.map(routeJson),
     Proxies: proxies,
     ProxyProblems: problems.map(({ nodeId, hostname, message }) => ({

@@ -4,7 +4,7 @@ import type { EngineDeps } from '../deps.ts';
 import { anyOf, parseFilters } from '../filters.ts';
 import { routesJson } from '../json/http-routes.ts';
 
-type Deps = Pick<EngineDeps, 'access'>;
+type Deps = Pick<EngineDeps, 'access' | 'clock'>;
 
 /** Lists the HTTP routes of services. Docker has no such endpoint. */
 export function httpRouteRoutes(deps: Deps): Route[] {
@@ -21,7 +21,7 @@ async function list(deps: Deps, call: Call): Promise<Reply> {
         hosts.some(({ host }) => serves(host, value.toLowerCase())),
       ),
   );
-  return json(routesJson({ ...listed, routes }));
+  return json(routesJson({ ...listed, routes }, deps.clock.now()));
 }
 
 /** Reports whether a route's host name, which can be a wildcard, matches `name`. */
