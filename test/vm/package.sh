@@ -17,7 +17,7 @@ routed_through_restart() {
 # The VM has no package mirror, so this rebuilds haproxy.deb from the installed files before it purges them.
 uninstall_haproxy() {
   mkdir -p haproxy/DEBIAN
-  dpkg -L haproxy | tar --no-recursion --ignore-failed-read -cf - -T - 2>/dev/null | tar -C haproxy -xf -
+  dpkg -L haproxy | tar --no-recursion --dereference --ignore-failed-read -cf - -T - 2>/dev/null | tar -C haproxy -xf -
   dpkg -s haproxy | sed '/^Status:/d; /^Conffiles:/d; /^ \/etc/d' >haproxy/DEBIAN/control
   for file in /var/lib/dpkg/info/haproxy.{conffiles,p*}; do cp "$file" "haproxy/DEBIAN/${file##*.}"; done
   dpkg-deb -Znone --build haproxy haproxy.deb && dpkg --purge haproxy
