@@ -44,8 +44,6 @@ export class LinuxCopy implements CopyDevice {
   #backingBytes: Promise<number> | undefined;
   #connection: Connection | undefined;
   #kernel: KernelState | undefined;
-  /** The tunnel of the last connection. It is idle, and can be used again, if `disconnect` closed that connection. */
-  #tunnel: { settings: string; isIdle: boolean } | undefined;
 
   constructor(deps: LinuxCopyDeps) {
     this.#deps = deps;
@@ -183,13 +181,7 @@ export class LinuxCopy implements CopyDevice {
   async #connect(record: Replication, discard: boolean): Promise<void> {
     const { nodeId } = this.#deps;
     const link = linkOf(record, nodeId);
-    const tunnel = JSON.stringify([record.secret, record.port, link]);
-    const previous = this.#tunnel;
-    this.#tunnel = undefined;
-    // After a take-over, rebuilding the tunnel would compete with the start of the task.
-    const canReuse = previous?.isIdle === true && previous.settings === tunnel;
-    if (record.encrypted && !canReuse) await createTunnel(record, nodeId, link);
-    this.#tunnel = { settings: tunnel, isIdle: false };
+    if (record.encrypted) await createTunnel(record, nodeId, link);
     const connection = {
       local: drbdAddress(link.localAddress, record.port),
       remote: drbdAddress(link.remoteAddress, record.port),
@@ -205,14 +197,12 @@ export class LinuxCopy implements CopyDevice {
     this.#connection = undefined;
     if (connection !== undefined)
       await drbdsetup('disconnect', connection.local, connection.remote, '--force');
-    if (this.#tunnel !== undefined) this.#tunnel.isIdle = true;
   }
 
   async #down(): Promise<void> {
     const minor = this.#kernel?.minor;
     this.#fileSystem.removeMountpoint();
     this.#connection = undefined;
-    this.#tunnel = undefined;
     await drbdsetup('down', this.#name);
     if (minor !== undefined) await removeTunnel(minor);
   }
