@@ -29,14 +29,14 @@ export async function beginForcedRecovery({ stateDir, mode }: Start): Promise<vo
 /** Marks the volumes as possibly outdated after a forced start, because this manager's log can lack committed changes. */
 export async function finishForcedRecovery(
   { store, writer, consensus, clock }: Deps,
-  { stateDir }: Start,
+  { stateDir, mode }: Start,
   signal: AbortSignal,
 ): Promise<void> {
   const marker = join(stateDir, MARKER);
   if (!existsSync(marker)) return;
   await consensus.readBarrier(AbortSignal.any([signal, AbortSignal.timeout(BARRIER_TIMEOUT_MS)]));
-  // Other members remain only if the forced start failed before it changed anything.
-  if (consensus.status().members.length <= 1) {
+  // After a crash, other members remain only if the forced start had not changed anything yet.
+  if (mode.kind === 'force-new' || consensus.status().members.length <= 1) {
     const units = distrustActions(store, clock.now()).map((action) => [action]);
     for (const actions of batchUnits(units)) await writer.write(actions, signal);
   }

@@ -12,15 +12,15 @@ export type Mutant = Readonly<{
   file: string;
   /** A seed that detects the bug. The test starts its search there. */
   seed: number;
-  /** Pairs of a string that occurs exactly once in the file, and its replacement. */
-  edits: readonly (readonly [string, string])[];
+  /** A string that occurs exactly once in the file, its replacement, and the file if it is another one. */
+  edits: readonly (readonly [find: string, replace: string, file?: string])[];
 }>;
 
 export const MUTANTS: readonly Mutant[] = [
   {
     name: '1: promotes without asking',
     file: 'decide.ts',
-    seed: 6842,
+    seed: 1652,
     edits: [
       [
         "{ ask: 'confirm', command: 'promote' };\n  return observed",
@@ -31,13 +31,13 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: '1: ignores the epoch',
     file: 'transitions.ts',
-    seed: 974,
+    seed: 16,
     edits: [['if (epoch !== record.epoch)', 'if (epoch > record.epoch)']],
   },
   {
     name: '2: resumes writes without a commit',
     file: 'decide.ts',
-    seed: 6,
+    seed: 4,
     edits: [["{ ask: 'fence', exitCode:", '{ exitCode:']],
   },
   {
@@ -49,7 +49,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: '2: lets a deposed primary continue',
     file: 'decide.ts',
-    seed: 10,
+    seed: 130,
     edits: [
       [
         'resource === undefined) return { exitCode: 1 }',
@@ -60,13 +60,13 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: '3: takes over without closing the link',
     file: 'decide.ts',
-    seed: 47,
+    seed: 102,
     edits: [["closed ? { ask: 'take-over' } : { command: 'disconnect' }", "{ ask: 'take-over' }"]],
   },
   {
     name: "3: fails over without the successor's proposal",
     file: 'plan.ts',
-    seed: 11,
+    seed: 8,
     edits: [
       [
         'return successor === record.successor ? undefined : { successor };',
@@ -75,9 +75,19 @@ export const MUTANTS: readonly Mutant[] = [
     ],
   },
   {
+    name: '3: fails over to a copy that is not current',
+    file: 'transitions.ts',
+    seed: 125,
+    edits: [
+      ['record.successor !== nodeId || !isTrusted(record, nodeId)', 'false'],
+      ['needed && isTrusted(record, peer)', 'needed', 'plan.ts'],
+      ['!isTrusted(record, nodeId) || resource.disk', 'resource.disk', 'decide.ts'],
+    ],
+  },
+  {
     name: '3: keeps the secret in a failover',
     file: 'transitions.ts',
-    seed: 1,
+    seed: 11,
     edits: [
       ["successor: '', leaving: '', secret: newSecret() };", "successor: '', leaving: '' };"],
     ],
@@ -85,25 +95,34 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: '4: resumes frozen writes before detaching the disk',
     file: 'decide.ts',
-    seed: 1,
+    seed: 6,
     edits: [["resource.suspended && resource.disk !== 'Diskless'", 'false']],
   },
   {
     name: '4: resumes frozen writes before killing the task',
     file: 'decide.ts',
-    seed: 6,
+    seed: 11,
     edits: [['if (observed.inUse) return', 'if (observed.inUse && !resource.suspended) return']],
   },
   {
     name: '5: rejoins a copy during its resync',
     file: 'decide.ts',
-    seed: 287,
+    seed: 682,
     edits: [["if (connected && peerDisk === 'UpToDate') {", 'if (connected) {']],
+  },
+  {
+    name: "5: accepts a secondary's report of a resync",
+    file: 'transitions.ts',
+    seed: 10,
+    edits: [
+      ["record.primary !== nodeId && record.primary !== ''", 'false'],
+      ['return reports && isNews', 'return isNews', 'decide.ts'],
+    ],
   },
   {
     name: '5: skips the commit if the peer is already fenced',
     file: 'decide.ts',
-    seed: 206,
+    seed: 16,
     edits: [
       [
         "{ ask: 'fence', exitCode:",
@@ -114,7 +133,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: '6: promotes a Consistent copy alone',
     file: 'decide.ts',
-    seed: 597,
+    seed: 412,
     edits: [
       ["if (disk !== 'UpToDate') {", "if (disk !== 'UpToDate' && disk !== 'Consistent') {"],
       ["!claimed || resource.disk !== 'UpToDate'", '!claimed'],
@@ -124,7 +143,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: '6: hands over from a secondary without a disk',
     file: 'decide.ts',
-    seed: 33,
+    seed: 17,
     edits: [
       [
         "resource.role === 'Primary' && connected && peerDisk === 'UpToDate'",
@@ -135,13 +154,23 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: '6: attaches a failed disk under a running task',
     file: 'decide.ts',
-    seed: 142,
+    seed: 356,
     edits: [
       [
         "if (resource.role === 'Primary') return undefined;",
         "if (resource.role === 'Primary') return { command: 'attach' };",
       ],
       ["resource.peerDisk !== 'UpToDate';", "resource.connection !== 'Connected';"],
+    ],
+  },
+  {
+    name: '6: keeps a copy current after its disk has failed',
+    file: 'decide.ts',
+    seed: 116,
+    edits: [
+      ['if (peerIsBehind && ', 'if (false && '],
+      ["return isTrusted(record, nodeId) ? { ask: 'stale' } : undefined;", 'return undefined;'],
+      ["disk === 'Diskless' && !record.failed.includes(nodeId)", 'false'],
     ],
   },
   {
@@ -153,13 +182,13 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: '6: trusts a restored record',
     file: 'transitions.ts',
-    seed: 2,
+    seed: 56,
     edits: [['nowMs),\n    unverified: true,', 'nowMs),']],
   },
   {
     name: '7: resumes writes while it waits for the managers',
     file: 'decide.ts',
-    seed: 5,
+    seed: 4,
     edits: [
       ["{ waiting: 'writes are frozen", "{ command: 'resume-io', waiting: 'writes are frozen"],
     ],
@@ -167,7 +196,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: '8: discards the current copy after a split brain',
     file: 'decide.ts',
-    seed: 43,
+    seed: 209,
     edits: [
       ['!record.current.includes(nodeId) && isTrusted(record, peer)', 'isTrusted(record, nodeId)'],
     ],
@@ -175,7 +204,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: '9: releases the volume while it is mounted',
     file: 'decide.ts',
-    seed: 24,
+    seed: 8,
     edits: [
       [
         'if (claimed || observed.inUse || resource.suspended) return undefined;',
@@ -186,7 +215,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "10: replaces a copy without the other copy's confirmation",
     file: 'plan.ts',
-    seed: 295,
+    seed: 174,
     edits: [
       [
         'return leaving === record.leaving ? undefined : { leaving };',
@@ -197,19 +226,19 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: '10: deletes a copy on an outdated record',
     file: 'decide.ts',
-    seed: 3782,
+    seed: 157,
     edits: [["ask: 'confirm-deletion', ", '']],
   },
   {
     name: '11: formats without asking',
     file: 'decide.ts',
-    seed: 1317,
+    seed: 228,
     edits: [["ask: 'confirm', command: 'format'", "command: 'format'"]],
   },
   {
     name: '11: grows without extending the backing store',
     file: 'decide.ts',
-    seed: 7,
+    seed: 4,
     edits: [['observed.backingBytes < record.sizeBytes', 'observed.backingBytes < 0']],
   },
   {
@@ -226,9 +255,11 @@ export async function catchMutant(
   firstSeed: number,
   seeds: number,
 ): Promise<Catch | undefined> {
-  const edits = bug.edits.map(([find, replace]) => ({ file: bug.file, find, replace }));
-  const edited = (await loadEdited(bug.name, edits, bug.file, ROOT)) as Partial<Protocol>;
-  const protocol = { ...PRODUCTION, ...edited };
+  const edits = bug.edits.map(([find, replace, file = bug.file]) => ({ file, find, replace }));
+  const protocol: Protocol = { ...PRODUCTION };
+  for (const [file, own] of Map.groupBy(edits, (edit) => edit.file)) {
+    Object.assign(protocol, await loadEdited(bug.name, own, file, ROOT));
+  }
   for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
     try {
       runHistory(seed, protocol);

@@ -11,6 +11,7 @@ import { EVENT_SINK_LABEL } from '../../../../shared/labels/names.ts';
 import { volumeHealth } from '../../../../shared/volumes/health.ts';
 import { collectReports } from '../../../../shared/volumes/node-report.ts';
 import { volumeOverview } from '../../../../shared/volumes/overview.ts';
+import { volumeTexts } from '../../../../shared/volumes/row-text.ts';
 import { clusterFixture, configFixture, nodeFixture } from '../../../support/objects.ts';
 import { storeFixture } from '../../../support/store.ts';
 
@@ -75,6 +76,16 @@ test('the overview names down and older nodes, and omits volumes outside the sco
       .join(),
     /data is 95% full,node old: .*older version.*node off: .*is down/,
   );
+});
+
+test('the CLI and the dashboard show the usage that a node reports for a CSI volume', (t) => {
+  const objects = { volumes: [VOLUME], claims: [CLAIM], nodes: [node('a')] };
+  const mounted = [{ id: 'v', name: 'data', sizeBytes: 1000, usedBytes: 920, freeBytes: 80 }];
+  const report = { own: [], mounted, warnings: [] };
+  const { Volumes } = volumeOverview(objects, [{ nodeId: 'a', hostname: 'a', report }]);
+  t.deepEqual(Volumes.map(volumeTexts), [
+    { size: '1000B', used: '920B (92%)', nodes: 'a', health: 'nearly full' },
+  ]);
 });
 
 test('the alert for a nearly full volume needs two samples, and ends below 85%', async (t) => {
