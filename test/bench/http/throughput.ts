@@ -6,7 +6,7 @@ import { chmod, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { IMAGE, TestCluster, until } from '../../e2e/support/cluster.ts';
-import { machineMounts } from '../../e2e/support/http-service.ts';
+import { machineMounts } from '../../e2e/support/machine-mounts.ts';
 import { cpuSeconds, descendantsOf, median } from '../scale/measure.ts';
 
 const ROUNDS = 5;

@@ -1,6 +1,6 @@
-import { realpathSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { type Host, IMAGE, type TestCluster } from './cluster.ts';
+import { machineMounts } from './machine-mounts.ts';
 
 const ROOT = resolve(import.meta.dirname, '../../..');
 
@@ -11,13 +11,6 @@ export type AppAnswer = Readonly<{
   client: string;
   listeningAtMs: number;
 }>;
-
-/** Returns the flags of `docker service create` that let a task of the test image run this machine's programs. */
-export function machineMounts(...paths: string[]): string {
-  return ['/lib', '/usr', ...(process.arch === 'x64' ? ['/lib64'] : []), ...paths]
-    .map((path) => `--mount type=bind,src=${realpathSync(path)},dst=${path},ro`)
-    .join(' ');
-}
 
 /** Creates a service that runs `http-app.ts` and has a route for `hostName`. */
 export function createApp(
