@@ -117,12 +117,21 @@ test.serial('a service runs on a node that has its plugins', async (t) => {
   await cluster.create(host, 'db', `${flags} ${mount} --log-driver disk`, 'sh', '-c', script);
   await cluster.create(host, 'waits', `${flags} --log-driver example/missing:1`);
   await logged('task-1');
-  await until('the reason', async () =>
-    (await ok('service ps --no-trunc waits')).includes('missing plugin'),
+  const stateOf = (service: string) =>
+    ok(`service ps --no-trunc ${service} --format`, '{{.Node}}|{{.CurrentState}}|{{.Error}}');
+  await until('the reason', async () => (await stateOf('waits')).includes('missing plugin'));
+  t.regex(
+    await stateOf('waits'),
+    /^\|Pending .*\|"no suitable node \(missing plugin on 1 node\)"$/,
   );
+  await cluster.running(host, 'db', 1);
+  const task = await ok('ps -q -f name=db');
+  const drivers = '{{.HostConfig.LogConfig.Type}} {{range .Mounts}}{{.Name}} {{.Driver}}{{end}}';
+  t.regex(await ok(`inspect ${task} -f`, drivers), /^disk(:latest)? data disk(:latest)?$/);
+  t.is(await ok('service logs --raw db'), 'task-1');
   await ok('service rm db waits');
   await until('the task to be removed', async () => (await ok('ps -aq -f name=db')) === '');
-  t.pass();
+  t.is(stored('volumes/data/f'), '1\n');
 });
 
 test.serial('a plugin survives a restart of shoald, and starts after a reboot', async (t) => {
