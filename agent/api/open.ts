@@ -26,6 +26,7 @@ import {
 import { cdiDeviceNames } from '../containers/runtime/cdi.ts';
 import { readCdiSpecs } from '../containers/runtime/io/devices.ts';
 import { linkToPort } from '../containers/runtime/io/port-link.ts';
+import type { VolumeSpace } from '../containers/volume/cluster-mounts.ts';
 import { PausedUsers } from '../containers/volume/io/paused-users.ts';
 import { VolumeUsage } from '../containers/volume/io/volume-usage.ts';
 import { CONTAINERD, FILE_TOOL, provide, resolve, token } from '../host/open.ts';
@@ -80,6 +81,8 @@ export type NodePorts = Readonly<{
   /** Reads the node's certificate and key from disk. */
   storedIdentity: () => Promise<TlsIdentity | undefined>;
   inboundProblem: ExamineDeps['inboundProblem'];
+  /** Returns the usage that the driver of a mounted cluster volume reports, if any. */
+  volumeUsage: (volumeId: string) => Promise<VolumeSpace | undefined>;
 }>;
 
 type ServeOptions = Readonly<{
@@ -246,7 +249,7 @@ async function engineDeps(
     clock,
   };
   const volumes = resolve(VOLUMES);
-  const volumeUsage = new VolumeUsage({ volumes, runtime, clock });
+  const volumeUsage = new VolumeUsage({ volumes, runtime, driverUsage: node.volumeUsage, clock });
   const hosts = new RemoteTaskHosts(node.identity);
   const overview = {
     access,

@@ -88,6 +88,7 @@ async function resume(context: DaemonContext, saved: SavedMembership): Promise<N
     membership,
     hostUsers: () => store.hostUsers,
     identity: () => membership.member?.identity,
+    volumeUsage: async (volumeId) => membership.member?.volumeUsage(volumeId),
     storedIdentity: async () => (await store.load())?.identity,
     inboundProblem: (signal) => membership.member?.inboundProblem(signal),
   };

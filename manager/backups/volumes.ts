@@ -181,6 +181,8 @@ async function* fileOf(
 }
 
 function sourceNode(view: ReadView, { ID, Nodes }: VolumeRowJson, consistency: Consistency): Node {
+  if (view.get('volume', ID)?.spec?.access?.block)
+    throw new Error('the volume is a block device: use the snapshots of its driver');
   const claims = ID === '' ? [] : view.byKey('claim', 'volume', ID);
   if (claims.length > 1 && consistency === 'pause') {
     throw new Error(

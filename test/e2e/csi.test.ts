@@ -1,4 +1,5 @@
 // Moves CSI volumes between hosts through drains and failures, with a driver that rejects calls out of order.
+import { execFileSync } from 'node:child_process';
 import {
   existsSync,
   mkdirSync,
@@ -8,11 +9,13 @@ import {
   rmSync,
   writeFileSync,
 } from 'node:fs';
+import { request } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import test from 'ava';
 import { OVERTAKEN, TestCluster, until } from './support/cluster.ts';
+import { machineMounts } from './support/machine-mounts.ts';
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
 const DRIVER = 'strict.csi.test';
@@ -34,8 +37,8 @@ function allowFencing(volume: string, host: string): void {
   writeFileSync(join(storage, 'volumes', ids.get(volume) ?? '', `fenced-${host}`), '');
 }
 
-async function createVolume(name: string, flags = ''): Promise<void> {
-  await docker(`volume create -d ${DRIVER} --type mount --required-bytes 1M ${flags} ${name}`);
+async function createVolume(name: string, flags = '', type = 'mount'): Promise<void> {
+  await docker(`volume create -d ${DRIVER} --type ${type} --required-bytes 1M ${flags} ${name}`);
   ids.set(name, await docker(`volume inspect -f {{.ClusterVolume.ID}} ${name}`));
 }
 
@@ -58,6 +61,24 @@ async function writesOn(volume: string, host: string): Promise<void> {
   );
 }
 
+/** Starts a service that only keeps the volume mounted. */
+async function hold(volume: string, flags = ''): Promise<void> {
+  const mount = `--mount type=cluster,src=${volume},dst=/data`;
+  await cluster.create(
+    cluster.host(1),
+    'hold',
+    `-d --no-resolve-image --init ${mount} ${flags}`.trim(),
+    'sleep',
+    '1d',
+  );
+  await cluster.running(cluster.host(1), 'hold', 1);
+}
+
+async function release(volume: string): Promise<void> {
+  await docker('service rm hold');
+  await until('the volume to be detached', async () => fileOf(volume, 'attached') === '');
+}
+
 /** Returns the tasks that wrote again after another task had written. */
 function overlappingWriters(volume: string): string[] {
   const turns = linesOf(volume).filter((line, index, lines) => line !== lines[index - 1]);
@@ -67,24 +88,21 @@ function overlappingWriters(volume: string): string[] {
 test.before(async () => {
   mkdirSync(join(storage, 'faults'));
   await cluster.up(3, 3);
-  // The test image has no Node, so the driver uses this machine's.
-  const binds = ['/usr', '/lib', '/lib64', process.execPath, ROOT]
-    .filter(existsSync)
-    .map((path) => `--mount type=bind,src=${path},dst=${path},ro`);
-  await cluster.create(
-    cluster.host(1),
-    'driver',
-    `-d --no-resolve-image --mode global --restart-delay 0s --label shoal.csi.id=${DRIVER} --label shoal.csi.type=monolith -e NODE={{.Node.Hostname}} --mount type=bind,src=${storage},dst=/storage ${binds.join(' ')}`,
-    ...[
-      'sh',
-      '-c',
-      `exec ${process.execPath} ${ROOT}test/e2e/support/csi-driver.ts /storage $NODE`,
-    ],
-  );
+  const startDriver = (name: string, type: string, flags: string, args: string) =>
+    cluster.create(
+      cluster.host(1),
+      name,
+      `-d --no-resolve-image ${flags} --restart-delay 0s --label shoal.csi.id=${DRIVER} --label shoal.csi.type=${type} --mount type=bind,src=${storage},dst=/storage ${machineMounts(process.execPath, ROOT)}`,
+      ...['sh', '-c', `exec ${process.execPath} ${ROOT}test/e2e/support/csi-driver.ts ${args}`],
+    );
+  await startDriver('controller', 'controller', '--constraint node.hostname==h1', '/storage');
+  const onWorkers = '--mode global --constraint node.hostname!=h1 -e NODE={{.Node.Hostname}}';
+  await startDriver('driver', 'node', onWorkers, '/storage $NODE node');
   await until(
-    'the driver on all nodes',
-    async () => (await docker('node inspect h1 h2 h3')).split(DRIVER).length === 4,
+    'the node services',
+    async () => (await docker('node inspect h2 h3')).split(DRIVER).length === 3,
   );
+  await cluster.running(cluster.host(1), 'controller', 1);
 });
 
 test.afterEach((t) => {
@@ -94,6 +112,8 @@ test.afterEach((t) => {
 
 test.after.always(async () => {
   await cluster.down();
+  const disk = join(storage, 'volumes', ids.get('disk') ?? '', 'disk');
+  execFileSync('sh', ['-c', 'losetup -n -O NAME -j "$0" | xargs -r losetup -d', disk]);
   rmSync(storage, { recursive: true });
 });
 
@@ -134,6 +154,24 @@ test.serial('a mounted volume is expanded, and a snapshot becomes a new volume',
   t.true(fileOf('plain', 'data/log').startsWith(fileOf('copy', 'data/log')));
 });
 
+test.serial("the usage of a volume is the driver's, or else the file system's", async (t) => {
+  writeFileSync(join(storage, 'volumes', ids.get('plain') ?? '', 'used'), String(512 << 10));
+  const isMeasured = (list: string) => /plain .*512KiB/.test(list) && /leased .*%/.test(list);
+  await until('the usage', async () => isMeasured(await shoal('volume ls')));
+  t.regex(await shoal('volume ls'), /plain +\S+ +2MiB +512KiB \(25%\) +h2 +healthy/);
+});
+
+test.serial('a block volume is a device in its task', async (t) => {
+  await createVolume('disk', '', 'block');
+  await hold('disk');
+  const task = await cluster.ok(cluster.host(2), 'ps -q --filter name=hold');
+  const write = 'test -b /data && echo block | dd of=/data conv=fsync';
+  await cluster.ok(cluster.host(2), `exec ${task} sh -c`, write);
+  t.is(fileOf('disk', 'disk').slice(0, 6), 'block\n');
+  t.regex(await shoal('volume ls'), /disk +\S+ +1MiB +- +h2 +healthy/);
+  await release('disk');
+});
+
 test.serial('a mounted volume is backed up, and restored into another volume', async (t) => {
   const [target, passphrase] = [join(storage, 'backups'), join(storage, 'passphrase')];
   mkdirSync(target);
@@ -149,22 +187,29 @@ test.serial('a mounted volume is backed up, and restored into another volume', a
   await shoal('backup off');
 
   await createVolume('restored');
-  const mount = '--mount type=cluster,src=restored,dst=/data';
-  await cluster.create(
-    cluster.host(1),
-    'hold',
-    `-d --no-resolve-image --init ${mount}`,
-    'sleep',
-    '1d',
-  );
-  await cluster.running(cluster.host(1), 'hold', 1);
+  await hold('restored');
   await shoal(
     `backup restore ${backup} --from ${target} --passphrase-file ${passphrase} --volume restored`,
   );
   t.not(linesOf('restored').length, 0);
   t.true(fileOf('plain', 'data/log').startsWith(fileOf('restored', 'data/log')));
-  await docker('service rm hold');
-  await until('the volume to be detached', async () => fileOf('restored', 'attached') === '');
+  await release('restored');
+});
+
+test.serial('an unfinished restore does not keep a volume on its node', async (t) => {
+  await createVolume('aborted');
+  await hold('aborted');
+  const path = '/cluster/volumes/aborted/archive';
+  const upload = request({ socketPath: cluster.host(1).socket, method: 'POST', path });
+  t.teardown(() => upload.destroy());
+  const status = new Promise((resolve, reject) =>
+    upload.on('response', ({ statusCode }) => resolve(statusCode)).on('error', reject),
+  );
+  upload.write(Buffer.alloc(2048));
+  const data = join(storage, 'volumes', ids.get('aborted') ?? '', 'data');
+  await until('the restore to start', async () => readdirSync(data).length > 0);
+  await release('aborted');
+  t.is(await status, 409);
 });
 
 test.serial('volumes follow their services from a drained node', async (t) => {
@@ -200,6 +245,18 @@ test.serial('a volume leaves a node without shoald only after that node is fence
   await cluster.ready(cluster.host(1), 3);
 });
 
+test.serial('a restarted shoald adopts the mounts without calling the driver', async (t) => {
+  // The heartbeat timeout must outlast the restart. Otherwise the node's tasks are replaced.
+  await docker('swarm update --dispatcher-heartbeat 5m');
+  const state = () => [fileOf('plain', 'calls'), linesOf('plain').at(-1)];
+  const before = state();
+  await cluster.local('restart', '--host', 'h2');
+  // Only a volume that is ready again is measured by its driver.
+  await until('the usage', async () => /plain .*512KiB/.test(await shoal('volume ls')));
+  await writesOn('plain', 'h2');
+  t.deepEqual(state(), before);
+});
+
 test.serial('restarts of the driver and the leader leak no claim', async (t) => {
   const fault = faultOf('nodeUnstageVolume', 'plain');
   writeFileSync(fault, 'fail');
@@ -220,9 +277,25 @@ test.serial('restarts of the driver and the leader leak no claim', async (t) => 
     'the snapshot to be deleted',
     async () => (await shoal('volume snapshot ls plain')).includes('first') === false,
   );
-  await docker('volume rm plain leased stuck copy restored');
+  await docker('volume rm plain leased stuck copy restored aborted disk');
   await until(
     'the data to be deleted',
     async () => readdirSync(join(storage, 'volumes')).length === 0,
   );
+});
+
+test.serial('a locked node that leaves by force unmounts its volumes', async (t) => {
+  const host = cluster.host(2);
+  await createVolume('locked');
+  await hold('locked', '--constraint node.hostname==h2');
+  const isMounted = async () =>
+    (await cluster.exec(host, 'cat', '/proc/mounts')).stdout.includes(ids.get('locked') ?? '');
+  await docker('swarm update --autolock=true');
+  const key = join(host.socket, '../state/certificates/node.pem');
+  await until('the key to be encrypted', async () => read(key).includes('ENCRYPTED'));
+  await cluster.local('restart', '--host', host.name);
+  t.is(await cluster.ok(host, 'info -f {{.Swarm.LocalNodeState}}'), 'locked');
+  t.true(await isMounted());
+  await cluster.ok(host, 'swarm leave --force');
+  t.false(await isMounted());
 });

@@ -1,21 +1,26 @@
 import { BACKUP_CONTENT_TYPE } from '../../../shared/backup.ts';
 import { LONGEST_PAUSE_MS } from '../../../shared/backups/volume-selection.ts';
+import type { Clock } from '../../../shared/clock.ts';
 import { framedArchive, VOLUME_BACKUP_PATH } from '../../../shared/volumes/backup-stream.ts';
 import { VOLUME_REPORT_PATH, volumeReportJson } from '../../../shared/volumes/node-report.ts';
+import { clusterVolumesOf } from '../../containers/runtime/mounts.ts';
 import type { Container, Runtime } from '../../containers/runtime/types.ts';
-import { clusterMountsOf, mountedClusterVolumes } from '../../containers/volume/cluster-mounts.ts';
+import { mountedClusterVolumes } from '../../containers/volume/cluster-mounts.ts';
 import type { PausedUsers } from '../../containers/volume/io/paused-users.ts';
 import type { VolumeArchives } from '../../containers/volume/io/volume-archives.ts';
 import type { VolumeUsage } from '../../containers/volume/io/volume-usage.ts';
+import { whileMounted } from '../../containers/volume/mounted-signal.ts';
 import { decompressed } from '../../image/io/decompress.ts';
 import { type Call, empty, HttpError, json, type Reply } from '../http/http.ts';
 import type { Route } from '../http/router.ts';
 import { compressed } from './io/compress.ts';
+import { failIfStalled } from './stalled.ts';
 
 export const VOLUME_RESTORE_PATH = '/volume-restore';
 
 export type NodeVolumeDeps = Readonly<{
-  runtime: Pick<Runtime, 'list'>;
+  runtime: Pick<Runtime, 'list' | 'events'>;
+  clock: Clock;
   volumeUsage: Pick<VolumeUsage, 'report'>;
   volumeArchives: Pick<VolumeArchives, 'pack' | 'packMounted' | 'restoreMounted'>;
   pausedUsers: Pick<PausedUsers, 'whilePaused' | 'runPaused'>;
@@ -49,16 +54,26 @@ function backup(deps: NodeVolumeDeps, { query, signal }: Call): Reply {
           (mount) => mount.type === 'volume' && mount.name === name && !mount.clusterVolume,
         )
       : mountsClusterVolume(container, id);
-  const pack = async (within: AbortSignal) =>
-    id === null
-      ? deps.volumeArchives.pack(name, within)
-      : deps.volumeArchives.packMounted((await mounted(deps, id)).path, within);
+  async function* pack(within: AbortSignal): AsyncGenerator<Uint8Array> {
+    yield* id === null
+      ? await deps.volumeArchives.pack(name, within)
+      : await deps.volumeArchives.packMounted((await mounted(deps, id)).path, within);
+  }
   async function* tar(): AsyncGenerator<Uint8Array> {
-    yield* maxPauseMs > 0
-      ? deps.pausedUsers.whilePaused(isUser, maxPauseMs, signal, pack)
-      : await pack(signal);
-    // A volume that was unmounted too early would look empty.
-    if (id !== null) await mounted(deps, id);
+    const done = new AbortController();
+    const open = AbortSignal.any([signal, done.signal]);
+    const usable = id === null ? open : whileMounted(deps.runtime, id, open);
+    const read = async (within: AbortSignal) => failIfStalled(deps.clock, pack(within), within);
+    try {
+      yield* maxPauseMs > 0
+        ? deps.pausedUsers.whilePaused(isUser, maxPauseMs, usable, read)
+        : await read(usable);
+      // A volume that was unmounted too early would look empty.
+      if (id !== null) await mounted(deps, id);
+      usable.throwIfAborted();
+    } finally {
+      done.abort();
+    }
   }
   return {
     kind: 'stream',
@@ -68,20 +83,26 @@ function backup(deps: NodeVolumeDeps, { query, signal }: Call): Reply {
   };
 }
 
-/** The volume's containers are paused meanwhile, so that they cannot redirect the writes with a symbolic link. */
+/** The volume's containers are paused meanwhile, so that they see none of the files or all of them. */
 export async function restoreMounted(deps: NodeVolumeDeps, id: string, call: Call): Promise<Reply> {
-  const mount = await mounted(deps, id);
-  await deps.pausedUsers.runPaused(
-    (container) => mountsClusterVolume(container, id),
-    LONGEST_PAUSE_MS,
-    call.signal,
-    (within) => deps.volumeArchives.restoreMounted(mount, decompressed(call.body()), within),
-  );
-  return empty();
+  const done = new AbortController();
+  const usable = whileMounted(deps.runtime, id, AbortSignal.any([call.signal, done.signal]));
+  try {
+    const mount = await mounted(deps, id);
+    await deps.pausedUsers.runPaused(
+      (container) => mountsClusterVolume(container, id),
+      LONGEST_PAUSE_MS,
+      usable,
+      (within) => deps.volumeArchives.restoreMounted(mount, decompressed(call.body()), within),
+    );
+    return empty();
+  } finally {
+    done.abort();
+  }
 }
 
 function mountsClusterVolume(container: Container, id: string): boolean {
-  return clusterMountsOf(container).some((mount) => mount.id === id);
+  return clusterVolumesOf(container.config).some((mount) => mount.id === id);
 }
 
 async function mounted({ runtime }: NodeVolumeDeps, id: string) {

@@ -15,7 +15,9 @@ export function volumeRestoreRoutes(deps: Deps): Route[] {
 async function restore(deps: Deps, call: Call): Promise<Reply> {
   const control = deps.access.control(call.caller);
   const name = call.params.name ?? '';
-  const { id } = await control.get('volume', name, call.signal);
+  const { id, spec } = await control.get('volume', name, call.signal);
+  if (spec?.access?.block)
+    throw new HttpError(409, `cannot restore volume ${name}: it is a block device`);
   const { objects } = await control.list('claim', { ids: [`${id}/`] }, call.signal);
   const claim = objects.find(({ state }) => state === ClaimState.PUBLISHED);
   if (claim === undefined) {

@@ -64,7 +64,7 @@ export type ClusterMemberDeps = Readonly<{
   tasks: TaskManager;
   dataPlane: DataPlane;
   proxy: Pick<ProxyController, 'adopt' | 'onApplied' | 'problem' | 'remove' | 'close'>;
-  volumes: Pick<ClusterVolumes, 'assignments' | 'releaseAll' | 'close'>;
+  volumes: Pick<ClusterVolumes, 'assignments' | 'usage' | 'releaseAll' | 'close'>;
   /** Returns the images of the tasks that would fail over to this node. */
   standbyImages(): readonly string[];
   /** Attachments of standalone containers to cluster networks. */
@@ -282,6 +282,10 @@ export class ClusterMember implements Member {
   clusterVolumePresence() {
     if (this.#record.hasClusterVolumes !== false) return 'possible';
     return this.#hasSession ? 'none' : 'none-before';
+  }
+
+  volumeUsage(volumeId: string) {
+    return this.#deps.volumes.usage(volumeId);
   }
 
   clusterVolumeNames(names: readonly string[]) {

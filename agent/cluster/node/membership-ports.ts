@@ -9,6 +9,7 @@ import type { Log } from '../../../shared/log.ts';
 import type { ManagerMode } from '../../../shared/manager-start.ts';
 import type { IdentitySource, TlsIdentity } from '../../../shared/pki/identity.ts';
 import type { ClusterVolumePresence } from '../../api/engine/types.ts';
+import type { VolumeSpace } from '../../containers/volume/cluster-mounts.ts';
 import type { FoundImage } from '../../image/found-image.ts';
 import type { InterfaceAddress } from './address.ts';
 import type { QuorumView } from './quorum.ts';
@@ -43,6 +44,8 @@ export interface Member {
   clusterVolumePresence(): ClusterVolumePresence;
   /** Returns those of the names that belong to cluster volumes. */
   clusterVolumeNames(names: readonly string[]): Promise<readonly string[]>;
+  /** Returns the usage that the driver of a mounted cluster volume reports, if any. */
+  volumeUsage(volumeId: string): Promise<VolumeSpace | undefined>;
   /** Searches all nodes for an image with this name. This works only on a manager. */
   findImage(name: string, signal: AbortSignal): Promise<FoundImage | undefined>;
   managers(): readonly Readonly<{ nodeId: string; address: string }>[];

@@ -1,4 +1,5 @@
 import type { AssignedVolume } from '../../../shared/gen/shoal/v1/dispatcher.ts';
+import type { VolumeSpace } from '../../containers/volume/cluster-mounts.ts';
 
 /** Provides one kind of cluster volume on this host. */
 export interface VolumeBackend {
@@ -10,6 +11,8 @@ export interface VolumeBackend {
   hold?(volumeId: string, containerId: string): void;
   /** Ends the holds of a container whose task has terminated. */
   release?(containerId: string): Promise<void>;
+  /** Returns the usage that the storage system reports, or undefined if it reports none. Never rejects. */
+  usage?(volumeId: string): Promise<VolumeSpace | undefined>;
   /** Unmounts all volumes and keeps their data. Called when the node leaves the cluster. Kills the containers that still use a volume. */
   releaseAll(): Promise<void>;
   /** Stops the backend and leaves its volumes mounted. */

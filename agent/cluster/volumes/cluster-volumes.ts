@@ -1,6 +1,7 @@
 import { messageOf } from '../../../shared/errors.ts';
 import type { AssignedVolume, Assignments } from '../../../shared/gen/shoal/v1/dispatcher.ts';
 import type { Log } from '../../../shared/log.ts';
+import type { VolumeSpace } from '../../containers/volume/cluster-mounts.ts';
 import type { BackendLoader, ClusterMount, VolumeBackend } from './backend.ts';
 
 /** Passes this node's cluster volumes to their backends, and gives tasks the volumes' host paths. */
@@ -65,6 +66,12 @@ export class ClusterVolumes {
     await Promise.all(
       [...this.#backends.values()].map((backend) => backend.release?.(containerId)),
     );
+  }
+
+  /** Returns the usage that a volume's storage system reports, or undefined if it reports none. */
+  async usage(volumeId: string): Promise<VolumeSpace | undefined> {
+    const backends = [...this.#backends.values()];
+    return (await Promise.all(backends.map((backend) => backend.usage?.(volumeId)))).find(Boolean);
   }
 
   async releaseAll(): Promise<void> {

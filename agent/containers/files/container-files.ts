@@ -1,7 +1,9 @@
 import { isShoalError, ShoalError } from '../../../shared/errors.ts';
 import type { FileTool } from '../../host/file-tool/io/file-tool.ts';
 import { splitOnNul } from '../../host/file-tool/split-on-nul.ts';
-import type { Runtime } from '../runtime/types.ts';
+import { runningUserFiles } from '../runtime/io/user-files.ts';
+import type { ContainerConfig, Runtime } from '../runtime/types.ts';
+import { resolveUser } from '../runtime/user.ts';
 import { type Change, parseChanges } from './changes.ts';
 import { absolutePath, baseName } from './container-path.ts';
 import type { ContainerLayers } from './io/container-layers.ts';
@@ -83,6 +85,14 @@ export class ContainerFiles {
       await this.#tool.feed(['unpack', root, whole, keepKinds ? 'k' : '-', owner], tar, signal);
       await syncContainerFiles(root, config?.mounts ?? []);
     });
+  }
+
+  /** Throws `invalid-argument` if the container does not have the user or group. Docker checks this when an exec is created. */
+  async checkUser(config: ContainerConfig, user: string, signal: AbortSignal): Promise<void> {
+    if (user === '') return;
+    await this.#runtime.withRoot(config.id, async (root) =>
+      resolveUser(user, config.groups, await runningUserFiles(this.#tool, config, root, signal)),
+    );
   }
 
   /** Returns the container's changes relative to its image, with parents before their children. */

@@ -1,6 +1,7 @@
 import { isShoalError, messageOf, ShoalError } from '../../../shared/errors.ts';
 import type { Log } from '../../../shared/log.ts';
 import type { ContainerdClient } from '../../host/containerd/io/containerd.ts';
+import type { FileTool } from '../../host/file-tool/io/file-tool.ts';
 import type { Entry } from './entry.ts';
 import type { ContainerStore } from './io/container-store.ts';
 import { isRunByCrun, setTerminalOwner } from './io/crun-fixes.ts';
@@ -18,6 +19,7 @@ export type ExecDeps = Readonly<{
   client: ContainerdClient;
   store: ContainerStore;
   fifos: Fifos;
+  fileTool: FileTool;
   /** Capabilities available on this host. */
   capabilities: readonly string[];
   log: Log;
@@ -43,12 +45,12 @@ export class Execs {
   }
 
   async start(entry: Entry, exec: ExecConfig, signal: AbortSignal): Promise<ExecProcess> {
-    const { client, store, fifos, capabilities } = this.#deps;
+    const { client, store, fifos, fileTool, capabilities } = this.#deps;
     const { id } = entry.config;
     const { pid } = entry.state;
     const { process: first, shim } = await this.#run(id, pid);
     // Read the container's current /etc/passwd and /etc/group, because users may have been added since its creation.
-    const users = runningUserFiles(`/proc/${pid}/root`);
+    const users = await runningUserFiles(fileTool, entry.config, `/proc/${pid}/root`, signal);
     const process = execProcess(entry.config, first, exec, users, capabilities);
     const streams = {
       stdin: exec.attachStdin,

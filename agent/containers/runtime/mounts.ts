@@ -155,3 +155,8 @@ function clean(path: string): string {
 function depth(path: string): number {
   return path.split('/').length;
 }
+
+/** Returns the cluster volumes that a container mounts as file systems. Any access to their files can block indefinitely. */
+export function clusterVolumesOf(config: Pick<ContainerConfig, 'mounts'>) {
+  return config.mounts.flatMap((mount) => (mount.type === 'volume' && mount.clusterVolume) || []);
+}

@@ -1,6 +1,5 @@
 import type { Clock } from '../../../shared/clock.ts';
 import { isShoalError, ShoalError } from '../../../shared/errors.ts';
-import { Limiter } from '../../../shared/limiter.ts';
 import type { Log } from '../../../shared/log.ts';
 import { SIGKILL, SIGTERM, signalNumber } from '../../../shared/model/container/signal.ts';
 import type { ContainerdClient } from '../../host/containerd/io/containerd.ts';
@@ -14,7 +13,7 @@ import { Execs } from './execs.ts';
 import { CgroupFiles, cgroupMounts } from './io/cgroup-files.ts';
 import { ApparmorHost, labelForContainers, selinuxHost } from './io/confinement.ts';
 import { ContainerDirectories } from './io/container-directories.ts';
-import { StoppedRoots, withRunningRoot } from './io/container-root.ts';
+import { MOUNT_MS, StoppedRoots, withRunningRoot } from './io/container-root.ts';
 import { ContainerStore } from './io/container-store.ts';
 import { linkLayerRecords } from './io/docker-data-root.ts';
 import { Fifos } from './io/fifos.ts';
@@ -36,6 +35,7 @@ import type { ContainerDefaults } from './options.ts';
 import { INITIAL_STATUS, survivesReboot, withBootId } from './record.ts';
 import type { HostFacts } from './spec.ts';
 import { SpecBuilder } from './spec-builder.ts';
+import { StartSlots } from './start-slots.ts';
 import { Starter } from './starter.ts';
 import { ContainerStreams } from './streams.ts';
 import { ContainerTable } from './table.ts';
@@ -138,7 +138,7 @@ export class ContainerdRuntime implements Runtime {
   readonly #volumeContents: VolumeContents;
   readonly #subpaths: Subpaths;
   readonly #stoppedRoots: StoppedRoots;
-  readonly #starts: Limiter;
+  readonly #starts: StartSlots;
   readonly #table: ContainerTable;
   readonly #streams: ContainerStreams;
   readonly #logSupervisor: LogSupervisor;
@@ -181,15 +181,16 @@ export class ContainerdRuntime implements Runtime {
       apparmor: new ApparmorHost(options.log),
       folders: this.#directories,
       users,
+      fileTool,
       sharedMemory: this.#sharedMemory,
       defaults: options.defaults ?? {},
       shimGroup: options.shimGroup,
     });
     this.#volumeContents = new VolumeContents(`${runDir}/image-view`, options.fileToolPath);
-    this.#subpaths = new Subpaths(`${runDir}/subpaths`);
+    this.#subpaths = new Subpaths(`${runDir}/subpaths`, fileTool);
     this.#stoppedRoots = new StoppedRoots(`${runDir}/roots`, fileTool);
     const width = options.startConcurrency ?? STARTS_PER_CORE * coreCount();
-    this.#starts = new Limiter(width);
+    this.#starts = new StartSlots(width);
     this.#table = new ContainerTable({
       client,
       store: this.#store,
@@ -236,6 +237,7 @@ export class ContainerdRuntime implements Runtime {
       client,
       store: this.#store,
       fifos,
+      fileTool,
       capabilities: this.#host.capabilities,
       log: options.log,
     });
@@ -299,9 +301,9 @@ export class ContainerdRuntime implements Runtime {
         const processOf = (other: string) => this.#table.need(other).state.pid;
         const bound = this.#withBoundSources(config);
         this.#directories.create(config, files);
-        const spec = await this.#specBuilder.build(entry, bound, processOf);
+        const spec = await this.#specBuilder.build(entry, bound, processOf, signal);
         entry.mounts = await this.#store.create(config, spec, this.#streams.runtimeFor(config));
-        await this.#volumeContents.populate(entry.mounts, config.mounts);
+        await this.#volumeContents.populate(entry.mounts, config.mounts, signal);
         if (survivesReboot(config)) {
           await Promise.all([
             this.#directories.sync(config),
@@ -333,12 +335,16 @@ export class ContainerdRuntime implements Runtime {
     const release = await this.#options.volumes?.acquire(entry.config);
     try {
       return await entry.serial.run(() =>
-        this.#starts.run(() => {
-          // Apply the configuration change in memory only. Starting the container regenerates the OCI spec and stores
-          // it together with the configuration.
-          if (change !== undefined && !entry.alive) this.#change(entry, change);
-          return this.#starter.start(entry, signal);
-        }, signal),
+        this.#starts.run(
+          entry.config,
+          () => {
+            // Apply the configuration change in memory only. Starting the container regenerates the OCI spec and stores
+            // it together with the configuration.
+            if (change !== undefined && !entry.alive) this.#change(entry, change);
+            return this.#starter.start(entry, signal);
+          },
+          signal,
+        ),
       );
     } finally {
       await release?.();
@@ -521,7 +527,7 @@ export class ContainerdRuntime implements Runtime {
 
   async #withStoppedRoot<T>(entry: Entry, use: (root: string) => Promise<T>): Promise<T> {
     const { config } = entry;
-    const held = await this.#subpaths.pin(config);
+    const held = await this.#subpaths.pin(config, AbortSignal.timeout(MOUNT_MS));
     try {
       entry.mounts ??= await this.#store.mounts(config);
       this.#directories.restore(config);

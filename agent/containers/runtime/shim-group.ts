@@ -1,3 +1,4 @@
+import { clusterVolumesOf } from './mounts.ts';
 import type { ContainerConfig } from './types.ts';
 
 /**
@@ -39,7 +40,8 @@ export function shimGroups(
   let groupCount = 0;
   return (config) => {
     const name = ownerOf(config);
-    if (name === undefined) return undefined;
+    // A shim serves none of its containers while it creates one, and a frozen cluster volume blocks that.
+    if (name === undefined || clusterVolumesOf(config).length > 0) return undefined;
     const owner = owners.get(name) ?? { created: 0, groups: [] };
     owners.delete(name);
     owners.set(name, owner);

@@ -1,5 +1,6 @@
 import type { Mount } from '../../../shared/gen/containerd/types.ts';
 import { layerDirectories } from '../../host/containerd/io/snapshot-files.ts';
+import type { FileTool } from '../../host/file-tool/io/file-tool.ts';
 import { CompiledFilters } from './compiled-filters.ts';
 import { prepareBinds } from './io/binds.ts';
 import type { ApparmorHost } from './io/confinement.ts';
@@ -19,6 +20,7 @@ export type SpecBuilderDeps = Readonly<{
   apparmor: ApparmorHost;
   folders: ContainerDirectories;
   users: ImageUserFiles;
+  fileTool: FileTool;
   sharedMemory: SharedMemory;
   defaults: ContainerDefaults;
   /** Returns a container's shim group. Containers in the same group share a shim. */
@@ -53,8 +55,9 @@ export class SpecBuilder {
     container: BuiltSpec,
     config: ContainerConfig,
     processOf: HostFacts['processOf'],
+    signal: AbortSignal,
   ): Promise<OciSpec> {
-    const { host, apparmor, folders, users, sharedMemory, shimGroup } = this.#deps;
+    const { host, apparmor, folders, users, fileTool, sharedMemory, shimGroup } = this.#deps;
     const { noNewPrivileges, shmBytes } = this.#deps.defaults;
     const own = containerContexts(host.selinux, config);
     const labels = own && host.selinux && { own, ofAll: host.selinux };
@@ -66,6 +69,7 @@ export class SpecBuilder {
       container.mounts === undefined
         ? await users.get(config.chainId)
         : readUserFiles(layerDirectories(container.mounts));
+    const passwd = await mountedPasswd(fileTool, { ...config, mounts }, paths.files, signal);
     const spec = buildSpec(
       {
         ...(shmBytes === undefined ? {} : { shmBytes }),
@@ -80,7 +84,7 @@ export class SpecBuilder {
         processOf,
       },
       { ...paths, sharedMemory: sharedMemory.source(config) },
-      { ...userFiles, mountedPasswd: mountedPasswd({ ...config, mounts }, paths.files) },
+      { ...userFiles, mountedPasswd: passwd },
       container.shimGroup === undefined ? {} : { [SHIM_GROUP]: container.shimGroup },
     );
     return this.#filters.applyTo(spec);

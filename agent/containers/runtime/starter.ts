@@ -62,7 +62,7 @@ export class Starter {
     if (entry.taskLeft) await this.#deps.table.dropTask(entry, 'kill');
     entry.mounts ??= await this.#deps.store.mounts(config);
     entry.oomSeen = false;
-    const release = await this.#buildSpec(entry);
+    const release = await this.#buildSpec(entry, signal);
     try {
       entry.taskLeft = true;
       entry.isClean = false;
@@ -97,7 +97,7 @@ export class Starter {
    * Rebuilds the OCI spec, because the container or the host may have changed. This is skipped for the first start
    * after creation. Returns a function that releases the temporary subpath mounts once the container has mounted them.
    */
-  async #buildSpec(entry: Entry): Promise<() => Promise<void>> {
+  async #buildSpec(entry: Entry, signal: AbortSignal): Promise<() => Promise<void>> {
     if (entry.isSpecified) {
       entry.isSpecified = false;
       return async () => undefined;
@@ -108,10 +108,10 @@ export class Starter {
       await this.#deps.sharedMemory.mount(config, this.#deps.shmBytes);
     const processOf = (other: string) => this.#deps.table.running(other).state.pid;
     const mounts = await this.#deps.imageMounts.mount(config);
-    const held = await this.#deps.subpaths.pin({ id: config.id, mounts });
+    const held = await this.#deps.subpaths.pin({ id: config.id, mounts }, signal);
     try {
       const bound = this.#deps.withBoundSources({ ...config, mounts: held.mounts });
-      const spec = await this.#deps.specifier.build(entry, bound, processOf);
+      const spec = await this.#deps.specifier.build(entry, bound, processOf, signal);
       await this.#deps.store.configure(config, spec);
       return held.release;
     } catch (error) {

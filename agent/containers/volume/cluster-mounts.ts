@@ -1,10 +1,9 @@
+import { clusterVolumesOf } from '../runtime/mounts.ts';
 import type { Container } from '../runtime/types.ts';
 
 export type ClusterMount = Readonly<{ id: string; name: string; path: string }>;
 
-export function clusterMountsOf({ config }: Container): ClusterMount[] {
-  return config.mounts.flatMap((mount) => (mount.type === 'volume' && mount.clusterVolume) || []);
-}
+export type VolumeSpace = Readonly<{ sizeBytes: number; usedBytes: number; freeBytes: number }>;
 
 export function isAlive({ state }: Container): boolean {
   return state.status === 'running' || state.status === 'paused';
@@ -15,7 +14,7 @@ export function mountedClusterVolumes(containers: readonly Container[]): Map<str
   return new Map(
     containers
       .filter(isAlive)
-      .flatMap(clusterMountsOf)
+      .flatMap(({ config }) => clusterVolumesOf(config))
       .map((mount) => [mount.id, mount]),
   );
 }

@@ -107,5 +107,7 @@ export class MountedVolumes implements VolumeMounter {
 }
 
 function volumesOf({ mounts }: ContainerConfig): string[] {
-  return mounts.flatMap((mount) => (mount.type === 'volume' ? [mount.name] : []));
+  return mounts.flatMap((mount) =>
+    mount.type === 'volume' && !mount.clusterVolume ? [mount.name] : [],
+  );
 }

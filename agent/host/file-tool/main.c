@@ -11,6 +11,12 @@
  *   limit BYTES PROJECT FOLDER...  Limits the combined size of new directories (limit.c).
  *   find ROOT BYTES                Prints the files that match the patterns on stdin, with their contents if they have at
  *                                  most BYTES, and the build info of Go binaries (find.c).
+ * Commands for volumes (volume.c):
+ *   bind ROOT SUBPATH POINT        Creates POINT and bind-mounts SUBPATH there, unless SUBPATH leads outside ROOT.
+ *   read ROOT BYTES PATH...        Prints each text file and a zero byte. A file that is missing, special or larger than
+ *                                  BYTES counts as empty.
+ *   restore ROOT STEP              `stage` extracts the tar stream on stdin into a directory in the empty volume ROOT.
+ *                                  `commit` moves these files into place, and `discard` removes them.
  * Commands for builds:
  *   in COUNT MOUNT... WORK         Runs another command, or `run PROGRAM ARGUMENT...`, with private mounts (mounts.c).
  *                                  `run-piped` gives the program pipes for its output (pipes.c).
@@ -204,6 +210,12 @@ int main(int argc, char **argv) {
     limit_folders(argv[2], argv[3], argc - 4, argv + 4);
   } else if (strcmp(what, "find") == 0 && argc == 4) {
     find_files(argv[2], argv[3]);
+  } else if (strcmp(what, "bind") == 0 && argc == 5) {
+    bind_subpath(argv[2], argv[3], argv[4]);
+  } else if (strcmp(what, "read") == 0 && argc > 4) {
+    read_texts(argv[2], argv[3], argc - 4, argv + 4);
+  } else if (strcmp(what, "restore") == 0 && argc == 4) {
+    restore_step(argv[2], argv[3]);
   } else if (strcmp(what, "copy") == 0 && argc == 7) {
     copy_files(argv[2], argv[3], argv[4], argv[5], argv[6]);
     if (*argv[3] != 0) put("\n", 1);

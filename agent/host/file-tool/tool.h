@@ -20,7 +20,7 @@
 #endif
 
 /* Exit codes. `io/file-tool.ts` converts them to the errors that clients see. */
-enum { FAILED = 1, NOT_FOUND = 3, REFUSED = 4, ROOT_READ_ONLY = 5, MOUNT_READ_ONLY = 6 };
+enum { FAILED = 1, NOT_FOUND = 3, REFUSED = 4, ROOT_READ_ONLY = 5, MOUNT_READ_ONLY = 6, NOT_EMPTY = 7 };
 enum { BLOCK = 512, PATH_LIMIT = 1 << 16, DIGEST_BYTES = 32 };
 
 /* A ustar header. GNU tar uses some of the same bytes for other fields. */
@@ -83,6 +83,14 @@ struct patterns { struct pattern { char *text; bool takes_back; } *list; size_t 
 void add_pattern(struct patterns *all, const char *text);
 bool is_excluded(const struct patterns *all, const char *path);
 bool matches(const char *pattern, const char *path);
+
+/* Removes a file or a directory tree without following symlinks. A missing name is not an error. */
+void remove_tree(int parent, const char *name);
+
+/* volume.c */
+void bind_subpath(const char *root, char *subpath, const char *point);
+void read_texts(const char *root, const char *most, int count, char **paths);
+void restore_step(const char *volume, const char *step);
 
 /* pipes.c */
 void continue_with_pipes(void);

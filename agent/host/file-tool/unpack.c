@@ -337,7 +337,7 @@ static const char *enter_parent(char *name) {
   return slash + 1;
 }
 
-static void remove_tree(int parent, const char *name) {
+void remove_tree(int parent, const char *name) {
   if (unlinkat(parent, name, 0) == 0 || errno == ENOENT) return;
   if (errno != EISDIR && errno != EPERM) fail_entry(name);
   struct dirent **names;

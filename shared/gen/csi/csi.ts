@@ -278,6 +278,24 @@ export interface VolumePath {
   path: string;
 }
 
+export interface VolumeStatsRequest {
+  volumeId: string;
+  volumePath: string;
+  stagingTargetPath: string;
+}
+
+export interface VolumeStats {
+  usage: VolumeUsage[];
+}
+
+/** The amounts are strings, because elastic file systems report 8 EiB. Only `total` is required. */
+export interface VolumeUsage {
+  available: string;
+  total: string;
+  used: string;
+  unit: number;
+}
+
 export interface NodeExpandRequest {
   volumeId: string;
   volumePath: string;
@@ -3921,6 +3939,231 @@ export const VolumePath: MessageFns<VolumePath> = {
   },
 };
 
+function createBaseVolumeStatsRequest(): VolumeStatsRequest {
+  return { volumeId: "", volumePath: "", stagingTargetPath: "" };
+}
+
+export const VolumeStatsRequest: MessageFns<VolumeStatsRequest> = {
+  encode(message: VolumeStatsRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.volumeId !== "") {
+      writer.uint32(10).string(message.volumeId);
+    }
+    if (message.volumePath !== "") {
+      writer.uint32(18).string(message.volumePath);
+    }
+    if (message.stagingTargetPath !== "") {
+      writer.uint32(26).string(message.stagingTargetPath);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): VolumeStatsRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseVolumeStatsRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.volumeId = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.volumePath = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.stagingTargetPath = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<VolumeStatsRequest>): VolumeStatsRequest {
+    return VolumeStatsRequest.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<VolumeStatsRequest>): VolumeStatsRequest {
+    const message = createBaseVolumeStatsRequest();
+    message.volumeId = object.volumeId ?? "";
+    message.volumePath = object.volumePath ?? "";
+    message.stagingTargetPath = object.stagingTargetPath ?? "";
+    return message;
+  },
+};
+
+function createBaseVolumeStats(): VolumeStats {
+  return { usage: [] };
+}
+
+export const VolumeStats: MessageFns<VolumeStats> = {
+  encode(message: VolumeStats, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.usage) {
+      VolumeUsage.encode(v!, writer.uint32(10).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): VolumeStats {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseVolumeStats();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.usage.push(VolumeUsage.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<VolumeStats>): VolumeStats {
+    return VolumeStats.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<VolumeStats>): VolumeStats {
+    const message = createBaseVolumeStats();
+    message.usage = object.usage?.map((e) => VolumeUsage.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBaseVolumeUsage(): VolumeUsage {
+  return { available: "0", total: "0", used: "0", unit: 0 };
+}
+
+export const VolumeUsage: MessageFns<VolumeUsage> = {
+  encode(message: VolumeUsage, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.available !== "0") {
+      writer.uint32(8).int64(message.available);
+    }
+    if (message.total !== "0") {
+      writer.uint32(16).int64(message.total);
+    }
+    if (message.used !== "0") {
+      writer.uint32(24).int64(message.used);
+    }
+    if (message.unit !== 0) {
+      writer.uint32(32).int32(message.unit);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): VolumeUsage {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseVolumeUsage();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.available = reader.int64().toString();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.total = reader.int64().toString();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.used = reader.int64().toString();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.unit = reader.int32();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<VolumeUsage>): VolumeUsage {
+    return VolumeUsage.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<VolumeUsage>): VolumeUsage {
+    const message = createBaseVolumeUsage();
+    message.available = object.available ?? "0";
+    message.total = object.total ?? "0";
+    message.used = object.used ?? "0";
+    message.unit = object.unit ?? 0;
+    return message;
+  },
+};
+
 function createBaseNodeExpandRequest(): NodeExpandRequest {
   return {
     volumeId: "",
@@ -4477,6 +4720,15 @@ export const NodeService = {
     responseSerialize: (value: Empty): Buffer => Buffer.from(Empty.encode(value).finish()),
     responseDeserialize: (value: Buffer): Empty => Empty.decode(value),
   },
+  nodeGetVolumeStats: {
+    path: "/csi.v1.Node/NodeGetVolumeStats" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: VolumeStatsRequest): Buffer => Buffer.from(VolumeStatsRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): VolumeStatsRequest => VolumeStatsRequest.decode(value),
+    responseSerialize: (value: VolumeStats): Buffer => Buffer.from(VolumeStats.encode(value).finish()),
+    responseDeserialize: (value: Buffer): VolumeStats => VolumeStats.decode(value),
+  },
 } as const;
 
 export interface NodeServer extends UntypedServiceImplementation {
@@ -4487,6 +4739,7 @@ export interface NodeServer extends UntypedServiceImplementation {
   nodePublishVolume: handleUnaryCall<NodePublishRequest, Empty>;
   nodeUnpublishVolume: handleUnaryCall<VolumePath, Empty>;
   nodeExpandVolume: handleUnaryCall<NodeExpandRequest, Empty>;
+  nodeGetVolumeStats: handleUnaryCall<VolumeStatsRequest, VolumeStats>;
 }
 
 export interface NodeClient extends Client {
@@ -4591,6 +4844,21 @@ export interface NodeClient extends Client {
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: Empty) => void,
+  ): ClientUnaryCall;
+  nodeGetVolumeStats(
+    request: VolumeStatsRequest,
+    callback: (error: ServiceError | null, response: VolumeStats) => void,
+  ): ClientUnaryCall;
+  nodeGetVolumeStats(
+    request: VolumeStatsRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: VolumeStats) => void,
+  ): ClientUnaryCall;
+  nodeGetVolumeStats(
+    request: VolumeStatsRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: VolumeStats) => void,
   ): ClientUnaryCall;
 }
 

@@ -14,7 +14,6 @@ import {
 import { messageOf } from '../../../../shared/errors.ts';
 import { SIGKILL, signalNumber } from '../../../../shared/model/container/signal.ts';
 import { frame } from '../../../../shared/stream-frames.ts';
-import { checkExecUser } from '../../../containers/common/io/exec-user.ts';
 import { containerEvent, doneBy } from '../../../containers/events/container-events.ts';
 import { startFailureCode } from '../../../containers/runtime/record.ts';
 import type { ExecConfig, ExecProcess } from '../../../containers/runtime/types.ts';
@@ -36,7 +35,7 @@ import type { Exec, ExecTable } from '../exec-table.ts';
 import { terminalSize } from './common.ts';
 import { findContainer } from './find-container.ts';
 
-type Deps = Pick<EngineDeps, 'clock' | 'events' | 'log' | 'runtime'>;
+type Deps = Pick<EngineDeps, 'clock' | 'events' | 'files' | 'log' | 'runtime'>;
 
 /** Docker's default exit code for a process that could not be started. */
 const NOT_EXECUTABLE = 126;
@@ -99,7 +98,7 @@ async function create(deps: Deps, execs: ExecTable, call: Call): Promise<Reply> 
   if (config.cmd.length === 0) throw new HttpError(400, 'No exec command specified');
   const container = await findContainer(deps.runtime, call.params.id ?? '');
   requireRunning(container);
-  await checkExecUser(deps.runtime, container.config, config.user);
+  await deps.files.checkUser(container.config, config.user, call.signal);
   detachKeysOf(detachKeys, config.tty);
   const exec = execs.add(container.config.id, config, detachKeys);
   exec.size = size;

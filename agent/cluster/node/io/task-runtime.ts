@@ -37,6 +37,7 @@ import { hasUnread, openPortsOf } from '../../task/io/listening.ts';
 import { TaskManager } from '../../task/manager.ts';
 import { ClusterVolumes } from '../../volumes/cluster-volumes.ts';
 import type { DriverTasks } from '../../volumes/csi/io/driver-tasks.ts';
+import { HostCsi } from '../../volumes/csi/io/host-csi.ts';
 import { HostReplication } from '../../volumes/replicated/io/host-replication.ts';
 import { removeTasksAndVolumes } from '../cluster-member.ts';
 import type { NodeRecord } from '../record.ts';
@@ -175,10 +176,16 @@ export async function removeTasks(parts: HostParts, record: NodeRecord): Promise
     settings: flags.replication,
     pull: async () => undefined,
   });
+  const { watchdogDevice } = flags;
+  const csi = new HostCsi({ ...offline, watchdogDevice, runtime: parts.runtime });
   try {
     await proxy.remove();
     await tasks.adopt();
-    await removeTasksAndVolumes(tasks, new ClusterVolumes([replication.loader], log), systemClock);
+    await removeTasksAndVolumes(
+      tasks,
+      new ClusterVolumes([replication.loader, csi.loader], log),
+      systemClock,
+    );
     await dataPlane.removeAll();
   } finally {
     await dataPlane.close();

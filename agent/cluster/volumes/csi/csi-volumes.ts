@@ -1,6 +1,8 @@
 import { sleep, sleepOrAbort } from '../../../../shared/clock.ts';
 import { messageOf } from '../../../../shared/errors.ts';
 import type { AssignedVolume } from '../../../../shared/gen/shoal/v1/dispatcher.ts';
+import { within } from '../../../../shared/within.ts';
+import type { VolumeSpace } from '../../../containers/volume/cluster-mounts.ts';
 import type { VolumeBackend } from '../backend.ts';
 import { NodeVolume } from './node-volume.ts';
 import type { CsiVolumeDeps, MountRecord } from './types.ts';
@@ -8,6 +10,7 @@ import type { CsiVolumeDeps, MountRecord } from './types.ts';
 const RENEWAL_RETRY_MS = 500;
 /** A quarter of the shortest lease. It is also the timeout for each manager. */
 const RENEWAL_INTERVAL_MS = 2_500;
+const RELEASE_TIMEOUT_MS = 60_000;
 const EXIT_POLL_MS = 100;
 const EXIT_TIMEOUT_MS = 10_000;
 
@@ -57,8 +60,21 @@ export class CsiVolumes implements VolumeBackend {
     await Promise.all([...this.#volumes.values()].map((volume) => volume.release(containerId)));
   }
 
+  async usage(volumeId: string): Promise<VolumeSpace | undefined> {
+    const { mounter, log } = this.#deps;
+    const volume = this.#volumes.get(volumeId);
+    if (volume?.record === undefined || !('path' in volume.mountpoint())) return undefined;
+    return mounter.usage(volume.record).catch((error) => {
+      log.debug('failed to get the usage of a CSI volume', {
+        volume: volumeId,
+        error: messageOf(error),
+      });
+      return undefined;
+    });
+  }
+
   async releaseAll(): Promise<void> {
-    const { mounter, watchdog, save, log } = this.#deps;
+    const { mounter, watchdog, save, clock, log } = this.#deps;
     this.#stop.abort();
     const release = async ([id, { record }]: [string, NodeVolume]) => {
       if (record === undefined) return;
@@ -71,7 +87,9 @@ export class CsiVolumes implements VolumeBackend {
         log.error('failed to unmount a CSI volume', { volume: id, error: messageOf(error) });
       }
     };
-    await Promise.all([...this.#volumes].map(release));
+    // An unmount blocks for as long as the storage is unreachable, and cannot always be killed.
+    if (!(await within(clock, RELEASE_TIMEOUT_MS, Promise.all([...this.#volumes].map(release)))))
+      log.error('timed out while unmounting CSI volumes');
   }
 
   async close(): Promise<void> {

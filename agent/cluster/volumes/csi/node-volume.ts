@@ -111,12 +111,9 @@ export class NodeVolume {
     const assigned = this.#assigned;
     const { claim, record } = this;
     if (record !== undefined) {
-      // Claims only advance, so an earlier state comes from a manager that is behind.
-      const isOutdated =
-        claim !== undefined &&
-        (claim.generation < record.generation ||
-          (claim.generation === record.generation && claim.state === ClaimState.PENDING_PUBLISH));
-      if (isOutdated) return undefined;
+      // A restored backup can have the claim from before the attachment, which the leader then repeats.
+      if (claim?.generation === record.generation && claim.state === ClaimState.PENDING_PUBLISH)
+        return undefined;
       const mustKill = this.#isFenced(record) || watchdog.state(this.#id) === 'expired';
       const isReleased = claim?.state !== ClaimState.PUBLISHED;
       // After a reboot the driver can still list the volume as published, so the steps are undone before they are repeated.
@@ -184,9 +181,9 @@ export class NodeVolume {
   /** Reports whether the managers have taken the volume from this node without its cooperation. */
   #isFenced(record: MountRecord): boolean {
     const { claim } = this;
-    if (claim === undefined || claim.generation > record.generation) return true;
+    // The generation is lower if the cluster was restored from a backup.
     return (
-      claim.generation === record.generation &&
+      claim?.generation !== record.generation ||
       claim.state === ClaimState.PENDING_CONTROLLER_UNPUBLISH
     );
   }

@@ -6,6 +6,7 @@ import type {
 } from '../../../../shared/gen/shoal/v1/dispatcher.ts';
 import type { CsiDriver } from '../../../../shared/gen/shoal/v1/storage.ts';
 import type { Log } from '../../../../shared/log.ts';
+import type { VolumeSpace } from '../../../containers/volume/cluster-mounts.ts';
 
 /** The socket of a driver process on this host. The process is a service's task or a managed plugin. */
 export type DriverEndpoint = Readonly<{
@@ -27,6 +28,8 @@ export type ReadyDriver = Readonly<{
   description: CsiDriver;
   /** Whether the node service has the capability STAGE_UNSTAGE_VOLUME. */
   stages: boolean;
+  /** Whether the node service has the capability GET_VOLUME_STATS. */
+  reportsUsage: boolean;
 }>;
 
 /** The host paths at which a volume is staged and published. */
@@ -66,6 +69,8 @@ export interface Mounter {
   isPublished(record: MountRecord): Promise<boolean>;
   mount(record: MountRecord, assigned: AssignedVolume): Promise<void>;
   expand(record: MountRecord, assigned: AssignedVolume, bytes: number): Promise<void>;
+  /** Returns undefined if the driver does not report usage in bytes. */
+  usage(record: MountRecord): Promise<VolumeSpace | undefined>;
   /** Resolves only if nothing is mounted at the record's paths any more. */
   unmount(record: MountRecord): Promise<void>;
   /** Like `unmount`, for a node that has left the cluster and no longer runs the driver. */

@@ -1,4 +1,4 @@
-import { syncFileSystem } from '../../../host/disk/io/tree-sync.ts';
+import { syncFileSystem, syncFileSystemAs } from '../../../host/disk/io/tree-sync.ts';
 import type { ContainerMount } from '../../runtime/types.ts';
 
 /**
@@ -9,13 +9,15 @@ export async function syncContainerFiles(
   root: string,
   mounts: readonly ContainerMount[],
 ): Promise<void> {
-  const sources = mounts.flatMap((mount) =>
-    (mount.type === 'bind' || mount.type === 'volume') && !mount.readOnly ? [mount.source] : [],
-  );
-  const syncSource = (source: string) =>
-    syncFileSystem(source).catch((error: NodeJS.ErrnoException) => {
+  const syncMount = async (mount: ContainerMount) => {
+    if ((mount.type !== 'bind' && mount.type !== 'volume') || mount.readOnly) return;
+    // A cluster volume can be frozen.
+    if (mount.type === 'volume' && mount.clusterVolume)
+      return syncFileSystemAs(mount.clusterVolume.path, mount.clusterVolume.path);
+    await syncFileSystem(mount.source).catch((error: NodeJS.ErrnoException) => {
       // The source of a bind mount can be deleted while the container runs.
       if (error.code !== 'ENOENT') throw error;
     });
-  await Promise.all([syncFileSystem(root), ...sources.map(syncSource)]);
+  };
+  await Promise.all([syncFileSystem(root), ...mounts.map(syncMount)]);
 }

@@ -9,7 +9,7 @@ import type { OciMount } from '../oci.ts';
 
 const run = promisify(execFile);
 /** Timeout for one mount. The server of a network volume may not respond. */
-const MOUNT_MS = 60_000;
+export const MOUNT_MS = 60_000;
 
 /** Calls `use` with the root directory of a running container. The path stays valid if the container exits. */
 export async function withRunningRoot<T>(

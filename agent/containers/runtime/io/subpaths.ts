@@ -1,24 +1,26 @@
 import { execFile, execFileSync } from 'node:child_process';
 import {
   closeSync,
-  existsSync,
   fstatSync,
   lstatSync,
   mkdirSync,
   readdirSync,
+  realpathSync,
   rmdirSync,
   unlinkSync,
   writeFileSync,
 } from 'node:fs';
-import { lstat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { messageOf, ShoalError } from '../../../../shared/errors.ts';
+import { isShoalError, messageOf, ShoalError } from '../../../../shared/errors.ts';
+import type { FileTool } from '../../../host/file-tool/io/file-tool.ts';
 import type { ContainerConfig, ContainerMount } from '../types.ts';
 import { isMounted } from './container-root.ts';
 import { openBeneath } from './open-beneath.ts';
 
 const run = promisify(execFile);
+/** With these options, umount does not access the mounted file system, which can be frozen. */
+const DETACH = ['--lazy', '--no-canonicalize'];
 
 /**
  * Mounts subpaths of volumes and images safely. Anyone who can write to a volume could replace the subpath with a
@@ -27,25 +29,34 @@ const run = promisify(execFile);
  */
 export class Subpaths {
   readonly #directory: string;
+  readonly #tool: FileTool;
 
   /** Takes exclusive ownership of `directory` and unmounts anything that a crash left in it. */
-  constructor(directory: string) {
-    this.#directory = directory;
+  constructor(directory: string, tool: FileTool) {
     mkdirSync(directory, { recursive: true, mode: 0o700 });
-    for (const name of readdirSync(directory)) unmount(join(directory, name));
+    this.#directory = realpathSync(directory); // The mount table has real paths.
+    this.#tool = tool;
+    for (const name of readdirSync(directory)) {
+      const mountPoint = join(this.#directory, name);
+      if (isMounted(mountPoint)) execFileSync('umount', [...DETACH, mountPoint]);
+      removeMountPoint(mountPoint);
+    }
   }
 
   /**
    * Bind-mounts each volume or image subpath at a private host path, and returns the container's mounts with those
    * paths as sources. `release` unmounts the paths, which does not affect a container that has already mounted them.
    */
-  async pin({ id, mounts }: Pick<ContainerConfig, 'id' | 'mounts'>): Promise<{
+  async pin(
+    { id, mounts }: Pick<ContainerConfig, 'id' | 'mounts'>,
+    signal: AbortSignal,
+  ): Promise<{
     mounts: readonly ContainerMount[];
     release: () => Promise<void>;
   }> {
     const mountPoints: string[] = [];
     const release = async () => {
-      for (const mountPoint of mountPoints.splice(0)) unmount(mountPoint);
+      for (const mountPoint of mountPoints.splice(0)) await unmount(mountPoint);
     };
     const held: ContainerMount[] = [];
     try {
@@ -57,8 +68,12 @@ export class Subpaths {
         }
         const mountPoint = join(this.#directory, `${id}-${index}`);
         // An existing mount point is left over from an earlier container start whose cleanup failed.
-        if (existsSync(mountPoint)) unmount(mountPoint);
-        await bindMount(whole, mountPoint, mountPoints);
+        await unmount(mountPoint);
+        mountPoints.push(mountPoint);
+        // A child process looks up a volume's subpath, because the file system can be frozen.
+        if (mount.type === 'volume' && this.#tool.isInstalled)
+          await this.#bindWithTool(whole, mountPoint, signal);
+        else await bindMount(whole, mountPoint);
         held.push({ ...mount, source: mountPoint } as ContainerMount);
       }
       return { mounts: held, release };
@@ -66,6 +81,12 @@ export class Subpaths {
       await release();
       throw error;
     }
+  }
+
+  async #bindWithTool(part: Part, mountPoint: string, signal: AbortSignal): Promise<void> {
+    await this.#tool.read(['bind', part.root, part.subpath, mountPoint], signal).catch((error) => {
+      throw isShoalError(error, 'invalid-argument') ? accessError(part, error) : error;
+    });
   }
 }
 
@@ -82,24 +103,23 @@ function subpathOf(mount: ContainerMount): Part | undefined {
   return undefined;
 }
 
-async function bindMount({ root, subpath, name }: Part, mountPoint: string, mountPoints: string[]) {
-  // Load the path into the kernel's cache, because the synchronous lookup would block shoald on a frozen replicated volume.
-  // That lookup reports any error.
-  await Promise.allSettled([lstat(join(root, subpath))]);
+function accessError({ subpath, name }: Part, cause: unknown): ShoalError {
+  const isMissing = (cause as NodeJS.ErrnoException).code === 'ENOENT';
+  const why = isMissing ? 'no such file or directory' : messageOf(cause);
+  const message = `cannot access path ${subpath} of ${name}: ${why}`;
+  return new ShoalError('invalid-argument', message, { cause });
+}
+
+async function bindMount(part: Part, mountPoint: string): Promise<void> {
   let file: number;
   try {
-    file = openBeneath(root, subpath, { isRoot: false });
+    file = openBeneath(part.root, part.subpath, { isRoot: false });
   } catch (error) {
-    const missing = (error as NodeJS.ErrnoException).code === 'ENOENT';
-    const why = missing ? 'no such file or directory' : messageOf(error);
-    throw new ShoalError('invalid-argument', `cannot access path ${subpath} of ${name}: ${why}`, {
-      cause: error,
-    });
+    throw accessError(part, error);
   }
   try {
     if (fstatSync(file).isDirectory()) mkdirSync(mountPoint);
     else writeFileSync(mountPoint, '', { flag: 'wx' });
-    mountPoints.push(mountPoint);
     const opened = `/proc/${process.pid}/fd/${file}`;
     await run('mount', ['--no-canonicalize', '--rbind', opened, mountPoint]);
     await run('mount', ['--make-rprivate', mountPoint]);
@@ -108,8 +128,13 @@ async function bindMount({ root, subpath, name }: Part, mountPoint: string, moun
   }
 }
 
-function unmount(mountPoint: string): void {
-  if (isMounted(mountPoint)) execFileSync('umount', ['--lazy', mountPoint]);
-  if (lstatSync(mountPoint).isDirectory()) rmdirSync(mountPoint);
-  else unlinkSync(mountPoint);
+async function unmount(mountPoint: string): Promise<void> {
+  if (isMounted(mountPoint)) await run('umount', [...DETACH, mountPoint]);
+  removeMountPoint(mountPoint);
+}
+
+function removeMountPoint(path: string): void {
+  const found = lstatSync(path, { throwIfNoEntry: false });
+  if (found?.isDirectory()) rmdirSync(path);
+  else if (found !== undefined) unlinkSync(path);
 }

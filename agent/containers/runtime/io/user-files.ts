@@ -4,6 +4,8 @@ import { isShoalError } from '../../../../shared/errors.ts';
 import { SnapshotsService } from '../../../../shared/gen/containerd/snapshots.ts';
 import type { ContainerdClient } from '../../../host/containerd/io/containerd.ts';
 import { layerDirectories } from '../../../host/containerd/io/snapshot-files.ts';
+import type { FileTool } from '../../../host/file-tool/io/file-tool.ts';
+import { clusterVolumesOf } from '../mounts.ts';
 import type { ContainerConfig } from '../types.ts';
 import type { UserFiles } from '../user.ts';
 import { readBeneath } from './open-beneath.ts';
@@ -63,19 +65,27 @@ export function readUserFiles(layers: readonly string[]): UserFiles {
 }
 
 /** Reads the user files of a running container. This is safe even if the container modifies the paths concurrently. */
-export function runningUserFiles(root: string): UserFiles {
-  const read = (path: string) => readBeneath(root, path, MAX_FILE_BYTES);
-  return { passwd: read('/etc/passwd'), group: read('/etc/group') };
+export async function runningUserFiles(
+  tool: FileTool,
+  config: Pick<ContainerConfig, 'mounts'>,
+  root: string,
+  signal: AbortSignal,
+): Promise<UserFiles> {
+  const paths = ['/etc/passwd', '/etc/group'];
+  const [passwd = '', group = ''] = await readTexts(tool, config, root, paths, signal);
+  return { passwd, group };
 }
 
 /**
  * Returns the text of the file that a bind, volume, config or secret puts at /etc/passwd, or undefined if there is none. `files` are the
  * host paths of `config.files`.
  */
-export function mountedPasswd(
+export async function mountedPasswd(
+  tool: FileTool,
   config: Pick<ContainerConfig, 'mounts' | 'files'>,
   files: readonly string[],
-): string | undefined {
+  signal: AbortSignal,
+): Promise<string | undefined> {
   const sources = new Map([
     ...config.mounts.map(
       (mount) => [resolve('/', mount.target), 'source' in mount ? mount.source : ''] as const,
@@ -83,8 +93,22 @@ export function mountedPasswd(
     ...config.files.map(({ target }, index) => [resolve('/', target), files[index]] as const),
   ]);
   const [file, directory] = [sources.get('/etc/passwd'), sources.get('/etc')];
-  if (file) return readBeneath('/', file, MAX_FILE_BYTES);
-  return directory ? readBeneath(directory, 'passwd', MAX_FILE_BYTES) : undefined;
+  if (file) return (await readTexts(tool, config, '/', [file], signal))[0];
+  return directory ? (await readTexts(tool, config, directory, ['passwd'], signal))[0] : undefined;
+}
+
+/** Reads files below `root`. A child process reads them if a mount or a symlink could lead into a cluster volume. */
+async function readTexts(
+  tool: FileTool,
+  config: Pick<ContainerConfig, 'mounts'>,
+  root: string,
+  paths: readonly string[],
+  signal: AbortSignal,
+): Promise<string[]> {
+  if (clusterVolumesOf(config).length === 0 || !tool.isInstalled)
+    return paths.map((path) => readBeneath(root, path, MAX_FILE_BYTES));
+  const output = await tool.read(['read', root, String(MAX_FILE_BYTES), ...paths], signal);
+  return output.toString().split('\0');
 }
 
 /** Reads a file from the union of `layers`. Returns an empty string if it does not exist. */

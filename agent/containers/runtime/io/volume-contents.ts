@@ -5,10 +5,10 @@ import { dirname, join, relative } from 'node:path';
 import { promisify } from 'node:util';
 import { messageOf, ShoalError } from '../../../../shared/errors.ts';
 import type { Mount } from '../../../../shared/gen/containerd/types.ts';
-import { syncDirectory } from '../../../../shared/io/disk-sync.ts';
 import { Limiter } from '../../../../shared/limiter.ts';
 import { layerDirectories } from '../../../host/containerd/io/snapshot-files.ts';
 import type { ContainerMount } from '../types.ts';
+import { isMounted } from './container-root.ts';
 import { resolveDirectoryIn } from './user-files.ts';
 
 type VolumeMount = Extract<ContainerMount, { type: 'volume' }>;
@@ -49,12 +49,15 @@ else
 fi
 find "$6" -mindepth 1 -delete
 cp -a --attributes-only "$6/." "$5/"
-rm -rf "$6"`;
+rm -rf "$6"
+sync "$5" "\${6%/*}"`;
+
+/** Script that prints nothing if the staging directory `$2` exists or the volume `$1` is empty. */
+const PROBE = '[ -e "$2" ] || exec find "$1/" -mindepth 1 -maxdepth 1 -print -quit';
 
 /**
  * Populates empty volumes with the image's files at the mount target, as Docker does. Without this, a non-root process
- * could not write to them. Each volume has a lock, because tasks that start together can share it. The volumes
- * are read asynchronously, because a replicated volume can be frozen.
+ * could not write to them. Each volume has a lock, because tasks that start together can share it.
  */
 export class VolumeContents {
   readonly #view: string;
@@ -74,18 +77,22 @@ export class VolumeContents {
   /**
    * Populates the empty volumes among `mounts`. `root` is the root file system of the container that will mount them.
    */
-  async populate(root: readonly Mount[], mounts: readonly ContainerMount[]): Promise<void> {
+  async populate(
+    root: readonly Mount[],
+    mounts: readonly ContainerMount[],
+    signal: AbortSignal,
+  ): Promise<void> {
     for (const mount of mounts) {
-      if (mount.type !== 'volume' || !(await canPopulate(mount))) continue;
+      if (mount.type !== 'volume' || !(await canPopulate(mount, signal))) continue;
       const layers = layerDirectories(root);
       const lock = this.#locks.get(mount.source) ?? new Limiter(1);
       this.#locks.set(mount.source, lock);
       try {
         await lock.run(async () => {
           const directory = resolveDirectoryIn(layers, mount.target);
-          if (directory !== undefined && (await canPopulate(mount)))
+          if (directory !== undefined && (await canPopulate(mount, signal)))
             await this.#copy(layers, directory, mount);
-        });
+        }, signal);
       } finally {
         if (!lock.busy) this.#locks.delete(mount.source);
       }
@@ -99,8 +106,8 @@ export class VolumeContents {
     const copying = join(dirname(source), stagingName(mount));
     const paths = [base, below, this.#view, directory, source, copying, this.#tool];
     try {
-      await run('unshare', ['--mount', 'sh', '-c', COPY, 'sh', ...paths]);
-      await Promise.all([source, dirname(source)].map(syncDirectory));
+      // Unmounts propagate into the namespace, so a copy that blocks keeps no other volume mounted.
+      await run('unshare', ['--mount', '--propagation=slave', 'sh', '-c', COPY, 'sh', ...paths]);
     } catch (error) {
       throw new ShoalError(
         'unavailable',
@@ -116,9 +123,14 @@ function stagingName({ clusterVolume }: VolumeMount): string {
   return clusterVolume === undefined ? COPYING : `${COPYING}-${clusterVolume.id}`;
 }
 
-async function canPopulate(mount: VolumeMount): Promise<boolean> {
+async function canPopulate(mount: VolumeMount, signal: AbortSignal): Promise<boolean> {
   const { source, noCopy } = mount;
   if (noCopy === true) return false;
+  // A volume with its own file system can be frozen, and would then block one of Node's few I/O threads.
+  if (mount.clusterVolume !== undefined || isMounted(source)) {
+    const staging = join(dirname(source), stagingName(mount));
+    return (await run('sh', ['-c', PROBE, 'sh', source, staging], { signal })).stdout === '';
+  }
   if ((await readdir(source)).length === 0) return true;
   return (await readdir(dirname(source))).includes(stagingName(mount));
 }

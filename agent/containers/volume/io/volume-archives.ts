@@ -1,5 +1,5 @@
-import { chmod, chown, lstat, mkdir, readdir, rename, rm, statfs } from 'node:fs/promises';
-import { basename, dirname, join } from 'node:path';
+import { lstat, mkdir, readdir, rename, rm, statfs } from 'node:fs/promises';
+import { join } from 'node:path';
 import { isShoalError, messageOf, ShoalError } from '../../../../shared/errors.ts';
 import { syncDirectory } from '../../../../shared/io/disk-sync.ts';
 import { syncTree } from '../../../host/disk/io/tree-sync.ts';
@@ -33,8 +33,7 @@ export type VolumeState = Readonly<{
 /** The single top-level directory of an archive. Its entry preserves the owner and mode of the volume's root. */
 const TOP = 'data';
 const UNFINISHED = '.restore-';
-const STAGING = '.shoal-restore';
-const LOST_AND_FOUND = 'lost+found';
+const DISCARD_TIMEOUT_MS = 60_000;
 
 /**
  * Exports and restores volumes as tar streams. The helper binary in `agent/host/file-tool` chroots into the volume
@@ -114,47 +113,33 @@ export class VolumeArchives {
 
   /** Returns a mounted cluster volume as a tar stream. */
   async packMounted(path: string, signal: AbortSignal): Promise<AsyncIterable<Uint8Array>> {
-    await requireFileSystem(path);
-    const { output } = this.#deps.tool.start(
-      ['pack', dirname(path), `/${basename(path)}`, TOP],
-      signal,
-    );
+    const { output } = this.#deps.tool.start(['pack', path, '/.', TOP], signal);
     return (await splitOnNul(output)).rest;
   }
 
   /**
    * Restores an archive into a mounted cluster volume, which must be empty. A mount point cannot be replaced, so the
-   * top-level entries are moved into place one by one, after the whole archive has been unpacked.
+   * top-level entries are moved into place one by one, after the whole archive has been unpacked. Only the file tool
+   * accesses the volume, because the volume can be frozen and its containers can insert symlinks.
    */
   async restoreMounted(
     { name, path }: Readonly<{ name: string; path: string }>,
     tar: AsyncIterable<Uint8Array>,
     signal: AbortSignal,
   ): Promise<void> {
+    const { tool } = this.#deps;
     if (this.#restoring.has(path)) throw restoreError(name, 'another restore is in progress');
     this.#restoring.add(path);
-    const dir = join(path, STAGING);
-    const requireEmpty = async () => {
-      if ((await readdir(path)).every((entry) => entry === STAGING || entry === LOST_AND_FOUND))
-        return;
-      throw restoreError(name, 'the volume is not empty: restore into a new volume');
-    };
     try {
-      await requireFileSystem(path);
-      await requireEmpty();
-      try {
-        await this.#unpack(dir, tar, signal);
-        await requireEmpty();
-        const top = join(dir, TOP);
-        const entries = (await readdir(top)).filter((entry) => entry !== STAGING);
-        const { uid, gid, mode } = await lstat(top);
-        for (const entry of entries) await rename(join(top, entry), join(path, entry));
-        await chown(path, uid, gid);
-        await chmod(path, mode);
-      } finally {
-        await rm(dir, { recursive: true, force: true });
-      }
-      await syncDirectory(path);
+      // The commit is a separate step, because the tool would take an exit of shoald for the end of the archive.
+      await tool.feed(['restore', path, 'stage'], requireCompleteArchive(tar), signal);
+      await tool.read(['restore', path, 'commit'], signal);
+    } catch (error) {
+      // The volume can be unmounted already. The next restore then removes the staged files.
+      await Promise.allSettled([
+        tool.read(['restore', path, 'discard'], AbortSignal.timeout(DISCARD_TIMEOUT_MS)),
+      ]);
+      throw isShoalError(error, 'failed-precondition') ? restoreError(name, error.message) : error;
     } finally {
       this.#restoring.delete(path);
     }
@@ -222,12 +207,4 @@ function requirePlainDirectory(volume: Volume): void {
 
 function restoreError(name: string, why: string): ShoalError {
   return new ShoalError('failed-precondition', `cannot restore volume ${name}: ${why}`);
-}
-
-async function requireFileSystem(path: string): Promise<void> {
-  if ((await lstat(path)).isDirectory()) return;
-  throw new ShoalError(
-    'unimplemented',
-    'the volume is a block device: use the snapshots of its driver',
-  );
 }

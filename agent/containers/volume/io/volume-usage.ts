@@ -1,4 +1,5 @@
-import { stat, statfs } from 'node:fs/promises';
+import { execFile } from 'node:child_process';
+import { promisify } from 'node:util';
 import type { Clock } from '../../../../shared/clock.ts';
 import type {
   MountedVolume,
@@ -7,7 +8,7 @@ import type {
 } from '../../../../shared/volumes/node-report.ts';
 import { allocatedBytes } from '../../../host/disk/io/directory-size.ts';
 import type { Runtime } from '../../runtime/types.ts';
-import { mountedClusterVolumes } from '../cluster-mounts.ts';
+import { mountedClusterVolumes, type VolumeSpace } from '../cluster-mounts.ts';
 import { Measurements } from '../measurements.ts';
 import type { Volumes } from '../types.ts';
 import { isPlainDirectory } from './local-volumes.ts';
@@ -15,24 +16,25 @@ import { isPlainDirectory } from './local-volumes.ts';
 type Deps = Readonly<{
   volumes: Pick<Volumes, 'list' | 'warnings'>;
   runtime: Pick<Runtime, 'list'>;
+  /** Returns the usage that a cluster volume's driver reports, or undefined if the driver does not report any. */
+  driverUsage?(volumeId: string): Promise<VolumeSpace | undefined>;
   clock: Clock;
 }>;
-type Space = Omit<MountedVolume, 'id' | 'name'>;
 
 const DIRECTORIES = { concurrency: 1, freshMs: 30_000, waitMs: 1_500 };
-/** A call on a dead network file system blocks one of Node's four I/O threads, so only two can run at a time. */
-const FILE_SYSTEMS = { concurrency: 2, freshMs: 2_000, waitMs: 1_500 };
+/** The measurement of a frozen file system never ends, so no measurement waits for another. */
+const FILE_SYSTEMS = { concurrency: Number.POSITIVE_INFINITY, freshMs: 2_000, waitMs: 1_500 };
 
 /** Measures this host's volumes on demand. */
 export class VolumeUsage {
   readonly #deps: Deps;
   readonly #directories: Measurements<number>;
-  readonly #fileSystems: Measurements<Space>;
+  readonly #fileSystems: Measurements<VolumeSpace>;
 
   constructor(deps: Deps) {
     this.#deps = deps;
     this.#directories = new Measurements(deps.clock, DIRECTORIES, (path) => allocatedBytes(path));
-    this.#fileSystems = new Measurements(deps.clock, FILE_SYSTEMS, spaceOf);
+    this.#fileSystems = new Measurements(deps.clock, FILE_SYSTEMS, (path) => this.#spaceOf(path));
   }
 
   async report(detail: ReportDetail): Promise<VolumeReport> {
@@ -47,6 +49,21 @@ export class VolumeUsage {
       const space = spaces.get(path);
       return space === undefined ? [] : [{ id, name, ...space }];
     });
+  }
+
+  async #spaceOf(path: string): Promise<VolumeSpace | undefined> {
+    const { runtime, driverUsage } = this.#deps;
+    const mounts = [...mountedClusterVolumes(await runtime.list()).values()];
+    const id = mounts.find((mount) => mount.path === path)?.id;
+    if (id === undefined) return undefined;
+    const { sizeBytes, usedBytes, freeBytes } = (await driverUsage?.(id)) ?? (await statfs(path));
+    // Elastic file systems report sizes that a JSON integer cannot hold.
+    const limited = (bytes: number) => Math.min(bytes, Number.MAX_SAFE_INTEGER);
+    return {
+      sizeBytes: limited(sizeBytes),
+      usedBytes: limited(usedBytes),
+      freeBytes: limited(freeBytes),
+    };
   }
 
   async #own(detail: ReportDetail): Promise<VolumeReport['own']> {
@@ -66,11 +83,13 @@ export class VolumeUsage {
   }
 }
 
-/** Returns undefined for a block volume. */
-async function spaceOf(path: string): Promise<Space | undefined> {
-  if (!(await stat(path)).isDirectory()) return undefined;
-  const { bsize, blocks, bfree, bavail } = await statfs(path);
-  // Elastic file systems report sizes that a JSON integer cannot hold.
-  const bytes = (count: number) => Math.min(count * bsize, Number.MAX_SAFE_INTEGER);
-  return { sizeBytes: bytes(blocks), usedBytes: bytes(blocks - bfree), freeBytes: bytes(bavail) };
+/** Runs in a child process, because a frozen file system would block one of Node's few I/O threads. */
+async function statfs(path: string): Promise<VolumeSpace> {
+  const { stdout } = await promisify(execFile)('stat', ['-f', '-c', '%S %b %f %a', path]);
+  const [blockBytes = 0, blocks = 0, free = 0, available = 0] = stdout.split(' ').map(Number);
+  return {
+    sizeBytes: blocks * blockBytes,
+    usedBytes: (blocks - free) * blockBytes,
+    freeBytes: available * blockBytes,
+  };
 }

@@ -32,7 +32,12 @@ export async function syncFileSystem(path: string): Promise<void> {
   const found = await stat(path);
   // Opening a device or a socket could fail or have side effects.
   const directory = found.isDirectory() ? path : dirname(path);
-  await fileSystems.run(String(found.dev), async () => {
+  await syncFileSystemAs(String(found.dev), directory);
+}
+
+/** Like `syncFileSystem`, but only a child process accesses the directory. Concurrent calls with the same key share one `syncfs`. */
+export async function syncFileSystemAs(key: string, directory: string): Promise<void> {
+  await fileSystems.run(key, async () => {
     try {
       // Node has no binding for syncfs.
       await promisify(execFile)('sync', ['-f', directory], { timeout: SYNC_TIMEOUT_MS });

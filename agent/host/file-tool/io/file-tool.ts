@@ -1,4 +1,5 @@
 import { type ChildProcess, spawn } from 'node:child_process';
+import { existsSync } from 'node:fs';
 import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { type ErrorCode, ShoalError } from '../../../../shared/errors.ts';
@@ -10,6 +11,7 @@ const CODES: Readonly<Record<number, ErrorCode>> = {
   4: 'invalid-argument',
   5: 'permission-denied', // ROOT_READ_ONLY: the container's root file system is read-only.
   6: 'permission-denied', // MOUNT_READ_ONLY: the destination is on a read-only mount.
+  7: 'failed-precondition', // NOT_EMPTY: the volume to restore has files.
 };
 const MAX_STDERR_CHARS = 4_000;
 
@@ -34,6 +36,11 @@ export class FileTool {
   /** `path` is the binary that `../build.sh` builds. */
   constructor(path: string) {
     this.#path = path;
+  }
+
+  /** False on a host that has no C compiler. */
+  get isInstalled(): boolean {
+    return existsSync(this.#path);
   }
 
   /** Starts the file-tool binary. `input` is its entire stdin. */

@@ -99,6 +99,7 @@ function sideOf(written: Role, certificate: Role) {
     guests: { setAttachments: () => undefined, leave: () => undefined },
     volumes: {
       assignments: () => undefined,
+      usage: async () => undefined,
       releaseAll: async () => undefined,
       close: async () => undefined,
     },

@@ -9,6 +9,7 @@ import {
   readdir,
   readFile,
   readlink,
+  rename,
   rm,
   stat,
   symlink,
@@ -27,6 +28,7 @@ import { FileTool } from '../../../../agent/host/file-tool/io/file-tool.ts';
 import { systemClock } from '../../../../shared/io/system.ts';
 import { sanitized } from '../../../support/c-programs.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';
+import { until } from '../../../support/until.ts';
 
 const never = new AbortController().signal;
 const nobody = async () => [];
@@ -182,6 +184,29 @@ test('a restore does not change a volume that is in use or not empty, or if it i
   await mkdir(join(directory, '.restore-data'));
   await archives.sweep();
   t.deepEqual(await readdir(directory), ['data']);
+});
+
+test('a container that swaps in a symlink during a restore cannot reach the host', async (t) => {
+  const { archives, directory } = await volumesIn(t);
+  const [from, path, outside] = [
+    join(directory, 'from'),
+    join(directory, 'to'),
+    join(directory, 'outside'),
+  ];
+  for (const root of [from, path, join(outside, 'data')]) await mkdir(root, { recursive: true });
+  await writeFile(join(from, 'file'), 'content');
+  await writeFile(join(outside, 'data/secret'), 'of the host');
+  const tar = await buffer(await archives.packMounted(from, never));
+  const staging = join(path, '.shoal-restore');
+  async function* swapping() {
+    yield tar;
+    await until('the file to be staged', () => stat(join(staging, 'data/file')));
+    await rename(staging, join(directory, 'moved'));
+    await symlink(outside, staging);
+  }
+  await t.throwsAsync(archives.restoreMounted({ name: 'to', path }, swapping(), never));
+  t.deepEqual(await readdir(join(outside, 'data')), ['secret']);
+  t.deepEqual(await readdir(path), []);
 });
 
 test('a mounted cluster volume is restored only from a complete archive, and only while empty', async (t) => {

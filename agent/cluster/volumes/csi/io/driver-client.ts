@@ -17,6 +17,7 @@ const CONTROLLER_CAPABILITIES: Readonly<Record<number, string>> = {
   9: 'EXPAND_VOLUME',
 };
 const NODE_STAGE_UNSTAGE_VOLUME = 1;
+const NODE_GET_VOLUME_STATS = 2;
 const NODE_EXPAND_VOLUME = 3;
 const EXPANSION_ONLINE = 1;
 const EXPANSION_OFFLINE = 2;
@@ -94,6 +95,7 @@ export async function probeDriver(
   return {
     endpoint,
     stages: nodeTypes.includes(NODE_STAGE_UNSTAGE_VOLUME),
+    reportsUsage: nodeTypes.includes(NODE_GET_VOLUME_STATS),
     description: {
       name,
       controller,

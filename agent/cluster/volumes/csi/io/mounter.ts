@@ -5,6 +5,7 @@ import { promisify } from 'node:util';
 import { capabilityOf } from '../../../../../shared/csi/requests.ts';
 import { NodeService } from '../../../../../shared/gen/csi/csi.ts';
 import type { AssignedVolume } from '../../../../../shared/gen/shoal/v1/dispatcher.ts';
+import type { VolumeSpace } from '../../../../containers/volume/cluster-mounts.ts';
 import { mountPoints } from '../../../../host/disk/mountinfo.ts';
 import type { CsiDrivers } from '../drivers.ts';
 import type { Mounter, MountPaths, MountRecord } from '../types.ts';
@@ -13,6 +14,8 @@ import { callDriver } from './driver-client.ts';
 const run = promisify(execFile);
 /** Staging can include formatting or checking a file system. */
 const CALL_TIMEOUT_MS = 120_000;
+const USAGE_TIMEOUT_MS = 10_000;
+const UNIT_BYTES = 1;
 const UNMOUNT_TIMEOUT_MS = 30_000;
 
 /** Calls the node service of drivers, and checks their results against the host's mount table. */
@@ -47,7 +50,9 @@ export class DriverMounter implements Mounter {
       volumeContext: assigned.volume?.info?.context ?? {},
     };
     if (stages) {
-      await mkdir(record.staging, { recursive: true });
+      // mkdir would access a file system that an earlier attempt has mounted, which can be frozen.
+      if ((await mountsBelow(record.staging)).length === 0)
+        await mkdir(record.staging, { recursive: true });
       await callDriver(endpoint, NodeService.nodeStageVolume, request, CALL_TIMEOUT_MS);
     }
     await mkdir(dirname(record.target), { recursive: true });
@@ -71,6 +76,28 @@ export class DriverMounter implements Mounter {
     await callDriver(endpoint, NodeService.nodeExpandVolume, request, CALL_TIMEOUT_MS);
   }
 
+  async usage(record: MountRecord): Promise<VolumeSpace | undefined> {
+    if (!this.#find(record.driver).reportsUsage) return undefined;
+    const { endpoint, volumeId, stagingTargetPath, targetPath } = this.#callOf(record);
+    const request = { volumeId, stagingTargetPath, volumePath: targetPath };
+    const method = NodeService.nodeGetVolumeStats;
+    const { usage } = await callDriver(endpoint, method, request, USAGE_TIMEOUT_MS);
+    const {
+      total = '0',
+      used = '0',
+      available = '0',
+    } = usage.find(({ unit }) => unit === UNIT_BYTES) ?? {};
+    const bytes = (text: string) => Math.max(0, Number(text));
+    const [sizeBytes, usedBytes, freeBytes] = [bytes(total), bytes(used), bytes(available)];
+    if (sizeBytes === 0 || usedBytes + freeBytes === 0) return undefined;
+    // A driver can omit either amount.
+    return {
+      sizeBytes,
+      usedBytes: usedBytes || Math.max(0, sizeBytes - freeBytes),
+      freeBytes: freeBytes || Math.max(0, sizeBytes - usedBytes),
+    };
+  }
+
   async unmount(record: MountRecord): Promise<void> {
     const { endpoint, stages, volumeId, stagingTargetPath, targetPath } = this.#callOf(record);
     const undo = async (method: 'nodeUnpublishVolume' | 'nodeUnstageVolume', path: string) => {
@@ -90,7 +117,7 @@ export class DriverMounter implements Mounter {
   async unmountWithoutDriver({ target, staging }: MountRecord): Promise<void> {
     for (const path of [target, staging]) {
       for (const point of (await mountsBelow(path)).reverse())
-        await run('umount', [point], { timeout: UNMOUNT_TIMEOUT_MS });
+        await run('umount', ['--no-canonicalize', point], { timeout: UNMOUNT_TIMEOUT_MS });
       await removeMountPoint(path);
     }
   }

@@ -23,6 +23,7 @@ function host(record?: MountRecord) {
   const ignore = () => undefined;
   const deps: CsiVolumeDeps = {
     mounter: {
+      usage: async () => undefined,
       pathsOf: () => PATHS,
       isPublished: async () => true,
       mount: () => step('mount'),
@@ -82,7 +83,10 @@ test('a volume is unpublished only after its holders and containers are gone', a
 test('an adopted mount is kept, unless the node was fenced', async (t) => {
   for (const [state, generation, expected] of [
     [ClaimState.PUBLISHED, 2, []],
-    [ClaimState.PENDING_CONTROLLER_UNPUBLISH, 1, []],
+    [ClaimState.PENDING_PUBLISH, 2, []],
+    [ClaimState.PENDING_NODE_UNPUBLISH, 2, []],
+    [ClaimState.PENDING_CONTROLLER_UNPUBLISH, 1, ['kill', ...UNMOUNT]],
+    [ClaimState.PUBLISHED, 1, ['kill', ...UNMOUNT, ...MOUNT]],
     [undefined, 2, ['kill', ...UNMOUNT]],
     [ClaimState.PENDING_CONTROLLER_UNPUBLISH, 2, ['kill', ...UNMOUNT]],
     [ClaimState.PUBLISHED, 3, ['kill', ...UNMOUNT, ...MOUNT]],
