@@ -6,7 +6,8 @@
  * PROGRAM's output goes to the file LOG, which is rotated. The launcher never accepts a connection.
  *
  * The launcher closes its standard error once it listens. Any earlier output is the reason for a failure.
- * SIGTERM stops PROGRAM, first with SIGUSR1, and then the launcher exits. */
+ * SIGTERM stops PROGRAM, first with SIGUSR1, and then the launcher exits. The removal of NETNS has the same effect,
+ * because PROGRAM can then reach no task. That frees the ports after a downgrade to a shoald without HTTP routes. */
 #include "launcher.h"
 
 #include <errno.h>
@@ -29,7 +30,7 @@
 
 enum { FIRST_LISTENER = 3, PORT_ARGUMENT = 8, PROGRAM_ARGUMENT = 10 };
 enum { FIRST_DELAY_MS = 50, LAST_DELAY_MS = 5000, STABLE_AFTER_MS = 10000, STOP_GRACE_MS = 3000 };
-enum { LOG_MAX_BYTES = 1 << 20 };
+enum { LOG_MAX_BYTES = 1 << 20, CHECK_PERIOD_MS = 1000 };
 
 static const char *log_path;
 static int log_file = -1;
@@ -108,11 +109,11 @@ static int open_signals(void) {
   return signalfd(-1, &handled, SFD_CLOEXEC | SFD_NONBLOCK);
 }
 
-/* Copies pending output to the log, and returns the next signal or 0. Waits until `due_ms`, or without limit if it is 0. */
+/* Copies pending output to the log, and returns the next signal or 0. Waits until `due_ms` if it is not 0, and for at most one period. */
 static int next_signal(int signals, int output, long long due_ms) {
   struct pollfd sources[] = {{.fd = output, .events = POLLIN}, {.fd = signals, .events = POLLIN}};
   const long long left_ms = due_ms - now_ms();
-  if (poll(sources, 2, due_ms == 0 ? -1 : left_ms < 0 ? 0 : (int)left_ms) <= 0) return 0;
+  if (poll(sources, 2, due_ms == 0 || left_ms > CHECK_PERIOD_MS ? CHECK_PERIOD_MS : left_ms < 0 ? 0 : (int)left_ms) <= 0) return 0;
   static char text[1 << 16];
   const ssize_t length = sources[0].revents == 0 ? 0 : read(output, text, sizeof text);
   if (length > 0) append_log(text, length);
@@ -128,7 +129,8 @@ static void supervise(const struct sandbox *sandbox, char **argv, int signals, c
   while (child > 0 || !is_stopping) {
     const int received = next_signal(signals, output[0], due_ms);
     int status, has_exited = 0;
-    if (received == SIGTERM && !is_stopping) {
+    const int is_detached = starts > 0 && access(sandbox->netns, F_OK) < 0 && errno == ENOENT;
+    if ((received == SIGTERM || is_detached) && !is_stopping) {
       is_stopping = 1;
       for (int i = 0; i < listeners; i++) close(FIRST_LISTENER + i);
       if (child > 0) kill(child, SIGUSR1);

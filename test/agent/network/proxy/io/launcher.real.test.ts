@@ -4,7 +4,7 @@ import { randomBytes } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { mkdir, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import test, { type ExecutionContext } from 'ava';
 import { descendants, isAlive, textOf } from '../../../../../agent/host/process/io/processes.ts';
@@ -120,6 +120,17 @@ test('the ports are freed if the proxy rejects its first configuration', async (
   await until(() => !isAlive(host.launcher()));
   t.is(await host.listeners(), '');
   t.regex(textOf(join(host.directory, 'proxy.log')), /missing\.cfg/);
+});
+
+test('the ports are freed if the network namespace is removed, as an older shoald does', async (t) => {
+  const host = await createHost(t);
+  await host.startHaproxy();
+  await host.get('127.0.0.1');
+  await sh('ip', 'netns', 'del', basename(host.netns));
+  await until(() => !isAlive(host.launcher()));
+  t.is(await host.listeners(), '');
+  // The teardown deletes the namespace.
+  await sh('ip', 'netns', 'add', basename(host.netns));
 });
 
 test('the log is rotated, and a program that ignores the stop signal is killed', async (t) => {
