@@ -11,9 +11,12 @@ import {
 import type { StoreAction } from '../../shared/gen/shoal/v1/store.ts';
 import { checkLabels } from '../../shared/model/labels.ts';
 import { isTerminal } from '../../shared/model/service/task-state.ts';
+import { shoalVersionOf } from '../../shared/version-gates/support.ts';
+import { VERSION_GATES } from '../../shared/version-gates/table.ts';
 import { isReplicated } from '../model/claims.ts';
 import { invalid, outOfSequence, precondition } from '../model/errors.ts';
 import { find } from '../model/find.ts';
+import { unsupportedFeatureInUse } from '../model/version-gates.ts';
 import type { ConsensusStatus } from '../raft/client/consensus.ts';
 import { removeAction, taskStatusAction, updateAction } from '../store/tables.ts';
 import type { ReadView } from '../store/types.ts';
@@ -45,6 +48,8 @@ export async function updateNode(
     const spec = withDrainEnd(given, stored.spec, clock.now());
     const demoted = stored.spec?.role === NodeRole.MANAGER && spec.role === NodeRole.WORKER;
     if (demoted) checkDemotion(store, stored, consensus.status());
+    const promoted = stored.spec?.role === NodeRole.WORKER && spec.role === NodeRole.MANAGER;
+    if (promoted) checkPromotion(store, stored);
     try {
       await writer.write([updateAction('node', { ...stored, spec })], signal);
       return stored.id;
@@ -135,6 +140,17 @@ function checkNodeSpec(spec: NodeSpec): void {
   if (!(Object.values(NodeRole) as number[]).includes(spec.role)) {
     throw invalid(`role ${spec.role} is unknown: expected worker (0) or manager (1)`);
   }
+}
+
+/** Rejects a node that could not join the Raft group. As a pending manager, it would block updates that use the feature. */
+function checkPromotion(view: ReadView, node: Node): void {
+  const { description } = node;
+  const feature = description && unsupportedFeatureInUse(view, description.features);
+  if (feature === undefined) return;
+  const { title, since } = VERSION_GATES[feature];
+  throw precondition(
+    `cannot promote node ${description?.hostname || node.id}: it runs Shoal ${shoalVersionOf(node)}, and the cluster uses ${title}, for which ${since} is required; upgrade it first`,
+  );
 }
 
 /** Throws unless at least one manager remains and a majority of the remaining managers is reachable. */

@@ -131,3 +131,19 @@ for (const [feature, { enable, keep, change, disable }] of CASES) {
     else await t.notThrowsAsync(written);
   });
 }
+
+test('an older worker is promoted only while the cluster uses no feature that it lacks', async (t) => {
+  const { store, putJob, updateObject } = await setUp([], NodeRole.WORKER);
+  const promote = () => {
+    const node = [...store.all('node')].find(({ description }) => description?.hostname === 'h2');
+    const spec = { ...node?.spec, role: NodeRole.MANAGER };
+    return updateObject('node', node?.id ?? '', node?.meta?.version ?? 0, { spec });
+  };
+  await putJob({ 'cron.schedule': '@daily' });
+  await t.throwsAsync(promote(), {
+    code: 'failed-precondition',
+    message: /^cannot promote node h2: it runs Shoal 0\.1\.0, and the cluster uses scheduled jobs/,
+  });
+  await putJob({});
+  await t.notThrowsAsync(promote());
+});
