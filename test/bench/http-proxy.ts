@@ -30,15 +30,19 @@ const origin = haproxy(
 bind 127.0.0.1:${port},127.0.0.2:${port}
 http-request return status 200 content-type text/plain lf-string %[dst]`,
 );
+// Like a route, this configuration replaces the client's forwarding headers and matches whole path segments.
 const manual = haproxy(
   'manual',
   `frontend manual
 bind 127.0.0.1:${plainPort}
 bind 127.0.0.1:${securePort} ssl crt ${real.directory}/manual.pem alpn h2,http/1.1
+http-request del-header forwarded
+http-request del-header x-real-ip
 http-request set-header x-forwarded-for %[src]
 http-request set-header x-forwarded-proto %[ssl_fc,iif(https,http)]
 http-request set-header x-forwarded-host %[req.hdr(host)]
-use_backend site if { req.hdr(host) -i localhost paths.test }
+use_backend site if { req.hdr(host),field(1,:) -i localhost }
+use_backend site if { req.hdr(host),field(1,:) -i paths.test } { path,concat(/) -m beg /api/ }
 backend site
 balance leastconn
 server task 127.0.0.1:${port}`,

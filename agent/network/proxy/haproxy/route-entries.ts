@@ -20,6 +20,8 @@ export const FIELDS = [
   'canaryBackend',
   'canaryShare',
   'path',
+  'direct-http',
+  'direct-https',
 ] as const;
 
 /** The letters of the field `flags`. */
@@ -34,6 +36,11 @@ export const FLAGS = {
   grpc: 'g',
 } as const;
 
+/** In place of a backend, this value means that the request needs the general rules. */
+const NOT_DIRECT = '-';
+/** In the maps `direct-http` and `direct-https`, this value means that the backend depends on the path. */
+export const BY_PATH = '/';
+
 export const SHARE_SCALE = 10_000;
 /** The response timeout of routes that take the direct path. */
 export const DEFAULT_TIMEOUT_MS = 60_000;
@@ -43,13 +50,15 @@ export const DEFAULT_TIMEOUT_MS = 60_000;
  */
 const MAX_SPELLINGS = 16;
 
+const DIRECT_MAPS = ['direct-http', 'direct-https'] as const;
+type DirectMap = (typeof DIRECT_MAPS)[number];
+
 export type RoutePlan = Readonly<{
   route: HttpRoute;
-  backend: string;
   /** The value in the `routes` map. */
   value: string;
-  /** Whether requests over HTTPS need no rule other than the choice of the backend. */
-  isPlain: boolean;
+  /** The backend for each scheme whose requests need no further rule. */
+  direct: Readonly<Record<DirectMap, string>>;
   isHolding: boolean;
   /** Whether the main backend consists of canary tasks, because no other task is ready. */
   isAllCanary: boolean;
@@ -112,6 +121,11 @@ export function planRoute(
     route.sticky && FLAGS.sticky,
     isSplit && FLAGS.canary,
   ].filter(Boolean);
+  const isPlain = flags.length === 0 && route.timeoutMs === DEFAULT_TIMEOUT_MS;
+  const direct = {
+    'direct-http': isPlain && !route.redirect ? backend : NOT_DIRECT,
+    'direct-https': isPlain ? backend : NOT_DIRECT,
+  };
   const fields: Record<(typeof FIELDS)[number], string | number> = {
     backend,
     flags: `-${route.redirect ? FLAGS.redirect : ''}${flags.join('')}`,
@@ -120,6 +134,7 @@ export function planRoute(
     realm,
     maxBodyBytes: route.maxBodyBytes,
     path: route.path,
+    ...direct,
     canaryBackend,
     canaryShare: isSplit
       ? Math.round(Math.min(Math.max(canary?.share || 0, 0), 1) * SHARE_SCALE)
@@ -127,9 +142,8 @@ export function planRoute(
   };
   return {
     route,
-    backend,
     value: FIELDS.map((name) => fields[name]).join('|'),
-    isPlain: flags.length === 0 && route.timeoutMs === DEFAULT_TIMEOUT_MS,
+    direct,
     isHolding,
     isAllCanary: canaries > 0 && !isSplit,
     owners,
@@ -155,9 +169,12 @@ export function hostEntries(host: string, plans: readonly RoutePlan[]): Entry[] 
     for (const [path, spellings] of guards) {
       entries.push(['guards', host + path, spellings.sort().slice(0, MAX_SPELLINGS).join(',')]);
     }
-  } else if (only.isPlain) {
-    entries.push(['direct-https', host, only.backend]);
-    if (!only.route.redirect) entries.push(['direct-http', host, only.backend]);
+    // Even a lowercase path can be another spelling of a guarded prefix with capitals. Only the general rules check that.
+    if ([...guards.values()].flat().some((path) => /[A-Z]/.test(path))) return entries;
+  }
+  for (const map of DIRECT_MAPS) {
+    const backend = only?.direct[map] ?? BY_PATH;
+    if (backend !== NOT_DIRECT) entries.push([map, host, backend]);
   }
   return entries;
 }

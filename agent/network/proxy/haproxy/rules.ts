@@ -2,7 +2,7 @@
 
 import { LATENCY_BOUNDS_MS } from '../../../../shared/model/http/latency.ts';
 import type { Layout } from './layout.ts';
-import { FIELDS, FLAGS, SHARE_SCALE } from './route-entries.ts';
+import { BY_PATH, FIELDS, FLAGS, SHARE_SCALE } from './route-entries.ts';
 
 export type Frontend = 'http' | 'https' | 'relay';
 
@@ -26,8 +26,8 @@ const MAX_REPLAY_RATE = 1000;
 export const SERVER_OPTIONS = 'pool-max-conn -1 pool-purge-delay 1s';
 
 const found = (sample: string) => `{ ${sample} -m found }`;
-const field = (name: (typeof FIELDS)[number]) =>
-  `var(txn.route),field(${FIELDS.indexOf(name) + 1},|)`;
+const field = (name: (typeof FIELDS)[number], route = 'var(txn.route)') =>
+  `${route},field(${FIELDS.indexOf(name) + 1},|)`;
 const has = (flag: keyof typeof FLAGS) => `{ var(txn.flags) -m sub ${FLAGS[flag]} }`;
 const reply = (status: number, text: string) =>
   `status ${status} content-type text/plain string "${text}\\n"`;
@@ -80,7 +80,10 @@ function clientRules(scheme: 'http' | 'https', layout: Layout): string[] {
     `http-request add-header x-forwarded-proto ${proto}${condition}`,
     `http-request add-header x-forwarded-host %[req.fhdr(host)]${condition}`,
   ];
-  const direct = found('var(txn.backend)');
+  const direct = '{ var(txn.backend) -m beg b }';
+  // `base` is the first Host header and the path. With a port, it matches no route, and the general rules apply.
+  const route = `base,concat(/),map_beg(${layout.map('routes')})`;
+  const hasOneSpelling = `{ path -m reg '^(/[a-z0-9_-][a-z0-9_.-]*)*/?$' } { req.hdr_cnt(host) eq 1 }`;
   const supplied = '{ req.hdr_names -m sub forwarded real-ip real_ip }';
   const invalidPort = `{ req.fhdr(host),field(2,:,0) -m reg '\\D' }`;
   return [
@@ -88,6 +91,7 @@ function clientRules(scheme: 'http' | 'https', layout: Layout): string[] {
     `tcp-request session set-var(sess.trusted) bool(1) if ${isPeer('src', 'header-peers')}`,
     'tcp-request session set-var-fmt(sess.client) %[src]',
     `http-request set-var(txn.backend) req.fhdr(host),field(1,:),map(${layout.map(`direct-${scheme}`)}) unless ${supplied} || ${invalidPort} || ${found('req.hdr(upgrade)')} || { path_beg ${ACME_PATH} }`,
+    `http-request set-var(txn.backend) ${field(`direct-${scheme}`, route)} if { var(txn.backend) -m str ${BY_PATH} } ${hasOneSpelling}`,
     ...forward('%[var(sess.client)]', scheme, ` if ${direct}`),
     `http-request allow if ${direct}`,
 

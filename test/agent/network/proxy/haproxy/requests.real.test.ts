@@ -107,6 +107,23 @@ test.serial('no spelling of a path bypasses the guards of its route', async (t) 
   for (const [status, paths] of Object.entries(expected)) {
     for (const path of paths) t.is((await real.send('a.test', path)).status, Number(status), path);
   }
+  // Without capitals in a guarded prefix, ordinary paths of unguarded routes skip the general rules.
+  const lowercase = [
+    routeOf('a.test', port),
+    routeOf('a.test', port, { name: 'admin', path: '/admin', allow }),
+    routeOf('a.test', port, { name: 'open', path: '/admin/open' }),
+    routeOf('a.test', port, { name: 'secure', path: '/secure', redirect: true }),
+  ];
+  await real.proxy.apply(updateOf({ site: serviceOf(lowercase) }));
+  for (const [status, paths] of Object.entries({ ...expected, 308: ['/secure/x'] })) {
+    for (const path of paths.filter((each) => !/mixed/i.test(each))) {
+      for (const host of ['a.test', 'a.test:80'])
+        t.is((await real.send(host, path)).status, Number(status), host + path);
+    }
+  }
+  t.like(echoOf(await real.send('a.test', '/admin/open')).headers, {
+    'x-forwarded-for': '127.0.0.1',
+  });
 });
 
 test.serial('serves HTTPS, redirects to it, and answers ACME challenges', async (t) => {
