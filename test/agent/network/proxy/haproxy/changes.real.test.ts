@@ -80,6 +80,7 @@ test.serial(
     await real.proxy.apply(everything);
     const socket = await openWebSocket(real, 'chat.test');
     const load = startLoad(real, issued.map(({ ca }) => ca).join(''));
+    t.teardown(async () => void (await load.stop()));
     const admin = serviceOf([routeOf('a.test', port, { path: '/admin', allow: ['10.0.0.0/8'] })]);
     const changes = [
       updateOf({ site: site([2, 3]) }),
@@ -130,6 +131,7 @@ test.serial('an update to another port and protocol loses no request', async (t)
   const site = serviceOf([routeOf('a.test', port)]);
   await real.proxy.apply(updateOf({ site }, { complete: true, certificates }));
   const load = startLoad(real, ca);
+  t.teardown(async () => void (await load.stop()));
   const routes = [routeOf('a.test', newPort, { protocol: 'h2c' })];
   const previousTargets = [{ route: 'default', port, protocol: 'http', taskIds: ['t1'] }];
   for (const tasks of [[1], [1, 2], [2]]) {
