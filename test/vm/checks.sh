@@ -14,7 +14,6 @@ soon() { # soon COMMAND...: retries until the command succeeds, for minutes, bec
   echo "not in time: $*"; "$@"
 }
 same() { [ "$1" = "$2" ] || { printf 'was: %s\nis:  %s\n' "$1" "$2"; return 1; }; }
-apt_do() { DEBIAN_FRONTEND=noninteractive apt-get -y -q -o APT::Sandbox::User=root "$@"; }
 machine() {
   echo "      $(. /etc/os-release; echo "$PRETTY_NAME"), Linux $(uname -r), $(systemctl --version | head -n 1), $(containerd --version | cut -d' ' -f3), $(runc --version | head -n 1)"
 }

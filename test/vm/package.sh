@@ -5,6 +5,7 @@
 answers() { curl -sf -m 10 http://10.0.2.15:8081/; }
 process() { docker inspect -f '{{.State.Pid}}' own; }
 runs() { kill -0 "$pid" && answers; }
+apt_do() { DEBIAN_FRONTEND=noninteractive apt-get -y -q -o APT::Sandbox::User=root "$@"; }
 started_again() { [ "$(systemctl show -p MainPID --value shoald)" != "$1" ]; }
 routed() { curl -sSfk -m 30 --resolve shop.example.com:443:10.0.2.15 https://shop.example.com/; }
 # Restarts shoald, and fails if a request to the route fails meanwhile.

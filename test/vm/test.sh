@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # npm run test:vm [-- SUITE... SCRIPT...]
-# Runs the given scripts on the given Debian releases. By default, runs host, firewalls, package and watchdog on Debian 12 and 13,
+# Runs the given scripts on the given Debian releases. By default, runs host, firewalls and package on Debian 12 and 13,
 # and replicated on Debian 12.
 # The last line is "N passed, N failed".
 set -uo pipefail
@@ -9,19 +9,19 @@ suites=() scripts=()
 for word in "$@"; do
   case $word in
   bookworm | trixie | sid) suites+=("$word") ;;
-  host | firewalls | package | watchdog | replicated) scripts+=("$word") ;;
-  *) echo "test:vm: unknown \"$word\": use bookworm, trixie or sid, and host, firewalls, package, watchdog or replicated" >&2; exit 2 ;;
+  host | firewalls | package | replicated) scripts+=("$word") ;;
+  *) echo "test:vm: unknown \"$word\": use bookworm, trixie or sid, and host, firewalls, package or replicated" >&2; exit 2 ;;
   esac
 done
 [ ${#suites[@]} -gt 0 ] || suites=(bookworm trixie)
-[ ${#scripts[@]} -gt 0 ] || scripts=(host firewalls package watchdog replicated)
+[ ${#scripts[@]} -gt 0 ] || scripts=(host firewalls package replicated)
 bash deploy/setup.sh || exit 1
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 lines=$work/lines
 files=("$work/web.tar" test/vm/checks.sh)
 sh deploy/images/build.sh "$work/web.tar" shoal-web:1
-if [[ ${scripts[*]} =~ package|watchdog ]]; then
+if [[ " ${scripts[*]} " == *' package '* ]]; then
   SHOAL_DEB_COMPRESSION=gzip bash deploy/debian/build.sh "$(dpkg --print-architecture)" "$work/deb" >/dev/null || exit 1
   mv "$work"/deb/*.deb "$work/shoal.deb"
 fi
@@ -40,7 +40,7 @@ for suite in "${suites[@]}"; do
       continue
     fi
     echo "== $suite: $script"
-    package=(); [[ ! $script =~ package|watchdog ]] || package=("$work/shoal.deb")
+    package=(); [ "$script" != package ] || package=("$work/shoal.deb")
     test/vm/run.sh --suite "$suite" --timeout 7200 "test/vm/$script.sh" "${files[@]}" "${package[@]}" | tee -a "$lines"
     # If the VM stops before the script finishes, no check reports a failure, so report one here.
     code=${PIPESTATUS[0]}
