@@ -11,10 +11,12 @@ export type ServiceState = Readonly<{
   reached: Readonly<Record<Wait, boolean>>;
   /** The reason why the service cannot converge without intervention. */
   failure: string | undefined;
-  /** Whether the last update was rolled back. */
-  isRolledBack: boolean;
-  /** The error of the most recent failed task. */
+  /** Why the last update was rolled back. Undefined if it was not. */
+  rollbackReason: string | undefined;
+  /** The most recent error of a task. For a task that has not started, this is the step that it waits for. */
   lastError: string | undefined;
+  /** A progress message for `lastError` that distinguishes a failed task from a waiting one. */
+  notice: string | undefined;
 }>;
 
 const STOPPED = ['paused', 'rollback_paused'];
@@ -29,9 +31,12 @@ export function serviceState(service: ServiceJson, tasks: readonly TaskJson[]): 
   const running = own.filter(
     ({ Status, DesiredState }) => Status.State === 'running' && DesiredState === 'running',
   ).length;
-  const lastError = own
+  const last = own
     .filter(({ Status }) => Status.Err)
-    .sort((a, b) => (a.Status.Timestamp < b.Status.Timestamp ? 1 : -1))[0]?.Status.Err;
+    .sort((a, b) => (a.Status.Timestamp < b.Status.Timestamp ? 1 : -1))[0]?.Status;
+  const lastError = last?.Err;
+  const outcome = ENDED.includes(last?.State ?? '') ? 'failed' : 'is waiting';
+  const canaryResult = /^rollback completed: (.+)/.exec(UpdateStatus?.Message ?? '')?.[1];
   const job = completions(service);
   const desired = ServiceStatus?.DesiredTasks ?? 0;
   const wanted = Spec.Mode.Replicated?.Replicas ?? desired;
@@ -58,8 +63,12 @@ export function serviceState(service: ServiceJson, tasks: readonly TaskJson[]): 
       : job && !isDone && hasEnded && desired === 0
         ? `the job's tasks failed and will not be retried: ${lastError ?? 'see "service ps"'}`
         : undefined,
-    isRolledBack: UpdateStatus?.State === 'rollback_completed',
+    rollbackReason:
+      UpdateStatus?.State === 'rollback_completed'
+        ? (canaryResult ?? lastError ?? 'see "service ps"')
+        : undefined,
     lastError,
+    notice: lastError && `a task ${outcome}: ${lastError}`,
   };
 }
 

@@ -25,26 +25,23 @@ export async function watchServices(
 ): Promise<void> {
   const end = Date.now() + withinMs;
   const isShown = process.stderr.isTTY;
-  const lastErrors = new Map<string, string>();
+  const notices = new Map<string, string>();
   try {
     for (;;) {
       const states = await statesOf(engine, names);
-      const back = [...states.values()].find((each) => each.isRolledBack && updated.has(each.name));
-      if (back)
-        throw new Error(
-          `${back.name}: the update was rolled back: ${back.lastError ?? 'see "service ps"'}`,
-        );
+      const back = [...states.values()].find(
+        (each) => each.rollbackReason && updated.has(each.name),
+      );
+      if (back) throw new Error(`${back.name}: the update was rolled back: ${back.rollbackReason}`);
       if (isOver(states)) return;
       const open = [...states.values()].filter(({ reached }) => !reached.healthy);
       const line = open.map(({ name, text }) => `${name} ${text}`).join(', ');
       if (isShown)
         process.stderr.write(`\r${line.slice(0, (process.stderr.columns ?? 80) - 1)}\x1b[K`);
-      for (const { name, lastError } of open) {
-        if (lastError === undefined || lastErrors.get(name) === lastError) continue;
-        lastErrors.set(name, lastError);
-        process.stderr.write(
-          `${isShown ? '\r\x1b[K' : ''}${name}: a task failed: ${printable(lastError)}\n`,
-        );
+      for (const { name, notice } of open) {
+        if (notice === undefined || notices.get(name) === notice) continue;
+        notices.set(name, notice);
+        process.stderr.write(`${isShown ? '\r\x1b[K' : ''}${name}: ${printable(notice)}\n`);
       }
       const failed = open.find(({ failure }) => failure !== undefined);
       if (failed) throw new Error(`${failed.name}: ${failed.failure}`);

@@ -30,6 +30,7 @@ function stateOf(
         State,
         Timestamp: `2026-01-0${index + 1}`,
         ...(State === 'failed' && { Err: 'exit 1' }),
+        ...(State === 'preparing' && { Err: 'pulling image web' }),
       },
     }),
   );
@@ -63,4 +64,18 @@ test('a service that cannot make progress reports the reason', (t) => {
     stateOf(REPLICATED, ['starting'], { UpdateStatus }).failure ?? '',
     /paused due to failure/,
   );
+});
+
+test('a slow pull is not reported as a failure', (t) => {
+  t.is(stateOf(REPLICATED, ['preparing']).notice, 'a task is waiting: pulling image web');
+  t.is(stateOf(REPLICATED, ['failed']).notice, 'a task failed: exit 1');
+  t.is(stateOf(REPLICATED, ['running']).notice, undefined);
+});
+
+test('a rollback reports the result of the canary, or else the error of a task', (t) => {
+  const reason = (State: string, Message: string) =>
+    stateOf(REPLICATED, ['failed'], { UpdateStatus: { State, Message } }).rollbackReason;
+  t.is(reason('rollback_completed', 'rollback completed: canary failed'), 'canary failed');
+  t.is(reason('rollback_completed', 'rollback completed'), 'exit 1');
+  t.is(reason('completed', 'update completed: canary passed'), undefined);
 });
