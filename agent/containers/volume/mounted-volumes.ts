@@ -14,7 +14,7 @@ export type MountedVolumesDeps = Readonly<{
   log: Log;
 }>;
 
-/** How long callers wait for an unmount. A slower one continues in the background, so a hung plugin blocks nobody. */
+/** How long callers wait for an unmount. A slower one continues in the background, so a hung plugin blocks no caller. */
 const UNMOUNT_WAIT_MS = 2_000;
 
 /**

@@ -26,7 +26,7 @@ export function pluginRoutes(deps: Deps): Route[] {
     return deps.plugins.manager();
   };
   return [
-    // `docker inspect` queries the first two routes when it searches for an object, so they reject nobody. Settings
+    // `docker inspect` queries the first two routes when it searches for an object, so they accept all users. Settings
     // can contain credentials, so only administrators see any plugins.
     [
       'GET /plugins',
