@@ -23,6 +23,7 @@ export function isFaster(
   after: OperatingPoint,
   confidence: Confidence,
 ): boolean {
+  if (isFailingPoint(after)) return false;
   const margin = noise(before.timed, after.timed, confidence);
   return after.latencyMs * (requiredGain(before, after) + margin) < before.latencyMs;
 }
@@ -36,8 +37,13 @@ export function hasChanged(
   const latency = CHANGE.latency + noise(before.timed, after.timed, 'certain');
   return {
     rate: after.rate > before.rate * rate,
-    latency: after.latencyMs > before.latencyMs * latency,
+    latency: !isFailingPoint(before) && after.latencyMs > before.latencyMs * latency,
   };
+}
+
+/** Reports whether most requests failed. The latency then depends on the route's timeout rather than on the replicas. */
+export function isFailingPoint({ responses, timed }: OperatingPoint): boolean {
+  return responses < timed / 2;
 }
 
 function requiredGain(before: OperatingPoint, after: OperatingPoint): number {

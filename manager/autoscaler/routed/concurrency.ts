@@ -21,6 +21,7 @@ const ENOUGH_FOR_MEDIAN = 10;
  */
 export class ConcurrencyObjective implements Objective {
   readonly usefulReplicas: number;
+  readonly followsResponses = false;
   readonly #target: number;
   readonly #usualMs: number;
   readonly #situation: Situation;

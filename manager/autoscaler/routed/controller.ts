@@ -2,17 +2,18 @@
 // compares the traffic before and after. The trial continues while replicas help, and ends in a bottleneck if they do
 // not. A bottleneck caps the count until a later trial (a probe) succeeds or the target is met again.
 import { nsToMs } from '../../../shared/docker/units.ts';
-import type {
+import {
   Bottleneck,
-  CapacityState,
-  OperatingPoint,
-  ScalingTrial,
+  type CapacityState,
+  type OperatingPoint,
+  type ScalingTrial,
 } from '../../../shared/gen/shoal/v1/autoscale.ts';
 import { METRIC_WINDOW_MS } from '../../../shared/model/autoscale/autoscale.ts';
 import { ceil } from '../ratio.ts';
-import { hasChanged, hasMoreThroughput, isFaster } from './comparison.ts';
+import { hasChanged, hasMoreThroughput, isFailingPoint, isFaster } from './comparison.ts';
 import type { Objective, Situation } from './objective.ts';
 import { HEADROOM } from './replica-limit.ts';
+import { isStall, isStalled } from './stall.ts';
 import {
   backlogGrowth,
   currentWindow,
@@ -46,23 +47,40 @@ export function advance(
   situation: Situation,
 ): CapacityState {
   const state = withReadyCount(before, situation);
-  if (state.trial !== undefined) return advanceTrial(state, state.trial, objective, situation);
-  if (state.bottleneck !== undefined) {
-    return reviewBottleneck(state, state.bottleneck, objective, situation);
+  const { rules, windows, replicas, ready, nowMs } = situation;
+  const { trial, bottleneck } = state;
+  if (objective.followsResponses && isStalled(state, objective, situation)) {
+    const stall = Bottleneck.fromPartial({ replicas, atMs: nowMs });
+    // `endedAtMs` excludes the hung requests from later windows, because they can all complete at once.
+    return { ...state, bottleneck: bottleneck ?? (trial ? undefined : stall), endedAtMs: nowMs };
   }
-  const { rules, windows, ready, nowMs } = situation;
+  if (trial !== undefined) return advanceTrial(state, trial, objective, situation);
+  if (bottleneck !== undefined && !isStall(bottleneck)) {
+    return reviewBottleneck(state, bottleneck, objective, situation);
+  }
   // The first task starts with cold caches and receives all held requests at once.
   const sinceMs = Math.max(state.endedAtMs, state.wokenAtMs + nsToMs(rules.warmupNs));
-  const window = objective.violation(windowsSince(windows, sinceMs, nowMs), ready);
-  if (window === undefined) return objective.learn(state);
-  const isConfirmed = nowMs - state.reducedAtMs < AFTER_REDUCTION_MS;
-  const trial = startTrial(window, objective, situation);
-  return { ...state, trial: { ...trial, isConfirmed } };
+  const since = windowsSince(windows, sinceMs, nowMs);
+  const window = objective.violation(since, ready);
+  if (window !== undefined) {
+    const isConfirmed = nowMs - state.reducedAtMs < AFTER_REDUCTION_MS;
+    const started = { ...startTrial(state, window, objective, situation), isConfirmed };
+    return { ...state, trial: started, bottleneck: undefined };
+  }
+  if (bottleneck === undefined) return objective.learn(state);
+  // A stall ends when the window that determines the count no longer contains any part of it.
+  return since.includes(currentWindow(windows)) ? { ...state, bottleneck: undefined } : state;
 }
 
-/** Returns the count that a bottleneck allows. It falls with the throughput. */
-export function bottleneckReplicas({ replicas, after }: Bottleneck, window: RouteWindow): number {
-  const share = after?.rate ? window.served / after.rate / HEADROOM : 1;
+/** Returns the count that a bottleneck allows. It falls with the throughput, unless requests hang or fail. */
+export function bottleneckReplicas(
+  { replicas, after }: Bottleneck,
+  { endedAtMs }: CapacityState,
+  { windows, nowMs }: Situation,
+): number {
+  const window = currentWindow(windows);
+  const isCurrent = windowsSince(windows, endedAtMs, nowMs).includes(window);
+  const share = after?.rate && isCurrent ? window.rate / after.rate / HEADROOM : 1;
   return Math.min(replicas, Math.max(1, ceil(replicas * share)));
 }
 
@@ -78,12 +96,19 @@ function withReadyCount(state: CapacityState, { ready, nowMs }: Situation): Capa
   };
 }
 
-function startTrial(window: RouteWindow, objective: Objective, situation: Situation): ScalingTrial {
+function startTrial(
+  { provenRate, limitRate }: CapacityState,
+  window: RouteWindow,
+  objective: Objective,
+  situation: Situation,
+): ScalingTrial {
   const { windows, ready, nowMs } = situation;
   // Saturated replicas hide the arrival rate, which is their throughput plus the growth of their queues.
   const arrivals = window.rate + backlogGrowth(windows);
   // Requests that time out are not throughput. A small step would leave all of them timing out, and look useless.
-  const throughput = window.served < window.rate / 2 ? window.served : window.rate;
+  // The step is limited by the rate that the replicas have handled before.
+  const knownRate = ready * Math.max(provenRate, limitRate);
+  const throughput = isFailing(window) ? Math.max(window.served, knownRate) : window.rate;
   const isSaturated = window.timed >= ENOUGH_RESPONSES && arrivals > GROWTH.min * throughput;
   const factor = Math.max(
     GROWTH.min,
@@ -95,9 +120,18 @@ function startTrial(window: RouteWindow, objective: Objective, situation: Situat
     replicas: grown(ready, factor, objective),
     startedAtMs: nowMs,
     readyAtMs: 0,
-    peakRate: window.served / ready,
+    peakRate: peakRateOf(window, ready),
     isConfirmed: false,
   };
+}
+
+/** Returns the throughput of one replica, or 0 if most requests fail. The few that succeed do not show its limit. */
+function peakRateOf(window: RouteWindow, ready: number): number {
+  return isFailing(window) ? 0 : window.served / ready;
+}
+
+function isFailing({ served, rate }: RouteWindow): boolean {
+  return served < rate / 2;
 }
 
 function grown(replicas: number, factor: number, { usefulReplicas }: Objective): number {
@@ -142,11 +176,11 @@ function awaitTasks(
       ({ timed, lengthMs }) => timed >= ENOUGH_RESPONSES && lengthMs <= stable.lengthMs,
     ) ?? representative([fast, short, stable, long], 0);
   if (window === undefined || objective.isResolved(window, ready)) return state;
-  const next = startTrial(window, objective, situation);
+  const next = startTrial(state, window, objective, situation);
   const replicas = Math.max(trial.replicas, next.replicas);
   // With few timed responses, the baseline is a long window that can begin before the overload.
   const isSettled = windowsSince(windows, state.changedAtMs, nowMs).includes(fast);
-  const latestRate = isSettled && window.lengthMs > short.lengthMs ? fast.served / ready : 0;
+  const latestRate = isSettled && window.lengthMs > short.lengthMs ? peakRateOf(fast, ready) : 0;
   const peakRate = Math.max(next.peakRate, latestRate, trial.isConfirmed ? trial.peakRate : 0);
   return { ...state, trial: { ...trial, before: next.before, replicas, peakRate, readyAtMs: 0 } };
 }
@@ -177,7 +211,7 @@ function evaluateTrial(
   // Wait while the replicas work off their queues, because they may already be enough.
   if (backlogGrowth(windows) < -0.1 * latest.rate) return state;
   const continued = (window: RouteWindow, peakRate: number): CapacityState => {
-    const next = startTrial(window, objective, situation);
+    const next = startTrial(state, window, objective, situation);
     const peak = Math.max(peakRate, next.peakRate);
     // At the maximum there is no next step, so the evaluation of this one continues.
     const step = ready < maxReplicas ? next : { ...trial, replicas: next.replicas };
@@ -230,7 +264,7 @@ function finishTrial(
 ): CapacityState {
   const ended = { ...state, trial: undefined, bottleneck: undefined, endedAtMs: nowMs };
   const isInformative = isConfirmed || (state.limitRate === 0 && state.bottleneck === undefined);
-  if (updating || !isMet || !isInformative) return ended;
+  if (updating || !isMet || !isInformative || peakRate === 0) return ended;
   return {
     ...ended,
     limitRate: peakRate,
@@ -248,7 +282,8 @@ function bottleneckOf(
   nowMs: number,
 ): Bottleneck {
   // The last helpful step can have added more replicas than the bottleneck is able to feed.
-  const needed = peakRate > 0 ? ceil(after.rate / (HEADROOM * peakRate)) : helpful;
+  const needed =
+    peakRate > 0 && !isFailingPoint(after) ? ceil(after.rate / (HEADROOM * peakRate)) : helpful;
   const probes = earlier === undefined ? 0 : earlier.probes + 1;
   return {
     before,
@@ -280,7 +315,7 @@ function reviewBottleneck(
   // Latency also keeps rising behind an overloaded dependency, so it starts probes less readily than throughput does.
   const isEarly = changed.rate || (changed.latency && nowMs - atMs >= (probeAtMs - atMs) / 4);
   if (!isEarly && nowMs < probeAtMs) return state;
-  const trial = startTrial(window, objective, situation);
+  const trial = startTrial(state, window, objective, situation);
   const replicas = grown(ready, GROWTH.conclusive, objective);
   const peakRate = Math.max(trial.peakRate, bottleneck.peakRate);
   return { ...state, trial: { ...trial, replicas, peakRate } };

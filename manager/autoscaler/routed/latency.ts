@@ -24,6 +24,7 @@ const EXPLORATION_STEP = 0.8;
  */
 export class LatencyObjective implements Objective {
   readonly usefulReplicas = Number.POSITIVE_INFINITY;
+  readonly followsResponses = true;
   readonly #targetMs: number;
   readonly #toleratedMs: number;
   readonly #situation: Situation;

@@ -38,6 +38,8 @@ export interface Objective {
   growth(window: RouteWindow, replicas: number): number;
   /** The count that a trial must not exceed. */
   readonly usefulReplicas: number;
+  /** Whether the count follows the responses, and must therefore be kept while requests hang. */
+  readonly followsResponses: boolean;
   /** Updates the state from traffic outside a trial or bottleneck. */
   learn(state: CapacityState): CapacityState;
   size(state: CapacityState): Sizing;

@@ -22,6 +22,7 @@ import { advance, bottleneckReplicas } from './controller.ts';
 import { LatencyObjective } from './latency.ts';
 import type { Objective, Situation, Sizing } from './objective.ts';
 import { HEADROOM } from './replica-limit.ts';
+import { isStall } from './stall.ts';
 import { recallState } from './state.ts';
 import { currentWindow, type RouteWindow, type RouteWindows } from './windows.ts';
 
@@ -164,8 +165,14 @@ function control(rule: Rule, known: CapacityState, situation: Situation): Outcom
     return { ...held, replicas: trial.replicas, state, finding };
   }
   if (bottleneck !== undefined) {
-    const allowed = Math.min(objective.usefulReplicas, bottleneckReplicas(bottleneck, window));
-    const finding = { reason: 'bottleneck', message: bottleneckText(bottleneck, allowed) } as const;
+    const allowed = Math.min(
+      objective.usefulReplicas,
+      bottleneckReplicas(bottleneck, state, situation),
+    );
+    const message = isStall(bottleneck)
+      ? `responses stopped at ${formatTime(bottleneck.atMs)} although requests were in progress, so the load is unknown; keeping ${tasks(allowed)} until responses are steady again`
+      : bottleneckText(bottleneck, allowed);
+    const finding = { reason: 'bottleneck', message } as const;
     return { ...held, replicas: allowed, state, finding };
   }
   const sizing = objective.size(state);

@@ -41,7 +41,9 @@ for (const [name, recoveredAt] of [
 }
 
 test('a service in which every request times out is scaled up until it recovers', (t) => {
-  const { min, max, throughput, slowShare } = summarize(run(t, 'step, short timeout'), 400);
+  const result = run(t, 'step, short timeout');
+  between(t, summarize(result, 220).max, 9, 13);
+  const { min, max, throughput, slowShare } = summarize(result, 600);
   between(t, min, 9, 20);
   between(t, max, 9, 20);
   between(t, throughput, 390, 410);
@@ -52,6 +54,48 @@ test('a dependency that hangs is reported, and does not remove the replicas that
   const result = run(t, 'a dependency hangs');
   between(t, summarize(result).min, 5, 8);
   between(t, summarize(result, 100, 500).bottleneckShare, 0.7, 1);
+});
+
+// 200 requests per second saturate 4 replicas. The hang lasts from second 150 to 450.
+for (const name of [
+  'hang, no timeout',
+  'hang, known limit',
+  'hang, few clients',
+  'hang, open WebSockets',
+  'hang, new leaders',
+  'hang, short window',
+] as const) {
+  test(`${name}: the count is kept while requests hang, and when they all complete at once`, (t) => {
+    const result = run(t, name);
+    const before = summarize(result, 149, 150).max;
+    t.like(summarize(result, 150, 470), { min: before, max: before });
+    between(t, summarize(result, 160, 450).bottleneckShare, 0.9, 1);
+    t.like(summarize(result, 480), { bottleneckShare: 0 });
+    between(t, summarize(result, 450).max, 4, 6);
+  });
+}
+
+for (const name of [
+  'hang, long timeout',
+  'hang, long timeout, few clients',
+  'hang, default timeout',
+  'hang, short timeout',
+  'hang, ends during a trial',
+] as const) {
+  test(`${name}: timeouts at most double the count, and leave no replicas behind`, (t) => {
+    const result = run(t, name);
+    const before = summarize(result, 149, 150).max;
+    between(t, summarize(result, 150).min, before, before);
+    between(t, summarize(result, 150).max, before, 2 * before);
+    between(t, summarize(result, 650).max, 5, 6);
+    t.is(summarize(result, 650).bottleneckShare, 0);
+  });
+}
+
+test('open WebSockets are not mistaken for requests that hang', (t) => {
+  const result = run(t, 'load stops, open WebSockets');
+  t.is(summarize(result).bottleneckShare, 0);
+  t.is(result.seconds.at(-1)?.replicas, 1);
 });
 
 test('a cold start from zero is no bottleneck, and idle time alone trains no forecast', (t) => {

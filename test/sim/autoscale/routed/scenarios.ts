@@ -1,4 +1,5 @@
 import type { Scenario } from './closed-loop.ts';
+import type { Conditions } from './service.ts';
 
 const LATENCY = { latency: '200ms' };
 const CONCURRENCY = { concurrency: '4' };
@@ -25,6 +26,22 @@ const slowDependency: Scenario = {
   at: (second) => ({ cpuMs, rate: 100, dependencyMs: second < 120 ? 20 : 600 }),
 };
 
+/** The dependency stops responding in second 150. In second 450, it completes all requests that still wait. */
+function hang(conditions: Partial<Conditions>): Scenario {
+  return {
+    settings: LATENCY,
+    seconds: 700,
+    replicas: 6,
+    at: (second) => ({
+      cpuMs,
+      rate: 200,
+      clients: 100_000,
+      dependencyMs: second >= 150 && second < 450 ? (450 - second) * 1000 : 0,
+      ...conditions,
+    }),
+  };
+}
+
 export const SCENARIOS = {
   step,
   'step, slow start': { ...step, startMs: 45_000 },
@@ -33,7 +50,7 @@ export const SCENARIOS = {
   'step, sampled latency': { ...step, at: (second) => ({ ...step.at(second), sampling: 32 }) },
   'step, short timeout': {
     ...step,
-    seconds: 600,
+    seconds: 700,
     at: (second) => ({ ...step.at(second), timeoutMs: 500 }),
   },
   'a dependency hangs': {
@@ -47,6 +64,23 @@ export const SCENARIOS = {
       timeoutMs: 60_000,
       dependencyMs: second >= 30 && second < 500 ? 600_000 : 0,
     }),
+  },
+  'hang, no timeout': hang({}),
+  'hang, known limit': { ...hang({}), replicas: 1 },
+  'hang, few clients': hang({ clients: 16 }),
+  'hang, open WebSockets': hang({ webSockets: 500 }),
+  'hang, new leaders': { ...hang({ clients: 500 }), leaderTerm: 47 },
+  'hang, short window': { ...hang({}), settings: { ...LATENCY, 'down.stabilize': '10s' } },
+  'hang, long timeout': hang({ timeoutMs: 120_000 }),
+  'hang, long timeout, few clients': hang({ timeoutMs: 120_000, clients: 100 }),
+  'hang, default timeout': hang({ timeoutMs: 60_000 }),
+  'hang, short timeout': hang({ timeoutMs: 5_000 }),
+  'hang, ends during a trial': hang({ timeoutMs: 280_000 }),
+  'load stops, open WebSockets': {
+    settings: LATENCY,
+    seconds: 300,
+    replicas: 6,
+    at: (second) => ({ cpuMs, rate: second < 100 ? 200 : 1e-9, webSockets: 500 }),
   },
   'cold start from zero': {
     settings: { ...LATENCY, min: '0' },
