@@ -55,13 +55,17 @@ export const decide: Decide = (spec, memory, input, nowMs) => {
     replicas: result,
     situation,
     record: {
-      ...answer(hold?.reason ?? wanted.reason, hold?.message ?? wanted.message, known).record,
+      atMs: nowMs,
+      from: replicas,
       to: wanted.to,
+      reason: (hold ?? wanted).reason,
+      message: (hold ?? wanted).message,
       metrics: reads.map(({ reading }) => reading),
       proposed: wanted.proposed,
       stabilized: wanted.stabilized,
       limited: wanted.limited,
       held: hold !== undefined && wanted.to !== replicas,
+      inputJson: '',
     },
     memory: {
       recommendations:
@@ -130,10 +134,10 @@ function holdOf(
   if (to < replicas && updating) {
     return { reason: 'updating', message: `held while an update is in progress: ${message}` };
   }
-  const unplaced = views.filter(({ phase }) => phase === 'unplaced').length;
+  const unplaced = to > replicas ? views.filter(({ phase }) => phase === 'unplaced').length : 0;
   // Scaling up because of load waits until the pending tasks are placed. Scaling up to the minimum replica count does
   // not wait.
-  if (to > replicas && unplaced > 0 && reason !== 'below-min') {
+  if (unplaced > 0 && reason !== 'below-min') {
     const waiting = unplaced === 1 ? '1 task is' : `${unplaced} tasks are`;
     return {
       reason: 'unplaced',

@@ -10,7 +10,12 @@ export function tasks(count: number): string {
 
 /** Formats the time of day in UTC, for example 14:05:10. */
 export function formatTime(atMs: number): string {
-  return new Date(atMs).toISOString().slice(11, 19);
+  // Most decisions format a time, and `Date.toISOString` takes longer than the rest of a message.
+  const part = (unitMs: number, count: number) => {
+    const value = ((Math.floor(atMs / unitMs) % count) + count) % count;
+    return value < 10 ? `0${value}` : value;
+  };
+  return `${part(3_600_000, 24)}:${part(60_000, 60)}:${part(1000, 60)}`;
 }
 
 /** Like `formatTime`, but adds the date if it is not today, for example 2026-11-23 14:05:10. */

@@ -272,9 +272,7 @@ export class AutoscaleLoop implements LoopBody {
   #decideOne(service: WatchedService, moment: Moment, canRecord: boolean): Unit | undefined {
     const { monotonicMs } = moment;
     const outlook = this.canForecast ? service.learner?.outlook(moment.nowMs) : undefined;
-    const input = service.input(this.#deps, monotonicMs);
-    // Copying the input instead would slow down every round.
-    if (outlook !== undefined) Object.assign(input, { outlook });
+    const input = service.input(this.#deps, monotonicMs, outlook);
     const decision = this.#tryDecide(service, input, moment);
     if (decision === undefined) return undefined;
     service.learner?.observe(decision);

@@ -180,13 +180,13 @@ function readTasks(
     return readyForMs >= warmupMs || readyForMs < 0;
   };
   const seen = sample(input.tasks, isTrusted, loads, 'stable');
-  const counts = { counted: seen.counted, missing: seen.missing, notReady: seen.notReady };
+  const { counted, missing, notReady } = seen;
   if (seen.counted === 0) {
     const error =
       seen.missing > 0 ? `no samples from ${tasks(seen.missing)}` : noneReady(input.tasks);
     return {
       ...unmeasured(name, rule, error),
-      reading: { ...emptyReading(name, rule.target), ...counts, error },
+      reading: { ...emptyReading(name, rule.target), counted, missing, notReady, error },
       // Without a ready task there is no traffic to measure, and waiting clients are reported separately as held
       // connections (`knocks`). Treat the service as idle. Otherwise a task that cannot start would be retried forever
       // for a client that has left.
@@ -214,7 +214,9 @@ function readTasks(
       value: rounded(seen.mean),
       target: rule.target,
       ratio: stable.ratio,
-      ...counts,
+      counted,
+      missing,
+      notReady,
       proposal: stable.replicas,
       error: '',
       fastValue: fast === undefined || quick === undefined ? undefined : rounded(quick.mean),

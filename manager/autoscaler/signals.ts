@@ -74,11 +74,13 @@ export class SampleRing {
     let stableWeight = 0;
     let fastSum = 0;
     let fastWeight = 0;
-    for (let slot = 0; slot < this.#count; slot++) {
+    for (let left = this.#count, slot = this.#next; left > 0; left--) {
+      slot = (slot === 0 ? SLOTS : slot) - 1;
       const base = slot * STRIDE;
-      const value = values[base + at] as number;
       const endMs = values[base] as number;
-      if (Number.isNaN(value) || endMs <= stableFromMs) continue;
+      if (endMs <= stableFromMs) break;
+      const value = values[base + at] as number;
+      if (Number.isNaN(value)) continue;
       const startMs = isLevel ? endMs : endMs - (values[base + 1] as number);
       if (startMs < sinceMs) continue;
       const weight = isLevel ? 1 : endMs - Math.max(startMs, stableFromMs);

@@ -4,7 +4,14 @@ import {
   type FilledAutoscaleSpec,
   METRIC_WINDOW_MS,
 } from '../../shared/model/autoscale/autoscale.ts';
-import { floorOf, isNoise, type Situation, withoutStaleLoad } from './forecast/outlook.ts';
+import {
+  exemptCount,
+  floorOf,
+  isDeferred,
+  isNoise,
+  type Situation,
+  withoutStaleLoad,
+} from './forecast/outlook.ts';
 import { formatDateTime, formatTime, percent, tasks } from './format.ts';
 import type { Limits } from './limits.ts';
 import { loadPhrase, loadSentence } from './messages.ts';
@@ -155,15 +162,30 @@ function byMetrics(question: RecommendationInput): ReplicaTarget {
   const stable = stabilize(replicas, proposed, known.recommendations, windows, nowMs);
   const holdUntilMs = (situation && outlook?.holdUntilMs) ?? 0;
   const isSettling = holdUntilMs !== 0 && nowMs < holdUntilMs;
-  const stabilized = open || isSettling ? Math.max(replicas, stable.replicas) : stable.replicas;
+  const defers = situation && outlook && isDeferred(outlook, replicas, stable.replicas);
+  const stabilized =
+    open || isSettling || defers ? Math.max(replicas, stable.replicas) : stable.replicas;
+  const exempt = situation && outlook ? exemptCount(outlook) : 0;
   const limited =
     stabilized > replicas
-      ? Math.min(stabilized, upLimit(rules.up, replicas, known.events, nowMs))
+      ? Math.min(stabilized, Math.max(exempt, upLimit(rules.up, replicas, known.events, nowMs)))
       : Math.max(stabilized, downLimit(rules.down, replicas, known.events, nowMs));
   const minReplicas = Math.max(1, limits.min);
   const allowed = (count: number) => Math.min(Math.max(count, minReplicas), limits.max);
   const to = allowed(limited);
-  const result = { ...base, to, proposed, stabilized, limited, fastAtMs, recommended: proposed };
+  // This runs for every service in every second, and a literal is several times faster than spreading a common part.
+  const { activeAtMs } = base;
+  const result = ({ reason, message }: Explanation): ReplicaTarget => ({
+    to,
+    reason,
+    message,
+    proposed,
+    stabilized,
+    limited,
+    recommended: proposed,
+    activeAtMs,
+    fastAtMs,
+  });
 
   const proposalSuffix =
     to === proposed ? '' : ` (the ${byForecast ? 'forecast' : 'metric'} calls for ${proposed}`;
@@ -179,44 +201,45 @@ function byMetrics(question: RecommendationInput): ReplicaTarget {
     const message = `${load}: ${replicas} -> ${to}${proposalSuffix === '' ? '' : proposalSuffix + cut}`;
     const up = byForecast ? 'forecast' : best?.window === 'fast' ? 'fast-window' : 'above-target';
     const reason = to < replicas ? 'below-target' : byFallback && !byForecast ? 'fallback' : up;
-    return { ...result, reason, message };
+    return result({ reason, message });
   }
   if (proposed === replicas && (byForecast || needed < asked)) {
     const reason = byForecast ? 'forecast' : 'as-needed';
-    return { ...result, reason, message: `kept at ${replicas}: ${load}` };
+    return result({ reason, message: `kept at ${replicas}: ${load}` });
   }
-  if (proposed === replicas)
-    return { ...result, ...steady(question, byFallback ? undefined : best, load) };
+  if (proposed === replicas) return result(steady(question, byFallback ? undefined : best, load));
   // If the minimum or maximum replica count blocks the change, report that limit. The other reasons are only temporary.
   const goal = allowed(proposed);
-  if (goal === replicas) return { ...result, ...atLimit(question, to, proposed, load) };
+  if (goal === replicas) return result(atLimit(question, to, proposed, load));
   if (stable.replicas === replicas && stable.by !== undefined) {
     const up = proposed > replicas;
     const until = formatTime(stable.by.atMs + (up ? windows.upMs : windows.downMs));
     const message = `would scale to ${goal}, held until ${until} because ${recommended(stable.by)}: ${load}`;
-    return { ...result, reason: up ? 'stabilized-up' : 'stabilized-down', message };
+    return result({ reason: up ? 'stabilized-up' : 'stabilized-down', message });
   }
   if (stabilized !== stable.replicas && !open) {
-    const message = `would scale to ${allowed(stable.replicas)}, held until ${formatTime(holdUntilMs)} because the count changed recently: ${load}`;
-    return { ...result, reason: 'settling', message };
+    const held = defers
+      ? 'for up to five minutes because the count changes often'
+      : `until ${formatTime(holdUntilMs)} because the count changed recently`;
+    const message = `would scale to ${allowed(stable.replicas)}, held ${held}: ${load}`;
+    return result({ reason: 'settling', message });
   }
   if (stabilized !== stable.replicas) {
     const until = formatTime(fastAtMs + METRIC_WINDOW_MS);
     const message = `would scale to ${allowed(stable.replicas)}, held until ${until} by the fast window: ${load}`;
-    return { ...result, reason: 'fast-window-holds', message };
+    return result({ reason: 'fast-window-holds', message });
   }
   if (limited === replicas) {
     const disabled = (proposed > replicas ? rules.up : rules.down).select === 'disabled';
     const why = disabled
       ? `scaling ${proposed > replicas ? 'up' : 'down'} is disabled`
       : 'the rate policies allow no more changes now';
-    return {
-      ...result,
+    return result({
       reason: 'rate-limited',
       message: `would scale to ${goal}, but ${why}: ${load}`,
-    };
+    });
   }
-  return { ...result, ...atLimit(question, to, proposed, load) };
+  return result(atLimit(question, to, proposed, load));
 }
 
 type Explanation = Readonly<{ reason: ScaleReason; message: string }>;

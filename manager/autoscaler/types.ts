@@ -52,7 +52,7 @@ export type DecisionInput = Readonly<{
   /** Number of connections held since the last decision because the service has no task. */
   knocks: number;
   /** Set if a service with a route has traffic that its metrics may not show, or if that cannot be determined. */
-  usage?: 'in-use' | 'unknown';
+  usage?: 'in-use' | 'unknown' | undefined;
   /** What the service's model predicts. Absent while there is no forecast. */
   outlook?: Outlook | undefined;
 }>;

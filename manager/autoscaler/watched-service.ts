@@ -26,6 +26,7 @@ import {
 } from '../model/scaling.ts';
 import type { TrafficReader } from '../traffic/types.ts';
 import { Learner } from './forecast/learner.ts';
+import type { Outlook } from './forecast/outlook.ts';
 import { LoadHistory } from './load-history.ts';
 import { resumeMemory } from './memory.ts';
 import { routedInput } from './routed/input.ts';
@@ -148,14 +149,13 @@ export class WatchedService {
     this.knocks = Math.min(MAX_HELD_CONNECTIONS, this.knocks + connections);
   }
 
-  input({ outside, traffic }: Readers, monotonicMs: number): DecisionInput {
+  input({ outside, traffic }: Readers, monotonicMs: number, outlook?: Outlook): DecisionInput {
     const metrics = this.#origins.map((origin): MetricInput => {
       if (origin.kind === 'outside') return outside.latest(origin.wanted.key) ?? NOT_READ;
       return origin.kind === 'signal'
         ? this.tasks.metric(origin.signal, this.#windows, monotonicMs)
         : routedInput(traffic, this.id, this.#windows, origin.percentile);
     });
-    const usage = this.#usage(traffic, monotonicMs);
     return {
       replicas: this.replicas,
       setReplicas: this.setReplicas,
@@ -164,7 +164,8 @@ export class WatchedService {
       request: this.#request,
       updating: this.isUpdating,
       knocks: this.knocks,
-      ...(usage && { usage }),
+      usage: this.#usage(traffic, monotonicMs),
+      outlook,
     };
   }
 

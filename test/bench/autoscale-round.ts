@@ -3,6 +3,8 @@
 // round of decisions, and for writing the changes. Asserts nothing.
 // Usage: node test/bench/autoscale-round.ts [SERVICES [TASKS [ROUNDS]]]
 
+import { setFlagsFromString } from 'node:v8';
+import { runInNewContext } from 'node:vm';
 import { decide } from '../../manager/autoscaler/decide.ts';
 import { Learner } from '../../manager/autoscaler/forecast/learner.ts';
 import { MAX_RISES } from '../../manager/autoscaler/forecast/rises.ts';
@@ -151,4 +153,7 @@ for (const [title, spread] of [
   console.log(`  decide:       ${figures(into.decide)}`);
   console.log(`  write:        ${figures(into.write)}`);
 }
-console.log(`heap ${Math.round(process.memoryUsage().heapUsed / 2 ** 20)} MiB`);
+// Without a collection, the figure depends mostly on when the last one happened.
+setFlagsFromString('--expose-gc');
+runInNewContext('gc')();
+console.log(`live heap ${Math.round(process.memoryUsage().heapUsed / 2 ** 20)} MiB`);

@@ -32,8 +32,6 @@ export type Usage = Readonly<{
   isChanged: boolean;
   reference: number;
   isReferenceChanged: boolean;
-  /** Whether the load varies by less than the tolerance. */
-  isSmooth: boolean;
   /** Whether the ready tasks are overloaded while more are starting. */
   isWaiting: boolean;
   seconds: number;
@@ -62,13 +60,13 @@ export class Budget {
     return Math.max(0, Math.min(1, 1 + ADVANCE + this.state.credit / this.#creditLimit));
   }
 
-  /** Reports whether a smooth load has caused clearly more changes than it did for the reference. */
+  /** Reports whether the count has changed clearly more often than the reference's. */
   get isChurning(): boolean {
     return this.state.churn > this.#pressureLimit / 2;
   }
 
   account(usage: Usage): void {
-    const { demand, replicas, isChanged, reference, isWaiting, isSmooth, seconds, weight } = usage;
+    const { demand, replicas, isChanged, reference, isWaiting, seconds, weight } = usage;
     const changes = Number(usage.isReferenceChanged);
     const { state } = this;
     const needed = Math.max(1, ceil(demand));
@@ -81,7 +79,7 @@ export class Budget {
     const added = Number(isChanged) + (isWaiting ? OVERLOAD_PRESSURE * seconds : 0);
     const pressure = state.pressure + added - changes;
     state.pressure = Math.max(0, Math.min(this.#pressureLimit, pressure));
-    const churn = isSmooth ? state.churn + Number(isChanged) - ALLOWED_CHANGES * changes : 0;
+    const churn = state.churn + Number(isChanged) - ALLOWED_CHANGES * changes;
     state.churn = Math.max(0, Math.min(this.#pressureLimit, churn));
   }
 

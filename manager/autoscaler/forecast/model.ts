@@ -16,7 +16,7 @@ import {
   SMOOTHING_MS,
 } from './outlook.ts';
 import { REFERENCE_INTERVAL_MS, REFERENCE_WINDOW_MS, Reference } from './reference.ts';
-import { type ExpectedRise, expectedRises, MINUTE_MS, RiseLog } from './rises.ts';
+import { type ExpectedRise, expectedRises, MINUTE_MS, RiseLog, riseUntil } from './rises.ts';
 
 /** The forecast applies once the load has been observed for this long. */
 export const TRAINING_MS = 30 * MINUTE_MS;
@@ -142,7 +142,6 @@ export class Model {
       isChanged,
       reference: this.#reference.replicas ?? 0,
       isReferenceChanged,
-      isSmooth: this.deviation < Math.max(0.5, SMOOTH_DEVIATION * this.level),
       isWaiting: readyTasks < replicas && demand > readyTasks * rules.fast.threshold,
       seconds: elapsedMs / 1000,
       weight: weight(LONG_TERM_MS),
@@ -154,20 +153,31 @@ export class Model {
     const smoothed = this.#smoothed;
     if (smoothed === undefined || this.observedMs < TRAINING_MS) return undefined;
     if (Math.abs(nowMs - this.#atMs) > GAP_MS) return undefined;
-    let rise: ExpectedRise | undefined;
-    for (const each of this.expected(nowMs)) {
-      if (each.atMs > nowMs + leadMs + RISE_MARGIN_MS) break;
-      if (each.demand > (rise?.demand ?? 0)) rise = each;
-    }
     const { solvency, isChurning } = this.budget;
+    // A service that has exceeded its budget gets the tasks for a rise just in time, one minute's worth at a time.
+    const isInDebt = solvency < 1;
+    const readyAtMs = nowMs + leadMs + (isInDebt ? 0 : RISE_MARGIN_MS);
+    let rise: ExpectedRise | undefined;
+    let trust = solvency;
+    for (const each of this.expected(nowMs)) {
+      if (each.atMs > readyAtMs) break;
+      const due = isInDebt ? riseUntil(each, readyAtMs) : each;
+      if (due.demand > (rise?.demand ?? 0)) rise = due;
+      // The earlier rises show where this one ends, so extrapolating it would only overshoot.
+      if (this.#recent <= each.demand * (1 + rules.toleranceUp)) trust = 0;
+    }
+    const isSmooth = this.deviation < Math.max(0.5, SMOOTH_DEVIATION * this.level);
     const hasDownRules =
       spec.down?.stabilizeNs !== undefined || Boolean(spec.down?.policies.length);
     const isSettling = nowMs >= this.#changedAtMs && nowMs < this.#changedAtMs + SETTLE_MS;
+    const kept = isChurning && !hasDownRules ? (this.#reference.replicas ?? 0) : 0;
     return {
       leadMs,
       headroom: this.headroom,
-      retained: isChurning && !hasDownRules ? (this.#reference.replicas ?? 0) : 0,
+      retained: isSmooth ? kept : 0,
+      deferred: kept,
       rise,
+      addsRiseAtOnce: !spec.up?.policies.length && !spec.up?.select,
       recent: this.#recent,
       smoothed,
       noise: this.#noiseDeviation,
@@ -175,8 +185,8 @@ export class Model {
       filtersNoise: spec.fast === undefined && rules.metrics.length === 1,
       peak: this.peak,
       gains: {
-        surge: rules.fast.disabled ? 0 : this.#gains.surge.value * solvency,
-        trend: this.#gains.trend.value * solvency,
+        surge: rules.fast.disabled ? 0 : this.#gains.surge.value * trust,
+        trend: this.#gains.trend.value * trust,
       },
       drift: spec.toleranceUp === undefined && !isChurning ? rules.toleranceUp / 2 : undefined,
       holdUntilMs: isSettling && !hasDownRules ? this.#changedAtMs + SETTLE_MS : 0,

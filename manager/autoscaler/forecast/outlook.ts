@@ -18,6 +18,8 @@ const MAX_GROWTH = 1.5;
 /** Multiples of the noise at which a surge is extrapolated, and at which the fast window adds tasks. */
 const SURGE_SIGMAS = 3;
 const FAST_SIGMAS = 4;
+/** A scale-down is small if it removes one task, or less than this fraction of the tasks. */
+const SMALL_STEP = 0.25;
 
 /** The present state of a service, as one decision measured it. */
 export type Situation = Readonly<{
@@ -41,8 +43,12 @@ export type Outlook = Readonly<{
   headroom: number;
   /** Tasks up to this count are not removed, because the count has been changing too often. Otherwise it is 0. */
   retained: number;
+  /** Like `retained`, but only small scale-downs are deferred, so that one step replaces several. */
+  deferred?: number;
   /** The highest recurring rise for which tasks must be starting or running now. */
   rise: ExpectedRise | undefined;
+  /** Whether the tasks for `rise` are exempt from the rate policies. They are not if the spec has its own policies. */
+  addsRiseAtOnce?: boolean;
   recent: number;
   smoothed: number;
   /** The standard deviation of the demand around `recent`. */
@@ -114,10 +120,23 @@ export function withoutStaleLoad(
   return load > replicas * (1 + tolerance) ? Math.min(proposal, ceil(load)) : replicas;
 }
 
+/** Reports whether a scale-down from `replicas` to `to` waits until more tasks can be removed with it. */
+export function isDeferred({ deferred = 0 }: Outlook, replicas: number, to: number): boolean {
+  return to < Math.min(replicas, deferred) && replicas - to < Math.max(2, SMALL_STEP * replicas);
+}
+
+/**
+ * Returns the count that the default rate policies must allow. Those policies limit the effect of a wrong reading, and
+ * would only split a rise that has already occurred twice into several changes.
+ */
+export function exemptCount({ rise, addsRiseAtOnce }: Outlook): number {
+  return addsRiseAtOnce && rise !== undefined ? ceil(rise.demand) : 0;
+}
+
 /** Returns the highest count that any part of the forecast calls for. */
 export function floorOf(outlook: Outlook, situation: Situation): Floor {
   const { headroom, retained, rise, recent, smoothed, peak, gains, drift, leadMs } = outlook;
-  const { demand, replicas, tolerance } = situation;
+  const { demand, replicas, readyTasks, tolerance } = situation;
   let floor: Floor = {
     replicas: headroom,
     why: () => `the usual bursts need ${tasks(headroom)}`,
@@ -130,10 +149,13 @@ export function floorOf(outlook: Outlook, situation: Situation): Floor {
     () => 'the load fluctuates, so tasks are kept for five minutes',
   );
   if (rise !== undefined) raise(rise.demand, () => describeRise(rise, formatTime(rise.atMs)));
+  // If the count changes too often, tasks are added to those that are still starting only in a large step.
+  const isStepping = Boolean(outlook.deferred) && readyTasks < replicas;
+  const margin = isStepping ? Math.max(tolerance, SMALL_STEP) : tolerance;
   for (const growth of GROWTHS) {
     const grown = gains[growth] * extrapolate(growth, outlook, situation);
     const load = Math.min(recent + grown, Math.max(peak, demand * MAX_GROWTH));
-    if (grown === 0 || load <= replicas * (1 + tolerance)) continue;
+    if (grown === 0 || load <= replicas * (1 + margin)) continue;
     raise(load, () => {
       const within = formatSeconds(leadMs + SETTLE_MS);
       return `the load is ${growth === 'surge' ? 'surging' : 'rising'} and is expected to need ${tasks(ceil(load))} within ${within}`;

@@ -33,6 +33,7 @@ export type ExpectedRise = Readonly<{
   atMs: number;
   untilMs: number;
   demand: number;
+  growth: number;
 }>;
 
 /** Finds the rises in a service's load. */
@@ -114,16 +115,29 @@ export function expectedRises(rises: readonly LoadRise[], nowMs: number): Expect
       if (first === undefined) continue;
       const starts = [last.minute + minutes, first.minute + 2 * minutes];
       const untilMs = (Math.max(...starts) + last.minutes) * MINUTE_MS;
+      const growth = Math.min(first.growth, last.growth);
       if (untilMs > nowMs) {
         const atMs = Math.min(...starts) * MINUTE_MS;
-        expected.push({ period, atMs, untilMs, demand: Math.min(first.demand, last.demand) });
+        expected.push({
+          period,
+          atMs,
+          untilMs,
+          demand: Math.min(first.demand, last.demand),
+          growth,
+        });
       } else {
-        const growth = Math.min(first.growth, last.growth);
         balance += near(last.minute + minutes) === undefined ? -growth : growth;
       }
     }
     return balance >= 0 ? expected : [];
   }).sort((a, b) => a.atMs - b.atMs);
+}
+
+/** Returns the part of a rise that is reached by the end of the minute that contains `atMs`, if the load rises evenly. */
+export function riseUntil(rise: ExpectedRise, atMs: number): ExpectedRise {
+  const endMs = (Math.floor(atMs / MINUTE_MS) + 1) * MINUTE_MS;
+  const left = Math.max(0, rise.untilMs - endMs) / (rise.untilMs - rise.atMs);
+  return { ...rise, demand: rise.demand - left * rise.growth };
 }
 
 export function describeRise({ period, demand }: ExpectedRise, time: string): string {

@@ -26,6 +26,6 @@ export function withFinding<T extends Readonly<{ reason: ScaleReason; message: s
 
 /** Returns the part of the scaling history that latency and concurrency metrics use. Other services store nothing. */
 export function capacityMemory(reads: readonly Read[]): Pick<ScaleMemory, 'capacity'> {
-  const metrics = reads.flatMap(({ capacity }) => capacity ?? []);
-  return metrics.length === 0 ? {} : { capacity: { metrics } };
+  if (reads.every(({ capacity }) => capacity === undefined)) return {};
+  return { capacity: { metrics: reads.flatMap(({ capacity }) => capacity ?? []) } };
 }

@@ -389,6 +389,8 @@ test('decision inputs come from the store, the samples and the external sources'
   await it.clock.advance(1_000);
   t.deepEqual(seen, {
     replicas: 3,
+    usage: undefined,
+    outlook: undefined,
     setReplicas: undefined,
     tasks: [
       { phase: 'ready', readySinceMs: Date.UTC(2025, 11, 31) },

@@ -2,6 +2,7 @@
 import test from 'ava';
 import { SeededRandom } from '../random.ts';
 import { SPEC } from './compare.ts';
+import type { Controller } from './controller.ts';
 import { HpaController } from './hpa.ts';
 import { missedGoals, parseSeries, scoreOf, traceOf } from './recorded.ts';
 import { MAX, run, TARGET } from './run.ts';
@@ -36,6 +37,18 @@ test('an hourly spike causes almost no late requests from its third time on, des
   const learning = lateIn(2);
   const learned = lateIn(4) - learning;
   t.true(learned < learning / 100, `${learning} late requests, then ${learned}`);
+});
+
+test('an hourly spike causes at most 1.5 times the changes of the HPA', (t) => {
+  const trace = synthetic(8, (minute) => (minute % 60 >= 20 && minute % 60 < 25 ? 10 : 1), 45_000);
+  // The first two spikes are unexpected.
+  const changes = (controller: Controller) =>
+    run(trace, controller, 1).changedAtMs.filter((atMs) => atMs > 2 * HOUR_MS).length;
+  const [shoal, hpa] = [
+    changes(new ShoalController(SPEC)),
+    changes(new HpaController(TARGET, MAX)),
+  ];
+  t.true(shoal <= 1.5 * hpa, `${shoal} changes, compared with ${hpa}`);
 });
 
 test('a recorded series is interpolated and scaled to a peak of 30 tasks', (t) => {

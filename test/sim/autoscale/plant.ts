@@ -33,8 +33,8 @@ export type PlantOptions = Readonly<{
 
 export type Tick = Readonly<{ arrived: number; late: number }>;
 
-/** Samples older than this are discarded. */
-const KEPT_MS = 60_000;
+/** Minimum number of samples that a task keeps. The HPA reads samples that are up to 30 s old. */
+const KEPT_SAMPLES = 32;
 
 export class Plant {
   tasks: PlantTask[] = [];
@@ -67,17 +67,20 @@ export class Plant {
   }
 
   tick(nowMs: number, ratePerSecond: number): Tick {
-    const ready = this.tasks.filter((task) => task.readyMs <= nowMs);
-    const expected = (ratePerSecond * TICK_MS) / 1000;
-    if (ready.length === 0) {
-      const lost = this.#poisson(expected);
+    let ready = 0;
+    for (const task of this.tasks) if (task.readyMs <= nowMs) ready++;
+    const mean = (ratePerSecond * TICK_MS) / 1000 / Math.max(1, ready);
+    const zeroChance = Math.exp(-mean);
+    if (ready === 0) {
+      const lost = this.#poisson(mean, zeroChance);
       return { arrived: lost, late: lost };
     }
     const capacity = (SERVICE_RATE * TICK_MS) / 1000;
     let arrived = 0;
     let late = 0;
-    for (const task of ready) {
-      const requests = this.#poisson(expected / ready.length);
+    for (const task of this.tasks) {
+      if (task.readyMs > nowMs) continue;
+      const requests = this.#poisson(mean, zeroChance);
       arrived += requests;
       const inTime = (SERVICE_RATE * SLO_MS) / 1000;
       late += Math.min(requests, Math.max(0, task.queue + requests - inTime));
@@ -97,18 +100,19 @@ export class Plant {
       const seen = this.#random.next() >= this.#options.lossRatio;
       if (whole && seen) {
         task.samples.push({ atMs: nowMs, cpu: task.served / SERVICE_RATE, requests: task.arrived });
-        if (nowMs - (task.samples[0]?.atMs ?? nowMs) > KEPT_MS) task.samples.shift();
+        if (task.samples.length === 2 * KEPT_SAMPLES)
+          task.samples = task.samples.slice(KEPT_SAMPLES);
       }
       task.served = 0;
       task.arrived = 0;
     }
   }
 
-  #poisson(mean: number): number {
+  /** `zeroChance` is `exp(-mean)`, which is the same for all tasks in a tick. */
+  #poisson(mean: number, zeroChance: number): number {
     if (mean > 30) return Math.max(0, Math.round(mean + Math.sqrt(mean) * this.#normal()));
-    const limit = Math.exp(-mean);
     let count = 0;
-    for (let product = this.#random.next(); product > limit; product *= this.#random.next())
+    for (let product = this.#random.next(); product > zeroChance; product *= this.#random.next())
       count++;
     return count;
   }

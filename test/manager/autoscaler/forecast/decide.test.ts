@@ -30,7 +30,13 @@ const CALM: Outlook = {
   drift: 0.05,
   holdUntilMs: 0,
 };
-const RISE = { period: 'day', atMs: NOW + 60_000, untilMs: NOW + 120_000, demand: 11.5 } as const;
+const RISE = {
+  period: 'day',
+  atMs: NOW + 60_000,
+  untilMs: NOW + 120_000,
+  demand: 11.5,
+  growth: 7.5,
+} as const;
 const four = (load: number) => [load, load, load, load];
 const row = (outlook: Partial<Outlook>, over: Partial<Ask> = {}): Ask => ({
   replicas: 4,
@@ -99,6 +105,19 @@ const CASES: Record<string, readonly [Ask, Answer]> = {
   'a recent change delays scaling down': [
     row({ holdUntilMs: NOW + 5_000 }, { tasks: four(0.1) }),
     { to: 4, reason: 'settling', says: /^would scale to 1, held until 14:00:05/ },
+  ],
+  'a small scale-down is deferred while the count changes too often': [
+    row({ deferred: 4 }, { tasks: four(0.5) }),
+    { to: 4, reason: 'settling', says: /^would scale to 3, held for up to five minutes/ },
+  ],
+  'a large scale-down is not deferred': [row({ deferred: 4 }, { tasks: four(0.3) }), { to: 2 }],
+  'a scale-down that the HPA would also make is not deferred': [
+    row({ deferred: 3 }, { tasks: four(0.5) }),
+    { to: 3 },
+  ],
+  'an expected rise is exempt from the default rate policies, and other load is not': [
+    row({ rise: RISE, addsRiseAtOnce: true, headroom: 20 }, { spec: { up: undefined } }),
+    { to: 12, says: /the rate of change is limited/ },
   ],
   'the maximum limits the forecast': [
     row({ rise: RISE }, { spec: { max: 7 } }),

@@ -5,7 +5,7 @@ import { MAX_RISES } from '../../../../manager/autoscaler/forecast/rises.ts';
 import { EMPTY_MEMORY } from '../../../../manager/autoscaler/memory.ts';
 import { plainRecord } from '../../../../manager/autoscaler/records.ts';
 import { type AutoscaleSpec, LoadModel } from '../../../../shared/gen/shoal/v1/autoscale.ts';
-import { cpu, NOW, S } from '../support/decisions.ts';
+import { cpu, NOW, S, tasksIn } from '../support/decisions.ts';
 
 const SPEC: AutoscaleSpec = { mode: '', max: 40, metrics: [cpu(0.7)], schedules: [] };
 const REQUEST = { cores: 1, memoryBytes: undefined };
@@ -64,6 +64,32 @@ test('a recurring rise is announced one start time ahead, also by the next leade
   t.is(riseAt(2 * HOUR + 2100), undefined);
 });
 
+test('a service that is over its budget gets the tasks for a long rise minute by minute', (t) => {
+  const stored = trained(HOUR, () => 4).learner.save();
+  const minute = at(HOUR) / 60_000 + 1;
+  const rises = [120, 60].map((ago) => ({
+    minute: minute - ago,
+    minutes: 4,
+    demand: 20,
+    growth: 16,
+  }));
+  const outlooks = (credit: number) =>
+    [70, 130, 250].map((second) => {
+      const budget = { spare: 0, changes: 0, pressure: 0, churn: 0, credit };
+      const learner = new Learner(SPEC, REQUEST, { ...stored, rises, budget });
+      observe(learner, at(HOUR + second - 1), 4);
+      return learner.outlook(at(HOUR + second));
+    });
+  const demands = (credit: number) => outlooks(credit).map((outlook) => outlook?.rise?.demand);
+  t.deepEqual(demands(0), [20, 20, 20]);
+  t.deepEqual(demands(-100), [8, 12, 20]);
+  t.deepEqual(
+    outlooks(0)[0]?.gains,
+    { surge: 0, trend: 0 },
+    'an expected rise is not extrapolated',
+  );
+});
+
 test('new targets discard the model except for the start time, and other settings keep it', (t) => {
   const observedAfter = (spec: AutoscaleSpec, cores: number) => {
     const { learner } = trained(100, () => 4);
@@ -86,6 +112,9 @@ test("the user's own rules replace the settling time and the early scale-up", (t
   };
   t.like(outlook({}), { holdUntilMs: at(1861), drift: 0.05, filtersNoise: true });
   t.like(outlook({ down: { stabilizeNs: 5 * S, select: '', policies: [] } }), { holdUntilMs: 0 });
+  t.like(outlook({}), { addsRiseAtOnce: true });
+  t.like(outlook({ up: { select: 'disabled', policies: [] } }), { addsRiseAtOnce: false });
+  t.like(outlook({ up: { select: '', policies: [tasksIn(1, 60)] } }), { addsRiseAtOnce: false });
   t.like(outlook({ toleranceUp: 0.1 }), { drift: undefined });
   t.like(outlook({ fast: { disabled: true } }), { gains: { surge: 0 }, filtersNoise: false });
 });
