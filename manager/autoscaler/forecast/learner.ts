@@ -94,7 +94,9 @@ export class Learner {
   }
 
   status(nowMs: number, isSupported: boolean): ForecastStatus {
-    return statusOf(this.#model, this.#startMs, nowMs, isSupported);
+    const { metrics } = this.#settings.rules;
+    const isLatencyOnly = metrics.every(({ kind }) => kind?.$case === 'latency');
+    return statusOf(this.#model, this.#startMs, nowMs, { isSupported, isLatencyOnly });
   }
 
   get #leadMs(): number {

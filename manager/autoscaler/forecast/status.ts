@@ -12,7 +12,7 @@ export function statusOf(
   model: Model,
   startMs: number | undefined,
   nowMs: number,
-  isSupported: boolean,
+  { isSupported, isLatencyOnly }: Readonly<{ isSupported: boolean; isLatencyOnly: boolean }>,
 ): ForecastStatus {
   const { observedMs, level, deviation, peak } = model;
   const isActive = isSupported && observedMs >= TRAINING_MS;
@@ -41,6 +41,11 @@ export function statusOf(
         isSupported
           ? `learning: observed the load for ${minutes(observedMs)} of ${minutes(TRAINING_MS)} minutes`
           : 'not used until all managers are upgraded',
+        ...(isLatencyOnly
+          ? [
+              'the load is observed only after a missed latency target has shown what one task can handle',
+            ]
+          : []),
         start,
       ];
   return {

@@ -46,6 +46,12 @@ test('there is no forecast in the first half hour', (t) => {
   t.like(learner.outlook(at(1801)), { headroom: 0, rise: undefined });
 });
 
+test('the status of a latency metric explains why learning has not begun', (t) => {
+  const latency = { name: '', kind: { $case: 'latency', value: { targetNs: S } } } as const;
+  const learner = new Learner({ ...SPEC, metrics: [latency] }, REQUEST, undefined);
+  t.regex(learner.status(NOW, true).messages[1] ?? '', /after a missed latency target/);
+});
+
 test('a recurring rise is announced one start time ahead, also by the next leader', (t) => {
   const { learner } = trained(2 * HOUR, hourly);
   learner.taskStarted(45_000);
