@@ -12,7 +12,6 @@ import type { EventBus } from '../../events/events.ts';
 import type { Destination } from '../../log-drivers/io/destination.ts';
 import type { ContainerdRuntime } from '../../runtime/runtime.ts';
 import type { ContainerConfig } from '../../runtime/types.ts';
-import { logFrame } from '../log-frames.ts';
 import { pluginName } from '../names.ts';
 import { checkPrivileges, privilegesOf } from '../privileges.ts';
 import { effectiveConfig, stillSettable, withAssignments } from '../settings.ts';
@@ -27,6 +26,7 @@ import {
   type Transfer,
   VOLUME_DRIVER,
 } from '../types.ts';
+import { logFrame } from './log-frames.ts';
 import { PluginLogStream } from './log-stream.ts';
 import { PluginContent, type Version } from './plugin-content.ts';
 import { abandonedLogs, callVolumePlugin, csiPluginOf } from './plugin-drivers.ts';

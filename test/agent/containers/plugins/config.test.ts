@@ -1,6 +1,6 @@
 import test from 'ava';
 import { parsePluginConfig } from '../../../../agent/containers/plugins/config.ts';
-import { logFrame } from '../../../../agent/containers/plugins/log-frames.ts';
+import { logFrame } from '../../../../agent/containers/plugins/io/log-frames.ts';
 import { isShoalError } from '../../../../shared/errors.ts';
 import { pluginConfig } from '../../../support/managed-plugin.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';

@@ -1,6 +1,6 @@
 import { BinaryWriter, WireType } from '@bufbuild/protobuf/wire';
-import { concatBytes, STDERR } from '../log-drivers/encoder.ts';
-import type { LogMessage } from '../log-drivers/line-parts.ts';
+import { concatBytes, STDERR } from '../../log-drivers/encoder.ts';
+import type { LogMessage } from '../../log-drivers/line-parts.ts';
 
 const { LengthDelimited, Varint } = WireType;
 
