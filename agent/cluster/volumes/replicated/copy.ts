@@ -119,7 +119,6 @@ export class Copy {
         await within(clock, BUSY_MS, this.#stepEnded);
         continue;
       }
-      // A rejection only means that the wait was cut short.
       if (delayMs !== 'done') await sleepOrAbort(clock, delayMs, wake.signal);
     }
     onEnd();

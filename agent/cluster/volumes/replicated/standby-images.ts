@@ -60,7 +60,6 @@ export class StandbyImages {
       } catch (error) {
         warn(error);
       }
-      // A rejection only means that the wait was cut short.
       await sleepOrAbort(clock, INTERVAL_MS, AbortSignal.any([signal, this.#changed.signal]));
     }
   }
