@@ -47,14 +47,17 @@ export function answerFence({ nodeId, record, observed }: Omit<Situation, 'claim
 
 /**
  * Rule 12. A restored record can name a replaced copy. If the two connected, they would agree although the replacement has
- * newer data. The peer is also stored before the node's own report makes the record unverified.
+ * newer data. The peer is also stored before the node's own report makes the record unverified, and when the node is
+ * idle on a connection that an earlier version of shoald opened.
  */
 function checkPeer({ nodeId, record, observed }: Situation, next: Action): Action | undefined {
-  const { lastPeer } = observed;
+  const { lastPeer, resource } = observed;
   const peer = peerOf(record, nodeId);
   const connects = next.command === 'connect' || next.command === 'connect-discarding';
   const distrusts = next.ask === 'stale' || next.ask === 'disk-failed';
-  if (!(connects || distrusts) || peer === undefined || peer === lastPeer?.nodeId) return undefined;
+  const isIdle = resource?.connection === 'Connected' && Object.keys(next).length === 0;
+  if (!(connects || distrusts || isIdle)) return undefined;
+  if (peer === undefined || peer === lastPeer?.nodeId) return undefined;
   if (!record.unverified && record.epoch > (lastPeer?.epoch ?? 0))
     return { command: 'remember-peer' };
   if (!connects || lastPeer === undefined) return undefined;

@@ -140,6 +140,14 @@ const STEPS: readonly (readonly [string, Action, ...Parameters<typeof decideOnA>
     FORMER,
   ],
   [
+    'a peer that was connected before an upgrade is stored',
+    { command: 'remember-peer' },
+    {},
+    {},
+    { lastPeer: undefined },
+  ],
+  ['a connected peer is not stored from a restored record', {}, { unverified: true }, {}, FORMER],
+  [
     'a copy without a stored peer connects after a restore',
     { command: 'connect' },
     { unverified: true },
