@@ -23,7 +23,7 @@ static void write_whole(int file, long long size) {
   begin('f', size);
   if (size > most_bytes) return;
   while (size > 0) {
-    size_t got = put_from(file, (size_t)size);
+    size_t got = put_from(file, (size_t)size, path);
     if (got == 0) put(zeros, got = size < (long long)sizeof zeros ? (size_t)size : sizeof zeros);
     size -= (long long)got;
   }

@@ -71,10 +71,13 @@ void put(const void *data, size_t bytes) {
   }
 }
 
-size_t put_from(int file, size_t bytes) {
+size_t put_from(int file, size_t bytes, const char *name) {
   if (used == sizeof out) flush();
   size_t room = sizeof out - used;
   ssize_t n = read(file, out + used, bytes < room ? bytes : room);
+  int problem = errno;
+  /* A mounted file of the kernel, such as one from /proc, can refuse to be read. */
+  if (n < 0 && !is_kernels(file)) fail(FAILED, "read %.1000s: %s", name, strerror(problem));
   if (n <= 0) return 0;
   used += (size_t)n;
   return (size_t)n;
@@ -138,6 +141,7 @@ static int is_name(const struct dirent *entry) {
 
 int list_folder(int folder, struct dirent ***names) {
   int count = scandirat(folder, ".", names, is_name, alphasort);
+  if (count < 0 && errno != ENOENT && errno != EBADF) fail(FAILED, "cannot list a directory: %s", strerror(errno));
   if (count < 0) *names = NULL;
   return count < 0 ? 0 : count;
 }

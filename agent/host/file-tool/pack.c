@@ -139,7 +139,7 @@ static void put_content(int file, unsigned long long size) {
   static const char zeros[BLOCK];
   unsigned long long left = size;
   while (left > 0) {
-    size_t n = put_from(file, left < 1 << 30 ? (size_t)left : 1 << 30);
+    size_t n = put_from(file, left < 1 << 30 ? (size_t)left : 1 << 30, path);
     if (n == 0) break;
     left -= n;
   }
@@ -188,10 +188,14 @@ static void pack_folder(int folder, size_t length, const struct stat *s, dev_t d
   free_list(names, count);
 }
 
-/* Packs one entry. A file that is deleted before it is read is skipped. */
+/* Packs one entry. A file that is deleted before it is read is skipped. Other errors are fatal, so that an archive
+ * of a failing file system does not look complete. */
 static void pack_one(int parent, const char *name, size_t length, dev_t device) {
   struct stat s;
-  if (fstatat(parent, name, &s, AT_SYMLINK_NOFOLLOW) != 0) return;
+  if (fstatat(parent, name, &s, AT_SYMLINK_NOFOLLOW) != 0) {
+    if (errno != ENOENT) fail_at(path);
+    return;
+  }
   if (S_ISSOCK(s.st_mode)) return; /* A socket is useless without its process. */
   if (is_layer && S_ISCHR(s.st_mode) && s.st_rdev == 0) return put_whiteout(name, length);
   const char *first = s.st_nlink > 1 && !S_ISDIR(s.st_mode) ? first_name(&s) : NULL;
@@ -200,7 +204,8 @@ static void pack_one(int parent, const char *name, size_t length, dev_t device) 
   } else if (S_ISLNK(s.st_mode)) {
     static char target[PATH_MAX + 1];
     ssize_t bytes = readlinkat(parent, name, target, PATH_MAX);
-    if (bytes < 0) return;
+    if (bytes < 0 && errno != ENOENT && errno != EINVAL) fail_at(path);
+    if (bytes < 0) return forget(&s);
     target[bytes] = 0;
     put_entry(&s, '2', target, 0);
   } else if (S_ISDIR(s.st_mode) || S_ISREG(s.st_mode)) {

@@ -41,7 +41,8 @@ int open_below(int folder, const char *path, int flags);
 /* Opens the parent directory of a path and sets `last` to the final component. That component is followed only if it
  * ends in a slash. */
 int open_parent(const char *path, const char **last);
-/* Lists the names in a directory in sorted order. Release the result with free_list(). */
+/* Lists the names in a directory in sorted order. Release the result with free_list(). A deleted directory or an
+ * invalid descriptor counts as empty, and other errors are fatal. */
 int list_folder(int folder, struct dirent ***names);
 void free_list(struct dirent **names, int count);
 /* Reports whether a directory is on a kernel pseudo file system such as proc or sysfs. */
@@ -50,8 +51,9 @@ bool is_kernels(int folder);
 /* Buffered output to stdout. */
 void put(const void *data, size_t bytes);
 void flush(void);
-/* Copies up to `bytes` from a file to the output. Returns the number of bytes read. */
-size_t put_from(int file, size_t bytes);
+/* Copies up to `bytes` from a file to the output. Returns the number of bytes read. A read error is fatal, and its
+ * message includes `name`. */
+size_t put_from(int file, size_t bytes, const char *name);
 
 void write_stat(const char *path);
 void pack(const char *path, const char *name);

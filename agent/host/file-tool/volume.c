@@ -3,6 +3,7 @@
 #include <linux/openat2.h>
 #include <sys/mount.h>
 #include <sys/syscall.h>
+#include <sys/xattr.h>
 
 #define STAGING ".shoal-restore"
 /* The single top-level directory of a volume's archive. */
@@ -84,6 +85,18 @@ static void sync_volume(int root) {
   if (syncfs(root) != 0) fail(FAILED, "cannot write the volume to disk: %s", strerror(errno));
 }
 
+/* Copies the extended attributes, which include a default ACL, from the archive's top directory to the volume's root. */
+static void copy_root_attributes(int top, int root) {
+  static char names[1 << 16], value[1 << 16];
+  ssize_t all = flistxattr(top, names, sizeof names);
+  for (char *name = names; all > 0 && name < names + all; name += strlen(name) + 1) {
+    if (!is_portable(name)) continue;
+    ssize_t bytes = fgetxattr(top, name, value, sizeof value);
+    if (bytes < 0 || fsetxattr(root, name, value, (size_t)bytes, 0) != 0)
+      fail(FAILED, "cannot set the attribute %s of the volume: %s", name, strerror(errno));
+  }
+}
+
 static void commit(int root) {
   struct stat s;
   struct dirent **names;
@@ -102,6 +115,7 @@ static void commit(int root) {
     if (renameat(top, name, root, name) != 0) fail(FAILED, "cannot move %s into place: %s", name, strerror(errno));
   }
   free_list(names, count);
+  copy_root_attributes(top, root);
   if (fchown(root, s.st_uid, s.st_gid) != 0 || fchmod(root, s.st_mode & 07777) != 0) fail(FAILED, "cannot set the owner and mode of the volume: %s", strerror(errno));
   remove_tree(root, STAGING);
   sync_volume(root);

@@ -5,6 +5,7 @@ import { readdir } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
+import { buffer } from 'node:stream/consumers';
 import test, { type ExecutionContext } from 'ava';
 import { syncContainerFiles } from '../../../../agent/containers/files/io/sync-files.ts';
 import { shimGroups } from '../../../../agent/containers/runtime/shim-group.ts';
@@ -30,16 +31,22 @@ test.after.always('nothing is left', async (t) => {
   if (host !== undefined) t.deepEqual(await host.daemon.stop(), []);
 });
 
+/** Mounts a FUSE file system. Every access blocks until the returned descriptor is closed, and then fails. */
+function mountWithoutServer(path: string): number {
+  const device = openSync('/dev/fuse', 'r+');
+  const options = 'fd=3,rootmode=40000,user_id=0,group_id=0,allow_other';
+  execFileSync('mount', ['-i', '-c', '-t', 'fuse', '-o', options, 'frozen', path], {
+    stdio: ['ignore', 'ignore', 'inherit', device],
+  });
+  return device;
+}
+
 /** Creates a directory `healthy`, with a FUSE mount `healthy/frozen` in it that has no server, so every access blocks. */
 function frozenFileSystem(t: ExecutionContext) {
   const directory = mkdtempSync(join(tmpdir(), 'shoal-frozen-'));
   const [healthy, frozen] = [join(directory, 'healthy'), join(directory, 'healthy/frozen')];
   mkdirSync(frozen, { recursive: true });
-  const device = openSync('/dev/fuse', 'r+');
-  const options = 'fd=3,rootmode=40000,user_id=0,group_id=0,allow_other';
-  execFileSync('mount', ['-i', '-c', '-t', 'fuse', '-o', options, 'frozen', frozen], {
-    stdio: ['ignore', 'ignore', 'inherit', device],
-  });
+  const device = mountWithoutServer(frozen);
   const pending: Promise<unknown>[] = [];
   t.teardown(async () => {
     closeSync(device); // Fails the blocked calls.
@@ -106,6 +113,22 @@ test.serial('an exec whose /etc/passwd is on a frozen volume does not block shoa
   t.like(await host.exec(id, script, { user: 'root' }), { code: 0, stdout: 'root\n' });
   await block(host.exec(id, 'true'));
   t.deepEqual(await host.outputOf('echo local'), ['1local']);
+});
+
+test.serial('a backup fails if a part of the volume cannot be read', async (t) => {
+  const directory = mkdtempSync(join(tmpdir(), 'shoal-broken-'));
+  const broken = join(directory, 'broken');
+  mkdirSync(broken);
+  closeSync(mountWithoutServer(broken));
+  t.teardown(() => {
+    execFileSync('umount', ['--lazy', '-c', broken]);
+    rmSync(directory, { recursive: true });
+  });
+  const tool = new FileTool(await sanitized('shoal-files'));
+  const archives = new VolumeArchives({ directory, volumes: partialFake<LocalVolumes>({}), tool });
+  await t.throwsAsync(async () => buffer(await archives.packMounted(directory, soon())), {
+    message: /^data\/broken: /,
+  });
 });
 
 test.serial('measuring, archiving and syncing frozen volumes delays no other volume', async (t) => {

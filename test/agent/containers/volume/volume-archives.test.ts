@@ -81,7 +81,7 @@ test('a volume backup and restore preserves owners, modes, links and sparse file
 });
 
 test('a volume backup and restore preserves extended attributes', async (t) => {
-  const { archives } = await volumesIn(t);
+  const { archives, directory } = await volumesIn(t);
   const pax = { 'SCHILY.xattr.user.origin': 'here' };
   const tar = pack();
   tar.entry({ name: 'data/', type: 'directory', pax });
@@ -99,6 +99,16 @@ test('a volume backup and restore preserves extended attributes', async (t) => {
     ['data/', pax],
     ['data/file', pax],
   ]);
+
+  const path = join(directory, 'mounted');
+  await mkdir(path);
+  await archives.restoreMounted(
+    { name: 'mounted', path },
+    await archives.pack('new', never),
+    never,
+  );
+  const packed = await buffer(await archives.packMounted(path, never));
+  t.is(packed.toString().split('SCHILY.xattr.user.origin=here').length - 1, 2);
 });
 
 /** Creates a tar archive without sanitizing the names and links of its entries. */
