@@ -6,6 +6,7 @@ import type { Mount } from '../../../../shared/gen/containerd/types.ts';
 import { hasMountAt } from '../../../host/disk/mountinfo.ts';
 import type { FileTool } from '../../../host/file-tool/io/file-tool.ts';
 import type { OciMount } from '../oci.ts';
+import type { ContainerMount } from '../types.ts';
 
 const run = promisify(execFile);
 /** Timeout for one mount. The server of a network volume may not respond. */
@@ -93,6 +94,11 @@ export async function mountLayers(
       .join(':')}`;
   });
   await run('mount', ['-t', type, source, '-o', short.join(','), directory], { cwd: base });
+}
+
+/** Reports whether a mount is a volume with its own file system at `root`, which can stop responding. */
+export function canFreeze(mount: ContainerMount, root: string): boolean {
+  return mount.type === 'volume' && (mount.clusterVolume !== undefined || isMounted(root));
 }
 
 export function isMounted(directory: string): boolean {

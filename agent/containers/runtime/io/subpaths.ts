@@ -15,7 +15,7 @@ import { promisify } from 'node:util';
 import { isShoalError, messageOf, ShoalError } from '../../../../shared/errors.ts';
 import type { FileTool } from '../../../host/file-tool/io/file-tool.ts';
 import type { ContainerConfig, ContainerMount } from '../types.ts';
-import { isMounted } from './container-root.ts';
+import { canFreeze, isMounted } from './container-root.ts';
 import { openBeneath } from './open-beneath.ts';
 
 const run = promisify(execFile);
@@ -70,8 +70,8 @@ export class Subpaths {
         // An existing mount point is left over from an earlier container start whose cleanup failed.
         await unmount(mountPoint);
         mountPoints.push(mountPoint);
-        // A child process looks up a volume's subpath, because the file system can be frozen.
-        if (mount.type === 'volume' && this.#tool.isInstalled)
+        // A child process looks up the subpath if the file system can be frozen.
+        if (canFreeze(mount, whole.root) && this.#tool.isInstalled)
           await this.#bindWithTool(whole, mountPoint, signal);
         else await bindMount(whole, mountPoint);
         held.push({ ...mount, source: mountPoint } as ContainerMount);

@@ -8,7 +8,7 @@ import type { Mount } from '../../../../shared/gen/containerd/types.ts';
 import { Limiter } from '../../../../shared/limiter.ts';
 import { layerDirectories } from '../../../host/containerd/io/snapshot-files.ts';
 import type { ContainerMount } from '../types.ts';
-import { isMounted } from './container-root.ts';
+import { canFreeze } from './container-root.ts';
 import { resolveDirectoryIn } from './user-files.ts';
 
 type VolumeMount = Extract<ContainerMount, { type: 'volume' }>;
@@ -28,7 +28,7 @@ const COPYING = '.copying';
  * Containers that share the volume can insert symlinks. Top-level entries are therefore renamed into place. If the
  * volume is on another file system, the helper binary in `agent/host/file-tool` unpacks them instead. Afterwards, only
  * the attributes of the root directory are changed. Files are synced before they are moved, because a non-empty volume
- * is never populated again.
+ * is never populated again. Some network and FUSE file systems cannot sync a directory, so they are synced as a whole.
  */
 const COPY = `set -e
 cd "$1"
@@ -50,7 +50,7 @@ fi
 find "$6" -mindepth 1 -delete
 cp -a --attributes-only "$6/." "$5/"
 rm -rf "$6"
-sync "$5" "\${6%/*}"`;
+sync "$5" "\${6%/*}" 2>/dev/null || sync -f "$5" "\${6%/*}"`;
 
 /** Script that prints nothing if the staging directory `$2` exists or the volume `$1` is empty. */
 const PROBE = '[ -e "$2" ] || exec find "$1/" -mindepth 1 -maxdepth 1 -print -quit';
@@ -126,8 +126,8 @@ function stagingName({ clusterVolume }: VolumeMount): string {
 async function canPopulate(mount: VolumeMount, signal: AbortSignal): Promise<boolean> {
   const { source, noCopy } = mount;
   if (noCopy === true) return false;
-  // A volume with its own file system can be frozen, and would then block one of Node's few I/O threads.
-  if (mount.clusterVolume !== undefined || isMounted(source)) {
+  // A frozen volume would block one of Node's few I/O threads.
+  if (canFreeze(mount, source)) {
     const staging = join(dirname(source), stagingName(mount));
     return (await run('sh', ['-c', PROBE, 'sh', source, staging], { signal })).stdout === '';
   }

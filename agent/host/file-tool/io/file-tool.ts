@@ -137,6 +137,12 @@ function waitForExit(child: ChildProcess, signal: AbortSignal): Promise<void> {
 }
 
 function failure(code: number | null, stderr: string): ShoalError {
+  if (stderr.startsWith('invalid arguments: see main.c')) {
+    return new ShoalError(
+      'unimplemented',
+      'the shoal-files helper on this host is outdated: install gcc and libc6-dev, then run "shoal setup"',
+    );
+  }
   const known = code === null ? undefined : CODES[code];
   return new ShoalError(
     known ?? 'internal',

@@ -202,49 +202,52 @@ test.serial('cluster volumes in one directory are populated independently', asyn
   t.deepEqual(readdirSync(folder).sort(), ['interrupted', 'used']);
 });
 
-test.serial('a volume or image subpath cannot escape to the host', async (t) => {
-  const folder = mkdtempSync(join(tmpdir(), 'shoal-volume-'));
-  t.teardown(() => rmSync(folder, { recursive: true, force: true }));
-  const data = join(folder, 'v/_data');
-  mkdirSync(join(data, 'in/side'), { recursive: true });
-  mkdirSync(join(folder, 'outside'));
-  writeFileSync(join(folder, 'outside/secret'), 'x');
-  writeFileSync(join(data, 'in/side/file'), 'part');
-  symlinkSync('in/../in/side', join(data, 'link'));
-  symlinkSync('../../outside', join(data, 'up'));
-  symlinkSync(join(folder, 'outside'), join(data, 'away'));
-  const part = (subpath: string) => ({
-    mounts: [
-      {
-        type: 'volume',
-        name: 'v',
-        source: `${data}/${subpath}`,
-        subpath,
-        target: '/part',
-        readOnly: false,
-        driver: 'local',
-        noCopy: true,
-      } as const,
-    ],
+for (const driver of ['local', 'cluster']) {
+  test.serial(`the subpath of a ${driver} volume cannot escape to the host`, async (t) => {
+    const folder = mkdtempSync(join(tmpdir(), 'shoal-volume-'));
+    t.teardown(() => rmSync(folder, { recursive: true, force: true }));
+    const data = join(folder, 'v/_data');
+    mkdirSync(join(data, 'in/side'), { recursive: true });
+    mkdirSync(join(folder, 'outside'));
+    writeFileSync(join(folder, 'outside/secret'), 'x');
+    writeFileSync(join(data, 'in/side/file'), 'part');
+    symlinkSync('in/../in/side', join(data, 'link'));
+    symlinkSync('../../outside', join(data, 'up'));
+    symlinkSync(join(folder, 'outside'), join(data, 'away'));
+    const part = (subpath: string) => ({
+      mounts: [
+        {
+          type: 'volume',
+          name: 'v',
+          source: `${data}/${subpath}`,
+          subpath,
+          target: '/part',
+          readOnly: false,
+          driver,
+          ...(driver === 'cluster' && { clusterVolume: { id: 'v', name: 'v', path: data } }),
+          noCopy: true,
+        } as const,
+      ],
+    });
+    t.deepEqual(await host.outputOf('cat /part/file; echo y > /part/new', part('link')), ['1part']);
+    t.deepEqual(await host.outputOf('cat /part', part('in/side/new')), ['1y']);
+    for (const [subpath, why] of Object.entries({
+      up: 'up: a symbolic link points outside the base directory',
+      'away/secret': 'away/secret: a symbolic link points outside the base directory',
+      none: 'no such file or directory',
+    })) {
+      const id = await host.create('ls /part', part(subpath));
+      const message = `cannot access path ${subpath} of volume v: ${why}`;
+      await t.throwsAsync(host.runtime.start(id, soon()), { message });
+      await t.throwsAsync(
+        host.runtime.withRoot(id, async () => undefined),
+        { message },
+      );
+      await host.runtime.remove(id, { force: true });
+    }
+    t.deepEqual(readdirSync(join(folder, 'outside')), ['secret']);
   });
-  t.deepEqual(await host.outputOf('cat /part/file; echo y > /part/new', part('link')), ['1part']);
-  t.deepEqual(await host.outputOf('cat /part', part('in/side/new')), ['1y']);
-  for (const [subpath, why] of Object.entries({
-    up: 'up: a symbolic link points outside the base directory',
-    'away/secret': 'away/secret: a symbolic link points outside the base directory',
-    none: 'no such file or directory',
-  })) {
-    const id = await host.create('ls /part', part(subpath));
-    const message = `cannot access path ${subpath} of volume v: ${why}`;
-    await t.throwsAsync(host.runtime.start(id, soon()), { message });
-    await t.throwsAsync(
-      host.runtime.withRoot(id, async () => undefined),
-      { message },
-    );
-    await host.runtime.remove(id, { force: true });
-  }
-  t.deepEqual(readdirSync(join(folder, 'outside')), ['secret']);
-});
+}
 
 test.serial(
   'the user, tmpfs, binds, read-only root and limits are applied as requested',
