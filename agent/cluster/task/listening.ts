@@ -6,7 +6,7 @@ import { PROXY_ADDRESS } from '../../network/model/names.ts';
 import { usesHostNetwork } from './container-config.ts';
 
 /** Returns the ports that a process listens on, such as "80/tcp". The set is empty if the process has exited. */
-export type OpenPorts = (pid: number) => Promise<ReadonlySet<string>>;
+export type ReadPorts = () => Promise<ReadonlySet<string>>;
 
 /**
  * The ports that a task should listen on. These are the ports of its service's HTTP routes, or else its published ports,
@@ -32,10 +32,10 @@ const OTHER_PORT_MS = 5_000;
 const UNKNOWN_MS = 3_000;
 const POLL_INTERVALS = { firstMs: 10, lastMs: 250 };
 /**
- * The pause between polls while clients are waiting for the task. It is a multiple of the time that the last poll took,
- * so that polling takes little CPU time from the starting process.
+ * Limits for the pause between polls while clients are waiting for the task. The pause is as long as the last poll, so
+ * that slow polls leave CPU time to the starting process.
  */
-const AWAITED_PAUSE = { factor: 4, minMs: 4, maxMs: 50 };
+const AWAITED_PAUSE = { minMs: 4, maxMs: 50 };
 /** TCP socket states in /proc/net/tcp (see include/net/tcp_states.h). */
 const LISTEN = '0A';
 const ESTABLISHED = '01';
@@ -132,7 +132,7 @@ export function hasUnreadInput(table: string): boolean {
  * `silent` if the process is not listening then. Calls `notYet` once if the process is not ready at the first check.
  */
 export async function untilReady(
-  readPorts: () => Promise<ReadonlySet<string>>,
+  readPorts: ReadPorts,
   expected: ExpectedPorts,
   options: Readonly<{
     clock: Clock;
@@ -162,6 +162,5 @@ export async function untilReady(
 }
 
 function awaitedPauseMs(pollMs: number): number {
-  const { factor, minMs, maxMs } = AWAITED_PAUSE;
-  return Math.min(maxMs, Math.max(minMs, factor * pollMs));
+  return Math.min(AWAITED_PAUSE.maxMs, Math.max(AWAITED_PAUSE.minMs, pollMs));
 }

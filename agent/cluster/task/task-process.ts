@@ -12,7 +12,7 @@ import type { Runtime } from '../../containers/runtime/types.ts';
 import type { Images } from '../../image/types.ts';
 import { containerSpec } from './container-config.ts';
 import type { Drain } from './drain.ts';
-import { expectedPorts, type HasUnread, type OpenPorts, untilReady } from './listening.ts';
+import { expectedPorts, type HasUnread, type ReadPorts, untilReady } from './listening.ts';
 import type { LoadBalancerSync } from './load-balancer-sync.ts';
 import { runPreStop } from './pre-stop.ts';
 import type { Progress, Result } from './state-machine.ts';
@@ -21,7 +21,7 @@ export type TaskProcessDeps = Readonly<{
   runtime: Runtime;
   images: Images;
   health: HealthStore;
-  openPorts: OpenPorts;
+  portReader: (pid: number) => ReadPorts;
   hasUnread: HasUnread;
   /** Reports whether clients may be waiting for a service's first task. */
   isHeld?: (serviceId: string) => boolean;
@@ -73,7 +73,7 @@ export class TaskProcess {
    * `uptimeMs` is how long the process has already been running.
    */
   async monitor(uptimeMs: number, stop: AbortSignal): Promise<Result> {
-    const { runtime, clock, openPorts } = this.#deps;
+    const { runtime, clock, portReader } = this.#deps;
     const { containerId, pid, task, onProgress } = this.#options;
     const signal = AbortSignal.any([this.#exited.signal, stop]);
     const image = await this.#imageConfig();
@@ -87,7 +87,7 @@ export class TaskProcess {
         if (expected === undefined) return;
         const reportNotListening = () =>
           onProgress({ kind: 'not-listening', ports: [...expected.ports] });
-        const readiness = await untilReady(() => openPorts(pid), expected, {
+        const readiness = await untilReady(portReader(pid), expected, {
           clock,
           signal,
           ranMs: uptimeMs,

@@ -118,7 +118,7 @@ export class Agent {
         removeAnonymous: async () => undefined,
       },
       volumeClaims: new VolumeClaims(),
-      openPorts: async () => new Set(['80/tcp']),
+      portReader: () => async () => new Set(['80/tcp']),
       hasUnread: async () => false,
       health: new HealthStore(),
       hostNames: async () => ({ resolvConf: '', hosts: '' }),

@@ -33,7 +33,7 @@ import type { HostPaths } from '../../../settings/paths.ts';
 import { ProxyController } from '../../proxy/controller.ts';
 import type { FetchSecret } from '../../task/driver-secrets.ts';
 import { assignmentFile } from '../../task/io/assignment-file.ts';
-import { hasUnread, openPortsOf } from '../../task/io/listening.ts';
+import { hasUnread, portReader } from '../../task/io/listening.ts';
 import { TaskManager } from '../../task/manager.ts';
 import { ClusterVolumes } from '../../volumes/cluster-volumes.ts';
 import type { DriverTasks } from '../../volumes/csi/io/driver-tasks.ts';
@@ -130,7 +130,7 @@ export function createTaskRuntime(
     volumes: parts.volumes,
     volumeClaims: parts.volumeClaims,
     health: parts.health,
-    openPorts: openPortsOf,
+    portReader: (pid) => portReader(pid, systemClock),
     hasUnread,
     host: {
       nodeId: record.nodeId,

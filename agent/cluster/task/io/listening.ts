@@ -1,44 +1,54 @@
 import { readFileSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
-import { type HasUnread, hasUnreadInput, type OpenPorts, openPorts } from '../listening.ts';
+import type { Clock } from '../../../../shared/clock.ts';
+import { type HasUnread, hasUnreadInput, openPorts, type ReadPorts } from '../listening.ts';
 
-type Table = 'tcp' | 'tcp6' | 'udp' | 'udp6';
+const TCP_TABLES = ['tcp', 'tcp6'] as const;
+const TABLES = [...TCP_TABLES, 'udp', 'udp6'] as const;
+/** A table is also read again after this time, because closing one socket and opening another keeps its count. */
+const MAX_AGE_MS = 250;
 
-export const openPortsOf: OpenPorts = async (pid) => {
-  const open = new Set<string>();
-  for (const table of nonEmpty(pid, ['tcp', 'tcp6', 'udp', 'udp6'])) {
-    const protocol = table.startsWith('tcp') ? 'tcp' : 'udp';
-    for (const port of openPorts(await read(pid, table), protocol)) open.add(port);
-  }
-  return open;
-};
+type Table = (typeof TABLES)[number];
+type Listing = Readonly<{ count: number | undefined; atMs: number; ports: readonly string[] }>;
+
+/**
+ * Returns a reader for the ports of a process, which lists only the tables whose number of sockets has changed. To list
+ * a TCP table, the kernel scans a hash table that all namespaces share. That takes 5 ms, and counting takes 0.1 ms.
+ */
+export function portReader(pid: number, clock: Pick<Clock, 'monotonicMs'>): ReadPorts {
+  const listings = new Map<Table, Listing>();
+  return async () => {
+    const counts = socketCounts(pid);
+    for (const table of TABLES) {
+      const [count, known, atMs] = [counts.get(table), listings.get(table), clock.monotonicMs()];
+      const isCurrent = known && known.count === count && atMs - known.atMs < MAX_AGE_MS;
+      if (isCurrent && count !== undefined) continue;
+      const protocol = table.startsWith('tcp') ? 'tcp' : 'udp';
+      const ports = count === 0 ? [] : openPorts(await read(pid, table), protocol);
+      listings.set(table, { count, atMs, ports });
+    }
+    return new Set([...listings.values()].flatMap(({ ports }) => ports));
+  };
+}
 
 export const hasUnread: HasUnread = async (pid) => {
-  for (const table of nonEmpty(pid, ['tcp', 'tcp6'])) {
-    if (hasUnreadInput(await read(pid, table))) return true;
-  }
+  for (const table of TCP_TABLES) if (hasUnreadInput(await read(pid, table))) return true;
   return false;
 };
 
-/**
- * Omits the tables that have no socket in the process's network namespace. To list even an empty TCP table, the kernel
- * scans a hash table that all namespaces share. That takes about 5 ms, and reading the counters takes 0.1 ms.
- */
-function nonEmpty(pid: number, tables: readonly Table[]): Table[] {
-  const counters = readCounters(pid, 'sockstat') + readCounters(pid, 'sockstat6');
-  const lines = counters.split('\n');
-  return tables.filter(
-    (table) => !lines.some((line) => `${line} `.startsWith(`${table.toUpperCase()}: inuse 0 `)),
+/** Returns the number of sockets in the process's network namespace, by table. These files never block. */
+function socketCounts(pid: number): Map<string, number> {
+  const text = ['sockstat', 'sockstat6'].map((file) => {
+    try {
+      return readFileSync(`/proc/${pid}/net/${file}`, 'latin1');
+    } catch {
+      return ''; // As in `read`.
+    }
+  });
+  const lines = text.join('').matchAll(/^(\w+): inuse (\d+)/gm);
+  return new Map(
+    Array.from(lines, ([, table = '', count]) => [table.toLowerCase(), Number(count)]),
   );
-}
-
-/** Returns '' in the same cases as `read`. A read of these files never blocks. */
-function readCounters(pid: number, file: 'sockstat' | 'sockstat6'): string {
-  try {
-    return readFileSync(`/proc/${pid}/net/${file}`, 'latin1');
-  } catch {
-    return '';
-  }
 }
 
 /** Reads a socket table. Returns '' if the process has exited or if the table is missing because IPv6 is disabled. */

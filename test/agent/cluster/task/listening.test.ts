@@ -2,7 +2,7 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createServer } from 'node:net';
 import test, { type ExecutionContext } from 'ava';
-import { hasUnread, openPortsOf } from '../../../../agent/cluster/task/io/listening.ts';
+import { hasUnread, portReader } from '../../../../agent/cluster/task/io/listening.ts';
 import {
   expectedPorts,
   hasUnreadInput,
@@ -152,7 +152,7 @@ test('a process that clients are waiting for is detected within 4 ms', async (t)
   t.is(seen.over, 'listening');
 });
 
-test('slow polls take a fifth of the time while clients are waiting', async (t) => {
+test('slow polls take half of the time while clients are waiting', async (t) => {
   const clock = new ManualClock();
   const stop = new AbortController();
   let polls = 0;
@@ -170,7 +170,7 @@ test('slow polls take a fifth of the time while clients are waiting', async (t) 
   };
   const ended = untilReady(slowPoll, { ports: set('80/tcp'), arePublished: true }, options);
   await clock.advance(995);
-  t.is(polls, 20);
+  t.is(polls, 50);
   stop.abort();
   await clock.advance(100);
   t.is(await ended, 'silent');
@@ -202,16 +202,16 @@ test('the wait for open ports ends when its signal aborts', async (t) => {
   t.is(seen.over, 'stopped');
 });
 
-test('openPortsOf() finds the listening port of a real process', async (t) => {
+test('portReader() finds the listening port of a real process', async (t) => {
   const server = createServer();
   await new Promise<void>((resolve) => server.listen(0, '0.0.0.0', resolve));
   t.teardown(() => server.close());
   const address = server.address();
   const port = typeof address === 'object' && address !== null ? address.port : 0;
-  const open = await openPortsOf(process.pid);
+  const open = await portReader(process.pid, new ManualClock())();
   t.true(open.has(`${port}/tcp`));
   t.false(open.has('1/tcp'));
-  t.is((await openPortsOf(0x7fffffff)).size, 0);
+  t.is((await portReader(0x7fffffff, new ManualClock())()).size, 0);
 });
 
 for (const [socket, bind, expected] of [
@@ -221,14 +221,37 @@ for (const [socket, bind, expected] of [
   ['an IPv4 UDP socket', `require('dgram').createSocket('udp4').bind(53, ready)`, '53/udp'],
   ['an IPv6 UDP socket', `require('dgram').createSocket('udp6').bind(53, ready)`, '53/udp'],
 ] as const) {
-  test(`openPortsOf() reads a network namespace that has ${socket}`, async (t) => {
+  test(`portReader() reads a network namespace that has ${socket}`, async (t) => {
     const code = `const ready = () => console.log('ready'); process.stdin.resume(); ${bind}`;
     const child = spawn('unshare', ['--net', process.execPath, '-e', code]);
     t.teardown(() => child.kill('SIGKILL'));
     await once(child.stdout, 'data');
-    t.deepEqual(await openPortsOf(child.pid ?? 0), set(expected));
+    t.deepEqual(await portReader(child.pid ?? 0, new ManualClock())(), set(expected));
   });
 }
+
+test('portReader() sees a new socket at once, and a replaced socket after 250 ms', async (t) => {
+  // For each line, the process closes its last listener if the port is negative, and then opens another.
+  const code = `let server;
+    process.stdin.on('data', (line) => {
+      if (Number(line) < 0) server.close();
+      server = require('net').createServer().listen(Math.abs(line), '0.0.0.0', () => console.log());
+    });`;
+  const child = spawn('unshare', ['--net', process.execPath, '-e', code]);
+  t.teardown(() => child.kill('SIGKILL'));
+  const clock = new ManualClock();
+  const readPorts = portReader(child.pid ?? 0, clock);
+  const portsAfter = async (line: string) => {
+    child.stdin.write(`${line}\n`);
+    await once(child.stdout, 'data');
+    return [...(await readPorts())].sort();
+  };
+  t.deepEqual(await portsAfter('53'), ['53/tcp']);
+  t.deepEqual(await portsAfter('80'), ['53/tcp', '80/tcp']);
+  t.deepEqual(await portsAfter('-81'), ['53/tcp', '80/tcp']);
+  await clock.advance(250);
+  t.deepEqual([...(await readPorts())].sort(), ['53/tcp', '81/tcp']);
+});
 
 test('a process has unread input while a connection is unaccepted or has unread data', async (t) => {
   // A server in this process would accept connections automatically, so use a separate process that the test can stop.

@@ -43,7 +43,7 @@ function manager(
       removeAnonymous: async () => undefined,
     },
     volumeClaims: new VolumeClaims(),
-    openPorts: async () => new Set<string>(),
+    portReader: () => async () => new Set<string>(),
     hasUnread: async () => false,
     health: new HealthStore(),
     hostNames: async () => ({ resolvConf: '', hosts: '' }),

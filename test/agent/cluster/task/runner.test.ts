@@ -61,7 +61,7 @@ function setUp() {
     hasUnread: async () => false,
     driverSecrets: { get: () => Promise.reject(new Error('no secret here has a driver')) },
     loadBalancerSync: { caughtUp: async () => false },
-    openPorts: async (pid) => new Set(pid === 42 ? listening : []),
+    portReader: (pid) => async () => new Set(pid === 42 ? listening : []),
     clock,
     log: silentLog,
   };
