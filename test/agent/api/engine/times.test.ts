@@ -1,5 +1,5 @@
 import test from 'ava';
-import { isInRange, parseTimeNs } from '../../../../agent/api/engine/times.ts';
+import { isInRange, parseTimeNs, timeRange } from '../../../../agent/api/engine/times.ts';
 import { HttpError } from '../../../../agent/api/http/http.ts';
 import fc from '../../../support/properties.ts';
 
@@ -12,7 +12,7 @@ for (const [raw, expected] of [
   ['2027-01-15T08:00:00.123456789Z', 1_800_000_000_123_456_789n],
   ['2027-01-15T09:00:00.000000001+01:00', 1_800_000_000_000_000_001n],
   ['10s', 1_799_999_990_000_000_000n],
-  ['0', undefined],
+  ['0', 0n],
   [null, undefined],
 ] as const) {
   test(`parseTimeNs() reads ${raw}`, (t) => t.is(parseTimeNs('since', raw, NOW_MS), expected));
@@ -29,6 +29,11 @@ test('parseTimeNs() returns a time or throws an HttpError for any text', (t) => 
       }
     }),
   );
+});
+
+test('timeRange() reads 0 as no bound', (t) => {
+  const range = timeRange(new URLSearchParams('since=0&until=0'), NOW_MS);
+  t.deepEqual(range, { sinceNs: undefined, untilNs: undefined });
 });
 
 test('isInRange() includes both bounds', (t) => {
