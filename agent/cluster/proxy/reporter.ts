@@ -1,4 +1,4 @@
-import { type Clock, sleep } from '../../../shared/clock.ts';
+import { type Clock, sleepOrAbort } from '../../../shared/clock.ts';
 import { messageOf, ShoalError } from '../../../shared/errors.ts';
 import type { TaskSamples } from '../../../shared/gen/shoal/v1/autoscale.ts';
 import type { Log } from '../../../shared/log.ts';
@@ -81,10 +81,8 @@ export class ProxyReporter {
   }
 
   /** Returns false if the reporter was closed. */
-  #pause(delayMs: number): Promise<boolean> {
-    return sleep(this.#deps.clock, delayMs, this.#closing.signal).then(
-      () => true,
-      () => false,
-    );
+  async #pause(delayMs: number): Promise<boolean> {
+    await sleepOrAbort(this.#deps.clock, delayMs, this.#closing.signal);
+    return !this.#closing.signal.aborted;
   }
 }
