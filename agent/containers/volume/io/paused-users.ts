@@ -6,6 +6,9 @@ import { Limiter } from '../../../../shared/limiter.ts';
 import type { Log } from '../../../../shared/log.ts';
 import type { Container, Runtime } from '../../runtime/types.ts';
 
+const USER_STARTED =
+  'a container that uses the volume was started or resumed during the backup or restore';
+
 type Deps = Readonly<{
   runtime: Pick<Runtime, 'list' | 'pause' | 'unpause'>;
   /** A file in the run directory that lists the paused containers, for the next daemon if this one exits. */
@@ -55,10 +58,7 @@ export class PausedUsers {
       yield* await read(within);
       const after = await this.#activity(isUser);
       within.throwIfAborted();
-      if (after !== before)
-        throw new Error(
-          'a container that uses the volume was started or resumed during the backup or restore',
-        );
+      if (after !== before) throw new Error(USER_STARTED);
     } catch (error) {
       throw within.aborted ? within.reason : error;
     } finally {
@@ -118,9 +118,7 @@ export class PausedUsers {
       (one) => isUser(one) && one.state.startedAtMs > 0,
     );
     if (users.some(({ state }) => state.status === 'running')) {
-      throw new Error(
-        'a container that uses the volume was started or resumed during the backup or restore',
-      );
+      throw new Error(USER_STARTED);
     }
     return users
       .map(({ config, state }) => `${config.id} ${state.startedAtMs} ${state.status}`)
