@@ -28,6 +28,9 @@ const FILES = {
   },
   profile: { value: 'NAME', many: true, about: 'Enable a Compose profile' },
   prune: { about: 'Remove services that are no longer in the Compose files' },
+  'accept-changes': {
+    about: 'Give existing services the Compose meaning of their keys, as listed by "stack diff"',
+  },
   'with-registry-auth': { about: 'Send the registry credentials from "docker login" to the nodes' },
   'resolve-image': {
     value: 'WHEN',
@@ -55,7 +58,8 @@ async function changeOf(
     stack,
     resolveImage: resolve,
     prune: flags.prune ?? false,
-    ...(isDeployment && { build: () => builtImages(engine, project, stack) }),
+    acceptChanges: flags['accept-changes'] ?? false,
+    ...(isDeployment && { build: (loaded) => builtImages(engine, loaded, stack) }),
   });
 }
 
@@ -103,6 +107,7 @@ const diff = command({
       difference: change.difference,
       notes: change.notes,
       others: change.others,
+      held: change.held,
     };
     printOutput(flags, { json, text: changeText(change) });
   },

@@ -11,8 +11,8 @@ export async function composeBuild(
   file: string,
   projectName: string | undefined,
 ): Promise<Output> {
-  const project = await readProject([file], ['*']);
-  const images = await builtImages(engine, project, projectName ?? project.name);
+  const files = await readProject([file], ['*']);
+  const images = await builtImages(engine, files.load(), projectName ?? files.name);
   if (images.size === 0) throw new Error(`${file}: no service has a build section`);
   const services = Object.fromEntries([...images].map(([name, image]) => [name, { image }]));
   return { json: { services }, text: await yamlText({ services }) };

@@ -2,8 +2,9 @@ import { type FoundImage, findImage, withFoundImage } from '../../shared/compose
 import { noteText } from '../../shared/compose/check.ts';
 import { type DifferenceLine, differenceOf } from '../../shared/compose/io/difference.ts';
 import { loadCompose } from '../../shared/compose/load.ts';
+import { ALL_COMPOSE, deployedMeanings, type MeaningOf } from '../../shared/compose/meaning.ts';
 import { nodeOf } from '../../shared/compose/node.ts';
-import { planOf, type Step } from '../../shared/compose/plan.ts';
+import { planOf, recordingMeaning, type Step } from '../../shared/compose/plan.ts';
 import { clusterVolumesIn, planVolumes, withVolumes } from '../../shared/compose/plan-volumes.ts';
 import { isTree, PlaceError, type Tree } from '../../shared/compose/reader.ts';
 import { type Need, readStack, type Stack, type StackFile } from '../../shared/compose/stack.ts';
@@ -34,7 +35,8 @@ import {
   matchingVersion,
   obsoleteVersions,
 } from './file-versions.ts';
-import { bytesIn, type Project } from './io/compose-files.ts';
+import { bytesIn, type Project, type ProjectFiles } from './io/compose-files.ts';
+import { chooseMeanings, type HeldChange, heldNotes } from './stack-meanings.ts';
 
 export type StackChange = Readonly<{
   steps: readonly Step[];
@@ -45,6 +47,7 @@ export type StackChange = Readonly<{
   services: readonly string[];
   /** Names of the services that belong to the stack but are not in the Compose file. */
   others: readonly string[];
+  held: readonly HeldChange[];
   /** Outdated versions of the stack's secrets and configs. */
   outdated: readonly Readonly<{ kind: 'secret' | 'config'; objects: readonly FileJson[] }>[];
 }>;
@@ -56,30 +59,44 @@ export type ChangeOptions = Readonly<{
   /**
    * Builds the images of services with `build:` and returns them by service. If absent, those images stay unchanged.
    */
-  build?: () => Promise<ReadonlyMap<string, string>>;
+  build?: (project: Project) => Promise<ReadonlyMap<string, string>>;
   resolveImage: ResolveImage;
   prune: boolean;
+  /** Gives all services the Compose meaning, including those that were deployed with the Swarm meaning. */
+  acceptChanges: boolean;
 }>;
 
 /** Computes what deploying a Compose project would change. Without `build`, it writes nothing, not even a label. */
 export async function stackChange(
   engine: Engine,
-  project: Project,
-  { stack, build, resolveImage, prune }: ChangeOptions,
+  source: ProjectFiles,
+  { stack, build, resolveImage, prune, acceptChanges }: ChangeOptions,
 ): Promise<StackChange> {
-  const { tree, reading } = project;
-  const stackWith = (images: ReadonlyMap<string, string>) =>
-    reading(() => withCheckedLabels(readStack(withImages(tree, images), stack), stack));
+  const liveSpecs = async () =>
+    (await engine.get<ServiceJson[]>('/services', { label: [`${STACK_LABEL}=${stack}`] })).map(
+      ({ Spec }) => Spec,
+    );
+  let specs = await liveSpecs();
+  /** Converts the project without changing the cluster. Every step that depends on a meaning belongs here. */
+  const convert = async (meaningOf: MeaningOf, images?: ReadonlyMap<string, string>) => {
+    const project = source.load(meaningOf);
+    const tree = withImages(project.tree, images ?? currentImages(project, stack, specs));
+    return project.reading(() => withCheckedLabels(readStack(tree, stack, meaningOf), stack));
+  };
+  const { meaningOf, held } = acceptChanges
+    ? { meaningOf: ALL_COMPOSE, held: [] }
+    : await chooseMeanings(stack, specs, convert);
+  const project = source.load(meaningOf);
+  const { reading } = project;
   // Builds are slow, so validate the file first.
-  if (build) stackWith(currentImages(project, stack, []));
-  const images = await build?.();
-  const [live, networks] = await Promise.all([
-    engine.get<ServiceJson[]>('/services', { label: [`${STACK_LABEL}=${stack}`] }),
-    engine.get<NetworkJson[]>('/networks'),
-  ]);
-  const specs = live.map(({ Spec }) => Spec);
+  let wanted = await convert(meaningOf);
+  const images = await build?.(project);
+  if (images !== undefined && images.size > 0) {
+    specs = await liveSpecs();
+    wanted = await convert(meaningOf, images);
+  }
   const built = images ?? currentImages(project, stack, specs);
-  const wanted = stackWith(built);
+  const networks = await engine.get<NetworkJson[]>('/networks');
   const networkNames = new Map(networks.map(({ Id, Name }) => [Id, Name]));
   const before = withLiveImages(stackOf(specs, stack, networkNames), specs);
   const files = await fileChange(
@@ -107,11 +124,18 @@ export async function stackChange(
   const liveVolumes = wanted.volumes.length > 0 ? await clusterVolumes(engine) : [];
   const volumes = planVolumes(after.volumes, liveVolumes);
   return {
-    steps: [...files.steps, ...volumes.steps, ...steps, ...jobRerunSteps(after, steps, specs)],
+    steps: [
+      ...files.steps,
+      ...volumes.steps,
+      ...[...steps, ...jobRerunSteps(after, steps, specs)].map((step) =>
+        recordingMeaning(step, meaningOf(step.name.slice(stack.length + 1))),
+      ),
+    ],
     needs: after.needs,
     difference: differenceOf(...withVolumes(kept, after, liveVolumes), stack),
     notes: [
       ...project.notes.map(noteText),
+      ...heldNotes(held),
       ...files.notes,
       ...volumes.notes,
       ...warnings,
@@ -128,6 +152,7 @@ export async function stackChange(
     ],
     services: [...inFile],
     others,
+    held,
     outdated: files.outdated,
   };
 }
@@ -209,9 +234,11 @@ function stackOf(
   if (specs.length === 0) return undefined;
   const written = writeStack(specs, stack, (id) => networks.get(id) ?? id);
   const none = () => undefined;
+  const meaningOf = deployedMeanings(specs, stack);
   const { tree, reading } = loadCompose([nodeOf(written, { file: '', line: 1, directory: '' })], {
     variables: {},
     profiles: [],
+    meaningOf,
     files: {
       parse: (path) => {
         throw new Error(path);
@@ -220,7 +247,7 @@ function stackOf(
     },
     unset: () => '',
   });
-  return reading(() => readStack(tree, stack));
+  return reading(() => readStack(tree, stack, meaningOf));
 }
 
 const imageOf = (spec: ServiceSpecJson) => spec.TaskTemplate.ContainerSpec?.Image ?? '';

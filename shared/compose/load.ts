@@ -4,6 +4,7 @@ import { check, type Note, noteText } from './check.ts';
 import { parseDotenv } from './dotenv.ts';
 import { envOfFile } from './env-file.ts';
 import { interpolated, type Variables } from './interpolate.ts';
+import type { MeaningOf } from './meaning.ts';
 import { mergedFiles, mergedServices, pairsAsMapping } from './merge-files.ts';
 import {
   childOf,
@@ -34,6 +35,8 @@ export type LoadOptions = Readonly<{
   variables: Variables;
   profiles: readonly string[];
   files: ComposeFiles;
+  /** By default, all services have the Compose meaning. */
+  meaningOf?: MeaningOf;
   /** Returns the substitute for an unset variable, or throws if unset variables are not allowed. */
   unset: (name: string, place: Place) => string;
 }>;

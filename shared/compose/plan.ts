@@ -2,6 +2,7 @@ import type { ClusterVolumeBody } from '../docker/api/cluster-volume.ts';
 import type { ServiceSpecJson } from '../docker/api/service-spec.ts';
 import { sameValue } from '../model/equal.ts';
 import { routeAddresses, routesOf } from '../model/http/routes.ts';
+import { type Meaning, withMeaning } from './meaning.ts';
 import { merged } from './merge.ts';
 import type { Tree } from './reader.ts';
 import type { NetworkBody, Stack, StackFile } from './stack.ts';
@@ -72,6 +73,16 @@ export function planOf(
       ];
     }),
   ];
+}
+
+/**
+ * Returns a step that also records the meaning of its service. The label never causes an update of its own, because
+ * that update would replace the service's rollback target.
+ */
+export function recordingMeaning(step: Step, meaning: Meaning): Step {
+  if (step.kind === 'create') return { ...step, spec: withMeaning(step.spec, meaning) };
+  if (step.kind !== 'update') return step;
+  return { ...step, change: (live) => withMeaning(step.change(live), meaning) };
 }
 
 function addressesOf(spec: ServiceSpecJson | undefined): string[] {

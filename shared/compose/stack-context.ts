@@ -1,10 +1,13 @@
 import type { MountJson } from '../docker/api/service-spec.ts';
+import type { Meaning } from './meaning.ts';
 import type { Entry } from './reader.ts';
 
 /** The context that is needed to convert one service of a Compose file. */
 export type StackContext = Readonly<{
   /** The stack name. If it is empty, service names get no prefix. */
   stack: string;
+  /** The meaning of the service that is being converted. */
+  meaning: Meaning;
   /**
    * Returns the cluster-wide name for a key of the file. Throws ShoalError `invalid-argument` if the key is not
    * declared.

@@ -3,6 +3,7 @@ import type { StringMap } from '../docker/api/common.ts';
 import type { MountJson, ServiceSpecJson } from '../docker/api/service-spec.ts';
 import { STACK_LABEL } from '../labels/names.ts';
 import { REPLICATED_DRIVER, sourceOfGroup } from '../model/volume/cluster-mounts.ts';
+import { ALL_COMPOSE, type MeaningOf } from './meaning.ts';
 import { readService } from './read-service.ts';
 import { Entry, invalidValue, isTree, type Tree } from './reader.ts';
 import type { StackContext } from './stack-context.ts';
@@ -61,11 +62,11 @@ export type Stack = Readonly<{
 }>;
 
 /**
- * Converts a Compose file to the same objects that `docker stack deploy` creates. If `stack` is empty, service names
+ * Converts a Compose file to Engine API objects. If `stack` is empty, service names
  * get no prefix, and services refer to the cluster's networks, volumes, secrets and configs directly by name. Throws
  * PlaceError.
  */
-export function readStack(tree: Tree, stack: string): Stack {
+export function readStack(tree: Tree, stack: string, meaningOf: MeaningOf = ALL_COMPOSE): Stack {
   const file = new Entry(tree, '');
   const services = file.at('services').isGiven ? file.at('services').entries : [];
   if (services.length === 0) throw invalidValue('services', 'at least one service');
@@ -86,7 +87,7 @@ export function readStack(tree: Tree, stack: string): Stack {
   const around = stackContext(file, stack, used, needs);
   const specs = services.map(([name, service]) => {
     if (/^[a-zA-Z0-9]([a-zA-Z0-9_.-]*[a-zA-Z0-9])?$/.test(name))
-      return readService(name, service, around);
+      return readService(name, service, { ...around, meaning: meaningOf(name) });
     throw invalidValue(service.path, 'a name of letters, digits, "-", "_" and "."');
   });
   return {
@@ -175,7 +176,7 @@ function stackContext(
   stack: string,
   used: Set<string>,
   needs: readonly Need[],
-): StackContext {
+): Omit<StackContext, 'meaning'> {
   const awaited = new Set(needs.filter(({ until }) => until === 'completed').map(({ on }) => on));
   return {
     stack,

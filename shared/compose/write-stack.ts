@@ -12,7 +12,7 @@ import type {
 import { formatSingleUnitDuration } from '../docker/duration.ts';
 import { isSameImageName, withoutDigest, withTag } from '../docker/reference.ts';
 import { formatExactSize } from '../docker/size.ts';
-import { STACK_IMAGE_LABEL, STACK_LABEL } from '../labels/names.ts';
+import { STACK_IMAGE_LABEL, STACK_LABEL, STACK_MEANING_LABEL } from '../labels/names.ts';
 import { groupOfSource } from '../model/volume/cluster-mounts.ts';
 import { escaped } from './interpolate.ts';
 import { BIND_RECURSIVE, hasTmpfsOptions } from './mount-options.ts';
@@ -163,10 +163,10 @@ function imageOf({ Labels, TaskTemplate }: ServiceSpecJson): string | undefined 
   return isSame ? named : live;
 }
 
+const OWN_LABELS = [STACK_LABEL, STACK_IMAGE_LABEL, STACK_MEANING_LABEL];
+
 function withoutOwn(labels: StringMap = {}): StringMap {
-  return Object.fromEntries(
-    Object.entries(labels).filter(([key]) => key !== STACK_LABEL && key !== STACK_IMAGE_LABEL),
-  );
+  return Object.fromEntries(Object.entries(labels).filter(([key]) => !OWN_LABELS.includes(key)));
 }
 
 function containerTree(container: ContainerSpecJson, parts: Parts): Tree {

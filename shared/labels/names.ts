@@ -81,6 +81,8 @@ export const MIGRATE_STARTS_LABEL = 'shoal.migrate.starts';
 export const MIGRATE_BEFORE_LABEL = 'shoal.migrate.before';
 export const MIGRATE_HELPER_LABEL = 'shoal.migrate.helper';
 
+/** The name is outside `shoal.`, because older managers allow only administrators to set unknown labels there. */
+export const STACK_MEANING_LABEL = 'stack.meaning';
 export const STACK_LABEL = 'com.docker.stack.namespace';
 export const STACK_IMAGE_LABEL = 'com.docker.stack.image';
 export const NODE_ID_LABEL = 'com.docker.swarm.node.id';

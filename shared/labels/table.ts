@@ -344,6 +344,14 @@ export const LABELS: Readonly<Record<LabelName, LabelInfo>> = {
       'Marks the config that holds the settings of the OpenID Connect identity provider.',
   },
 
+  [names.STACK_MEANING_LABEL]: {
+    topic: 'internal',
+    objects: ['service'],
+    setBy: 'Shoal',
+    format: '`compose`',
+    description:
+      'Marks a stack service whose keys have their Compose meaning instead of their Swarm meaning.',
+  },
   [names.STACK_LABEL]: {
     topic: 'docker',
     objects: ['service', 'container', 'network', 'volume', 'secret', 'config'],

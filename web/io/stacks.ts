@@ -4,7 +4,7 @@ import { type DifferenceLine, differenceOf } from '../../shared/compose/io/diffe
 import { parseYaml, yamlText } from '../../shared/compose/io/yaml.ts';
 import { loadCompose } from '../../shared/compose/load.ts';
 import { errorAt, type Node, nodeOf } from '../../shared/compose/node.ts';
-import { planOf, type Step } from '../../shared/compose/plan.ts';
+import { planOf, recordingMeaning, type Step } from '../../shared/compose/plan.ts';
 import { clusterVolumesIn, planVolumes, withVolumes } from '../../shared/compose/plan-volumes.ts';
 import { isTree, PlaceError } from '../../shared/compose/reader.ts';
 import { readStack, type Stack, type StackFile } from '../../shared/compose/stack.ts';
@@ -82,8 +82,13 @@ function planOver(stack: string, original: Original, file: Node): Plan {
   const existing = original.volumes ?? [];
   const volumes = planVolumes(after.stack.volumes, existing);
   const volumeNotes = volumes.notes.map((text) => ({ place: file.place, path: 'volumes', text }));
+  // Both versions are read with the Compose meaning, so only the user's edits take effect. An existing service keeps
+  // its recorded meaning, which refers to the user's own Compose file.
+  const steps = planOf(before, after.stack, original.networks).map((step) =>
+    step.kind === 'create' && stack !== '' ? recordingMeaning(step, 'compose') : step,
+  );
   return {
-    steps: [...files, ...volumes.steps, ...planOf(before, after.stack, original.networks)],
+    steps: [...files, ...volumes.steps, ...steps],
     notes: [...after.notes, ...volumeNotes],
     difference: differenceOf(...withVolumes(before, after.stack, existing), stack),
   };

@@ -2,19 +2,26 @@ import { existsSync, readFileSync } from 'node:fs';
 import { basename, dirname, resolve } from 'node:path';
 import type { Note } from '../../../shared/compose/check.ts';
 import { parseDotenv } from '../../../shared/compose/dotenv.ts';
+import { interpolated } from '../../../shared/compose/interpolate.ts';
 import { type Loaded, loadCompose } from '../../../shared/compose/load.ts';
-import type { Node } from '../../../shared/compose/node.ts';
+import type { MeaningOf } from '../../../shared/compose/meaning.ts';
+import { childOf, type Node } from '../../../shared/compose/node.ts';
 import { messageOf, ShoalError } from '../../../shared/errors.ts';
 import { fileReason } from '../../../shared/io/text-file.ts';
 import { decodeText } from '../../../shared/text.ts';
 import { inputFile } from '../../files/io/input-file.ts';
 
 export type Project = Loaded &
-  Readonly<{
-    /** The project name from the file, or the directory name if the file has none. */
-    name: string;
-    variables: Readonly<Record<string, string | undefined>>;
-  }>;
+  Readonly<{ variables: Readonly<Record<string, string | undefined>> }>;
+
+/** The parsed Compose files of a project, before their variables are resolved. */
+export type ProjectFiles = Readonly<{
+  /** The project name from the file, or the directory name if the file has none. */
+  name: string;
+  /** The absolute path against which relative paths are resolved. */
+  directory: string;
+  load(meaningOf?: MeaningOf): Project;
+}>;
 
 /** The default Compose file names, each paired with the name of its override file. */
 const DEFAULT_FILES = ['compose', 'docker-compose'].flatMap((name) =>
@@ -24,14 +31,14 @@ const DEFAULT_FILES = ['compose', 'docker-compose'].flatMap((name) =>
 );
 
 /**
- * Loads the given Compose files, or the default files of the working directory if none is given. `-` means standard
+ * Reads the given Compose files, or the default files of the working directory if none is given. `-` means standard
  * input. Relative paths are resolved against the directory of the first file. A `.env` file in that directory supplies
  * variables that are not set in the environment.
  */
 export async function readProject(
   given: readonly string[],
   profiles: readonly string[],
-): Promise<Project> {
+): Promise<ProjectFiles> {
   const paths = given.length > 0 ? given : defaultFiles();
   const [first = '-'] = paths;
   const directory = first === '-' ? process.cwd() : dirname(resolve(first));
@@ -43,25 +50,24 @@ export async function readProject(
     roots.push(parseYaml(text, path === '-' ? 'standard input' : path, directory));
   }
   const variables = { ...dotenvIn(`${directory}/.env`), ...process.env };
-  const unset = new Map<string, Note>();
-  const loaded = loadCompose(roots, {
-    variables,
-    profiles: [...profiles, ...(variables.COMPOSE_PROFILES ?? '').split(',')].filter(Boolean),
-    files: { parse: (path, base) => parseYaml(textOf(path), path, base), text: optionalText },
-    unset: (name, location) => {
-      const text = `variable ${name} is not set: defaulting to an empty string`;
-      if (!unset.has(name)) unset.set(name, { place: location, path: '', text });
-      return '';
-    },
-  });
-  const { name } = loaded.tree;
-  const notes = [...unset.values(), ...loaded.notes];
-  return {
-    ...loaded,
-    notes,
-    name: typeof name === 'string' ? name : projectName(directory),
-    variables,
+  const load = (meaningOf?: MeaningOf): Project => {
+    const unset = new Map<string, Note>();
+    const loaded = loadCompose(roots, {
+      variables,
+      ...(meaningOf && { meaningOf }),
+      profiles: [...profiles, ...(variables.COMPOSE_PROFILES ?? '').split(',')].filter(Boolean),
+      files: { parse: (path, base) => parseYaml(textOf(path), path, base), text: optionalText },
+      unset: (name, location) => {
+        const text = `variable ${name} is not set: defaulting to an empty string`;
+        if (!unset.has(name)) unset.set(name, { place: location, path: '', text });
+        return '';
+      },
+    });
+    return { ...loaded, notes: [...unset.values(), ...loaded.notes], variables };
   };
+  const named = roots.map((root) => childOf(root, 'name')).findLast((node) => node !== undefined);
+  const name = named && interpolated(named, variables, () => '').value;
+  return { name: typeof name === 'string' ? name : projectName(directory), directory, load };
 }
 
 /** Derives a project name from a directory name, as Docker Compose does. */

@@ -56,7 +56,7 @@ test('a Compose file and its docker compose config output produce the same stack
       names.map((name) => join(cwd, name)),
       [],
     );
-    const stack = readStack(project.tree, 'shop');
+    const stack = readStack(project.load().tree, 'shop');
     return {
       ...stack,
       uncounted: [...stack.uncounted].sort(),
