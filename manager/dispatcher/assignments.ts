@@ -263,6 +263,7 @@ export class AssignmentIndex implements TopicContent {
       case 'user':
       case 'credential':
       case 'issuer':
+      case 'location':
         break; // Only managers use these store tables, so nodes receive nothing.
       default:
         unreachable(change);

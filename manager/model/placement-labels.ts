@@ -1,3 +1,4 @@
+import { NANO_CPUS_PER_CPU } from '../../shared/docker/units.ts';
 import { PLACE_PREFIX } from '../../shared/labels/names.ts';
 import { parseSpreadSubject, type Subject } from '../../shared/model/service/constraint.ts';
 import { nearest } from '../../shared/nearest.ts';
@@ -23,8 +24,14 @@ export type PlacementRules = Readonly<{
   /** Maximum number of tasks that one task can preempt. */
   displaces: number;
   /** How strongly a task is tied to the node that has its slot's local volumes. */
-  volume: 'prefer' | 'require' | 'ignore';
+  volume: 'follow' | 'prefer' | 'require' | 'ignore';
+  /** The services of a stack with the same group run on one node. Empty if the service is in no group. */
+  group: string;
+  /** The total reservations of the group, including its services that do not exist yet. */
+  'group-reserve': GroupReserve;
 }>;
+
+type GroupReserve = Readonly<{ nanoCpus: number; memoryBytes: number }>;
 
 type Labels = Readonly<Record<string, string>>;
 type LabelParser = {
@@ -53,9 +60,19 @@ const PARSERS: LabelParser = {
     otherwise: DEFAULT_MAX_PREEMPTED,
   },
   volume: {
-    read: oneOf('prefer', 'require', 'ignore'),
-    expected: 'prefer, require or ignore',
+    read: oneOf('follow', 'prefer', 'require', 'ignore'),
+    expected: 'follow, prefer, require or ignore',
     otherwise: 'prefer',
+  },
+  group: {
+    read: (text) => (/^[\w.-]{1,128}$/.test(text) ? text : undefined),
+    expected: 'a name of at most 128 letters, digits, dots, hyphens and underscores',
+    otherwise: '',
+  },
+  'group-reserve': {
+    read: parseReserve,
+    expected: 'CPUs, bytes of memory or both, such as cpus=1.5,memory=1073741824',
+    otherwise: { nanoCpus: 0, memoryBytes: 0 },
   },
 };
 
@@ -96,6 +113,8 @@ export function placementOf(labels: Labels): PlacementRules | undefined {
     priority: read('priority'),
     displaces: read('displaces'),
     volume: read('volume'),
+    group: read('group'),
+    'group-reserve': read('group-reserve'),
   };
 }
 
@@ -108,6 +127,18 @@ function parseAffinities(text: string): readonly Affinity[] | undefined {
       : { service: match[1], subject };
   });
   return found.every((affinity) => affinity !== undefined) ? found : undefined;
+}
+
+function parseReserve(text: string): GroupReserve | undefined {
+  const reserve = { nanoCpus: 0, memoryBytes: 0 };
+  for (const part of text.split(',')) {
+    const [, cpus, memory] =
+      /^(?:cpus=(\d{1,6}(?:\.\d{1,20})?)|memory=(\d{1,15}))$/.exec(part.trim()) ?? [];
+    if (cpus !== undefined) reserve.nanoCpus = Math.round(Number(cpus) * NANO_CPUS_PER_CPU);
+    else if (memory !== undefined) reserve.memoryBytes = Number(memory);
+    else return undefined;
+  }
+  return reserve;
 }
 
 function oneOf<const W extends string>(...choices: readonly W[]) {

@@ -53,5 +53,6 @@ function* featuresInUse(view: ReadView): Generator<Feature, void, void> {
   for (const { spec } of view.all('config')) yield* usedFeatures('config', spec);
   if (view.count('certificate') + view.count('issuer') > 0) yield 'route-certificates';
   if (view.count('volume') + view.count('claim') > 0) yield 'cluster-volumes';
+  if (view.count('location') > 0) yield 'volume-copies';
   yield* usedFeatures('cluster', view.cluster()?.spec);
 }

@@ -53,6 +53,15 @@ export const INDEXES: {
     copy: ({ replication }) => (replication ? holdersOf(replication) : []),
   },
   claim: { volume: ({ volumeId }) => [volumeId], node: ({ nodeId }) => [nodeId] },
+  location: {
+    volume: ({ volume }) => [volume],
+    service: ({ services }) => services,
+    node: ({ nodeId }) => [nodeId],
+    state: ({ move, cleanups }) => [
+      ...(move ? ['moving'] : []),
+      ...(cleanups.length > 0 ? ['cleanup'] : []),
+    ],
+  },
 };
 
 /** Returns both the requested and the allocated ports. Dynamic ports appear only among the allocated ones. */

@@ -19,6 +19,7 @@ export const TABLE_NAMES = [
   'config',
   'volume',
   'claim',
+  'location',
   'service',
   'task',
   'autoscaling',

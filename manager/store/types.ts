@@ -17,6 +17,7 @@ import type {
   User,
   Volume,
   VolumeClaim,
+  VolumeLocation,
 } from '../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../shared/gen/shoal/v1/store.ts';
 
@@ -37,6 +38,7 @@ export interface Tables {
   certificate: RouteCertificate;
   volume: Volume;
   claim: VolumeClaim;
+  location: VolumeLocation;
 }
 export type TableName = keyof Tables;
 
@@ -71,6 +73,8 @@ export interface IndexNames extends Record<TableName, string> {
   volume: 'name' | 'label' | 'group' | 'driver' | 'secret' | 'copy';
   /** The keys are ids. */
   claim: 'volume' | 'node';
+  /** `volume` and `service` have names, and `node` has ids. The keys of `state` are `moving` and `cleanup`. */
+  location: 'volume' | 'service' | 'node' | 'state';
   cluster: never;
   task: never;
   autoscaling: never;

@@ -221,9 +221,22 @@ export const LABELS: Readonly<Record<LabelName, LabelInfo>> = {
   },
   [names.PLACE_VOLUME_LABEL]: {
     ...setting('placement', 'service'),
-    format: '`prefer`, `require` or `ignore`',
+    format: '`follow`, `prefer`, `require` or `ignore`',
     default: '`prefer`',
-    description: "Controls whether a task returns to the node that has its slot's local volumes.",
+    description:
+      "Controls what happens to a task when the node with its local volumes is drained or down. Shoal's own clients set `follow` on new services.",
+  },
+  [names.PLACE_GROUP_LABEL]: {
+    ...setting('placement', 'service'),
+    format: 'A name',
+    description:
+      'Runs the services of a stack that have the same value on one node. It applies to services with one replica.',
+  },
+  [names.PLACE_GROUP_RESERVE_LABEL]: {
+    ...setting('placement', 'service'),
+    format: 'CPUs and bytes, such as `cpus=1.5,memory=1073741824`',
+    description:
+      "The total reservations of the group, which must be free for the group's first task.",
   },
   [names.REBALANCE_AFTER_LABEL]: {
     ...setting('placement', 'service'),

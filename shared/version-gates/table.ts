@@ -23,6 +23,9 @@ import {
   EVENT_SINK_LABEL,
   HTTP_HOST_LABEL,
   PARTITION_LABEL,
+  PLACE_GROUP_LABEL,
+  PLACE_GROUP_RESERVE_LABEL,
+  PLACE_VOLUME_LABEL,
 } from '../labels/names.ts';
 import { needsRoute } from '../model/autoscale/autoscale.ts';
 import { specInLabels } from '../model/autoscale/labels.ts';
@@ -315,6 +318,18 @@ const TABLE = {
     requiredInLog: true,
     // An older node would not admit the proxies' connections to the task.
     restrictsTask: (task) => routesOfTask(task).length > 0,
+  },
+  'volume-copies': {
+    title: 'tasks that follow their local volumes',
+    usage: `A service with \`${PLACE_VOLUME_LABEL}: follow\` or \`${PLACE_GROUP_LABEL}\`, or \`shoal node drain --keep-volumes\`. Once all managers support it, they record the node of each local volume. A move needs it on both nodes.`,
+    since: '0.3.0',
+    detect: {
+      service: ({ labels }) =>
+        labels[PLACE_VOLUME_LABEL]?.trim() === 'follow' ||
+        PLACE_GROUP_LABEL in labels ||
+        PLACE_GROUP_RESERVE_LABEL in labels,
+    },
+    requiredInLog: true,
   },
   'cluster-volumes': {
     title: 'cluster volumes',

@@ -26,6 +26,8 @@ import { isAlsoOnBridge } from '../../../shared/model/network/bridged.ts';
 import { taskName } from '../../../shared/model/service/task-name.ts';
 import { clusterMounts, isClusterMount } from '../../../shared/model/volume/cluster-mounts.ts';
 import type { VolumeOptions } from '../../../shared/model/volume/volume-options.ts';
+import { expand } from '../../../shared/template/expand.ts';
+import type { Fields } from '../../../shared/template/values.ts';
 import { type HostNameFiles, hostsFile, resolvConf } from '../../containers/common/name-files.ts';
 import {
   type FileContent,
@@ -40,8 +42,6 @@ import type {
   ContainerFile,
   ContainerMount,
 } from '../../containers/runtime/types.ts';
-import { expand } from '../../host/template/expand.ts';
-import type { Fields } from '../../host/template/values.ts';
 import type { Image } from '../../image/types.ts';
 import type { LocalTask, TaskNetworking } from '../../network/model/types.ts';
 import type { ClusterMount } from '../volumes/backend.ts';

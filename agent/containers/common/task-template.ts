@@ -7,10 +7,10 @@ import {
   Task,
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import { slotText, taskName } from '../../../shared/model/service/task-name.ts';
-import { templateError } from '../../host/template/error.ts';
-import { expand } from '../../host/template/expand.ts';
-import { type Functions, textArgument } from '../../host/template/functions.ts';
-import { Fields } from '../../host/template/values.ts';
+import { templateError } from '../../../shared/template/error.ts';
+import { expand } from '../../../shared/template/expand.ts';
+import { type Functions, textArgument } from '../../../shared/template/functions.ts';
+import { Fields } from '../../../shared/template/values.ts';
 
 export type HostFacts = Readonly<{
   nodeId: string;

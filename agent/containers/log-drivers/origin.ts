@@ -1,8 +1,8 @@
 import { messageOf, ShoalError } from '../../../shared/errors.ts';
 import { isForwarding } from '../../../shared/model/logging/log-driver.ts';
 import { keyPattern } from '../../../shared/model/logging/log-patterns.ts';
-import { expand } from '../../host/template/expand.ts';
-import { Fields, LenientMap } from '../../host/template/values.ts';
+import { expand } from '../../../shared/template/expand.ts';
+import { Fields, LenientMap } from '../../../shared/template/values.ts';
 import type { ContainerConfig } from '../runtime/types.ts';
 import { TAG_FUNCTIONS } from './tag-functions.ts';
 

@@ -1,6 +1,6 @@
-import { templateError } from '../../host/template/error.ts';
-import { FUNCTIONS, type Functions, textArgument } from '../../host/template/functions.ts';
-import { Fields, sortedEntries, typeOf, type Value } from '../../host/template/values.ts';
+import { templateError } from '../../../shared/template/error.ts';
+import { FUNCTIONS, type Functions, textArgument } from '../../../shared/template/functions.ts';
+import { Fields, sortedEntries, typeOf, type Value } from '../../../shared/template/values.ts';
 import { bytesOf, textOf } from './encoder.ts';
 
 /**

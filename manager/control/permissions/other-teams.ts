@@ -57,6 +57,12 @@ export function antiAffinity(_: string, context: Context): Restriction[] {
   });
 }
 
+/** A placement group is limited to its stack. Outside of stacks, it can contain the services of other teams. */
+export function placementGroup(name: string, { spec }: Context): Restriction[] {
+  if (STACK_LABEL in spec.labels) return [];
+  return [setting('unscoped', `the placement group ${name} outside of a stack`)];
+}
+
 /** Reports whether a name is in the caller's scope regardless of labels. */
 export function hasScopePrefix({ caller }: Context, name: string): boolean {
   return isInScope(caller.scope, { name, labels: {} });

@@ -44,6 +44,8 @@ import {
   PARTITION_LABEL,
   PLACE_APART_LABEL,
   PLACE_DISPLACES_LABEL,
+  PLACE_GROUP_LABEL,
+  PLACE_GROUP_RESERVE_LABEL,
   PLACE_NEAR_LABEL,
   PLACE_ORDER_LABEL,
   type PLACE_PREFIX,
@@ -84,7 +86,14 @@ import type { RebalanceLabel } from '../../model/rebalance-labels.ts';
 import { logDriver, logOptions, subnet, sysctls, ulimit } from './hosts.ts';
 import { capturedConnections, clusterSecret, metricSource, sourceSecret } from './managers.ts';
 import { aliases, hostname, serviceName } from './network-names.ts';
-import { antiAffinity, objectName, preemption, stack, versionOf } from './other-teams.ts';
+import {
+  antiAffinity,
+  objectName,
+  placementGroup,
+  preemption,
+  stack,
+  versionOf,
+} from './other-teams.ts';
 import { publishedPort } from './ports.ts';
 import { configUse, networkUse, readsLabels, secretUse, volumeUse } from './references.ts';
 import { isRouteLabel, routeLabels } from './routes.ts';
@@ -141,6 +150,8 @@ const SERVICE_LABELS: KeyRules<ServiceSpec> &
   [PLACE_PRIORITY_LABEL]: preemption,
   [PLACE_DISPLACES_LABEL]: preemption,
   [PLACE_VOLUME_LABEL]: own,
+  [PLACE_GROUP_LABEL]: placementGroup,
+  [PLACE_GROUP_RESERVE_LABEL]: own,
   [UPDATE_DEADLINE_LABEL]: own,
   [UPDATE_CANARY_LABEL]: own,
   [CANARY_SHARE_LABEL]: own,

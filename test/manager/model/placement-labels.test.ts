@@ -11,7 +11,9 @@ const WRONG: readonly (readonly [Readonly<Record<string, string>>, RegExp])[] = 
   [label('priority', '1.5'), /use a whole number from -1000 to 1000/],
   [label('priority', '1001'), /shoal.place-priority "1001" is not valid/],
   [label('displaces', '-1'), /use a number of tasks from 0 to 100/],
-  [label('volume', 'yes'), /use prefer, require or ignore/],
+  [label('volume', 'yes'), /use follow, prefer, require or ignore/],
+  [label('group', 'a b'), /use a name of at most 128/],
+  [label('group-reserve', 'cpus=1,disk=2'), /such as cpus=1.5,memory=/],
   [label('priorty', '1'), /did you mean shoal.place-priority\?/],
   [label('colour', '1'), /shoal.place-colour is unknown/],
 ];
@@ -35,6 +37,8 @@ test('placementOf() parses placement labels and returns undefined without them',
     order: 'spread',
     priority: -5,
     displaces: 3,
+    group: '',
+    'group-reserve': { nanoCpus: 0, memoryBytes: 0 },
     volume: 'prefer',
   });
 });

@@ -26,6 +26,7 @@ test('every name that was ever announced is still announced', (t) => {
     'load-forecasts',
     'http-autoscaling',
     'http-routes',
+    'volume-copies',
     'cluster-volumes',
   ];
   const of020 = ['scheduled-jobs', 'event-sinks', 'backup-schedules', 'image-policy'];
@@ -47,6 +48,7 @@ test('supports() accepts commit b03e9246 for the features that it has, and faa16
       'load-forecasts',
       'http-autoscaling',
       'http-routes',
+      'volume-copies',
       'cluster-volumes',
     ],
   );

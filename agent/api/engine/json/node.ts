@@ -1,5 +1,6 @@
 import {
   type Codec,
+  flag,
   maybe,
   sparse,
   struct,
@@ -45,6 +46,8 @@ export const nodeSpec: Codec<NodeSpec> = struct<NodeSpec>({
   availability: ['Availability', availability],
   // Not in Docker's API. Deadline for stopping a drained node's tasks, in milliseconds since 1970.
   drainUntilMs: ['DrainUntil', maybe(uint64)],
+  // Not in Docker's API. The local volumes of a drained node stay on it.
+  keepVolumes: ['KeepVolumes', maybe(flag)],
 });
 
 /** TLS information that `docker node ls` compares between the cluster and each node to display "Ready". */

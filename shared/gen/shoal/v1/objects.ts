@@ -47,6 +47,30 @@ export namespace TaskState {
   export type ORPHANED = typeof TaskState.ORPHANED;
 }
 
+/** What a node does if it has no copy with the expected id. In each case, it creates a missing volume. */
+export const CopyStart = {
+  /**
+   * KEEP - A task has used the copy. A volume without an id gets the id. A volume with another id, or a retired copy, fails
+   * the task.
+   */
+  KEEP: 0,
+  /** ADOPT - An operator chose the volume on this node. It gets the id, even if it is retired. */
+  ADOPT: 1,
+  /** EMPTY - An operator chose to start empty. An existing volume is set aside. */
+  EMPTY: 2,
+  /** REUSE - The first start on this node. As in Swarm, an existing volume is used and gets the id. A retired copy is set aside. */
+  REUSE: 3,
+} as const;
+
+export type CopyStart = typeof CopyStart[keyof typeof CopyStart];
+
+export namespace CopyStart {
+  export type KEEP = typeof CopyStart.KEEP;
+  export type ADOPT = typeof CopyStart.ADOPT;
+  export type EMPTY = typeof CopyStart.EMPTY;
+  export type REUSE = typeof CopyStart.REUSE;
+}
+
 export const NodeRole = { WORKER: 0, MANAGER: 1 } as const;
 
 export type NodeRole = typeof NodeRole[keyof typeof NodeRole];
@@ -75,6 +99,23 @@ export namespace NodeState {
   export type DOWN = typeof NodeState.DOWN;
   export type READY = typeof NodeState.READY;
   export type DISCONNECTED = typeof NodeState.DISCONNECTED;
+}
+
+export const MovePhase = {
+  /** WAITING - No node was chosen yet. */
+  WAITING: 0,
+  /** COPYING - The volume is copied while its tasks run. */
+  COPYING: 1,
+  /** STOPPING - The tasks stop, no task starts, and the changes are copied. */
+  STOPPING: 2,
+} as const;
+
+export type MovePhase = typeof MovePhase[keyof typeof MovePhase];
+
+export namespace MovePhase {
+  export type WAITING = typeof MovePhase.WAITING;
+  export type COPYING = typeof MovePhase.COPYING;
+  export type STOPPING = typeof MovePhase.STOPPING;
 }
 
 export interface Meta {
@@ -159,12 +200,30 @@ export interface Task {
     | string
     | undefined;
   /** The cluster volumes that the scheduler assigned to the task. */
-  volumes?: TaskVolumes | undefined;
+  volumes?:
+    | TaskVolumes
+    | undefined;
+  /** The copies of the local volumes that belong to the task's slot. Set when the task is assigned. */
+  localVolumes?: LocalVolumeUses | undefined;
 }
 
 export interface Task_ServiceLabelsEntry {
   key: string;
   value: string;
+}
+
+export interface LocalVolumeUses {
+  uses: LocalVolumeUse[];
+}
+
+/** Before the agent creates the container, it makes the copy with `copy_id` the volume called `name`. */
+export interface LocalVolumeUse {
+  /** Templates are already expanded. */
+  name: string;
+  copyId: string;
+  start: CopyStart;
+  /** If the volume's earlier data was left on a node that is down, the name of that node. Agents ignore it. */
+  leftOn: string;
 }
 
 export interface TaskVolumes {
@@ -626,7 +685,11 @@ export interface NodeSpec {
   role: NodeRole;
   availability: NodeAvailability;
   /** Drain deadline in Unix milliseconds. After it, the node's tasks stop even if their replacements are not running. */
-  drainUntilMs?: number | undefined;
+  drainUntilMs?:
+    | number
+    | undefined;
+  /** While the node is drained, its local volumes stay on it, and their tasks wait for the node. */
+  keepVolumes?: boolean | undefined;
 }
 
 export interface NodeSpec_LabelsEntry {
@@ -835,6 +898,68 @@ export interface Config {
   id: string;
   meta: Meta | undefined;
   spec: ConfigSpec | undefined;
+}
+
+/**
+ * Records which node has the current data of a local volume. The id is the volume's name. If several services have
+ * separate volumes with one name, the ids of the later records end in a slash and the name of their first service.
+ */
+export interface VolumeLocation {
+  id: string;
+  meta: Meta | undefined;
+  volume: string;
+  /** Empty if the volume starts empty on whichever node receives its next task. */
+  nodeId: string;
+  /** Used in messages after the node was removed. */
+  nodeName: string;
+  copyId: string;
+  /** Becomes KEEP when a task has started with the copy. */
+  start: CopyStart;
+  /** Names of the services that use this copy. A name stays when its service is removed. */
+  services: string[];
+  /** Earlier data that tasks continued without, newest first. It is listed until an operator chooses a copy. */
+  left: LeftCopy[];
+  move?:
+    | LocationMove
+    | undefined;
+  /** True from the end of a move until a task has started on the new node. */
+  isArriving: boolean;
+  /** Calls that nodes have not acknowledged yet, oldest first. */
+  cleanups: CopyCleanup[];
+  /** Why the last requested move failed. Empty if it did not. */
+  moveError: string;
+}
+
+export interface LeftCopy {
+  nodeId: string;
+  nodeName: string;
+}
+
+/** Volumes that move together have the same `id`, and change their phase in one transaction. */
+export interface LocationMove {
+  /** Also the id of the new copy. */
+  id: string;
+  phase: MovePhase;
+  toNodeId: string;
+  /** True if an operator chose the destination. Such a move is not retried after an error. */
+  isRequested: boolean;
+  /** True if a task was running when the move began. It can then restart on the source, even if that node is drained. */
+  isInUse: boolean;
+  /** Why the move does not advance. Empty if there is no problem. */
+  problem: string;
+  /** The volume's size when the destination was chosen. */
+  sizeBytes: number;
+  /** Bytes transferred in the current pass. It is updated every few seconds. */
+  copiedBytes: number;
+}
+
+export interface CopyCleanup {
+  /** activate, retire or discard. */
+  kind: string;
+  nodeId: string;
+  copyId: string;
+  /** For retire, the name of the node that received the data. */
+  movedTo: string;
 }
 
 export interface Volume {
@@ -1290,6 +1415,7 @@ export interface StoreObject {
     | { $case: "issuer"; value: CertificateIssuer }
     | { $case: "volume"; value: Volume }
     | { $case: "claim"; value: VolumeClaim }
+    | { $case: "location"; value: VolumeLocation }
     | undefined;
 }
 
@@ -1713,6 +1839,7 @@ function createBaseTask(): Task {
     stopReason: undefined,
     volumeNodeId: undefined,
     volumes: undefined,
+    localVolumes: undefined,
   };
 }
 
@@ -1774,6 +1901,9 @@ export const Task: MessageFns<Task> = {
     }
     if (message.volumes !== undefined) {
       TaskVolumes.encode(message.volumes, writer.uint32(242).fork()).join();
+    }
+    if (message.localVolumes !== undefined) {
+      LocalVolumeUses.encode(message.localVolumes, writer.uint32(322).fork()).join();
     }
     return writer;
   },
@@ -1946,6 +2076,14 @@ export const Task: MessageFns<Task> = {
             message.volumes = TaskVolumes.decode(reader, reader.uint32());
             continue;
           }
+          case 40: {
+            if (tag !== 322) {
+              break;
+            }
+
+            message.localVolumes = LocalVolumeUses.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1993,6 +2131,9 @@ export const Task: MessageFns<Task> = {
     message.volumeNodeId = object.volumeNodeId ?? undefined;
     message.volumes = (object.volumes !== undefined && object.volumes !== null)
       ? TaskVolumes.fromPartial(object.volumes)
+      : undefined;
+    message.localVolumes = (object.localVolumes !== undefined && object.localVolumes !== null)
+      ? LocalVolumeUses.fromPartial(object.localVolumes)
       : undefined;
     return message;
   },
@@ -2061,6 +2202,152 @@ export const Task_ServiceLabelsEntry: MessageFns<Task_ServiceLabelsEntry> = {
     const message = createBaseTask_ServiceLabelsEntry();
     message.key = object.key ?? "";
     message.value = object.value ?? "";
+    return message;
+  },
+};
+
+function createBaseLocalVolumeUses(): LocalVolumeUses {
+  return { uses: [] };
+}
+
+export const LocalVolumeUses: MessageFns<LocalVolumeUses> = {
+  encode(message: LocalVolumeUses, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.uses) {
+      LocalVolumeUse.encode(v!, writer.uint32(10).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): LocalVolumeUses {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseLocalVolumeUses();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.uses.push(LocalVolumeUse.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<LocalVolumeUses>): LocalVolumeUses {
+    return LocalVolumeUses.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<LocalVolumeUses>): LocalVolumeUses {
+    const message = createBaseLocalVolumeUses();
+    message.uses = object.uses?.map((e) => LocalVolumeUse.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBaseLocalVolumeUse(): LocalVolumeUse {
+  return { name: "", copyId: "", start: 0, leftOn: "" };
+}
+
+export const LocalVolumeUse: MessageFns<LocalVolumeUse> = {
+  encode(message: LocalVolumeUse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.name !== "") {
+      writer.uint32(10).string(message.name);
+    }
+    if (message.copyId !== "") {
+      writer.uint32(18).string(message.copyId);
+    }
+    if (message.start !== 0) {
+      writer.uint32(24).int32(message.start);
+    }
+    if (message.leftOn !== "") {
+      writer.uint32(34).string(message.leftOn);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): LocalVolumeUse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseLocalVolumeUse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.name = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.copyId = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.start = reader.int32() as any;
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.leftOn = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<LocalVolumeUse>): LocalVolumeUse {
+    return LocalVolumeUse.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<LocalVolumeUse>): LocalVolumeUse {
+    const message = createBaseLocalVolumeUse();
+    message.name = object.name ?? "";
+    message.copyId = object.copyId ?? "";
+    message.start = object.start ?? 0;
+    message.leftOn = object.leftOn ?? "";
     return message;
   },
 };
@@ -7058,7 +7345,7 @@ export const Autoscaling: MessageFns<Autoscaling> = {
 };
 
 function createBaseNodeSpec(): NodeSpec {
-  return { name: "", labels: {}, role: 0, availability: 0, drainUntilMs: undefined };
+  return { name: "", labels: {}, role: 0, availability: 0, drainUntilMs: undefined, keepVolumes: undefined };
 }
 
 export const NodeSpec: MessageFns<NodeSpec> = {
@@ -7077,6 +7364,9 @@ export const NodeSpec: MessageFns<NodeSpec> = {
     }
     if (message.drainUntilMs !== undefined) {
       writer.uint32(40).int64(message.drainUntilMs);
+    }
+    if (message.keepVolumes !== undefined) {
+      writer.uint32(48).bool(message.keepVolumes);
     }
     return writer;
   },
@@ -7137,6 +7427,14 @@ export const NodeSpec: MessageFns<NodeSpec> = {
             message.drainUntilMs = longToNumber(reader.int64());
             continue;
           }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.keepVolumes = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -7167,6 +7465,7 @@ export const NodeSpec: MessageFns<NodeSpec> = {
     message.role = object.role ?? 0;
     message.availability = object.availability ?? 0;
     message.drainUntilMs = object.drainUntilMs ?? undefined;
+    message.keepVolumes = object.keepVolumes ?? undefined;
     return message;
   },
 };
@@ -9394,6 +9693,527 @@ export const Config: MessageFns<Config> = {
     message.spec = (object.spec !== undefined && object.spec !== null)
       ? ConfigSpec.fromPartial(object.spec)
       : undefined;
+    return message;
+  },
+};
+
+function createBaseVolumeLocation(): VolumeLocation {
+  return {
+    id: "",
+    meta: undefined,
+    volume: "",
+    nodeId: "",
+    nodeName: "",
+    copyId: "",
+    start: 0,
+    services: [],
+    left: [],
+    move: undefined,
+    isArriving: false,
+    cleanups: [],
+    moveError: "",
+  };
+}
+
+export const VolumeLocation: MessageFns<VolumeLocation> = {
+  encode(message: VolumeLocation, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.id !== "") {
+      writer.uint32(10).string(message.id);
+    }
+    if (message.meta !== undefined) {
+      Meta.encode(message.meta, writer.uint32(18).fork()).join();
+    }
+    if (message.volume !== "") {
+      writer.uint32(26).string(message.volume);
+    }
+    if (message.nodeId !== "") {
+      writer.uint32(34).string(message.nodeId);
+    }
+    if (message.nodeName !== "") {
+      writer.uint32(42).string(message.nodeName);
+    }
+    if (message.copyId !== "") {
+      writer.uint32(50).string(message.copyId);
+    }
+    if (message.start !== 0) {
+      writer.uint32(56).int32(message.start);
+    }
+    for (const v of message.services) {
+      writer.uint32(66).string(v!);
+    }
+    for (const v of message.left) {
+      LeftCopy.encode(v!, writer.uint32(74).fork()).join();
+    }
+    if (message.move !== undefined) {
+      LocationMove.encode(message.move, writer.uint32(82).fork()).join();
+    }
+    if (message.isArriving !== false) {
+      writer.uint32(88).bool(message.isArriving);
+    }
+    for (const v of message.cleanups) {
+      CopyCleanup.encode(v!, writer.uint32(98).fork()).join();
+    }
+    if (message.moveError !== "") {
+      writer.uint32(106).string(message.moveError);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): VolumeLocation {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseVolumeLocation();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.id = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.meta = Meta.decode(reader, reader.uint32());
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.volume = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.nodeId = reader.string();
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.nodeName = reader.string();
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.copyId = reader.string();
+            continue;
+          }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.start = reader.int32() as any;
+            continue;
+          }
+          case 8: {
+            if (tag !== 66) {
+              break;
+            }
+
+            message.services.push(reader.string());
+            continue;
+          }
+          case 9: {
+            if (tag !== 74) {
+              break;
+            }
+
+            message.left.push(LeftCopy.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 10: {
+            if (tag !== 82) {
+              break;
+            }
+
+            message.move = LocationMove.decode(reader, reader.uint32());
+            continue;
+          }
+          case 11: {
+            if (tag !== 88) {
+              break;
+            }
+
+            message.isArriving = reader.bool();
+            continue;
+          }
+          case 12: {
+            if (tag !== 98) {
+              break;
+            }
+
+            message.cleanups.push(CopyCleanup.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 13: {
+            if (tag !== 106) {
+              break;
+            }
+
+            message.moveError = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<VolumeLocation>): VolumeLocation {
+    return VolumeLocation.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<VolumeLocation>): VolumeLocation {
+    const message = createBaseVolumeLocation();
+    message.id = object.id ?? "";
+    message.meta = (object.meta !== undefined && object.meta !== null) ? Meta.fromPartial(object.meta) : undefined;
+    message.volume = object.volume ?? "";
+    message.nodeId = object.nodeId ?? "";
+    message.nodeName = object.nodeName ?? "";
+    message.copyId = object.copyId ?? "";
+    message.start = object.start ?? 0;
+    message.services = object.services?.map((e) => e) || [];
+    message.left = object.left?.map((e) => LeftCopy.fromPartial(e)) || [];
+    message.move = (object.move !== undefined && object.move !== null)
+      ? LocationMove.fromPartial(object.move)
+      : undefined;
+    message.isArriving = object.isArriving ?? false;
+    message.cleanups = object.cleanups?.map((e) => CopyCleanup.fromPartial(e)) || [];
+    message.moveError = object.moveError ?? "";
+    return message;
+  },
+};
+
+function createBaseLeftCopy(): LeftCopy {
+  return { nodeId: "", nodeName: "" };
+}
+
+export const LeftCopy: MessageFns<LeftCopy> = {
+  encode(message: LeftCopy, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.nodeId !== "") {
+      writer.uint32(10).string(message.nodeId);
+    }
+    if (message.nodeName !== "") {
+      writer.uint32(18).string(message.nodeName);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): LeftCopy {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseLeftCopy();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.nodeId = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.nodeName = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<LeftCopy>): LeftCopy {
+    return LeftCopy.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<LeftCopy>): LeftCopy {
+    const message = createBaseLeftCopy();
+    message.nodeId = object.nodeId ?? "";
+    message.nodeName = object.nodeName ?? "";
+    return message;
+  },
+};
+
+function createBaseLocationMove(): LocationMove {
+  return {
+    id: "",
+    phase: 0,
+    toNodeId: "",
+    isRequested: false,
+    isInUse: false,
+    problem: "",
+    sizeBytes: 0,
+    copiedBytes: 0,
+  };
+}
+
+export const LocationMove: MessageFns<LocationMove> = {
+  encode(message: LocationMove, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.id !== "") {
+      writer.uint32(10).string(message.id);
+    }
+    if (message.phase !== 0) {
+      writer.uint32(16).int32(message.phase);
+    }
+    if (message.toNodeId !== "") {
+      writer.uint32(26).string(message.toNodeId);
+    }
+    if (message.isRequested !== false) {
+      writer.uint32(32).bool(message.isRequested);
+    }
+    if (message.isInUse !== false) {
+      writer.uint32(40).bool(message.isInUse);
+    }
+    if (message.problem !== "") {
+      writer.uint32(50).string(message.problem);
+    }
+    if (message.sizeBytes !== 0) {
+      writer.uint32(56).int64(message.sizeBytes);
+    }
+    if (message.copiedBytes !== 0) {
+      writer.uint32(64).int64(message.copiedBytes);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): LocationMove {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseLocationMove();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.id = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.phase = reader.int32() as any;
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.toNodeId = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.isRequested = reader.bool();
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.isInUse = reader.bool();
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.problem = reader.string();
+            continue;
+          }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.sizeBytes = longToNumber(reader.int64());
+            continue;
+          }
+          case 8: {
+            if (tag !== 64) {
+              break;
+            }
+
+            message.copiedBytes = longToNumber(reader.int64());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<LocationMove>): LocationMove {
+    return LocationMove.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<LocationMove>): LocationMove {
+    const message = createBaseLocationMove();
+    message.id = object.id ?? "";
+    message.phase = object.phase ?? 0;
+    message.toNodeId = object.toNodeId ?? "";
+    message.isRequested = object.isRequested ?? false;
+    message.isInUse = object.isInUse ?? false;
+    message.problem = object.problem ?? "";
+    message.sizeBytes = object.sizeBytes ?? 0;
+    message.copiedBytes = object.copiedBytes ?? 0;
+    return message;
+  },
+};
+
+function createBaseCopyCleanup(): CopyCleanup {
+  return { kind: "", nodeId: "", copyId: "", movedTo: "" };
+}
+
+export const CopyCleanup: MessageFns<CopyCleanup> = {
+  encode(message: CopyCleanup, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.kind !== "") {
+      writer.uint32(10).string(message.kind);
+    }
+    if (message.nodeId !== "") {
+      writer.uint32(18).string(message.nodeId);
+    }
+    if (message.copyId !== "") {
+      writer.uint32(26).string(message.copyId);
+    }
+    if (message.movedTo !== "") {
+      writer.uint32(34).string(message.movedTo);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): CopyCleanup {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseCopyCleanup();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.kind = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.nodeId = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.copyId = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.movedTo = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<CopyCleanup>): CopyCleanup {
+    return CopyCleanup.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<CopyCleanup>): CopyCleanup {
+    const message = createBaseCopyCleanup();
+    message.kind = object.kind ?? "";
+    message.nodeId = object.nodeId ?? "";
+    message.copyId = object.copyId ?? "";
+    message.movedTo = object.movedTo ?? "";
     return message;
   },
 };
@@ -13050,6 +13870,9 @@ export const StoreObject: MessageFns<StoreObject> = {
       case "claim":
         VolumeClaim.encode(message.kind.value, writer.uint32(130).fork()).join();
         break;
+      case "location":
+        VolumeLocation.encode(message.kind.value, writer.uint32(162).fork()).join();
+        break;
     }
     return writer;
   },
@@ -13195,6 +14018,14 @@ export const StoreObject: MessageFns<StoreObject> = {
             message.kind = { $case: "claim", value: VolumeClaim.decode(reader, reader.uint32()) };
             continue;
           }
+          case 20: {
+            if (tag !== 162) {
+              break;
+            }
+
+            message.kind = { $case: "location", value: VolumeLocation.decode(reader, reader.uint32()) };
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -13306,6 +14137,12 @@ export const StoreObject: MessageFns<StoreObject> = {
       case "claim": {
         if (object.kind?.value !== undefined && object.kind?.value !== null) {
           message.kind = { $case: "claim", value: VolumeClaim.fromPartial(object.kind.value) };
+        }
+        break;
+      }
+      case "location": {
+        if (object.kind?.value !== undefined && object.kind?.value !== null) {
+          message.kind = { $case: "location", value: VolumeLocation.fromPartial(object.kind.value) };
         }
         break;
       }

@@ -4,9 +4,9 @@ import {
   fileContents,
   templateData,
 } from '../../../../agent/containers/common/task-template.ts';
-import { expand } from '../../../../agent/host/template/expand.ts';
 import { isShoalError } from '../../../../shared/errors.ts';
 import type { Task } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { expand } from '../../../../shared/template/expand.ts';
 import {
   configFixture,
   secretFixture,

@@ -1,7 +1,7 @@
 import test from 'ava';
-import { expand } from '../../../../agent/host/template/expand.ts';
-import { Fields } from '../../../../agent/host/template/values.ts';
-import { isShoalError } from '../../../../shared/errors.ts';
+import { isShoalError } from '../../../shared/errors.ts';
+import { expand } from '../../../shared/template/expand.ts';
+import { Fields } from '../../../shared/template/values.ts';
 
 const data = () =>
   new Fields({

@@ -1,4 +1,4 @@
-import { ShoalError } from '../../../shared/errors.ts';
+import { ShoalError } from '../errors.ts';
 import { templateError } from './error.ts';
 import { checkLength, FUNCTIONS, type Functions } from './functions.ts';
 import {

@@ -1,4 +1,4 @@
-import { ShoalError } from '../../../shared/errors.ts';
+import { ShoalError } from '../errors.ts';
 
 export function templateError(problem: string): ShoalError {
   return new ShoalError('invalid-argument', `template: ${problem}`);
