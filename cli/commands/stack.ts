@@ -15,6 +15,7 @@ import { readProject } from '../stack/io/compose-files.ts';
 import { type ChangeOptions, type StackChange, stackChange } from '../stack/stack-change.ts';
 import { changeText } from '../stack/stack-change-text.ts';
 import { deploy as deployChange } from '../stack/stack-deploy.ts';
+import { defaultStack } from '../stack/stack-name.ts';
 import { nodesOfTasks } from '../task/io/task-nodes.ts';
 import { DETACH } from './service.ts';
 
@@ -25,6 +26,11 @@ const FILES = {
     many: true,
     about:
       'Path of a Compose file, or "-" for standard input. Later files override earlier ones (default: compose.yaml)',
+  },
+  'env-file': {
+    value: 'FILE',
+    many: true,
+    about: 'Read the variables for the Compose files from this file (default: .env)',
   },
   profile: { value: 'NAME', many: true, about: 'Enable a Compose profile' },
   prune: { about: 'Remove services that are no longer in the Compose files' },
@@ -45,8 +51,13 @@ async function changeOf(
   isDeployment: boolean,
 ): Promise<StackChange> {
   if (flags['with-registry-auth']) engine.useLogins(await registryLogins());
-  const project = await readProject(flags['compose-file'] ?? [], flags.profile ?? []);
-  const stack = rest.length === 0 ? project.name : oneArgument(rest, 'a stack name');
+  const project = await readProject(
+    flags['compose-file'] ?? [],
+    flags.profile ?? [],
+    flags['env-file'],
+  );
+  const stack =
+    rest.length === 0 ? await defaultStack(engine, project) : oneArgument(rest, 'a stack name');
   if (!/^[a-zA-Z0-9][a-zA-Z0-9_-]*$/.test(stack)) {
     throw new UsageError(`invalid stack name "${stack}": use only letters, digits, "-" and "_"`);
   }

@@ -1,3 +1,4 @@
+import { ALL_COMPOSE } from '../../shared/compose/meaning.ts';
 import type { Output } from '../autoscale/autoscale.ts';
 import { buildAndPin } from '../build/build.ts';
 import type { Engine } from '../engine/io/engine.ts';
@@ -12,7 +13,8 @@ export async function composeBuild(
   projectName: string | undefined,
 ): Promise<Output> {
   const files = await readProject([file], ['*']);
-  const images = await builtImages(engine, files.load(), projectName ?? files.name);
+  const name = projectName ?? files.name;
+  const images = await builtImages(engine, files.load(ALL_COMPOSE, name), name);
   if (images.size === 0) throw new Error(`${file}: no service has a build section`);
   const services = Object.fromEntries([...images].map(([name, image]) => [name, { image }]));
   return { json: { services }, text: await yamlText({ services }) };

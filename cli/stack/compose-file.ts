@@ -6,6 +6,8 @@ import type { BuildOptions } from '../build/build.ts';
 export type ComposeBuild = Readonly<{ service: string; repository: string; options: BuildOptions }>;
 
 const KEYS = ['context', 'dockerfile', 'args', 'target', 'no_cache', 'pull', 'labels'];
+/** These keys affect only the speed of a build, not its result. */
+const CACHE_KEYS = ['cache_from', 'cache_to'];
 
 /**
  * Returns the builds of a Compose file whose variables and relative paths are already resolved. An image is named after
@@ -24,7 +26,9 @@ export function buildsOfCompose(
       if (!given.isGiven) return [];
       const build =
         typeof given.value === 'string' ? new Entry({ context: given.value }, given.path) : given;
-      const unknown = build.entries.find(([key]) => !KEYS.includes(key));
+      const unknown = build.entries.find(
+        ([key]) => ![...KEYS, ...CACHE_KEYS].includes(key) && !key.startsWith('x-'),
+      );
       if (unknown)
         throw invalidValue(
           unknown[1].path,

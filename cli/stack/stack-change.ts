@@ -79,14 +79,14 @@ export async function stackChange(
   let specs = await liveSpecs();
   /** Converts the project without changing the cluster. Every step that depends on a meaning belongs here. */
   const convert = async (meaningOf: MeaningOf, images?: ReadonlyMap<string, string>) => {
-    const project = source.load(meaningOf);
+    const project = source.load(meaningOf, stack);
     const tree = withImages(project.tree, images ?? currentImages(project, stack, specs));
     return project.reading(() => withCheckedLabels(readStack(tree, stack, meaningOf), stack));
   };
   const { meaningOf, held } = acceptChanges
     ? { meaningOf: ALL_COMPOSE, held: [] }
     : await chooseMeanings(stack, specs, convert);
-  const project = source.load(meaningOf);
+  const project = source.load(meaningOf, stack);
   const { reading } = project;
   // Builds are slow, so validate the file first.
   let wanted = await convert(meaningOf);

@@ -33,17 +33,19 @@ export async function chooseMeanings(
       `${swarm.message}\nThe file is valid only with its Compose meaning, which the existing services do not have yet. Preview it with "shoal stack diff --accept-changes".`,
     );
   }
+  const changesOf = (spec: ServiceSpecJson): readonly string[] => {
+    if (compose instanceof ShoalError)
+      return older.has(spec.Name) ? [`the file is rejected: ${compose.message}`] : [];
+    const other = compose.services.find(({ Name }) => Name === spec.Name);
+    return other ? meaningDifference(spec, other, stack) : ['is no longer part of the project'];
+  };
+  // A service that already has the Compose meaning can differ too, if it shares a volume with one that does not.
   const held = swarm.services
-    .filter(({ Name }) => older.has(Name))
-    .map((spec): HeldChange => {
-      if (compose instanceof ShoalError)
-        return { service: spec.Name, changes: [`the file is rejected: ${compose.message}`] };
-      const other = compose.services.find(({ Name }) => Name === spec.Name) ?? spec;
-      return { service: spec.Name, changes: meaningDifference(spec, other, stack) };
-    })
+    .map((spec): HeldChange => ({ service: spec.Name, changes: changesOf(spec) }))
     .filter(({ changes }) => changes.length > 0);
-  if (held.length === 0) return { meaningOf: ALL_COMPOSE, held };
-  return { meaningOf: keeping(new Set(held.map(({ service }) => service))), held };
+  const kept = held.map(({ service }) => service).filter((name) => older.has(name));
+  if (kept.length === 0) return { meaningOf: ALL_COMPOSE, held: [] };
+  return { meaningOf: keeping(new Set(kept)), held };
 }
 
 /** Returns the error instead of throwing it if the Compose file is invalid. */

@@ -1,23 +1,48 @@
 import { expanded, type Variables } from './interpolate.ts';
+import type { Meaning } from './meaning.ts';
 
 const BLANK = /[^\S\n]*(?:#[^\n]*)?(?:\n|$)/y;
-const NAME = /[^\S\n]*(?:export[^\S\n]+)?([\w.-]+)[^\S\n]*(=?)[^\S\n]*/y;
+const NAME = /[^\S\n]*(?:export[^\S\n]+)?([\p{L}\p{N}_.[\]-]+)[^\S\n]*([=:]?)[^\S\n]*/uy;
 const QUOTED = /'((?:[^'\\]|\\.)*)'|"((?:[^"\\]|\\.)*)"/sy;
 const BARE = /[^\n]*/y;
 /**
  * The escape sequences in double-quoted values. Any other backslash is kept. `\$` becomes `$$`, which is not
  * interpolated.
  */
-const ESCAPE = /\\([nrt"\\$])/g;
-const ESCAPES: Readonly<Record<string, string>> = { n: '\n', r: '\r', t: '\t', $: '$$' };
+const ESCAPE: Readonly<Record<Meaning, RegExp>> = {
+  compose: /\\([abfnrtv"\\$]|0[0-3][0-7]{2})/g,
+  swarm: /\\([nrt"\\$])/g,
+};
+const ESCAPES: Readonly<Record<string, string>> = {
+  a: '\x07',
+  b: '\b',
+  f: '\f',
+  n: '\n',
+  r: '\r',
+  t: '\t',
+  v: '\v',
+  $: '$$',
+};
+
+const unescaped = (code: string) =>
+  code.startsWith('0') ? String.fromCharCode(Number.parseInt(code, 8)) : (ESCAPES[code] ?? code);
+
+type DotenvOptions = Readonly<{
+  meaning?: Meaning;
+  /** The values from earlier files. A reference uses them only if neither `variables` nor this file has the name. */
+  earlier?: Variables;
+  /** Called for a reference to a variable that has no value and no default. */
+  onUnset?: (name: string) => void;
+}>;
 
 /**
  * Parses a `.env` file. Supports quotes, comments, `export`, multi-line values, and variable references, including
- * those to earlier lines. A name without a value maps to undefined. Throws an Error that names the invalid line.
+ * those to earlier lines. A name without a value maps to its value in `variables`, if any. Throws an Error that names the invalid line.
  */
 export function parseDotenv(
   text: string,
   variables: Variables,
+  { meaning = 'compose', earlier = {}, onUnset }: DotenvOptions = {},
 ): Readonly<Record<string, string | undefined>> {
   const found: Record<string, string | undefined> = {};
   let at = 0;
@@ -27,9 +52,27 @@ export function parseDotenv(
     if (match !== null) at = pattern.lastIndex;
     return match;
   };
-  const filled = (value: string) => expanded(value, { ...found, ...variables }, () => '');
+  let start = 0;
+  const invalid = (reason: string) =>
+    new Error(`line ${text.slice(0, start).split('\n').length}: ${reason}`);
+  const filled = (value: string) => {
+    // The parser's own message quotes the value, which can be a password.
+    let reason = 'invalid variable reference: use $$ for a literal dollar sign';
+    try {
+      return expanded(value, { ...earlier, ...found, ...variables }, (name, why) => {
+        if (why !== undefined && meaning === 'compose') {
+          reason = `variable ${name} is not set${why === '' ? '' : `: ${why}`}`;
+          throw new Error(reason);
+        }
+        onUnset?.(name);
+        return '';
+      });
+    } catch {
+      throw invalid(reason);
+    }
+  };
   while (at < text.length) {
-    const start = at;
+    start = at;
     if (next(BLANK) !== null) continue;
     const [, name = '', sign = ''] = next(NAME) ?? [];
     const quoted = sign === '' ? null : next(QUOTED);
@@ -37,13 +80,14 @@ export function parseDotenv(
       const [, single, double = ''] = quoted;
       found[name] =
         single?.replaceAll("\\'", "'") ??
-        filled(double.replace(ESCAPE, (_, letter) => ESCAPES[letter] ?? letter));
+        filled(double.replace(ESCAPE[meaning], (_, code) => unescaped(code)));
     } else if (sign !== '' && !/["']/.test(text[at] ?? '')) {
       found[name] = filled((next(BARE)?.[0] ?? '').replace(/ #.*/, '').trimEnd());
-    } else if (name !== '') found[name] = undefined;
+    } else if (name !== '') {
+      found[name] = meaning === 'swarm' ? undefined : (variables[name] ?? found[name]);
+    }
     if (name === '' || next(BLANK) === null) {
-      const line = text.slice(0, start).split('\n').length;
-      throw new Error(`line ${line}: expected NAME=VALUE with matching quotes`);
+      throw invalid('expected NAME=VALUE with matching quotes');
     }
   }
   return found;

@@ -2,10 +2,12 @@ import { isShoalError, messageOf, ShoalError } from '../errors.ts';
 import { parseJson } from '../json-fields.ts';
 import { check, type Note, noteText } from './check.ts';
 import { parseDotenv } from './dotenv.ts';
-import { envOfFile } from './env-file.ts';
+import { atFile, withEnvironment } from './environment.ts';
 import { interpolated, type Variables } from './interpolate.ts';
-import type { MeaningOf } from './meaning.ts';
-import { mergedFiles, mergedServices, pairsAsMapping } from './merge-files.ts';
+import { limitNotes } from './limit-notes.ts';
+import { ALL_COMPOSE, type Meaning, type MeaningOf } from './meaning.ts';
+import { mergedFiles, mergedServices } from './merge-files.ts';
+import { withSwarmServices } from './mixed-meanings.ts';
 import {
   childOf,
   entriesOf,
@@ -22,6 +24,7 @@ import {
 import { absolutePath, directoryOf } from './paths.ts';
 import { seccompFile } from './privileges.ts';
 import { isTree, PlaceError, type Tree } from './reader.ts';
+import { withVolumesFrom } from './volumes-from.ts';
 
 /** Provides access to the other files that a Compose file refers to. */
 export interface ComposeFiles {
@@ -37,6 +40,8 @@ export type LoadOptions = Readonly<{
   files: ComposeFiles;
   /** By default, all services have the Compose meaning. */
   meaningOf?: MeaningOf;
+  /** The files and variables for the services with the Swarm meaning, if they differ from those of the project. */
+  swarm?: Readonly<{ roots: readonly Node[]; variables: Variables }>;
   /** Returns the substitute for an unset variable, or throws if unset variables are not allowed. */
   unset: (name: string, place: Place) => string;
 }>;
@@ -57,8 +62,24 @@ export type Loaded = Readonly<{
  */
 export function loadCompose(roots: readonly Node[], options: LoadOptions): Loaded {
   const notes: Note[] = [];
-  const merged = new Loader(options).merged(roots, options.variables);
-  const file = withEnvironments(withProfiles(withoutEmptyNames(merged), options), options, notes);
+  const { meaningOf = ALL_COMPOSE, swarm } = options;
+  const compose = new Loader(options, 'compose').merged(roots, options.variables);
+  const merged = swarm
+    ? withSwarmServices(
+        compose,
+        new Loader(options, 'swarm').merged(swarm.roots, swarm.variables),
+        meaningOf,
+      )
+    : compose;
+  const file = withPart(
+    withProfiles(withoutEmptyNames(merged), options),
+    'services',
+    (name, service) => {
+      const meaning = meaningOf(name);
+      const { variables } = (meaning === 'swarm' && swarm) || options;
+      return withEnvironment(service, { ...options, variables, meaning, notes });
+    },
+  );
   const { faults, idle } = check(file);
   if (faults.length > 0) {
     const more = faults.length - MAX_REPORTED_ERRORS;
@@ -68,21 +89,26 @@ export function loadCompose(roots: readonly Node[], options: LoadOptions): Loade
     ];
     throw new ShoalError('invalid-argument', lines.join('\n'));
   }
-  const found = withPaths(withSeccompProfiles(file, options), options.variables.HOME ?? '');
+  const found = withPaths(
+    withSeccompProfiles(withVolumesFrom(file, meaningOf, notes), options),
+    options.variables.HOME ?? '',
+  );
   const places = placesOf(found);
-  return {
-    tree: plainTree(found),
-    notes: [...notes, ...idle],
-    placeOf: (path) => nearestPlace(places, path),
-    reading: (read) => {
-      try {
-        return read();
-      } catch (error) {
-        if (!(error instanceof PlaceError)) throw error;
-        throw errorAt(nearestPlace(places, error.path), error.message);
-      }
-    },
+  const tree = plainTree(found);
+  const placeOf = (path: string) => nearestPlace(places, path);
+  const reading = <T>(read: () => T): T => {
+    try {
+      return read();
+    } catch (error) {
+      if (!(error instanceof PlaceError)) throw error;
+      throw errorAt(placeOf(error.path), error.message);
+    }
   };
+  const limits = reading(() => limitNotes(tree)).map((note) => ({
+    ...note,
+    place: placeOf(note.path),
+  }));
+  return { tree, notes: [...notes, ...idle, ...limits], placeOf, reading };
 }
 
 /** Maximum number of errors that are listed. The rest are only counted. */
@@ -106,8 +132,10 @@ const MAX_INCLUDE_DEPTH = 50;
 
 class Loader {
   readonly #options: LoadOptions;
+  readonly #meaning: Meaning;
 
-  constructor(options: LoadOptions) {
+  constructor(options: LoadOptions, meaning: Meaning) {
+    this.#meaning = meaning;
     this.#options = options;
   }
 
@@ -156,7 +184,8 @@ class Loader {
     const environments = pathsOf(childOf(entry, 'env_file'));
     const own = (environments.length > 0 ? environments : [`${project}/.env`]).flatMap((path) => {
       const text = this.#options.files.text(path);
-      if (text !== undefined) return [atFile(path, () => parseDotenv(text, variables))];
+      if (text !== undefined)
+        return [atFile(path, () => parseDotenv(text, variables, { meaning: this.#meaning }))];
       if (environments.length === 0) return [];
       throw errorAt(entry.place, `${path} does not exist`);
     });
@@ -228,14 +257,6 @@ class Loader {
   }
 }
 
-function atFile<T>(path: string, read: () => T): T {
-  try {
-    return read();
-  } catch (error) {
-    throw new ShoalError('invalid-argument', `${path}, ${messageOf(error)}`, { cause: error });
-  }
-}
-
 /** Maps the entries of a top-level section, such as `services`. An entry is removed if `change` returns undefined. */
 function withPart(
   file: Node,
@@ -294,84 +315,6 @@ function withProfiles(file: Node, { profiles }: LoadOptions): Node {
     if (!isMapping(needs.value)) return service;
     const kept = withEntries(needs, entriesOf(needs).filter(isNeeded));
     return withEntries(service, [...entriesOf(service), ['depends_on', kept]]);
-  });
-}
-
-/** Merges the contents of `env_file` into `environment`, and of `label_file` into `labels`. */
-function withEnvironments(file: Node, options: LoadOptions, notes: Note[]): Node {
-  return withPart(file, 'services', (_, service) => {
-    const entries = new Map(entriesOf(service));
-    for (const [key, into] of [
-      ['env_file', 'environment'],
-      ['label_file', 'labels'],
-    ] as const) {
-      const files = childOf(service, key);
-      const own = childOf(service, into);
-      entries.delete(key);
-      if (files === undefined && (own === undefined || into === 'labels')) continue;
-      const paths = files === undefined ? [] : isList(files.value) ? files.value : [files];
-      const found = new Map(paths.flatMap((each) => variablesOf(each, options, notes)));
-      for (const [name, node] of entriesOf(own && pairsAsMapping(own))) found.set(name, node);
-      const place = own?.place ?? files?.place ?? service.place;
-      const all = { value: found, place };
-      entries.set(into, into === 'environment' ? withValues(all, options.variables) : all);
-    }
-    return withEntries(service, entries);
-  });
-}
-
-/**
- * Fills in the empty values of a service's `environment` from the variables available to the Compose file, as docker
- * does.
- */
-function withValues(node: Node, variables: Variables): Node {
-  return withEntries(
-    node,
-    entriesOf(node).map(([name, each]) => {
-      const value = each.value === null || each.value === '' ? variables[name] : undefined;
-      return [name, value === undefined ? each : { value, place: each.place }] as const;
-    }),
-  );
-}
-
-/**
- * Reads one `env_file` entry. A plain path is parsed as `docker stack deploy` does, which keeps quotes in values. The
- * long form, which docker does not accept, is parsed according to the Compose Specification.
- */
-function variablesOf(
-  entry: Node,
-  { files, variables }: LoadOptions,
-  notes: Note[],
-): readonly (readonly [string, Node])[] {
-  const isLong = isMapping(entry.value);
-  const given = isLong ? childOf(entry, 'path') : entry;
-  const path = absolutePath(entry.place.directory, String(given?.value ?? ''), variables.HOME);
-  const text = files.text(path);
-  if (text === undefined) {
-    if (childOf(entry, 'required')?.value === false) return [];
-    throw errorAt(entry.place, `${path} does not exist`);
-  }
-  const place: Place = { file: path, line: 1, directory: directoryOf(path) };
-  // `docker stack deploy` rejects `NAME = value` and `export NAME=value`, so a file with such lines was written for
-  // `docker compose`.
-  const needsCompose = /^[ \t]*(export[ \t]+[\w.-]+[ \t]*|[\w.-]+[ \t]+)=/m.test(text);
-  if (isLong ? childOf(entry, 'format')?.value !== 'raw' : needsCompose) {
-    const found = atFile(path, () => parseDotenv(text, variables));
-    return Object.entries(found).map(([name, value]) => [name, { value: value ?? null, place }]);
-  }
-  return atFile(path, () => envOfFile(text, variables)).map((line) => {
-    const at = line.indexOf('=');
-    const [name, value] = [line.slice(0, at), line.slice(at + 1)];
-    const kept = /^(["']).*\1$/.test(value) ? 'quotes' : / #/.test(value) ? 'comment' : '';
-    if (kept !== '') {
-      const own = text.split('\n').findIndex((each) => each.includes(line)) + 1;
-      notes.push({
-        place: { ...place, line: own },
-        path: name,
-        text: `includes the ${kept} as part of its value`,
-      });
-    }
-    return [name, { value, place }];
   });
 }
 

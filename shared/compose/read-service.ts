@@ -11,9 +11,12 @@ import { messageOf } from '../errors.ts';
 import { CRON_SCHEDULE_LABEL, STACK_IMAGE_LABEL, STACK_LABEL } from '../labels/names.ts';
 import { INTERFACE_OPTION } from '../model/network/endpoint-options.ts';
 import { capabilities } from './capabilities.ts';
+import type { Meaning } from './meaning.ts';
 import { shortPorts } from './ports.ts';
 import { readPrivileges, readSwap } from './privileges.ts';
 import { readMounts } from './read-mounts.ts';
+import { preStopLabels, readCommand, variableValue } from './read-process.ts';
+import { isOneShot, readRestart } from './read-restart.ts';
 import { Entry, filled, invalidValue, isFilled, PlaceError } from './reader.ts';
 import type { StackContext } from './stack-context.ts';
 import { httpLabels } from './x-http.ts';
@@ -21,15 +24,17 @@ import { labelsOfService } from './x-labels.ts';
 
 /** Converts one service of a Compose file to the body of `POST /services/create`. */
 export function readService(name: string, service: Entry, around: StackContext): ServiceSpecJson {
-  const { stack } = around;
+  const { stack, meaning } = around;
   const ofStack = stack === '' ? {} : { [STACK_LABEL]: stack };
   const deploy = service.at('deploy');
   const image = service.at('image');
   if (!image.isGiven) throw invalidValue(image.path, 'an image name');
   const own = ownLabels(service);
-  const mode = modeOf(service, around.isAwaited(name) || CRON_SCHEDULE_LABEL in own);
+  const isAwaited = around.isAwaited(name);
+  const mode = modeOf(service, isAwaited || CRON_SCHEDULE_LABEL in own);
   const isJob = 'ReplicatedJob' in mode || 'GlobalJob' in mode;
   const limits = {
+    ...(meaning === 'compose' && cpuQuota(service)),
     ...service.at('cpus').as('NanoCPUs', nanoCpus),
     ...service.at('mem_limit').as('MemoryBytes', ({ bytes }) => bytes),
     ...service.at('pids_limit').as('Pids', ({ number }) => Math.max(number, 0)),
@@ -43,6 +48,7 @@ export function readService(name: string, service: Entry, around: StackContext):
   return {
     Name: stack === '' ? name : `${stack}_${name}`,
     Labels: {
+      ...preStopLabels(service, meaning),
       ...(deploy.at('labels').isGiven && deploy.at('labels').words),
       ...own,
       ...httpLabels(service, (secret) => around.nameOf('secrets', secret)),
@@ -61,7 +67,7 @@ export function readService(name: string, service: Entry, around: StackContext):
           ...swap,
         },
       }),
-      ...restart(service, isJob),
+      ...readRestart(service, { meaning, isJob, isAwaited }),
       ...placement(service, stack !== ''),
       ...service.at('logging').as('LogDriver', (entry) => ({
         ...entry.at('driver').as('Name', ({ text }) => text),
@@ -69,6 +75,11 @@ export function readService(name: string, service: Entry, around: StackContext):
       })),
       Networks: networks(name, service.at('networks'), around),
     },
+    // An update pauses by default when a new task exits, which is what a one-shot service is meant to do.
+    ...(!isJob &&
+      isOneShot(service, meaning) && {
+        UpdateConfig: { Parallelism: 1, FailureAction: 'continue' },
+      }),
     ...(!isJob && deploy.at('update_config').as('UpdateConfig', update)),
     ...(!isJob && deploy.at('rollback_config').as('RollbackConfig', update)),
     EndpointSpec: sparse({
@@ -89,50 +100,23 @@ function sparse<T extends object>(fields: T, ...kept: readonly (keyof T)[]): T {
 
 const nanoCpus = ({ number }: Entry) => Math.round(number * 1e9);
 
+/** The default length of a CPU scheduling period. */
+const CPU_PERIOD_US = 100_000;
+
+/** Converts `cpu_quota` and `cpu_period` to a CPU limit. */
+function cpuQuota(service: Entry): ResourcesJson {
+  const [quota = 0, period = 0] = ['cpu_quota', 'cpu_period'].map((key) =>
+    service.at(key).isGiven ? service.at(key).number : 0,
+  );
+  return quota > 0 ? { NanoCPUs: Math.round((quota / (period || CPU_PERIOD_US)) * 1e9) } : {};
+}
+
 function ownLabels(service: Entry): Readonly<Record<string, string>> {
   try {
     return labelsOfService(service.value);
   } catch (error) {
     throw error instanceof PlaceError ? error : new PlaceError(service.path, messageOf(error));
   }
-}
-
-/** Reads `deploy.restart_policy`, or else converts `restart` as docker does. */
-function restart(service: Entry, isJob: boolean) {
-  const policy = service.at('deploy').at('restart_policy');
-  if (policy.isGiven) {
-    return {
-      RestartPolicy: {
-        ...policy.at('condition').as('Condition', ({ text }) => text),
-        ...policy.at('delay').as('Delay', ({ durationNs }) => durationNs),
-        ...policy.at('max_attempts').as('MaxAttempts', ({ count }) => count),
-        ...policy.at('window').as('Window', ({ durationNs }) => durationNs),
-      },
-    };
-  }
-  const restartEntry = service.at('restart');
-  // A YAML 1.1 tool turns an unquoted `no` into false.
-  if (
-    !restartEntry.isGiven ||
-    restartEntry.value === false ||
-    restartEntry.text === '' ||
-    restartEntry.text === 'no'
-  )
-    return {};
-  const [, name, attempts = '0'] =
-    /^(always|unless-stopped|on-failure)(?::(\d+))?$/.exec(restartEntry.text) ?? [];
-  if (name === undefined) {
-    throw invalidValue(
-      restartEntry.path,
-      'no, always, unless-stopped, on-failure or on-failure:3',
-      restartEntry.value,
-    );
-  }
-  // A job that restarted after each success would never finish.
-  const Condition = name === 'on-failure' || isJob ? 'on-failure' : 'any';
-  return {
-    RestartPolicy: { Condition, ...(Number(attempts) > 0 && { MaxAttempts: Number(attempts) }) },
-  };
 }
 
 function placement(service: Entry, isAlways: boolean) {
@@ -215,10 +199,9 @@ function container(
     {
       Image: around.stack === '' ? at('image').text : withTag(at('image').text),
       ...(Object.keys(labels).length > 0 && { Labels: labels }),
-      ...at('entrypoint').as('Command', ({ command }) => command),
-      ...at('command').as('Args', ({ command }) => command),
+      ...readCommand(service, around.meaning),
       ...at('hostname').as('Hostname', ({ text }) => text),
-      ...at('environment').as('Env', environment),
+      ...at('environment').as('Env', (entry) => environment(entry, around.meaning)),
       ...at('working_dir').as('Dir', ({ text }) => text),
       ...at('user').as('User', ({ text }) => text),
       ...at('stop_signal').as('StopSignal', ({ text }) => text),
@@ -264,10 +247,10 @@ function container(
 const compare = (a = '', b = '') => (a < b ? -1 : a > b ? 1 : 0);
 
 /** Converts `environment` to a sorted list. A name without a value unsets the image's variable. */
-function environment({ pairs }: Entry): readonly string[] {
+function environment({ pairs }: Entry, meaning: Meaning): readonly string[] {
   const last = new Map(pairs);
   return [...last]
-    .map(([key, value]) => (value === undefined ? key : `${key}=${value}`))
+    .map(([key, value]) => (value === undefined ? key : `${key}=${variableValue(value, meaning)}`))
     .sort(compare);
 }
 
@@ -363,7 +346,8 @@ function update(entry: Entry): UpdateConfigJson {
  * Returns the network attachments of a service. A stack service without `networks` joins the stack's default network.
  */
 function networks(name: string, entry: Entry, around: StackContext) {
-  const isDefault = !entry.isGiven;
+  const isDefault =
+    !entry.isGiven || (around.meaning === 'compose' && !isFilled(Object(entry.value)));
   if (isDefault && around.stack === '') return [];
   const named: readonly (readonly [Entry, Entry | undefined])[] = isDefault
     ? [[new Entry('default', entry.path), undefined]]
@@ -378,7 +362,8 @@ function networks(name: string, entry: Entry, around: StackContext) {
         ...(options?.at('driver_opts').isGiven && options.at('driver_opts').words),
         ...options?.at('interface_name').as(INTERFACE_OPTION, ({ text }) => text),
       };
-      const all = LOCAL_NETWORKS.includes(target) ? aliases : [...aliases, name];
+      const extra = around.extraNames(name).filter((each) => !aliases.includes(each));
+      const all = LOCAL_NETWORKS.includes(target) ? aliases : [...aliases, ...extra, name];
       return {
         Target: target,
         ...(all.length > 0 && { Aliases: all }),

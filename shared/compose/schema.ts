@@ -23,8 +23,6 @@ import {
 import { CLUSTER_SPEC, CLUSTER_SPEC_KEY } from './x-cluster-spec.ts';
 
 const RESOURCES = 'set deploy.resources';
-const SERVICE_DISCOVERY_HINT =
-  'services on the same network can reach each other by name on all ports';
 
 const OPEN = 'the port is open on all addresses of all hosts';
 const EVERYWHERE = `specifies a host address, which has no effect in a cluster: ${OPEN}`;
@@ -125,13 +123,11 @@ const service = keys({
   cgroupns_mode: ignored(),
   command: texts,
   configs: files,
-  container_name: ignored(
-    'each task gets a generated name; other services connect by the service name',
-  ),
+  container_name: text,
   cpu_count: ignored(RESOURCES),
   cpu_percent: ignored(RESOURCES),
-  cpu_period: ignored(RESOURCES),
-  cpu_quota: ignored(RESOURCES),
+  cpu_period: number,
+  cpu_quota: number,
   cpu_rt_period: ignored(),
   cpu_rt_runtime: ignored(),
   cpu_shares: ignored(RESOURCES),
@@ -162,7 +158,7 @@ const service = keys({
     list(either(text, keys({ path: text, format: choice('raw'), required: flag }))),
   ),
   environment: pairs,
-  expose: ignored(SERVICE_DISCOVERY_HINT),
+  expose: list(text),
   extends: either(text, keys({ service: text, file: text })),
   external_links: ignored('attach both services to one network'),
   extra_hosts: either(list(text), map(texts)),
@@ -176,7 +172,7 @@ const service = keys({
   isolation: ignored('the option applies only to Windows'),
   label_file: texts,
   labels: pairs,
-  links: ignored(SERVICE_DISCOVERY_HINT),
+  links: list(text),
   logging: keys({ driver: text, options: map(text) }),
   mac_address: ignored(),
   mem_limit: bytes,
@@ -226,15 +222,27 @@ const service = keys({
       }),
     ),
   ),
-  post_start: ignored(),
+  post_start: ignored("run the command from the service's entrypoint"),
   pre_start: ignored(
     'run the command as a separate service, and wait for it with service_completed_successfully',
   ),
-  pre_stop: ignored('use stop_signal and stop_grace_period'),
+  pre_stop: list(
+    keys({
+      command: texts,
+      environment: pairs,
+      privileged: ignored('the command has the privileges of the service'),
+      user: ignored('the command runs as the user of the service'),
+      working_dir: text,
+    }),
+  ),
   privileged: ignored('list the required capabilities in cap_add'),
   profiles: list(text),
   provider: ignored(),
-  pull_policy: ignored('use --resolve-image'),
+  pull_policy: remarked((policy) =>
+    ['always', 'build'].includes(policy)
+      ? undefined
+      : 'has no effect in a cluster: use --resolve-image',
+  ),
   pull_refresh_after: ignored(),
   read_only: flag,
   restart: text,
@@ -280,7 +288,7 @@ const service = keys({
       }),
     ),
   ),
-  volumes_from: ignored('share a named volume'),
+  volumes_from: list(text),
   working_dir: text,
 });
 

@@ -15,6 +15,8 @@ export type StackContext = Readonly<{
   nameOf: (kind: 'networks' | 'volumes' | 'secrets' | 'configs', entry: Entry) => string;
   /** Reports whether another service waits for this one to complete. */
   isAwaited: (service: string) => boolean;
+  /** Returns the DNS names of a service besides its key and the aliases under `networks`. */
+  extraNames: (service: string) => readonly string[];
   volume: (name: string) => MountJson['VolumeOptions'];
   /** Reports whether the file declares the volume with `x-cluster-spec` and a CSI driver. */
   isCsiVolume: (name: string) => boolean;

@@ -3,7 +3,9 @@ import type { StringMap } from '../docker/api/common.ts';
 import type { MountJson, ServiceSpecJson } from '../docker/api/service-spec.ts';
 import { STACK_LABEL } from '../labels/names.ts';
 import { REPLICATED_DRIVER, sourceOfGroup } from '../model/volume/cluster-mounts.ts';
+import { extraNames } from './aliases.ts';
 import { ALL_COMPOSE, type MeaningOf } from './meaning.ts';
+import { isOneShot } from './read-restart.ts';
 import { readService } from './read-service.ts';
 import { Entry, invalidValue, isTree, type Tree } from './reader.ts';
 import type { StackContext } from './stack-context.ts';
@@ -47,7 +49,13 @@ export type StackFile = Readonly<{
 export type Wait = 'started' | 'healthy' | 'completed';
 
 /** A dependency: `service` is deployed once `on` has reached the state `until`. Names include the stack prefix. */
-export type Need = Readonly<{ service: string; on: string; until: Wait }>;
+export type Need = Readonly<{
+  service: string;
+  on: string;
+  until: Wait;
+  /** If set, `service` is also deployed when `on` fails. */
+  isOptional?: true;
+}>;
 
 export type Stack = Readonly<{
   services: readonly ServiceSpecJson[];
@@ -59,6 +67,8 @@ export type Stack = Readonly<{
   needs: readonly Need[];
   /** Services for which the file specifies no replica count. */
   uncounted: ReadonlySet<string>;
+  /** Services with `restart: "no"`, which each deployment starts again if they have exited. */
+  oneShots: ReadonlySet<string>;
 }>;
 
 /**
@@ -75,7 +85,12 @@ export function readStack(tree: Tree, stack: string, meaningOf: MeaningOf = ALL_
   const needsBy = (read: typeof needsOf) =>
     services.flatMap(([name, service]) =>
       read(service, file).map(
-        ([on, until]): Need => ({ service: inCluster(name), on: inCluster(on), until }),
+        ([on, until]): Need => ({
+          service: inCluster(name),
+          on: inCluster(on),
+          until,
+          ...(isOptional(service, on) && { isOptional: true }),
+        }),
       ),
     );
   const declared = needsBy(needsOf);
@@ -84,7 +99,7 @@ export function readStack(tree: Tree, stack: string, meaningOf: MeaningOf = ALL_
   // deployment order.
   const withImplied = [...declared, ...needsBy(impliedNeeds)];
   const needs = inCycles(withImplied).size === 0 ? withImplied : declared;
-  const around = stackContext(file, stack, used, needs);
+  const around = stackContext(file, stack, used, needs, meaningOf);
   const specs = services.map(([name, service]) => {
     if (/^[a-zA-Z0-9]([a-zA-Z0-9_.-]*[a-zA-Z0-9])?$/.test(name))
       return readService(name, service, { ...around, meaning: meaningOf(name) });
@@ -97,6 +112,11 @@ export function readStack(tree: Tree, stack: string, meaningOf: MeaningOf = ALL_
       stack === '' ? [] : [...filesOf(file, 'secret', stack), ...filesOf(file, 'config', stack)],
     volumes: stack === '' ? [] : ownClusterVolumes(file, stack, specs),
     needs,
+    oneShots: new Set(
+      services
+        .filter(([name, each]) => isOneShot(each, meaningOf(name)))
+        .map(([name]) => inCluster(name)),
+    ),
     uncounted: new Set(
       services.filter(([, each]) => !hasCount(each)).map(([name]) => inCluster(name)),
     ),
@@ -111,6 +131,12 @@ const WAITS: Readonly<Record<string, Wait>> = {
   service_healthy: 'healthy',
   service_completed_successfully: 'completed',
 };
+
+function isOptional(service: Entry, dependency: string): boolean {
+  const given = service.at('depends_on');
+  const required = isTree(given.value) ? given.at(dependency).at('required') : undefined;
+  return required?.isGiven === true && !required.flag;
+}
 
 function needsOf(service: Entry, file: Entry): readonly (readonly [string, Wait])[] {
   const given = service.at('depends_on');
@@ -176,11 +202,14 @@ function stackContext(
   stack: string,
   used: Set<string>,
   needs: readonly Need[],
+  meaningOf: MeaningOf,
 ): Omit<StackContext, 'meaning'> {
   const awaited = new Set(needs.filter(({ until }) => until === 'completed').map(({ on }) => on));
   return {
     stack,
     isAwaited: (name) => awaited.has(stack === '' ? name : `${stack}_${name}`),
+    extraNames: (name) =>
+      meaningOf(name) === 'compose' ? extraNames(name, file.at('services')) : [],
     nameOf: (kind, entry) => {
       const key = entry.text;
       if (stack === '') return key;

@@ -1,12 +1,13 @@
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync, readFileSync, statSync } from 'node:fs';
 import { basename, dirname, resolve } from 'node:path';
 import type { Note } from '../../../shared/compose/check.ts';
 import { parseDotenv } from '../../../shared/compose/dotenv.ts';
-import { interpolated } from '../../../shared/compose/interpolate.ts';
+import { atFile } from '../../../shared/compose/environment.ts';
+import { interpolated, type Variables } from '../../../shared/compose/interpolate.ts';
 import { type Loaded, loadCompose } from '../../../shared/compose/load.ts';
-import type { MeaningOf } from '../../../shared/compose/meaning.ts';
+import { ALL_COMPOSE, type Meaning, type MeaningOf } from '../../../shared/compose/meaning.ts';
 import { childOf, type Node } from '../../../shared/compose/node.ts';
-import { messageOf, ShoalError } from '../../../shared/errors.ts';
+import { ShoalError } from '../../../shared/errors.ts';
 import { fileReason } from '../../../shared/io/text-file.ts';
 import { decodeText } from '../../../shared/text.ts';
 import { inputFile } from '../../files/io/input-file.ts';
@@ -16,11 +17,14 @@ export type Project = Loaded &
 
 /** The parsed Compose files of a project, before their variables are resolved. */
 export type ProjectFiles = Readonly<{
-  /** The project name from the file, or the directory name if the file has none. */
+  /** `COMPOSE_PROJECT_NAME`, or else `fileName`. */
   name: string;
+  /** The project name from the file, or the directory name if the file has none. */
+  fileName: string;
   /** The absolute path against which relative paths are resolved. */
   directory: string;
-  load(meaningOf?: MeaningOf): Project;
+  /** `stack` is the value of `COMPOSE_PROJECT_NAME` in the files. */
+  load(meaningOf?: MeaningOf, stack?: string): Project;
 }>;
 
 /** The default Compose file names, each paired with the name of its override file. */
@@ -31,43 +35,95 @@ const DEFAULT_FILES = ['compose', 'docker-compose'].flatMap((name) =>
 );
 
 /**
- * Reads the given Compose files, or the default files of the working directory if none is given. `-` means standard
- * input. Relative paths are resolved against the directory of the first file. A `.env` file in that directory supplies
- * variables that are not set in the environment.
+ * Reads the given Compose files. If none is given, reads those in `COMPOSE_FILE`, or else the default files of the
+ * working directory. `-` means standard input. Relative paths are resolved against the directory of the first file.
+ * `envFiles`, or else a `.env` file in that directory, supply variables that are not set in the environment.
  */
 export async function readProject(
   given: readonly string[],
   profiles: readonly string[],
+  envFiles: readonly string[] = [],
 ): Promise<ProjectFiles> {
-  const paths = given.length > 0 ? given : defaultFiles();
-  const [first = '-'] = paths;
-  const directory = first === '-' ? process.cwd() : dirname(resolve(first));
+  const listed =
+    given.length > 0 ? [] : listedFiles(variablesIn(process.cwd(), envFiles, 'compose'));
+  const paths = [given, listed].find((each) => each.length > 0) ?? defaultFiles();
+  if (paths.length === 0) {
+    throw new Error(
+      `no Compose file found in the current directory: specify one with -c, or create ${DEFAULT_FILES[0]?.[0]}`,
+    );
+  }
   // Imported lazily, because most commands do not read YAML.
   const { parseYaml } = await import('../../../shared/compose/io/yaml.ts');
-  const roots: Node[] = [];
-  for (const path of paths) {
-    const { text } = await inputFile(path);
-    roots.push(parseYaml(text, path === '-' ? 'standard input' : path, directory));
-  }
-  const variables = { ...dotenvIn(`${directory}/.env`), ...process.env };
-  const load = (meaningOf?: MeaningOf): Project => {
+  const parsed = async (all: readonly string[]) => {
+    const [first = '-'] = all;
+    const directory = first === '-' ? process.cwd() : dirname(resolve(first));
+    const roots: Node[] = [];
+    for (const path of all) {
+      const { text } = await inputFile(path);
+      roots.push(parseYaml(text, path === '-' ? 'standard input' : path, directory));
+    }
+    return { roots, directory };
+  };
+  const own = await parsed(paths);
+  // The Swarm meaning ignores COMPOSE_FILE.
+  const older = listed.length > 0 && defaultFiles().length > 0 ? await parsed(defaultFiles()) : own;
+  const swarm = { roots: older.roots, variables: variablesIn(older.directory, envFiles, 'swarm') };
+  const project = variablesIn(own.directory, envFiles, 'compose');
+  const named = own.roots
+    .map((root) => childOf(root, 'name'))
+    .findLast((node) => node !== undefined);
+  const written = named && interpolated(named, project, () => '').value;
+  const fileName =
+    typeof written === 'string' && written !== '' ? written : projectName(own.directory);
+  const name = project.COMPOSE_PROJECT_NAME || fileName;
+
+  const load = (meaningOf: MeaningOf = ALL_COMPOSE, stack = name): Project => {
+    const variables: Variables = { ...project, COMPOSE_PROJECT_NAME: stack };
     const unset = new Map<string, Note>();
-    const loaded = loadCompose(roots, {
+    const loaded = loadCompose(own.roots, {
       variables,
-      ...(meaningOf && { meaningOf }),
-      profiles: [...profiles, ...(variables.COMPOSE_PROFILES ?? '').split(',')].filter(Boolean),
+      meaningOf,
+      ...(meaningOf !== ALL_COMPOSE && { swarm }),
+      profiles: [...profiles, ...(variables.COMPOSE_PROFILES ?? '').split(',')]
+        .map((profile) => profile.trim())
+        .filter(Boolean),
       files: { parse: (path, base) => parseYaml(textOf(path), path, base), text: optionalText },
-      unset: (name, location) => {
-        const text = `variable ${name} is not set: defaulting to an empty string`;
-        if (!unset.has(name)) unset.set(name, { place: location, path: '', text });
+      unset: (variable, location) => {
+        const text = `variable ${variable} is not set: defaulting to an empty string`;
+        if (!unset.has(variable)) unset.set(variable, { place: location, path: '', text });
         return '';
       },
     });
-    return { ...loaded, notes: [...unset.values(), ...loaded.notes], variables };
+    // Secrets take their content from these variables, and services of both meanings can share a secret.
+    const shared = meaningOf === ALL_COMPOSE ? variables : { ...variables, ...swarm.variables };
+    return { ...loaded, notes: [...unset.values(), ...loaded.notes], variables: shared };
   };
-  const named = roots.map((root) => childOf(root, 'name')).findLast((node) => node !== undefined);
-  const name = named && interpolated(named, variables, () => '').value;
-  return { name: typeof name === 'string' ? name : projectName(directory), directory, load };
+  return { name, fileName, directory: own.directory, load };
+}
+
+function listedFiles({ COMPOSE_FILE = '', COMPOSE_PATH_SEPARATOR }: Variables): string[] {
+  return COMPOSE_FILE.split(COMPOSE_PATH_SEPARATOR || ':').filter(Boolean);
+}
+
+/** Returns the variables of a project. The environment overrides the files, and a later file overrides an earlier one. */
+function variablesIn(directory: string, envFiles: readonly string[], meaning: Meaning): Variables {
+  const { COMPOSE_ENV_FILES = '', COMPOSE_DISABLE_ENV_FILE = '' } =
+    meaning === 'compose' ? process.env : {};
+  const named = envFiles.length > 0 ? envFiles : COMPOSE_ENV_FILES.split(',').filter(Boolean);
+  // A directory named `.env` is usually a Python environment.
+  const hasDefault =
+    !/^(1|t|true)$/i.test(COMPOSE_DISABLE_ENV_FILE) &&
+    statSync(`${directory}/.env`, { throwIfNoEntry: false })?.isDirectory() === false;
+  let found: Variables = {};
+  for (const path of named.length === 0 && hasDefault ? [`${directory}/.env`] : named) {
+    const text = textOf(path);
+    const earlier = found;
+    found = {
+      ...found,
+      ...atFile(path, () => parseDotenv(text, process.env, { meaning, earlier })),
+    };
+  }
+  return { ...found, ...process.env };
 }
 
 /** Derives a project name from a directory name, as Docker Compose does. */
@@ -78,23 +134,8 @@ function projectName(directory: string): string {
 }
 
 function defaultFiles(): readonly string[] {
-  const found = DEFAULT_FILES.find(([name]) => existsSync(name));
-  if (found === undefined) {
-    throw new Error(
-      `no Compose file found in the current directory: specify one with -c, or create ${DEFAULT_FILES[0]?.[0]}`,
-    );
-  }
+  const found = DEFAULT_FILES.find(([name]) => existsSync(name)) ?? [];
   return found.filter((name) => existsSync(name));
-}
-
-function dotenvIn(path: string): Readonly<Record<string, string | undefined>> {
-  const text = optionalText(path);
-  if (text === undefined) return {};
-  try {
-    return parseDotenv(text, process.env);
-  } catch (error) {
-    throw new Error(`${path}, ${messageOf(error)}`, { cause: error });
-  }
 }
 
 function optionalText(path: string): string | undefined {

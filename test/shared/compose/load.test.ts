@@ -187,14 +187,14 @@ test('services in inactive profiles are omitted', (t) => {
   });
 });
 
-test('env_file is parsed like docker stack in the short form, and like Compose in the long form', (t) => {
+test('with the Swarm meaning, only the long form of env_file is parsed like Compose', (t) => {
   const files = {
     'a.yaml': `services:
   a: {image: x, env_file: app.env, environment: [B=own, C]}
   b: {image: x, env_file: [{path: app.env}, {path: none.env, required: false}]}`,
     'app.env': 'A="1"\nB=2\n',
   };
-  t.deepEqual(services(files, { variables: { C: 'c' } }), {
+  t.deepEqual(services(files, { variables: { C: 'c' }, meaningOf: () => 'swarm' }), {
     a: { image: 'x', environment: { A: '"1"', B: 'own', C: 'c' } },
     b: { image: 'x', environment: { A: '1', B: '2' } },
   });
@@ -208,7 +208,8 @@ test('a missing required variable is reported with its line number', (t) => {
     message: 'a.yaml:2: variable T is not set: which tag',
   });
   t.deepEqual(
-    loadFiles({ 'a.yaml': 'services: {a: {image: x, links: [b]}}' }).notes.map(noteText).length,
+    loadFiles({ 'a.yaml': 'services: {a: {image: x, external_links: [b]}}' }).notes.map(noteText)
+      .length,
     1,
   );
 });

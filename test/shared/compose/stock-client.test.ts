@@ -73,7 +73,7 @@ secrets: {key: {file: ./key.txt}}
 configs: {site: {external: true, name: site-3}}
 `;
 
-test('a stack file produces the same services and networks as with the docker client', async (t) => {
+test('the Swarm meaning produces the same services and networks as with the docker client', async (t) => {
   const folder = await mkdtemp(join(tmpdir(), 'shoal-stock-'));
   t.teardown(() => rm(folder, { recursive: true }));
   const env = 'FROM_FILE=1\nB=file\nQ="q"\nHOST\n';
@@ -84,12 +84,13 @@ test('a stack file produces the same services and networks as with the docker cl
   const sent = await sentByDocker(folder, ['stack.yaml'], 'shop', variables);
 
   const loaded = loadCompose([parseYaml(FILE, 'stack.yaml', folder)], {
+    meaningOf: () => 'swarm',
     variables,
     profiles: [],
     unset: () => '',
     files: { parse: (path) => parseYaml(path), text: () => env },
   });
-  const own = loaded.reading(() => readStack(loaded.tree, 'shop'));
+  const own = loaded.reading(() => readStack(loaded.tree, 'shop', () => 'swarm'));
   const bodies = (path: string) =>
     sent.filter((each) => each.path === path).map(({ body }) => body);
   t.deepEqual(byName(own.services), byName(bodies('/services/create')));

@@ -1,0 +1,28 @@
+import { meaningOfSpec } from '../../shared/compose/meaning.ts';
+import type { ServiceJson } from '../../shared/docker/api/swarm.ts';
+import { STACK_LABEL } from '../../shared/labels/names.ts';
+import type { Engine } from '../engine/io/engine.ts';
+import { warn } from '../output/io/output.ts';
+import type { ProjectFiles } from './io/compose-files.ts';
+
+/**
+ * Returns the name of a stack for which the command line has none. The Swarm meaning ignores `COMPOSE_PROJECT_NAME`, so
+ * the project may already run under another name. A second stack would start with empty volumes.
+ */
+export async function defaultStack(
+  engine: Engine,
+  { name, fileName }: ProjectFiles,
+): Promise<string> {
+  if (name === fileName) return name;
+  const servicesOf = (stack: string) =>
+    engine.get<ServiceJson[]>('/services', { label: [`${STACK_LABEL}=${stack}`] });
+  const [named, older] = await Promise.all([servicesOf(name), servicesOf(fileName)]);
+  const conflict = `COMPOSE_PROJECT_NAME is "${name}", but the project may already run as the stack "${fileName}"`;
+  if (older.some(({ Spec }) => meaningOfSpec(Spec) === 'swarm')) {
+    warn(`${conflict}: using "${fileName}". Pass the stack name as an argument to choose one`);
+    return fileName;
+  }
+  if (older.length > 0 && named.length === 0)
+    throw new Error(`${conflict}: pass the stack name as an argument`);
+  return name;
+}

@@ -1,0 +1,43 @@
+import type { MeaningOf } from './meaning.ts';
+import { childOf, entriesOf, isList, isMapping, type Node, withEntries } from './node.ts';
+import { partsOf } from './volumes-from.ts';
+
+const PARTS = ['networks', 'volumes', 'secrets', 'configs'];
+
+/**
+ * Combines two readings of a project that used different variables or files. The services with the Swarm meaning come
+ * from `swarm`, together with the networks, volumes, secrets and configs that they use. Everything else comes from
+ * `compose`.
+ */
+export function withSwarmServices(compose: Node, swarm: Node, meaningOf: MeaningOf): Node {
+  const services = entriesOf(childOf(swarm, 'services')).filter(
+    ([name]) => meaningOf(name) === 'swarm',
+  );
+  const overlaid = (part: string, entries: readonly (readonly [string, Node])[]) => {
+    const base = childOf(compose, part);
+    const node = base ?? childOf(swarm, part);
+    if (node === undefined || entries.length === 0) return [];
+    return [[part, withEntries(node, [...entriesOf(base), ...entries])] as const];
+  };
+  const objects = PARTS.flatMap((part) => {
+    const used = new Set(services.flatMap(([, service]) => keysUsedBy(service, part)));
+    return overlaid(
+      part,
+      entriesOf(childOf(swarm, part)).filter(([key]) => used.has(key)),
+    );
+  });
+  return withEntries(compose, [
+    ...entriesOf(compose),
+    ...overlaid('services', services),
+    ...objects,
+  ]);
+}
+
+function keysUsedBy(service: Node, part: string): string[] {
+  const value = childOf(service, part)?.value ?? null;
+  if (isMapping(value)) return [...value.keys()];
+  if (!isList(value)) return part === 'networks' ? ['default'] : [];
+  return value.map((item) =>
+    part === 'volumes' ? partsOf(item).source : String((childOf(item, 'source') ?? item).value),
+  );
+}
