@@ -6,6 +6,8 @@ import type { HostUsers } from '../../shared/gen/shoal/v1/dispatcher.ts';
 import { processMetrics } from '../../shared/io/process-metrics.ts';
 import { systemClock as clock, systemRandom as random } from '../../shared/io/system.ts';
 import type { IdentitySource, TlsIdentity } from '../../shared/pki/identity.ts';
+import { connectToNode } from '../../shared/rpc/io/node-connection.ts';
+import { VOLUME_COPY_PROTOCOL } from '../../shared/volumes/copy-protocol.ts';
 import { BUILDER, CONTEXTS, PACKAGES } from '../builder/open.ts';
 import {
   CONTAINERD_PROCESS,
@@ -21,6 +23,7 @@ import {
   USAGE,
   VOLUME_ARCHIVES,
   VOLUME_CLAIMS,
+  VOLUME_COPIES,
   VOLUMES,
 } from '../containers/open.ts';
 import { cdiDeviceNames } from '../containers/runtime/cdi.ts';
@@ -64,10 +67,13 @@ import { TaskServer } from './relay/io/task-server.ts';
 import { relayedRoutes } from './relay/relayed-routes.ts';
 import { taskRoutes } from './relay/task-routes.ts';
 import { volumeRoutes, volumeRoutesOfNodes } from './relay/volume-routes.ts';
+import { volumeCopyRoutes } from './volumes/copy-routes.ts';
+import { VolumeSender } from './volumes/io/volume-sender.ts';
 import { nodeVolumeRoutes } from './volumes/node-routes.ts';
 import { readVolumeOverview } from './volumes/overview.ts';
 import { volumeRestoreRoutes } from './volumes/restore-route.ts';
 
+export const VOLUME_SENDER = token<VolumeSender>('VolumeSender');
 export const TASK_SERVER = token<TaskServer>('TaskServer');
 const CONTEXT_CACHE = token<ContextCache>('KeptContexts');
 
@@ -95,6 +101,18 @@ type ServeOptions = Readonly<{
 export function openApi(context: DaemonContext) {
   const { flags, paths, lifetime, log } = context;
   provide(TASK_SERVER, () => new TaskServer(log.with({ part: 'relay' })));
+  provide(
+    VOLUME_SENDER,
+    () =>
+      new VolumeSender({
+        volumes: resolve(VOLUMES),
+        copies: resolve(VOLUME_COPIES),
+        tool: resolve(FILE_TOOL),
+        clock,
+        random,
+        log,
+      }),
+  );
   provide(
     CONTEXT_CACHE,
     () => new ContextCache(paths.keptContexts, clock, paths.keptContextsMarker),
@@ -167,6 +185,13 @@ async function serve(context: DaemonContext, options: ServeOptions): Promise<voi
       ...volumeRoutes(routes),
       ...usageRoutes(usage),
       ...nodeVolumeRoutes({ ...deps, pausedUsers }),
+      ...volumeCopyRoutes({
+        copies: resolve(VOLUME_COPIES),
+        sender: resolve(VOLUME_SENDER),
+        tool: resolve(FILE_TOOL),
+        connect: (node, signal) => connectToNode(identity(), node, signal, VOLUME_COPY_PROTOCOL),
+        clock,
+      }),
     ]),
   );
   lifetime.defer(() => taskServer.close());

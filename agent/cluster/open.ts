@@ -5,7 +5,8 @@ import { fileURLToPath } from 'node:url';
 import { DamagedFileError, ifDamaged } from '../../shared/io/state-file.ts';
 import { systemClock as clock, systemRandom as random } from '../../shared/io/system.ts';
 import { TASKS_PROTOCOL } from '../../shared/rpc/tasks-protocol.ts';
-import { type NodePorts, TASK_SERVER } from '../api/open.ts';
+import { VOLUME_COPY_PROTOCOL } from '../../shared/volumes/copy-protocol.ts';
+import { type NodePorts, TASK_SERVER, VOLUME_SENDER } from '../api/open.ts';
 import {
   CONTAINERD_PROCESS,
   DISK,
@@ -14,6 +15,7 @@ import {
   PLUGINS,
   RUNTIME,
   VOLUME_CLAIMS,
+  VOLUME_COPIES,
   VOLUMES,
 } from '../containers/open.ts';
 import { provide, resolve, token } from '../host/open.ts';
@@ -109,6 +111,7 @@ function createMembership(context: DaemonContext): NodeMembership {
     plugins: resolve(PLUGINS),
     volumes: resolve(VOLUMES),
     volumeClaims: resolve(VOLUME_CLAIMS),
+    volumeCopies: resolve(VOLUME_COPIES),
     events: resolve(EVENTS),
     disk: resolve(DISK),
     health: resolve(HEALTH),
@@ -145,6 +148,10 @@ function createMembership(context: DaemonContext): NodeMembership {
           managerConnections: {
             protocols: [TASKS_PROTOCOL],
             accept: (socket) => taskServer.accept(socket),
+          },
+          nodeConnections: {
+            protocol: VOLUME_COPY_PROTOCOL,
+            accept: (socket, nodeId) => resolve(VOLUME_SENDER).accept(socket, nodeId),
           },
           onRemoved: () => membership.onRemoved(),
         },

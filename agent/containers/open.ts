@@ -1,5 +1,6 @@
 // Registers the container runtime, volumes and standalone containers, and starts them in phases.
 
+import { existsSync } from 'node:fs';
 import { messageOf } from '../../shared/errors.ts';
 import { newId } from '../../shared/ids.ts';
 import { systemClock as clock, systemRandom as random } from '../../shared/io/system.ts';
@@ -21,9 +22,9 @@ import { hostNameFiles } from './common/io/name-files.ts';
 import type { TaskDefaults } from './common/task-defaults.ts';
 import { VolumeClaims } from './common/volume-claims.ts';
 import { DiskReserve } from './disk/io/reserve.ts';
-import { stateDisks } from './disk/io/usage.ts';
+import { diskUsage, stateDisks } from './disk/io/usage.ts';
 import { DiskMonitor } from './disk/monitor.ts';
-import type { PressureSettings } from './disk/pressure.ts';
+import { keptFree, type PressureSettings } from './disk/pressure.ts';
 import { publishHealth, publishLifecycleEvents } from './events/container-events.ts';
 import { eventedRuntime } from './events/evented-runtime.ts';
 import { type EventBus, LocalEventBus } from './events/events.ts';
@@ -55,6 +56,7 @@ import { UsageRecorder } from './usage/recorder.ts';
 import { LocalVolumes } from './volume/io/local-volumes.ts';
 import { kernelMounter } from './volume/io/mounter.ts';
 import { VolumeArchives } from './volume/io/volume-archives.ts';
+import { VolumeCopies } from './volume/io/volume-copies.ts';
 import { VolumePlugins } from './volume/io/volume-plugins.ts';
 import { MountedVolumes } from './volume/mounted-volumes.ts';
 
@@ -71,6 +73,7 @@ export const USAGE = token<UsageRecorder>('Usage');
 export const VOLUMES = token<LocalVolumes>('Volumes');
 export const VOLUME_ARCHIVES = token<VolumeArchives>('VolumeArchives');
 export const VOLUME_CLAIMS = token<VolumeClaims>('VolumeClaims');
+export const VOLUME_COPIES = token<VolumeCopies>('VolumeCopies');
 const CONNECTIONS = token<HostConnections>('Connections');
 const LOG_FORWARDERS = token<LogForwarders>('LogForwarders');
 const MOUNTED_VOLUMES = token<MountedVolumes>('MountedVolumes');
@@ -200,6 +203,10 @@ export function openContainers(context: Context, ports: ContainersPorts) {
       lifetime.background(
         resolve(VOLUME_ARCHIVES).sweep(),
         'cannot remove the files of an interrupted volume restore',
+      );
+      lifetime.background(
+        resolve(VOLUME_COPIES).run(signal),
+        'cannot remove abandoned copies of volumes',
       );
     },
   };
@@ -395,6 +402,22 @@ function registerStorage({ flags, paths, log }: Context): void {
         directory: paths.volumes,
         volumes: resolve(VOLUMES),
         tool: resolve(FILE_TOOL),
+      }),
+  );
+  provide(
+    VOLUME_COPIES,
+    () =>
+      new VolumeCopies({
+        directory: paths.volumes,
+        volumes: resolve(VOLUMES),
+        tool: resolve(FILE_TOOL),
+        containers: () => resolve(RUNTIME).list(),
+        space() {
+          const disk = diskUsage(existsSync(paths.volumes) ? paths.volumes : paths.stateDir);
+          return { freeBytes: disk.freeBytes, ...keptFree(disk, flags.diskPressure ?? {}) };
+        },
+        clock,
+        log,
       }),
   );
   provide(

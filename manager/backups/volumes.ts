@@ -25,6 +25,7 @@ import {
   collectReports,
   locationOf,
   type NodeGet,
+  type NodeReport,
 } from '../../shared/volumes/node-report.ts';
 import { volumeOverview } from '../../shared/volumes/overview.ts';
 import { volumeObjects } from '../model/volume-objects.ts';
@@ -80,7 +81,7 @@ export async function backUpVolumes(
     signal,
     REPORT_TIMEOUT_MS,
   );
-  const { Volumes, Warnings } = volumeOverview(objects, reports);
+  const { Volumes, Warnings } = volumeOverview(objects, reports.map(withoutOutdated));
   const found = new Set(Volumes.map(({ Name }) => Name));
   const errors = [...selected.keys()]
     .filter((name) => !found.has(name))
@@ -110,6 +111,13 @@ export async function backUpVolumes(
     failed: errors.length,
     errors: errors.slice(0, MAX_ERRORS).map((error) => error.slice(0, MAX_ERROR)),
   };
+}
+
+/** The backup of an outdated copy would be the newest of its name, and a restore could take it for the current data. */
+function withoutOutdated(node: NodeReport): NodeReport {
+  const { report } = node;
+  if (report === undefined) return node;
+  return { ...node, report: { ...report, own: report.own.filter((one) => !one.isOutdated) } };
 }
 
 async function backUpVolume(

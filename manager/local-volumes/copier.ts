@@ -1,19 +1,6 @@
-/** A node's volume with a given name. */
-export type VolumeFacts = Readonly<{
-  isPresent: boolean;
-  /** False if the volume has driver options or belongs to a plugin. */
-  isPlain: boolean;
-  /** Empty if the volume has no copy id. */
-  copyId: string;
-  /** If the volume is a retired copy, the name of the node that received its data. Otherwise it is empty. */
-  movedTo: string;
-  isEmpty: boolean;
-  usedBytes: number;
-  /** The space that the node can give to a new copy. It is also set if the volume is missing. */
-  freeBytes: number;
-  /** `taskId` is empty for a standalone container. */
-  runningContainers: readonly Readonly<{ name: string; taskId: string }>[];
-}>;
+import type { VolumeFacts } from '../../shared/volumes/copy-protocol.ts';
+
+export type { VolumeFacts };
 
 export type CopyPass = Readonly<{
   volume: string;

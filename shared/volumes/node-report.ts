@@ -1,5 +1,5 @@
 import type { Clock } from '../clock.ts';
-import { int64, list, maybe, struct, text, textMap, texts } from '../codec.ts';
+import { flag, int64, list, maybe, struct, text, textMap, texts } from '../codec.ts';
 import { isShoalError, messageOf, ShoalError } from '../errors.ts';
 import type { TaskContainer } from '../gen/shoal/v1/control.ts';
 import type { Node } from '../gen/shoal/v1/objects.ts';
@@ -21,6 +21,8 @@ export type HostVolume = {
   /** Undefined until the volume has been measured, and for a device or plugin volume. */
   usedBytes: number | undefined;
   problem: string;
+  /** Set for a copy that a move or a newer copy has replaced. */
+  isOutdated?: boolean | undefined;
 };
 export type MountedVolume = {
   id: string;
@@ -41,6 +43,7 @@ export const volumeReportJson = struct<VolumeReport>({
         labels: ['Labels', textMap],
         usedBytes: ['UsedBytes', maybe(int64)],
         problem: ['Problem', text],
+        isOutdated: ['Outdated', maybe(flag)],
       }),
     ),
   ],
@@ -60,11 +63,12 @@ export const volumeReportJson = struct<VolumeReport>({
 });
 
 export type NodeResponse = Readonly<{ status: number; chunks: AsyncIterable<Uint8Array | string> }>;
-/** Sends a GET request to the server that a node runs for managers. Aborting the signal also ends the response. */
+/** Sends a request without a body to the server that a node runs for managers. Aborting the signal also ends the response. */
 export type NodeGet = (
   node: TaskContainer,
   path: string,
   signal: AbortSignal,
+  method?: 'GET' | 'POST',
 ) => Promise<NodeResponse>;
 
 /** A node's report, or the reason why there is none. */
@@ -134,7 +138,7 @@ export async function checkResponse(response: NodeResponse): Promise<void> {
   throw new Error(message || `the node responded with status ${response.status}`);
 }
 
-async function bodyOf({ chunks }: NodeResponse): Promise<string> {
+export async function bodyOf({ chunks }: NodeResponse): Promise<string> {
   const parts: Uint8Array[] = [];
   let sizeBytes = 0;
   for await (const chunk of chunks) {

@@ -11,8 +11,9 @@ export async function* failIfStalled(
   clock: Clock,
   chunks: AsyncIterator<Uint8Array>,
   signal: AbortSignal,
+  what = "the volume's file system did not respond",
 ): AsyncGenerator<Uint8Array> {
-  const why = `the volume's file system did not respond for ${STALL_MS / 1000} s`;
+  const why = `${what} for ${STALL_MS / 1000} s`;
   try {
     for (;;) {
       signal.throwIfAborted();

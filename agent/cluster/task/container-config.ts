@@ -52,7 +52,11 @@ import { securityOf } from './security.ts';
 const DEFAULT_STOP_GRACE_NS = 10_000_000_000; // Docker's --stop-grace-period
 
 /** A local volume that has been created for a task. */
-export type VolumeMount = Readonly<{ name: string; mountpoint: string }>;
+export type VolumeMount = Readonly<{
+  name: string;
+  mountpoint: string;
+  wasMoved?: boolean | undefined;
+}>;
 
 /** Converts a task to the form that the data plane uses. */
 export function localTask(task: Task, host: HostFacts, containerId: string): LocalTask {
@@ -280,7 +284,7 @@ function mountsOf(spec: ContainerSpec, inputs: ConfigInputs, context: Fields): C
         const isCluster = isClusterMount(mount);
         const cluster = isCluster ? inputs.clusterVolumes?.[clusterVolume++] : undefined;
         if (cluster?.block) return [];
-        const volumeInfo = isCluster ? cluster : inputs.volumes[volume++];
+        const volumeInfo: VolumeMount | undefined = isCluster ? cluster : inputs.volumes[volume++];
         if (volumeInfo === undefined)
           throw new ShoalError('internal', `no volume was created for mount target ${target}`);
         const subpath = mount.volume?.subpath ?? '';
@@ -292,7 +296,11 @@ function mountsOf(spec: ContainerSpec, inputs: ConfigInputs, context: Fields): C
           readOnly: mount.readOnly,
           driver: mount.volume?.driver || (mount.type === 'cluster' ? 'cluster' : 'local'),
           ...(subpath !== '' && { subpath }),
-          noCopy: mount.volume?.noCopy === true || subpath !== '' || (isCluster && mount.readOnly),
+          noCopy:
+            mount.volume?.noCopy === true ||
+            volumeInfo.wasMoved === true ||
+            subpath !== '' ||
+            (isCluster && mount.readOnly),
           ...(cluster && {
             clusterVolume: { id: cluster.id, name: cluster.name, path: cluster.mountpoint },
           }),

@@ -1,7 +1,13 @@
 import { doubledMs } from '../../../shared/backoff.ts';
 import { type Clock, sleep } from '../../../shared/clock.ts';
 import { isShoalError, messageOf, ShoalError } from '../../../shared/errors.ts';
-import type { Config, PortConfig, Secret, Task } from '../../../shared/gen/shoal/v1/objects.ts';
+import type {
+  Config,
+  LocalVolumeUse,
+  PortConfig,
+  Secret,
+  Task,
+} from '../../../shared/gen/shoal/v1/objects.ts';
 import type { Log } from '../../../shared/log.ts';
 import { clusterMounts } from '../../../shared/model/volume/cluster-mounts.ts';
 import type { HealthStore } from '../../containers/common/health-store.ts';
@@ -49,6 +55,10 @@ export type TaskContainerDeps = Readonly<{
   hostNetworks: AttachDeps['hostNetworks'];
   volumes: VolumeSource;
   volumeClaims: VolumeClaims;
+  /** Provides the volumes whose location the managers track. If omitted, they are treated like other volumes. */
+  volumeCopies?: Readonly<{
+    use(use: LocalVolumeUse, request: VolumeRequest): Promise<VolumeMount>;
+  }>;
   /** If omitted, tasks cannot mount cluster volumes. */
   clusterVolumes?: Readonly<{
     mountpoint(
@@ -146,7 +156,9 @@ export class TaskContainer {
         Promise.all(
           requests.map(async (request) => {
             deps.volumeClaims.add(id, [request.name]);
-            const volume = await deps.volumes.ensure(request.name, request);
+            const use = this.#task().localVolumes?.uses.find(({ name }) => name === request.name);
+            const volume = await ((use && deps.volumeCopies?.use(use, request)) ??
+              deps.volumes.ensure(request.name, request));
             deps.volumeClaims.add(id, [volume.name]);
             return volume;
           }),

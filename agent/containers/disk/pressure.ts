@@ -31,6 +31,8 @@ const DEFAULT_MAX_INODES = 50_000;
  * flapping.
  */
 const RECOVERY_FACTOR = 1.25;
+/** Applies even if the check of free space is disabled. */
+const MIN_KEPT_BYTES = 16 * 1024 ** 2;
 
 const FREE_SPACE_REMEDY =
   'free space with "docker rm", "docker rmi" or "docker system prune", or enlarge the disk';
@@ -81,6 +83,14 @@ export function usageText(disk: DiskUsage): string {
   if (!disk.isWritable) return `the disk of ${disk.path} is read-only`;
   const inodes = disk.totalInodes === 0 ? '' : ` and ${disk.freeInodes} inodes`;
   return `the disk of ${disk.path} has ${formatBinarySize(disk.freeBytes, ' ')}${inodes} free`;
+}
+
+/** Returns the free space and inodes that optional writes must leave, so that they neither cause nor prolong pressure. */
+export function keptFree(disk: DiskUsage, settings: PressureSettings) {
+  return {
+    keptBytes: Math.ceil(Math.max(minFreeBytes(disk, settings) * RECOVERY_FACTOR, MIN_KEPT_BYTES)),
+    keptInodes: Math.ceil(minFreeInodes(disk, settings) * RECOVERY_FACTOR),
+  };
 }
 
 function minFreeBytes({ totalBytes }: DiskUsage, { minFree }: PressureSettings): number {

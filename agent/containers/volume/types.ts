@@ -1,20 +1,32 @@
 import type { VolumeOptions } from '../../../shared/model/volume/volume-options.ts';
 
-/** A volume on this host. */
-export type Volume = Readonly<{
-  name: string;
-  driver: string;
-  labels: Readonly<Record<string, string>>;
-  /** The driver options as given. If they name a device, it is mounted while a container uses the volume. */
-  options: VolumeOptions;
-  /** Host path of the volume's files. */
-  mountpoint: string;
-  createdAtMs: number;
-  /** Whether the volume was created without a name for one container, and is removed with that container. */
-  anonymous: boolean;
-  /** Set by `list` if the volume's metadata cannot be read. Only `name` is valid in that case. */
-  damage?: string;
+/** Identifies one physical copy of a volume whose location the managers track. Other volumes have no marks. */
+export type CopyMarks = Readonly<{
+  copyId?: string | undefined;
+  /** Set on a retired copy. It is the name of the node that received the data. */
+  movedTo?: string | undefined;
+  /** The name that the volume had before another copy took its place. */
+  setAsideFrom?: string | undefined;
+  /** Whether the files came from another node. Such a volume never gets an image's files, even if it is empty. */
+  wasMoved?: boolean | undefined;
 }>;
+
+/** A volume on this host. */
+export type Volume = CopyMarks &
+  Readonly<{
+    name: string;
+    driver: string;
+    labels: Readonly<Record<string, string>>;
+    /** The driver options as given. If they name a device, it is mounted while a container uses the volume. */
+    options: VolumeOptions;
+    /** Host path of the volume's files. */
+    mountpoint: string;
+    createdAtMs: number;
+    /** Whether the volume was created without a name for one container, and is removed with that container. */
+    anonymous: boolean;
+    /** Set by `list` if the volume's metadata cannot be read. Only `name` is valid in that case. */
+    damage?: string;
+  }>;
 
 export type VolumeChange = Readonly<{ action: 'create' | 'destroy'; volume: Volume }>;
 

@@ -17,6 +17,14 @@
  *                                  BYTES counts as empty.
  *   restore ROOT STEP              `stage` extracts the tar stream on stdin into a directory in the empty volume ROOT.
  *                                  `commit` moves these files into place, and `discard` removes them.
+ * Commands that copy a volume to another node (sync.h):
+ *   usage ROOT                     Prints the disk usage of a tree in bytes.
+ *   sync-index STAGE               Creates STAGE/index from the files in STAGE/volume/_data, unless it exists.
+ *   sync-send ROOT final|live MS   Reads an index from stdin and prints the operations that make the copy equal to ROOT.
+ *                                  The timestamps of files that changed in the last MS milliseconds are not relied on.
+ *   sync-receive STAGE BYTES INODES  Applies the operations on stdin, keeps BYTES and INODES free, and syncs to disk.
+ *                                  It prints lines with the number of bytes received so far.
+ *   sync-discard PARENT NAME       Removes the staging directory NAME.
  * Commands for builds:
  *   in COUNT MOUNT... WORK         Runs another command, or `run PROGRAM ARGUMENT...`, with private mounts (mounts.c).
  *                                  `run-piped` gives the program pipes for its output (pipes.c).
@@ -220,6 +228,16 @@ int main(int argc, char **argv) {
     read_texts(argv[2], argv[3], argc - 4, argv + 4);
   } else if (strcmp(what, "restore") == 0 && argc == 4) {
     restore_step(argv[2], argv[3]);
+  } else if (strcmp(what, "usage") == 0 && argc == 3) {
+    print_usage(argv[2]);
+  } else if (strcmp(what, "sync-index") == 0 && argc == 3) {
+    sync_index(argv[2]);
+  } else if (strcmp(what, "sync-send") == 0 && argc == 5) {
+    sync_send(argv[2], strcmp(argv[3], "final") == 0, argv[4]);
+  } else if (strcmp(what, "sync-receive") == 0 && argc == 5) {
+    sync_receive(argv[2], argv[3], argv[4]);
+  } else if (strcmp(what, "sync-discard") == 0 && argc == 4) {
+    sync_discard(argv[2], argv[3]);
   } else if (strcmp(what, "copy") == 0 && argc == 7) {
     copy_files(argv[2], argv[3], argv[4], argv[5], argv[6]);
     if (*argv[3] != 0) put("\n", 1);

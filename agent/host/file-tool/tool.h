@@ -20,7 +20,7 @@
 #endif
 
 /* Exit codes. `io/file-tool.ts` converts them to the errors that clients see. */
-enum { FAILED = 1, NOT_FOUND = 3, REFUSED = 4, ROOT_READ_ONLY = 5, MOUNT_READ_ONLY = 6, NOT_EMPTY = 7 };
+enum { FAILED = 1, NOT_FOUND = 3, REFUSED = 4, ROOT_READ_ONLY = 5, MOUNT_READ_ONLY = 6, NOT_EMPTY = 7, NO_SPACE = 8 };
 enum { BLOCK = 512, PATH_LIMIT = 1 << 16, DIGEST_BYTES = 32 };
 
 /* A ustar header. GNU tar uses some of the same bytes for other fields. */
@@ -93,6 +93,13 @@ void remove_tree(int parent, const char *name);
 void bind_subpath(const char *root, char *subpath, const char *point);
 void read_texts(const char *root, const char *most, int count, char **paths);
 void restore_step(const char *volume, const char *step);
+
+/* sync-*.c */
+void sync_index(const char *stage);
+void sync_send(const char *volume, bool is_final, const char *settle_ms);
+void sync_receive(const char *stage, const char *min_free_bytes, const char *min_free_inodes);
+void sync_discard(const char *parent, const char *name);
+void print_usage(const char *volume);
 
 /* pipes.c */
 void continue_with_pipes(void);

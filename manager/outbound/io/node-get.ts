@@ -8,12 +8,13 @@ const TIMEOUTS = { responseMs: 300_000, idleMs: 300_000 };
 
 /** Returns a client for the server that nodes run for managers. Each request has its own connection. */
 export function nodeClient(identity: IdentitySource): NodeGet {
-  return async (node, path, signal) => {
+  return async (node, path, signal, method = 'GET') => {
     signal.throwIfAborted();
     const socket = await connectToNode(identity, node, signal);
     try {
       const request = {
         createConnection: () => socket,
+        method,
         path,
         headers: { host: 'shoal' },
         signal,

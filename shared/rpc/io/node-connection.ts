@@ -20,6 +20,7 @@ export async function connectToNode(
   source: IdentitySource | undefined,
   location: TaskContainer,
   signal: AbortSignal,
+  protocol = TASKS_PROTOCOL,
 ): Promise<TLSSocket> {
   const identity = source?.current();
   if (identity === undefined) throw unreachable(location, 'this host is not part of a cluster');
@@ -31,7 +32,7 @@ export async function connectToNode(
   const socket = connect({
     ...contextOptions(identity),
     ...parseTarget(location.address),
-    ALPNProtocols: [TASKS_PROTOCOL, 'http/1.1'],
+    ALPNProtocols: [protocol, 'http/1.1'],
     checkServerIdentity: (_name, { subject }) => {
       const holder = holderOf(subject);
       const isRight =
@@ -54,8 +55,13 @@ export async function connectToNode(
   } finally {
     clearTimeout(late);
   }
-  if (socket.alpnProtocol !== TASKS_PROTOCOL) {
+  if (socket.alpnProtocol !== protocol) {
     socket.destroy();
+    if (protocol !== TASKS_PROTOCOL)
+      throw new ShoalError(
+        'unimplemented',
+        `node ${location.nodeName} runs an older version of Shoal: upgrade it`,
+      );
     const why = `node ${location.nodeName} runs Shoal 0.1.0, and access to its containers from other nodes requires 0.2.0: upgrade it, or connect to its daemon directly`;
     throw new ShoalError('unimplemented', why);
   }

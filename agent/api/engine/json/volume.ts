@@ -1,4 +1,5 @@
 import { ANONYMOUS_VOLUME_LABEL } from '../../../../shared/labels/names.ts';
+import { isOutdated } from '../../../containers/volume/copy-choice.ts';
 import { withoutCredentials } from '../../../containers/volume/mount-line.ts';
 import type { Volume } from '../../../containers/volume/types.ts';
 import { rfc3339 } from './meta.ts';
@@ -23,5 +24,14 @@ export function volumeJson(volume: Volume) {
         ? Object.fromEntries(names.map((name) => [name, withoutCredentials(options[name] ?? '')]))
         : null,
     Scope: 'local',
+    ...(isOutdated(volume) && { Status: outdatedStatus(volume) }),
+  };
+}
+
+function outdatedStatus({ movedTo, setAsideFrom }: Volume) {
+  return {
+    Outdated: true,
+    ...(movedTo !== undefined && { MovedTo: movedTo }),
+    ...(setAsideFrom !== undefined && { OriginalName: setAsideFrom }),
   };
 }

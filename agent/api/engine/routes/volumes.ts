@@ -265,7 +265,16 @@ async function remove(deps: Deps, call: Call): Promise<Reply> {
     return empty(204);
   }
   checkHostUse(call.caller);
-  const users = (isMoved ? futureUsers : volumeUsers)(await deps.runtime.list(), deps, name);
+  // The removal itself reports a volume that is missing or cannot be read.
+  const isRetired = await deps.volumes.get(name).then(
+    ({ movedTo }) => movedTo !== undefined,
+    () => false,
+  );
+  const users = (isMoved || isRetired ? futureUsers : volumeUsers)(
+    await deps.runtime.list(),
+    deps,
+    name,
+  );
   await deps.volumes.remove(name, { force, users });
   return empty(204);
 }

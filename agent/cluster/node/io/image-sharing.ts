@@ -43,6 +43,8 @@ export type ImageSharingDeps = Readonly<{
   signatures: (digest: string) => Promise<readonly PeerSignature[]>;
   /** Handles connections from managers to this host's tasks, which use the same port. */
   managerConnections: NonNullable<PeerServerDeps['managers']>;
+  /** Handles the connections with which other nodes read a volume. */
+  nodeConnections: NonNullable<PeerServerDeps['nodes']>;
   log: Log;
 }>;
 
@@ -93,6 +95,7 @@ export class ImageSharing {
       desk: new PeerRequestHandler({ images, finder, clock }),
       isManager: (nodeId) => managers.all().some((each) => each.nodeId === nodeId),
       managers: deps.managerConnections,
+      nodes: deps.nodeConnections,
       clock,
       log,
     });

@@ -55,6 +55,7 @@ type MemberParts = HostParts &
     signatures: (digest: string) => Promise<readonly PeerSignature[]>;
     /** Handles connections from managers to this host's tasks. */
     managerConnections: ImageSharingDeps['managerConnections'];
+    nodeConnections: ImageSharingDeps['nodeConnections'];
     /** Ends the membership after the cluster has removed this node. */
     onRemoved: () => Promise<void>;
   }>;
@@ -131,6 +132,7 @@ export async function startMember(
     managerSocket: socketPath,
     images: parts.images.shared,
     signatures: parts.signatures,
+    nodeConnections: parts.nodeConnections,
     managerConnections: {
       protocols: [...parts.managerConnections.protocols, CSI_RELAY_PROTOCOL],
       accept: (socket) =>

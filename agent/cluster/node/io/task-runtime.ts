@@ -16,6 +16,7 @@ import type { EventBus } from '../../../containers/events/events.ts';
 import type { ManagedPlugins } from '../../../containers/plugins/io/managed-plugins.ts';
 import type { ContainerdRuntime } from '../../../containers/runtime/runtime.ts';
 import type { LocalVolumes } from '../../../containers/volume/io/local-volumes.ts';
+import type { VolumeCopies } from '../../../containers/volume/io/volume-copies.ts';
 import type { ContainerdImages } from '../../../image/images.ts';
 import type { ImagePeers } from '../../../image/peers/types.ts';
 import type { ImageGate } from '../../../image/trust/types.ts';
@@ -65,6 +66,7 @@ export type HostParts = Readonly<{
   plugins: ManagedPlugins;
   volumes: LocalVolumes;
   volumeClaims: VolumeClaims;
+  volumeCopies: VolumeCopies;
   events: EventBus;
   disk: DiskMonitor;
   health: HealthStore;
@@ -129,6 +131,7 @@ export function createTaskRuntime(
     hostNetworks: parts.networks,
     volumes: parts.volumes,
     volumeClaims: parts.volumeClaims,
+    volumeCopies: parts.volumeCopies,
     health: parts.health,
     portReader: (pid) => portReader(pid, systemClock),
     hasUnread,

@@ -1,9 +1,9 @@
-import { readdir, rmdir } from 'node:fs/promises';
-import { join } from 'node:path';
+import { readdir, rename, rmdir } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
 import type { Clock } from '../../../../shared/clock.ts';
 import { ShoalError } from '../../../../shared/errors.ts';
 import { newHexId } from '../../../../shared/ids.ts';
-import { createDirectory, removeDurably } from '../../../../shared/io/disk-sync.ts';
+import { createDirectory, removeDurably, syncDirectory } from '../../../../shared/io/disk-sync.ts';
 import { replaceFile } from '../../../../shared/io/replace-file.ts';
 import { ifDamaged, readStateFile } from '../../../../shared/io/state-file.ts';
 import {
@@ -20,7 +20,7 @@ import type { Random } from '../../../../shared/random.ts';
 import { allocatedBytes, apparentBytes } from '../../../host/disk/io/directory-size.ts';
 import { type MountRequest, mountRequest } from '../mount-line.ts';
 import { checkVolumeName, LOCAL_DRIVER } from '../names.ts';
-import type { Volume, VolumeChange, VolumeMounts, Volumes } from '../types.ts';
+import type { CopyMarks, Volume, VolumeChange, VolumeMounts, Volumes } from '../types.ts';
 import type { Mounter } from './mounter.ts';
 import type { PluginVolume, VolumePlugins } from './volume-plugins.ts';
 
@@ -34,7 +34,13 @@ const STORED = objectWith({
   options: optional(recordOf(isString)),
   createdAtMs: isNumber,
   anonymous: isBoolean,
+  copyId: optional(isString),
+  movedTo: optional(isString),
+  setAsideFrom: optional(isString),
+  wasMoved: optional(isBoolean),
 });
+
+export const METADATA_FILE = 'volume.json';
 
 export type LocalVolumesDeps = Readonly<{
   mounter: Mounter;
@@ -80,7 +86,7 @@ export class LocalVolumes implements Volumes, VolumeMounts {
   }
 
   async list(): Promise<readonly Volume[]> {
-    const own = await this.#listRecorded();
+    const own = await this.listRecorded();
     const names = new Set(own.map(({ name }) => name));
     const theirs = await this.#plugins?.list();
     this.#warnings = [...own.flatMap(({ damage }) => damage ?? []), ...(theirs?.warnings ?? [])];
@@ -94,19 +100,57 @@ export class LocalVolumes implements Volumes, VolumeMounts {
 
   /** Returns the drivers of this host's volumes, without calling any plugin. */
   async driversInUse(): Promise<string[]> {
-    return (await this.#listRecorded()).map(({ driver }) => driver);
+    return (await this.listRecorded()).map(({ driver }) => driver);
   }
 
   get warnings(): readonly string[] {
     return this.#warnings;
   }
 
-  async #listRecorded(): Promise<readonly Volume[]> {
+  /** Returns the volumes that have a directory on this host, without calling any plugin. */
+  async listRecorded(): Promise<readonly Volume[]> {
     const names = await readdir(this.#directory).catch(ifNotFound<string[]>([]));
     const volumes = await Promise.all(
       names.map((name) => this.#read(name).catch(this.#asDamaged(name))),
     );
     return volumes.filter((volume) => volume !== undefined);
+  }
+
+  /** Returns the volume if it has a directory on this host, without calling any plugin. */
+  async recorded(name: string): Promise<Volume | undefined> {
+    checkVolumeName(name);
+    return this.#read(name);
+  }
+
+  /** Changes the given marks durably. The value `undefined` removes a mark. */
+  async mark(volume: Volume, marks: CopyMarks): Promise<Volume> {
+    const marked = { ...volume, ...marks };
+    await writeMetadata(join(this.#directory, volume.name), marked);
+    return marked;
+  }
+
+  /** Renames a volume. Its metadata is valid under both names, so a crash between the steps does no harm. */
+  async setAside(volume: Volume, name: string): Promise<void> {
+    const home = join(this.#directory, volume.name);
+    await writeMetadata(home, { ...volume, name, setAsideFrom: volume.name });
+    this.#onChange?.({ action: 'destroy', volume });
+    await this.moveIn(home, name);
+  }
+
+  /** Undoes `setAside`. The original name must be free. */
+  async bringBack(volume: Volume): Promise<void> {
+    const name = volume.setAsideFrom ?? volume.name;
+    this.#onChange?.({ action: 'destroy', volume });
+    await this.mark(await this.moveIn(join(this.#directory, volume.name), name), {});
+  }
+
+  /** Makes `home`, a directory with data and metadata, the volume `name`. Fails if that volume exists. */
+  async moveIn(home: string, name: string): Promise<Volume> {
+    await rename(home, join(this.#directory, name));
+    await Promise.all([this.#directory, dirname(home)].map(syncDirectory));
+    const volume = await this.get(name);
+    this.#onChange?.({ action: 'create', volume });
+    return volume;
   }
 
   /** Looks up a volume, including a plugin volume that has not been used on this host yet. */
@@ -185,7 +229,7 @@ export class LocalVolumes implements Volumes, VolumeMounts {
       await rmdir(volume.mountpoint).catch(ifNotFound(undefined));
     }
     // Delete volume.json first, so that an interrupted removal leaves a directory that is no longer a volume.
-    await removeDurably(join(this.#directory, name, 'volume.json'));
+    await removeDurably(join(this.#directory, name, METADATA_FILE));
     await removeDurably(join(this.#directory, name));
     this.#onChange?.({ action: 'destroy', volume });
   }
@@ -252,7 +296,7 @@ export class LocalVolumes implements Volumes, VolumeMounts {
   #mountedNames(): Promise<Set<string>> {
     this.#mounted ??= (async () => {
       const mounted = new Set(await this.#plugins?.mounted());
-      for (const volume of await this.#listRecorded()) {
+      for (const volume of await this.listRecorded()) {
         if (isPlainDirectory(volume)) continue;
         if (await this.#mounter.isMounted(volume.mountpoint)) mounted.add(volume.name);
       }
@@ -279,7 +323,7 @@ export class LocalVolumes implements Volumes, VolumeMounts {
     }
     const home = join(this.#directory, stored.name);
     await createDirectory(join(home, '_data'), 0o755);
-    await replaceFile(join(home, 'volume.json'), JSON.stringify(stored));
+    await writeMetadata(home, stored);
     const volume = this.#volume(stored);
     this.#onChange?.({ action: 'create', volume });
     return volume;
@@ -287,12 +331,16 @@ export class LocalVolumes implements Volumes, VolumeMounts {
 
   async #read(name: string): Promise<Volume | undefined> {
     const remedy = `to keep the volume's files, delete this file and create the volume again; to discard them, run "docker volume rm ${name}"`;
-    const shape = (json: unknown) => STORED(json) && (json as Stored).name === name;
+    const shape = (json: unknown) =>
+      STORED(json) && [(json as Stored).name, (json as Stored).setAsideFrom].includes(name);
     const stored = await readStateFile<Stored>(
-      join(this.#directory, name, 'volume.json'),
+      join(this.#directory, name, METADATA_FILE),
       shape,
       remedy,
     );
+    // A rename was interrupted, and the volume has its original name.
+    if (stored?.setAsideFrom === name)
+      return this.#volume({ ...stored, name, setAsideFrom: undefined });
     return stored && this.#volume(stored);
   }
 
@@ -311,6 +359,14 @@ export class LocalVolumes implements Volumes, VolumeMounts {
   }
 }
 
+/** Writes the metadata of the volume in the directory `home`, atomically and durably. */
+export function writeMetadata(home: string, stored: Stored): Promise<void> {
+  return replaceFile(
+    join(home, METADATA_FILE),
+    JSON.stringify({ ...stored, mountpoint: undefined }),
+  );
+}
+
 /** Reports whether a volume is a plain directory, which needs no mount. */
 export function isPlainDirectory({ driver, options }: Pick<Volume, 'driver' | 'options'>): boolean {
   return driver === LOCAL_DRIVER && mountRequest(options) === undefined;
@@ -322,7 +378,7 @@ function externalRecord({ name, driver, createdAtMs }: PluginVolume): Stored {
 }
 
 /** Returns a `catch` handler that yields `fallback` for a missing file or directory and rethrows other errors. */
-function ifNotFound<T>(fallback: T): (error: NodeJS.ErrnoException) => T {
+export function ifNotFound<T>(fallback: T): (error: NodeJS.ErrnoException) => T {
   return (error) => {
     if (error.code === 'ENOENT' || error.code === 'ENOTDIR') return fallback;
     throw error;

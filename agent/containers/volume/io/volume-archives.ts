@@ -7,7 +7,7 @@ import type { FileTool } from '../../../host/file-tool/io/file-tool.ts';
 import { splitOnNul } from '../../../host/file-tool/split-on-nul.ts';
 import { requireCompleteArchive } from '../complete-archive.ts';
 import { checkVolumeName } from '../names.ts';
-import type { Volume } from '../types.ts';
+import type { CopyMarks, Volume } from '../types.ts';
 import { isPlainDirectory, type LocalVolumes } from './local-volumes.ts';
 
 export type VolumeArchivesDeps = Readonly<{
@@ -32,6 +32,12 @@ export type VolumeState = Readonly<{
 
 /** The single top-level directory of an archive. Its entry preserves the owner and mode of the volume's root. */
 const TOP = 'data';
+const NO_MARKS: Required<CopyMarks> = {
+  copyId: undefined,
+  movedTo: undefined,
+  setAsideFrom: undefined,
+  wasMoved: undefined,
+};
 const UNFINISHED = '.restore-';
 const DISCARD_TIMEOUT_MS = 60_000;
 
@@ -105,6 +111,8 @@ export class VolumeArchives {
         throw restoreError(name, messageOf(error));
       }
       await syncDirectory(join(directory, name));
+      // The restored files are not the copy that the marks describe.
+      if (before !== undefined) await volumes.mark(before, NO_MARKS);
     } finally {
       await rm(dir, { recursive: true, force: true });
       this.#restoring.delete(name);

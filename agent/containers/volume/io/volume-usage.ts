@@ -9,6 +9,7 @@ import type {
 import { allocatedBytes } from '../../../host/disk/io/directory-size.ts';
 import type { Runtime } from '../../runtime/types.ts';
 import { mountedClusterVolumes, type VolumeSpace } from '../cluster-mounts.ts';
+import { isOutdated } from '../copy-choice.ts';
 import { Measurements } from '../measurements.ts';
 import type { Volumes } from '../types.ts';
 import { isPlainDirectory } from './local-volumes.ts';
@@ -73,12 +74,13 @@ export class VolumeUsage {
       .filter((one) => !one.damage && isPlainDirectory(one))
       .map((one) => one.mountpoint);
     const sizes = detail === 'sizes' ? await this.#directories.of(paths) : undefined;
-    return volumes.map(({ name, driver, labels, mountpoint, damage = '' }) => ({
+    return volumes.map(({ name, driver, labels, mountpoint, damage = '', ...marks }) => ({
       name,
       driver,
       labels,
       usedBytes: sizes?.get(mountpoint),
       problem: damage,
+      ...(isOutdated(marks) && { isOutdated: true }),
     }));
   }
 }

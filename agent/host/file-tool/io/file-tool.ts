@@ -12,6 +12,7 @@ const CODES: Readonly<Record<number, ErrorCode>> = {
   5: 'permission-denied', // ROOT_READ_ONLY: the container's root file system is read-only.
   6: 'permission-denied', // MOUNT_READ_ONLY: the destination is on a read-only mount.
   7: 'failed-precondition', // NOT_EMPTY: the volume to restore has files.
+  8: 'resource-exhausted', // NO_SPACE
 };
 const MAX_STDERR_CHARS = 4_000;
 
@@ -43,14 +44,18 @@ export class FileTool {
     return existsSync(this.#path);
   }
 
-  /** Starts the file-tool binary. `input` is its entire stdin. */
-  start(args: readonly string[], signal: AbortSignal, input?: string): ToolRun {
+  /** Starts the file-tool binary. `input` is its entire stdin. If that stream fails, the run fails with its error. */
+  start(args: readonly string[], signal: AbortSignal, input?: string | Readable): ToolRun {
     signal.throwIfAborted();
     const stdin = input === undefined ? 'ignore' : 'pipe';
     const child = spawn(this.#path, args, { stdio: [stdin, 'pipe', 'pipe'], env: {} });
-    const ended = waitForExit(child, signal);
+    const broken = new AbortController();
+    const isStream = typeof input === 'object';
+    const ended = waitForExit(child, isStream ? AbortSignal.any([signal, broken.signal]) : signal);
     // The file-tool process can exit before it has read all input. Report its error, not the broken pipe.
-    child.stdin?.on('error', () => undefined).end(input);
+    child.stdin?.on('error', () => undefined);
+    if (!isStream) child.stdin?.end(input);
+    else if (child.stdin) input.on('error', (error) => broken.abort(error)).pipe(child.stdin);
     return { output: outputOf(child, ended), ended };
   }
 

@@ -52,6 +52,8 @@ export type PeerServerDeps = Readonly<{
    * protocols `protocols` instead of requesting images.
    */
   managers?: Readonly<{ protocols: readonly string[]; accept: (socket: TLSSocket) => void }>;
+  /** Handler for one ALPN protocol that every node of the cluster can connect with. It must authorize the node itself. */
+  nodes?: Readonly<{ protocol: string; accept: (socket: TLSSocket, nodeId: string) => void }>;
   clock: Clock;
   log: Log;
 }>;
@@ -65,10 +67,10 @@ export class PeerServer {
   readonly #server: Server;
   readonly #unfollow: () => void;
   /**
-   * Connections that were handed to the `managers` handler. They are tracked here because the HTTP server does not
+   * Connections that were handed to the `managers` or `nodes` handler. They are tracked here because the HTTP server does not
    * close them, but its shutdown waits for them.
    */
-  readonly #managerConnections = new Set<TLSSocket>();
+  readonly #otherConnections = new Set<TLSSocket>();
   #port = 0;
 
   constructor(deps: PeerServerDeps) {
@@ -79,7 +81,11 @@ export class PeerServer {
         ...contextOptions(identity.current()),
         requestCert: true,
         rejectUnauthorized: true,
-        ALPNProtocols: [...(deps.managers?.protocols ?? []), 'http/1.1'],
+        ALPNProtocols: [
+          ...(deps.managers?.protocols ?? []),
+          ...(deps.nodes ? [deps.nodes.protocol] : []),
+          'http/1.1',
+        ],
         connectionsCheckingInterval: CONNECTION_CHECK_MS,
       },
       (request, response) => {
@@ -122,7 +128,7 @@ export class PeerServer {
     if (!this.#server.listening) return;
     const closed = new Promise<void>((resolve) => this.#server.close(() => resolve()));
     this.#server.closeAllConnections();
-    for (const socket of this.#managerConnections) socket.destroy();
+    for (const socket of this.#otherConnections) socket.destroy();
     await closed;
   }
 
@@ -132,19 +138,22 @@ export class PeerServer {
     const forImages = server.listeners('secureConnection');
     server.removeAllListeners('secureConnection');
     server.on('secureConnection', (socket) => {
-      const { managers } = this.#deps;
-      if (managers === undefined || !managers.protocols.includes(socket.alpnProtocol || '')) {
+      const { managers, nodes } = this.#deps;
+      const protocol = socket.alpnProtocol || '';
+      const isForNodes = protocol === nodes?.protocol;
+      if (!isForNodes && !managers?.protocols.includes(protocol)) {
         for (const listener of forImages) listener.call(server, socket);
         return;
       }
       const caller = this.#ofCluster(socket);
-      if (caller === undefined || !this.#isManager(caller)) {
+      if (caller === undefined || !(isForNodes || this.#isManager(caller))) {
         socket.destroy();
         return;
       }
-      this.#managerConnections.add(socket);
-      socket.once('close', () => this.#managerConnections.delete(socket));
-      managers.accept(socket);
+      this.#otherConnections.add(socket);
+      socket.once('close', () => this.#otherConnections.delete(socket));
+      if (isForNodes) nodes.accept(socket, caller.nodeId);
+      else managers?.accept(socket);
     });
   }
 

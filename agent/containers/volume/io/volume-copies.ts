@@ -1,0 +1,268 @@
+import { existsSync } from 'node:fs';
+import { opendir } from 'node:fs/promises';
+import { join } from 'node:path';
+import { type Clock, sleepOrAbort } from '../../../../shared/clock.ts';
+import { messageOf, ShoalError } from '../../../../shared/errors.ts';
+import type { LocalVolumeUse } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { createDirectory, removeDurably } from '../../../../shared/io/disk-sync.ts';
+import { TASK_ID_LABEL } from '../../../../shared/labels/names.ts';
+import { Limiter } from '../../../../shared/limiter.ts';
+import type { Log } from '../../../../shared/log.ts';
+import type { VolumeFacts } from '../../../../shared/volumes/copy-protocol.ts';
+import type { FileTool } from '../../../host/file-tool/io/file-tool.ts';
+import type { Container } from '../../runtime/types.ts';
+import { chooseCopy, type FoundCopies, isOutdated, setAsideName } from '../copy-choice.ts';
+import type { Volume, Volumes } from '../types.ts';
+import { isPlainDirectory, type LocalVolumes, writeMetadata } from './local-volumes.ts';
+import { type CopyKey, StagedCopies } from './staged-copies.ts';
+
+/** The free space of the volumes' disk, and the amounts that a copy must leave free. */
+export type CopySpace = Readonly<{ freeBytes: number; keptBytes: number; keptInodes: number }>;
+
+export type VolumeCopiesDeps = Readonly<{
+  /** The directory that contains this host's local volumes. */
+  directory: string;
+  volumes: LocalVolumes;
+  tool: FileTool;
+  containers(): Promise<readonly Container[]>;
+  space(): CopySpace;
+  clock: Clock;
+  log: Log;
+}>;
+
+/** Fills the staging directory at `path`. After a final pass, it returns the labels of the volume. */
+export type Transfer = (path: string, signal: AbortSignal) => Promise<Volume['labels'] | undefined>;
+
+const ABANDONED_AFTER_MS = 24 * 3_600_000;
+const SWEEP_INTERVAL_MS = 3_600_000;
+
+/** Tracks which copy of a volume's data this host has, and switches between copies without losing any. */
+export class VolumeCopies {
+  readonly #deps: VolumeCopiesDeps;
+  readonly #staged: StagedCopies;
+  /** Serializes renames and changes of marks. It is never held while files are copied or removed. */
+  readonly #marks = new Limiter(1);
+  /** The newest pass or removal of each staging directory. */
+  readonly #writers = new Map<
+    string,
+    Readonly<{ stop: AbortController; ended: Promise<unknown> }>
+  >();
+
+  constructor(deps: VolumeCopiesDeps) {
+    this.#deps = deps;
+    this.#staged = new StagedCopies(deps.directory, deps.tool);
+  }
+
+  /** Makes the copy that a task expects the volume with its name, and returns the volume. */
+  use(
+    use: Pick<LocalVolumeUse, 'name' | 'copyId' | 'start'>,
+    wanted: Parameters<Volumes['ensure']>[1],
+  ): Promise<Volume> {
+    const { volumes } = this.#deps;
+    const { name, copyId } = use;
+    return this.#marks.run(async () => {
+      const found = await this.#find(use);
+      const choice = chooseCopy(use, found);
+      if (choice.kind === 'refuse') throw new ShoalError('failed-precondition', choice.why);
+      if (choice.kind === 'staged') await this.#placeStaged(use);
+      else if (choice.kind !== 'present') await this.#setAside(name);
+      if (choice.kind === 'set-aside') await volumes.bringBack(choice.volume);
+      const volume = await volumes.ensure(name, wanted);
+      const isMarked = volume.copyId === copyId && !isOutdated(volume);
+      if (isMarked || !isPlainDirectory(volume)) return volume;
+      return volumes.mark(volume, { copyId, movedTo: undefined, setAsideFrom: undefined });
+    });
+  }
+
+  /** Puts a finished staged copy in place. Does nothing if there is none. */
+  activate(key: CopyKey): Promise<void> {
+    return this.#marks.run(async () => {
+      if ((await this.#staged.stateOf(key)) === 'finished') await this.#placeStaged(key);
+    });
+  }
+
+  /** Marks the copy with this id, or a volume without an id, as outdated. An empty id matches only the latter. */
+  retire({ name, copyId }: CopyKey, movedTo: string): Promise<void> {
+    const { volumes } = this.#deps;
+    return this.#marks.run(async () => {
+      const present = await volumes.recorded(name);
+      const volume =
+        (await this.#withId({ name, copyId })) ??
+        (present?.copyId === undefined ? present : undefined);
+      if (volume !== undefined && isPlainDirectory(volume))
+        await volumes.mark(volume, { copyId: copyId || undefined, movedTo });
+    });
+  }
+
+  /** Runs one pass into a staged copy. It cancels an earlier pass for the same copy, and waits until that has ended. */
+  stage(key: CopyKey, transfer: Transfer, signal: AbortSignal): Promise<void> {
+    const staged = this.#staged;
+    return this.#asOnlyWriter(key, async (superseded) => {
+      const active = AbortSignal.any([signal, superseded]);
+      await this.#marks.run(async () => {
+        active.throwIfAborted();
+        if ((await this.#withId(key)) !== undefined)
+          throw new ShoalError(
+            'already-exists',
+            `this copy of volume ${key.name} is already in use`,
+          );
+        await createDirectory(this.#deps.directory);
+        await staged.begin(key);
+      });
+      const labels = await transfer(staged.pathOf(key), active).catch(async (error: unknown) => {
+        // A copy that does not fit would otherwise keep the disk at its limit.
+        if (error instanceof ShoalError && error.code === 'resource-exhausted')
+          await staged.remove(key);
+        throw error;
+      });
+      if (labels === undefined) return;
+      active.throwIfAborted();
+      const createdAtMs = this.#deps.clock.now();
+      const volume = { driver: 'local', labels, options: {}, createdAtMs, anonymous: false };
+      await writeMetadata(staged.homeOf(key), { ...volume, ...key, wasMoved: true });
+    });
+  }
+
+  /** Removes a staged copy, finished or not. */
+  discard(key: CopyKey): Promise<void> {
+    return this.#asOnlyWriter(key, async () => {
+      await this.#marks.run(() => this.#staged.unfinish(key));
+      await this.#staged.remove(key);
+    });
+  }
+
+  /** Removes abandoned staged copies periodically, until the signal aborts. */
+  async run(signal: AbortSignal): Promise<void> {
+    const { clock, log } = this.#deps;
+    while (!signal.aborted) {
+      await this.sweep().catch((error: unknown) => {
+        log.warn('cannot remove abandoned copies of volumes', { error: messageOf(error) });
+      });
+      await sleepOrAbort(clock, SWEEP_INTERVAL_MS, signal);
+    }
+  }
+
+  /** Removes the unfinished copies that no pass has touched for a day. A finished one can be the only current data. */
+  async sweep(): Promise<void> {
+    const staged = this.#staged;
+    for (const key of await staged.list()) {
+      if (this.#writers.has(staged.pathOf(key))) continue;
+      await this.#asOnlyWriter(key, async () => {
+        const ageMs = this.#deps.clock.now() - ((await staged.changedAtMs(key)) ?? 0);
+        if (ageMs > ABANDONED_AFTER_MS && (await staged.stateOf(key)) !== 'finished')
+          await staged.remove(key);
+      });
+    }
+  }
+
+  async facts(name: string, signal: AbortSignal): Promise<VolumeFacts> {
+    const { volumes, tool, space } = this.#deps;
+    const volume = await volumes.recorded(name);
+    const isPlain = volume === undefined || isPlainDirectory(volume);
+    const path = isPlain ? volume?.mountpoint : undefined;
+    const isEmpty = path === undefined || (await isEmptyDirectory(path));
+    const usedBytes = isEmpty ? 0 : Number(await tool.read(['usage', path], signal));
+    const { freeBytes, keptBytes } = space();
+    return {
+      isPresent: volume !== undefined,
+      isPlain,
+      copyId: volume?.copyId ?? '',
+      movedTo: volume?.movedTo ?? '',
+      isEmpty: isPlain && isEmpty,
+      usedBytes,
+      freeBytes: Math.max(0, freeBytes - keptBytes),
+      runningContainers: (await this.usersOf(name)).filter(isRunning).map(({ config }) => ({
+        name: config.name,
+        taskId: config.standalone === undefined ? (config.labels[TASK_ID_LABEL] ?? '') : '',
+      })),
+    };
+  }
+
+  space(): CopySpace {
+    return this.#deps.space();
+  }
+
+  /** Returns the containers that mount a volume, whatever their state. */
+  async usersOf(name: string): Promise<Container[]> {
+    return (await this.#deps.containers()).filter(({ config }) =>
+      config.mounts.some(
+        (mount) => mount.type === 'volume' && mount.name === name && !mount.clusterVolume,
+      ),
+    );
+  }
+
+  async #find(key: CopyKey): Promise<FoundCopies> {
+    const staged = await this.#staged.stateOf(key);
+    const present = await this.#deps.volumes.recorded(key.name);
+    const setAside = present?.copyId === key.copyId ? undefined : await this.#withId(key);
+    return { present, setAside, staged };
+  }
+
+  /** Returns the volume that is this copy, in place or set aside. */
+  async #withId({ name, copyId }: CopyKey): Promise<Volume | undefined> {
+    return (await this.#deps.volumes.listRecorded()).find(
+      (volume) => volume.copyId === copyId && (volume.setAsideFrom ?? volume.name) === name,
+    );
+  }
+
+  async #placeStaged(key: CopyKey): Promise<void> {
+    await this.#setAside(key.name);
+    await this.#deps.volumes.moveIn(this.#staged.homeOf(key), key.name);
+    await removeDurably(this.#staged.pathOf(key));
+  }
+
+  /** Frees a volume's name. Stopped containers refer to the name, so they get the volume that has it next. */
+  async #setAside(name: string): Promise<void> {
+    const { volumes, directory, clock, log } = this.#deps;
+    if (!existsSync(join(directory, name))) return;
+    // A directory that has lost its metadata can still contain data, so it becomes a volume again.
+    const volume = await volumes.ensure(name);
+    const refuse = (why: string) =>
+      new ShoalError('failed-precondition', `cannot replace volume ${name} on this node: ${why}`);
+    if (!isPlainDirectory(volume))
+      throw refuse('it is backed by a device or a plugin: remove it first');
+    const running = (await this.usersOf(name)).filter(isRunning).map(({ config }) => config.name);
+    if (running.length > 0)
+      throw refuse(`it is in use by ${running.join(', ')}: stop these containers first`);
+    if (await isEmptyDirectory(volume.mountpoint))
+      return volumes.remove(name, { force: true, users: [] });
+    const nowMs = clock.now();
+    let attempt = 1;
+    while (existsSync(join(directory, setAsideName(name, nowMs, attempt)))) attempt++;
+    const newName = setAsideName(name, nowMs, attempt);
+    await volumes.setAside(volume, newName);
+    log.info('renamed an outdated volume', { volume: name, newName });
+  }
+
+  async #asOnlyWriter(
+    key: CopyKey,
+    work: (superseded: AbortSignal) => Promise<void>,
+  ): Promise<void> {
+    const path = this.#staged.pathOf(key);
+    const earlier = this.#writers.get(path);
+    earlier?.stop.abort(new ShoalError('cancelled', 'a newer request replaced this copy'));
+    const stop = new AbortController();
+    const ended = Promise.allSettled([earlier?.ended]).then(() => work(stop.signal));
+    this.#writers.set(path, { stop, ended });
+    try {
+      await ended;
+    } finally {
+      if (this.#writers.get(path)?.stop === stop) this.#writers.delete(path);
+    }
+  }
+}
+
+export function isRunning({ state }: Container): boolean {
+  return state.status === 'running' || state.status === 'paused';
+}
+
+async function isEmptyDirectory(path: string): Promise<boolean> {
+  const directory = await opendir(path).catch((error: NodeJS.ErrnoException) => {
+    if (error.code !== 'ENOENT') throw error;
+  });
+  try {
+    return !(await directory?.read());
+  } finally {
+    await directory?.close();
+  }
+}

@@ -1,0 +1,50 @@
+// The calls with which the leader moves a local volume between nodes. See agent/containers/volume/README.md.
+import { flag, int64, list, struct, text } from '../codec.ts';
+
+/** The routes that nodes serve to managers. Their arguments are query parameters. */
+export const COPY_PATHS = {
+  facts: '/volume-copy/facts',
+  grant: '/volume-copy/grant',
+  receive: '/volume-copy/receive',
+  activate: '/volume-copy/activate',
+  retire: '/volume-copy/retire',
+  discard: '/volume-copy/discard',
+} as const;
+
+/** The ALPN protocol with which a node reads a volume from another node. It shares a port with image transfers. */
+export const VOLUME_COPY_PROTOCOL = 'shoal-volume-copy';
+
+/** A node's volume with a given name. */
+export type VolumeFacts = Readonly<{
+  isPresent: boolean;
+  /** False if the volume has driver options or belongs to a plugin. */
+  isPlain: boolean;
+  /** Empty if the volume has no copy id. */
+  copyId: string;
+  /** If the volume is a retired copy, the name of the node that received its data. Otherwise it is empty. */
+  movedTo: string;
+  isEmpty: boolean;
+  usedBytes: number;
+  /** The space that the node can give to a new copy. It is also set if the volume is missing. */
+  freeBytes: number;
+  /** `taskId` is empty for a standalone container. */
+  runningContainers: readonly Readonly<{ name: string; taskId: string }>[];
+}>;
+
+export const volumeFactsJson = struct<
+  Omit<VolumeFacts, 'runningContainers'> & { runningContainers: { name: string; taskId: string }[] }
+>({
+  isPresent: ['Present', flag],
+  isPlain: ['Plain', flag],
+  copyId: ['CopyID', text],
+  movedTo: ['MovedTo', text],
+  isEmpty: ['Empty', flag],
+  usedBytes: ['UsedBytes', int64],
+  freeBytes: ['FreeBytes', int64],
+  runningContainers: [
+    'RunningContainers',
+    list(
+      struct<{ name: string; taskId: string }>({ name: ['Name', text], taskId: ['TaskID', text] }),
+    ),
+  ],
+});
