@@ -11,6 +11,7 @@ import type { PortJson } from '../shared/docker/api/service-spec.ts';
 import type { NodeJson, ServiceJson, TaskJson } from '../shared/docker/api/swarm.ts';
 import { withoutDigest } from '../shared/docker/reference.ts';
 import { STACK_LABEL } from '../shared/labels/names.ts';
+import { hostAddressesOf } from '../shared/model/network/port-address.ts';
 
 export type ServiceRow = Readonly<{
   id: string;
@@ -133,9 +134,11 @@ function serviceRow(service: ServiceJson, problem: string): ServiceRow {
   };
 }
 
-function portText({ PublishedPort, TargetPort, Protocol }: PortJson): string {
+function portText({ Name, PublishedPort, TargetPort, Protocol }: PortJson): string {
   const protocol = Protocol === undefined || Protocol === 'tcp' ? '' : `/${Protocol}`;
-  return `${PublishedPort ? `${PublishedPort}:` : ''}${TargetPort}${protocol}`;
+  const ports = `${PublishedPort ? `${PublishedPort}:` : ''}${TargetPort}${protocol}`;
+  const addresses = hostAddressesOf({ name: Name });
+  return addresses.length === 0 ? ports : `${ports} on ${addresses.join(' and ')}`;
 }
 
 function nodeRow(

@@ -106,6 +106,7 @@ type Context = OpenContext<
   | 'containerState'
   | 'datagramProgram'
   | 'fileTool'
+  | 'secretEnvProgram'
   | 'keptSocket'
   | 'pendingOperations'
   | 'pluginContainers'
@@ -274,6 +275,7 @@ function registerRuntime({ flags, paths, log }: Context): void {
       ...(flags.containerd === '' ? { containerdState: paths.containerdRun } : {}),
       loggerPath: paths.logger,
       fileToolPath: paths.fileTool,
+      secretEnvPath: paths.secretEnvProgram,
       sharedDirectories: [paths.volumes],
       volumes: resolve(MOUNTED_VOLUMES),
       defaults: flags.taskDefaults,

@@ -67,6 +67,7 @@ export function hostPaths(
     portLinkProgram: join(libDir, 'shoal-port-link'),
     proxyLauncher: join(libDir, 'shoal-proxy'),
     ruleWatchProgram: join(libDir, 'shoal-rule-watch'),
+    secretEnvProgram: join(libDir, 'shoal-secret-env'),
     watchdogProgram: join(libDir, 'shoal-watchdog'),
   } as const;
 }

@@ -1,7 +1,10 @@
 import type { ContainerJson } from '../../shared/docker/api/container.ts';
 import type { ImageJson, NetworkJson } from '../../shared/docker/api/engine.ts';
+import type { PortJson } from '../../shared/docker/api/service-spec.ts';
 import type { NodeJson, ServiceJson, TaskJson } from '../../shared/docker/api/swarm.ts';
 import { withoutDigest } from '../../shared/docker/reference.ts';
+import { joinHostPort } from '../../shared/model/network/host-port.ts';
+import { hostAddressesOf } from '../../shared/model/network/port-address.ts';
 import { hasSchedule } from '../jobs/cron.ts';
 import { modeText, replicasText } from '../jobs/job-progress.ts';
 import { ageText } from '../terminal/table.ts';
@@ -50,12 +53,17 @@ export function serviceRows(services: readonly ServiceJson[]): Listing {
       modeText(service),
       replicasText(service),
       withoutDigest(service.Spec.TaskTemplate.ContainerSpec?.Image ?? ''),
-      (service.Endpoint?.Ports ?? [])
-        .map((port) => `*:${port.PublishedPort}->${port.TargetPort}/${port.Protocol}`)
-        .join(', '),
+      (service.Endpoint?.Ports ?? []).flatMap(portTexts).join(', '),
       ...(withRuns ? [service.JobStatus?.NextExecution ?? ''] : []),
     ]),
   };
+}
+
+function portTexts({ Name, PublishedPort = 0, TargetPort, Protocol }: PortJson): string[] {
+  const addresses = hostAddressesOf({ name: Name });
+  return (addresses.length > 0 ? addresses : ['*']).map(
+    (address) => `${joinHostPort(address, PublishedPort)}->${TargetPort}/${Protocol}`,
+  );
 }
 
 /** Lists tasks by service and slot. The newest task of a slot comes first, followed by the slot's history. */

@@ -232,9 +232,9 @@ function stackOf(
   networks: ReadonlyMap<string, string>,
 ): Stack | undefined {
   if (specs.length === 0) return undefined;
-  const written = writeStack(specs, stack, (id) => networks.get(id) ?? id);
-  const none = () => undefined;
   const meaningOf = deployedMeanings(specs, stack);
+  const written = writeStack(specs, stack, (id) => networks.get(id) ?? id, [], meaningOf);
+  const none = () => undefined;
   const { tree, reading } = loadCompose([nodeOf(written, { file: '', line: 1, directory: '' })], {
     variables: {},
     profiles: [],

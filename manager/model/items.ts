@@ -18,6 +18,7 @@ import { routePorts } from '../../shared/model/http/routes.ts';
 import { routesOfSpec } from '../../shared/model/http/service-routes.ts';
 import { isAttachment } from '../../shared/model/network/attachment.ts';
 import { withoutPrefix } from '../../shared/model/network/cidr.ts';
+import { hasHostAddress } from '../../shared/model/network/port-address.ts';
 import { taskName } from '../../shared/model/service/task-name.ts';
 import { isTerminal, isWanted } from '../../shared/model/service/task-state.ts';
 import { allowedServices } from './allow-from.ts';
@@ -129,6 +130,8 @@ export function vipOf(service: Service, network: Network): ServiceVip | undefine
   const { address, address6 } = byFamily(vips.map((vip) => vip.address));
   const allowed = allowedServices(service.spec?.labels ?? {}, network.spec?.labels ?? {});
   const httpPorts = isIngress(network) ? routePorts(routesOfSpec(service.spec)) : [];
+  const ports = isIngress(network) ? (service.endpoint?.ports.filter(isIngressPort) ?? []) : [];
+  const loopbackPorts = ports.filter(hasHostAddress);
   const attachments = service.spec?.task?.networks ?? [];
   const isThisNetwork = (target: string) => target === network.id || target === network.spec?.name;
   return {
@@ -139,7 +142,8 @@ export function vipOf(service: Service, network: Network): ServiceVip | undefine
     aliases: attachments
       .filter(({ target }) => isThisNetwork(target))
       .flatMap(({ aliases }) => aliases),
-    ports: isIngress(network) ? (service.endpoint?.ports.filter(isIngressPort) ?? []) : [],
+    ports: ports.filter((port) => !hasHostAddress(port)),
+    ...(loopbackPorts.length > 0 && { loopback: { ports: loopbackPorts } }),
     hold: holdsConnections(service),
     ...(address6 && { address6 }),
     ...(allowed && !isIngress(network) && { allowFrom: { services: allowed } }),

@@ -7,6 +7,7 @@ import type {
 } from '../../shared/gen/shoal/v1/objects.ts';
 import { sameValue } from '../../shared/model/equal.ts';
 import { routesOfSpec, routesOfTask } from '../../shared/model/http/service-routes.ts';
+import { hasHostAddress } from '../../shared/model/network/port-address.ts';
 import { portKey } from '../../shared/model/network/port-key.ts';
 
 /**
@@ -63,7 +64,7 @@ export function taskPortsKey(ports: readonly PortConfig[]): string {
   if (ports.length === 0) return NO_PORTS;
   const bound = ports
     .filter(({ publishMode }) => publishMode === 'host')
-    .map((port) => `${portKey(port)}/${port.targetPort}`);
+    .map((port) => `${portKey(port)}/${port.targetPort}${hasHostAddress(port) ? port.name : ''}`);
   const ingress = ports.some(({ publishMode }) => publishMode !== 'host');
   return `${ingress}:${bound.sort().join()}`;
 }

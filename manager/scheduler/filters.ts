@@ -27,7 +27,8 @@ import type { StorageView } from '../model/claims.ts';
 import { type AffinityRule, affinityFilter } from './affinity.ts';
 import type { Filter, NodeInfo } from './filter.ts';
 import { reservedNames } from './generic.ts';
-import { type Claim, claimOf, genericUnits, nameKey } from './usage.ts';
+import { inventoryFilters } from './inventory-filters.ts';
+import { type Claim, claimOf, genericUnits, isPortTaken, nameKey } from './usage.ts';
 import { volumeFilter } from './volume-filter.ts';
 import { VolumeLedger } from './volume-ledger.ts';
 
@@ -61,6 +62,7 @@ export function filtersOf(task: Task, options: FilterOptions = {}): Filter[] {
     if (VERSION_GATES[feature].restrictsTask?.(task, options)) filters.push(featureFilter(feature));
   }
   if (constraints.length > 0) filters.push(constraintFilter(constraints));
+  filters.push(...inventoryFilters(task));
   if (platforms.length > 0) filters.push(platformFilter(platforms));
   for (const rule of options.neighbours ?? []) {
     filters.push(affinityFilter(rule, task.serviceId, options.seen ?? (() => [])));
@@ -260,9 +262,9 @@ function hostPortFilter(ports: readonly string[]): Filter {
     key: `ports ${ports.join()}`,
     isStatic: false,
     changes: true,
-    passes: ({ usage }) => !ports.some((port) => usage.hostPorts.has(port)),
+    passes: ({ usage }) => !ports.some((port) => isPortTaken(usage, port)),
     explain: (count) => `host-mode port already in use on ${nodes(count)}`,
-    detail: ({ usage }) => `port ${ports.find((port) => usage.hostPorts.has(port)) ?? ''} in use`,
+    detail: ({ usage }) => `port ${ports.find((port) => isPortTaken(usage, port)) ?? ''} in use`,
   };
 }
 

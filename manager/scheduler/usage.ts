@@ -5,6 +5,7 @@ import {
   TaskState,
 } from '../../shared/gen/shoal/v1/objects.ts';
 import { isAttachment } from '../../shared/model/network/attachment.ts';
+import { hasHostAddress, hostAddressesOf } from '../../shared/model/network/port-address.ts';
 import { portKey } from '../../shared/model/network/port-key.ts';
 import { isTerminal, isWanted } from '../../shared/model/service/task-state.ts';
 import { type Counts, MutableCounts } from './counts.ts';
@@ -17,7 +18,7 @@ export type NodeUsage = Readonly<{
   generic: Counts;
   /** Named resources in use, by `kind=name`. */
   names: Counts;
-  /** Number of tasks that hold each host-mode port, by `protocol/number`. */
+  /** Number of tasks that hold each host-mode port, by `protocol/number` or `protocol/number on address`. */
   hostPorts: Counts;
   /**
    * Number of tasks that are meant to run, in total and by service. Stopping tasks hold resources but are not counted
@@ -78,7 +79,21 @@ export function nameKey({ kind, value }: GenericResource): string {
 function hostPortsOf(task: Task): string[] {
   return task.ports
     .filter((port) => port.publishMode === 'host' && port.publishedPort !== 0)
-    .map(portKey);
+    .flatMap((port) =>
+      hasHostAddress(port)
+        ? hostAddressesOf(port).map((address) => `${portKey(port)}${ON_ADDRESS}${address}`)
+        : portKey(port),
+    );
+}
+
+const ON_ADDRESS = ' on ';
+
+/** Reports whether a task on the node holds a host-mode port that conflicts with `port`, an entry of `Claim.hostPorts`. */
+export function isPortTaken({ hostPorts }: NodeUsage, port: string): boolean {
+  if (hostPorts.has(port)) return true;
+  const [key = '', address] = port.split(ON_ADDRESS);
+  if (address !== undefined) return hostPorts.has(key);
+  return hostPorts.keys().some((other) => other.startsWith(key + ON_ADDRESS));
 }
 
 /** Returns the number of units of each kind. A named resource counts as one unit. */

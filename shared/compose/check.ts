@@ -1,5 +1,6 @@
 import { messageOf } from '../errors.ts';
 import { nearest } from '../nearest.ts';
+import { ALL_COMPOSE, type Meaning, type MeaningOf } from './meaning.ts';
 import { below, isList, isMapping, type Node, type Place, placeText } from './node.ts';
 import { Entry } from './reader.ts';
 import { COMPOSE } from './schema.ts';
@@ -20,9 +21,11 @@ export type Findings = Readonly<{ faults: readonly Note[]; idle: readonly Note[]
 /**
  * Validates a Compose file against the specification. Reports all problems, so that the user can fix them in one pass.
  */
-export function check(file: Node): Findings {
+export function check(file: Node, meaningOf: MeaningOf = ALL_COMPOSE): Findings {
   const faults: Note[] = [];
   const idle: Note[] = [];
+  /** The meaning of the service that is being visited. */
+  let meaning: Meaning = 'compose';
 
   const visit = (node: Node, shape: Shape, path: string): void => {
     const { value, place } = node;
@@ -34,6 +37,9 @@ export function check(file: Node): Findings {
     }
     if (value === null || shape.kind === 'anything') return;
     switch (shape.kind) {
+      case 'by-meaning':
+        visit(node, shape[meaning], path);
+        return;
       case 'either': {
         const fitting = shape.of.find((each) => kindOf(each) === kindOfValue(value));
         if (fitting) visit(node, fitting, path);
@@ -46,7 +52,12 @@ export function check(file: Node): Findings {
         return;
       case 'map':
         if (!isMapping(value)) fault(`is ${describeValue(value)}: expected ${nameOf(shape)}`);
-        else for (const [key, each] of value) visit(each, shape.of, below(path, key));
+        else {
+          for (const [key, each] of value) {
+            if (path === 'services') meaning = meaningOf(key);
+            visit(each, shape.of, below(path, key));
+          }
+        }
         return;
       case 'keys':
         if (!isMapping(value)) {
@@ -115,7 +126,8 @@ const READERS: Readonly<Record<Word, (entry: Entry) => unknown>> = {
 
 type Kind = 'word' | 'list' | 'mapping';
 
-function kindOf({ kind }: Shape): Kind {
+function kindOf(shape: Shape): Kind {
+  const { kind } = shape.kind === 'by-meaning' ? shape.compose : shape;
   if (kind === 'list') return 'list';
   return kind === 'map' || kind === 'keys' ? 'mapping' : 'word';
 }

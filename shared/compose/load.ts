@@ -80,7 +80,7 @@ export function loadCompose(roots: readonly Node[], options: LoadOptions): Loade
       return withEnvironment(service, { ...options, variables, meaning, notes });
     },
   );
-  const { faults, idle } = check(file);
+  const { faults, idle } = check(file, meaningOf);
   if (faults.length > 0) {
     const more = faults.length - MAX_REPORTED_ERRORS;
     const lines = [

@@ -1,7 +1,6 @@
 import type {
   ContainerSpecJson,
   FileReferenceJson,
-  PortJson,
   ResourcesJson,
   ServiceSpecJson,
   UpdateConfigJson,
@@ -11,10 +10,13 @@ import { messageOf } from '../errors.ts';
 import { CRON_SCHEDULE_LABEL, STACK_IMAGE_LABEL, STACK_LABEL } from '../labels/names.ts';
 import { INTERFACE_OPTION } from '../model/network/endpoint-options.ts';
 import { capabilities } from './capabilities.ts';
+import { readOptionLabels } from './container-options.ts';
+import { withReservedGpus } from './gpus.ts';
 import type { Meaning } from './meaning.ts';
-import { shortPorts } from './ports.ts';
+import { readNetworkMode } from './network-mode.ts';
 import { readPrivileges, readSwap } from './privileges.ts';
 import { readMounts } from './read-mounts.ts';
+import { readPorts } from './read-ports.ts';
 import { preStopLabels, readCommand, variableValue } from './read-process.ts';
 import { isOneShot, readRestart } from './read-restart.ts';
 import { Entry, filled, invalidValue, isFilled, PlaceError } from './reader.ts';
@@ -43,7 +45,7 @@ export function readService(name: string, service: Entry, around: StackContext):
   const swap = readSwap(service, limits.MemoryBytes);
   const reservations = {
     ...service.at('mem_reservation').as('MemoryBytes', ({ bytes }) => bytes),
-    ...resources(deploy.at('resources').at('reservations')),
+    ...withReservedGpus(resources(deploy.at('resources').at('reservations')), service, around),
   };
   return {
     Name: stack === '' ? name : `${stack}_${name}`,
@@ -73,7 +75,7 @@ export function readService(name: string, service: Entry, around: StackContext):
         ...entry.at('driver').as('Name', ({ text }) => text),
         ...entry.at('options').as('Options', (options) => options.words),
       })),
-      Networks: networks(name, service.at('networks'), around),
+      Networks: readNetworkMode(service, around) ?? networks(name, service.at('networks'), around),
     },
     // An update pauses by default when a new task exits, which is what a one-shot service is meant to do.
     ...(!isJob &&
@@ -84,7 +86,7 @@ export function readService(name: string, service: Entry, around: StackContext):
     ...(!isJob && deploy.at('rollback_config').as('RollbackConfig', update)),
     EndpointSpec: sparse({
       ...deploy.at('endpoint_mode').as('Mode', ({ text }) => text),
-      ...service.at('ports').as('Ports', ({ list }) => list.flatMap(ports).sort(byPort)),
+      ...service.at('ports').as('Ports', () => readPorts(service, around)),
     }),
   };
 }
@@ -193,7 +195,11 @@ function container(
     ...at('dns_search').as('Search', ({ texts }) => texts),
     ...at('dns_opt').as('Options', ({ texts }) => texts),
   };
-  const labels = { ...(at('labels').isGiven && at('labels').words), ...ofStack };
+  const labels = {
+    ...(at('labels').isGiven && at('labels').words),
+    ...readOptionLabels(service, around),
+    ...ofStack,
+  };
   const mounts = readMounts(service, around);
   return sparse(
     {
@@ -375,31 +381,3 @@ function networks(name: string, entry: Entry, around: StackContext) {
 
 /** Networks without DNS-based service discovery, on which the service name is not added as an alias. */
 const LOCAL_NETWORKS = ['host', 'bridge', 'none'];
-
-/** Parses a `ports` entry: `8080:80`, `8000-8002:80-82/udp`, `80`, or the long syntax. */
-function ports(entry: Entry): readonly PortJson[] {
-  if (typeof entry.value !== 'object') {
-    const short = shortPorts(entry.text);
-    if (short === undefined) {
-      throw invalidValue(entry.path, 'PUBLISHED:TARGET, for example 8080:80', entry.value);
-    }
-    return short.ports;
-  }
-  const published = entry.at('published');
-  const port: PortJson = {
-    Protocol: entry.at('protocol').isGiven ? entry.at('protocol').text : 'tcp',
-    TargetPort: entry.at('target').count,
-    PublishMode: entry.at('mode').isGiven ? entry.at('mode').text : 'ingress',
-  };
-  if (!published.isGiven || published.text === '') return [port];
-  if (!published.text.includes('-')) return [{ ...port, PublishedPort: published.count }];
-  const range = shortPorts(`${published.text}:${port.TargetPort}`);
-  if (range === undefined)
-    throw invalidValue(published.path, 'a port or a range of ports', published.value);
-  return range.ports.map((each) => ({ ...each, ...port }));
-}
-
-function byPort(a: PortJson, b: PortJson): number {
-  const published = (a.PublishedPort ?? 0) - (b.PublishedPort ?? 0);
-  return published || (a.TargetPort ?? 0) - (b.TargetPort ?? 0) || compare(a.Protocol, b.Protocol);
-}

@@ -1,7 +1,9 @@
+import { isSupportedNetworkMode } from './network-mode.ts';
 import { shortPorts } from './ports.ts';
 import { securityRemark } from './privileges.ts';
 import {
   anything,
+  byMeaning,
   bytes,
   choice,
   count,
@@ -24,8 +26,28 @@ import { CLUSTER_SPEC, CLUSTER_SPEC_KEY } from './x-cluster-spec.ts';
 
 const RESOURCES = 'set deploy.resources';
 
-const OPEN = 'the port is open on all addresses of all hosts';
+const ACCEPT_CHANGES = 'to apply it to this existing service, deploy with --accept-changes';
+const OPEN = `the port is open on all addresses of all hosts; ${ACCEPT_CHANGES}`;
 const EVERYWHERE = `specifies a host address, which has no effect in a cluster: ${OPEN}`;
+
+/** The shape of a key that gives access to the host. An existing service keeps its privileges until the user accepts the change. */
+const hostAccess = (shape: Shape) => byMeaning(shape, ignored(ACCEPT_CHANGES));
+
+const hostNamespace = remarked((mode) =>
+  ['host', 'private', ''].includes(mode)
+    ? undefined
+    : 'has no effect in a cluster: only "host" is supported',
+);
+
+const deviceRequests = list(
+  keys({
+    capabilities: list(text),
+    count: text,
+    device_ids: list(text),
+    driver: text,
+    options: ignored(),
+  }),
+);
 
 const health = keys({
   disable: flag,
@@ -59,7 +81,7 @@ const deploy = keys({
       cpus: number,
       memory: bytes,
       generic_resources: list(keys({ discrete_resource_spec: keys({ kind: text, value: count }) })),
-      devices: ignored('use generic_resources, and declare the devices on the hosts'),
+      devices: hostAccess(deviceRequests),
     }),
   }),
   restart_policy: keys({
@@ -118,7 +140,7 @@ const service = keys({
   build: either(text, build),
   cap_add: list(text),
   cap_drop: list(text),
-  cgroup: ignored(),
+  cgroup: hostAccess(text),
   cgroup_parent: ignored(),
   cgroupns_mode: ignored(),
   command: texts,
@@ -146,8 +168,8 @@ const service = keys({
   ),
   deploy,
   develop: ignored(),
-  device_cgroup_rules: ignored(),
-  devices: ignored('bind-mount the device path with volumes'),
+  device_cgroup_rules: hostAccess(list(text)),
+  devices: hostAccess(list(either(text, keys({ source: text, target: text, permissions: text })))),
   dns: texts,
   dns_opt: list(text),
   dns_search: texts,
@@ -162,13 +184,13 @@ const service = keys({
   extends: either(text, keys({ service: text, file: text })),
   external_links: ignored('attach both services to one network'),
   extra_hosts: either(list(text), map(texts)),
-  gpus: ignored('use deploy.resources.reservations.generic_resources'),
+  gpus: hostAccess(either(choice('all'), deviceRequests)),
   group_add: list(text),
   healthcheck: health,
   hostname: text,
   image: text,
   init: flag,
-  ipc: ignored(),
+  ipc: hostAccess(hostNamespace),
   isolation: ignored('the option applies only to Windows'),
   label_file: texts,
   labels: pairs,
@@ -180,8 +202,12 @@ const service = keys({
   mem_swappiness: number,
   memswap_limit: text,
   models: ignored(),
-  network_mode: ignored(
-    'to use the host network, declare an external network named "host" and attach the service to it',
+  network_mode: hostAccess(
+    remarked((mode) =>
+      mode === '' || isSupportedNetworkMode(mode)
+        ? undefined
+        : 'has no effect in a cluster: use host, none, bridge or service:NAME',
+    ),
   ),
   networks: either(
     list(text),
@@ -203,17 +229,20 @@ const service = keys({
   ),
   oom_kill_disable: ignored(),
   oom_score_adj: number,
-  pid: ignored(),
+  pid: hostAccess(hostNamespace),
   pids_limit: number,
   platform: text,
   ports: list(
     either(
-      remarked((port) =>
-        /^(0\.0\.0\.0|\[::\])?$/.test(shortPorts(port)?.address ?? '') ? undefined : EVERYWHERE,
+      byMeaning(
+        text,
+        remarked((port) =>
+          /^(0\.0\.0\.0|\[::\])?$/.test(shortPorts(port)?.address ?? '') ? undefined : EVERYWHERE,
+        ),
       ),
       keys({
         app_protocol: ignored(),
-        host_ip: ignored(OPEN),
+        host_ip: byMeaning(text, ignored(OPEN)),
         mode: choice('ingress', 'host'),
         name: ignored(),
         protocol: choice('tcp', 'udp', 'sctp'),
@@ -235,7 +264,7 @@ const service = keys({
       working_dir: text,
     }),
   ),
-  privileged: ignored('list the required capabilities in cap_add'),
+  privileged: hostAccess(flag),
   profiles: list(text),
   provider: ignored(),
   pull_policy: remarked((policy) =>

@@ -13,6 +13,8 @@ export type Shape =
   /** A union of at most one scalar, one list and one mapping. The type of the value selects the alternative. */
   | Readonly<{ kind: 'either'; of: readonly Shape[] }>
   | Readonly<{ kind: 'anything' }>
+  /** A key of a service whose shape depends on the service's meaning. See `meaning.ts`. */
+  | Readonly<{ kind: 'by-meaning'; compose: Shape; swarm: Shape }>
   /** A key that is in the specification but has no effect in a cluster. `instead` suggests an alternative. */
   | Readonly<{ kind: 'idle'; instead: string }>;
 
@@ -38,6 +40,11 @@ export const keys = (known: Readonly<Record<string, Shape>>): Shape => ({
   keys: known,
 });
 export const either = (...of: readonly Shape[]): Shape => ({ kind: 'either', of });
+export const byMeaning = (compose: Shape, swarm: Shape): Shape => ({
+  kind: 'by-meaning',
+  compose,
+  swarm,
+});
 export const ignored = (instead = ''): Shape => ({ kind: 'idle', instead });
 
 export const texts = either(text, list(text));

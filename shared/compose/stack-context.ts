@@ -17,6 +17,10 @@ export type StackContext = Readonly<{
   isAwaited: (service: string) => boolean;
   /** Returns the DNS names of a service besides its key and the aliases under `networks`. */
   extraNames: (service: string) => readonly string[];
+  /** Reports whether the file publishes a port, such as `tcp/80`, on several host addresses. */
+  hasSeveralAddresses: (port: string) => boolean;
+  /** Reports whether the file defines a service with this key. */
+  hasService: (key: string) => boolean;
   volume: (name: string) => MountJson['VolumeOptions'];
   /** Reports whether the file declares the volume with `x-cluster-spec` and a CSI driver. */
   isCsiVolume: (name: string) => boolean;

@@ -5,6 +5,7 @@ import { STACK_LABEL } from '../labels/names.ts';
 import { REPLICATED_DRIVER, sourceOfGroup } from '../model/volume/cluster-mounts.ts';
 import { extraNames } from './aliases.ts';
 import { ALL_COMPOSE, type MeaningOf } from './meaning.ts';
+import { portsWithSeveralAddresses } from './read-ports.ts';
 import { isOneShot } from './read-restart.ts';
 import { readService } from './read-service.ts';
 import { Entry, invalidValue, isTree, type Tree } from './reader.ts';
@@ -207,6 +208,8 @@ function stackContext(
   const awaited = new Set(needs.filter(({ until }) => until === 'completed').map(({ on }) => on));
   return {
     stack,
+    hasSeveralAddresses: portsWithSeveralAddresses(file.at('services')),
+    hasService: (key) => file.at('services').entries.some(([name]) => name === key),
     isAwaited: (name) => awaited.has(stack === '' ? name : `${stack}_${name}`),
     extraNames: (name) =>
       meaningOf(name) === 'compose' ? extraNames(name, file.at('services')) : [],

@@ -13,8 +13,11 @@ import { formatSingleUnitDuration } from '../docker/duration.ts';
 import { isSameImageName, withoutDigest, withTag } from '../docker/reference.ts';
 import { formatExactSize } from '../docker/size.ts';
 import { STACK_IMAGE_LABEL, STACK_LABEL, STACK_MEANING_LABEL } from '../labels/names.ts';
+import { hostAddressesOf } from '../model/network/port-address.ts';
 import { groupOfSource } from '../model/volume/cluster-mounts.ts';
+import { withOptionKeys } from './container-options.ts';
 import { escaped } from './interpolate.ts';
+import { ALL_COMPOSE, type MeaningOf } from './meaning.ts';
 import { BIND_RECURSIVE, hasTmpfsOptions } from './mount-options.ts';
 import { writePrivilegesAndSwap } from './privileges.ts';
 import { isTree, type Tree } from './reader.ts';
@@ -24,18 +27,26 @@ import { writeClusterVolume } from './x-cluster-spec.ts';
 /**
  * Generates a Compose file from running services. `readStack` converts it back to the same specs, except for settings
  * that Compose cannot express. The file declares every network, volume, secret and config that the services refer to.
- * `volumes` provides the settings of cluster volumes, which are not part of their mounts.
+ * `volumes` provides the settings of cluster volumes, which are not part of their mounts. `meaningOf` is the meaning with
+ * which the file will be read.
  */
 export function writeStack(
   services: readonly ServiceSpecJson[],
   stack: string,
   networkName: (id: string) => string,
   volumes: readonly ClusterVolumeBody[] = [],
+  meaningOf: MeaningOf = ALL_COMPOSE,
 ): Tree {
+  const keyOf = (service: string) =>
+    services.some(({ Name }) => Name === service) ? shortName(service, stack) : undefined;
   const parts = new Parts(stack, volumes);
   const written = services.map(withoutDefaults).map((spec) => {
     const name = shortName(spec.Name, stack);
-    return [name, serviceTree(name, spec, parts, networkName)] as const;
+    const service = serviceTree(name, spec, parts, networkName);
+    return [
+      name,
+      meaningOf(name) === 'compose' ? tree(withOptionKeys(service, keyOf)) : service,
+    ] as const;
   });
   return escapedTree({ services: Object.fromEntries(written), ...parts.trees() }) as Tree;
 }
@@ -148,7 +159,7 @@ function serviceTree(
         : hasOptions
           ? Object.fromEntries(networks)
           : networks.map(([key]) => key),
-    ports: (endpoint?.Ports ?? []).map(port),
+    ports: (endpoint?.Ports ?? []).flatMap(portEntries),
     logging: tree({ driver: task.LogDriver?.Name, options: task.LogDriver?.Options }),
     deploy: deployTree(spec),
   });
@@ -306,9 +317,20 @@ function file(kind: 'secrets' | 'configs', reference: FileReferenceJson, parts: 
   });
 }
 
-function port({ Protocol = 'tcp', TargetPort, PublishedPort, PublishMode }: PortJson): unknown {
+function portEntries(given: PortJson): unknown[] {
+  const addresses = hostAddressesOf({ name: given.Name });
+  return addresses.length === 0
+    ? [port(given, '')]
+    : addresses.map((address) => port(given, address));
+}
+
+function port(
+  { Protocol = 'tcp', TargetPort, PublishedPort, PublishMode }: PortJson,
+  address: string,
+): unknown {
   if (PublishMode === 'host') {
     return tree({
+      host_ip: address,
       target: TargetPort,
       published: PublishedPort,
       protocol: Protocol === 'tcp' ? undefined : Protocol,
@@ -316,6 +338,7 @@ function port({ Protocol = 'tcp', TargetPort, PublishedPort, PublishMode }: Port
     });
   }
   const suffix = Protocol === 'tcp' ? '' : `/${Protocol}`;
+  if (address !== '') return `${address}:${PublishedPort || ''}:${TargetPort}${suffix}`;
   return `${PublishedPort ? `${PublishedPort}:` : ''}${TargetPort}${suffix}`;
 }
 

@@ -6,6 +6,17 @@ export const DRAIN_DELAY_LABEL = 'shoal.drain-delay';
 export const PARTITION_LABEL = 'shoal.partition';
 export const PRE_STOP_LABEL = 'shoal.pre-stop';
 
+/** Container labels of a service that hold the options of `model/container/container-options.ts`. */
+export const PRIVILEGED_LABEL = 'shoal.privileged';
+export const DEVICES_LABEL = 'shoal.devices';
+export const DEVICE_RULES_LABEL = 'shoal.device-cgroup-rules';
+export const GPUS_LABEL = 'shoal.gpus';
+export const PID_LABEL = 'shoal.pid';
+export const IPC_LABEL = 'shoal.ipc';
+export const CGROUP_LABEL = 'shoal.cgroup';
+export const NETWORK_OF_LABEL = 'shoal.network-of';
+export const SECRET_ENV_LABEL = 'shoal.secret-env';
+
 /** These labels define the default route. A further route has its name between the prefix and the option. */
 export const HTTP_PREFIX = 'shoal.http.';
 export const HTTP_HOST_LABEL = 'shoal.http.host';

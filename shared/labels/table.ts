@@ -10,6 +10,7 @@ export type LabelInfo = Readonly<{
   /** The section of docs/reference/labels.md that lists the label. */
   topic:
     | 'networking'
+    | 'containers'
     | 'http'
     | 'updates'
     | 'placement'
@@ -64,6 +65,53 @@ export const LABELS: Readonly<Record<LabelName, LabelInfo>> = {
     format: '`keep`, `stop-after DURATION` or `replace-after DURATION`, from `10s` to `24h`',
     default: '`keep`',
     description: 'Controls what happens to the tasks on a node that cannot reach any manager.',
+  },
+
+  [names.PRIVILEGED_LABEL]: {
+    ...setting('containers', 'container'),
+    format: '`true` or `false`',
+    description: 'Grants the container all capabilities and all devices of its node.',
+  },
+  [names.DEVICES_LABEL]: {
+    ...setting('containers', 'container'),
+    format: 'Devices, such as `/dev/dri,/dev/ttyUSB0:/dev/zigbee:rw`, or CDI names',
+    description: 'Adds devices of the node to the container.',
+  },
+  [names.DEVICE_RULES_LABEL]: {
+    ...setting('containers', 'container'),
+    format: 'Rules, such as `c 189:* rwm`',
+    description: "Adds rules to the container's device cgroup.",
+  },
+  [names.GPUS_LABEL]: {
+    ...setting('containers', 'container'),
+    format: '`all`, or IDs such as `0,1`',
+    description: 'Adds GPUs to the container without reserving them.',
+  },
+  [names.PID_LABEL]: {
+    ...setting('containers', 'container'),
+    format: '`host`',
+    description: "Runs the container in the node's PID namespace.",
+  },
+  [names.IPC_LABEL]: {
+    ...setting('containers', 'container'),
+    format: '`host`',
+    description: "Runs the container in the node's IPC namespace.",
+  },
+  [names.CGROUP_LABEL]: {
+    ...setting('containers', 'container'),
+    format: '`host` or `private`',
+    description: "Selects the container's cgroup namespace.",
+  },
+  [names.NETWORK_OF_LABEL]: {
+    ...setting('containers', 'container'),
+    format: 'A service name',
+    description:
+      "Runs the container in the network namespace of that service's task on the same node. Requires the network `none`.",
+  },
+  [names.SECRET_ENV_LABEL]: {
+    ...setting('containers', 'container'),
+    format: 'Pairs of a variable and the target of a secret, such as `DB_PASSWORD=db_password`',
+    description: 'Sets environment variables to the content of secrets.',
   },
 
   [names.HTTP_HOST_LABEL]: {

@@ -29,12 +29,15 @@ import {
 } from '../labels/names.ts';
 import { needsRoute } from '../model/autoscale/autoscale.ts';
 import { specInLabels } from '../model/autoscale/labels.ts';
+import { usesContainerOptions } from '../model/container/container-options.ts';
+import { GPU_RESOURCE } from '../model/container/devices.ts';
 import { hasCustomIngressSettings } from '../model/http/ingress-settings.ts';
 import { routesOfSpec, routesOfTask } from '../model/http/service-routes.ts';
 import { isJob } from '../model/jobs/jobs.ts';
 import { isAlsoOnBridge } from '../model/network/bridged.ts';
 import { isEncrypted } from '../model/network/network-options.ts';
 import { isNodeLocal } from '../model/network/node-local.ts';
+import { hasHostAddress } from '../model/network/port-address.ts';
 import { partitionPolicyOf } from '../model/service/partition.ts';
 import { clusterMounts } from '../model/volume/cluster-mounts.ts';
 
@@ -330,6 +333,29 @@ const TABLE = {
         PLACE_GROUP_RESERVE_LABEL in labels,
     },
     requiredInLog: true,
+  },
+  'port-addresses': {
+    title: 'host addresses for published ports',
+    usage: 'A service that publishes a port on a host address, such as `127.0.0.1:5432:5432`',
+    since: '0.3.0',
+    detect: { service: ({ endpoint }) => endpoint?.ports.some(hasHostAddress) },
+    requiredInLog: true,
+    // An older node would publish a host-mode port on all addresses.
+    restrictsTask: ({ ports }) => ports.some(hasHostAddress),
+  },
+  'container-options': {
+    title: 'devices, GPUs, privileged mode, shared namespaces or secrets as variables',
+    usage:
+      'A service with `devices`, `device_cgroup_rules`, `gpus`, `privileged`, `pid`, `ipc`, `cgroup`, `network_mode: service:NAME`, or `x-env` on a secret',
+    since: '0.3.0',
+    detect: {
+      service: ({ task }) =>
+        usesContainerOptions(task) ||
+        task?.resources?.reservations?.generic.some(({ kind }) => kind === GPU_RESOURCE),
+    },
+    requiredInLog: true,
+    // An older node would run the task without these options.
+    restrictsTask: ({ spec }) => usesContainerOptions(spec),
   },
   'cluster-volumes': {
     title: 'cluster volumes',

@@ -15,6 +15,7 @@ const SOURCES = {
   'shoal-watchdog': 'agent/cluster/volumes/csi/watchdog',
   'shoal-proxy': 'agent/network/proxy/launcher',
   'shoal-port-link': 'agent/containers/runtime/port-link',
+  'shoal-secret-env': 'agent/containers/runtime/secret-env',
   'shoal-drbd': 'agent/cluster/volumes/replicated/helper',
   'namespace-sockets.node': 'agent/network/kernel/namespace-sockets',
   'malloc-trim.node': 'shared/io/malloc-trim',

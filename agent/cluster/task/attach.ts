@@ -1,6 +1,7 @@
 // Two components attach a task's networks. The data plane handles overlay networks, and HostNetworks handles node-local
 // ones. The data plane owns the namespace, the resolver and the host ports, unless the task only has node-local
 // networks.
+
 import { ShoalError } from '../../../shared/errors.ts';
 import type { Network, PortConfig, Task } from '../../../shared/gen/shoal/v1/objects.ts';
 import { isId } from '../../../shared/ids.ts';
@@ -11,6 +12,7 @@ import {
 } from '../../../shared/labels/names.ts';
 import { withoutPrefix } from '../../../shared/model/network/cidr.ts';
 import { isLocalDriver } from '../../../shared/model/network/node-local.ts';
+import { hostAddressesOf, portNameFor } from '../../../shared/model/network/port-address.ts';
 import { taskName } from '../../../shared/model/service/task-name.ts';
 import type { HostFacts } from '../../containers/common/task-template.ts';
 import type { ContainerConfig, ContainerEndpoint } from '../../containers/runtime/types.ts';
@@ -70,7 +72,12 @@ export async function attachTask(
     ports: shared
       ? []
       : local.hostPorts.map((port) =>
-          publishedPort(port.protocol, port.targetPort, port.publishedPort),
+          publishedPort(
+            port.protocol,
+            port.targetPort,
+            port.publishedPort,
+            hostAddressesOf(port)[0],
+          ),
         ),
     sharedNamespace: shared && taskNamespace(task.id),
   };
@@ -89,8 +96,8 @@ export async function detachTask(
 
 /** Returns the host ports assigned to a container, including dynamic ones. */
 export function boundPorts({ ports = [] }: ContainerConfig): PortConfig[] {
-  return ports.map(({ protocol, target, published }) => ({
-    name: '',
+  return ports.map(({ protocol, target, published, hostAddress }) => ({
+    name: portNameFor(hostAddress === undefined ? [] : [hostAddress]),
     protocol,
     targetPort: target,
     publishedPort: published,
@@ -165,7 +172,9 @@ export function nodeLocalAttachment(config: ContainerConfig): HostAttachment | u
     }),
     ports: isShared
       ? []
-      : ports.map((port) => publishedPort(port.protocol, port.target, port.published)),
+      : ports.map((port) =>
+          publishedPort(port.protocol, port.target, port.published, port.hostAddress),
+        ),
     sharedNamespace: isShared ? taskNamespace(taskId) : undefined,
   };
 }
@@ -207,7 +216,11 @@ function mergeNetworking(
   }));
   if (shared !== undefined) return { ...shared, interfaces: [...shared.interfaces, ...added] };
   // On a bridge with IPv6, each port is listed for both address families, so keep only one entry per port.
-  const hostPorts = own.hostPorts.filter((_, index) => own.ports[index]?.hostAddress !== '::');
+  const hostPorts = own.hostPorts.flatMap((port, index) => {
+    const address = own.ports[index]?.hostAddress ?? '0.0.0.0';
+    if (address === '::') return [];
+    return address === '0.0.0.0' ? port : { ...port, name: portNameFor([address]) };
+  });
   return { ...own, hostPorts, interfaces: added };
 }
 
@@ -234,7 +247,12 @@ function addressesOf(endpoint: ContainerEndpoint | undefined) {
   return { address: withoutPrefix(address), address6: withoutPrefix(address6) };
 }
 
-function publishedPort(given: string, target: number, published: number): PublishRequest {
+function publishedPort(
+  given: string,
+  target: number,
+  published: number,
+  hostAddress = '',
+): PublishRequest {
   const protocol = given === 'udp' || given === 'sctp' ? given : 'tcp';
-  return { protocol, target, hostAddress: '', first: published, last: published };
+  return { protocol, target, hostAddress, first: published, last: published };
 }

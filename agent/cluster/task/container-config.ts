@@ -15,6 +15,7 @@ import {
   TASK_LABEL,
   TASK_NAME_LABEL,
 } from '../../../shared/labels/names.ts';
+import type { DeviceMapping } from '../../../shared/model/container/devices.ts';
 import {
   checkMergedLogOptions,
   isLogDriver,
@@ -23,6 +24,11 @@ import {
   storedLogOptions,
 } from '../../../shared/model/logging/log-driver.ts';
 import { isAlsoOnBridge } from '../../../shared/model/network/bridged.ts';
+import {
+  hasHostAddress,
+  hostAddressesOf,
+  portNameFor,
+} from '../../../shared/model/network/port-address.ts';
 import { taskName } from '../../../shared/model/service/task-name.ts';
 import { clusterMounts, isClusterMount } from '../../../shared/model/volume/cluster-mounts.ts';
 import type { VolumeOptions } from '../../../shared/model/volume/volume-options.ts';
@@ -36,7 +42,6 @@ import {
 } from '../../containers/common/task-template.ts';
 import { withImageDefaults } from '../../containers/runtime/image-defaults.ts';
 import { submountsOf } from '../../containers/runtime/mounts.ts';
-import type { DeviceMapping } from '../../containers/runtime/options.ts';
 import type {
   ContainerConfig,
   ContainerFile,
@@ -71,7 +76,13 @@ export function localTask(task: Task, host: HostFacts, containerId: string): Loc
       if (address === undefined) return [];
       return [{ networkId, address, ...(address6 && { address6 }) }];
     }),
-    hostPorts: task.ports.filter((port) => port.publishMode === 'host'),
+    hostPorts: task.ports
+      .filter((port) => port.publishMode === 'host')
+      .flatMap((port) =>
+        hasHostAddress(port)
+          ? hostAddressesOf(port).map((address) => ({ ...port, name: portNameFor([address]) }))
+          : port,
+      ),
     ...(isAlsoOnBridge(task.spec?.networks) && { isBridged: true }),
     ...(names && { interfaceNames: names }),
   };
@@ -218,11 +229,15 @@ export function containerConfig(inputs: ConfigInputs): ContainerConfig {
               ...(namesInterfaces && { interfaceName: link.name }),
             })),
           },
-    ports: (wiring?.hostPorts ?? []).map(({ protocol, targetPort, publishedPort }) => ({
-      protocol: protocol || 'tcp',
-      target: targetPort,
-      published: publishedPort,
-    })),
+    ports: (wiring?.hostPorts ?? []).map((port) => {
+      const [hostAddress] = hostAddressesOf(port);
+      return {
+        protocol: port.protocol || 'tcp',
+        target: port.targetPort,
+        published: port.publishedPort,
+        ...(hostAddress && { hostAddress }),
+      };
+    }),
     resolvConf: resolvConf(spec.dns ?? {}, wiring, inputs.names),
     hosts: hostsFile(
       spec.hosts,
@@ -324,15 +339,19 @@ function mountsOf(spec: ContainerSpec, inputs: ConfigInputs, context: Fields): C
   });
 }
 
+/** Returns the absolute path in the container of a secret with this target. */
+export function secretPath(target: string): string {
+  return target.startsWith('/') ? target : `/run/secrets/${target}`;
+}
+
 function filesOf(spec: ContainerSpec, contents: readonly FileContent[]): ContainerFile[] {
-  const absolute = (name: string, directory: string) =>
-    name.startsWith('/') ? name : `${directory}${name}`;
+  const absolute = (name: string) => (name.startsWith('/') ? name : `/${name}`);
   const owner = (id: string | undefined) => Number.parseInt(id || '0', 10) || 0;
   return [
     ...spec.secrets.map(
       ({ secretName, file }): ContainerFile => ({
         kind: 'secret',
-        target: absolute(file?.name || secretName, '/run/secrets/'),
+        target: secretPath(file?.name || secretName),
         uid: owner(file?.uid),
         gid: owner(file?.gid),
         mode: file?.mode ?? 0o444,
@@ -342,7 +361,7 @@ function filesOf(spec: ContainerSpec, contents: readonly FileContent[]): Contain
       ({ configName, file }, index): ContainerFile => ({
         // A config that includes a secret is kept in memory, like a secret.
         kind: contents[spec.secrets.length + index]?.isSecret ? 'secret' : 'config',
-        target: absolute(file?.name || configName, '/'),
+        target: absolute(file?.name || configName),
         uid: owner(file?.uid),
         gid: owner(file?.gid),
         mode: file?.mode ?? 0o444,

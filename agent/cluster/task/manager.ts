@@ -24,9 +24,13 @@ import { type AppliedRevisions, LoadBalancerSync } from './load-balancer-sync.ts
 import { PartitionGuard } from './partition-guard.ts';
 import { ProgressDelay } from './progress-delay.ts';
 import { type RunnerDeps, TaskRunner } from './runner.ts';
+import type { StartedTask } from './shared-network.ts';
 
 export type TaskManagerDeps = Readonly<
-  Omit<RunnerDeps, 'secret' | 'config' | 'network' | 'loadBalancerSync' | 'driverSecrets'> & {
+  Omit<
+    RunnerDeps,
+    'secret' | 'config' | 'network' | 'loadBalancerSync' | 'driverSecrets' | 'startedTasks'
+  > & {
     /** If omitted, secrets from drivers are unavailable. */
     fetchSecret?: FetchSecret;
     /** The daemon's defaults for tasks, if any. */
@@ -223,6 +227,12 @@ export class TaskManager {
     await this.#saver.stop();
   }
 
+  #startedTasks(): StartedTask[] {
+    return [...this.#runners.values()].flatMap(({ task, containerId, isStarted }) =>
+      isStarted && containerId !== undefined ? { task, containerId } : [],
+    );
+  }
+
   #withDefaults(task: Task): Task {
     return withTaskDefaults(task, this.#deps.defaults ?? NO_TASK_DEFAULTS);
   }
@@ -257,6 +267,7 @@ export class TaskManager {
         ...this.#deps,
         loadBalancerSync: this.#loadBalancerSync,
         driverSecrets: this.#driverSecrets,
+        startedTasks: () => this.#startedTasks(),
         secret: (id) => this.#set.secret(id),
         config: (id) => this.#set.config(id),
         network: (id) => this.#set.network(id),
@@ -299,5 +310,6 @@ export class TaskManager {
 }
 
 function isOnDataPlane({ state, config }: Container): boolean {
+  if (config.networkOwnerId !== undefined) return false;
   return ['running', 'created'].includes(state.status) && !hasOnlyNodeLocalNetworks(config);
 }

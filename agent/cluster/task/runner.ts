@@ -65,6 +65,11 @@ export class TaskRunner {
     return this.#container.id;
   }
 
+  /** Whether the task's process has started and is not being stopped. */
+  get isStarted(): boolean {
+    return this.#state.phase === 'running';
+  }
+
   /**
    * Applies a newer version of the task, of which only the desired state matters. If `drainWaitsFor` is set, some hosts
    * may still send the task new connections. A stop then waits, for a limited time, for an update that clears it.

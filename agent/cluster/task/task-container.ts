@@ -44,8 +44,15 @@ import {
   volumeRequests,
   withImageVolumes,
 } from './container-config.ts';
+import { withContainerOptions } from './container-options.ts';
 import type { DriverSecrets } from './driver-secrets.ts';
 import { type Note, Preparation } from './preparation.ts';
+import {
+  findNetworkOwner,
+  inNetworkOf,
+  networkOwnerName,
+  type SharedNetworkDeps,
+} from './shared-network.ts';
 
 export type TaskContainerDeps = Readonly<{
   runtime: Runtime;
@@ -81,6 +88,7 @@ export type TaskContainerDeps = Readonly<{
   config(id: string): Config | undefined;
   driverSecrets: Pick<DriverSecrets, 'get'>;
   network: AttachDeps['network'];
+  startedTasks: SharedNetworkDeps['startedTasks'];
   newContainerId(): string;
   registryAuth(encoded: string): RegistryAuth | undefined;
   /** Returns the other hosts that may have the task's image. If omitted, there are none. */
@@ -195,7 +203,8 @@ export class TaskContainer {
         networkName: (networkId) => deps.network(networkId)?.spec?.name ?? networkId,
         names: await deps.hostNames(),
       });
-      const config = (await deps.driverTasks?.prepare(task, plain)) ?? plain;
+      const own = await this.#joinNetwork(withContainerOptions(plain, task), steps);
+      const config = (await deps.driverTasks?.prepare(task, own)) ?? own;
       const contents = files.map(({ data }) => data);
       signal.throwIfAborted();
       this.#id = id;
@@ -281,6 +290,16 @@ export class TaskContainer {
     const networking = await attachTask(this.#deps, this.#task(), container, signal);
     this.#ports = networking.hostPorts;
     return networking;
+  }
+
+  /** Waits for the task whose network namespace this task joins, if any. */
+  async #joinNetwork(config: ContainerConfig, steps: Preparation): Promise<ContainerConfig> {
+    const service = networkOwnerName(this.#task());
+    if (service === undefined) return config;
+    const owner = await steps.during(`joining the network of ${service}`, (note) =>
+      this.#retry(() => findNetworkOwner(this.#deps, service, this.#task().slot), note),
+    );
+    return inNetworkOf(config, owner);
   }
 
   async #clusterVolumes(containerId: string, steps: Preparation): Promise<ClusterMount[]> {

@@ -15,6 +15,7 @@ import type { Drain } from './drain.ts';
 import { expectedPorts, type HasUnread, type ReadPorts, untilReady } from './listening.ts';
 import type { LoadBalancerSync } from './load-balancer-sync.ts';
 import { runPreStop } from './pre-stop.ts';
+import { networkOwnerName } from './shared-network.ts';
 import type { Progress, Result } from './state-machine.ts';
 
 export type TaskProcessDeps = Readonly<{
@@ -57,7 +58,9 @@ export class TaskProcess {
   constructor(deps: TaskProcessDeps, options: TaskProcessOptions) {
     this.#deps = deps;
     this.#options = options;
-    this.#exit = this.#waitForExit().finally(() => this.#exited.abort());
+    this.#exit = this.#waitForExit(options.containerId, this.#exited.signal).finally(() =>
+      this.#exited.abort(),
+    );
     // Prevent an unhandled rejection. Operations that await the exit receive the error, but nothing awaits it if the
     // task has already failed.
     this.#exit.catch(() => undefined);
@@ -113,7 +116,28 @@ export class TaskProcess {
       this.#exit.then((outcome) => ({ kind: 'exited', outcome })),
       aborted(stop).then(() => ({ kind: 'stop-requested' })),
       unhealthy,
+      this.#untilNetworkOwnerStops(signal),
     ]);
+  }
+
+  /** Resolves when the task whose network namespace this task has joined stops. Otherwise, it never settles. */
+  async #untilNetworkOwnerStops(signal: AbortSignal): Promise<Result> {
+    const service = networkOwnerName(this.#options.task());
+    const never = new Promise<never>(() => undefined);
+    if (service === undefined) return never;
+    const ownerId = (await this.#deps.runtime.get(this.#options.containerId))?.config
+      .networkOwnerId;
+    if (ownerId === undefined) return never;
+    try {
+      await this.#waitForExit(ownerId, signal);
+    } catch (error) {
+      if (signal.aborted) return never;
+      if (!isShoalError(error, 'not-found')) throw error;
+    }
+    return {
+      kind: 'unhealthy',
+      output: `the task of ${service} whose network it shares has stopped`,
+    };
   }
 
   /** Waits briefly for the nodes to remove an unhealthy task from load balancing. Never rejects. */
@@ -141,12 +165,11 @@ export class TaskProcess {
     return stopContainer(this.#deps, { ...stop, ...(await runPreStop(this.#deps, task(), stop)) });
   }
 
-  /** Waits for the container to exit, retrying while containerd is unavailable. */
-  async #waitForExit(): Promise<Outcome> {
-    const { signal } = this.#exited;
+  /** Waits for a container to exit, retrying while containerd is unavailable. */
+  async #waitForExit(containerId: string, signal: AbortSignal): Promise<Outcome> {
     for (;;) {
       try {
-        return await this.#deps.runtime.wait(this.#options.containerId, signal);
+        return await this.#deps.runtime.wait(containerId, signal);
       } catch (error) {
         if (!isShoalError(error, 'unavailable')) throw error;
         await sleep(this.#deps.clock, WAIT_RETRY_MS, signal);

@@ -1,4 +1,5 @@
 import { ShoalError } from '../../../shared/errors.ts';
+import { distinctGpus, GPU_KINDS, GPU_RESOURCE } from '../../../shared/model/container/devices.ts';
 import type { HostDevices } from './devices.ts';
 import type { OciDevice, OciHook, OciMount, OciSpec } from './oci.ts';
 import type { ContainerDevices, GpuRequest, NamedResource } from './options.ts';
@@ -28,9 +29,6 @@ type CdiEdits = Readonly<{
 
 /** Directories that the CDI standard defines for specification files. Later directories take precedence. */
 export const CDI_DIRS: readonly string[] = ['/etc/cdi', '/var/run/cdi'];
-
-/** Device kinds for `--gpus`. The first kind that the host has is used. */
-const GPU_KINDS = ['nvidia.com/gpu', 'amd.com/gpu'];
 
 const NO_GPU =
   'no file in /etc/cdi or /var/run/cdi describes a GPU; for NVIDIA GPUs, run "nvidia-ctk cdi generate --output=/etc/cdi/nvidia.yaml"';
@@ -82,6 +80,7 @@ function findDevice(name: string, files: readonly CdiSpec[]) {
  * `nvidia.com/gpu`.
  */
 function reservedNames({ kind, name }: NamedResource, files: readonly CdiSpec[]): string[] {
+  if (kind === GPU_RESOURCE) return [name];
   const fits = (file: CdiSpec): boolean =>
     [file.kind.replace(/^.*\//, ''), file.kind.replace(/\..*\//, '-')].some(
       (each) => each.toLowerCase() === kind.toLowerCase(),
@@ -112,7 +111,10 @@ function gpuNames({ count, ids, capabilities }: GpuRequest, files: readonly CdiS
     );
   }
   if (ids.length > 0) return ids.map((id) => `${kind}=${id}`);
-  if (count < 0) return [`${kind}=all`];
+  if (count < 0) {
+    const all = `${kind}=all`;
+    return findDevice(all, files) === undefined ? distinctGpus(cdiDeviceNames(files)) : [all];
+  }
   return Array.from({ length: count }, (_, index) => `${kind}=${index}`);
 }
 

@@ -1,4 +1,5 @@
 import { ShoalError } from '../../../shared/errors.ts';
+import { DEVICE_RULE } from '../../../shared/model/container/devices.ts';
 import { DEVICE_RULES } from './defaults.ts';
 import type { OciDevice, OciDeviceRule } from './oci.ts';
 import type { ContainerDevices } from './options.ts';
@@ -65,8 +66,7 @@ const ANY = -1;
 
 /** Parses a rule in the format of the kernel's devices.allow, such as `c 1:3 rwm`. `*` matches any number. */
 export function parseDeviceRule(rule: string): OciDeviceRule {
-  const [, type = '', major, minor, access] =
-    /^([acb]) (\d+|\*):(\d+|\*) ([rwm]{1,3})$/.exec(rule) ?? [];
+  const [, type = '', major, minor, access] = DEVICE_RULE.exec(rule) ?? [];
   if (access === undefined) {
     throw new ShoalError('invalid-argument', `invalid device cgroup rule format: '${rule}'`);
   }

@@ -1,3 +1,5 @@
+import type { DeviceMapping } from '../../../shared/model/container/devices.ts';
+
 /** Security options of a container. Every omitted field has Docker's default value. */
 
 export type ContainerSecurity = Readonly<{
@@ -28,14 +30,6 @@ export type ContainerNamespaces = Readonly<{
   ipc?: 'private' | 'none' | 'shareable' | 'host' | ContainerNamespaceRef;
   uts?: 'host';
   cgroup?: 'host' | 'private';
-}>;
-
-export type DeviceMapping = Readonly<{
-  /** Host path of a device or of a directory of devices. */
-  source: string;
-  target: string;
-  /** A subset of `rwm` (read, write, mknod). */
-  access: string;
 }>;
 
 export type ContainerDevices = Readonly<{

@@ -85,6 +85,8 @@ export type RuntimeOptions = Readonly<{
   ociRuntime?: string;
   /** Path of tini, for containers with `init`. Defaults to the first installed copy. */
   initPath?: string;
+  /** Absolute path of the launcher built by `secret-env/build.sh`. Without it, containers cannot use `secretEnv`. */
+  secretEnvPath?: string;
   /**
    * Blocks 32-bit binaries, which Docker's seccomp profile allows. This saves 12 ms of CPU per start. Defaults to
    * false.

@@ -64,6 +64,11 @@ export class SpecBuilder {
     const mounts = await prepareBinds(config.mounts, labels, host.kernelVersion);
     container.shimGroup ??= shimGroup?.(config);
     const paths = folders.paths(config);
+    // A VPN client rewrites its /etc/resolv.conf, and the containers in its network namespace must see the change.
+    const { hosts, resolvConf } = folders.paths({
+      ...config,
+      id: config.networkOwnerId ?? config.id,
+    });
     // The container or `docker cp` may have added users since the container was created.
     const userFiles =
       container.mounts === undefined
@@ -83,7 +88,7 @@ export class SpecBuilder {
         apparmorProfile: apparmor.profile(),
         processOf,
       },
-      { ...paths, sharedMemory: sharedMemory.source(config) },
+      { ...paths, hosts, resolvConf, sharedMemory: sharedMemory.source(config) },
       { ...userFiles, mountedPasswd: passwd },
       container.shimGroup === undefined ? {} : { [SHIM_GROUP]: container.shimGroup },
     );

@@ -12,6 +12,7 @@ import { namespaces } from './namespaces.ts';
 import { type OciProcess, type OciSeccomp, type OciSpec, UNLIMITED } from './oci.ts';
 import { seccompProfile } from './seccomp.ts';
 import { parseSeccomp } from './seccomp-json.ts';
+import { launcherMount, withSecretEnv } from './secret-env.ts';
 import { containerContexts, type SelinuxContexts } from './selinux.ts';
 import type { ContainerConfig, ExecConfig } from './types.ts';
 import { homeOf, resolveUser, type UserFiles } from './user.ts';
@@ -37,6 +38,8 @@ export type HostFacts = Readonly<{
   nativeSystemCallsOnly: boolean;
   /** Path of a statically linked tini. */
   initPath: string;
+  /** Returns the path of the launcher that sets variables from secrets. Throws if it is not installed. */
+  secretEnvPath: () => string;
   /** Capabilities available to shoald. It cannot grant any others. */
   capabilities: readonly string[];
   devices: HostDevices;
@@ -81,7 +84,11 @@ export function buildSpec(
   // In a shared PID namespace, the init process would not be PID 1 and would reap nothing.
   const hasInit = config.init && requested.pid === undefined;
   const init = hasInit ? { source: host.initPath, target: INIT_TARGET } : undefined;
-  const allMounts = mounts(config, { ...paths, init });
+  const launcher = config.secretEnv === undefined ? [] : [launcherMount(host.secretEnvPath())];
+  const allMounts = mounts(
+    { ...config, mounts: [...config.mounts, ...launcher] },
+    { ...paths, init },
+  );
   const propagation = rootPropagation(allMounts);
   const { nodes, rules } = deviceAccess(config.devices, host.devices, privileged);
   const spec: OciSpec = {
@@ -152,7 +159,7 @@ function firstProcess(
   return {
     ...(config.tty ? { terminal: true } : {}),
     user,
-    args: hasInit ? [INIT_TARGET, '--', ...command] : command,
+    args: [...(hasInit ? [INIT_TARGET, '--'] : []), ...withSecretEnv(command, config.secretEnv)],
     env: withHome(
       containerEnv(config, config.tty),
       homeOf(user.uid, users.mountedPasswd ?? users.passwd),
@@ -188,12 +195,16 @@ export function execProcess(
   const { terminal: _, ...rest } = first;
   // CDI devices add variables to the first process. TERM and HOME depend on the terminal and the user of the exec.
   const inherited = first.env.filter((entry) => !/^(TERM|HOME)=/.test(entry));
+  const isSetByExec = (name: string) => exec.env.some((entry) => entry.startsWith(`${name}=`));
   const env = mergeEnv(containerEnv(config, exec.tty), [...inherited, ...exec.env]);
   return {
     ...rest,
     ...(exec.tty ? { terminal: true } : {}),
     user,
-    args: exec.cmd,
+    args: withSecretEnv(
+      exec.cmd,
+      config.secretEnv?.filter(({ name }) => !isSetByExec(name)),
+    ),
     env: withHome(env, homeOf(user.uid, users.passwd)),
     cwd: exec.workingDir || first.cwd,
     capabilities: capabilitySets(held),

@@ -1,3 +1,4 @@
+import type { SecretVariable } from '../../../shared/model/container/container-options.ts';
 import type { Image } from '../../image/types.ts';
 import type { BlockCounter } from './cgroup.ts';
 import type {
@@ -152,6 +153,8 @@ export type ContainerConfig = Readonly<{
   env: readonly string[];
   /** Environment variables that describe linked containers. `env` takes precedence. */
   linkEnv?: readonly string[];
+  /** Variables that are set from secrets when a process starts. `file` is a path in the container. See `secret-env.ts`. */
+  secretEnv?: readonly SecretVariable[];
   workingDir: string;
   /** `name|uid[:group|gid]` as requested. It is resolved against the container's /etc/passwd. */
   user: string;
@@ -192,6 +195,8 @@ export type ContainerConfig = Readonly<{
   /** Annotations for the OCI runtime and its hooks. */
   annotations?: Readonly<Record<string, string>>;
   network: ContainerNetwork;
+  /** The container of another task whose network namespace, /etc/hosts and /etc/resolv.conf this task's container uses. */
+  networkOwnerId?: string;
   /**
    * Published ports, for display only. The data plane does the publishing. Absent in containers from earlier versions.
    */

@@ -1,7 +1,7 @@
 import { CONTAINER_LINK_PREFIX, EGRESS_LINK_PREFIX } from '../model/names.ts';
 import { LEGACY_BACKENDS, movedSubnets } from './legacy-flows.ts';
 import type { LinkState, NamespaceState, TableState } from './state.ts';
-import { SLOT_MAPS } from './tables.ts';
+import { forwardedPorts, SLOT_MAPS } from './tables.ts';
 
 /** A change to one nftables table, applied as one transaction. */
 export type TableChange =
@@ -252,10 +252,16 @@ function staleFlows(actual: TableState, desired: TableState): StaleFlow[] {
     }
     for (const backend of backends) cut.push({ key, backend });
   }
+  const forwarded = new Map(forwardedPorts(desired));
+  for (const [key, backend] of actual.sets.get('ports') ?? []) {
+    // A port that is now restricted to an address keeps its backend, but its flows from the network must end.
+    const isRestricted = forwarded.get(key) === backend && !desired.sets.get('ports')?.has(key);
+    if (isRestricted && key.startsWith('udp . ')) cut.push({ key, backend });
+  }
   for (const key of now.keys()) {
     if (!key.startsWith('udp . ') || before.has(key)) continue;
     // A key can also come from LEGACY_BACKENDS alone, if the states omit the unchanged port.
-    const isForwarded = desired.sets.get('ports')?.has(key) || hasKey(desired, key);
+    const isForwarded = forwarded.has(key) || hasKey(desired, key);
     if (isForwarded && !hasKey(actual, key)) cut.push({ key, backend: '' });
   }
   return cut;
@@ -278,7 +284,7 @@ function backendsByKey(table: TableState, other: TableState): Map<string, Set<st
     const changed = slots.filter((backend, slot) => backend !== others?.[slot]);
     add(pair(name)[1], changed);
   }
-  for (const [key, backend] of table.sets.get('ports') ?? []) {
+  for (const [key, backend] of forwardedPorts(table)) {
     if (key.startsWith('udp . ')) add(key, [backend]);
   }
   for (const element of table.sets.get(LEGACY_BACKENDS)?.keys() ?? []) {

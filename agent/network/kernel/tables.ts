@@ -17,6 +17,7 @@ import {
 import { legacyChains, legacySets } from './legacy-flows.ts';
 import { policyChain, policySets } from './policies.ts';
 import { hashRanges, slotModuli } from './slots.ts';
+import type { TableState } from './state.ts';
 import {
   countChain,
   countedSets,
@@ -58,6 +59,17 @@ export type SlotKind = 'vip' | 'port';
 
 /** The names of the maps that contain the slot tables. */
 export const SLOT_MAPS = { vip: 'slots', port: 'pslots' } as const;
+
+/** The host's map of the ports that are published on one address, with keys such as `tcp . 80 . 127.0.0.1`. */
+export const ADDRESS_PORTS = 'addrports';
+
+/** Returns the entries of the maps `ports` and `ADDRESS_PORTS`, with keys such as `tcp . 80`. */
+export function forwardedPorts(table: TableState | undefined): (readonly [string, string])[] {
+  const withoutAddress = [...(table?.sets.get(ADDRESS_PORTS) ?? [])].map(
+    ([key, target]) => [key.slice(0, key.lastIndexOf(' . ')), target] as const,
+  );
+  return [...(table?.sets.get('ports') ?? []), ...withoutAddress];
+}
 
 /** Reports whether a map contains slot tables. Earlier versions had one map for each table size, such as `m64`. */
 export function isSlotMap(name: string): boolean {
@@ -299,7 +311,12 @@ export function hostTable(kind: { dataPathPort: number; family?: Family }): Tabl
     HOST_TABLE,
     [
       portsMap(family),
-      ...(isUnderlay ? ['set nodes { type ipv4_addr; }'] : []),
+      ...(isUnderlay
+        ? [
+            'set nodes { type ipv4_addr; }',
+            `map ${ADDRESS_PORTS} { type inet_proto . inet_service . ipv4_addr : ipv4_addr . inet_service; }`,
+          ]
+        : []),
       `set egress { type ${addressType}; flags interval; }`,
       'set loops { type ifname . ifname; }',
       'set closed { type ifname; }',
@@ -335,7 +352,15 @@ export function hostTable(kind: { dataPathPort: number; family?: Family }): Tabl
       },
       holdPorts(family),
       countChain(family),
-      { name: 'published', rules: [`dnat ${ip} to ${protocol} . th dport map @ports`] },
+      {
+        name: 'published',
+        rules: [
+          ...(isUnderlay
+            ? [`dnat ip to ip protocol . th dport . ip daddr map @${ADDRESS_PORTS}`]
+            : []),
+          `dnat ${ip} to ${protocol} . th dport map @ports`,
+        ],
+      },
       {
         name: 'pre',
         hook: 'type nat hook prerouting priority -100',

@@ -36,6 +36,11 @@ export type HostPort = Readonly<{
   address: string;
   address6?: string | undefined;
   target: number;
+  /**
+   * Set if the port is published on one IPv4 address, in the form `80 . 127.0.0.1`. `published` is then the transit port,
+   * which identifies the port on the link to the network's namespace.
+   */
+  binding?: string;
 }>;
 
 /** An attached task and its source addresses. */

@@ -26,7 +26,7 @@ export type LocalTask = Readonly<{
   isBridged?: boolean;
   /** Custom interface names. The default is eth0, eth1 and so on, in the order of the attachments. */
   interfaceNames?: InterfaceNames | undefined;
-  /** Host-mode ports, which are bound on this host's addresses and forwarded to the task. */
+  /** Host-mode ports, which are forwarded to the task. Each is bound on all of this host's addresses, or on one. */
   hostPorts: readonly PortConfig[];
   /**
    * Set for a standalone container, whose namespace the data plane does not own. The container gets one additional

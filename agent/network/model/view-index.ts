@@ -166,8 +166,8 @@ export class ViewIndex {
   }
 }
 
-function ingressPorts({ ports }: ServiceVip): string[] {
-  return ports
+function ingressPorts({ ports, loopback }: ServiceVip): string[] {
+  return [...ports, ...(loopback?.ports ?? [])]
     .filter(({ publishMode }) => publishMode !== 'host')
     .map(({ protocol, publishedPort }) => `${protocol || 'tcp'} ${publishedPort}`);
 }

@@ -1,4 +1,5 @@
 import type { ServiceVip } from '../../../shared/gen/shoal/v1/dispatcher.ts';
+import { hostAddressesOf } from '../../../shared/model/network/port-address.ts';
 import type { Backend } from '../kernel/slots.ts';
 import { addressIn, type Family } from '../model/family.ts';
 import type { NetworkSlice } from '../model/slice.ts';
@@ -21,6 +22,16 @@ export function publishedKeys({ ports: published }: ServiceVip) {
       key: `${port.protocol || 'tcp'} . ${port.publishedPort}`,
       targetPort: port.targetPort,
     }));
+}
+
+/** Returns a service's ingress ports that are published only on loopback addresses, keyed like `publishedKeys`. */
+export function loopbackKeys({ loopback }: ServiceVip) {
+  return (loopback?.ports ?? []).map((port) => ({
+    key: `${port.protocol || 'tcp'} . ${port.publishedPort}`,
+    port: port.publishedPort,
+    targetPort: port.targetPort,
+    addresses: hostAddressesOf(port),
+  }));
 }
 
 /** Returns the keys of those ingress ports of a service on which connections can be held until a task starts. */

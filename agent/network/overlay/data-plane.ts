@@ -401,7 +401,7 @@ export class NetworkController implements DataPlane, TrafficMeter {
     const good = await namespaces.apply(settings, view, {
       links: (networkId) => this.#tasks.localLinks(networkId, exists),
       egressLinks: this.#tasks.egressLinks(exists),
-      hostPorts: this.#tasks.hostPorts(),
+      hostPorts: this.#tasks.hostPorts(this.#view.publishedPorts),
       egressPool,
       unplannedLinks: this.#tasks.unplannedLinks(),
     });

@@ -2,6 +2,7 @@ import type { Host, ServiceVip } from '../../../shared/gen/shoal/v1/dispatcher.t
 import type { Network } from '../../../shared/gen/shoal/v1/objects.ts';
 import { LEGACY_BACKENDS, LEGACY_RULE, LEGACY_TABLE } from '../kernel/legacy-flows.ts';
 import type { LinkState } from '../kernel/state.ts';
+import { ADDRESS_PORTS } from '../kernel/tables.ts';
 import { TASK_COUNTERS, WAKEUP_SET } from '../kernel/traffic-rules.ts';
 import { disjoint, type EgressLink, type HostPort, hasIpv6, subnetsOf } from '../model/facts.ts';
 import { type Family, familiesOf, IPV4, IPV6 } from '../model/family.ts';
@@ -15,7 +16,7 @@ import {
 } from '../model/names.ts';
 import type { NetworkSlice } from '../model/slice.ts';
 import type { ViewDiff } from '../model/view-index.ts';
-import { backendsOf, heldPortKeys, publishedKeys } from './backends.ts';
+import { backendsOf, heldPortKeys, loopbackKeys, publishedKeys } from './backends.ts';
 import { DesiredState, type PartWriter } from './desired-state.ts';
 import { natAddress } from './nat-addresses.ts';
 import {
@@ -159,10 +160,12 @@ function writeNetworks(part: PartWriter, family: Family, inputs: HostInputs): vo
   const { hostInner, networkInner, bits, version, rulePrefix } = family;
   const egress = version === 4 ? [inputs.egressPool] : [];
   const legacy: string[] = [];
+  const onAllAddresses = inputs.hostPorts.filter(({ binding }) => binding === undefined);
   part.address(`lo ${hostInner}/${bits}`);
-  for (const [key, target] of hostPortTargets(portsOn(inputs.hostPorts, EGRESS_NETWORK), family)) {
+  for (const [key, target] of hostPortTargets(portsOn(onAllAddresses, EGRESS_NETWORK), family)) {
     part.element(family, 'ports', key, target);
   }
+  if (version === 4) writeBindings(part, inputs);
   for (const network of inputs.networks) {
     const subnets = subnetsOf(network, version);
     const natIndex = inputs.natIndexes.get(network.id);
@@ -180,13 +183,27 @@ function writeNetworks(part: PartWriter, family: Family, inputs: HostInputs): vo
     }
     if (network.spec?.internal === true) part.element(family, 'closed', link);
     else egress.push(`${nat}/${bits}`, ...legacySubnets);
-    for (const [key, target] of hostPortTargets(portsOn(inputs.hostPorts, network.id), family)) {
+    for (const [key, target] of hostPortTargets(portsOn(onAllAddresses, network.id), family)) {
       writePort(part, family, key, nat, isLegacy ? [target] : []);
     }
   }
   // nft lists a single address without its prefix length.
   for (const each of disjoint(egress)) part.element(family, 'egress', each.replace(`/${bits}`, ''));
   for (const subnet of disjoint(legacy)) part.element(family, 'legacy', subnet);
+}
+
+/** Forwards the host-mode ports that are published on one address. */
+function writeBindings(part: PartWriter, { hostPorts, natIndexes }: HostInputs): void {
+  for (const { binding, networkId, protocol, published, address, target } of hostPorts) {
+    if (binding === undefined || address === '') continue;
+    const key = `${protocol} . ${binding}`;
+    const natIndex = natIndexes.get(networkId);
+    if (networkId === EGRESS_NETWORK) {
+      part.element(IPV4, ADDRESS_PORTS, key, `${address} . ${target}`);
+    } else if (natIndex !== undefined) {
+      part.element(IPV4, ADDRESS_PORTS, key, `${natAddress(IPV4, natIndex)} . ${published}`);
+    }
+  }
 }
 
 /** Forwards the published ports of a service that has ready tasks, or holds the connections to them. */
@@ -209,6 +226,12 @@ function writeService(
   for (const { key, targetPort } of publishedKeys(vip)) {
     const targets = legacyBackends.map(({ address }) => `${address} . ${targetPort}`);
     writePort(part, family, key, natAddress(family, natIndex), targets);
+  }
+  if (family.version !== 4) return;
+  for (const { key, port, addresses } of loopbackKeys(vip)) {
+    const target = `${natAddress(family, natIndex)} . ${port}`;
+    for (const address of addresses)
+      part.element(family, ADDRESS_PORTS, `${key} . ${address}`, target);
   }
 }
 

@@ -1,6 +1,7 @@
 import { cidrContains, parseCidr, parseIp } from '../../../shared/model/network/cidr.ts';
 import { withoutLinks } from '../kernel/diff.ts';
 import type { NamespaceState } from '../kernel/state.ts';
+import { ADDRESS_PORTS } from '../kernel/tables.ts';
 import { EGRESS_LINK_PREFIX, VXLAN_LINK } from '../model/names.ts';
 
 /**
@@ -47,7 +48,7 @@ function withoutEgress(
     const entries = sets.get(name);
     if (entries !== undefined) sets.set(name, new Map([...entries].filter(wanted)));
   };
-  keep('ports', ([, target]) => !inPool(target));
+  for (const map of ['ports', ADDRESS_PORTS]) keep(map, ([, target]) => !inPool(target));
   keep('loops', ([key]) => !isPlanned(key.split(' . ')[0] ?? ''));
   return { ...rest, table: { ...rest.table, sets } };
 }

@@ -6,6 +6,7 @@ import type { Kernel } from '../kernel/kernel.ts';
 import { hasLegacyTable, isRoutedIn, LEGACY_TABLE } from '../kernel/legacy-flows.ts';
 import { createGatewayCommand, createVxlanCommand, tableTransactions } from '../kernel/render.ts';
 import { EMPTY_NAMESPACE, type LinkState, type NamespaceState } from '../kernel/state.ts';
+import { forwardedPorts } from '../kernel/tables.ts';
 import {
   type EgressLink,
   type HostPort,
@@ -119,7 +120,7 @@ export class Namespaces {
    */
   boundPorts(): (readonly [string, string])[] {
     return [this.#host, ...this.#networks.values()].flatMap(({ state }) => [
-      ...(state?.table?.sets.get('ports') ?? []),
+      ...forwardedPorts(state?.table),
     ]);
   }
 

@@ -18,7 +18,7 @@ import {
 } from '../model/names.ts';
 import type { NetworkSlice } from '../model/slice.ts';
 import type { ViewDiff } from '../model/view-index.ts';
-import { backendsOf, heldPortKeys, publishedKeys } from './backends.ts';
+import { backendsOf, heldPortKeys, loopbackKeys, publishedKeys } from './backends.ts';
 import { DesiredState, type PartWriter } from './desired-state.ts';
 import { natAddress } from './nat-addresses.ts';
 import {
@@ -255,7 +255,8 @@ export class NetworkPlan implements Plan<NetworkInputs> {
     if (address !== '') writeTargets(part, family, address, vip);
     if (isHeld) for (const key of heldPortKeys(vip)) part.element(family, 'held', key);
     if (backends.length === 0) return;
-    for (const { key, targetPort } of publishedKeys(vip)) {
+    // Loopback ports are not in the set `targets`, so other tasks on the ingress network cannot connect to them.
+    for (const { key, targetPort } of [...publishedKeys(vip), ...loopbackKeys(vip)]) {
       const targets = backends.map((each) => ({
         taskId: each.taskId,
         address: `${each.address} . ${targetPort}`,

@@ -1,12 +1,15 @@
 import { ShoalError } from '../../../shared/errors.ts';
 import type { Network, PortConfig } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { Log } from '../../../shared/log.ts';
+import { addressesOverlap, hostAddressesOf } from '../../../shared/model/network/port-address.ts';
+import { portKey } from '../../../shared/model/network/port-key.ts';
 import type { PortReservation, PortReserver } from '../kernel/ports.ts';
 import type { NamespaceState } from '../kernel/state.ts';
 import type { AttachedTask, EgressLink, HostPort, LocalLink } from '../model/facts.ts';
 import { egressLink } from '../model/names.ts';
 import type { NetworkSlice } from '../model/slice.ts';
 import type { LocalTask, TaskNetworking } from '../model/types.ts';
+import { type AddressPort, type AddressPortRequest, reserveAddressPort } from './address-ports.ts';
 import {
   type ContainerPlan,
   freeEgressAddress,
@@ -32,6 +35,8 @@ export type Entry = {
   held: PortReservation[];
   /** Host-mode ports with dynamic port numbers filled in. Undefined until the ports are reserved. */
   hostPorts: readonly PortConfig[] | undefined;
+  /** The reservations of those entries of `hostPorts` that have a host address. */
+  addressPorts: Map<PortConfig, AddressPort>;
 };
 
 /** The external state that a task's network attachment depends on. */
@@ -89,6 +94,7 @@ export class TaskTable {
       failures: 0,
       held: [],
       hostPorts: undefined,
+      addressPorts: new Map(),
     };
     this.#entries.set(task.taskId, entry);
     return entry;
@@ -159,9 +165,10 @@ export class TaskTable {
     return new Set(waiting.map(({ task }) => egressLink(task.taskId)));
   }
 
-  hostPorts(): HostPort[] {
+  /** Returns the host-mode ports. `ingressPorts` has keys such as `tcp 80`. */
+  hostPorts(ingressPorts: Pick<ReadonlySet<string>, 'has'>): HostPort[] {
     const ports: HostPort[] = [];
-    for (const { plan, hostPorts } of this.#entries.values()) {
+    for (const { plan, hostPorts, addressPorts } of this.#entries.values()) {
       if (plan === undefined || plan.interfaces.length === 0) continue;
       const wanted = portAddresses(plan);
       // The IPv4 and IPv6 target addresses can be on different networks, so check each interface.
@@ -169,8 +176,17 @@ export class TaskTable {
         const address = link.address === wanted.address ? link.address : '';
         const address6 = link.address6 === wanted.address6 ? link.address6 : undefined;
         if (address === '' && address6 === undefined) continue;
-        for (const { protocol, publishedPort: published, targetPort: target } of hostPorts ?? []) {
-          ports.push({ networkId, protocol, published, address, address6, target });
+        for (const port of hostPorts ?? []) {
+          const { protocol, publishedPort: published, targetPort: target } = port;
+          const bound = addressPorts.get(port);
+          if (bound === undefined) {
+            ports.push({ networkId, protocol, published, address, address6, target });
+            continue;
+          }
+          // An ingress port that was given the transit port's number later must not lead to this task.
+          if (ingressPorts.has(`${protocol} ${bound.transit}`)) continue;
+          const { transit, binding } = bound;
+          ports.push({ networkId, protocol, published: transit, address, target, binding });
         }
       }
     }
@@ -227,10 +243,28 @@ export class TaskTable {
         const protocol = port.protocol || 'tcp';
         const target = `${address} . ${port.targetPort}`;
         const known = boundPort(context.boundPorts(), protocol, target, claimedPorts);
-        const wanted = port.publishedPort || known || 0;
+        const [hostAddress] = hostAddressesOf(port);
+        const wanted = port.publishedPort || (hostAddress === undefined && known) || 0;
         const taken = `port ${wanted}/${protocol} is already in use on this host`;
-        if (wanted !== 0 && this.#isPublished(protocol, wanted, entry, context.slices)) {
+        if (
+          wanted !== 0 &&
+          this.#isPublished({ ...port, protocol, publishedPort: wanted }, entry, context.slices)
+        ) {
           throw new ShoalError('failed-precondition', taken);
+        }
+        if (hostAddress !== undefined) {
+          const request = {
+            protocol,
+            address: hostAddress,
+            published: wanted,
+            knownTransit: known,
+          };
+          const bound = await this.#reserveAddressPort(entry, request);
+          const reserved = { ...port, protocol, publishedPort: bound.published };
+          claimedPorts.add(bound.transit);
+          entry.addressPorts.set(reserved, bound);
+          held.push(reserved);
+          continue;
         }
         const hold = await ports.hold(protocol, wanted);
         if (hold !== undefined) entry.held.push(hold);
@@ -249,23 +283,30 @@ export class TaskTable {
     return held;
   }
 
+  async #reserveAddressPort(entry: Entry, request: AddressPortRequest): Promise<AddressPort> {
+    const bound = await reserveAddressPort(this.#deps.ports, request, entry.held);
+    if (bound.problem === undefined) return bound;
+    if (entry.state === 'attaching') throw new ShoalError('failed-precondition', bound.problem);
+    this.#deps.log.warn('failed to reserve the published port of a running task', {
+      error: bound.problem,
+    });
+    return bound;
+  }
+
   /** Reports whether another task or an ingress-mode service publishes the port. */
-  #isPublished(
-    protocol: string,
-    port: number,
-    except: Entry,
-    slices: readonly NetworkSlice[],
-  ): boolean {
-    const same = (other: PortConfig) =>
-      other.publishedPort === port && (other.protocol || 'tcp') === protocol;
+  #isPublished(port: PortConfig, except: Entry, slices: readonly NetworkSlice[]): boolean {
+    const same = (other: PortConfig) => portKey(other) === portKey(port);
+    const conflicts = (other: PortConfig) => same(other) && addressesOverlap(port, other);
     for (const entry of this.#entries.values()) {
-      if (entry !== except && entry.hostPorts?.some(same)) return true;
+      if (entry !== except && entry.hostPorts?.some(conflicts)) return true;
     }
     return slices.some(
       ({ isIngress, vips }) =>
         isIngress &&
-        [...vips.values()].some(({ ports }) =>
-          ports.some((other) => other.publishMode !== 'host' && same(other)),
+        [...vips.values()].some(
+          ({ ports, loopback }) =>
+            ports.some((other) => other.publishMode !== 'host' && same(other)) ||
+            loopback?.ports.some(same),
         ),
     );
   }

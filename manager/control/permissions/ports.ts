@@ -1,4 +1,5 @@
 // A published port receives the traffic for that port on every host, even if a process of the host listens on it.
+
 import type { Node, PortConfig, ServiceSpec } from '../../../shared/gen/shoal/v1/objects.ts';
 import {
   CONTROL_PORT,
@@ -6,6 +7,7 @@ import {
   IMAGE_PORT,
   RAFT_PORT,
 } from '../../../shared/manager-start.ts';
+import { hostAddressesOf } from '../../../shared/model/network/port-address.ts';
 import { portKey } from '../../../shared/model/network/port-key.ts';
 import { type Context, ownsService, type Restriction, setting } from './rules.ts';
 
@@ -20,7 +22,12 @@ export function publishedPort(
   const { view, spec } = context;
   const key = portKey(port);
   const restricted = (permission: 'hosts' | 'unscoped', why: string) => [
-    setting(permission, `the port ${number}/${port.protocol || 'tcp'}, which ${why}`),
+    // A change of the host addresses counts as a new port.
+    setting(
+      permission,
+      `the port ${number}/${port.protocol || 'tcp'}, which ${why}`,
+      hostAddressesOf(port),
+    ),
   ];
   const nodes = [...view.all('node')];
   const isReserved =

@@ -29,6 +29,7 @@ import {
   CANARY_LATENCY_TOLERANCE_LABEL,
   CANARY_MIN_REQUESTS_LABEL,
   CANARY_SHARE_LABEL,
+  CGROUP_LABEL,
   CRON_CATCH_UP_LABEL,
   CRON_CONCURRENCY_LABEL,
   CRON_KEEP_COMPLETED_LABEL,
@@ -37,11 +38,17 @@ import {
   CRON_SCHEDULE_LABEL,
   CRON_SUSPEND_LABEL,
   CRON_TIME_ZONE_LABEL,
+  DEVICE_RULES_LABEL,
+  DEVICES_LABEL,
   DRAIN_DELAY_LABEL,
   EVENT_SINK_LABEL,
+  GPUS_LABEL,
+  IPC_LABEL,
   MIGRATE_BEFORE_LABEL,
   MIGRATE_SOURCE_LABEL,
+  NETWORK_OF_LABEL,
   PARTITION_LABEL,
+  PID_LABEL,
   PLACE_APART_LABEL,
   PLACE_DISPLACES_LABEL,
   PLACE_GROUP_LABEL,
@@ -52,9 +59,11 @@ import {
   PLACE_PRIORITY_LABEL,
   PLACE_VOLUME_LABEL,
   PRE_STOP_LABEL,
+  PRIVILEGED_LABEL,
   REBALANCE_AFTER_LABEL,
   REBALANCE_BUDGET_LABEL,
   REQUESTED_IMAGE_LABEL,
+  SECRET_ENV_LABEL,
   SIGN_IN_LABEL,
   STACK_IMAGE_LABEL,
   STACK_LABEL,
@@ -67,6 +76,8 @@ import {
   VOLUME_WATCHDOG_LABEL,
 } from '../../../shared/labels/names.ts';
 import { specInLabels } from '../../../shared/model/autoscale/labels.ts';
+import type { OptionLabel } from '../../../shared/model/container/container-options.ts';
+import { GPU_RESOURCE } from '../../../shared/model/container/devices.ts';
 import type { CronLabel } from '../../../shared/model/jobs/cron-labels.ts';
 import { isJob } from '../../../shared/model/jobs/jobs.ts';
 import {
@@ -180,6 +191,21 @@ const INERT_LABELS: KeyRules<ServiceSpec> = Object.fromEntries(
   Object.keys(SERVICE_LABELS).map((label) => [label, own]),
 );
 
+const OPTION_RULES: KeyRules<ServiceSpec, OptionLabel> = {
+  [PRIVILEGED_LABEL]: (value) => (value === 'false' ? [] : hostGrant(value, 'privileged mode')),
+  [DEVICES_LABEL]: (value) => hostGrant(value, `the devices ${value}`),
+  [DEVICE_RULES_LABEL]: (value) => hostGrant(value, `the device cgroup rules ${value}`),
+  [GPUS_LABEL]: (value) => hostGrant(value, 'GPUs'),
+  [PID_LABEL]: (value) => hostGrant(value, "the host's PID namespace"),
+  [IPC_LABEL]: (value) => hostGrant(value, "the host's IPC namespace"),
+  [CGROUP_LABEL]: (value) =>
+    value === 'private' ? workload(value) : hostGrant(value, "the host's cgroup namespace"),
+  // The other service can be on any network, including the host's, and can change its networks later.
+  [NETWORK_OF_LABEL]: (value) => hostGrant(value, `the network namespace of service ${value}`),
+  // A variable can only refer to a secret that the service mounts.
+  [SECRET_ENV_LABEL]: workload,
+};
+
 const NETWORK_LABELS: KeyRules<NetworkSpec> = { [STACK_LABEL]: stack, [ALLOW_FROM_LABEL]: own };
 
 const FILE_LABELS: KeyRules<Named> = {
@@ -250,7 +276,11 @@ const CONTAINER: OfService<ContainerSpec> = {
   // A new image does not inherit the stored registry credentials of another repository. See ../registry-login.ts.
   image: workload,
   registryAuth: own,
-  labels: keys('label', INERT_LABELS, (label) => SHOAL_LABEL.test(label) && !isRouteLabel(label)),
+  labels: keys(
+    'label',
+    { ...INERT_LABELS, ...OPTION_RULES },
+    (label) => SHOAL_LABEL.test(label) && !isRouteLabel(label),
+  ),
   command: workload,
   args: workload,
   hostname: (name, context) => [...workload(name), ...hostname(name, context)],
@@ -299,12 +329,18 @@ const CONTAINER: OfService<ContainerSpec> = {
   },
 };
 
-/** Shoal has no quotas, so every operator can reserve any capacity and any device that a node advertises. */
+/**
+ * Shoal has no quotas, so every operator can reserve any capacity and any generic resource that an administrator has
+ * declared. Nodes advertise their GPUs automatically, so those require a permission.
+ */
 const RESOURCES: OfService<Resources> = {
   nanoCpus: own,
   memoryBytes: own,
   pids: own,
-  generic: { kind: own, value: { discrete: own, named: own } },
+  generic: {
+    kind: (kind) => (kind === GPU_RESOURCE ? hostGrant(kind, 'GPUs') : []),
+    value: { discrete: own, named: own },
+  },
 };
 
 const TASK: OfService<TaskSpec> = {

@@ -21,6 +21,7 @@ import {
   INTERFACE_OPTION,
   interfaceNameProblem,
 } from '../../../shared/model/network/endpoint-options.ts';
+import { hasHostAddress } from '../../../shared/model/network/port-address.ts';
 import { MAX_SPREAD_LEVELS, parseConstraints } from '../../../shared/model/service/constraint.ts';
 import { drainDelayMs } from '../../../shared/model/service/drain-delay.ts';
 import { partitionError, partitionPolicyOf } from '../../../shared/model/service/partition.ts';
@@ -31,6 +32,7 @@ import { invalid, unimplemented } from '../../model/errors.ts';
 import { placementErrors } from '../../model/placement-labels.ts';
 import { rebalanceErrors } from '../../model/rebalance-labels.ts';
 import { checkAutoscale } from './autoscale.ts';
+import { checkContainerOptions } from './container-options.ts';
 import { checkContainerSpec } from './container-spec.ts';
 import { checkEndpoint, completeEndpoint } from './endpoint.ts';
 import { MAX_REPLICAS } from './limits.ts';
@@ -100,6 +102,7 @@ export function checkServiceSpec(spec: ServiceSpec): void {
   checkUpdateConfig('rollback', spec.rollback);
   checkEndpoint(spec.endpoint);
   checkHostNetwork(spec);
+  checkContainerOptions(spec);
   checkAutoscale(spec);
   checkCron(spec);
 }
@@ -213,7 +216,8 @@ function checkHostNetwork(spec: ServiceSpec): void {
       throw invalid(`TaskSpec: network ${local} cannot be combined with other networks`);
     }
     // On the host network, a host-mode port only reserves its number, as in Swarm.
-    const isHarmless = ({ publishMode }: PortConfig) => local === 'host' && publishMode === 'host';
+    const isHarmless = (port: PortConfig) =>
+      local === 'host' && port.publishMode === 'host' && !hasHostAddress(port);
     if (!(spec.endpoint?.ports ?? []).every(isHarmless)) {
       throw invalid(`EndpointSpec: ports cannot be published with network ${local}`);
     }

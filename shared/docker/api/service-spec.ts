@@ -170,6 +170,7 @@ export type ContainerSpecJson = Readonly<{
 }>;
 
 export type PortJson = Readonly<{
+  Name?: string;
   Protocol?: string;
   TargetPort?: number;
   PublishedPort?: number;

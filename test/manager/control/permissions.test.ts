@@ -220,6 +220,13 @@ const GRANTS: readonly [string, object, RegExp][] = [
     { mounts: [{ type: 'volume', target: '/v', volume: { driver: 'nfs' } }] },
     /driver nfs/,
   ],
+  ['privileged mode', { labels: { 'shoal.privileged': 'true' } }, /privileged mode/],
+  ['a device', { labels: { 'shoal.devices': '/dev/sda' } }, /devices \/dev\/sda/],
+  ['a device rule', { labels: { 'shoal.device-cgroup-rules': 'b *:* r' } }, /cgroup rules/],
+  ['shared GPUs', { labels: { 'shoal.gpus': 'all' } }, /GPUs/],
+  ["the host's processes", { labels: { 'shoal.pid': 'host' } }, /PID namespace/],
+  ["the host's shared memory", { labels: { 'shoal.ipc': 'host' } }, /IPC namespace/],
+  ["the host's cgroups", { labels: { 'shoal.cgroup': 'host' } }, /cgroup namespace/],
   ['a low OOM score', { oomScoreAdj: -1 }, /OOM score/],
   ['no SELinux label', { privileges: { selinux: { disable: true } } }, /SELinux/],
   [
@@ -524,4 +531,18 @@ test("tasks, logs and past events follow the service's current labels", async (t
 
   const blog = the.by({ ...byLabel, scope: [{ prefixes: [], labels: ['team=blog'] }] });
   await t.notThrowsAsync(blog.get(GetRequest.fromPartial({ kind: 'task', id: 't1' })));
+});
+
+test("an operator can neither reserve a GPU nor join another service's network namespace", async (t) => {
+  const the = await setUp();
+  const gpu = { kind: 'cdi_gpu', value: { $case: 'discrete', value: 1 } };
+  for (const [parts, message] of [
+    [{ task: { resources: { reservations: { generic: [gpu] } } } }, /GPUs/],
+    [{ ...on('none'), container: { labels: { 'shoal.network-of': 'blog_db' } } }, /blog_db/],
+  ] as const) {
+    await t.throwsAsync(the.by(operator).create({ object: service(parts) }), {
+      ...DENIED,
+      message,
+    });
+  }
 });

@@ -60,3 +60,14 @@ test('a task requires hosts that support all features of its networks and servic
   t.regex(missingCapability(able(['ipv6', 'allow-from']), needs) ?? '', /install wireguard-tools/);
   t.regex(missingCapability(nodeFixture(), needs) ?? '', /^cannot use IPv6 networks/);
 });
+
+test('a loopback port is not among the ports that older agents publish on all addresses', (t) => {
+  const ingress = networkFixture({ spec: { name: 'ingress', ingress: true } });
+  const ports = [{ publishedPort: 80 }, { publishedPort: 5432, name: 'shoal:host-ip=127.0.0.1' }];
+  const virtualIps = [{ networkId: ingress.id, address: '10.0.0.2/24' }];
+  const vip = vipOf(serviceFixture({ endpoint: { ports, virtualIps } }), ingress);
+  const numbers = [vip?.ports, vip?.loopback?.ports].map((list) =>
+    list?.map(({ publishedPort }) => publishedPort),
+  );
+  t.deepEqual(numbers, [[80], [5432]]);
+});

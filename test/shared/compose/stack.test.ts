@@ -177,12 +177,11 @@ test('all errors are reported together, and ignored keys are reported with their
   });
   const { notes } = loadFiles({
     'a.yaml':
-      'services:\n  a:\n    image: x\n    privileged: true\n    environment:\n      PIN: 0123\n    ports: ["127.0.0.1:80:80"]\nnetworks: {n: {driver: bridge}}',
+      'services:\n  a:\n    image: x\n    domainname: example.org\n    environment:\n      PIN: 0123\n    ports: ["127.0.0.1:80:80"]\nnetworks: {n: {driver: bridge}}',
   });
   t.deepEqual(notes.map(noteText), [
-    'a.yaml:4: services.a.privileged has no effect in a cluster: list the required capabilities in cap_add',
+    'a.yaml:4: services.a.domainname has no effect in a cluster: include the domain in hostname',
     'a.yaml:6: services.a.environment.PIN is the number 83: put "0123" in quotes to keep it as written',
-    'a.yaml:7: services.a.ports[0] specifies a host address, which has no effect in a cluster: the port is open on all addresses of all hosts',
     'a.yaml:8: networks.n.driver is a single-host driver: an overlay network is created instead',
   ]);
 });

@@ -27,6 +27,8 @@ test('every name that was ever announced is still announced', (t) => {
     'http-autoscaling',
     'http-routes',
     'volume-copies',
+    'port-addresses',
+    'container-options',
     'cluster-volumes',
   ];
   const of020 = ['scheduled-jobs', 'event-sinks', 'backup-schedules', 'image-policy'];
@@ -49,6 +51,8 @@ test('supports() accepts commit b03e9246 for the features that it has, and faa16
       'http-autoscaling',
       'http-routes',
       'volume-copies',
+      'port-addresses',
+      'container-options',
       'cluster-volumes',
     ],
   );

@@ -16,8 +16,9 @@ type Subject = Readonly<{
 }>;
 
 /** Returns the container's `NetworkMode` as Docker reports it. */
-export function networkMode({ network, standalone }: ContainerConfig): string {
+export function networkMode({ network, networkOwnerId, standalone }: ContainerConfig): string {
   if (standalone !== undefined) return String(standalone.hostConfig.NetworkMode ?? 'default');
+  if (networkOwnerId !== undefined) return `container:${networkOwnerId}`;
   if (network.mode !== 'netns') return network.mode;
   return network.endpoints[0]?.networkName ?? 'default';
 }

@@ -17,6 +17,7 @@ import type {
 import { taskNamespace } from '../../../network/model/names.ts';
 import { HttpError } from '../../http/http.ts';
 import type { EngineDeps } from '../deps.ts';
+import { networkMode } from '../json/container-networks.ts';
 
 type Deps = Pick<EngineDeps, 'networks' | 'runtime'>;
 type Namespace = Extract<ContainerNetwork, { mode: 'netns' }>;
@@ -85,10 +86,10 @@ function namespaceOf(deps: Deps, { config, state }: Container, network: NetworkN
       `container ${config.name} is a task of a service: use "docker service update" with --network-add or --network-rm for the cluster network ${network.name}`,
     );
   }
-  if (config.network.mode !== 'netns') {
+  if (config.network.mode !== 'netns' || config.networkOwnerId !== undefined) {
     throw new HttpError(
       403,
-      `container ${config.name} uses network ${config.network.mode} and cannot be connected to any other network`,
+      `container ${config.name} uses network ${networkMode(config)} and cannot be connected to any other network`,
     );
   }
   if (state.pid === 0) {

@@ -5,6 +5,7 @@ import { messageOf } from '../../../../shared/errors.ts';
 import { NodeDescription } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { listeningPorts } from '../../../../shared/io/listening-ports.ts';
 import { systemClock, systemRandom } from '../../../../shared/io/system.ts';
+import { silentLog } from '../../../../shared/log.ts';
 import { CONTROL_PORT, type ManagerMode } from '../../../../shared/manager-start.ts';
 import { sameValue } from '../../../../shared/model/equal.ts';
 import { joinHostPort, splitHostPort } from '../../../../shared/model/network/host-port.ts';
@@ -36,6 +37,7 @@ import { secretFetcher } from './fetch-secret.ts';
 import { requireFreePorts } from './free-ports.ts';
 import { hostLoad } from './host-load.ts';
 import { ImageSharing, type ImageSharingDeps } from './image-sharing.ts';
+import { readInventory, withGpus } from './inventory.ts';
 import { localManager } from './local-manager.ts';
 import type { NodeStore } from './node-store.ts';
 import { renewCertificate } from './renew.ts';
@@ -147,6 +149,7 @@ export async function startMember(
   let plugins = host.plugins;
   let listeners: string[] = [];
   let routes = await hostRoutes();
+  let inventory = readInventory(log);
   const inbound = new InboundMonitor({
     own: sharing.port === undefined ? undefined : { address: advertised.host, port: sharing.port },
     ask: (own, signal) => checkInbound(remotes(), identity, own, signal),
@@ -170,6 +173,8 @@ export async function startMember(
     NodeDescription.fromPartial({
       ...host,
       ...routes,
+      inventory,
+      resources: withGpus(host.resources, inventory),
       plugins,
       listeningPorts: listeners,
       inboundProblem: inbound.problem,
@@ -192,7 +197,10 @@ export async function startMember(
       ];
       const now = [...new Set([...host.plugins, ...drivers])];
       const routesNow = await hostRoutes();
-      if (!sameValue(now, plugins) || !sameValue(routesNow, routes)) {
+      // Problems with CDI files were logged at startup, and are logged again when a container uses the files.
+      const inventoryNow = readInventory(silentLog);
+      if (!sameValue([now, routesNow, inventoryNow], [plugins, routes, inventory])) {
+        inventory = inventoryNow;
         plugins = now;
         routes = routesNow;
         session.describe(description());

@@ -473,7 +473,18 @@ export interface ServiceVip {
     | AllowFrom
     | undefined;
   /** The task ports of the service's HTTP routes, which only proxies can connect to. Set only on the ingress network. */
-  http?: HttpPorts | undefined;
+  http?:
+    | HttpPorts
+    | undefined;
+  /**
+   * Ingress ports that are published only on loopback addresses. They are not in `ports`, because an agent before 0.3.0
+   * would publish them on all addresses.
+   */
+  loopback?: LoopbackPorts | undefined;
+}
+
+export interface LoopbackPorts {
+  ports: PortConfig[];
 }
 
 export interface HttpPorts {
@@ -4080,6 +4091,7 @@ function createBaseServiceVip(): ServiceVip {
     address6: undefined,
     allowFrom: undefined,
     http: undefined,
+    loopback: undefined,
   };
 }
 
@@ -4114,6 +4126,9 @@ export const ServiceVip: MessageFns<ServiceVip> = {
     }
     if (message.http !== undefined) {
       HttpPorts.encode(message.http, writer.uint32(82).fork()).join();
+    }
+    if (message.loopback !== undefined) {
+      LoopbackPorts.encode(message.loopback, writer.uint32(90).fork()).join();
     }
     return writer;
   },
@@ -4211,6 +4226,14 @@ export const ServiceVip: MessageFns<ServiceVip> = {
             message.http = HttpPorts.decode(reader, reader.uint32());
             continue;
           }
+          case 11: {
+            if (tag !== 90) {
+              break;
+            }
+
+            message.loopback = LoopbackPorts.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -4240,6 +4263,64 @@ export const ServiceVip: MessageFns<ServiceVip> = {
       ? AllowFrom.fromPartial(object.allowFrom)
       : undefined;
     message.http = (object.http !== undefined && object.http !== null) ? HttpPorts.fromPartial(object.http) : undefined;
+    message.loopback = (object.loopback !== undefined && object.loopback !== null)
+      ? LoopbackPorts.fromPartial(object.loopback)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseLoopbackPorts(): LoopbackPorts {
+  return { ports: [] };
+}
+
+export const LoopbackPorts: MessageFns<LoopbackPorts> = {
+  encode(message: LoopbackPorts, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.ports) {
+      PortConfig.encode(v!, writer.uint32(10).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): LoopbackPorts {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseLoopbackPorts();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.ports.push(PortConfig.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<LoopbackPorts>): LoopbackPorts {
+    return LoopbackPorts.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<LoopbackPorts>): LoopbackPorts {
+    const message = createBaseLoopbackPorts();
+    message.ports = object.ports?.map((e) => PortConfig.fromPartial(e)) || [];
     return message;
   },
 };

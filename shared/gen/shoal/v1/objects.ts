@@ -746,12 +746,26 @@ export interface NodeDescription {
   /** Ports on which processes of the host listen, as `tcp/22`. Reported only while the cluster has users. */
   listeningPorts: string[];
   /** Absent if the node has no CSI driver and is too old for replicated volumes. */
-  storage?: NodeStorage | undefined;
+  storage?:
+    | NodeStorage
+    | undefined;
+  /** Absent before version 0.3.0. */
+  inventory?: HostInventory | undefined;
 }
 
 export interface NodeDescription_EngineLabelsEntry {
   key: string;
   value: string;
+}
+
+/** The addresses and devices of a node that tasks can require. A list is empty if it would have more than 512 entries. */
+export interface HostInventory {
+  /** IP addresses, except loopback and link-local ones. */
+  addresses: string[];
+  /** Paths of devices and of links to devices. See `isListedDevice` in shared/model/container/devices.ts. */
+  devices: string[];
+  /** Qualified names of the devices in the node's CDI files, such as nvidia.com/gpu=0. */
+  cdiDevices: string[];
 }
 
 export interface NodeStorage {
@@ -7560,6 +7574,7 @@ function createBaseNodeDescription(): NodeDescription {
     diskPressure: undefined,
     listeningPorts: [],
     storage: undefined,
+    inventory: undefined,
   };
 }
 
@@ -7627,6 +7642,9 @@ export const NodeDescription: MessageFns<NodeDescription> = {
     }
     if (message.storage !== undefined) {
       NodeStorage.encode(message.storage, writer.uint32(250).fork()).join();
+    }
+    if (message.inventory !== undefined) {
+      HostInventory.encode(message.inventory, writer.uint32(322).fork()).join();
     }
     return writer;
   },
@@ -7815,6 +7833,14 @@ export const NodeDescription: MessageFns<NodeDescription> = {
             message.storage = NodeStorage.decode(reader, reader.uint32());
             continue;
           }
+          case 40: {
+            if (tag !== 322) {
+              break;
+            }
+
+            message.inventory = HostInventory.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -7866,6 +7892,9 @@ export const NodeDescription: MessageFns<NodeDescription> = {
     message.listeningPorts = object.listeningPorts?.map((e) => e) || [];
     message.storage = (object.storage !== undefined && object.storage !== null)
       ? NodeStorage.fromPartial(object.storage)
+      : undefined;
+    message.inventory = (object.inventory !== undefined && object.inventory !== null)
+      ? HostInventory.fromPartial(object.inventory)
       : undefined;
     return message;
   },
@@ -7934,6 +7963,85 @@ export const NodeDescription_EngineLabelsEntry: MessageFns<NodeDescription_Engin
     const message = createBaseNodeDescription_EngineLabelsEntry();
     message.key = object.key ?? "";
     message.value = object.value ?? "";
+    return message;
+  },
+};
+
+function createBaseHostInventory(): HostInventory {
+  return { addresses: [], devices: [], cdiDevices: [] };
+}
+
+export const HostInventory: MessageFns<HostInventory> = {
+  encode(message: HostInventory, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.addresses) {
+      writer.uint32(10).string(v!);
+    }
+    for (const v of message.devices) {
+      writer.uint32(18).string(v!);
+    }
+    for (const v of message.cdiDevices) {
+      writer.uint32(26).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): HostInventory {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseHostInventory();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.addresses.push(reader.string());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.devices.push(reader.string());
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.cdiDevices.push(reader.string());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<HostInventory>): HostInventory {
+    return HostInventory.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<HostInventory>): HostInventory {
+    const message = createBaseHostInventory();
+    message.addresses = object.addresses?.map((e) => e) || [];
+    message.devices = object.devices?.map((e) => e) || [];
+    message.cdiDevices = object.cdiDevices?.map((e) => e) || [];
     return message;
   },
 };

@@ -42,6 +42,7 @@ function setUp() {
     dataPlane: partialFake<DataPlane>(dataPlane),
     volumes,
     volumeClaims: new VolumeClaims(),
+    startedTasks: () => [],
     hostNames: async () => ({ resolvConf: '', hosts: '' }),
     host: {
       nodeId: 'node',

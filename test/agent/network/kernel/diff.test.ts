@@ -295,6 +295,19 @@ test('diff() flushes the UDP flows of a host-mode port that is added, moved or r
   t.deepEqual(diff(first, first, 'vx').cut, []);
 });
 
+test('diff() flushes the UDP flows of a port that gets a host address, or loses its backend there', (t) => {
+  const backend = '10.0.0.5 . 1';
+  const forwarding = (map: string, key: string): NamespaceState => {
+    const sets = new Map([[map, new Map([[key, backend]])]]);
+    return { ...EMPTY_NAMESPACE, table: { fingerprint: 1, sets, slots: new Map() } };
+  };
+  const restricted = forwarding('addrports', 'udp . 514 . 127.0.0.1');
+  const cut = [{ key: 'udp . 514', backend }];
+  t.deepEqual(diff(forwarding('ports', 'udp . 514'), restricted, 'vx').cut, cut);
+  t.deepEqual(diff(restricted, forwarding('ports', 'tcp . 1'), 'vx').cut, cut);
+  t.deepEqual(diff(restricted, restricted, 'vx').cut, []);
+});
+
 test('diff() flushes exactly the backends that are in no slot any more, also in a table of an earlier version', (t) => {
   const slots = fc.array(fc.constantFrom('a', 'b', 'c', 'd'), { maxLength: 6 });
   const stateOf = (map: string, backends: string[]): NamespaceState => {

@@ -30,7 +30,54 @@ const withInterfaces = (...names: string[]) =>
     })),
   });
 
+const onAddress = (address: string, more = {}) => ({
+  name: `shoal:host-ip=${address}`,
+  targetPort: 80,
+  publishedPort: 80,
+  ...more,
+});
+const HOST_MODE = { publishMode: 'host' };
+
 const refused: [ServiceSpec, string, ErrorCode?][] = [
+  ...['', '0.0.0.0', 'localhost', '0::1'].map((address): [ServiceSpec, string] => [
+    withPorts(onAddress(address, HOST_MODE)),
+    `EndpointSpec: port 80: host address "${address}" is invalid: expected one IP address in its shortest form, such as 127.0.0.1 or ::1`,
+  ]),
+  [
+    withPorts(onAddress('10.0.0.1')),
+    'EndpointSpec: port 80: the host address 10.0.0.1 requires the publish mode host',
+  ],
+  [
+    withPorts(onAddress('::1', { ...HOST_MODE, protocol: 'udp' })),
+    'EndpointSpec: port 80: the IPv6 host address ::1 supports only tcp: use an IPv4 address',
+  ],
+  [
+    withPorts(onAddress('::1', HOST_MODE), onAddress('127.0.0.1,::1', HOST_MODE)),
+    'EndpointSpec: duplicate published ports provided: 80/tcp',
+  ],
+  [
+    spec({
+      task: { container: { image: 'web:1' }, networks: [{ target: 'host' }] },
+      endpoint: { ports: [onAddress('::1', HOST_MODE)] },
+    }),
+    'EndpointSpec: ports cannot be published with network host',
+  ],
+  [
+    withContainer({ labels: { 'shoal.privileged': 'yes' } }),
+    'ContainerSpec: labels: shoal.privileged: expected true or false, not "yes"',
+  ],
+  [
+    withContainer({ labels: { 'shoal.network-of': 'vpn' } }),
+    'ContainerSpec: labels: shoal.network-of: the service cannot have networks of its own: use the network none',
+  ],
+  [
+    withContainer({ labels: { 'shoal.secret-env': 'A=/etc/passwd' } }),
+    'ContainerSpec: labels: shoal.secret-env: A needs a secret with the target "/etc/passwd": add the secret, or remove the variable from the label',
+  ],
+  [
+    spec({ labels: { 'shoal.gpus': 'all' } }),
+    'labels: shoal.gpus is a container label: set it with --container-label',
+  ],
   [spec({ name: '' }), 'name must be provided'],
   [spec({ name: 'a b' }), 'name must be valid as a DNS name component'],
   [spec({ name: '-a' }), 'name must be valid as a DNS name component'],

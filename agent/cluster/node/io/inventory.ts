@@ -1,0 +1,68 @@
+import { readdirSync, statSync } from 'node:fs';
+import { networkInterfaces } from 'node:os';
+import type { HostInventory, Resources } from '../../../../shared/gen/shoal/v1/objects.ts';
+import type { Log } from '../../../../shared/log.ts';
+import {
+  distinctGpus,
+  GPU_RESOURCE,
+  isListedDevice,
+} from '../../../../shared/model/container/devices.ts';
+import { canonicalHostAddress } from '../../../../shared/model/network/port-address.ts';
+import { cdiDeviceNames } from '../../../containers/runtime/cdi.ts';
+import { readCdiSpecs } from '../../../containers/runtime/io/devices.ts';
+import { isOwnBridge } from '../../../network/bridge/names.ts';
+
+/** Maximum length of each list, because node descriptions are stored in the Raft log. */
+const MAX_ENTRIES = 512;
+
+/** Reads the addresses and devices of this host that tasks can require. */
+export function readInventory(log: Log): HostInventory {
+  const limited = (entries: readonly string[]) =>
+    entries.length > MAX_ENTRIES ? [] : [...new Set(entries)].sort();
+  return {
+    addresses: limited(hostAddresses()),
+    devices: limited(devicesIn('/dev')),
+    cdiDevices: limited(cdiDeviceNames(readCdiSpecs(log))),
+  };
+}
+
+/** Returns the node's resources with a generic resource for each GPU in its CDI files. */
+export function withGpus(
+  resources: Resources | undefined,
+  { cdiDevices }: HostInventory,
+): Resources | undefined {
+  const gpus = distinctGpus(cdiDevices).map((value) => ({
+    kind: GPU_RESOURCE,
+    value: { $case: 'named', value } as const,
+  }));
+  return resources && { ...resources, generic: [...resources.generic, ...gpus] };
+}
+
+function hostAddresses(): string[] {
+  return Object.entries(networkInterfaces())
+    .flatMap(([name, addresses = []]) => (isOwnBridge(name) ? [] : addresses))
+    .flatMap(({ address }) => canonicalHostAddress(address) ?? [])
+    .filter((address) => !/^(127\.|169\.254\.|fe80:|::1$)/.test(address));
+}
+
+function devicesIn(directory: string): string[] {
+  try {
+    return readdirSync(directory, { withFileTypes: true }).flatMap((entry) => {
+      const path = `${directory}/${entry.name}`;
+      if (!isListedDevice(path)) return [];
+      if (entry.isDirectory()) return devicesIn(path);
+      return isDevice(path) ? [path] : [];
+    });
+  } catch {
+    return []; // The directory was removed together with its last device.
+  }
+}
+
+function isDevice(path: string): boolean {
+  try {
+    const stat = statSync(path);
+    return stat.isCharacterDevice() || stat.isBlockDevice();
+  } catch {
+    return false; // The device was unplugged, or the path is a broken link.
+  }
+}
