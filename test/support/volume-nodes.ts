@@ -1,34 +1,43 @@
-// Two nodes in one process that copy volumes with the real routes, file tool and leader's client, over loopback.
+// Two nodes in one process that copy volumes with the real routes, file tool and leader's client, over mutual TLS.
 import { execFile } from 'node:child_process';
-import { once } from 'node:events';
 import { mkdtemp } from 'node:fs/promises';
-import { type AddressInfo, connect, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Duplex, Readable, type Transform } from 'node:stream';
 import { promisify } from 'node:util';
 import type { ExecutionContext } from 'ava';
 import type { Call } from '../../agent/api/http/http.ts';
-import { volumeCopyRoutes } from '../../agent/api/volumes/copy-routes.ts';
+import { type VolumeCopyDeps, volumeCopyRoutes } from '../../agent/api/volumes/copy-routes.ts';
 import { VolumeSender } from '../../agent/api/volumes/io/volume-sender.ts';
 import type { Container, ContainerState } from '../../agent/containers/runtime/types.ts';
 import { LocalVolumes } from '../../agent/containers/volume/io/local-volumes.ts';
 import { kernelMounter } from '../../agent/containers/volume/io/mounter.ts';
 import { VolumeCopies } from '../../agent/containers/volume/io/volume-copies.ts';
 import { FileTool } from '../../agent/host/file-tool/io/file-tool.ts';
+import { PeerServer } from '../../agent/image/peers/io/peer-server.ts';
 import { openVolumeCopier } from '../../manager/local-volumes/io/volume-copier.ts';
 import type { ReadView } from '../../manager/store/types.ts';
 import type { Clock } from '../../shared/clock.ts';
 import { systemClock, systemRandom } from '../../shared/io/system.ts';
 import { silentLog } from '../../shared/log.ts';
+import { IdentityHolder, type TlsIdentity } from '../../shared/pki/identity.ts';
+import { createRootCa } from '../../shared/pki/io/x509.ts';
+import { connectToNode } from '../../shared/rpc/io/node-connection.ts';
+import { VOLUME_COPY_PROTOCOL } from '../../shared/volumes/copy-protocol.ts';
 import type { NodeGet } from '../../shared/volumes/node-report.ts';
 import { sanitized } from './c-programs.ts';
 import { containerConfig } from './container-config.ts';
+import { issueIdentity } from './identity.ts';
 import { nodeFixture } from './objects.ts';
 import { partialFake } from './partial-fake.ts';
 
 const run = promisify(execFile);
 const toolPath = sanitized('shoal-files');
+export const ROOT_CA = createRootCa();
+const IDENTITIES = {
+  a: issueIdentity(ROOT_CA, 'a', 'worker'),
+  b: issueIdentity(ROOT_CA, 'b', 'worker'),
+};
 
 type Options = Readonly<{ clock?: Clock; settleMs?: number; sourceParent?: string }>;
 
@@ -62,13 +71,31 @@ export async function volumeNodes(t: ExecutionContext, options: Options = {}) {
     volumeNode(t, options, options.sourceParent),
     volumeNode(t, options),
   ]);
-  /** `filter` changes what the destination receives. `peer` is the node that the source takes the destination for. */
-  const link: { filter?: (() => Transform) | undefined; peer: string } = { peer: 'b' };
-  const server = createServer((socket) => a.sender.accept(socket, link.peer));
-  await once(server.listen(0, '127.0.0.1'), 'listening');
-  t.teardown(() => void server.close());
-  const dial = async () => {
-    const socket = connect((server.address() as AddressInfo).port, '127.0.0.1');
+  /** `filter` changes what the destination receives, and `identity` is the certificate with which it connects. */
+  const link: { filter?: (() => Transform) | undefined; identity: TlsIdentity } = {
+    identity: IDENTITIES.b,
+  };
+  const server = new PeerServer({
+    identity: new IdentityHolder(IDENTITIES.a),
+    images: partialFake({}),
+    desk: partialFake({}),
+    signatures: async () => [],
+    finder: () => undefined,
+    isManager: () => false,
+    nodes: { protocol: VOLUME_COPY_PROTOCOL, accept: (socket, id) => a.sender.accept(socket, id) },
+    clock: systemClock,
+    log: silentLog,
+  });
+  await server.listen('127.0.0.1', 0);
+  t.teardown(() => server.close());
+  const dial: VolumeCopyDeps['connect'] = async (node, signal) => {
+    const source = { ...node, address: `127.0.0.1:${server.port}` };
+    const socket = await connectToNode(
+      new IdentityHolder(link.identity),
+      source,
+      signal,
+      VOLUME_COPY_PROTOCOL,
+    );
     const filter = link.filter?.();
     if (filter === undefined) return socket;
     const joined = Duplex.from({ readable: socket.pipe(filter), writable: socket });

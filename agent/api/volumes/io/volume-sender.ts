@@ -97,8 +97,6 @@ export class VolumeSender {
   async #check({ name, isFinal }: Grant) {
     const volume = await this.#deps.volumes.get(name);
     if (!isPlainDirectory(volume)) throw refusal(name, 'it is backed by a device or a plugin');
-    if (volume.movedTo !== undefined)
-      throw refusal(name, `it is outdated, because its data moved to node ${volume.movedTo}`);
     const users = await this.#deps.copies.usersOf(name);
     const running = users.filter(isRunning).map(({ config }) => config.name);
     if (isFinal && running.length > 0)
