@@ -114,7 +114,7 @@ if [ "${1:-}" = --test ]; then
   bash test/support/docker-clients.sh
   bash test/support/docker-daemon.sh
   bash test/support/prometheus.sh
-  for commit in faa161a b03e9246; do bash test/support/released-version.sh $commit; done
+  printf '%s\n' faa161a b03e9246 2ad154a9 | xargs -n 1 -P 3 bash test/support/released-version.sh
 fi
 [ -n "$is_host" ] || exit 0
 

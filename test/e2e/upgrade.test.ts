@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import test, { type ExecutionContext } from 'ava';
 import { askHosts } from './support/ask-hosts.ts';
-import { type Host, IMAGE, PAGE, TestCluster, until } from './support/cluster.ts';
+import { type Host, IMAGE, OVERTAKEN, PAGE, TestCluster, until } from './support/cluster.ts';
 
 const ROOT = fileURLToPath(new URL('../../', import.meta.url));
 
@@ -12,7 +12,20 @@ const OVERLAY_CLIENT = `
   until vip=$(nslookup -type=a web. | awk '/^Name/ { getline; print $2 }') && [ -n "$vip" ]; do sleep 0.2; done
   while usleep 50000; do timeout 30 wget -q -O /dev/null http://$vip${PAGE} 2>&1 && echo ok || echo failed; done`;
 
-for (const commit of ['faa161a', 'b03e9246']) {
+/** A release, and the optional steps of its test. */
+type Release = Readonly<{ commit: string; hasSchedules: boolean; hasDatabase: boolean }>;
+
+const RELEASES: readonly Release[] = [
+  { commit: 'faa161a', hasSchedules: false, hasDatabase: false },
+  { commit: 'b03e9246', hasSchedules: true, hasDatabase: false },
+  { commit: '2ad154a9', hasSchedules: true, hasDatabase: true },
+];
+
+/** Writes a random value to an empty volume, so that a task that starts without its data has another value. */
+const DATABASE = '[ -s /data/id ] || cat /proc/sys/kernel/random/uuid >/data/id; exec serve';
+
+for (const release of RELEASES) {
+  const { commit } = release;
   /** Created by test/support/released-version.sh. */
   const released = `${ROOT}.cache/versions/${commit}`;
   const isThere = existsSync(`${released}/.complete`);
@@ -21,7 +34,7 @@ for (const commit of ['faa161a', 'b03e9246']) {
   (isThere ? test.serial : test.serial.skip)(
     `a cluster of ${commit} is upgraded without a lost request${isThere ? '' : ': its commit is not in this clone'}`,
     async (t) => {
-      await upgrade(t, cluster, released, commit !== 'faa161a');
+      await upgrade(t, cluster, released, release);
       await cluster.down();
     },
   );
@@ -31,7 +44,7 @@ async function upgrade(
   t: ExecutionContext,
   cluster: TestCluster,
   released: string,
-  hasSchedules: boolean,
+  { hasSchedules, hasDatabase }: Release,
 ) {
   await cluster.up(3, 3, '--root', released);
   const [h1, h2, h3] = [cluster.host(1), cluster.host(2), cluster.host(3)];
@@ -57,6 +70,7 @@ async function upgrade(
   const [client] = await containersOf(h2, 'client');
   const overlayResults = async () => (await cluster.ok(h2, `logs ${client}`)).split('\n');
   await until('a request over the overlay', async () => (await overlayResults()).includes('ok'));
+  const database = hasDatabase ? await createDatabase(cluster) : undefined;
 
   const restart = async (host: Host, root: string) => {
     const startedMs = Date.now();
@@ -116,10 +130,44 @@ async function upgrade(
   t.regex(await cluster.ok(h3, 'secret ls'), /key/);
   await t.notThrowsAsync(scheduleJob);
 
+  if (database !== undefined) {
+    t.deepEqual(await readDatabase(cluster), database, 'the task keeps running with its data');
+    await cluster.ok(h1, 'service update -d --force db');
+    const replaced = await until('a new task of db', async () => {
+      const found = await readDatabase(cluster);
+      return found.taskId !== database.taskId && found;
+    });
+    t.is(replaced.data, database.data, 'a new task has the same data');
+  }
+
   // The earlier version can read this version's state as long as no new feature is in use.
   await restart(h3, released);
   await cluster.writeConfig(h3, 'by-the-released');
   await until('h1 to have the config', async () =>
     (await cluster.ok(h1, 'config ls')).includes('by-the-released'),
   );
+}
+
+/** Creates the service `db`, which has one replica and a local volume. Its task starts on h2, but has no constraint. */
+async function createDatabase(cluster: TestCluster) {
+  const h1 = cluster.host(1);
+  const setOthers = async (availability: string) => {
+    for (const name of ['h1', 'h3'])
+      await cluster.okOnceLet(h1, [OVERTAKEN], `node update --availability ${availability}`, name);
+  };
+  await setOthers('pause');
+  await cluster.create(h1, 'db', '-d --mount type=volume,src=db,dst=/data', 'sh', '-c', DATABASE);
+  const database = await readDatabase(cluster);
+  await setOthers('active');
+  return database;
+}
+
+/** Waits for the running task of `db`, and returns its ID and the content of its volume. */
+function readDatabase(cluster: TestCluster) {
+  return until('the data of db', async () => {
+    const [task] = await cluster.running(cluster.host(1), 'db', 1);
+    if (task === undefined) return undefined;
+    const { code, stdout } = await cluster.execIn(task, 'cat /data/id');
+    return code === 0 && stdout !== '' && { taskId: task.ID, data: stdout };
+  });
 }
