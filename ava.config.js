@@ -1,3 +1,4 @@
+import { slowestFirst } from './test/runner/suites.ts';
 import { clientPath } from './test/support/docker-clients.ts';
 import { observeRun } from './test/support/tally.ts';
 
@@ -5,6 +6,7 @@ export default {
   extensions: ['ts'],
   files: ['test/**/*.test.ts', '!test/e2e/**', '!test/differential/*.test.ts', '!test/bench/**'],
   workerThreads: false,
+  sortTestFiles: slowestFirst,
   // ava aborts if no test finishes within this time. Some tests take minutes on a busy machine.
   timeout: '6m',
   environmentVariables: { PATH: clientPath('current') },

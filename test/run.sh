@@ -1,24 +1,32 @@
 #!/usr/bin/env bash
-# Runs all checks and tests: npm test [-- --quick]. The last line is "N passed, N failed". Exits with 1 if anything failed.
-# --quick skips the end-to-end tests.
+# Runs the checks and tests. The last line is "N passed, N failed". Exits with 1 if anything failed.
+#   run.sh                 the checks and the short tests (npm test)
+#   run.sh --long          the other tests (npm run test:long), as listed in runner/split.ts
+#   run.sh --all           both
+#   run.sh FILE...         only these test files
+# These flags narrow the selection:
+#   --quick                omits the tests that start clusters
+#   --changed              selects the tests that the changes since the branch main can affect
+#   --since COMMIT         does the same for another branch or commit
 set -uo pipefail
 cd "$(dirname "$0")/.."
 export PATH="$PWD/node_modules/.bin:$PATH"
-quick=''
-[ "${1:-}" = --quick ] && quick=yes
-passed=0 failed=0
 out=$(mktemp -d)
-mkdir "$out/tmp"
+mkdir "$out/tmp" "$out/selected"
+: >"$out/counts"
+: >"$out/durations"
 clusters() { find "${SHOAL_LOCAL_STATE:-/var/lib/shoal-local}" -mindepth 1 -maxdepth 1 -name 'e2e-*' -printf '%f\n' 2>/dev/null; }
 # Clusters that already exist belong to another run and must not be removed.
 others=$(clusters)
 [ -e /var/lib/docker ] && had_docker=yes || had_docker=''
-running=''
+running='' background=''
+stop() { [ -z "$1" ] || { kill "$1"; wait "$1"; } 2>/dev/null; }
 # Removes what tests left behind because they hung or were killed before their own cleanup.
 clean_up() {
   local name path
-  [ -z "$running" ] || { kill "$running"; wait "$running"; } 2>/dev/null
-  [ -n "$quick" ] || for name in $(clusters); do
+  stop "$running"
+  stop "$background"
+  [ ! -s "$out/selected/clusters" ] && [ ! -s "$out/selected/alone" ] || for name in $(clusters); do
     grep -qxF "$name" <<<"$others" || deploy/local-cluster down --name "$name" >/dev/null
   done
   awk -v d="$out/" 'index($2, d) == 1 {print $2}' /proc/mounts | sort -r | while read -r path; do umount -l "$path"; done
@@ -46,67 +54,116 @@ trap 'exit 130' INT TERM
 
 bash deploy/setup.sh --test || { echo "set-up failed"; echo "0 passed, 1 failed"; exit 1; }
 export PATH="$PWD/node_modules/.bin:$PATH:/usr/sbin:/sbin"
+node test/runner/select.ts "$out/selected" "$@" || { echo "0 passed, 1 failed"; exit 1; }
 
 sed 's/^/skipped: /' "${SHOAL_TEST_CACHE:-/var/cache/shoal}/docker-clients/current/skipped" 2>/dev/null
 
+is_background=''
+# Sets the nice value of a session leader and its process group. With autogroup scheduling, a process's nice value applies
+# only within its session, so the session needs one too.
+set_nice() { echo "$1" >"/proc/$2/autogroup"; renice --priority "$1" --pgrp "$2"; } >/dev/null 2>&1 # set_nice VALUE PID
+# Runs a command and then kills its remaining descendants. The command runs in the background, so that this script handles
+# signals immediately instead of after the command exits.
+supervise() {
+  local status prefix=()
+  [ -z "$is_background" ] || [ -e "$out/foreground-done" ] ||
+    prefix=(setsid bash -c "$(declare -f set_nice)"'; set_nice 19 $$; echo $$ >"$0"; exec "$@"' "$out/low-priority")
+  "${prefix[@]}" perl test/support/with-descendants.pl "$@" &
+  running=$!
+  wait "$running"; status=$?
+  running=''
+  [ -z "$is_background" ] || rm -f "$out/low-priority"
+  return "$status"
+}
+count() { echo "$1 $2" >>"$out/counts"; } # count PASSED FAILED
+
 check() { # check NAME COMMAND...: runs one check and prints its output only if it fails
   local name=$1 start=$SECONDS; shift
-  if "$@" >"$out/check" 2>&1; then
-    passed=$((passed + 1)); echo "ok    $name ($((SECONDS - start)) s)"
+  if supervise "$@" >"$out/check" 2>&1; then
+    count 1 0; echo "ok    $name ($((SECONDS - start)) s)"
   else
-    failed=$((failed + 1)); echo "FAIL  $name"; sed 's/^/      /' "$out/check" | tail -n 80
+    count 0 1; echo "FAIL  $name"$'\n'"$(sed 's/^/      /' "$out/check" | tail -n 80)"
   fi
 }
 # dependency-cruiser succeeds even if it cannot read the source tree, so also check how many modules it analyzed.
 layers() {
-  local modules
-  depcruise shared manager agent cli web --config .dependency-cruiser.cjs >"$out/layers" 2>&1 || { cat "$out/layers"; return 1; }
-  modules=$(sed -n 's/.*(\([0-9]*\) modules.*/\1/p' "$out/layers" | tail -n 1)
-  [ "${modules:-0}" -ge 100 ] || { cat "$out/layers"; echo "only ${modules:-0} modules were seen"; return 1; }
-}
-# Runs an ava suite. test/support/tally.ts records the result of every test, including tests that hang. ava's own output is
-# printed only on failure.
-suite() { # suite NAME AVA_ARGUMENTS...
-  local name=$1 start=$SECONDS status ok bad; shift
-  : >"$out/tally"
-  # Run ava in the background, so that this script handles signals immediately instead of after ava exits.
-  SHOAL_TEST_TALLY="$out/tally" TMPDIR="$out/tmp" perl test/support/with-descendants.pl ava "$@" >"$out/ava" 2>&1 &
-  running=$!
-  wait "$running"; status=$?
-  running=''
-  ok=$(grep -c '^ok ' "$out/tally"); bad=$(grep -c '^not ok ' "$out/tally")
-  # Also count a failure if ava failed without a failing test, ran no tests, or did not record the end of the run.
-  if [ "$bad" -eq 0 ] && { [ "$status" -ne 0 ] || [ "$ok" -eq 0 ] || ! grep -qx end "$out/tally"; }; then bad=1; fi
-  passed=$((passed + ok)); failed=$((failed + bad))
-  echo "$([ "$bad" -eq 0 ] && echo 'ok   ' || echo 'FAIL ') $name: $ok passed, $bad failed ($((SECONDS - start)) s)"
-  # List the tests that cannot run on this machine or in this clone. They do not count as passed.
-  grep '^skipped ' "$out/tally" | sed 's/^/      /'
-  if [ "$bad" -ne 0 ]; then
-    grep '^not ok ' "$out/tally" | head -n 100 | sed 's/^/      /'
-    # ava prints the failures last, each with its diff and stack trace.
-    grep -v '^  *✔ ' "$out/ava" | tail -n 300 | sed 's/^/      /'
-  fi
+  local report modules
+  report=$(depcruise shared manager agent cli web --config .dependency-cruiser.cjs 2>&1) || { echo "$report"; return 1; }
+  modules=$(sed -n 's/.*(\([0-9]*\) modules.*/\1/p' <<<"$report" | tail -n 1)
+  [ "${modules:-0}" -ge 100 ] || { echo "$report"; echo "only ${modules:-0} modules were seen"; return 1; }
 }
 
-check 'lint' biome check
-check 'layers' layers
-check 'types' tsc
-check 'types of the dashboard' tsc -p web
-check 'generated code' sh proto/gen.sh --check
-check 'generated docs' node docs/generate/main.ts --check
-check 'dead code' knip --no-progress
-suite 'unit tests' --config test/unit/ava.config.js
-# Every other test file runs in its own process, which would spend half of its time loading modules without the compile
-# cache. Many tests wait for sockets and timers, so the concurrency is the number of cores plus one.
-mapfile -t unit < <(node test/unit/files.ts)
-NODE_COMPILE_CACHE="$out/compiled" suite 'integration tests and simulations' --concurrency $(($(nproc) + 1)) 'test/**/*.test.ts' "${unit[@]/#/!}"
-if [ -z "$quick" ]; then
-  # These tests run alone because they saturate the CPU, measure CPU usage, or count requests that time out.
-  alone=(test/e2e/{autoscale,chaos,drain,failures,http-routes,load,starved,trust}.test.ts)
-  suite 'end to end, three clusters at a time' --config test/e2e/ava.config.js --concurrency 3 'test/e2e/*.test.ts' "${alone[@]/#/!}"
-  suite 'end to end, one cluster at a time' --config test/e2e/ava.config.js "${alone[@]}"
-  suite 'compared with dockerd' --config test/differential/ava.config.js --concurrency 2
-fi
+# Runs the selected files of a suite with ava. test/support/tally.ts records the result of every test, including tests that
+# hang. ava's own output is printed only on failure.
+suite() { # suite SUITE TITLE AVA_ARGUMENTS...
+  local name=$1 title=$2 tally=$out/$1.tally start=$SECONDS files file status ok bad; shift 2
+  mapfile -t files <"$out/selected/$name"
+  [ "${#files[@]}" -gt 0 ] || return 0
+  # The batches read their files from $SHOAL_TEST_UNIT_LIST.
+  [ "$name" != unit ] || files=(test/unit/batch-*.ts)
+  : >"$tally"
+  SHOAL_TEST_TALLY=$tally TMPDIR="$out/tmp" supervise ava "$@" "${files[@]}" >"$out/$name.log" 2>&1; status=$?
+  sed -n "s/^took \(.*\)/\1 ($name)/p" "$tally" >>"$out/durations"
+  for file in "${files[@]}"; do
+    grep -qF -e " s $file" -e "not ok $file: " "$tally" || echo "not ok $file: the file did not run" >>"$tally"
+  done
+  ok=$(grep -c '^ok ' "$tally"); bad=$(grep -c '^not ok ' "$tally")
+  # Also count a failure if ava failed without a failing test, reported no tests, or did not record the end of the run.
+  if [ "$bad" -eq 0 ] && { [ "$status" -ne 0 ] || ! grep -qE '^(ok|skipped) ' "$tally" || ! grep -qx end "$tally"; }; then bad=1; fi
+  count "$ok" "$bad"
+  {
+    echo "$([ "$bad" -eq 0 ] && echo 'ok   ' || echo 'FAIL ') $title: $ok passed, $bad failed ($((SECONDS - start)) s)"
+    # List the tests that cannot run on this machine or in this clone. They do not count as passed.
+    grep '^skipped ' "$tally" | sed 's/^/      /'
+    if [ "$bad" -ne 0 ]; then
+      grep '^not ok ' "$tally" | head -n 100 | sed 's/^/      /'
+      # ava prints the failures last, each with its diff and stack trace.
+      grep -v '^  *✔ ' "$out/$name.log" | tail -n 300 | sed 's/^/      /'
+    fi
+  } >"$out/$name.report"
+  # A single write keeps the report together if a background suite finishes at the same time.
+  cat "$out/$name.report"
+}
+
+# The checks and simulations need only CPU time and do not depend on the real clock. They run at the lowest priority, in the
+# time that the other tests spend waiting.
+run_background() {
+  trap 'stop "$running"; exit 130' TERM
+  is_background=yes
+  if [ -e "$out/selected/checks" ]; then
+    check 'lint' biome check
+    # Each additional checker repeats some of the work.
+    check 'types' tsc --checkers 1
+    check 'types of the dashboard' tsc -p web
+    check 'layers' bash -c "$(declare -f layers); layers"
+    check 'generated code' sh proto/gen.sh --check
+    check 'generated docs' node docs/generate/main.ts --check
+    check 'dead code' knip --no-progress
+  fi
+  # The other suites can leave no CPU time for many minutes, which must not count as a hang.
+  NODE_COMPILE_CACHE="$out/compiled" suite simulations 'simulations' --concurrency "$(nproc)" --timeout 30m
+}
+
+run_background &
+background=$!
+SHOAL_TEST_UNIT_LIST="$out/selected/unit" suite unit 'unit tests' --config test/unit/ava.config.js
+suite alone 'clusters, one at a time' --config test/e2e/ava.config.js
+# Every file runs in its own process, which would spend half of its time loading modules without the compile cache. Many
+# tests wait for sockets and timers, so the concurrency is the number of cores plus one.
+NODE_COMPILE_CACHE="$out/compiled" suite integration 'integration tests' --concurrency $(($(nproc) + 1))
+# A cluster test waits for about half of its time. This suite includes the comparison with dockerd.
+suite clusters 'clusters, four at a time' --config test/e2e/ava.config.js --concurrency 4
+# Restore the normal priority, so that other programs on this machine cannot starve the remaining work.
+touch "$out/foreground-done"
+{ read -r pid <"$out/low-priority"; } 2>/dev/null && set_nice 0 "$pid"
+wait "$background" || { count 0 1; echo 'FAIL  the checks and simulations did not finish'; }
+background=''
+
+mkdir -p .cache
+sort -rn "$out/durations" >.cache/test-durations
 echo
-echo "$passed passed, $failed failed"
-[ "$failed" -eq 0 ]
+echo "The run took $SECONDS s. The slowest files follow, and .cache/test-durations lists all of them."
+# The duration of a simulation depends mostly on the tests that run at the same time.
+grep -v ' (simulations)$' .cache/test-durations | head -n 10 | sed 's/^/      /'
+echo
+awk '{ passed += $1; failed += $2 } END { print passed + 0 " passed, " failed + 0 " failed"; exit failed > 0 }' "$out/counts"

@@ -89,9 +89,11 @@ test('a hanging test fails the run and is named, and its leftovers do not block 
     if (existsSync(daemon)) break;
   }
   process.kill(Number(await readFile(daemon, 'utf8')), 'SIGKILL');
-  t.deepEqual((await readFile(tally, 'utf8')).trim().split('\n'), [
+  const lines = (await readFile(tally, 'utf8')).replace(/^took [\d.]+ s/m, 'took N s');
+  t.deepEqual(lines.trim().split('\n'), [
     'ok test/support/fixtures/hanging.ts: one that passes',
     `not ok test/support/fixtures/hanging.ts: one that never ends: did not end: no test did in ${seconds}000 ms`,
+    'took N s test/support/fixtures/hanging.ts',
     'end',
   ]);
 });

@@ -5,17 +5,25 @@ import type { Event, ObservedRun } from 'ava/internal';
 
 /**
  * Writes one line per test for `run.sh` to count: `ok FILE: TITLE`, `not ok FILE: TITLE: WHY` or `skipped FILE: TITLE`.
- * The last line is `end`.
+ * The line `took SECONDS s FILE` follows the tests of each file. The last line is `end`.
  *
  * This replaces ava's TAP reporter (8.0.1), which crashes when a test hangs and so loses the test names. That reporter
  * sets the stack of an error's `originalError`, which the errors for a timeout or process.exit() do not have.
  */
 export async function observeRun({ events }: ObservedRun): Promise<void> {
   const path = process.env.SHOAL_TEST_TALLY;
+  const startedMs = new Map<string, number>();
   for await (const event of events) {
     // In a manual run, ava's default reporter is enough.
     if (path === undefined) continue;
     for (const line of tallyOf(event)) appendFileSync(path, `${line}\n`);
+    const file = fileOf(event);
+    const sinceMs = startedMs.get(file) ?? performance.now();
+    startedMs.set(file, sinceMs);
+    if (event.type === 'worker-finished' || event.type === 'worker-failed') {
+      const seconds = ((performance.now() - sinceMs) / 1000).toFixed(1);
+      appendFileSync(path, `took ${seconds} s ${relative(process.cwd(), file)}\n`);
+    }
   }
   // A process started by a hung test may still hold the output pipe, and ava would wait for it to close.
   setTimeout(() => process.exit(), END_WITHIN_MS).unref();

@@ -1,4 +1,5 @@
 // Starting a process and loading the modules takes longer than most unit test files do. A batch runs many files in one process.
+import { readFileSync } from 'node:fs';
 import { createRequire, registerHooks } from 'node:module';
 import { join } from 'node:path';
 import test from 'ava';
@@ -14,7 +15,7 @@ export function declareBatch(index: number, count: number): void {
   });
   // ava requires that all tests are declared synchronously, which rules out import().
   const require = createRequire(import.meta.url);
-  for (const file of unitTestFiles().filter((_, i) => i % count === index)) {
+  for (const file of selectedFiles().filter((_, i) => i % count === index)) {
     currentFile = file;
     try {
       require(join(ROOT, file));
@@ -23,6 +24,12 @@ export function declareBatch(index: number, count: number): void {
     }
   }
   hooks.deregister();
+}
+
+/** Returns the files that `run.sh` selected, or else all unit test files. */
+function selectedFiles(): string[] {
+  const list = process.env.SHOAL_TEST_UNIT_LIST;
+  return list === undefined ? unitTestFiles() : readFileSync(list, 'utf8').trim().split('\n');
 }
 
 /** Returns a variant of `declare` that starts each title with the test's file, because titles must be unique in a batch. */

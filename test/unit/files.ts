@@ -35,5 +35,3 @@ export function unitTestFiles(): string[] {
     .filter((file) => !OTHER_KINDS.test(file) && isSelfContained(file))
     .sort();
 }
-
-if (import.meta.main) console.log(unitTestFiles().join('\n'));

@@ -14,7 +14,7 @@ const here = (path: string) => fileURLToPath(new URL(path, import.meta.url));
 const DOCKERD = `${TEST_CACHE}/dockerd-28/dockerd`;
 const REFERENCE_VERSION = /version 28\.5\./;
 
-/** `npm run test:differential` runs every row. `npm test` runs a seeded sample. */
+/** `npm run test:differential` runs every row. Other commands run a seeded sample. */
 export const IS_FULL_RUN = process.env.SHOAL_DIFF_FULL === '1';
 export const SEED = Number(process.env.SHOAL_TEST_SEED ?? 1);
 
@@ -121,6 +121,8 @@ export function pick<T>(rows: readonly T[], count: number, random: SeededRandom)
 function testHost(options: SuiteOptions, runtime: Runtime | undefined, index: number) {
   const path = runtime === undefined ? undefined : RUNTIMES[runtime];
   const cluster = new TestCluster(`e2e-${options.name}${index}`, {
+    // With a loopback resolver, dockerd would fall back to Google's servers. This address is reserved for documentation and never routed.
+    SHOAL_LOCAL_RESOLVER: '192.0.2.53',
     ENGINE_DOCKERD: runtime === undefined ? DOCKERD : '',
     ENGINE_CHECKOUT: process.env.SHOAL_DIFF_CHECKOUT ?? here('../../..'),
   });

@@ -1,0 +1,26 @@
+// The lists that divide and order the test files. After a run, `.cache/test-durations` has the duration of each file.
+
+/**
+ * The files of `npm run test:long`. Every other file belongs to `npm test`. The last matching pattern applies, and `!`
+ * returns a file to `npm test`.
+ */
+export const LONG = [
+  'test/{e2e,differential}/*.test.ts',
+  '!test/e2e/{jobs,stack,tasks,tutorial}.test.ts',
+  '!test/differential/{container,images}.test.ts',
+  'test/sim/{managers,mutants}.sim.test.ts',
+  'test/sim/{autoscale/routed,cluster,replication,volumes}/*.sim.test.ts',
+];
+
+/** Files that saturate the CPU, measure CPU usage, or count requests that time out. Only one of them runs at a time. */
+export const ALONE =
+  'test/e2e/{autoscale,chaos,drain,failures,http-routes,load,starved,trust}.test.ts';
+
+/** Files that start first, in this order, so that a suite does not end with one slow file running alone. */
+export const SLOWEST = [
+  'test/e2e/upgrade.test.ts',
+  'test/e2e/package.test.ts',
+  'test/e2e/migrate.test.ts',
+  'test/e2e/site.test.ts',
+  'test/e2e/cluster-flags.test.ts',
+];

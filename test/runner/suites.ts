@@ -1,0 +1,43 @@
+import { matchesGlob } from 'node:path';
+import { ALONE, LONG, SLOWEST } from './split.ts';
+
+/** The groups of files that `run.sh` runs with one ava process each. */
+export const SUITES = ['unit', 'integration', 'simulations', 'clusters', 'alone'] as const;
+export type Suite = (typeof SUITES)[number];
+
+/** Fewer unit test files than this run in separate processes, because ava rejects a batch without tests. */
+const MIN_BATCHED_FILES = 20;
+
+/** Reports whether a test file belongs to `npm run test:long`. */
+export function isLong(file: string, patterns: readonly string[] = LONG): boolean {
+  const last = patterns.findLast((pattern) => matchesGlob(file, pattern.replace(/^!/, '')));
+  return last !== undefined && !last.startsWith('!');
+}
+
+/** Reports whether a test file starts hosts with `deploy/local-cluster`. */
+export function needsCluster(file: string): boolean {
+  return /^test\/(e2e\/|differential\/[^/]+$)/.test(file);
+}
+
+/** Returns the suite of each file. `unitFiles` are the files that can share a process. */
+export function suitesOf(
+  files: readonly string[],
+  unitFiles: ReadonlySet<string>,
+): Map<Suite, string[]> {
+  const isBatched = files.filter((file) => unitFiles.has(file)).length >= MIN_BATCHED_FILES;
+  return Map.groupBy(files, (file): Suite => {
+    if (needsCluster(file)) return matchesGlob(file, ALONE) ? 'alone' : 'clusters';
+    if (file.endsWith('.sim.test.ts')) return 'simulations';
+    return isBatched && unitFiles.has(file) ? 'unit' : 'integration';
+  });
+}
+
+/** Compares the absolute paths of two test files, for ava's `sortTestFiles`. */
+export function slowestFirst(a: string, b: string): number {
+  return rankOf(a) - rankOf(b) || a.localeCompare(b);
+}
+
+function rankOf(path: string): number {
+  const index = SLOWEST.findIndex((file) => path.endsWith(`/${file}`));
+  return index < 0 ? SLOWEST.length : index;
+}
