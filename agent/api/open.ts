@@ -29,6 +29,7 @@ import {
 import { cdiDeviceNames } from '../containers/runtime/cdi.ts';
 import { readCdiSpecs } from '../containers/runtime/io/devices.ts';
 import { linkToPort } from '../containers/runtime/io/port-link.ts';
+import { BlobStore } from '../containers/shipped/io/blob-store.ts';
 import type { VolumeSpace } from '../containers/volume/cluster-mounts.ts';
 import { PausedUsers } from '../containers/volume/io/paused-users.ts';
 import { VolumeUsage } from '../containers/volume/io/volume-usage.ts';
@@ -40,6 +41,10 @@ import type { DaemonContext } from '../settings/open.ts';
 import { plainHostWarnings } from '../settings/tcp-host.ts';
 import { requestAuthenticator } from './access/identify.ts';
 import { ManagerAccess } from './access/io/manager-access.ts';
+import { BlobReplicas } from './binds/blob-replicas.ts';
+import { blobRoutes } from './binds/blob-routes.ts';
+import { SourceProbe } from './binds/io/source-probe.ts';
+import { bindSourceRoutes, nodeBindSourceRoutes } from './binds/source-routes.ts';
 import { withCachedContexts } from './buildkit/cached-contexts.ts';
 import { ContextCache } from './buildkit/io/context-cache.ts';
 import { openSessionInputs } from './buildkit/io/open-session-inputs.ts';
@@ -178,12 +183,27 @@ async function serve(context: DaemonContext, options: ServeOptions): Promise<voi
   const routes = engineRoutes(deps);
   const usage = resolve(USAGE);
 
+  const probe = new SourceProbe(deps.volumes, clock);
+  const blobs = new BlobStore(paths.shippedBlobs);
+  const replicas = new BlobReplicas({
+    blobs,
+    manager: () => access.controlIfManager(SOCKET_CALLER),
+    hasLeft: () => membership.localStatus().localState === 'inactive',
+    hosts: new RemoteTaskHosts(identity),
+    nodeId: () => membership.localStatus().nodeId,
+    clock,
+    log,
+  });
+  lifetime.background(replicas.run(lifetime.signal), 'cannot reconcile shipped files');
+
   const taskServer = resolve(TASK_SERVER);
   taskServer.open(
     engineDispatch([
       ...taskRoutes(routes, runtime),
       ...volumeRoutes(routes),
       ...usageRoutes(usage),
+      ...nodeBindSourceRoutes(probe),
+      ...replicas.nodeRoutes(),
       ...nodeVolumeRoutes({ ...deps, pausedUsers }),
       ...volumeCopyRoutes({
         copies: resolve(VOLUME_COPIES),
@@ -205,6 +225,8 @@ async function serve(context: DaemonContext, options: ServeOptions): Promise<voi
     ...relayedRoutes(routes, { ...relay, runtime, log }),
     ...volumeRoutesOfNodes(routes, relay),
     ...volumeRestoreRoutes({ ...deps, ...relay, pausedUsers }),
+    ...bindSourceRoutes({ ...relay, access, probe, clock }),
+    ...blobRoutes({ access, blobs, replicas }),
     ...recommendationRoutes({ ...relay, access, usage, clock }),
   ]);
   const server = new EngineServer(api, {

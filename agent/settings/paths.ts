@@ -31,6 +31,7 @@ export function hostPaths(
     pluginContainers: state('plugin-containers'),
     plugins: state('plugins'),
     serviceUsage: state('service-usage.json'),
+    shippedBlobs: state('shipped'),
     signatures: state('signatures'),
     volumes: state('volumes'),
 
@@ -52,6 +53,7 @@ export function hostPaths(
     proxyRun: run('proxy'),
     replicatedRun: run('replicated'),
     runcRoot: run('runc'),
+    shippedFiles: run('shipped'),
     volumeMounts: run('volumes'),
     pausedForBackup: run('paused-for-backup'),
 

@@ -118,6 +118,7 @@ const diff = command({
       difference: change.difference,
       notes: change.notes,
       others: change.others,
+      storage: change.storage.summary,
       held: change.held,
     };
     printOutput(flags, { json, text: changeText(change) });

@@ -10,7 +10,7 @@ const SIGNS: Readonly<Record<DifferenceLine['kind'], string>> = {
 };
 
 /** Formats the output of `stack diff`: the changed lines, followed by the steps that a deployment would take. */
-export function changeText({ steps, difference, others }: StackChange): string {
+export function changeText({ steps, difference, others, storage }: StackChange): string {
   const removed = new Set(steps.filter(({ kind }) => kind === 'remove').map(({ name }) => name));
   const lines = steps.map((step) => {
     const tasks =
@@ -28,6 +28,7 @@ export function changeText({ steps, difference, others }: StackChange): string {
   return [
     ...difference.map(({ kind, text }) => `${SIGNS[kind]}${text}`),
     ...(difference.length > 0 ? [''] : []),
+    ...storage.summary,
     ...(lines.length > 0 ? lines : ['No changes.']),
     ...kept,
     '',

@@ -36,6 +36,8 @@ import {
   obsoleteVersions,
 } from './file-versions.ts';
 import { bytesIn, type Project, type ProjectFiles } from './io/compose-files.ts';
+import { shipmentSteps } from './shipments.ts';
+import { StackBinds, type StorageChange } from './stack-binds.ts';
 import { chooseMeanings, type HeldChange, heldNotes } from './stack-meanings.ts';
 
 export type StackChange = Readonly<{
@@ -48,6 +50,7 @@ export type StackChange = Readonly<{
   /** Names of the services that belong to the stack but are not in the Compose file. */
   others: readonly string[];
   held: readonly HeldChange[];
+  storage: StorageChange;
   /** Outdated versions of the stack's secrets and configs. */
   outdated: readonly Readonly<{ kind: 'secret' | 'config'; objects: readonly FileJson[] }>[];
 }>;
@@ -77,11 +80,13 @@ export async function stackChange(
       ({ Spec }) => Spec,
     );
   let specs = await liveSpecs();
+  const binds = new StackBinds(engine, stack, source.directory);
   /** Converts the project without changing the cluster. Every step that depends on a meaning belongs here. */
   const convert = async (meaningOf: MeaningOf, images?: ReadonlyMap<string, string>) => {
     const project = source.load(meaningOf, stack);
     const tree = withImages(project.tree, images ?? currentImages(project, stack, specs));
-    return project.reading(() => withCheckedLabels(readStack(tree, stack, meaningOf), stack));
+    const read = project.reading(() => withCheckedLabels(readStack(tree, stack, meaningOf), stack));
+    return binds.resolve(read, project, meaningOf, specs);
   };
   const { meaningOf, held } = acceptChanges
     ? { meaningOf: ALL_COMPOSE, held: [] }
@@ -107,6 +112,8 @@ export async function stackChange(
     project.variables,
     images !== undefined,
   );
+  const { storage } = wanted;
+  const shipped = await shipmentSteps(engine, stack, storage.shipments);
   const renamed = {
     ...wanted,
     services: wanted.services.map((spec) => withFiles(spec, files.names)),
@@ -126,6 +133,7 @@ export async function stackChange(
   return {
     steps: [
       ...files.steps,
+      ...shipped.steps,
       ...volumes.steps,
       ...[...steps, ...jobRerunSteps(after, steps, specs)].map((step) =>
         recordingMeaning(step, meaningOf(step.name.slice(stack.length + 1))),
@@ -137,6 +145,7 @@ export async function stackChange(
       ...project.notes.map(noteText),
       ...heldNotes(held),
       ...files.notes,
+      ...storage.notes,
       ...volumes.notes,
       ...warnings,
       ...wanted.services.flatMap(({ Name, Labels, TaskTemplate }) =>
@@ -153,7 +162,8 @@ export async function stackChange(
     services: [...inFile],
     others,
     held,
-    outdated: files.outdated,
+    storage,
+    outdated: [...files.outdated, { kind: 'secret', objects: shipped.outdated }],
   };
 }
 

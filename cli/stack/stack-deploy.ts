@@ -6,6 +6,7 @@ import type { Engine } from '../engine/io/engine.ts';
 import { printLine, warn } from '../output/io/output.ts';
 import { type WatchOptions, watchServices } from '../service/io/service-watch.ts';
 import { removeUnused } from './file-versions.ts';
+import { uploadBlobs } from './shipments.ts';
 import type { StackChange } from './stack-change.ts';
 
 export type DeployOptions = Omit<WatchOptions, 'updated'> & Readonly<{ detach: boolean }>;
@@ -28,7 +29,7 @@ export const STEP_LABELS: Readonly<Record<Step['kind'], readonly [will: string, 
  */
 export async function deploy(
   engine: Engine,
-  { steps, needs, services, outdated }: StackChange,
+  { steps, needs, services, outdated, storage }: StackChange,
   { detach, ...options }: DeployOptions,
 ): Promise<void> {
   const updated = new Set(steps.filter(({ kind }) => kind === 'update').map(({ name }) => name));
@@ -48,7 +49,9 @@ export async function deploy(
     }
   };
   const isService = ({ kind }: Step) => kind === 'create' || kind === 'update';
+  if (steps.length > 0) for (const line of storage.summary) printLine(line);
   for (const step of steps.filter((each) => !isService(each))) await run(step);
+  await uploadBlobs(engine, storage.shipments);
 
   let waiting = steps.filter(isService);
   while (waiting.length > 0) {

@@ -49,6 +49,8 @@ tags:
     description: Backup and transfer of volumes. The routes below `/nodes` require a manager.
   - name: Cluster volumes
     description: CSI volumes and replicated volumes.
+  - name: Binds
+    description: The routes with which a stack provides its binds. See docs/reference/compose.md.
   - name: Host
     description: Monitoring of one host, and access to containers.
   - name: Docker
@@ -2869,6 +2871,136 @@ paths:
             application/json:
               schema:
                 $ref: '#/components/schemas/Volume'
+        default:
+          $ref: '#/components/responses/Error'
+  /cluster/bind-sources:
+    get:
+      operationId: ClusterBindSources
+      tags:
+        - Binds
+      summary: Find the nodes that have a path or a local volume
+      x-shoal-permission:
+        role: viewer
+        scoped: false
+        hosts: false
+      parameters:
+        - name: source
+          in: query
+          description: Up to 32 absolute paths or volume names.
+          required: false
+          schema:
+            type: array
+            items:
+              type: string
+      responses:
+        '200':
+          description: The result of each node.
+          content:
+            application/json:
+              schema:
+                type: object
+                properties:
+                  Features:
+                    description: The version-gated features that the cluster can use.
+                    type: array
+                    items:
+                      type: string
+                  Nodes:
+                    description: Absent if the caller lacks the hosts permission.
+                    type: array
+                    items:
+                      type: object
+                      properties:
+                        ID:
+                          type: string
+                        Hostname:
+                          type: string
+                        Sources:
+                          description: '`present`, `missing` or `unknown` for each source. A volume is `written` if it differs from its shipped files.'
+                          type: object
+                          additionalProperties:
+                            type: string
+                        Problem:
+                          description: Why the node did not respond.
+                          type: string
+                        Outdated:
+                          description: True if the version of the node cannot look up sources.
+                          type: boolean
+                      required:
+                        - ID
+                        - Hostname
+                        - Sources
+                required:
+                  - Features
+        default:
+          $ref: '#/components/responses/Error'
+  /secrets/{id}/blob:
+    get:
+      operationId: SecretBlobInspect
+      tags:
+        - Binds
+      summary: Check whether this manager has the encrypted archive of a secret
+      x-shoal-permission:
+        role: operator
+        scoped: true
+        hosts: false
+      parameters:
+        - name: id
+          in: path
+          description: ID or name of the secret.
+          required: true
+          schema:
+            type: string
+      responses:
+        '200':
+          description: The state of the archive.
+          content:
+            application/json:
+              schema:
+                type: object
+                properties:
+                  Stored:
+                    type: boolean
+                required:
+                  - Stored
+        default:
+          $ref: '#/components/responses/Error'
+    post:
+      operationId: SecretBlobUpload
+      tags:
+        - Binds
+      summary: Store the encrypted archive of a secret on all managers
+      description: The SHA-256 of the body must equal the secret's label `shoal.shipped-blob`.
+      x-shoal-permission:
+        role: operator
+        scoped: true
+        hosts: false
+      parameters:
+        - name: id
+          in: path
+          description: ID or name of the secret.
+          required: true
+          schema:
+            type: string
+      requestBody:
+        required: true
+        content:
+          application/octet-stream: {}
+      responses:
+        '200':
+          description: This manager has stored the archive.
+          content:
+            application/json:
+              schema:
+                type: object
+                properties:
+                  Warnings:
+                    description: The managers that have no copy yet.
+                    type: array
+                    items:
+                      type: string
+                required:
+                  - Warnings
         default:
           $ref: '#/components/responses/Error'
   /metrics:

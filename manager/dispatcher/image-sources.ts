@@ -41,7 +41,9 @@ export function imageSources(
   }
   const image = imageOf(task);
   const digest = digestOfName(image);
-  if (digest === undefined) return { digest, holders: [], managers: [], puller: '' };
+  // The node also fetches shipped files from the managers' nodes.
+  if (digest === undefined)
+    return { digest, holders: [], managers: managersOf(view, nodeId), puller: '' };
   const architecture = view.get('node', nodeId)?.description?.platform?.architecture;
   const holders = new Set<string>();
   let first = task;

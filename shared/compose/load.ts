@@ -51,6 +51,8 @@ export type Loaded = Readonly<{
   tree: Tree;
   /** Warnings about keys that have no effect and values that are likely to be misread. */
   notes: readonly Note[];
+  /** The absolute paths of the bind sources that the files give as relative paths. */
+  relativeSources: ReadonlySet<string>;
   placeOf(path: string): Place;
   /** Calls a function that reads `tree`, and adds the source file and line to any PlaceError that it throws. */
   reading<T>(read: () => T): T;
@@ -89,9 +91,11 @@ export function loadCompose(roots: readonly Node[], options: LoadOptions): Loade
     ];
     throw new ShoalError('invalid-argument', lines.join('\n'));
   }
+  const relativeSources = new Set<string>();
   const found = withPaths(
     withSeccompProfiles(withVolumesFrom(file, meaningOf, notes), options),
     options.variables.HOME ?? '',
+    relativeSources,
   );
   const places = placesOf(found);
   const tree = plainTree(found);
@@ -108,7 +112,7 @@ export function loadCompose(roots: readonly Node[], options: LoadOptions): Loade
     ...note,
     place: placeOf(note.path),
   }));
-  return { tree, notes: [...notes, ...idle, ...limits], placeOf, reading };
+  return { tree, notes: [...notes, ...idle, ...limits], relativeSources, placeOf, reading };
 }
 
 /** Maximum number of errors that are listed. The rest are only counted. */
@@ -341,7 +345,7 @@ function withSeccompProfiles(file: Node, { files, variables }: LoadOptions): Nod
 }
 
 /** Resolves each relative path against the directory of the file that contains it. */
-function withPaths(file: Node, home: string): Node {
+function withPaths(file: Node, home: string, relativeSources: Set<string>): Node {
   const absolute = (node: Node): Node => {
     const { value, place } = node;
     if (typeof value !== 'string' || place.directory === '') return node;
@@ -353,13 +357,21 @@ function withPaths(file: Node, home: string): Node {
   };
   const volume = (node: Node): Node => {
     const { value, place } = node;
+    const isBind = childOf(node, 'type')?.value === 'bind';
+    const given = isBind ? childOf(node, 'source') : node;
+    const [relative] =
+      (isBind ? /^[^/~].*/s : /^\.[^:]*/).exec(
+        typeof given?.value === 'string' ? given.value : '',
+      ) ?? [];
+    if (given && relative !== undefined)
+      relativeSources.add(absolutePath(given.place.directory, relative));
     if (typeof value === 'string' && place.directory !== '') {
       const [, source, rest = ''] = /^([.~][^:]*)(:.*)$/s.exec(value) ?? [];
       return source === undefined
         ? node
         : { ...node, value: absolutePath(place.directory, source, home) + rest };
     }
-    return childOf(node, 'type')?.value === 'bind' ? inside(node, 'source', absolute) : node;
+    return isBind ? inside(node, 'source', absolute) : node;
   };
   const context = (node: Node): Node =>
     isMapping(node.value)

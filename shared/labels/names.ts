@@ -96,6 +96,9 @@ export const MIGRATE_HELPER_LABEL = 'shoal.migrate.helper';
 
 /** The name is outside `shoal.`, because older managers allow only administrators to set unknown labels there. */
 export const STACK_MEANING_LABEL = 'stack.meaning';
+export const BINDS_LABEL = 'shoal.binds';
+export const SHIPPED_LABEL = 'shoal.shipped';
+export const SHIPPED_BLOB_LABEL = 'shoal.shipped-blob';
 export const STACK_LABEL = 'com.docker.stack.namespace';
 export const STACK_IMAGE_LABEL = 'com.docker.stack.image';
 export const NODE_ID_LABEL = 'com.docker.swarm.node.id';

@@ -405,6 +405,29 @@ export const LABELS: Readonly<Record<LabelName, LabelInfo>> = {
       'Marks the config that holds the settings of the OpenID Connect identity provider.',
   },
 
+  [names.BINDS_LABEL]: {
+    topic: 'internal',
+    objects: ['service'],
+    setBy: 'Shoal',
+    format: 'JSON',
+    description:
+      'Records for each bind source whether it is a host path, shipped files or a volume.',
+  },
+  [names.SHIPPED_LABEL]: {
+    topic: 'internal',
+    objects: ['secret'],
+    setBy: 'Shoal',
+    format: 'The source of a bind',
+    description:
+      'Marks a secret that holds files of a Compose project, which nodes unpack at its target.',
+  },
+  [names.SHIPPED_BLOB_LABEL]: {
+    topic: 'internal',
+    objects: ['secret'],
+    setBy: 'Shoal',
+    format: 'A SHA-256 digest',
+    description: 'Names the encrypted archive on the manager nodes whose key the secret holds.',
+  },
   [names.STACK_MEANING_LABEL]: {
     topic: 'internal',
     objects: ['service'],

@@ -16,6 +16,7 @@ import type {
 import type { VolumeSpec } from '../gen/shoal/v1/storage.ts';
 import {
   ALLOW_FROM_LABEL,
+  BINDS_LABEL,
   CANARY_ANALYSIS_LABEL,
   CANARY_SHARE_LABEL,
   CRON_PREFIX,
@@ -321,6 +322,21 @@ const TABLE = {
     requiredInLog: true,
     // An older node would not admit the proxies' connections to the task.
     restrictsTask: (task) => routesOfTask(task).length > 0,
+  },
+  'stack-binds': {
+    title: 'shipped files and lists of nodes',
+    usage:
+      'A bind that `shoal stack deploy` ships or restricts to some nodes, or a constraint `node.id==ID1|ID2`. Until all managers support it, binds stay host paths.',
+    since: '0.3.0',
+    detect: {
+      service: ({ labels, task }) =>
+        BINDS_LABEL in labels ||
+        task?.placement?.constraints.some((text) => /^\s*node\.id\b.*\|/i.test(text)),
+    },
+    requiredInLog: true,
+    // An older node would mount the archive instead of its files.
+    restrictsTask: ({ serviceLabels }) =>
+      /"kind":"(shipped|volume)"/.test(serviceLabels[BINDS_LABEL] ?? ''),
   },
   'volume-copies': {
     title: 'tasks that follow their local volumes',

@@ -7,6 +7,8 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import type { UserAdministration } from '../../agent/api/access/user-administration.ts';
+import { blobRoutes } from '../../agent/api/binds/blob-routes.ts';
+import { bindSourceRoutes, nodeBindSourceRoutes } from '../../agent/api/binds/source-routes.ts';
 import { ContextCache } from '../../agent/api/buildkit/io/context-cache.ts';
 import { openSessionInputs } from '../../agent/api/buildkit/io/open-session-inputs.ts';
 import { BuildkitServer } from '../../agent/api/buildkit/io/server.ts';
@@ -50,6 +52,7 @@ import { networkEvent } from '../../agent/containers/events/network-events.ts';
 import { volumeEvent } from '../../agent/containers/events/volume-events.ts';
 import { ContainerFiles } from '../../agent/containers/files/container-files.ts';
 import { ManagedPlugins } from '../../agent/containers/plugins/io/managed-plugins.ts';
+import { BlobStore } from '../../agent/containers/shipped/io/blob-store.ts';
 import { StandaloneContainers } from '../../agent/containers/standalone/containers.ts';
 import { PendingOperationFiles } from '../../agent/containers/standalone/io/pending-operations.ts';
 import { Lifecycle } from '../../agent/containers/standalone/lifecycle.ts';
@@ -80,6 +83,7 @@ import { StoreWriter } from '../../manager/store/writer.ts';
 import { TrafficMonitor } from '../../manager/traffic/monitor.ts';
 import { listRoutes } from '../../manager/traffic/route-status.ts';
 import { type Caller, SOCKET_CALLER } from '../../shared/access/caller.ts';
+import type { SourceState } from '../../shared/docker/api/bind-sources.ts';
 import { ShoalError } from '../../shared/errors.ts';
 import {
   type GetAutoscalingRequest,
@@ -215,6 +219,8 @@ export class EngineHost {
   readonly dispatch: Dispatch;
   /** The patterns of all registered routes. */
   readonly routePatterns: readonly string[];
+  /** The paths and volumes of this host and of the other hosts. All others are missing. */
+  readonly bindSources: Record<'own' | 'far', Record<string, SourceState>> = { own: {}, far: {} };
   /** The usage profiles of this host and of the other hosts. */
   readonly usage: Record<'own' | 'far', UsageProfiles> = { own: {}, far: {} };
   /** Stub for the manager's user administration. */
@@ -405,12 +411,17 @@ export class EngineHost {
         clock: systemClock,
       }),
     };
+    const probe = (host: 'own' | 'far') => ({
+      states: async (sources: readonly string[]) =>
+        Object.fromEntries(sources.map((it) => [it, this.bindSources[host][it] ?? 'missing'])),
+    });
     const farRoutes = engineRoutes(farDeps);
     const far = engineDispatch([
       ...nodeVolumeRoutes({ ...farDeps, pausedUsers: pausedUsers(this.farRuntime) }),
       ...taskRoutes(farRoutes, this.farRuntime),
       ...volumeRoutes(farRoutes),
       ...usageRoutes({ profiles: () => this.usage.far }),
+      ...nodeBindSourceRoutes(probe('far')),
     ]);
     const { runtime, access } = deps;
     const routes = engineRoutes(deps);
@@ -423,6 +434,12 @@ export class EngineHost {
       ...relayedRoutes(routes, { ...relay, runtime, log: silentLog }),
       ...volumeRoutesOfNodes(routes, relay),
       ...volumeRestoreRoutes({ ...deps, ...relay, pausedUsers: pausedUsers(runtime) }),
+      ...bindSourceRoutes({ ...relay, ...deps, probe: probe('own') }),
+      ...blobRoutes({
+        access,
+        blobs: new BlobStore(join(folder, 'shipped')),
+        replicas: { replicate: async () => [] },
+      }),
       ...recommendationRoutes({ ...relay, ...deps, usage: { profiles: () => this.usage.own } }),
     ];
     this.routePatterns = served.map(([pattern]) => pattern);

@@ -21,6 +21,8 @@ export const UNRESTRICTED_ROUTES: ReadonlySet<string> = new Set([
   'GET /swarm/unlockkey',
   'POST /swarm/update',
   'GET /cluster/load',
+  // The handler looks up paths only for a caller that `usesHosts`.
+  'GET /cluster/bind-sources',
   'GET /cluster/task-summary',
   'GET /cluster/task-page',
   'GET /cluster/image-policy',
@@ -75,6 +77,8 @@ export const UNRESTRICTED_ROUTES: ReadonlySet<string> = new Set([
     `POST /${files}/{id}/update`,
     `DELETE /${files}/{id}`,
   ]),
+  'GET /secrets/{id}/blob',
+  'POST /secrets/{id}/blob',
   // These routes are unrestricted only for cluster networks. The handlers check `usesHosts` for host-local networks.
   'GET /networks',
   'POST /networks/create',

@@ -24,6 +24,7 @@ import {
 } from '../../containers/common/task-template.ts';
 import type { VolumeClaims } from '../../containers/common/volume-claims.ts';
 import type { Container, ContainerConfig, Runtime } from '../../containers/runtime/types.ts';
+import type { ShippedFiles } from '../../containers/shipped/types.ts';
 import type { ImagePeers } from '../../image/peers/types.ts';
 import type { ImageGate } from '../../image/trust/types.ts';
 import type { Images, RegistryAuth } from '../../image/types.ts';
@@ -53,6 +54,7 @@ import {
   networkOwnerName,
   type SharedNetworkDeps,
 } from './shared-network.ts';
+import { splitShipped } from './shipped-secrets.ts';
 
 export type TaskContainerDeps = Readonly<{
   runtime: Runtime;
@@ -81,6 +83,8 @@ export type TaskContainerDeps = Readonly<{
     prepare(task: Task, config: ContainerConfig): Promise<ContainerConfig>;
     release(taskId: string): Promise<void>;
   }>;
+  /** Unpacks the files that a stack ships in secrets. */
+  shipped?: ShippedFiles;
   health: HealthStore;
   host: HostFacts;
   hostNames(): Promise<HostNameFiles>;
@@ -204,8 +208,8 @@ export class TaskContainer {
         names: await deps.hostNames(),
       });
       const own = await this.#joinNetwork(withContainerOptions(plain, task), steps);
-      const config = (await deps.driverTasks?.prepare(task, own)) ?? own;
-      const contents = files.map(({ data }) => data);
+      const packed = (await deps.driverTasks?.prepare(task, own)) ?? own;
+      const { config, contents } = await this.#unpack(packed, files, steps);
       signal.throwIfAborted();
       this.#id = id;
       this.#hostname = config.hostname;
@@ -214,6 +218,7 @@ export class TaskContainer {
       );
     } finally {
       deps.volumeClaims.release(id);
+      void deps.shipped?.release(id);
       steps.end();
     }
   }
@@ -255,6 +260,7 @@ export class TaskContainer {
         // although the container exited before this runner adopted it.
         await this.#deps.hostNetworks.detach(id);
         this.#deps.health.forget(id);
+        await this.#deps.shipped?.release(id);
         return;
       } catch (error) {
         this.#deps.log.warn('failed to remove the container of a task, retrying', {
@@ -324,6 +330,19 @@ export class TaskContainer {
       );
     }
     return mounted;
+  }
+
+  /** Replaces the secrets that hold shipped files with those files. */
+  async #unpack(packed: ContainerConfig, all: readonly FileContent[], steps: Preparation) {
+    const { shipped: store, secret } = this.#deps;
+    const task = this.#task();
+    const data = all.map((file) => file.data);
+    const { shipped, files, contents } = splitShipped(task, packed, data, secret);
+    if (store === undefined || shipped.length === 0) return { config: packed, contents: data };
+    const mounts = await steps.during('unpacking shipped files', (note) =>
+      this.#retry(() => store.prepare(task.id, packed, shipped, this.#stop), note),
+    );
+    return { config: { ...packed, files, mounts: [...packed.mounts, ...mounts] }, contents };
   }
 
   #files(note: Note): Promise<FileContent[]> {

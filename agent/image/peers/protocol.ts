@@ -101,3 +101,6 @@ function parseBody(body: string): Readonly<Record<string, unknown>> {
     return {};
   }
 }
+
+/** The encrypted archive of shipped files. It needs no ticket, because only the nodes of its tasks receive the key. */
+export const SHIPPED = '/shipped/';

@@ -4,6 +4,7 @@ import { API_VERSION } from '../../../agent/api/engine/version.ts';
 import { SHOAL_VERSION } from '../../../shared/version.ts';
 import { ADVICE } from './advice.ts';
 import { AUTOSCALING } from './autoscaling.ts';
+import { BINDS } from './binds.ts';
 import { CERTIFICATES } from './certificates.ts';
 import { CLUSTER } from './cluster.ts';
 import { CLUSTER_VOLUMES } from './cluster-volumes.ts';
@@ -28,6 +29,7 @@ const SECTIONS: readonly Section[] = [
   IMAGES,
   VOLUMES,
   CLUSTER_VOLUMES,
+  BINDS,
   HOST,
   DOCKER_ADDITIONS,
 ];

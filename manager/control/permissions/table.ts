@@ -23,6 +23,7 @@ import type {
 import type { VolumeSpec } from '../../../shared/gen/shoal/v1/storage.ts';
 import {
   ALLOW_FROM_LABEL,
+  BINDS_LABEL,
   CANARY_ANALYSIS_LABEL,
   CANARY_ERROR_TOLERANCE_LABEL,
   CANARY_INCONCLUSIVE_LABEL,
@@ -64,6 +65,8 @@ import {
   REBALANCE_BUDGET_LABEL,
   REQUESTED_IMAGE_LABEL,
   SECRET_ENV_LABEL,
+  SHIPPED_BLOB_LABEL,
+  SHIPPED_LABEL,
   SIGN_IN_LABEL,
   STACK_IMAGE_LABEL,
   STACK_LABEL,
@@ -149,6 +152,7 @@ const SERVICE_LABELS: KeyRules<ServiceSpec> &
   > = {
   [STACK_LABEL]: stack,
   [STACK_IMAGE_LABEL]: own,
+  [BINDS_LABEL]: own,
   [STACK_MEANING_LABEL]: own,
   [REQUESTED_IMAGE_LABEL]: own,
   [ALLOW_FROM_LABEL]: own,
@@ -211,6 +215,9 @@ const NETWORK_LABELS: KeyRules<NetworkSpec> = { [STACK_LABEL]: stack, [ALLOW_FRO
 const FILE_LABELS: KeyRules<Named> = {
   [STACK_LABEL]: stack,
   [VERSION_LABEL]: own,
+  // These labels make a node unpack a secret instead of mounting it, which gives no access to other data.
+  [SHIPPED_LABEL]: own,
+  [SHIPPED_BLOB_LABEL]: own,
   [VERSION_OF_LABEL]: versionOf,
 };
 

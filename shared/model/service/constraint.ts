@@ -70,10 +70,11 @@ export function meetsConstraints(
  */
 export function meetsConstraint(constraint: Constraint, node: ConstrainedNode): boolean {
   const { subject, value, negated } = constraint;
-  const equal =
-    subject.kind === 'node.ip'
-      ? addressMatches(value, node.status?.address ?? '')
-      : subjectValue(subject, node).toLowerCase() === value.toLowerCase();
+  if (subject.kind === 'node.ip')
+    return addressMatches(value, node.status?.address ?? '') !== negated;
+  const [wanted, actual] = [value.toLowerCase(), subjectValue(subject, node).toLowerCase()];
+  // IDs never contain a bar, so it can separate alternatives. In other values it is a literal character.
+  const equal = subject.kind === 'node.id' ? wanted.split('|').includes(actual) : wanted === actual;
   return equal !== negated;
 }
 

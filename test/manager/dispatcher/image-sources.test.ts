@@ -97,5 +97,10 @@ test('an image without a digest is left to the registry', (t) => {
     taskOn('n2', 't2', TaskState.PREPARING, 'web:1'),
     taskOn('n3', 't3', TaskState.RUNNING, 'web:1'),
   );
-  t.deepEqual(sourcesOf(store), { digest: undefined, holders: [], managers: [], puller: '' });
+  t.deepEqual(sourcesOf(store), {
+    digest: undefined,
+    holders: [],
+    managers: ['10.0.0.1:7947'],
+    puller: '',
+  });
 });

@@ -39,6 +39,7 @@ export type ImageSharingDeps = Readonly<{
   managers: ManagerDirectory;
   managerSocket: string;
   images: SharedImages;
+  shipped: NonNullable<PeerServerDeps['shipped']>;
   /** Returns the signatures that this host stores for an image. */
   signatures: (digest: string) => Promise<readonly PeerSignature[]>;
   /** Handles connections from managers to this host's tasks, which use the same port. */
@@ -91,6 +92,7 @@ export class ImageSharing {
       identity,
       images,
       signatures: deps.signatures,
+      shipped: deps.shipped,
       finder,
       desk: new PeerRequestHandler({ images, finder, clock }),
       isManager: (nodeId) => managers.all().some((each) => each.nodeId === nodeId),

@@ -15,6 +15,7 @@ import { createIdentity, isIssuedByAny, parseCertificate } from '../../../../sha
 import { reportListeners } from '../../../api/access/listener-report.ts';
 import { registryAuth } from '../../../api/engine/registry-auth.ts';
 import { cgroupMounts } from '../../../containers/runtime/io/cgroup-files.ts';
+import { BlobStore } from '../../../containers/shipped/io/blob-store.ts';
 import type { PeerSignature } from '../../../image/peers/types.ts';
 import { hostRoutes } from '../../../network/host-routes/io/host-routes.ts';
 import { LogPublisher } from '../../logs/publisher.ts';
@@ -33,6 +34,7 @@ import type { NodeRecord } from '../record.ts';
 import { CertificateRenewer } from '../renewal.ts';
 import { checkInbound } from './check-inbound.ts';
 import { clusterVolumeNames } from './cluster-volume-names.ts';
+import { blobFetcher } from './fetch-blob.ts';
 import { secretFetcher } from './fetch-secret.ts';
 import { requireFreePorts } from './free-ports.ts';
 import { hostLoad } from './host-load.ts';
@@ -127,7 +129,9 @@ export async function startMember(
     log: log.with({ part: 'csi' }),
   });
   await csi.adopt();
+  const blobs = new BlobStore(parts.paths.shippedBlobs);
   const sharing = new ImageSharing({
+    shipped: (digest) => blobs.read(digest),
     nodeId: record.nodeId,
     identity,
     managers: directory,
@@ -260,6 +264,7 @@ export async function startMember(
     (taskId, status) => session.report({ taskId, status }),
     {
       neighboursOf: (taskId) => sharing.neighboursOf(taskId),
+      readBlob: blobFetcher(blobs, identity, () => directory.targets()),
       fetchSecret: secretFetcher(identity, () => directory.targets()),
       clusterVolumes,
       driverTasks: csi.tasks,

@@ -15,6 +15,10 @@ import { eventedRuntime } from '../../../containers/events/evented-runtime.ts';
 import type { EventBus } from '../../../containers/events/events.ts';
 import type { ManagedPlugins } from '../../../containers/plugins/io/managed-plugins.ts';
 import type { ContainerdRuntime } from '../../../containers/runtime/runtime.ts';
+import {
+  ShippedMounts,
+  type ShippedMountsDeps,
+} from '../../../containers/shipped/io/shipped-mounts.ts';
 import type { LocalVolumes } from '../../../containers/volume/io/local-volumes.ts';
 import type { VolumeCopies } from '../../../containers/volume/io/volume-copies.ts';
 import type { ContainerdImages } from '../../../image/images.ts';
@@ -58,6 +62,8 @@ export type HostParts = Readonly<{
     | 'drbdHelper'
     | 'replicatedRun'
     | 'replicatedState'
+    | 'shippedBlobs'
+    | 'shippedFiles'
   >;
   runtime: ContainerdRuntime;
   detachedCommand: ProxyLauncherOptions['place'];
@@ -91,6 +97,7 @@ export function createTaskRuntime(
   managers?: Readonly<{
     neighboursOf: (taskId: string) => ImagePeers;
     fetchSecret: FetchSecret;
+    readBlob: ShippedMountsDeps['readBlob'];
     clusterVolumes: ClusterVolumes;
     driverTasks: DriverTasks;
     sendSamples: (samples: TaskSamples) => void;
@@ -132,6 +139,14 @@ export function createTaskRuntime(
     volumes: parts.volumes,
     volumeClaims: parts.volumeClaims,
     volumeCopies: parts.volumeCopies,
+    shipped: new ShippedMounts({
+      directory: parts.paths.shippedFiles,
+      runtime: parts.runtime,
+      readBlob:
+        managers?.readBlob ??
+        (() => Promise.reject(new ShoalError('unavailable', 'no manager is available'))),
+      log,
+    }),
     health: parts.health,
     portReader: (pid) => portReader(pid, systemClock),
     hasUnread,

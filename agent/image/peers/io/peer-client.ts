@@ -24,6 +24,7 @@ import {
   peersIn,
   reachedIn,
   SEARCH_HEADER,
+  SHIPPED,
   SIGNATURES,
   signaturesIn,
   TICKET_HEADER,
@@ -121,6 +122,16 @@ export class PeerClient implements Peers {
     const response = await this.#get(address, SIGNATURES + digest, headers, signal);
     const text = await textOf(response, MAX_SIGNATURES_BYTES);
     return response.status === 200 ? signaturesIn(text) : [];
+  }
+
+  /** Streams the encrypted archive of shipped files from a manager node. */
+  async *shipped(address: string, digest: string, signal: AbortSignal): AsyncGenerator<Uint8Array> {
+    const response = await this.#get(address, SHIPPED + digest, {}, signal);
+    if (response.status !== 200) {
+      response.body.resume();
+      throw new ShoalError('unavailable', `${address} responded with status ${response.status}`);
+    }
+    yield* bodyOf(response);
   }
 
   #get(

@@ -23,6 +23,7 @@ import {
   NAMES,
   PORT_HEADER,
   SEARCH_HEADER,
+  SHIPPED,
   SIGNATURES,
   signaturesBody,
   TICKET_HEADER,
@@ -39,6 +40,8 @@ export type PeerServerDeps = Readonly<{
   identity: IdentitySource;
   desk: PeerRequestHandler;
   images: SharedImages;
+  /** Streams an encrypted archive of shipped files. Throws ShoalError `not-found`. */
+  shipped?: (digest: string) => AsyncIterable<Uint8Array>;
   /** Returns the locally stored signatures of an image. */
   signatures: (digest: string) => Promise<readonly PeerSignature[]>;
   /**
@@ -169,6 +172,10 @@ export class PeerServer {
         throw new ShoalError('not-found', 'only GET requests are supported');
       if (path.startsWith(NAMES)) {
         await this.#serveByName(caller, decodeURIComponent(path.slice(NAMES.length)), response);
+        return;
+      }
+      if (path.startsWith(SHIPPED) && this.#deps.shipped) {
+        await pipeline(this.#deps.shipped(path.slice(SHIPPED.length)), response);
         return;
       }
       if (path.startsWith(SIGNATURES)) {

@@ -1,4 +1,6 @@
 import test from 'ava';
+import { blobRoutes } from '../../../../agent/api/binds/blob-routes.ts';
+import { bindSourceRoutes } from '../../../../agent/api/binds/source-routes.ts';
 import type { EngineDeps } from '../../../../agent/api/engine/deps.ts';
 import { engineDispatch, type RawRequest } from '../../../../agent/api/engine/dispatch.ts';
 import { checkRoute, UNRESTRICTED_ROUTES } from '../../../../agent/api/engine/permissions.ts';
@@ -8,9 +10,12 @@ import { recommendationRoutes } from '../../../../agent/api/recommend/routes.ts'
 import { type Caller, SOCKET_CALLER } from '../../../../shared/access/caller.ts';
 import { isShoalError } from '../../../../shared/errors.ts';
 
-const ROUTES = [...engineRoutes({} as EngineDeps), ...recommendationRoutes({} as never)].map(
-  ([pattern]) => pattern,
-);
+const ROUTES = [
+  ...engineRoutes({} as EngineDeps),
+  ...recommendationRoutes({} as never),
+  ...bindSourceRoutes({} as never),
+  ...blobRoutes({} as never),
+].map(([pattern]) => pattern);
 const caller = (rest: Partial<Caller>): Caller => ({
   ...SOCKET_CALLER,
   name: 'ann',

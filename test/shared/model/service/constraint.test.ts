@@ -97,3 +97,15 @@ test('parseSpreadSubject() accepts constraint keys, including any node or engine
   t.deepEqual(parseSpreadSubject('node.hostname'), { kind: 'node.hostname' });
   t.is(parseSpreadSubject('zone'), undefined);
 });
+
+test('a bar separates alternatives only for node.id', (t) => {
+  const node = nodeFixture({ id: 'bb' });
+  const meets = (text: string) => meetsConstraints(parseConstraints([text]), node);
+  const texts = [
+    'node.id==aa|BB',
+    'node.id==aa|b',
+    'node.id!=aa|bb',
+    `node.hostname==x|${node.description?.hostname}`,
+  ];
+  t.deepEqual(texts.map(meets), [true, false, false, false]);
+});

@@ -1,0 +1,62 @@
+import { execFile } from 'node:child_process';
+import type { Clock } from '../../../../shared/clock.ts';
+import type { SourceState, SourceStatesJson } from '../../../../shared/docker/api/bind-sources.ts';
+import { isShoalError } from '../../../../shared/errors.ts';
+import { within } from '../../../../shared/within.ts';
+import { isWritten } from '../../../containers/shipped/io/seeded-volume.ts';
+import type { Volumes } from '../../../containers/volume/types.ts';
+
+const TIMEOUT_MS = 5_000;
+/** Maximum number of unfinished lookups. A lookup on a hung file system can stay unfinished indefinitely. */
+const MAX_PENDING = 256;
+
+/** Looks up paths and volumes on this host. */
+export class SourceProbe {
+  readonly #volumes: Pick<Volumes, 'get'>;
+  readonly #clock: Clock;
+  readonly #pending = new Map<string, Promise<SourceState>>();
+
+  constructor(volumes: Pick<Volumes, 'get'>, clock: Clock) {
+    this.#volumes = volumes;
+    this.#clock = clock;
+  }
+
+  /** Returns the state of each source, which is an absolute path or the name of a volume. */
+  async states(sources: readonly string[]): Promise<SourceStatesJson> {
+    const states = sources.map(async (source) => [source, await this.#state(source)] as const);
+    return Object.fromEntries(await Promise.all(states));
+  }
+
+  async #state(source: string): Promise<SourceState> {
+    let lookup = this.#pending.get(source);
+    if (lookup === undefined) {
+      if (this.#pending.size >= MAX_PENDING) return 'unknown';
+      lookup = (source.startsWith('/') ? pathState(source) : this.#volumeState(source)).finally(
+        () => this.#pending.delete(source),
+      );
+      this.#pending.set(source, lookup);
+    }
+    return (await within(this.#clock, TIMEOUT_MS, lookup)) ? lookup : 'unknown';
+  }
+
+  async #volumeState(name: string): Promise<SourceState> {
+    try {
+      const { driver, options, mountpoint } = await this.#volumes.get(name);
+      const isDirectory = driver === 'local' && Object.keys(options).length === 0;
+      return isDirectory && (await isWritten(mountpoint)) ? 'written' : 'present';
+    } catch (error) {
+      return isShoalError(error, 'not-found') ? 'missing' : 'unknown';
+    }
+  }
+}
+
+/** Uses a child process, because a hung file system would block one of Node's few I/O threads. */
+function pathState(path: string): Promise<SourceState> {
+  const env = { PATH: process.env.PATH, LC_ALL: 'C' };
+  return new Promise((resolve) => {
+    execFile('stat', ['--dereference', '--format=', '--', path], { env }, (error, _, stderr) => {
+      const isMissing = /: (No such file or directory|Not a directory)\n$/.test(stderr);
+      resolve(error === null ? 'present' : isMissing ? 'missing' : 'unknown');
+    });
+  });
+}

@@ -1,0 +1,96 @@
+import type { Clock } from '../../../shared/clock.ts';
+import {
+  type BindSourcesJson,
+  MAX_BIND_SOURCES,
+  type NodeSourcesJson,
+  type SourceStatesJson,
+} from '../../../shared/docker/api/bind-sources.ts';
+import { messageOf } from '../../../shared/errors.ts';
+import { type Node, NodeState } from '../../../shared/gen/shoal/v1/objects.ts';
+import { parseJson } from '../../../shared/json-fields.ts';
+import { isString, recordOf } from '../../../shared/json-shape.ts';
+import { Limiter } from '../../../shared/limiter.ts';
+import { isVolumeName } from '../../../shared/model/volume/volume-name.ts';
+import { blockingNode, supports } from '../../../shared/version-gates/support.ts';
+import { FEATURES } from '../../../shared/version-gates/table.ts';
+import { bodyOf, checkResponse, locationOf } from '../../../shared/volumes/node-report.ts';
+import type { ControlAccess } from '../engine/control-access.ts';
+import { usesHosts } from '../engine/permissions.ts';
+import { withDeadline } from '../engine/routes/common.ts';
+import { type Call, HttpError, json, type Reply } from '../http/http.ts';
+import type { Route } from '../http/router.ts';
+import { type TaskHosts, toRelayedCall } from '../relay/relayed-routes.ts';
+
+const NODE_PATH = '/bind-sources';
+const NODE_TIMEOUT_MS = 10_000;
+const CONCURRENT_NODES = 128;
+
+type Probe = Readonly<{ states(sources: readonly string[]): Promise<SourceStatesJson> }>;
+
+export type BindSourceDeps = Readonly<{
+  access: Pick<ControlAccess, 'control'>;
+  probe: Probe;
+  hosts: TaskHosts;
+  /** Returns the id of this node. */
+  nodeId: () => string;
+  clock: Clock;
+}>;
+
+/** Returns the route that clients call on a manager to find out which nodes have a path or a volume. */
+export function bindSourceRoutes(deps: BindSourceDeps): Route[] {
+  return [['GET /cluster/bind-sources', (call) => clusterSources(deps, call)]];
+}
+
+/** Returns the route that managers call on this node. The manager has already authorized the user. */
+export function nodeBindSourceRoutes(probe: Probe): Route[] {
+  return [[`GET ${NODE_PATH}`, async (call) => json(await probe.states(sourcesOf(call)))]];
+}
+
+async function clusterSources(deps: BindSourceDeps, call: Call): Promise<Reply> {
+  const sources = sourcesOf(call);
+  const { objects: nodes } = await deps.access.control(call.caller).list('node', {}, call.signal);
+  const Features = FEATURES.filter((feature) => blockingNode(nodes, feature) === undefined);
+  if (!usesHosts(call.caller)) return json({ Features } satisfies BindSourcesJson);
+  const limiter = new Limiter(CONCURRENT_NODES);
+  const Nodes = await Promise.all(
+    nodes.map((node) => limiter.run(() => nodeSources(deps, call, node, sources), call.signal)),
+  );
+  return json({ Features, Nodes } satisfies BindSourcesJson);
+}
+
+async function nodeSources(
+  deps: BindSourceDeps,
+  call: Call,
+  node: Node,
+  sources: readonly string[],
+): Promise<NodeSourcesJson> {
+  const location = locationOf(node);
+  const base = { ID: node.id, Hostname: location.nodeName, Sources: {} };
+  if (sources.length === 0) return base;
+  if (node.id === deps.nodeId()) return { ...base, Sources: await deps.probe.states(sources) };
+  if (node.description !== undefined && !supports(node.description.features, 'stack-binds'))
+    return { ...base, Problem: 'it runs an older version of Shoal', Outdated: true };
+  if (node.status?.state === NodeState.DOWN) return { ...base, Problem: 'it is down' };
+  try {
+    const states = await withDeadline(deps.clock, NODE_TIMEOUT_MS, call.signal, async (signal) => {
+      const relayed = toRelayedCall({ ...call, signal }, '', NODE_PATH, undefined);
+      const reply = await deps.hosts.send(location, relayed);
+      if (reply.kind !== 'stream') throw new Error('its response is empty');
+      await checkResponse(reply);
+      return parseJson(await bodyOf(reply));
+    });
+    if (!recordOf(isString)(states)) throw new Error('its response is malformed');
+    return { ...base, Sources: states as SourceStatesJson };
+  } catch (error) {
+    return { ...base, Problem: messageOf(error) };
+  }
+}
+
+function sourcesOf({ query }: Call): string[] {
+  const sources = query.getAll('source');
+  const isValid = (source: string) =>
+    source.startsWith('/') ? !source.includes('\0') : isVolumeName(source);
+  if (sources.length <= MAX_BIND_SOURCES && sources.every(isValid)) return sources;
+  const expected = `at most ${MAX_BIND_SOURCES} absolute paths or volume names`;
+  throw new HttpError(400, `invalid parameter "source": expected ${expected}`);
+}

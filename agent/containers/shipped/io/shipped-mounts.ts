@@ -1,0 +1,92 @@
+import { messageOf } from '../../../../shared/errors.ts';
+import { Limiter } from '../../../../shared/limiter.ts';
+import type { Log } from '../../../../shared/log.ts';
+import { CONTENT_PATH } from '../../../../shared/shipped/archive.ts';
+import { unpack } from '../../../../shared/shipped/io/package.ts';
+import type { ContainerConfig, ContainerMount, Runtime } from '../../runtime/types.ts';
+import type { ShippedFiles, ShippedSecret } from '../types.ts';
+import { MemoryCopies } from './memory-copies.ts';
+import { seedVolume } from './seeded-volume.ts';
+
+export type ShippedMountsDeps = Readonly<{
+  /** A directory in the run directory, for the exclusive use of this object. */
+  directory: string;
+  runtime: Pick<Runtime, 'list'>;
+  readBlob: (digest: string, taskId: string, signal: AbortSignal) => Promise<Uint8Array>;
+  log: Log;
+}>;
+
+/** Unpacks the secrets that hold files of a Compose project, into memory or into a volume. */
+export class ShippedMounts implements ShippedFiles {
+  readonly #deps: ShippedMountsDeps;
+  readonly #memory: MemoryCopies;
+  /** Serializes all work, which also limits the memory for archives to that of one. */
+  readonly #lock = new Limiter(1);
+  /** The memory copies of the containers that are being created, by container ID. */
+  readonly #held = new Map<string, readonly string[]>();
+
+  constructor(deps: ShippedMountsDeps) {
+    this.#deps = deps;
+    this.#memory = new MemoryCopies(deps.directory);
+  }
+
+  async prepare(
+    taskId: string,
+    config: ContainerConfig,
+    secrets: readonly ShippedSecret[],
+    signal: AbortSignal,
+  ): Promise<readonly ContainerMount[]> {
+    const added: ContainerMount[] = [];
+    for (const { id, name, target, value, blobDigest } of secrets) {
+      const read = () => unpack(value, () => this.#deps.readBlob(blobDigest, taskId, signal));
+      const volume = seededVolumeAt(config, target);
+      await this.#lock.run(async () => {
+        if (volume !== undefined) {
+          if (await seedVolume(volume.root, { version: name, subpath: volume.subpath, read }))
+            return;
+          const fields = { volume: volume.name, task: taskId };
+          this.#deps.log.info('kept a written volume instead of applying changed files', fields);
+          return;
+        }
+        const source = await this.#memory.ensure(id, read);
+        this.#held.set(config.id, [...(this.#held.get(config.id) ?? []), source]);
+        added.push({ ...READ_ONLY_BIND, source, target });
+      }, signal);
+    }
+    return added;
+  }
+
+  async release(containerId: string): Promise<void> {
+    this.#held.delete(containerId);
+    if (this.#memory.isEmpty) return;
+    try {
+      await this.#lock.run(async () => {
+        // Read the held copies first, because a container releases them once it is listed.
+        const held = [...this.#held.values()].flat();
+        const mounted = (await this.#deps.runtime.list()).flatMap(({ config }) =>
+          config.mounts.flatMap((mount) => (mount.type === 'bind' ? mount.source : [])),
+        );
+        await this.#memory.removeOthers(new Set([...held, ...mounted]));
+      });
+    } catch (error) {
+      this.#deps.log.warn('failed to remove unused shipped files', { error: messageOf(error) });
+    }
+  }
+}
+
+const READ_ONLY_BIND = {
+  type: 'bind',
+  readOnly: true,
+  propagation: 'rprivate',
+  recursive: true,
+  relabel: 'shared',
+} as const;
+
+function seededVolumeAt({ mounts }: ContainerConfig, target: string) {
+  const mount = mounts.find((each) => each.target === target);
+  if (mount?.type !== 'volume' || mount.driver !== 'local' || mount.clusterVolume) return undefined;
+  const { name, source, subpath = '' } = mount;
+  const parts = subpath.split('/');
+  if (parts[0] !== CONTENT_PATH || parts.includes('..')) return undefined;
+  return { name, subpath, root: source.slice(0, -subpath.length - 1) };
+}

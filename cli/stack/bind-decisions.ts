@@ -1,0 +1,165 @@
+// Decides for each bind source whether it is a path on the nodes, files that are shipped, or a volume.
+
+import { absolutePath } from '../../shared/compose/paths.ts';
+import type { NodeSourcesJson } from '../../shared/docker/api/bind-sources.ts';
+import { ShoalError } from '../../shared/errors.ts';
+import { isSystemPath, isWithin } from './bind-paths.ts';
+import type { BindRecord } from './bind-records.ts';
+import { derivedVolumeKey } from './derived-volume.ts';
+
+/** A source that at least one service of the file mounts. */
+export type BindSource = Readonly<{
+  /** The name in records and messages, which is relative for a path of the project. */
+  source: string;
+  path: string;
+  isWritable: boolean;
+  /** Whether a service with a single task writes to it, which must not move to another node's copy. */
+  holdsData: boolean;
+  /** Whether a mount allows creating it, as the short syntax does. */
+  canCreate: boolean;
+  /** Whether a mount has `create_host_path: true`. */
+  asksForHostPath: boolean;
+  /** Whether a deployed service already mounts it from its node. */
+  isDeployed: boolean;
+  existsLocally: boolean;
+}>;
+
+export type BindDecision = BindRecord &
+  Readonly<{
+    /** Set for a host path that the node creates. */
+    creates?: true;
+  }>;
+
+export type BindFacts = Readonly<{
+  stack: string;
+  /** The project's directory. */
+  directory: string;
+  records: readonly BindRecord[];
+  /** Undefined if the user lacks the hosts permission. */
+  nodes: readonly NodeSourcesJson[] | undefined;
+}>;
+
+export const isOfProject = ({ source }: Pick<BindRecord, 'source'>) => !source.startsWith('/');
+
+export const volumeNameOf = (stack: string, source: string) =>
+  `${stack}_${derivedVolumeKey('bind', source)}`;
+
+/**
+ * Returns the decision for each source, by source. A source inside a volume's source gets the decision of that source.
+ * Throws ShoalError `invalid-argument` if a source cannot be decided.
+ */
+export function decideBinds(
+  sources: readonly BindSource[],
+  facts: BindFacts,
+): ReadonlyMap<string, BindDecision> {
+  const decisions = new Map<string, BindDecision>();
+  const volumes = facts.records.filter(({ kind }) => kind === 'volume');
+  // Directories come before the sources in them.
+  for (const each of sources.toSorted((a, b) => a.path.length - b.path.length)) {
+    const decision = decide(each, facts, volumes, [...decisions.values()]);
+    decisions.set(each.source, decision);
+    if (decision.kind === 'volume') volumes.push(decision);
+  }
+  return decisions;
+}
+
+function decide(
+  bind: BindSource,
+  facts: BindFacts,
+  volumes: readonly BindRecord[],
+  earlier: readonly BindDecision[],
+): BindDecision {
+  const { source, path } = bind;
+  const { stack, directory, records, nodes } = facts;
+  const recorded = records.find((record) => record.source === source);
+  if (recorded?.kind === 'host') return recordedHost(bind, recorded, nodes);
+  if (recorded?.kind === 'volume') return { source, kind: 'volume' };
+
+  const having = idsWith(nodes, path, 'present');
+  const isMissing = nodes?.every(({ Sources }) => Sources[path] === 'missing') ?? false;
+  if (bind.isDeployed && !isMissing) return onHost(bind, path, having, nodes);
+  // A volume outlives its stack, and the records do not.
+  if (idsWith(nodes, volumeNameOf(stack, source), 'present', 'written').length > 0)
+    return { source, kind: 'volume' };
+  const around = volumes
+    .filter((root) => isOfProject(root) === isOfProject(bind))
+    .map((root) => ({ root, path: absolutePath(directory, root.source) }))
+    .filter((root) => isWithin(root.path, path))
+    .sort((a, b) => b.path.length - a.path.length)[0];
+  if (around !== undefined) return { source: around.root.source, kind: 'volume' };
+
+  // An empty directory that stands in for a missing host path holds nothing, so the path replaces it once it exists.
+  if (recorded === undefined || !isOfProject(bind)) {
+    if (having.length > 0) return onHost(bind, path, having, nodes);
+    if (nodes?.some(({ Outdated }) => Outdated)) return { source, kind: 'host', path };
+    if (recorded === undefined) checkMissing(bind, nodes);
+  }
+  const isShipped = isOfProject(bind) && bind.existsLocally;
+  if (!isShipped && !bind.canCreate) {
+    throw invalid(
+      `the bind source ${path} does not exist on any node${isOfProject(bind) ? ' or in the project' : ''}: create it, or set bind.create_host_path`,
+    );
+  }
+  const parent = earlier.findLast(
+    (other) => other.path !== undefined && !isSystemPath(other.path) && isWithin(other.path, path),
+  );
+  if (!isShipped && recorded === undefined && parent !== undefined)
+    return { ...parent, source, path, creates: true };
+  if (bind.asksForHostPath && !isOfProject(bind)) return { source, kind: 'host', path };
+  return { source, kind: bind.isWritable ? 'volume' : 'shipped' };
+}
+
+/** Throws unless the source can be treated as missing on all nodes. */
+function checkMissing(bind: BindSource, nodes: BindFacts['nodes']): void {
+  if (nodes === undefined && !isOfProject(bind)) {
+    throw invalid(
+      `the bind source ${bind.path} is outside of the project, so it requires the admin role or the "hosts" permission: use a relative path or a named volume`,
+    );
+  }
+  const silent = (nodes ?? [])
+    .filter(({ Sources }) => Sources[bind.path] !== 'missing')
+    .map(({ Hostname, Problem = 'the lookup failed or timed out' }) => `${Hostname} (${Problem})`);
+  if (silent.length === 0) return;
+  throw invalid(
+    `cannot determine whether the bind source ${bind.path} exists on these nodes: ${silent.join(', ')}. Deploy again when they respond, or remove them with "shoal node rm"`,
+  );
+}
+
+function recordedHost(
+  bind: BindSource,
+  record: BindRecord,
+  nodes: BindFacts['nodes'],
+): BindDecision {
+  // Follow the project to another directory only if nodes have that directory.
+  const isMoved = record.path !== bind.path && idsWith(nodes, bind.path, 'present').length > 0;
+  const path = isMoved ? bind.path : (record.path ?? bind.path);
+  const having = idsWith(nodes, path, 'present');
+  if (nodes === undefined || having.length === 0) return record;
+  if (isMoved || record.nodes === undefined) return onHost(bind, path, having, nodes);
+  const kept = record.nodes.filter((id) =>
+    nodes.some(({ ID, Sources }) => ID === id && Sources[path] !== 'missing'),
+  );
+  const ids = bind.holdsData && kept.length > 0 ? kept : [...new Set([...kept, ...having])];
+  return { ...record, nodes: ids.toSorted() };
+}
+
+function onHost(
+  { source, isDeployed }: BindSource,
+  path: string,
+  having: readonly string[],
+  nodes: BindFacts['nodes'] = [],
+): BindDecision {
+  const lacking = idsWith(nodes, path, 'missing');
+  // A deployed task can have its data on a node that does not respond.
+  const ids = isDeployed ? nodes.map(({ ID }) => ID).filter((id) => !lacking.includes(id)) : having;
+  const isEverywhere = lacking.length === 0 && (isSystemPath(path) || having.length === 0);
+  return { source, kind: 'host', path, ...(!isEverywhere && { nodes: ids.toSorted() }) };
+}
+
+function idsWith(nodes: BindFacts['nodes'], source: string, ...states: string[]): string[] {
+  return (nodes ?? []).flatMap(({ ID, Sources }) =>
+    states.includes(Sources[source] ?? '') ? ID : [],
+  );
+}
+
+const invalid = (message: string) => new ShoalError('invalid-argument', message);

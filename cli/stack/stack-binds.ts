@@ -1,0 +1,206 @@
+import type { MeaningOf } from '../../shared/compose/meaning.ts';
+import { absolutePath } from '../../shared/compose/paths.ts';
+import { Entry } from '../../shared/compose/reader.ts';
+import type { Stack } from '../../shared/compose/stack.ts';
+import type { BindSourcesJson } from '../../shared/docker/api/bind-sources.ts';
+import type { ServiceSpecJson } from '../../shared/docker/api/service-spec.ts';
+import type { NodeJson } from '../../shared/docker/api/swarm.ts';
+import type { Engine } from '../engine/io/engine.ts';
+import {
+  type BindDecision,
+  type BindFacts,
+  type BindSource,
+  decideBinds,
+  isOfProject,
+  volumeNameOf,
+} from './bind-decisions.ts';
+import { volumesBelow, withBinds } from './bind-plan.ts';
+import { recordsOf } from './bind-records.ts';
+import { bindSourcesOf, sourcePathOf } from './bind-sources.ts';
+import type { Project } from './io/compose-files.ts';
+import { existsLocally } from './io/project-files.ts';
+import { sharingOf, withGroups } from './place-groups.ts';
+import { type Shipment, type ShipmentRequest, shipmentOf } from './shipments.ts';
+import { lookUpSources } from './source-lookup.ts';
+
+/** What a deployment does about the binds and the shared storage of its services. */
+export type StorageChange = Readonly<{
+  shipments: readonly Shipment[];
+  /** One line for each bind source and each group. */
+  summary: readonly string[];
+  notes: readonly string[];
+}>;
+
+type Resolved = StorageChange &
+  Readonly<{ services: readonly ServiceSpecJson[]; sources: readonly string[] }>;
+
+/**
+ * Resolves the binds and the groups of a stack's services, without changing the cluster. A deployment converts its file
+ * several times, so each lookup and each archive is computed once.
+ */
+export class StackBinds {
+  readonly #engine: Pick<Engine, 'get'>;
+  readonly #stack: string;
+  readonly #directory: string;
+  readonly #lookups = new Map<string, Promise<BindSourcesJson>>();
+  readonly #shipments = new Map<string, Promise<Shipment>>();
+
+  /** `directory` is the project's directory. */
+  constructor(engine: Pick<Engine, 'get'>, stack: string, directory: string) {
+    this.#engine = engine;
+    this.#stack = stack;
+    this.#directory = directory;
+  }
+
+  /** Throws ShoalError `invalid-argument` if a bind cannot be provided. */
+  async resolve(
+    read: Stack,
+    project: Pick<Project, 'tree' | 'relativeSources'>,
+    meaningOf: MeaningOf,
+    live: readonly ServiceSpecJson[],
+  ): Promise<Stack & Readonly<{ storage: StorageChange }>> {
+    const [stack, directory] = [this.#stack, this.#directory];
+    const keyOf = (name: string) => name.slice(stack.length + 1);
+    const isHeld = (name: string) => meaningOf(keyOf(name)) === 'swarm';
+    const current = read.services.filter(({ Name }) => !isHeld(Name));
+    const inputs = { ...project, stack, directory, live, existsLocally };
+    const bound = await this.#binds(bindSourcesOf({ ...inputs, services: current }), current, live);
+    const services = read.services.map(
+      (spec) => bound.services.find(({ Name }) => Name === spec.Name) ?? spec,
+    );
+    const inFile = new Entry(project.tree, '').at('services');
+    const joins = new Map(
+      current.flatMap(({ Name }) => {
+        const mode = inFile.at(keyOf(Name)).at('network_mode').value;
+        const [, other] = /^service:(.+)/.exec(String(mode)) ?? [];
+        return other === undefined ? [] : [[Name, `${stack}_${other}`] as const];
+      }),
+    );
+    const describe = (volume: string) =>
+      bound.sources.find((source) => volumeNameOf(stack, source) === volume) ?? `volume ${volume}`;
+    const groupInputs = { stack, services, live, joins, isHeld, describe };
+    const sets = sharingOf(groupInputs);
+    const canGroup = sets.length > 0 && (await this.#lookUp([])).Features.includes('volume-copies');
+    const nodes = canGroup ? await this.#engine.get<NodeJson[]>('/nodes') : undefined;
+    const groups = withGroups(groupInputs, sets, nodes);
+    const storage = {
+      shipments: bound.shipments,
+      summary: [...bound.summary, ...groups.summary],
+      notes: [...bound.notes, ...groups.notes],
+    };
+    return { ...read, services: groups.services, storage };
+  }
+
+  async #binds(
+    sources: readonly BindSource[],
+    services: readonly ServiceSpecJson[],
+    live: readonly ServiceSpecJson[],
+  ): Promise<Resolved> {
+    const [stack, directory] = [this.#stack, this.#directory];
+    const unchanged = { services, sources: [], shipments: [], summary: [], notes: [] };
+    if (sources.length === 0) return unchanged;
+    const records = live.flatMap(recordsOf);
+    const found = await this.#lookUp(
+      [...sources, ...records].flatMap(({ source, path }) => [
+        ...(path === undefined ? [] : [path]),
+        volumeNameOf(stack, source),
+      ]),
+    );
+    if (!found.Features.includes('stack-binds')) {
+      const paths = sources.map(({ path }) => path).join(', ');
+      const note = `not all managers are upgraded, so these bind sources must exist on the nodes: ${paths}`;
+      return { ...unchanged, notes: [note] };
+    }
+    const facts = { stack, directory, records, nodes: found.Nodes };
+    const decisions = decideBinds(sources, facts);
+    const byPath = new Map(sources.map(({ source, path }) => [path, decisions.get(source)]));
+    const roots = [...new Map([...decisions.values()].map((it) => [it.source, it])).values()];
+    const volumes = roots.filter(({ kind }) => kind === 'volume');
+    const shipments: Shipment[] = [];
+    for (const decision of roots.filter(({ kind }) => kind !== 'host')) {
+      const root = absolutePath(directory, decision.source);
+      const request: ShipmentRequest = {
+        decision,
+        mounted: [...byPath].flatMap(([path, its]) =>
+          its?.source === decision.source ? path : [],
+        ),
+        hollow: volumesBelow({ directory, volumes }, root, decision).map(({ path }) => path),
+      };
+      const ship = () => shipmentOf(request, { ...facts, live });
+      shipments.push(await once(this.#shipments, request, ship));
+    }
+    const plan: Parameters<typeof withBinds>[1] = {
+      stack,
+      directory,
+      volumes,
+      decisionOf: (mount) => {
+        const path = sourcePathOf(mount) ?? '';
+        const decision = byPath.get(path);
+        return decision && { path, decision };
+      },
+      secretOf: (source) => shipments.find((each) => each.source === source)?.secret ?? '',
+    };
+    const described = sources.flatMap((bind) => {
+      const decision = decisions.get(bind.source);
+      return decision === undefined ? [] : { bind, decision };
+    });
+    return {
+      services: services.map((spec) => withBinds(spec, plan)),
+      sources: volumes.map(({ source }) => source),
+      shipments,
+      summary: described.map(
+        ({ bind, decision }) => `bind ${bind.source}: ${summaryOf(bind, decision, facts)}`,
+      ),
+      notes: [
+        ...described.flatMap(({ bind, decision }) => notesOf(bind, decision, facts)),
+        ...shipments.flatMap(({ notes }) => notes),
+      ],
+    };
+  }
+
+  #lookUp(sources: readonly string[]): Promise<BindSourcesJson> {
+    const sorted = [...new Set(sources)].sort();
+    return once(this.#lookups, sorted, () => lookUpSources(this.#engine, sorted));
+  }
+}
+
+function once<T>(cache: Map<string, T>, input: unknown, compute: () => T): T {
+  const key = JSON.stringify(input);
+  const result = cache.get(key) ?? compute();
+  cache.set(key, result);
+  return result;
+}
+
+function summaryOf(bind: BindSource, decision: BindDecision, { stack, nodes }: BindFacts): string {
+  if (decision.kind === 'host') {
+    const names = decision.nodes?.map((id) => nodes?.find(({ ID }) => ID === id)?.Hostname ?? id);
+    const created = decision.creates ? ', created if it is missing' : '';
+    return `host path ${decision.path} on ${names?.sort().join(', ') ?? 'any node'}${created}`;
+  }
+  const hasFiles = isOfProject(bind) && bind.existsLocally;
+  if (decision.kind === 'shipped')
+    return hasFiles ? 'shipped from the project, read-only' : 'an empty read-only directory';
+  const volume = `volume ${volumeNameOf(stack, decision.source)}`;
+  if (decision.source !== bind.source) return `part of ${volume}, which holds ${decision.source}`;
+  return hasFiles
+    ? `${volume}, which starts with the project's files`
+    : `${volume}, which starts empty`;
+}
+
+/** Warns about the new decisions that the user may not expect. */
+function notesOf(bind: BindSource, { kind, creates }: BindDecision, facts: BindFacts): string[] {
+  const { source, path } = bind;
+  if (kind === 'host') {
+    const outdated = (facts.nodes ?? []).filter(({ Outdated }) => Outdated);
+    const isFound = facts.nodes?.some(({ Sources }) => Sources[path] === 'present');
+    if (outdated.length === 0 || isFound || creates) return [];
+    const names = outdated.map(({ Hostname }) => Hostname).join(', ');
+    return [
+      `${source} stays a host path, because it may exist on nodes that are not upgraded: ${names}`,
+    ];
+  }
+  if (isOfProject(bind) || facts.records.some((record) => record.source === source)) return [];
+  const local = bind.existsLocally ? '. It is outside of the project, so it is not shipped' : '';
+  const replacement = kind === 'volume' ? 'a volume' : 'an empty directory';
+  return [`no node has the host path ${path}, so ${replacement} replaces it${local}`];
+}

@@ -1,0 +1,56 @@
+import { MAX_BIND_SOURCES } from '../../../shared/docker/api/bind-sources.ts';
+import { returns, type Section } from './operation.ts';
+import { array, boolean, object, string, stringMap } from './schema.ts';
+
+const CHANGES_SECRET = { role: 'operator', isScoped: true } as const;
+
+export const BINDS: Section = {
+  name: 'Binds',
+  description: 'The routes with which a stack provides its binds. See docs/reference/compose.md.',
+  schemas: {},
+  operations: {
+    'GET /cluster/bind-sources': {
+      id: 'ClusterBindSources',
+      summary: 'Find the nodes that have a path or a local volume',
+      role: 'viewer',
+      query: {
+        'source?': array(string(), `Up to ${MAX_BIND_SOURCES} absolute paths or volume names.`),
+      },
+      responses: returns(
+        'The result of each node.',
+        object({
+          Features: array(string(), 'The version-gated features that the cluster can use.'),
+          'Nodes?': array(
+            object({
+              ID: string(),
+              Hostname: string(),
+              Sources: stringMap(
+                '`present`, `missing` or `unknown` for each source. A volume is `written` if it differs from its shipped files.',
+              ),
+              'Problem?': string('Why the node did not respond.'),
+              'Outdated?': boolean('True if the version of the node cannot look up sources.'),
+            }),
+            'Absent if the caller lacks the hosts permission.',
+          ),
+        }),
+      ),
+    },
+    'GET /secrets/{id}/blob': {
+      id: 'SecretBlobInspect',
+      summary: 'Check whether this manager has the encrypted archive of a secret',
+      ...CHANGES_SECRET,
+      responses: returns('The state of the archive.', object({ Stored: boolean() })),
+    },
+    'POST /secrets/{id}/blob': {
+      id: 'SecretBlobUpload',
+      summary: 'Store the encrypted archive of a secret on all managers',
+      description: "The SHA-256 of the body must equal the secret's label `shoal.shipped-blob`.",
+      ...CHANGES_SECRET,
+      body: { type: 'application/octet-stream' },
+      responses: returns(
+        'This manager has stored the archive.',
+        object({ Warnings: array(string(), 'The managers that have no copy yet.') }),
+      ),
+    },
+  },
+};

@@ -1,0 +1,27 @@
+/** What a node found for a path or a volume. A volume is `written` if it differs from the files that were shipped. */
+export type SourceState = 'present' | 'written' | 'missing' | 'unknown';
+
+/** The states of the requested paths and volumes on one node, by path or volume name. */
+export type SourceStatesJson = Readonly<Record<string, SourceState>>;
+
+export type NodeSourcesJson = Readonly<{
+  ID: string;
+  Hostname: string;
+  /** Empty if the node did not respond. */
+  Sources: SourceStatesJson;
+  /** The reason why the node did not respond. */
+  Problem?: string;
+  /** Set if the node's version cannot look up sources. */
+  Outdated?: true;
+}>;
+
+/** The response of `GET /cluster/bind-sources`. */
+export type BindSourcesJson = Readonly<{
+  /** The version-gated features that the cluster can use. */
+  Features: readonly string[];
+  /** Absent if the caller lacks the hosts permission. */
+  Nodes?: readonly NodeSourcesJson[];
+}>;
+
+/** Maximum number of sources in one request. */
+export const MAX_BIND_SOURCES = 32;

@@ -1,0 +1,130 @@
+// The format in which a file or directory of a Compose project travels to the nodes. Unlike tar, it cannot express
+// devices, hard links or extended attributes.
+import { ShoalError } from '../errors.ts';
+import { parseJson } from '../json-fields.ts';
+import { arrayOf, isNumber, isString, objectWith } from '../json-shape.ts';
+
+/** Maximum total size of the files of one bind. */
+export const MAX_SHIPPED_BYTES = 100 << 20;
+export const MAX_SHIPPED_ENTRIES = 20_000;
+const MAX_INDEX_BYTES = 8 << 20;
+const HEADER_BYTES = 4;
+export const MAX_ARCHIVE_BYTES = HEADER_BYTES + MAX_INDEX_BYTES + MAX_SHIPPED_BYTES;
+/** The permission bits and the sticky bit, without setuid and setgid. */
+export const SHIPPED_MODE_BITS = 0o1777;
+const MAX_OWNER_ID = 2 ** 32 - 2;
+const MAX_DEPTH = 100;
+
+/** The path of the files in a volume that replaces a bind. The volume's root also holds a record of what was shipped. */
+export const CONTENT_PATH = 'content';
+
+export type ShippedEntry = Readonly<{
+  /** The path relative to the source of the bind, which itself has the empty path. */
+  path: string;
+  type: 'directory' | 'file' | 'link';
+  mode: number;
+  uid: number;
+  gid: number;
+  /** The content of a file, or the target of a link. */
+  data: Uint8Array;
+}>;
+
+type IndexEntry = Omit<ShippedEntry, 'data'> & Readonly<{ size: number }>;
+
+const isIndex = arrayOf(
+  objectWith({
+    path: isString,
+    type: (type) => type === 'directory' || type === 'file' || type === 'link',
+    mode: isNumber,
+    uid: isNumber,
+    gid: isNumber,
+    size: isNumber,
+  }),
+);
+
+export const parentOf = (path: string) => path.slice(0, Math.max(path.lastIndexOf('/'), 0));
+
+/** Returns a directory like the one that Docker creates for a missing bind source. */
+export function emptyDirectory(path: string): ShippedEntry {
+  return { path, type: 'directory', mode: 0o755, uid: 0, gid: 0, data: new Uint8Array() };
+}
+
+/**
+ * Reports whether a link at `path` stays inside the archive. `..` is allowed only at the start of the target, because
+ * any other component could itself be a link.
+ */
+export function isLinkInside(path: string, target: string): boolean {
+  if (path === '' || target === '' || target.startsWith('/') || target.includes('\0')) return false;
+  const parts = target.split('/').filter((part) => part !== '' && part !== '.');
+  const ups = parts.lastIndexOf('..') + 1;
+  return parts.slice(0, ups).every((part) => part === '..') && ups < path.split('/').length;
+}
+
+/** Encodes entries, which must list each directory before its content. Throws ShoalError `invalid-argument`. */
+export function encodeArchive(entries: readonly ShippedEntry[]): Uint8Array {
+  checkEntries(entries);
+  const index = Buffer.from(
+    JSON.stringify(
+      entries.map(({ data, ...rest }): IndexEntry => ({ ...rest, size: data.length })),
+    ),
+  );
+  if (index.length > MAX_INDEX_BYTES) throw invalid('its file names are too long');
+  const header = Buffer.alloc(HEADER_BYTES);
+  header.writeUInt32BE(index.length);
+  return Buffer.concat([header, index, ...entries.map(({ data }) => data)]);
+}
+
+/** Decodes and validates an untrusted archive. Throws ShoalError `invalid-argument`. */
+export function decodeArchive(archive: Uint8Array): ShippedEntry[] {
+  const bytes = Buffer.from(archive.buffer, archive.byteOffset, archive.length);
+  if (bytes.length < HEADER_BYTES || bytes.readUInt32BE() > MAX_INDEX_BYTES)
+    throw invalid('its header is malformed');
+  let offset = HEADER_BYTES + bytes.readUInt32BE();
+  const index = parseJson(bytes.toString('utf8', HEADER_BYTES, offset));
+  if (!isIndex(index)) throw invalid('its index is malformed');
+  const entries = (index as IndexEntry[]).map(({ path, type, mode, uid, gid, size }) => {
+    if (!isUpTo(size, MAX_SHIPPED_BYTES)) throw invalid('its index is malformed');
+    offset += size;
+    return { path, type, mode, uid, gid, data: bytes.subarray(offset - size, offset) };
+  });
+  if (offset !== bytes.length) throw invalid('its size does not match its index');
+  checkEntries(entries);
+  return entries;
+}
+
+function checkEntries(entries: readonly ShippedEntry[]): void {
+  if (entries[0]?.path !== '') throw invalid('it has no root');
+  const sizeBytes = entries.reduce((sum, { data }) => sum + data.length, 0);
+  if (entries.length > MAX_SHIPPED_ENTRIES || sizeBytes > MAX_SHIPPED_BYTES)
+    throw invalid('it is too large');
+  const types = new Map<string, ShippedEntry['type']>();
+  for (const { path, type, mode, uid, gid, data } of entries) {
+    const name = JSON.stringify(path.slice(0, 200));
+    const isPlaced =
+      path === '' || (isPlainPath(path) && types.get(parentOf(path)) === 'directory');
+    if (!isPlaced || types.has(path)) throw invalid(`the path ${name} is not allowed`);
+    if (
+      !isUpTo(mode, SHIPPED_MODE_BITS) ||
+      !isUpTo(uid, MAX_OWNER_ID) ||
+      !isUpTo(gid, MAX_OWNER_ID)
+    )
+      throw invalid(`the mode or owner of ${name} is not allowed`);
+    if (type === 'link' && !isLinkInside(path, Buffer.from(data).toString()))
+      throw invalid(`the link ${name} leads outside of it`);
+    types.set(path, type);
+  }
+}
+
+function isPlainPath(path: string): boolean {
+  const parts = path.split('/');
+  // Different malformed strings would be written as the same file name.
+  if (!path.isWellFormed() || path.includes('\0') || parts.length > MAX_DEPTH) return false;
+  return parts.every((part) => part !== '' && part !== '.' && part !== '..');
+}
+
+const isUpTo = (value: number, max: number) =>
+  Number.isInteger(value) && value >= 0 && value <= max;
+
+function invalid(reason: string): ShoalError {
+  return new ShoalError('invalid-argument', `invalid archive of shipped files: ${reason}`);
+}

@@ -1,0 +1,70 @@
+import test from 'ava';
+import { SourceProbe } from '../../../../agent/api/binds/io/source-probe.ts';
+import { bindSourceRoutes } from '../../../../agent/api/binds/source-routes.ts';
+import type { ControlClient } from '../../../../agent/api/engine/types.ts';
+import type { Call } from '../../../../agent/api/http/http.ts';
+import { SOCKET_CALLER } from '../../../../shared/access/caller.ts';
+import { Node, NodeState } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { ManualClock } from '../../../support/manual-clock.ts';
+
+test('a path is missing only if the lookup says so', async (t) => {
+  const probe = new SourceProbe(
+    { get: () => Promise.reject(new Error('I/O error')) },
+    new ManualClock(),
+  );
+  const sources = ['/dev/null', '/dev/null/x', '/no such\npath', `/${'x'.repeat(300)}`, 'data'];
+  t.deepEqual(Object.values(await probe.states(sources)), [
+    'present',
+    'missing',
+    'missing',
+    'unknown',
+    'unknown',
+  ]);
+});
+
+test('a hung lookup is reported as unknown, and is not started again', async (t) => {
+  const clock = new ManualClock();
+  let lookups = 0;
+  const probe = new SourceProbe({ get: () => new Promise(() => lookups++) }, clock);
+  for (const _ of [1, 2]) {
+    const states = probe.states(['data']);
+    await clock.advance(5_000);
+    t.deepEqual(await states, { data: 'unknown' });
+  }
+  t.is(lookups, 1);
+});
+
+test('only a caller with the hosts permission gets results, and none for a silent node', async (t) => {
+  const description = { features: ['stack-binds'] };
+  const objects = [
+    Node.fromPartial({ id: 'own', description }),
+    Node.fromPartial({ id: 'down', description, status: { state: NodeState.DOWN } }),
+    Node.fromPartial({ id: 'cut', description }),
+    Node.fromPartial({ id: 'old', description: {} }),
+  ];
+  const [[, handler] = []] = bindSourceRoutes({
+    access: { control: () => ({ list: async () => ({ objects }) }) as unknown as ControlClient },
+    probe: { states: async () => ({ '/srv': 'present' }) },
+    hosts: { send: () => Promise.reject(new Error('no route to host')) },
+    nodeId: () => 'own',
+    clock: new ManualClock(),
+  });
+  const ask = async (caller: Call['caller']) => {
+    const query = new URLSearchParams({ source: '/srv' });
+    const reply = await handler?.({ caller, query, signal: new AbortController().signal } as Call);
+    return reply?.kind === 'json' ? (reply.body as { Nodes?: unknown }).Nodes : reply;
+  };
+  t.is(await ask({ ...SOCKET_CALLER, role: 'operator', mayUseHosts: false }), undefined);
+  t.deepEqual(await ask(SOCKET_CALLER), [
+    { ID: 'own', Hostname: 'own', Sources: { '/srv': 'present' } },
+    { ID: 'down', Hostname: 'down', Sources: {}, Problem: 'it is down' },
+    { ID: 'cut', Hostname: 'cut', Sources: {}, Problem: 'no route to host' },
+    {
+      ID: 'old',
+      Hostname: 'old',
+      Sources: {},
+      Problem: 'it runs an older version of Shoal',
+      Outdated: true,
+    },
+  ]);
+});

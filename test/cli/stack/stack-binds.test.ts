@@ -1,0 +1,319 @@
+// Resolves the binds of Compose projects in a temporary directory, against a described cluster of three nodes.
+import { execFileSync } from 'node:child_process';
+import { mkdtempSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import test, { type ExecutionContext } from 'ava';
+import { derivedVolumeKey } from '../../../cli/stack/derived-volume.ts';
+import { readProject } from '../../../cli/stack/io/compose-files.ts';
+import { StackBinds } from '../../../cli/stack/stack-binds.ts';
+import type { MeaningOf } from '../../../shared/compose/meaning.ts';
+import { readStack } from '../../../shared/compose/stack.ts';
+import type { SourceState } from '../../../shared/docker/api/bind-sources.ts';
+import type { ServiceSpecJson } from '../../../shared/docker/api/service-spec.ts';
+import { unpack } from '../../../shared/shipped/io/package.ts';
+
+type Cluster = Readonly<{
+  /** The states of a source on the nodes n1, n2 and n3. Other sources are missing. `.` is the project's directory. */
+  sources?: Readonly<Record<string, readonly SourceState[]>>;
+  live?: readonly ServiceSpecJson[];
+  usesHosts?: boolean;
+  features?: readonly string[];
+  meaningOf?: MeaningOf;
+}>;
+
+const NODES = ['n1', 'n2', 'n3'];
+const DATA = 'app_bind-data-d888200a';
+
+function project(t: ExecutionContext, script = '') {
+  const parent = realpathSync(mkdtempSync(join(tmpdir(), 'shoal-binds-')));
+  t.teardown(() => rmSync(parent, { recursive: true }));
+  const directory = join(parent, 'app');
+  const shell = (text: string) =>
+    execFileSync('sh', ['-c', `mkdir -p app; cd app; ${text}`], { cwd: parent });
+  shell(script);
+  const resolve = async (services: Readonly<Record<string, object>>, cluster: Cluster = {}) => {
+    const { sources = {}, live = [], usesHosts = true, meaningOf = () => 'compose' } = cluster;
+    const all = Object.entries(services).map(([name, own]) => [name, { image: 'web', ...own }]);
+    const nfs = { driver_opts: { type: 'nfs', device: ':/x', o: 'addr=nas' } };
+    const file = { services: Object.fromEntries(all), volumes: { one: {}, two: {}, nfs } };
+    writeFileSync(join(directory, 'compose.yaml'), JSON.stringify(file));
+    const loaded = (await readProject([join(directory, 'compose.yaml')], [])).load(meaningOf);
+    const get = async (path: string) => {
+      if (path === '/nodes')
+        return NODES.map((ID) => ({ ID, Spec: {}, Description: { Hostname: ID }, Status: {} }));
+      const asked = new URLSearchParams(path.split('?')[1]).getAll('source');
+      const Nodes = NODES.map((ID, index) => ({
+        ID,
+        Hostname: ID,
+        Sources: Object.fromEntries(
+          asked.map((it) => [it, sources[it.replace(directory, '.')]?.[index] ?? 'missing']),
+        ),
+      }));
+      return {
+        Features: cluster.features ?? ['stack-binds', 'volume-copies'],
+        ...(usesHosts && { Nodes }),
+      };
+    };
+    const binds = new StackBinds({ get: get as never }, 'app', directory);
+    const stack = await binds.resolve(
+      readStack(loaded.tree, 'app', meaningOf),
+      loaded,
+      meaningOf,
+      live,
+    );
+    const short = (text: string) => text.replaceAll(directory, '.');
+    return {
+      live: stack.services,
+      shipments: stack.storage.shipments,
+      summary: stack.storage.summary.map(short),
+      notes: stack.storage.notes.map(short),
+      constraints: stack.services.map(({ TaskTemplate }) => TaskTemplate.Placement?.Constraints),
+      groups: stack.services.map(({ Labels }) => Labels?.['shoal.place-group']),
+      mounts: stack.services.flatMap(({ TaskTemplate }) =>
+        (TaskTemplate.ContainerSpec?.Mounts ?? []).map(
+          ({ Source, Target, ReadOnly, VolumeOptions }) =>
+            short(
+              [Source, VolumeOptions?.Subpath, Target, ReadOnly && 'ro'].filter(Boolean).join(' '),
+            ),
+        ),
+      ),
+    };
+  };
+  return { resolve, shell };
+}
+
+const mounting = (...volumes: unknown[]) => ({ web: { volumes } });
+
+async function pathsIn(shipment: { package?: { value: Uint8Array } } | undefined) {
+  const entries = await unpack(
+    shipment?.package?.value ?? new Uint8Array(),
+    async () => new Uint8Array(),
+  );
+  return entries.map(({ path, mode }) => `${path} ${mode.toString(8)}`);
+}
+
+test('the name of a derived volume never changes', (t) => {
+  t.is(`app_${derivedVolumeKey('bind', './data')}`, DATA);
+  t.not(derivedVolumeKey('bind', './a/b'), derivedVolumeKey('bind', './a-b'));
+});
+
+test('each kind of source gets its decision', async (t) => {
+  const { resolve } = project(t, 'touch a.conf ../b.conf; mkdir data');
+  const { summary, mounts, constraints } = await resolve(
+    mounting(
+      './a.conf:/a:ro',
+      '../b.conf:/b:ro',
+      './data:/data',
+      './none:/n:ro',
+      '/srv/x:/x',
+      '/var/log:/log',
+      '/proc:/p',
+    ),
+    {
+      sources: {
+        '/srv/x': ['present', 'unknown', 'present'],
+        '/var/log': ['present', 'present', 'present'],
+      },
+    },
+  );
+  t.deepEqual(summary, [
+    'bind ./a.conf: shipped from the project, read-only',
+    'bind ../b.conf: shipped from the project, read-only',
+    `bind ./data: volume ${DATA}, which starts with the project's files`,
+    'bind ./none: an empty read-only directory',
+    'bind /srv/x: host path /srv/x on n1, n3',
+    'bind /var/log: host path /var/log on any node',
+  ]);
+  t.deepEqual(mounts, [`${DATA} content /data`, '/srv/x /x', '/var/log /log', '/proc /p']);
+  t.deepEqual(constraints, [['node.id==n1|n3']]);
+});
+
+for (const [title, volumes, cluster, message] of [
+  [
+    'a node does not respond',
+    ['./data:/d'],
+    { sources: { './data': ['missing', 'unknown'] } },
+    /cannot determine .* n2/,
+  ],
+  [
+    'a long-syntax source is missing',
+    [{ type: 'bind', source: './x', target: '/x' }],
+    {},
+    /does not exist on any node/,
+  ],
+  ['a host path lacks the permission', ['/opt/x:/x'], { usesHosts: false }, /"hosts" permission/],
+  [
+    'the sources are on different nodes',
+    ['/a:/a', '/b:/b'],
+    { sources: { '/a': ['present'], '/b': ['missing', 'present'] } },
+    /no node has all/,
+  ],
+  [
+    'a source is a link out of the project',
+    ['./out:/x:ro'],
+    {},
+    /a link leads outside of the project/,
+  ],
+  ['a source is too large', ['./big:/x:ro'], {}, /exceeds the limit of 100 MiB/],
+] as const) {
+  test(`the deployment is refused if ${title}`, async (t) => {
+    const { resolve } = project(t, 'ln -s /etc out; truncate -s 101M big');
+    await t.throwsAsync(resolve(mounting(...volumes), cluster), {
+      code: 'invalid-argument',
+      message,
+    });
+  });
+}
+
+test('project files are shipped without the hosts permission, special files and outward links', async (t) => {
+  const { resolve } = project(
+    t,
+    'mkdir -m 750 c; cd c; touch s; chmod 4711 s; mkfifo p; ln -s s in; ln -s ../x out',
+  );
+  const { shipments, notes } = await resolve(mounting('./c:/c:ro'), { usesHosts: false });
+  t.deepEqual(await pathsIn(shipments[0]), [' 750', 'in 777', 's 711']);
+  t.deepEqual(notes, [
+    './c/out is not shipped, because it is a link that leaves ./c',
+    './c/p is not shipped, because it is a device, socket or pipe',
+    './c/s is shipped without its setuid and setgid bits',
+  ]);
+});
+
+test('files outside of the project are never shipped', async (t) => {
+  const { shipments, notes } = await project(t).resolve(mounting(`${import.meta.dirname}:/x:ro`));
+  t.deepEqual(await pathsIn(shipments[0]), [' 755']);
+  t.regex(notes.join(), /outside of the project, so it is not shipped/);
+});
+
+test('nested sources are the same files', async (t) => {
+  const { resolve } = project(t, 'mkdir data; touch data/seed');
+  const { mounts, groups, shipments } = await resolve({
+    db: { volumes: ['./data:/data'] },
+    log: { volumes: ['./data/logs:/logs:ro'] },
+    backup: { volumes: ['.:/project:ro'] },
+  });
+  t.deepEqual(mounts, [
+    `${DATA} content /data`,
+    `${DATA} content/logs /logs ro`,
+    `${DATA} content /project/data ro`,
+  ]);
+  t.deepEqual(groups, ['backup', 'backup', 'backup']);
+  t.notRegex((await pathsIn(shipments.find(({ source }) => source === '.'))).join(), /seed/);
+});
+
+test('a missing directory in a host path is created there', async (t) => {
+  const { summary } = await project(t).resolve(mounting('./d:/d', './d/sub:/sub'), {
+    sources: { './d': ['present'] },
+  });
+  t.is(summary[1], 'bind ./d/sub: host path ./d/sub on n1, created if it is missing');
+});
+
+test('a volume stays a volume when the path appears, also after the stack was removed', async (t) => {
+  const { resolve } = project(t);
+  const first = await resolve(mounting('./data:/data'));
+  const sources = { './data': ['present', 'unknown'] } as const;
+  t.deepEqual((await resolve(mounting('./data:/data'), { ...first, sources })).live, first.live);
+  const again = await resolve(mounting('./data:/data'), {
+    sources: { ...sources, [DATA]: ['written'] },
+  });
+  t.deepEqual(again.mounts, first.mounts);
+});
+
+test('a host path keeps the node with its data, and only readers get new nodes', async (t) => {
+  const { resolve } = project(t);
+  const services = { db: { volumes: ['/a:/a'] }, web: { volumes: ['/b:/b:ro'] } };
+  const { live } = await resolve(services, { sources: { '/a': ['present'], '/b': ['present'] } });
+  const later = { '/a': ['unknown', 'present'], '/b': ['unknown', 'present'] } as const;
+  t.deepEqual((await resolve(services, { live, sources: later })).constraints, [
+    ['node.id==n1'],
+    ['node.id==n1|n2'],
+  ]);
+  t.deepEqual((await resolve(services, { live })).live, live);
+  t.deepEqual((await resolve(services, { live, usesHosts: false })).live, live);
+});
+
+test('a forged record does not turn a bind into a host path', async (t) => {
+  const { resolve } = project(t);
+  const Labels = { 'shoal.binds': '[{"source":"./data","kind":"host","path":"/"}]' };
+  const live = [{ Name: 'app_web', Labels, Mode: {}, TaskTemplate: {} }];
+  t.deepEqual((await resolve(mounting('./data:/data'), { live })).mounts, [
+    `${DATA} content /data`,
+  ]);
+});
+
+test('changed files update a service, unless its volume has been written', async (t) => {
+  const { resolve, shell } = project(t, 'mkdir data; echo 1 >data/a');
+  const services = mounting('./data:/data');
+  const { live } = await resolve(services);
+  shell('touch data/a');
+  t.deepEqual((await resolve(services, { live })).live, live);
+  shell('echo 2 >data/a');
+  const applied = await resolve(services, { live, sources: { [DATA]: ['present'] } });
+  t.notDeepEqual(applied.live, live);
+  t.deepEqual(applied.notes, []);
+  const kept = await resolve(services, { live, sources: { [DATA]: ['written'] } });
+  t.deepEqual(kept.live, live);
+  t.regex(kept.notes.join(), /is not applied, because a service has written to volume \S+ on n1/);
+  t.regex((await resolve(services, { live, usesHosts: false })).notes.join(), /are not applied if/);
+  shell('rm -r data');
+  t.deepEqual((await resolve(services, { live })).live, live);
+});
+
+test('services with the Swarm meaning and clusters with older managers keep their binds', async (t) => {
+  const { resolve } = project(t);
+  const services = { a: { volumes: ['./data:/data'] }, b: { volumes: ['./data:/data'] } };
+  for (const cluster of [{ meaningOf: () => 'swarm' as const }, { features: [] }]) {
+    const { mounts, groups, notes } = await resolve(services, cluster);
+    t.deepEqual(
+      [mounts, groups],
+      [
+        ['./data /data', './data /data'],
+        [undefined, undefined],
+      ],
+    );
+    t.regex(notes.join(), /each node has its own copy of \.\/data/);
+  }
+});
+
+test('a group is transitive, and has the constraints and reservations of all members', async (t) => {
+  const { resolve } = project(t);
+  const resources = { reservations: { cpus: '0.75', memory: '1M' } };
+  const services = {
+    b: {
+      volumes: ['one:/1'],
+      deploy: { resources, placement: { constraints: ['node.hostname!=n1'] } },
+    },
+    c: { volumes: ['one:/1:ro', 'two:/2', 'nfs:/n'], deploy: { resources } },
+    d: { volumes: ['two:/2'] },
+    e: { volumes: ['nfs:/n', '/etc/localtime:/etc/localtime'] },
+    f: { volumes: ['/etc/localtime:/etc/localtime'] },
+  };
+  const { groups, constraints, live } = await resolve(services);
+  t.deepEqual(groups, ['b', 'b', 'b', undefined, undefined]);
+  t.deepEqual(constraints[2], ['node.hostname!=n1']);
+  t.is(live[2]?.Labels?.['shoal.place-group-reserve'], 'cpus=1.5,memory=2097152');
+  t.is((await resolve({ a: { volumes_from: ['d'] }, ...services }, { live })).groups[0], 'b');
+});
+
+for (const [deploy, reason] of [
+  [{ mode: 'global' }, 'app_b can have tasks on several nodes'],
+  [{ replicas: 2 }, 'app_b can have tasks on several nodes'],
+  [{ placement: { constraints: ['node.hostname==n2'] } }, 'no node satisfies the constraints'],
+] as const) {
+  test(`services get no group with ${JSON.stringify(deploy)}`, async (t) => {
+    const a = {
+      volumes: ['one:/1'],
+      deploy: { placement: { constraints: ['node.hostname==n1'] } },
+    };
+    const { groups, notes } = await project(t).resolve({ a, b: { volumes: ['one:/1'], deploy } });
+    t.deepEqual(groups, [undefined, undefined]);
+    t.true(
+      notes
+        .join()
+        .startsWith(
+          `app_a, app_b: each node has its own copy of volume app_one, because ${reason}`,
+        ),
+    );
+  });
+}

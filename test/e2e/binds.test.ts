@@ -1,0 +1,143 @@
+// Deploys Compose projects whose directory exists only for the client, or only on one host.
+import { execFile } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
+import { chmodSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { promisify } from 'node:util';
+import test from 'ava';
+import { digestOf } from '../../shared/shipped/io/package.ts';
+import { IMAGE, TestCluster, until } from './support/cluster.ts';
+
+const SHOAL = fileURLToPath(new URL('../../deploy/shoal', import.meta.url));
+const cluster = new TestCluster('e2e-bind');
+const projects = mkdtempSync(join(tmpdir(), 'shoal-binds-'));
+
+test.before(async () => {
+  await cluster.up(3, 2);
+  await cluster.ok(cluster.host(1), 'swarm update --dispatcher-heartbeat 5s');
+  for (const host of cluster.hosts)
+    await cluster.exec(host, 'mount', '-t', 'tmpfs', 'none', projects);
+});
+test.after.always(async () => {
+  await cluster.down();
+  rmSync(projects, { recursive: true, force: true });
+});
+
+function write(project: string, files: Readonly<Record<string, string | Uint8Array>>): void {
+  for (const [name, data] of Object.entries(files)) {
+    mkdirSync(dirname(join(projects, project, name)), { recursive: true });
+    writeFileSync(join(projects, project, name), data);
+  }
+}
+
+function compose(project: string, services: Readonly<Record<string, object>>): void {
+  const idle = { image: IMAGE, entrypoint: ['sleep', '600'], stop_grace_period: '0s' };
+  const quick = { update_config: { monitor: '100ms' } };
+  const all = Object.entries(services).map(([name, own]) => [
+    name,
+    { ...idle, ...own, deploy: { ...quick, ...('deploy' in own && (own.deploy as object)) } },
+  ]);
+  write(project, { 'compose.yaml': JSON.stringify({ services: Object.fromEntries(all) }) });
+}
+
+async function stack(command: 'deploy' | 'diff', project: string): Promise<string> {
+  const args = [
+    '-H',
+    `unix://${cluster.host(1).socket}`,
+    'stack',
+    command,
+    '--resolve-image=never',
+  ];
+  const timeout = command === 'deploy' ? ['--timeout=3m'] : [];
+  const options = { cwd: join(projects, project) };
+  const { stdout, stderr } = await promisify(execFile)(SHOAL, [...args, ...timeout], options);
+  return stdout + stderr;
+}
+
+async function shell(service: string, script: string): Promise<string> {
+  const [task] = await cluster.running(cluster.host(1), service, 1);
+  if (task === undefined) throw new Error(`${service} has no task`);
+  const { stdout, stderr } = await cluster.execIn(task, 'sh -c', script);
+  return (stdout + stderr).trim();
+}
+
+test.serial('project files reach the tasks, and a deployment never overwrites data', async (t) => {
+  write('app', {
+    'run.sh': '#!/bin/sh\necho first',
+    'conf/site.conf': 'first',
+    'seed/a.txt': 'first',
+  });
+  chmodSync(join(projects, 'app/run.sh'), 0o4750);
+  compose('app', {
+    web: { volumes: ['./run.sh:/run.sh:ro', './conf:/conf', './seed:/seed', './data:/etc/data'] },
+    worker: { volumes: ['./data/jobs:/jobs', './data:/all:ro'] },
+  });
+  const preview = await stack('diff', 'app');
+  t.regex(preview, /^bind \.\/run\.sh: shipped from the project, read-only$/m);
+  t.regex(preview, /^services app_web, app_worker run on one node, because they share \.\/data$/m);
+  t.is(await cluster.ok(cluster.host(1), 'secret ls -q'), '');
+
+  await stack('deploy', 'app');
+  t.is(
+    await shell('app_web', '/run.sh; stat -c %a /run.sh; stat -c "%a %u" /etc/data; ls /etc/data'),
+    'first\n750\n755 0\njobs',
+  );
+  t.is(await shell('app_web', 'echo mine >/seed/b.txt; echo job >/etc/data/jobs/1'), '');
+  t.is(await shell('app_worker', 'cat /jobs/1 /all/jobs/1'), 'job\njob');
+  t.regex(await stack('diff', 'app'), /^No changes\.$/m);
+
+  write('app', {
+    'run.sh': '#!/bin/sh\necho second',
+    'conf/site.conf': 'second',
+    'seed/a.txt': 'second',
+  });
+  t.regex(
+    await stack('deploy', 'app'),
+    /the project's \.\/seed is not applied, because a service has written/,
+  );
+  const look = '/run.sh; cat /conf/site.conf; echo; cat /seed/*; cat /etc/data/jobs/1';
+  t.is(await shell('app_web', look), 'second\nsecond\nfirstmine\njob');
+
+  await cluster.ok(cluster.host(1), 'service rollback -q app_web');
+  t.is(await shell('app_web', look), 'first\nfirst\nfirstmine\njob');
+});
+
+test.serial('large content is encrypted, and survives the loss of its first copy', async (t) => {
+  const data = randomBytes(3 << 20).toString('hex');
+  write('big', { 'assets/data': data });
+  const placement = { constraints: ['node.role==worker'] };
+  compose('big', { web: { volumes: ['./assets:/assets:ro'], deploy: { placement } } });
+  await stack('deploy', 'big');
+  const sum = `${digestOf(Buffer.from(data))}  /assets/data`;
+  t.is(await shell('big_web', 'sha256sum /assets/data'), sum);
+
+  const stateOf = (index: number) => join(dirname(cluster.host(index).socket), 'state');
+  const onHost = async (index: number, script: string) =>
+    (await cluster.exec(cluster.host(index), 'sh', '-c', script)).stdout.trim();
+  for (const index of [1, 2])
+    t.is(await onHost(index, `ls ${stateOf(index)}/shipped | wc -l`), '1');
+  t.is(await onHost(1, `find ${stateOf(1)}/manager -type f -size +2M`), '');
+
+  await cluster.ok(cluster.host(1), 'service scale -d big_web=0');
+  await until(
+    'the memory to be freed',
+    async () => (await onHost(3, 'grep -c /shipped/ /proc/mounts')) === '0',
+  );
+  await onHost(1, `rm ${stateOf(1)}/shipped/*`);
+  await cluster.ok(cluster.host(1), 'service scale -d big_web=1');
+  t.is(await shell('big_web', 'sha256sum /assets/data'), sum);
+
+  await cluster.shoal(cluster.host(1), 'stack', 'rm', 'big');
+  t.notRegex(await cluster.ok(cluster.host(1), 'secret ls'), /big_/);
+});
+
+test.serial('a task starts at once on the only node that has its source', async (t) => {
+  const path = join(projects, 'local/media');
+  await cluster.exec(cluster.host(2), 'sh', '-c', `mkdir -p ${path}; echo film >${path}/list`);
+  compose('local', { player: { volumes: ['./media:/media', '/etc/hostname:/name:ro'] } });
+  t.regex(await stack('deploy', 'local'), /^bind \.\/media: host path .*\/media on h2$/m);
+  t.is(await shell('local_player', 'cat /media/list'), 'film');
+  t.is((await cluster.tasks(cluster.host(1), 'local_player', [])).length, 1);
+});
