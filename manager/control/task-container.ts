@@ -1,12 +1,10 @@
 import type { Caller } from '../../shared/access/caller.ts';
 import { ShoalError } from '../../shared/errors.ts';
 import type { FindTaskContainerRequest, TaskContainer } from '../../shared/gen/shoal/v1/control.ts';
-import type { Node, Task } from '../../shared/gen/shoal/v1/objects.ts';
-import { joinHostPort } from '../../shared/model/network/host-port.ts';
+import type { Task } from '../../shared/gen/shoal/v1/objects.ts';
 import { slotName, taskName } from '../../shared/model/service/task-name.ts';
 import type { AuditTrail } from '../audit/audit-log.ts';
-import { displayName } from '../model/find.ts';
-import { takesTraffic } from '../model/items.ts';
+import { serverOf } from '../model/node-server.ts';
 import type { Consensus } from '../raft/client/consensus.ts';
 import type { ReadView } from '../store/types.ts';
 import { checkPermission, nameless } from './method-permissions.ts';
@@ -99,18 +97,6 @@ function placeOf(view: ReadView, task: Task): TaskContainer {
     throw new ShoalError('not-found', `task ${task.id} has no container`);
   }
   return { containerId, ...serverOf(node) };
-}
-
-/** Returns the address of the server that a node runs for managers. The address is empty if the node is unreachable. */
-export function serverOf(node: Node): Omit<TaskContainer, 'containerId'> {
-  const host = node.status?.address ?? '';
-  const port = node.description?.imagePort ?? 0;
-  const isReachable = takesTraffic(node) && host !== '' && port !== 0;
-  return {
-    nodeId: node.id,
-    nodeName: displayName('node', node) || node.id,
-    address: isReachable ? joinHostPort(host, port) : '',
-  };
 }
 
 function containerIdOf({ status }: Task): string {

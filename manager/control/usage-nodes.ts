@@ -5,8 +5,8 @@ import type {
 } from '../../shared/gen/shoal/v1/advice.ts';
 import type { Node, Service } from '../../shared/gen/shoal/v1/objects.ts';
 import { failureCause } from '../../shared/model/service/task-failure.ts';
+import { serverOf } from '../model/node-server.ts';
 import type { ReadView } from '../store/types.ts';
-import { serverOf } from './task-container.ts';
 
 /** Maximum number of nodes that one request queries. */
 const MAX_NODES = 256;

@@ -2,9 +2,9 @@ import type { Caller } from '../../shared/access/caller.ts';
 import type { FindVolumeHostRequest, TaskContainer } from '../../shared/gen/shoal/v1/control.ts';
 import type { AuditTrail } from '../audit/audit-log.ts';
 import { find } from '../model/find.ts';
+import { serverOf } from '../model/node-server.ts';
 import type { ReadView } from '../store/types.ts';
 import { checkPermission, nameless } from './method-permissions.ts';
-import { serverOf } from './task-container.ts';
 
 /**
  * Finds the address at which a node serves its volumes. Requires the permission to use hosts. Records the action in the

@@ -16,6 +16,11 @@ import { specInLabels } from '../../../shared/model/autoscale/labels.ts';
 import { parseProvider } from '../../access/provider.ts';
 import { isSink, parseSink, type SinkSettings } from '../../events/settings.ts';
 import { resolveAddress, type ServiceLookup } from '../../outbound/resolve.ts';
+import {
+  type NetworkLookup,
+  networkLookup,
+  resolveOnNetworks,
+} from '../../outbound/service-networks.ts';
 import type { ReadView } from '../../store/types.ts';
 import { hasScopePrefix } from './other-teams.ts';
 import { type Context, ownsService, type Restriction, setting } from './rules.ts';
@@ -24,9 +29,9 @@ type Source = Extract<NonNullable<AutoscaleMetric['kind']>['value'], { target: u
 type ServiceContext = Context<ServiceSpec>;
 
 /**
- * Restricts the address of an autoscaling metric source. Managers connect from the host's network, so the source must
+ * Restricts the address of an autoscaling metric source. Managers can connect from the host's network, so the source must
  * be one of the caller's own services, given by its full name (`STACK_SERVICE`). Managers look up any other name in DNS
- * as soon as no service of that name publishes the port.
+ * as soon as they cannot reach a service of that name.
  */
 export function metricSource(_: string, context: ServiceContext, source: Source): Restriction[] {
   const { view, spec } = context;
@@ -69,7 +74,11 @@ export function sourceSecret(
 export function capturedConnections(context: ServiceContext): Restriction[] {
   const { view, spec } = context;
   const captured = (requester: string, addresses: readonly Address[]) =>
-    addresses.filter((address) => changesResolution(view, spec, requester, address));
+    addresses.filter(
+      (address) =>
+        changesResolution(view, spec, requester, address) ||
+        changesNeighbor(view, spec, requester, address),
+    );
   const reason = ({ host, port }: Address) =>
     `a name or port that would redirect the managers' connections to ${host}:${port}`;
   const restrictions = captured('', clusterAddresses(view)).map((address) =>
@@ -154,6 +163,40 @@ function changesResolution(
   );
 }
 
+/** Reports whether the service changes which service an address names on the networks of the service `requester`. */
+function changesNeighbor(
+  view: ReadView,
+  spec: ServiceSpec,
+  requester: string,
+  { host }: Address,
+): boolean {
+  const referrer = view.get('service', requester)?.spec;
+  // `requestOf` covers the service's own metric sources.
+  if (referrer === undefined || referrer.name === spec.name) return false;
+  const [without, including] = [false, true].map((isIncluded) =>
+    neighborName(lookupWith(view, spec, isIncluded), referrer, host),
+  );
+  return without !== including;
+}
+
+/** Returns a lookup in which `spec` replaces the stored service of its name, or in which that service is absent. */
+function lookupWith(view: ReadView, spec: ServiceSpec, isIncluded: boolean): NetworkLookup {
+  const { network, servicesOn } = networkLookup(view);
+  const isOn = (id: string) => spec.task?.networks.some(({ target }) => network(target)?.id === id);
+  return {
+    network,
+    servicesOn: (id) => [
+      ...[...servicesOn(id)].filter((each) => each.spec?.name !== spec.name),
+      ...(isIncluded && isOn(id) ? [{ ...Service.fromPartial({}), spec }] : []),
+    ],
+  };
+}
+
+function neighborName(lookup: NetworkLookup, referrer: ServiceSpec, host: string) {
+  const found = resolveOnNetworks(lookup, referrer, host);
+  return found.kind === 'service' ? found.service.spec?.name : undefined;
+}
+
 function clusterAddresses(view: ReadView): Address[] {
   const endpoint = view.cluster()?.spec?.backupSchedule?.endpoint ?? '';
   const urls = sinksOf(view).map(({ target }) => ({
@@ -194,10 +237,17 @@ function parseAddresses(text: string, isRedis: boolean): Address[] {
 }
 
 /** Returns the settings of a metric source that determine which request a manager sends and which value it reads. */
-function requestOf(source: Source, { spec }: ServiceContext): unknown {
+function requestOf(source: Source, { view, spec }: ServiceContext): unknown {
   // A name without dots is first looked up in the service's own stack.
   const isRelative = addressesOf(source).some(({ host }) => !/[.:]/.test(host));
-  return { ...source, target: undefined, stack: isRelative ? spec.labels[STACK_LABEL] : undefined };
+  const stack = isRelative ? spec.labels[STACK_LABEL] : undefined;
+  // Joining or leaving a network can change which server receives the request.
+  const lookup = lookupWith(view, spec, true);
+  const neighbors = addressesOf(source).map(({ host }) => {
+    const name = neighborName(lookup, spec, host);
+    return name === host && isStackServiceName(host) ? undefined : name;
+  });
+  return { ...source, target: undefined, stack, neighbors };
 }
 
 function secretsIn(auth: SourceAuth | undefined): string[] {

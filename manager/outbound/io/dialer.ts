@@ -1,4 +1,4 @@
-import type { Address, Dial } from '../../../shared/address.ts';
+import type { Address } from '../../../shared/address.ts';
 import type { Clock } from '../../../shared/clock.ts';
 import { messageOf, ShoalError } from '../../../shared/errors.ts';
 import type { SourceAuth } from '../../../shared/gen/shoal/v1/autoscale.ts';
@@ -14,6 +14,7 @@ import {
 } from '../credentials.ts';
 import { resolveAddress, type ServiceLookup } from '../resolve.ts';
 import { DnsCache } from './dns-cache.ts';
+import type { Destination } from './task-port.ts';
 
 export type DialerDeps = Readonly<{
   services: ServiceLookup;
@@ -53,8 +54,11 @@ export class Dialer {
     return credentialsOf(auth, this.#deps.secret);
   }
 
-  /** Resolves an address to the host and port to dial. Rejects with ShoalError `unavailable`. */
-  async resolve(address: Address): Promise<Dial> {
+  /**
+   * Resolves an address to the host and port to dial. If a server has returned the address, `referredBy` is that
+   * server. Rejects with ShoalError `unavailable`.
+   */
+  async resolve(address: Address, _referredBy?: Address): Promise<Destination> {
     const resolution = resolveAddress(this.#deps.services, this.#serviceId, address);
     if (resolution.kind === 'published') {
       return { host: '127.0.0.1', port: resolution.port, serverName: address.host };
@@ -72,10 +76,15 @@ export class Dialer {
       textOf(error),
       credentials === undefined ? [] : secretsToRedact(credentials),
     );
-    const resolution = resolveAddress(this.#deps.services, this.#serviceId, address);
-    const hint = resolution.kind === 'host' && resolution.hint ? ` (${resolution.hint})` : '';
+    const hint = this.hintFor(address);
     const server = joinHostPort(address.host, address.port);
-    return new ShoalError('unavailable', `${server}: ${message}${hint}`);
+    return new ShoalError('unavailable', `${server}: ${message}${hint ? ` (${hint})` : ''}`);
+  }
+
+  /** Explains why the service that an address names is not used. */
+  protected hintFor(address: Address): string | undefined {
+    const resolution = resolveAddress(this.#deps.services, this.#serviceId, address);
+    return resolution.kind === 'host' ? resolution.hint : undefined;
   }
 }
 

@@ -1,6 +1,7 @@
 // HTTP requests to external systems. They go directly to the resolved address, never through a proxy, and redirects
 // are not followed. Callers set the Host header, because it can differ from the resolved address.
 import type { Agent, OutgoingHttpHeaders } from 'node:http';
+import { callbackify } from 'node:util';
 import type { Dial } from '../../../shared/address.ts';
 import { ShoalError } from '../../../shared/errors.ts';
 import {
@@ -10,7 +11,8 @@ import {
   type HttpRoute,
 } from '../../../shared/io/http-request.ts';
 import type { Credentials } from '../credentials.ts';
-import { tlsOptions } from './tls.ts';
+import type { Destination } from './task-port.ts';
+import { tlsOptions, tlsOver } from './tls.ts';
 
 /** Maximum number of sockets per server. */
 const MAX_SOCKETS = 4;
@@ -35,10 +37,24 @@ export class HttpConnection {
   readonly #route: HttpRoute & Readonly<{ agent: Agent }>;
   #closed = false;
 
-  constructor(secure: boolean, dial: Dial, credentials: Credentials) {
+  constructor(secure: boolean, dial: Destination, credentials: Credentials) {
     const { tls, ...route } = httpRoute(secure, dial, credentials);
     const pool = { keepAlive: true, maxSockets: MAX_SOCKETS, maxFreeSockets: 1 };
-    this.#route = { ...route, agent: createAgent(secure, { ...pool, ...tls }) };
+    const agent = createAgent(secure, { ...pool, ...tls });
+    this.#route = { ...route, agent };
+    const { openTunnel } = dial;
+    if (openTunnel === undefined) return;
+    const inner = secure ? tlsOptions(dial.serverName, credentials) : undefined;
+    const open = async () => {
+      const tunnel = await openTunnel();
+      if (!this.#closed) return tlsOver(tunnel, inner);
+      tunnel.destroy();
+      throw new ShoalError('cancelled', 'the connection was closed');
+    };
+    agent.createConnection = (_options, done) => {
+      if (done !== undefined) callbackify(open)(done);
+      return undefined;
+    };
   }
 
   get closed(): boolean {

@@ -1,5 +1,4 @@
-import { connect } from 'node:net';
-import type { Address } from '../../../shared/address.ts';
+import type { Socket } from 'node:net';
 import { ShoalError } from '../../../shared/errors.ts';
 
 /** Maximum size of the INFO line, which lists every server of a cluster. */
@@ -8,13 +7,12 @@ const MAX_GREETING_BYTES = 256 * 1024;
 export type Greeting = Readonly<{ tlsRequired: boolean }>;
 
 /**
- * Reads the INFO line that a NATS server sends first, and rejects after `timeoutMs`. This probe uses its own connection
+ * Reads the INFO line that a NATS server sends first, and rejects after `timeoutMs`. This probe closes `socket`. It exists
  * to work around the NATS client (3.4.0), which leaks a socket on every attempt if a server accepts but stays silent,
  * and has no clear error for a server that requires TLS.
  */
-export function readGreeting(address: Address, timeoutMs: number): Promise<Greeting> {
+export function readGreeting(socket: Socket, timeoutMs: number): Promise<Greeting> {
   const { promise, resolve, reject } = Promise.withResolvers<Greeting>();
-  const socket = connect(address.port, address.host);
   const timer = setTimeout(() => {
     socket.destroy(
       new ShoalError('deadline-exceeded', 'the server did not send a NATS INFO line in time'),

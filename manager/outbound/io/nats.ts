@@ -1,9 +1,11 @@
+import { connect } from 'node:net';
 import type { Authenticator, ConnectionOptions, NatsConnection } from '@nats-io/transport-node';
-import type { Dial, Server } from '../../../shared/address.ts';
+import type { Server } from '../../../shared/address.ts';
 import { ShoalError } from '../../../shared/errors.ts';
 import { joinHostPort } from '../../../shared/model/network/host-port.ts';
 import type { Credentials } from '../credentials.ts';
 import { readGreeting } from './nats-greeting.ts';
+import type { Destination } from './task-port.ts';
 import { tlsOptions } from './tls.ts';
 
 /** Ping interval. An unresponsive server is detected after two intervals. */
@@ -12,18 +14,20 @@ const PING_EVERY_MS = 5_000;
 /** Connects to a NATS server. The connection does not reconnect. */
 export async function connectNats(
   server: Server,
-  { host, port, serverName }: Dial,
+  { host, port, serverName, openTunnel }: Destination,
   auth: Credentials,
   timeoutMs: number,
 ): Promise<NatsConnection> {
   const { username, password, token, ca, credentials, certificate } = auth;
   const useTls = server.tls || ca !== '' || certificate !== '';
-  const { tlsRequired } = await readGreeting({ host, port }, timeoutMs / 2);
+  const probe = (await openTunnel?.()) ?? connect(port, host);
+  const { tlsRequired } = await readGreeting(probe, timeoutMs / 2);
   if (tlsRequired && !useTls) {
     throw new ShoalError('failed-precondition', 'the server requires TLS: use tls:// in the URL');
   }
   // Import lazily, so that managers that do not use NATS do not load the client.
   const nats = await import('@nats-io/transport-node');
+  const { connectOver } = await import('./nats-transport.ts');
   const options: ConnectionOptions = {
     servers: joinHostPort(host, port),
     name: 'shoal',
@@ -39,7 +43,13 @@ export async function connectNats(
     pingInterval: PING_EVERY_MS,
     maxPingOut: 1,
   };
-  return await nats.connect(options);
+  const tunnel = await openTunnel?.();
+  try {
+    return await connectOver(tunnel, options);
+  } catch (error) {
+    tunnel?.destroy();
+    throw error;
+  }
 }
 
 type Library = Pick<

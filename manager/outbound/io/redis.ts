@@ -1,8 +1,10 @@
-import type { Redis } from 'ioredis';
-import type { Dial } from '../../../shared/address.ts';
+import { once } from 'node:events';
+import type { Socket } from 'node:net';
+import type { AbstractConnector, Redis, RedisOptions } from 'ioredis';
 import { isShoalError, messageOf, ShoalError } from '../../../shared/errors.ts';
 import type { Credentials } from '../credentials.ts';
-import { tlsOptions } from './tls.ts';
+import type { Destination } from './task-port.ts';
+import { tlsOptions, tlsOver } from './tls.ts';
 
 /** Timeout for connecting, authenticating and selecting the database. */
 const CONNECT_TIMEOUT_MS = 2_000;
@@ -56,15 +58,19 @@ export class RedisConnection {
 /** Connects to a Redis server, authenticates and selects the database. */
 export async function openRedis(
   { database, tls }: Readonly<{ database: number; tls: boolean }>,
-  { host, port, serverName }: Dial,
+  { host, port, serverName, openTunnel }: Destination,
   credentials: Credentials,
 ): Promise<RedisConnection> {
   const { username, password } = credentials;
-  const { Redis } = await import('ioredis'); // loaded only if Redis is used
+  const { Redis, AbstractConnector } = await import('ioredis'); // loaded only if Redis is used
+  const secure = tls ? tlsOptions(serverName, credentials) : undefined;
+  const tunnel = await openTunnel?.();
   const redis = new Redis({
     host,
     port,
-    ...(tls ? { tls: tlsOptions(serverName, credentials) } : {}),
+    ...(tunnel === undefined
+      ? secure && { tls: secure }
+      : connectorFor(AbstractConnector, tlsOver(tunnel, secure), tls)),
     protocol: 2, // servers before Redis 6 support only RESP2
     lazyConnect: true,
     retryStrategy: () => null,
@@ -95,4 +101,28 @@ export async function openRedis(
   } finally {
     clearTimeout(timer);
   }
+}
+
+/** Returns the option that makes the Redis client use an open connection. */
+function connectorFor(
+  Base: typeof AbstractConnector,
+  socket: Socket,
+  isTls: boolean,
+): Pick<RedisOptions, 'Connector'> {
+  class Connector extends Base {
+    constructor() {
+      super(0);
+      this.stream = socket;
+      socket.once('error', (error) => {
+        this.firstError = error;
+      });
+    }
+
+    async connect(): Promise<Socket> {
+      const signal = AbortSignal.timeout(CONNECT_TIMEOUT_MS);
+      if (isTls) await once(socket, 'secureConnect', { signal });
+      return socket;
+    }
+  }
+  return { Connector };
 }

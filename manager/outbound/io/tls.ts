@@ -1,6 +1,7 @@
-import { isIP } from 'node:net';
+import { isIP, type Socket } from 'node:net';
 import {
   checkServerIdentity,
+  connect,
   createSecureContext,
   getCACertificates,
   type PeerCertificate,
@@ -34,6 +35,12 @@ export function tlsOptions(
     servername: isIP(serverName) === 0 ? serverName : '',
     checkServerIdentity: (_, certificate) => checkServerIdentity(serverName, certificate),
   };
+}
+
+/** Starts a TLS session inside a tunnel. The returned socket reports a failed handshake as an error event. */
+export function tlsOver(tunnel: Socket, options: TlsOptions | undefined): Socket {
+  if (options === undefined) return tunnel;
+  return connect({ ...options, socket: tunnel }).once('close', () => tunnel.destroy());
 }
 
 function cachedContext(ca: string): SecureContext {

@@ -30,6 +30,7 @@ import { runMembers } from '../../members/loop.ts';
 import { Members } from '../../members/members.ts';
 import { affectsAgentClusterInfo, agentClusterInfo } from '../../model/agent-cluster-info.ts';
 import type { ExternalDeps } from '../../model/external-signer.ts';
+import { taskPortClient } from '../../outbound/io/task-port.ts';
 import type { Consensus, StateMachine } from '../../raft/client/consensus.ts';
 import type { WatchableStore, Writer } from '../../store/types.ts';
 import { runCanaryAnalysis } from '../../traffic/canary-loop.ts';
@@ -123,7 +124,14 @@ export function createManagerServices(deps: ManagerServicesDeps): ManagerService
     log: autoscalerLog,
     decide,
     traffic,
-    openOutside: () => createExternalReader({ store, clock, random, log: autoscalerLog }),
+    openOutside: () =>
+      createExternalReader({
+        store,
+        openTaskPort: taskPortClient(identity, clock),
+        clock,
+        random,
+        log: autoscalerLog,
+      }),
   });
   const report = (batch: SampleBatch) => {
     // The autoscaler is first because it throws on a follower. The batch is then sent again and must not count twice.

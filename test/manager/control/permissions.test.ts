@@ -419,6 +419,25 @@ test("an operator cannot redirect an administrator's metric by joining a stack",
   await t.throwsAsync(the.update(operator, { labels: { ...labels, [STACK]: 'shop' } }), DENIED);
 });
 
+test("an operator cannot redirect an administrator's metric over a network", async (t) => {
+  const the = await setUp();
+  const labels = metric('http://jobs/', { 'autoscale.http.token-secret': 'ops' });
+  await the.create(service({ labels }));
+  await the.by(operator).create({ object: service({ name: 'shop_a', ...on('shop_net', 'jobs') }) });
+  await t.throwsAsync(the.update(operator, { labels, ...on('shop_net') }), DENIED);
+  await the.update(operator, { labels, ...on('shop_shared') });
+  const object = service({ name: 'shop_b', ...on('shop_shared', 'jobs') });
+  await t.throwsAsync(the.by(operator).create({ object }), { ...DENIED, message: /jobs:80|"ops"/ });
+});
+
+test('an operator can read a metric from an unpublished service in the scope', async (t) => {
+  const the = await setUp();
+  const labels = metric('http://shop_jobs/', { 'autoscale.http.token-secret': 'shop_key' });
+  await the.by(operator).create({ object: service({ labels, ...on('shop_net') }) });
+  const object = service({ name: 'shop_jobs', ...on('shop_net') });
+  await t.notThrowsAsync(the.by(operator).create({ object }));
+});
+
 test("an operator cannot remove a log option to send the host's token", async (t) => {
   const the = await setUp();
   const url = { 'splunk-url': 'https://logs.example' };

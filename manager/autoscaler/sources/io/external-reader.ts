@@ -2,9 +2,11 @@ import type { Clock } from '../../../../shared/clock.ts';
 import { ShoalError } from '../../../../shared/errors.ts';
 import type { Log } from '../../../../shared/log.ts';
 import type { Random } from '../../../../shared/random.ts';
-import { Dialer, type DialerDeps, dialerDeps } from '../../../outbound/io/dialer.ts';
+import { dialerDeps } from '../../../outbound/io/dialer.ts';
 import type { HttpConnection } from '../../../outbound/io/http.ts';
 import type { RedisConnection } from '../../../outbound/io/redis.ts';
+import { SourceDialer, type SourceDialerDeps } from '../../../outbound/io/source-dialer.ts';
+import type { TaskPortClient } from '../../../outbound/io/task-port.ts';
 import type { ReadView } from '../../../store/types.ts';
 import type { ExternalMetric, ExternalReader } from '../../sources.ts';
 import { Connections } from '../connections.ts';
@@ -14,18 +16,23 @@ import { type NatsConnection, natsSource } from './nats.ts';
 import { redisSource } from './redis.ts';
 
 export type ExternalReaderDeps = Readonly<{
-  /** Used to look up the secrets and services that metrics refer to. */
-  store: Pick<ReadView, 'get' | 'all' | 'byName'>;
+  /** Used to look up the secrets, services and tasks that metrics refer to. */
+  store: Pick<ReadView, 'get' | 'all' | 'byName' | 'byKey' | 'tasksOfService'>;
+  openTaskPort: TaskPortClient;
   clock: Clock;
   random: Random;
   log: Log;
 }>;
 
 /**
- * Creates a reader that polls Redis, NATS, Prometheus and JSON endpoints from this node. Each leader term has its own.
+ * Creates a reader that polls Redis, NATS, Prometheus and JSON endpoints. Each leader term has its own.
  */
-export function createExternalReader({ store, ...deps }: ExternalReaderDeps): ExternalReader {
-  const dialer = dialerDeps(store, deps.clock);
+export function createExternalReader({
+  store,
+  openTaskPort,
+  ...deps
+}: ExternalReaderDeps): ExternalReader {
+  const dialer = { ...dialerDeps(store, deps.clock), store, openTaskPort };
   const connections: AllConnections = {
     redis: new Connections(),
     nats: new Connections(),
@@ -42,11 +49,11 @@ type AllConnections = Readonly<{
 
 function sourceOf(
   { key, metric: { kind } }: ExternalMetric,
-  deps: DialerDeps,
+  deps: SourceDialerDeps,
   connections: AllConnections,
 ): Source {
   const [serviceId = ''] = key.split('/');
-  const dialer = new Dialer(deps, serviceId);
+  const dialer = new SourceDialer(deps, serviceId);
   switch (kind?.$case) {
     case 'redisList':
     case 'redisStream':

@@ -78,7 +78,7 @@ function jsonSource(
         credentials = known;
         const dial = await dialer.resolve(address);
         const isTls = parsed.protocol === 'https:';
-        const id = poolKey(isTls, ...Object.values(dial), ...Object.values(known));
+        const id = poolKey(dial, isTls, ...Object.values(known));
         const connection = await lease.use(id, async () => new HttpConnection(isTls, dial, known));
         const headers = {
           host: parsed.host,

@@ -1,11 +1,12 @@
 import type { JetStreamManager } from '@nats-io/jetstream';
 import type { NatsConnection as Client } from '@nats-io/transport-node';
-import { type Dial, parseNatsUrls, type Server } from '../../../../shared/address.ts';
+import { parseNatsUrls, type Server } from '../../../../shared/address.ts';
 import { messageOf, ShoalError } from '../../../../shared/errors.ts';
 import type { NatsMetric } from '../../../../shared/gen/shoal/v1/autoscale.ts';
 import type { Credentials } from '../../../outbound/credentials.ts';
 import type { Dialer } from '../../../outbound/io/dialer.ts';
 import { connectNats } from '../../../outbound/io/nats.ts';
+import type { Destination } from '../../../outbound/io/task-port.ts';
 import type { Connection, Connections } from '../connections.ts';
 import { READ_TIMEOUT_MS } from '../intervals.ts';
 import type { Source } from '../poller.ts';
@@ -34,7 +35,7 @@ export function natsSource(
         const known = dialer.credentials(metric.auth);
         credentials = known;
         const dial = await dialer.resolve(server);
-        const id = poolKey(...Object.values(dial), server.tls, ...Object.values(known));
+        const id = poolKey(dial, server.tls, ...Object.values(known));
         const connection = await lease.use(id, () => openNats(server, dial, known, timeoutMs));
         return await connection.backlog(metric.stream, metric.consumer);
       } catch (error) {
@@ -76,7 +77,7 @@ export class NatsConnection implements Connection {
 
 async function openNats(
   server: Server,
-  dial: Dial,
+  dial: Destination,
   known: Credentials,
   timeoutMs: number,
 ): Promise<NatsConnection> {

@@ -1,5 +1,4 @@
 import {
-  type Dial,
   isStackServiceName,
   parseRedisAddresses,
   REDIS_PORT,
@@ -14,6 +13,7 @@ import type {
 import type { Credentials } from '../../../outbound/credentials.ts';
 import type { Dialer } from '../../../outbound/io/dialer.ts';
 import { openRedis, type RedisCall, type RedisConnection } from '../../../outbound/io/redis.ts';
+import type { Destination } from '../../../outbound/io/task-port.ts';
 import type { Connections } from '../connections.ts';
 import type { Source } from '../poller.ts';
 import { backlogOf, elementsOf, masterOf, movedTo, type Redirect } from '../redis.ts';
@@ -32,10 +32,15 @@ export function redisSource(
   /** The server that a Sentinel or cluster node redirected to. It is used until a read fails. */
   let found: Server | undefined;
 
-  async function readAt(server: Server, known: Credentials, signal: AbortSignal): Promise<number> {
-    const dial = await dialer.resolve(server);
+  async function readAt(
+    server: Server,
+    declared: Server,
+    known: Credentials,
+    signal: AbortSignal,
+  ): Promise<number> {
+    const dial = await dialer.resolve(server, declared);
     const options = { database: metric.database, tls: usesTls(metric, server, known) };
-    const id = poolKey(...Object.values(dial), ...Object.values(options), ...Object.values(known));
+    const id = poolKey(dial, ...Object.values(options), ...Object.values(known));
     const connection = await lease.use(id, () => openRedis(options, dial, known));
     return await connection.whileOpen(signal, (call) => readLength(metric, call));
   }
@@ -63,7 +68,7 @@ export function redisSource(
           server = found;
         }
         try {
-          return await readAt(server, known, signal);
+          return await readAt(server, declared, known, signal);
         } catch (error) {
           const elsewhere = movedTo(messageOf(error));
           // Do not follow a redirect from a stack service. Its operator controls the responses, and must not be able to
@@ -73,7 +78,7 @@ export function redisSource(
           const { port } = elsewhere;
           found = { ...server, host: elsewhere.host || server.host, port };
           server = found;
-          return await readAt(server, known, signal);
+          return await readAt(server, declared, known, signal);
         }
       } catch (error) {
         attempt += 1;
@@ -96,7 +101,7 @@ function usesTls(metric: RedisMetric, server: Server, { ca, certificate }: Crede
 async function querySentinel(
   name: string,
   tls: boolean,
-  dial: Dial,
+  dial: Destination,
   known: Credentials,
   signal: AbortSignal,
 ): Promise<Redirect> {
