@@ -441,6 +441,7 @@ function registerStandalone({ flags, paths, log }: Context): void {
         runtime: resolve(RUNTIME),
         networks: resolve(HOST_NETWORKS),
         host: async () => ({ gateway: flags.hostGateway, ...(await hostNameFiles()) }),
+        defaultDns: flags.taskDefaults,
         events: resolve(EVENTS),
       }),
   );

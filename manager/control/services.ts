@@ -110,7 +110,13 @@ export async function updateService(
   // Check the spec as the client sent it, because applying the defaults sets a missing replica count to 1.
   const hasExplicitCount = !options.rollback && explicitReplicas(wanted) !== undefined;
   const counted = countedSpec(validated, stored, hasExplicitCount);
-  const updated = updatedService(stored, counted, options.rollback, clock.now());
+  const updated = updatedService(
+    stored,
+    counted,
+    options.rollback,
+    clock.now(),
+    needsRollbackTarget(store, stored),
+  );
   // Jobs have no rolling updates.
   if (updated.specVersion !== stored.specVersion && !isJob(validated)) {
     checkUpdateCapacity(store, stored, counted.spec, options.rollback);
@@ -223,6 +229,7 @@ function updatedService(
   { spec, declaredReplicas }: Counted,
   rollback: boolean,
   nowMs: number,
+  needsTarget: boolean,
 ): Service {
   const before = stored.spec ?? ServiceSpec.fromPartial({});
   // As in Docker, every update reruns a job, even if the spec is unchanged. Jobs have no rolling updates.
@@ -242,13 +249,26 @@ function updatedService(
     ...stored,
     spec,
     declaredReplicas,
-    // Resubmitting the same spec does not change the rollback target.
-    previousSpec: wasTried || sameValue(before, spec) ? stored.previousSpec : before,
+    previousSpec:
+      wasTried || (needsTarget && sameValue(before, spec))
+        ? (stored.previousSpec ?? before)
+        : before,
     specVersion: replaces ? stored.specVersion + 1 : stored.specVersion,
     updateStatus: replaces && !job ? startedUpdate(rollback, nowMs) : undefined,
     lastExecutionAtMs: job ? nowMs : undefined,
     cron: undefined,
   };
+}
+
+/**
+ * Reports whether an update that changes nothing must keep the previous spec. Otherwise, as in Docker, the previous spec
+ * becomes equal to the current one, which is how automatic updaters detect that nothing changed. An unfinished update can
+ * still need its rollback, and every deployment resubmits its jobs to run them again.
+ */
+function needsRollbackTarget(store: ReadView, { id, spec, updateStatus }: Service): boolean {
+  if (spec !== undefined && isJob(spec)) return true;
+  const isOpen = updateStatus !== undefined && !updateStatus.state.endsWith('completed');
+  return isOpen && store.taskCounts(id, undefined).wanted > 0;
 }
 
 /**
@@ -281,7 +301,7 @@ function updatedCron(
   const updated = {
     ...stored,
     spec,
-    previousSpec: sameValue(before, spec) ? stored.previousSpec : before,
+    previousSpec: sameValue(before, spec) ? (stored.previousSpec ?? before) : before,
     cron: { followedUntilMs: isSame ? followedUntilMs : nowMs, openRuns },
   };
   const isForced = !rollback && forceUpdateOf(spec) !== forceUpdateOf(before);

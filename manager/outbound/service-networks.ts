@@ -93,13 +93,15 @@ export function resolveIpOnNetworks(
 
 /** Returns the tasks of a service that accept connections on the network, ordered by id. */
 export function readyTasks(view: TaskView, { service, network }: Neighbor): Task[] {
-  return [...view.tasksOfService(service.id)]
-    // The ports of a task on the host network are those of its host.
-    .filter(({ spec }) => !spec?.networks.some(({ target }) => target === 'host'))
-    .filter(
-      (task) => endpointOf(task, network.id, takesTraffic(view.get('node', task.nodeId)))?.ready,
-    )
-    .sort((a, b) => (a.id < b.id ? -1 : 1));
+  return (
+    [...view.tasksOfService(service.id)]
+      // The ports of a task on the host network are those of its host.
+      .filter(({ spec }) => !spec?.networks.some(({ target }) => target === 'host'))
+      .filter(
+        (task) => endpointOf(task, network.id, takesTraffic(view.get('node', task.nodeId)))?.ready,
+      )
+      .sort((a, b) => (a.id < b.id ? -1 : 1))
+  );
 }
 
 function neighborsOf(lookup: NetworkLookup, referrer: ServiceSpec): Neighbor[] {

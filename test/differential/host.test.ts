@@ -125,7 +125,7 @@ compare('volumes, disk usage and their events match Docker', async (engine) => {
       if (made.status === 201)
         await engine.observe('volume', `GET /volumes/${made.body.Name}`, { label });
     }
-    await engine.observe('empty-options', 'POST /volumes/create', { body: { DriverOpts: {} } });
+    await engine.observe('empty-volume', 'POST /volumes/create', { body: { DriverOpts: {} } });
     await engine.observe('prune', 'POST /volumes/prune');
     await run(engine, 'writer', 'echo 12345 >/data/file', {
       HostConfig: { NetworkMode: 'none', Binds: ['plain:/data'] },

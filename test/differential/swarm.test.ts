@@ -101,7 +101,7 @@ compare('each flag of docker service update, and a no-op update, match Docker', 
   await updateByCli(engine, ['service', 'update', '-d', '--no-resolve-image', 'all']);
   const { Spec, PreviousSpec } = (await engine.request('GET /services/all')).body;
   engine.record('service-unchanged', {
-    canRollBack: Spec.Labels.step !== PreviousSpec.Labels.step,
+    isEqual: Spec.Labels.step === PreviousSpec.Labels.step,
   });
   await engine.request('DELETE /services/all');
 });

@@ -14,13 +14,22 @@ test('a service scales from zero on an unpublished source, which moves and loses
   const [h1, h2] = [cluster.host(1), cluster.host(2)];
   const scalesTo = (count: number) =>
     until(`${count} workers`, async () => {
-      const replicas = await cluster.ok(h1, 'service inspect worker -f {{.Spec.Mode.Replicated.Replicas}}');
+      const replicas = await cluster.ok(
+        h1,
+        'service inspect worker -f {{.Spec.Mode.Replicated.Replicas}}',
+      );
       return Number(replicas) === count;
     });
   await cluster.ok(h1, 'network create -d overlay jobs');
   const labels = `--label autoscale.min=0 --label autoscale.max=5 --label autoscale.http.per-replica=100
     --label autoscale.http.url=http://queue:8080/depth --label autoscale.down.stabilize=1s`;
-  await cluster.create(h1, 'worker', `-d --replicas 0 --init --network jobs ${labels}`, 'sleep', '1000');
+  await cluster.create(
+    h1,
+    'worker',
+    `-d --replicas 0 --init --network jobs ${labels}`,
+    'sleep',
+    '1000',
+  );
 
   // The queue reports a greater depth after each move.
   const serve = 'mkdir /tmp/w; echo $((DEPTH)) >/tmp/w/depth; exec httpd -f -p 8080 -h /tmp/w';
@@ -28,14 +37,22 @@ test('a service scales from zero on an unpublished source, which moves and loses
   await cluster.create(h1, 'queue', flags, 'sh', '-c', serve);
   await scalesTo(1);
 
-  await cluster.ok(h1, 'service update -d --env-add DEPTH=200 --constraint-rm node.hostname==h1 --constraint-add node.hostname==h2 queue');
+  await cluster.ok(
+    h1,
+    'service update -d --env-add DEPTH=200 --constraint-rm node.hostname==h1 --constraint-add node.hostname==h2 queue',
+  );
   await scalesTo(2);
 
   await cluster.local('kill', '--host', h2.name);
   await until('the reason in the explanation', async () =>
-    /queue has no running, healthy task/.test(await cluster.shoal(h1, 'service', 'explain', 'worker')),
+    /queue has no running, healthy task/.test(
+      await cluster.shoal(h1, 'service', 'explain', 'worker'),
+    ),
   );
-  await cluster.ok(h1, 'service update -d --env-add DEPTH=300 --constraint-rm node.hostname==h2 queue');
+  await cluster.ok(
+    h1,
+    'service update -d --env-add DEPTH=300 --constraint-rm node.hostname==h2 queue',
+  );
   await scalesTo(3);
   t.pass();
 });

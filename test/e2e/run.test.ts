@@ -348,9 +348,8 @@ test.serial(
     ...
     $ docker run --rm web echo beside a service
     beside a service
-    $ docker restart $(docker ps -q --filter label=com.docker.swarm.service.name=svc)
-    ... the container belongs to a service task: use "docker service update"
-    => 1
+    $ docker restart -t 0 $(docker ps -q --filter label=com.docker.swarm.service.name=svc)
+    ...
     $ docker swarm leave --force
     Node left the swarm.
     `,

@@ -560,6 +560,8 @@ export class EngineHost {
       },
       clusterInfo: () => this.control.getCluster(),
       networks: () => this.joinedNetworks,
+      networkPeers: () => [],
+      expectRestart: () => false,
       clusterVolumePresence: () => this.clusterVolumePresence,
       clusterVolumeNames: async (names) => {
         this.volumeNameLookups += 1;

@@ -28,6 +28,7 @@ import type {
   UpdateRequest,
   WatchChunk,
 } from '../../../shared/gen/shoal/v1/control.ts';
+import type { Host } from '../../../shared/gen/shoal/v1/dispatcher.ts';
 import type { LogMessage, LogSubscription } from '../../../shared/gen/shoal/v1/logs.ts';
 import type {
   ClusterSpec,
@@ -115,6 +116,13 @@ export interface Membership {
   clusterInfo(signal: AbortSignal): Promise<ClusterInfo | undefined>;
   /** Returns the cluster networks that this host uses, which is also available on workers. Empty outside a cluster. */
   networks(): readonly Network[];
+  /** Returns the hosts that take part in an overlay network that this host uses. */
+  networkPeers(networkId: string): readonly Host[];
+  /**
+   * Announces that a task's container is about to be stopped for a restart. Returns false if no task has the container.
+   * Throws ShoalError `failed-precondition` if the service would not replace the task.
+   */
+  expectRestart(containerId: string): boolean;
   /**
    * Finds an image with this name on another node. Returns undefined if there is none or this host is not a manager.
    */

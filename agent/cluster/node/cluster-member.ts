@@ -279,6 +279,14 @@ export class ClusterMember implements Member {
     return this.#deps.tasks.networks();
   }
 
+  networkPeers(networkId: string) {
+    return this.#deps.tasks.networkPeers(networkId);
+  }
+
+  expectRestart(containerId: string): boolean {
+    return this.#deps.tasks.expectRestart(containerId);
+  }
+
   clusterVolumePresence() {
     if (this.#record.hasClusterVolumes !== false) return 'possible';
     return this.#hasSession ? 'none' : 'none-before';

@@ -1,5 +1,6 @@
 import type { Clock } from '../../../shared/clock.ts';
 import type { BackupMessage, ClusterInfo } from '../../../shared/gen/shoal/v1/control.ts';
+import type { Host } from '../../../shared/gen/shoal/v1/dispatcher.ts';
 import type {
   Network,
   NodeAvailability,
@@ -41,6 +42,13 @@ export interface Member {
   taskImages(): readonly string[];
   /** Returns the cluster networks that this host uses. */
   networks(): readonly Network[];
+  /** Returns the hosts that take part in an overlay network that this host uses. */
+  networkPeers(networkId: string): readonly Host[];
+  /**
+   * Announces that a task's container is about to be stopped for a restart. Returns false if no task has the container.
+   * Throws ShoalError `failed-precondition` if the service would not replace the task.
+   */
+  expectRestart(containerId: string): boolean;
   clusterVolumePresence(): ClusterVolumePresence;
   /** Returns those of the names that belong to cluster volumes. */
   clusterVolumeNames(names: readonly string[]): Promise<readonly string[]>;

@@ -286,6 +286,14 @@ export class NodeMembership implements Membership {
     return this.#member?.networks() ?? [];
   }
 
+  networkPeers(networkId: string) {
+    return this.#member?.networkPeers(networkId) ?? [];
+  }
+
+  expectRestart(containerId: string): boolean {
+    return this.#member?.expectRestart(containerId) ?? false;
+  }
+
   clusterVolumePresence() {
     return this.#member?.clusterVolumePresence() ?? 'none';
   }

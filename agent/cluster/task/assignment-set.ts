@@ -2,6 +2,7 @@ import type {
   AssignmentChange,
   AssignmentItem,
   Assignments,
+  Host,
   Sampling,
 } from '../../../shared/gen/shoal/v1/dispatcher.ts';
 import type { HttpIngressSettings } from '../../../shared/gen/shoal/v1/ingress.ts';
@@ -120,6 +121,17 @@ export class AssignmentSet {
   /** Returns the cluster networks that are assigned to this host. */
   networks(): Network[] {
     return [...this.#all('network').values()];
+  }
+
+  /** Returns the hosts that take part in an overlay network. The result is empty if this host does not. */
+  networkPeers(networkId: string): Host[] {
+    const hosts = [...this.#all('host').values()];
+    if (this.network(networkId)?.spec?.ingress) return hosts;
+    const endpoints = this.#all('endpoint')
+      .values()
+      .filter((each) => each.networkId === networkId);
+    const nodeIds = new Set(endpoints.map(({ nodeId }) => nodeId));
+    return hosts.filter(({ nodeId }) => nodeIds.has(nodeId));
   }
 
   view(nodeId: string, dataPathPort: number): NetworkView {

@@ -1,6 +1,6 @@
 import type { Clock } from '../../../shared/clock.ts';
 import { messageOf, ShoalError } from '../../../shared/errors.ts';
-import type { Assignments } from '../../../shared/gen/shoal/v1/dispatcher.ts';
+import type { Assignments, Host } from '../../../shared/gen/shoal/v1/dispatcher.ts';
 import { type Network, type Task, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
 import { TASK_ID_LABEL } from '../../../shared/labels/names.ts';
 import type { Log } from '../../../shared/log.ts';
@@ -175,6 +175,17 @@ export class TaskManager {
   /** Returns the cluster networks assigned to this host. This also works while no manager is reachable. */
   networks(): readonly Network[] {
     return this.#set.networks();
+  }
+
+  networkPeers(networkId: string): readonly Host[] {
+    return this.#set.networkPeers(networkId);
+  }
+
+  /** Calls `TaskRunner.expectRestart`. Returns false if no task has the container. */
+  expectRestart(containerId: string): boolean {
+    const runner = this.#runners.values().find((each) => each.containerId === containerId);
+    runner?.expectRestart();
+    return runner !== undefined;
   }
 
   setDataPathPort(port: number): void {

@@ -38,6 +38,7 @@ export class TaskRunner {
   #state: RunnerState = { phase: 'assigned' };
   #task: Task;
   #process: TaskProcess | undefined;
+  #isRestart = false;
   #onUpdate: () => void = () => undefined;
   /** Resolves when the task has been removed and its resources have been released. */
   readonly done: Promise<void>;
@@ -82,6 +83,23 @@ export class TaskRunner {
     }
     if (task.desiredState === TaskState.REMOVE) this.#removal.abort();
     this.#onUpdate();
+  }
+
+  /**
+   * Records that a user is about to stop the container in order to restart it, so that the managers replace the task.
+   * Throws ShoalError `failed-precondition` if they would not.
+   */
+  expectRestart(): void {
+    const refuse = (why: string) =>
+      new ShoalError(
+        'failed-precondition',
+        `cannot restart container ${this.containerId}: ${why}: use "docker service update --force ${this.#task.serviceName}"`,
+      );
+    if (this.#state.phase !== 'running' || this.#stop.signal.aborted)
+      throw refuse('its task is not running');
+    if (this.#task.spec?.restart?.condition === 'none')
+      throw refuse('its service has the restart condition "none"');
+    this.#isRestart = true;
   }
 
   /** Stops the task and removes its container, because it is no longer assigned to this node. */
@@ -139,8 +157,10 @@ export class TaskRunner {
         const { pid } = await this.#deps.runtime.start(required(container.id), this.#stop.signal);
         return { kind: 'started', pid };
       }
-      case 'running':
-        return this.#monitor(state.pid);
+      case 'running': {
+        const result = await this.#monitor(state.pid);
+        return result.kind === 'exited' ? { ...result, isRestart: this.#isRestart } : result;
+      }
       case 'withdrawing':
         await required(this.#process).withdraw();
         return DONE;

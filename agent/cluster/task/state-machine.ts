@@ -51,7 +51,8 @@ export type Result = Readonly<
   | { kind: 'started'; pid: number }
   | { kind: 'stop-requested' }
   | { kind: 'unhealthy'; output: string }
-  | { kind: 'exited'; outcome: Outcome }
+  /** `isRestart` is set if a user stopped the container with `docker restart`. */
+  | { kind: 'exited'; outcome: Outcome; isRestart?: boolean }
   | { kind: 'failed'; error: string }
 >;
 
@@ -151,7 +152,11 @@ export function step(state: RunnerState, event: RunnerEvent, isStopRequested: bo
         return transitionTo({ phase: 'withdrawing', pid, unhealthyOutput }, { ...RUNNING, pid });
       }
       if (event.kind === 'exited') {
-        return finish(isStopRequested ? stopReport({}, event.outcome) : exitReport(event.outcome));
+        return finish(
+          isStopRequested
+            ? stopReport({}, event.outcome)
+            : exitReport(event.outcome, event.isRestart),
+        );
       }
       if (event.kind === 'failed') return fail(FAILED, event.error);
       break;
@@ -233,7 +238,9 @@ function drainSlow(pid: number, nodes: string): Report {
 }
 
 /** Returns the status of a process that exited although nothing tried to stop it. */
-function exitReport({ exitCode, oomKilled, error }: Outcome): Report {
+function exitReport({ exitCode, oomKilled, error }: Outcome, isRestart = false): Report {
+  // A failure lets the restart condition `on-failure` replace the task, whatever the exit code is.
+  if (isRestart) return { ...FAILED, err: 'task: stopped by "docker restart"', exitCode };
   if (exitCode === 0 && !oomKilled) return { ...COMPLETE, exitCode };
   const cause = oomKilled ? 'out of memory' : error;
   const err = `task: non-zero exit (${exitCode})${cause === undefined ? '' : `: ${cause}`}`;

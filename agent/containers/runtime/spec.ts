@@ -5,6 +5,7 @@ import { cgroupLocation } from './cgroup-location.ts';
 import { MASKED_PATHS, NETWORK_SYSCTLS, READONLY_PATHS } from './defaults.ts';
 import { deviceAccess, type HostDevices } from './devices.ts';
 import { containerEnv, hostnameOf, withHome } from './environment.ts';
+import { creationUlimits } from './file-size-limit.ts';
 import { mergeEnv } from './image-defaults.ts';
 import { ociLimits } from './limits.ts';
 import { mounts, rootPropagation } from './mounts.ts';
@@ -166,19 +167,20 @@ function firstProcess(
     ),
     cwd: config.workingDir || '/',
     capabilities: capabilitySets(held),
-    ...(config.ulimits.length === 0
-      ? {}
-      : {
-          rlimits: config.ulimits.map(({ name, soft, hard }) => ({
-            type: `RLIMIT_${name.toUpperCase()}`,
-            soft: soft < 0 ? UNLIMITED : soft,
-            hard: hard < 0 ? UNLIMITED : hard,
-          })),
-        }),
+    ...rlimitsOf(creationUlimits(config.ulimits)),
     // Always set the OOM score. Otherwise, the container would inherit the shim's score, which comes from containerd.
     oomScoreAdj: config.oomScoreAdj,
     ...(apparmorProfile === undefined ? {} : { apparmorProfile }),
   };
+}
+
+function rlimitsOf(ulimits: ContainerConfig['ulimits']): Pick<OciProcess, 'rlimits'> {
+  const rlimits = ulimits.map(({ name, soft, hard }) => ({
+    type: `RLIMIT_${name.toUpperCase()}`,
+    soft: soft < 0 ? UNLIMITED : soft,
+    hard: hard < 0 ? UNLIMITED : hard,
+  }));
+  return rlimits.length === 0 ? {} : { rlimits };
 }
 
 /** Returns the process of an exec. It has the settings of the container's first process, except for those in `exec`. */
@@ -199,6 +201,7 @@ export function execProcess(
   const env = mergeEnv(containerEnv(config, exec.tty), [...inherited, ...exec.env]);
   return {
     ...rest,
+    ...rlimitsOf(config.ulimits),
     ...(exec.tty ? { terminal: true } : {}),
     user,
     args: withSecretEnv(

@@ -3,9 +3,11 @@ import { isShoalError, messageOf, ShoalError } from '../../../shared/errors.ts';
 import type { Mount } from '../../../shared/gen/containerd/types.ts';
 import type { Log } from '../../../shared/log.ts';
 import type { Entry } from './entry.ts';
+import { deferredFileSize } from './file-size-limit.ts';
 import type { ContainerDirectories } from './io/container-directories.ts';
 import type { ContainerStore, TaskStreams } from './io/container-store.ts';
 import { correctFirstProcess } from './io/crun-fixes.ts';
+import { limitFileSize } from './io/file-limits.ts';
 import type { ImageMounts } from './io/image-mounts.ts';
 import { labelledMounts } from './io/root-marker.ts';
 import type { SharedMemory } from './io/shared-memory.ts';
@@ -79,6 +81,8 @@ export class Starter {
         await this.#deps.store.resizeTask(id, size.width, size.height);
       }
       if (entry.alive) return { pid, startedAtMs: entry.state.startedAtMs };
+      const fileSize = deferredFileSize(config.ulimits);
+      if (fileSize !== undefined) await limitFileSize(pid, fileSize);
       // A containerd call cannot be cancelled, so an aborted start waits for the call and then rolls back.
       signal.throwIfAborted();
       const startedAtMs = this.#deps.clock.now();

@@ -19,7 +19,14 @@ import type {
 } from '../runtime/types.ts';
 import { finder } from './options/find.ts';
 import { type LinkedContainer, linkEnv } from './options/link-env.ts';
-import { attachmentOf, DEFAULT_NETWORK, linkOf, nameFilesOf } from './options/networks.ts';
+import {
+  attachmentOf,
+  DEFAULT_NETWORK,
+  type DefaultDns,
+  linkOf,
+  nameFilesOf,
+  withDefaultDns,
+} from './options/networks.ts';
 import { type CreateRequest, requestOf } from './options/request.ts';
 
 export type ConnectionsDeps = Readonly<{
@@ -27,6 +34,7 @@ export type ConnectionsDeps = Readonly<{
   networks: HostNetworks;
   /** `gateway` is the address for `host-gateway`. If empty, the host's address on the container's network is used. */
   host: () => Promise<HostNameFiles & Readonly<{ gateway: string }>>;
+  defaultDns: DefaultDns;
   events: EventBus;
 }>;
 
@@ -48,7 +56,7 @@ export class HostConnections {
     await networks.adopt(
       running.flatMap(({ config }) => {
         if (config.standalone === undefined) return ofTask(config) ?? [];
-        const attachment = attachmentFor(config);
+        const attachment = attachmentFor(config, this.#deps.defaultDns);
         if (attachment === undefined || config.network.mode !== 'netns') return attachment ?? [];
         // The cast is safe, because `attachmentChange` stored these network endpoints as `HostEndpoint` values.
         const joined = config.network.endpoints as readonly HostEndpoint[];
@@ -61,12 +69,12 @@ export class HostConnections {
   async connect(config: ContainerConfig): Promise<ContainerChange | undefined> {
     const { runtime, networks } = this.#deps;
     if (config.standalone === undefined) return undefined;
-    const request = requestOf(config.standalone);
+    const request = withDefaultDns(requestOf(config.standalone), this.#deps.defaultDns);
     const [, otherId] = /^container:(.+)$/.exec(request.hostConfig.networkMode) ?? [];
     if (otherId !== undefined) {
       return changeIfDifferent(config, sharedWith(await runtime.get(otherId), otherId));
     }
-    const attachment = attachmentFor(config);
+    const attachment = attachmentFor(config, this.#deps.defaultDns);
     if (attachment === undefined) return undefined;
     const networking = await networks.attach(attachment, new AbortController().signal);
     this.#emit('connect', config, networking);
@@ -129,9 +137,11 @@ function changeIfDifferent(
   return isNew ? change : undefined;
 }
 
-function attachmentFor(config: ContainerConfig): HostAttachment | undefined {
+function attachmentFor(config: ContainerConfig, dns: DefaultDns): HostAttachment | undefined {
   const { id, name, hostname, standalone } = config;
-  return standalone && attachmentOf(requestOf(standalone), { id, name, hostname });
+  return (
+    standalone && attachmentOf(withDefaultDns(requestOf(standalone), dns), { id, name, hostname })
+  );
 }
 
 /**

@@ -37,6 +37,8 @@ export type SuiteOptions = Readonly<{
   swarm?: boolean;
   /** One Shoal host is started for each runtime. The default is the machine's crun. */
   runtimes?: readonly Runtime[];
+  /** The daemon.json of every engine. */
+  settings?: object;
   /** Runs on each engine before the first scenario. */
   prepare?: Scenario;
   /** Runs on each engine before it is removed. */
@@ -124,6 +126,7 @@ function testHost(options: SuiteOptions, runtime: Runtime | undefined, index: nu
     // With a loopback resolver, dockerd would fall back to Google's servers. This address is reserved for documentation and never routed.
     SHOAL_LOCAL_RESOLVER: '192.0.2.53',
     ENGINE_DOCKERD: runtime === undefined ? DOCKERD : '',
+    ENGINE_SETTINGS: JSON.stringify(options.settings) ?? '',
     ENGINE_CHECKOUT: process.env.SHOAL_DIFF_CHECKOUT ?? here('../../..'),
   });
   const flags = ['--root', here('host'), ...(path === undefined ? [] : ['--path', `h1=${path}`])];

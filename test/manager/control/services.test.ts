@@ -1,9 +1,9 @@
 import test from 'ava';
-import { updateAction } from '../../../manager/store/tables.ts';
+import { createAction, updateAction } from '../../../manager/store/tables.ts';
 import { isShoalError } from '../../../shared/errors.ts';
 import { NodeRole, type Service, ServiceSpec } from '../../../shared/gen/shoal/v1/objects.ts';
 import { controlFixture, idOf } from '../../support/control.ts';
-import { networkFixture, nodeFixture, storeObject } from '../../support/objects.ts';
+import { networkFixture, nodeFixture, storeObject, taskOf } from '../../support/objects.ts';
 
 const image = (name: string) => ({ task: { container: { image: name } } });
 
@@ -224,13 +224,31 @@ test('a scheduled job runs when forced, but not when created or updated', async 
   });
 });
 
-test('a no-op update keeps the rollback target', async (t) => {
+test('a no-op update makes the previous spec equal to the current one', async (t) => {
   const { createService, service, updateService } = await controlFixture();
   const id = await createService();
   for (const tag of ['web:2', 'web:2']) {
     await updateService(id, (await service(id)).meta?.version, image(tag));
   }
-  t.is((await service(id)).previousSpec?.task?.container?.image, 'web:1');
+  t.is((await service(id)).previousSpec?.task?.container?.image, 'web:2');
+});
+
+test('a no-op update keeps the rollback target of an unfinished update and of a job', async (t) => {
+  const { createService, service, updateService, writer } = await controlFixture();
+  const id = await createService();
+  await writer.write([createAction('task', taskOf(await service(id)))]);
+  const mode = { $case: 'replicatedJob', value: {} } as const;
+  const job = await createService({ name: 'job', mode });
+  for (const tag of ['web:2', 'web:2']) {
+    await updateService(id, (await service(id)).meta?.version, image(tag));
+    await updateService(job, (await service(job)).meta?.version, {
+      ...image(tag),
+      name: 'job',
+      mode,
+    });
+  }
+  for (const each of [id, job])
+    t.is((await service(each)).previousSpec?.task?.container?.image, 'web:1');
 });
 
 test('a rollback restores the previous spec, and a second rollback undoes the first', async (t) => {

@@ -44,7 +44,12 @@ const ROWS: readonly [string, string, readonly Service[], string | RegExp | unde
     [service('a_redis', 'shared', ['redis']), service('b_redis', 'shared', ['redis'])],
     /both a_redis and b_redis/,
   ],
-  ["a foreign alias with the team's prefix", 'shop_x', [service('db_x', 'shared', ['shop_x'])], undefined],
+  [
+    "a foreign alias with the team's prefix",
+    'shop_x',
+    [service('db_x', 'shared', ['shop_x'])],
+    undefined,
+  ],
   ['a service on another network', 'redis', [service('shop_redis', 'foreign')], undefined],
   ['a service on a node-local network', 'redis', [service('shop_redis', 'lan')], undefined],
   ['a service on the host network', 'redis', [service('shop_redis', 'host')], undefined],
@@ -76,7 +81,10 @@ test('readyTasks() returns only healthy tasks on the network whose node is up', 
       ...fields,
     });
   const { store } = await storeFixture({
-    node: [nodeFixture({ id: 'up' }), nodeFixture({ id: 'down', status: { state: NodeState.DOWN } })],
+    node: [
+      nodeFixture({ id: 'up' }),
+      nodeFixture({ id: 'down', status: { state: NodeState.DOWN } }),
+    ],
     task: [
       task('ready'),
       task('lost', { nodeId: 'down' }),
@@ -86,5 +94,8 @@ test('readyTasks() returns only healthy tasks on the network whose node is up', 
       task('on-host', { spec: { networks: [{ target: 'own' }, { target: 'host' }] } }),
     ],
   });
-  t.deepEqual(readyTasks(store, { service: redis, network }).map(({ id }) => id), ['ready']);
+  t.deepEqual(
+    readyTasks(store, { service: redis, network }).map(({ id }) => id),
+    ['ready'],
+  );
 });

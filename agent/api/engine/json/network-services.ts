@@ -1,3 +1,4 @@
+import type { Host } from '../../../../shared/gen/shoal/v1/dispatcher.ts';
 import type { Node, Service, Task } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { withoutPrefix } from '../../../../shared/model/network/cidr.ts';
 import { taskName } from '../../../../shared/model/service/task-name.ts';
@@ -8,6 +9,12 @@ export type NetworkUsers = Readonly<{
   tasks: readonly Task[];
   nodes: readonly Node[];
 }>;
+
+/** Returns the `Peers` field, which Docker omits on a host that does not take part in the network. */
+export function peersJson(hosts: readonly Host[]) {
+  const Peers = hosts.map((host) => ({ Name: host.nodeId.slice(0, 12), IP: host.dataPathAddress }));
+  return Peers.length === 0 ? {} : { Peers };
+}
 
 /** Returns the peers and services that `docker network inspect --verbose` shows in addition to the local containers. */
 export function networkServicesJson(networkId: string, { services, tasks, nodes }: NetworkUsers) {

@@ -4,12 +4,13 @@ import { type Call, empty, HttpError, isTrue, json, type Reply } from '../../htt
 import type { Route } from '../../http/router.ts';
 import { checkLocalVolumes } from '../cluster-volumes.ts';
 import type { EngineDeps } from '../deps.ts';
+import { bodyWithoutOldMacs } from '../endpoint-mac.ts';
 import { orNull } from '../json/meta.ts';
 import { findContainer } from './find-container.ts';
 
 type Deps = Pick<EngineDeps, 'lifecycle' | 'membership' | 'runtime' | 'standalone' | 'volumes'>;
 
-/** Routes that change local containers. A task's container can also be stopped, and its service then reacts to that. */
+/** Routes that change local containers. A task's container can also be stopped or restarted, and its service then replaces it. */
 export function containerLifecycleRoutes(deps: Deps): Route[] {
   const find = (call: Call) => findContainer(deps.runtime, call.params.id ?? '');
   return [
@@ -18,8 +19,8 @@ export function containerLifecycleRoutes(deps: Deps): Route[] {
       'POST /containers/{id}/start',
       async (call) => {
         const { config, state } = await find(call);
-        rejectIfTask(config, 'start');
         if (state.status === 'running') return empty(304);
+        rejectIfTask(config, 'start');
         await deps.lifecycle.start(config.id);
         return empty(204);
       },
@@ -35,8 +36,13 @@ export function containerLifecycleRoutes(deps: Deps): Route[] {
       'POST /containers/{id}/restart',
       async (call) => {
         const { config } = await find(call);
+        const options = stopOptions(call);
+        if (config.standalone === undefined && deps.membership.expectRestart(config.id)) {
+          await deps.lifecycle.stop(config.id, options);
+          return empty(204);
+        }
         rejectIfTask(config, 'restart');
-        await deps.lifecycle.restart(config.id, stopOptions(call));
+        await deps.lifecycle.restart(config.id, options);
         return empty(204);
       },
     ],
@@ -101,7 +107,7 @@ async function create(deps: Deps, call: Call): Promise<Reply> {
   const [name, platform] = ['name', 'platform'].map((each) => call.query.get(each) ?? '');
   const createdContainer = await deps.standalone.create(
     name ?? '',
-    await call.json(),
+    await bodyWithoutOldMacs(call, ['NetworkingConfig', 'EndpointsConfig', '*']),
     platform,
     (volumes) => checkLocalVolumes(deps, volumes),
   );

@@ -15,6 +15,7 @@ import { isOnParent } from '../../../network/bridge/options.ts';
 import { type Call, empty, HttpError, type Reply } from '../../http/http.ts';
 import type { Route } from '../../http/router.ts';
 import type { EngineDeps } from '../deps.ts';
+import { bodyWithoutOldMacs } from '../endpoint-mac.ts';
 import { findContainer } from './find-container.ts';
 import { findNetwork } from './find-network.ts';
 import { connectTask, disconnectTask } from './task-networks.ts';
@@ -43,7 +44,10 @@ export function networkMemberRoutes(deps: Deps): Route[] {
 }
 
 async function connect(deps: Deps, call: Call): Promise<Reply> {
-  const { container, settings } = connectBody.decode(await call.json(), '');
+  const { container, settings } = connectBody.decode(
+    await bodyWithoutOldMacs(call, ['EndpointConfig']),
+    '',
+  );
   const network = await joinable(deps, call);
   const found = await findContainer(deps.runtime, container);
   const { config } = found;

@@ -22,7 +22,7 @@ import {
   networkJson,
   networkRequest,
 } from '../json/network.ts';
-import { type NetworkUsers, networkServicesJson } from '../json/network-services.ts';
+import { type NetworkUsers, networkServicesJson, peersJson } from '../json/network-services.ts';
 import { filterByName } from '../name-filter.ts';
 import { checkHostUse, usesHosts } from '../permissions.ts';
 import type { ControlClient } from '../types.ts';
@@ -130,7 +130,8 @@ async function inspect(deps: Deps, call: Call): Promise<Reply> {
   }
   const { network, control } = found;
   const members = isShown ? membersOn(await deps.runtime.list(), network.id) : [];
-  const shown = networkJson(network, members);
+  const peers = isShown ? deps.membership.networkPeers(network.id) : [];
+  const shown = { ...networkJson(network, members), ...peersJson(peers) };
   if (control === undefined || !isTrue(call.query.get('verbose'))) return json(shown);
   const users = await usersOf(control, network.id, call.signal);
   return json({ ...shown, ...networkServicesJson(network.id, users) });

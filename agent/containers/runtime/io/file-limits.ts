@@ -33,3 +33,12 @@ export async function restoreHardLimit(pid: number, { soft, hard }: FileLimits):
     if (isAlive(pid)) throw error;
   });
 }
+
+/** Lowers the maximum size of the files that a process writes. A negative hard limit means unlimited. */
+export async function limitFileSize(pid: number, { soft, hard }: FileLimits): Promise<void> {
+  const args = ['--pid', String(pid), `--fsize=${soft}:${hard < 0 ? '' : hard}`];
+  // Changing the limits of another user's process requires CAP_SYS_RESOURCE, which root lacks on some hosts.
+  const [, uid, gid] = /^Uid:\s+(\d+).*\nGid:\s+(\d+)/m.exec(textOf(`/proc/${pid}/status`)) ?? [];
+  const user = { uid: Number(uid ?? 0), gid: Number(gid ?? 0), env: { PATH: process.env.PATH } };
+  await run('prlimit', args, { ...user, timeout: TIMEOUT_MS });
+}

@@ -21,7 +21,13 @@ import type { ContainerConfig, ContainerNetwork } from '../../runtime/types.ts';
 import type { HostConfigRequest } from './host-config.ts';
 import { limitsOf } from './limits.ts';
 import { mountsOf, plannedMounts, type VolumeRequest } from './mounts.ts';
-import { DEFAULT_NETWORK, ignoredDriverOptions, nameFilesOf, withProtocol } from './networks.ts';
+import {
+  DEFAULT_NETWORK,
+  ignoredDriverOptions,
+  nameFilesOf,
+  withDefaultDns,
+  withProtocol,
+} from './networks.ts';
 import { type CreateRequest, requestJson } from './request.ts';
 import { securityOf } from './security.ts';
 import { type Confinement, ignoredOptionWarnings } from './warnings.ts';
@@ -159,7 +165,7 @@ function containerConfigOf(
       ...unlessEmpty({ annotations: hostConfig.annotations }),
       network,
       ports: [],
-      ...nameFilesOf(filled, hostname, undefined, host),
+      ...nameFilesOf(withDefaultDns(filled, host.defaults), hostname, undefined, host),
       ...logOf(hostConfig),
       standalone: {
         ...requestJson(filled),
@@ -183,10 +189,8 @@ function inspectEnv(own: readonly string[], ofImage: readonly string[]): string[
   return [...own, ...ofImage.filter((entry) => !named.has(nameOf(entry)))];
 }
 
-/** Applies the daemon's defaults. Ulimits and log options are merged by name. */
+/** Applies the daemon's defaults that inspect shows, as in Docker. Ulimits and log options are merged by name. */
 function withHostDefaults(requested: HostConfigRequest, defaults: TaskDefaults): HostConfigRequest {
-  const own = (given: string[], fallback: readonly string[]) =>
-    given.length > 0 ? given : [...fallback];
   const limited = new Set(requested.ulimits.map(({ name }) => name));
   const { type, config } = requested.logConfig;
   const foreign = Object.keys(config).find(
@@ -199,16 +203,8 @@ function withHostDefaults(requested: HostConfigRequest, defaults: TaskDefaults):
     );
   }
   const isDefault = type === '' || type === defaults.logDriver;
-  const joins = requested.networkMode.startsWith('container:');
   return {
     ...requested,
-    ...(joins
-      ? {}
-      : {
-          dns: own(requested.dns, defaults.nameservers),
-          dnsSearch: own(requested.dnsSearch, defaults.dnsSearch),
-          dnsOptions: own(requested.dnsOptions, defaults.dnsOptions),
-        }),
     ulimits: [...requested.ulimits, ...defaults.ulimits.filter(({ name }) => !limited.has(name))],
     logConfig: {
       type: type || defaults.logDriver,

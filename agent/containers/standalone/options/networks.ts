@@ -22,6 +22,7 @@ import type {
   PublishRequest,
 } from '../../../network/bridge/types.ts';
 import { type HostNameFiles, hostsFile, resolvConf } from '../../common/name-files.ts';
+import type { TaskDefaults } from '../../common/task-defaults.ts';
 import { portRange } from './check.ts';
 import type { ConfigRequest } from './config.ts';
 import type { HostConfigRequest } from './host-config.ts';
@@ -111,6 +112,21 @@ export function checkNetworking({ hostConfig, networking }: NetworkOptions): voi
  */
 export function ignoredDriverOptions({ endpoints }: NetworkingRequest): string[] {
   return Object.values(endpoints).flatMap(({ driverOptions }) => endpointWarnings(driverOptions));
+}
+
+export type DefaultDns = Pick<TaskDefaults, 'nameservers' | 'dnsSearch' | 'dnsOptions'>;
+
+/** Applies the daemon's DNS settings. Do not store the result, because inspect shows only the requested settings. */
+export function withDefaultDns<T extends NetworkOptions>(request: T, defaults: DefaultDns): T {
+  const { hostConfig } = request;
+  const own = (given: string[], fallback: readonly string[]) =>
+    given.length > 0 ? given : [...fallback];
+  const dns = {
+    dns: own(hostConfig.dns, defaults.nameservers),
+    dnsSearch: own(hostConfig.dnsSearch, defaults.dnsSearch),
+    dnsOptions: own(hostConfig.dnsOptions, defaults.dnsOptions),
+  };
+  return { ...request, hostConfig: { ...hostConfig, ...dns } };
 }
 
 /** Returns the container's network attachment, or undefined for the `host`, `none` and `container:` modes. */

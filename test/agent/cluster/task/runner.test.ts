@@ -155,6 +155,25 @@ test('a task is COMPLETE after exit code 0, and FAILED with the code otherwise',
   }
 });
 
+test('a restart fails the task, so that the condition on-failure also replaces it', async (t) => {
+  const { deps, reports, runtime } = setUp();
+  const runner = new TaskRunner(deps, wanted(), undefined);
+  await settle();
+  runner.expectRestart();
+  runtime.end(runtime.onlyId, 0, false);
+  await settle();
+  t.like(reports.at(-1), { state: TaskState.FAILED, err: 'task: stopped by "docker restart"' });
+  t.throws(() => runner.expectRestart(), { message: /its task is not running/ });
+});
+
+test('a restart is rejected if the service would not replace the task', async (t) => {
+  const task = wanted();
+  const spec = task.spec && { ...task.spec, restart: { condition: 'none' } };
+  const runner = new TaskRunner(setUp().deps, { ...task, spec }, undefined);
+  await settle();
+  t.throws(() => runner.expectRestart(), { message: /restart condition "none"/ });
+});
+
 const PORTS = [{ protocol: 'tcp', targetPort: 80 }];
 
 test('a task is RUNNING immediately and becomes ready when it listens', async (t) => {

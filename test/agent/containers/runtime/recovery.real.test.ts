@@ -194,10 +194,7 @@ test.serial('a small file size limit does not affect later containers', async (t
   host.runtime = await host.daemon.runtime();
   const ulimits = [{ name: 'fsize', soft: 1024, hard: 1024 }];
   const limited = await host.create('true', { ulimits });
-  // runc starts this container, and crun does not.
-  await host.runtime
-    .start(limited, soon())
-    .catch((error) => t.regex(error.message, /fsize ulimit/));
+  await host.runtime.start(limited, soon());
   await host.runtime.remove(limited, { force: true });
   t.deepEqual(await host.outputOf('grep Seccomp: /proc/self/status'), ['1Seccomp:\t2']);
 });

@@ -64,7 +64,13 @@ test('one source recovers from an outage and a secret rotation without affecting
   const { store, writer } = await storeFixture({ secret: [secret], service: [worker, queue] });
   const log = new Lines();
   const openTaskPort = () => Promise.reject(new Error('a published port needs no tunnel'));
-  const reader = createExternalReader({ store, openTaskPort, clock: systemClock, random: systemRandom, log });
+  const reader = createExternalReader({
+    store,
+    openTaskPort,
+    clock: systemClock,
+    random: systemRandom,
+    log,
+  });
   const list = `${worker.id}/list`;
   const lost = `${worker.id}/lost`;
   const stream = `${worker.id}/nats`;

@@ -20,7 +20,11 @@ import { dialerDeps } from '../../../../manager/outbound/io/dialer.ts';
 import { SourceDialer } from '../../../../manager/outbound/io/source-dialer.ts';
 import { taskPortClient } from '../../../../manager/outbound/io/task-port.ts';
 import { ShoalError } from '../../../../shared/errors.ts';
-import { HttpMetric, NatsMetric, RedisListMetric } from '../../../../shared/gen/shoal/v1/autoscale.ts';
+import {
+  HttpMetric,
+  NatsMetric,
+  RedisListMetric,
+} from '../../../../shared/gen/shoal/v1/autoscale.ts';
 import { NodeState, TaskState } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { systemClock as clock } from '../../../../shared/io/system.ts';
 import { silentLog as log } from '../../../../shared/log.ts';
@@ -28,7 +32,13 @@ import { IdentityHolder } from '../../../../shared/pki/identity.ts';
 import { createRootCa } from '../../../../shared/pki/io/x509.ts';
 import { TASKS_PROTOCOL } from '../../../../shared/rpc/tasks-protocol.ts';
 import { issueIdentity } from '../../../support/identity.ts';
-import { networkFixture, nodeFixture, secretFixture, serviceFixture, taskOf } from '../../../support/objects.ts';
+import {
+  networkFixture,
+  nodeFixture,
+  secretFixture,
+  serviceFixture,
+  taskOf,
+} from '../../../support/objects.ts';
 import { partialFake } from '../../../support/partial-fake.ts';
 import { storeFixture } from '../../../support/store.ts';
 import { soon, TestServer, testCertificate } from './support/servers.ts';
@@ -43,7 +53,9 @@ const TLS = { caSecret: 'ca' };
 async function startNode(t: ExecutionContext, ports: readonly number[], isOld: boolean) {
   const links = { open: 0, total: 0 };
   const list = async () =>
-    ports.map((_, pid) => ({ config: { id: `${pid}` }, state: { status: 'running', pid } }) as Container);
+    ports.map(
+      (_, pid) => ({ config: { id: `${pid}` }, state: { status: 'running', pid } }) as Container,
+    );
   const linkToPort = async (pid: number, port: number) => {
     if (!ports[pid]) throw new ShoalError('failed-precondition', `cannot connect to port ${port}`);
     const socket = connect(ports[pid], '127.0.0.1').once('close', () => links.open--);
@@ -101,7 +113,10 @@ async function setUp(t: ExecutionContext, ports: readonly number[], isOld = fals
       }),
     ),
   });
-  const openTaskPort = taskPortClient(new IdentityHolder(issueIdentity(root, 'n1', 'manager')), clock);
+  const openTaskPort = taskPortClient(
+    new IdentityHolder(issueIdentity(root, 'n1', 'manager')),
+    clock,
+  );
   const dialer = new SourceDialer({ ...dialerDeps(store, clock), store, openTaskPort }, worker.id);
   const closing = (source: Source) => {
     t.teardown(() => source.close());
@@ -113,9 +128,22 @@ async function setUp(t: ExecutionContext, ports: readonly number[], isOld = fals
     http: (url: string, auth = {}) =>
       closing(httpSource(HttpMetric.fromPartial({ url, auth }), dialer, new Connections())),
     redis: (address: string, auth = {}) =>
-      closing(redisSource(RedisListMetric.fromPartial({ address, key: 'jobs', auth }), dialer, new Connections())),
+      closing(
+        redisSource(
+          RedisListMetric.fromPartial({ address, key: 'jobs', auth }),
+          dialer,
+          new Connections(),
+        ),
+      ),
     nats: (url: string, auth = {}) =>
-      closing(natsSource(NatsMetric.fromPartial({ url, stream: 'S', consumer: 'C', auth }), dialer, new Connections(), 20_000)),
+      closing(
+        natsSource(
+          NatsMetric.fromPartial({ url, stream: 'S', consumer: 'C', auth }),
+          dialer,
+          new Connections(),
+          20_000,
+        ),
+      ),
   };
 }
 
