@@ -39,7 +39,12 @@ const IDENTITIES = {
   b: issueIdentity(ROOT_CA, 'b', 'worker'),
 };
 
-type Options = Readonly<{ clock?: Clock; settleMs?: number; sourceParent?: string }>;
+type Options = Readonly<{
+  clock?: Clock;
+  settleMs?: number;
+  sourceParent?: string;
+  destinationParent?: string;
+}>;
 
 export type VolumeNode = Awaited<ReturnType<typeof volumeNode>>;
 
@@ -69,7 +74,7 @@ export async function volumeNode(t: ExecutionContext, options: Options = {}, par
 export async function volumeNodes(t: ExecutionContext, options: Options = {}) {
   const [a, b] = await Promise.all([
     volumeNode(t, options, options.sourceParent),
-    volumeNode(t, options),
+    volumeNode(t, options, options.destinationParent),
   ]);
   /** `filter` changes what the destination receives, and `identity` is the certificate with which it connects. */
   const link: { filter?: (() => Transform) | undefined; identity: TlsIdentity } = {

@@ -2,7 +2,7 @@ import { createReadStream } from 'node:fs';
 import { join } from 'node:path';
 import { type Duplex, PassThrough, Readable } from 'node:stream';
 import type { Clock } from '../../../../shared/clock.ts';
-import { isShoalError, ShoalError } from '../../../../shared/errors.ts';
+import { isShoalError, messageOf, ShoalError } from '../../../../shared/errors.ts';
 import { isBoolean, isString, objectWith, recordOf } from '../../../../shared/json-shape.ts';
 import { unframedArchive } from '../../../../shared/volumes/backup-stream.ts';
 import type { CopyKey } from '../../../containers/volume/io/staged-copies.ts';
@@ -77,7 +77,7 @@ async function transfer(
     // The source confirms the pass after its last operation, so the tool's success is not enough.
     let isConfirmed = false;
     async function* operations(): AsyncGenerator<Uint8Array> {
-      for await (const message of unframedArchive(socket)) {
+      for await (const message of unframedArchive(chunksOf(socket))) {
         if (header === undefined) header = parseHeader(message);
         else yield message;
       }
@@ -96,6 +96,17 @@ async function transfer(
   } finally {
     done.abort();
   }
+}
+
+/** The reader stops at the last message, so reaching the end of the connection is an error. */
+async function* chunksOf(socket: Duplex): AsyncGenerator<Uint8Array> {
+  const why = 'the connection to the source node was lost';
+  try {
+    yield* socket;
+  } catch (error) {
+    throw new ShoalError('unavailable', `${why}: ${messageOf(error)}`, { cause: error });
+  }
+  throw new ShoalError('unavailable', why);
 }
 
 function receiveArguments(path: string, { keptBytes, keptInodes }: CopySpace): string[] {

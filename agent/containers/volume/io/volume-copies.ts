@@ -2,7 +2,7 @@ import { existsSync } from 'node:fs';
 import { opendir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type Clock, sleepOrAbort } from '../../../../shared/clock.ts';
-import { messageOf, ShoalError } from '../../../../shared/errors.ts';
+import { isShoalError, messageOf, ShoalError } from '../../../../shared/errors.ts';
 import type { LocalVolumeUse } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { createDirectory, removeDurably } from '../../../../shared/io/disk-sync.ts';
 import { TASK_ID_LABEL } from '../../../../shared/labels/names.ts';
@@ -40,8 +40,8 @@ const SWEEP_INTERVAL_MS = 3_600_000;
 export class VolumeCopies {
   readonly #deps: VolumeCopiesDeps;
   readonly #staged: StagedCopies;
-  /** Serializes renames and changes of marks. It is never held while files are copied or removed. */
-  readonly #marks = new Limiter(1);
+  /** Serializes renames and changes of marks, by volume name. No lock is held while files are copied. */
+  readonly #locks = new Map<string, Limiter>();
   /** The newest pass or removal of each staging directory. */
   readonly #writers = new Map<
     string,
@@ -60,7 +60,7 @@ export class VolumeCopies {
   ): Promise<Volume> {
     const { volumes } = this.#deps;
     const { name, copyId } = use;
-    return this.#marks.run(async () => {
+    return this.#withLock(name, async () => {
       const found = await this.#find(use);
       const choice = chooseCopy(use, found);
       if (choice.kind === 'refuse') throw new ShoalError('failed-precondition', choice.why);
@@ -76,7 +76,7 @@ export class VolumeCopies {
 
   /** Puts a finished staged copy in place. Does nothing if there is none. */
   activate(key: CopyKey): Promise<void> {
-    return this.#marks.run(async () => {
+    return this.#withLock(key.name, async () => {
       if ((await this.#staged.stateOf(key)) === 'finished') await this.#placeStaged(key);
     });
   }
@@ -84,7 +84,7 @@ export class VolumeCopies {
   /** Marks the copy with this id, or a volume without an id, as outdated. An empty id matches only the latter. */
   retire({ name, copyId }: CopyKey, movedTo: string): Promise<void> {
     const { volumes } = this.#deps;
-    return this.#marks.run(async () => {
+    return this.#withLock(name, async () => {
       const present = await volumes.recorded(name);
       const volume =
         (await this.#withId({ name, copyId })) ??
@@ -99,7 +99,7 @@ export class VolumeCopies {
     const staged = this.#staged;
     return this.#asOnlyWriter(key, async (superseded) => {
       const active = AbortSignal.any([signal, superseded]);
-      await this.#marks.run(async () => {
+      await this.#withLock(key.name, async () => {
         active.throwIfAborted();
         if ((await this.#withId(key)) !== undefined)
           throw new ShoalError(
@@ -111,8 +111,7 @@ export class VolumeCopies {
       });
       const labels = await transfer(staged.pathOf(key), active).catch(async (error: unknown) => {
         // A copy that does not fit would otherwise keep the disk at its limit.
-        if (error instanceof ShoalError && error.code === 'resource-exhausted')
-          await staged.remove(key);
+        if (isShoalError(error, 'resource-exhausted')) await staged.remove(key);
         throw error;
       });
       if (labels === undefined) return;
@@ -126,7 +125,7 @@ export class VolumeCopies {
   /** Removes a staged copy, finished or not. */
   discard(key: CopyKey): Promise<void> {
     return this.#asOnlyWriter(key, async () => {
-      await this.#marks.run(() => this.#staged.unfinish(key));
+      await this.#withLock(key.name, () => this.#staged.unfinish(key));
       await this.#staged.remove(key);
     });
   }
@@ -232,6 +231,16 @@ export class VolumeCopies {
     const newName = setAsideName(name, nowMs, attempt);
     await volumes.setAside(volume, newName);
     log.info('renamed an outdated volume', { volume: name, newName });
+  }
+
+  async #withLock<T>(name: string, work: () => Promise<T>): Promise<T> {
+    const lock = this.#locks.get(name) ?? new Limiter(1);
+    this.#locks.set(name, lock);
+    try {
+      return await lock.run(work);
+    } finally {
+      if (!lock.busy) this.#locks.delete(name);
+    }
   }
 
   async #asOnlyWriter(

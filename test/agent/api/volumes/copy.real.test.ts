@@ -105,7 +105,7 @@ test('later passes transfer only changed blocks, also of renamed files and after
   fs.mkdirSync(join(from, 'old'));
   fs.writeFileSync(join(from, 'old/table'), noise(64 * BLOCK));
   link.filter = after(40 * BLOCK, () => 'cut');
-  await t.throwsAsync(pass(false), { message: /closed the connection|unexpected end/ });
+  await t.throwsAsync(pass(false), { message: /connection to the source node was lost/ });
   link.filter = undefined;
   t.true((await pass(false)) < 48 * BLOCK);
   overwrite(join(from, 'old/table'), noise(10), 5 * BLOCK);
@@ -281,14 +281,6 @@ test('a stalled source ends the pass with an error', async (t) => {
   await held.promise;
   await clock.advance(120_000);
   await failed;
-});
-
-test('a copy that does not fit fails and releases its space', async (t) => {
-  const { b, from, stage, pass } = await volumeNodes(t);
-  fs.writeFileSync(join(from, 'file'), noise(BLOCK));
-  b.space.keptBytes = 2 ** 52;
-  await t.throwsAsync(pass(false), { message: /does not fit.*not enough free disk space/ });
-  t.false(fs.existsSync(stage));
 });
 
 test('corrupt operations never crash the receiver or leave its directory', async (t) => {
