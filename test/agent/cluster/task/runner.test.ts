@@ -6,7 +6,12 @@ import type { Container, Runtime } from '../../../../agent/containers/runtime/ty
 import type { Images } from '../../../../agent/image/types.ts';
 import type { DataPlane } from '../../../../agent/network/model/types.ts';
 import { ShoalError } from '../../../../shared/errors.ts';
-import { type Task, TaskState, type TaskStatus } from '../../../../shared/gen/shoal/v1/objects.ts';
+import {
+  type LocalVolumeUse,
+  type Task,
+  TaskState,
+  type TaskStatus,
+} from '../../../../shared/gen/shoal/v1/objects.ts';
 import { TASK_ID_LABEL } from '../../../../shared/labels/names.ts';
 import { silentLog } from '../../../../shared/log.ts';
 import { isTerminal, taskStateName } from '../../../../shared/model/service/task-state.ts';
@@ -269,6 +274,30 @@ test("a task's volumes become removable only when its container is removed", asy
   runner.remove();
   await runner.done;
   t.deepEqual(offered, ['data']);
+});
+
+test('a task gets the copy that it names, and a moved volume is not filled from the image', async (t) => {
+  const { deps, runtime } = setUp();
+  const mounts = ['data', 'cache'].map((source) => ({
+    type: 'volume',
+    source,
+    target: `/${source}`,
+  }));
+  const task = wanted({
+    spec: { container: { image: 'web:1', mounts } },
+    localVolumes: { uses: [{ name: 'data', copyId: 'c2' }] },
+  });
+  const use = async ({ name, copyId }: LocalVolumeUse) => ({
+    name,
+    mountpoint: `/${copyId}`,
+    wasMoved: true,
+  });
+  new TaskRunner({ ...deps, volumeCopies: { use } }, task, undefined);
+  await settle();
+  t.like((await runtime.list())[0]?.config.mounts, [
+    { name: 'data', source: '/c2', noCopy: true },
+    { name: 'cache', noCopy: false },
+  ]);
 });
 
 test('a missing image rejects the task without starting anything', async (t) => {
