@@ -10,6 +10,13 @@ export const LONG = [
   '!test/differential/{container,images}.test.ts',
   'test/sim/{managers,mutants}.sim.test.ts',
   'test/sim/{autoscale/routed,cluster,replication,volumes}/*.sim.test.ts',
+  'test/agent/api/volumes/copy.real.test.ts',
+  'test/agent/containers/runtime/{io/container-root,recovery,versions}.real.test.ts',
+  'test/agent/image/{images,push}.real.test.ts',
+  'test/agent/network/{bridge,overlay,proxy/haproxy}/*.real.test.ts',
+  '!test/agent/network/{bridge/cluster,overlay/data-plane}.real.test.ts',
+  'test/manager/autoscaler/sources/{nats,redis}.real.test.ts',
+  'test/fuzz/unpack.real.test.ts',
 ];
 
 /** Files that saturate the CPU, measure CPU usage, or count requests that time out. Only one of them runs at a time. */
