@@ -67,7 +67,7 @@ export async function shipmentOf(request: ShipmentRequest, context: Context): Pr
     const note = `the changes to ${source} are not applied if a service has written to volume ${volume}`;
     return { ...shipment, notes: [...shipment.notes, note] };
   }
-  const note = `the project's ${source} is not applied, because a service has written to volume ${volume} on ${written.join(', ')}. Change the files with "shoal cp", or mount them separately with :ro`;
+  const note = `the project's ${source} is not applied, because a service has written to volume ${volume} on ${written.join(', ')}. Change the data with "shoal cp". Files that deployments must update need their own source with :ro`;
   const needsNewPath = request.mounted.some(
     (each) => each !== path && !subpaths.has(`${CONTENT_PATH}/${below(path, each)}`),
   );
