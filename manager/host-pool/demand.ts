@@ -107,8 +107,13 @@ function emptyHost(
   const node = Node.fromPartial({
     id: TEMPLATE_ID,
     spec: { labels: { [POOL_HOST_LABEL]: TEMPLATE_ID }, availability: NodeAvailability.ACTIVE },
-    // Clear the hostname, because a new host cannot satisfy a constraint on an existing host's name.
-    description: { ...description, hostname: '', diskPressure: undefined },
+    // Clear the hostname and addresses, because a new host cannot run a task that requires those of an existing host.
+    description: {
+      ...description,
+      hostname: '',
+      diskPressure: undefined,
+      inventory: { ...description?.inventory, addresses: [] },
+    },
     status: { state: NodeState.READY },
   });
   const view = (usage: MutableUsage): ClusterView => ({

@@ -8,18 +8,15 @@ import { hostAddressesOf, isLoopbackAddress } from '../../shared/model/network/p
 import type { Filter } from './filter.ts';
 
 /**
- * Returns a filter for each host address, device and GPU that the task requires. A node with too many addresses or
- * devices to list passes, and its agent rejects the task if the address or device is missing.
+ * Returns a filter for each host address, device and GPU that the task requires. A node with too many devices to
+ * list passes, and its agent rejects the task if the device is missing.
  */
 export function inventoryFilters({ ports, spec }: Task): Filter[] {
   const addresses = new Set(
     ports.flatMap(hostAddressesOf).filter((each) => !isLoopbackAddress(each)),
   );
   const filters = [...addresses].map((address) =>
-    requires(
-      `address ${address}`,
-      (has) => has.addresses.length === 0 || has.addresses.includes(address),
-    ),
+    requires(`address ${address}`, (has) => has.addresses.includes(address)),
   );
   if (!usesContainerOptions(spec)) return filters;
   const { devices, cdiDevices, gpus } = containerOptions(spec?.container?.labels);

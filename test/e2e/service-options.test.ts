@@ -68,7 +68,11 @@ test.before(async () => {
     database: { ...COMMON, ports: ['127.0.0.1:5432:80'], deploy: on('h2') },
     public: { ...COMMON, ports: ['0.0.0.0:8000:80', '[::]:8000:80'], deploy: on('h2') },
     outer: { ...COMMON, ports: [`${second.address}:8080:80`] },
-    inner: { ...COMMON, ports: ['127.0.0.1:8080:80', '[::1]:8080:80'], deploy: on('h2') },
+    inner: {
+      ...COMMON,
+      ports: ['127.0.0.1:8080:80', '[::1]:8080:80', '127.0.0.4::80', '127.0.0.5::80'],
+      deploy: on('h2'),
+    },
     bridged: { ...COMMON, network_mode: 'bridge', ports: ['127.0.0.2:8080:80'], deploy: on('h2') },
     vpn: { ...IDLE, ports: ['8081:80'], deploy: on('h1') },
     client: { ...COMMON, network_mode: 'service:vpn', deploy: on('h1') },
@@ -114,9 +118,11 @@ test.serial('a port on 127.0.0.1 answers on every host, and never on the network
 test.serial(
   'services share a port number on different addresses, also after a restart of the daemon',
   async (t) => {
-    const addresses = [second.address, '127.0.0.1', '[::1]', '127.0.0.2'];
-    const answers = () =>
-      Promise.all(addresses.map((address) => answer(second, `${address}:8080`)));
+    const fixed = [second.address, '127.0.0.1', '[::1]', '127.0.0.2'].map((each) => `${each}:8080`);
+    const listed = await cluster.ok(second, 'ps --filter name=app_inner');
+    const addresses = [...fixed, ...(listed.match(/127\.0\.0\.[45]:\d+/g) ?? [])];
+    t.is(addresses.length, 6);
+    const answers = () => Promise.all(addresses.map((address) => answer(second, address)));
     const before = await answers();
     const [outer, inner, inner6] = before;
     t.is(inner, inner6);

@@ -12,7 +12,11 @@ import {
 } from '../../../shared/labels/names.ts';
 import { withoutPrefix } from '../../../shared/model/network/cidr.ts';
 import { isLocalDriver } from '../../../shared/model/network/node-local.ts';
-import { hostAddressesOf, portNameFor } from '../../../shared/model/network/port-address.ts';
+import {
+  hasHostAddress,
+  hostAddressesOf,
+  portNameFor,
+} from '../../../shared/model/network/port-address.ts';
 import { taskName } from '../../../shared/model/service/task-name.ts';
 import type { HostFacts } from '../../containers/common/task-template.ts';
 import type { ContainerConfig, ContainerEndpoint } from '../../containers/runtime/types.ts';
@@ -103,6 +107,15 @@ export function boundPorts({ ports = [] }: ContainerConfig): PortConfig[] {
     publishedPort: published,
     publishMode: 'host',
   }));
+}
+
+/**
+ * Returns the data plane's attachment of a task that already has a container. The kernel does not show which host address
+ * a dynamic port belongs to, so the ports of such a task come from its container.
+ */
+export function adoptedTask(task: Task, host: HostFacts, config: ContainerConfig): LocalTask {
+  const local = localTask(task, host, config.id);
+  return local.hostPorts.some(hasHostAddress) ? { ...local, hostPorts: boundPorts(config) } : local;
 }
 
 /** Reports whether a container only has node-local networks, so that the data plane is not involved. */

@@ -17,8 +17,7 @@ import type { Container } from '../../containers/runtime/types.ts';
 import type { MeasuredTask } from '../signals/types.ts';
 import { type AssignmentFile, AssignmentSaver } from './assignment-saver.ts';
 import { AssignmentSet, viewUpdateOf } from './assignment-set.ts';
-import { attachedTask, detachTask, hasOnlyNodeLocalNetworks } from './attach.ts';
-import { localTask } from './container-config.ts';
+import { adoptedTask, attachedTask, detachTask, hasOnlyNodeLocalNetworks } from './attach.ts';
 import { DriverSecrets, type FetchSecret } from './driver-secrets.ts';
 import { type AppliedRevisions, LoadBalancerSync } from './load-balancer-sync.ts';
 import { PartitionGuard } from './partition-guard.ts';
@@ -114,7 +113,7 @@ export class TaskManager {
         const task = named.get(id);
         return task === undefined
           ? attachedTask(id, container.config)
-          : localTask(task, host, container.config.id);
+          : adoptedTask(task, host, container.config);
       }),
     );
     if (saved === undefined && this.#orphans.size === 0) {
@@ -257,7 +256,7 @@ export class TaskManager {
     const attached = tasks.flatMap((task) => {
       const container = this.#orphans.get(task.id);
       return container !== undefined && isOnDataPlane(container)
-        ? localTask(task, host, container.config.id)
+        ? adoptedTask(task, host, container.config)
         : [];
     });
     if (attached.length === 0) return;

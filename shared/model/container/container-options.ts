@@ -1,6 +1,5 @@
 // Container options that Docker's service API has no fields for. They are stored in container labels, which Docker's
 // clients keep when they update a service, and which replace the tasks when they change.
-import type { TaskSpec } from '../../gen/shoal/v1/objects.ts';
 import {
   CGROUP_LABEL,
   DEVICE_RULES_LABEL,
@@ -79,7 +78,9 @@ export function containerOptions(labels: Labels = {}): ContainerOptions {
   };
 }
 
-export function usesContainerOptions(task: TaskSpec | undefined): boolean {
+export function usesContainerOptions(
+  task: Readonly<{ container?: Readonly<{ labels: Labels }> | undefined }> | undefined,
+): boolean {
   const labels = task?.container?.labels ?? {};
   return OPTION_LABELS.some((label) => label in labels);
 }

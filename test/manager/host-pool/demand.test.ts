@@ -1,6 +1,12 @@
 import test from 'ava';
 import { demandOf } from '../../../manager/host-pool/demand.ts';
-import { Resources, type Task, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
+import {
+  NodeDescription,
+  Resources,
+  type Task,
+  TaskState,
+} from '../../../shared/gen/shoal/v1/objects.ts';
+import { FEATURES } from '../../../shared/version-gates/table.ts';
 import {
   nodeFixture,
   serviceFixture,
@@ -134,4 +140,18 @@ test('a service that no new host could run is reported with the reason, and no h
     reason: '',
     note: 'a newly provisioned host could not run tasks of train: insufficient gpu (needs 1, 0 free)',
   });
+});
+
+test("demandOf() adds no host for a port on an existing host's address", (t) => {
+  const sample = NodeDescription.fromPartial({
+    ...SAMPLE,
+    features: [...FEATURES],
+    inventory: { addresses: ['10.0.0.1'] },
+  });
+  const demand = (address: string) => {
+    const port = { ...hostPort, name: `shoal:host-ip=${address}` };
+    return demandOf({ ...view, sample, waiting: [waiting('a', 1, reserving(1), [port])] });
+  };
+  t.is(demand('127.0.0.2').hosts, 1);
+  t.is(demand('10.0.0.1').hosts, 0);
 });

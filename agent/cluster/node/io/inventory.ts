@@ -18,10 +18,11 @@ const MAX_ENTRIES = 512;
 /** Reads the addresses and devices of this host that tasks can require. */
 export function readInventory(log: Log): HostInventory {
   const limited = (entries: readonly string[]) =>
-    entries.length > MAX_ENTRIES ? [] : [...new Set(entries)].sort();
+    [...new Set(entries)].sort().slice(0, MAX_ENTRIES);
+  const devices = devicesIn('/dev');
   return {
     addresses: limited(hostAddresses()),
-    devices: limited(devicesIn('/dev')),
+    devices: devices.length > MAX_ENTRIES ? [] : limited(devices),
     cdiDevices: limited(cdiDeviceNames(readCdiSpecs(log))),
   };
 }

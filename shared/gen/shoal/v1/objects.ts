@@ -758,11 +758,14 @@ export interface NodeDescription_EngineLabelsEntry {
   value: string;
 }
 
-/** The addresses and devices of a node that tasks can require. A list is empty if it would have more than 512 entries. */
+/** The addresses and devices of a node that tasks can require. Each list has at most 512 entries. */
 export interface HostInventory {
   /** IP addresses, except loopback and link-local ones. */
   addresses: string[];
-  /** Paths of devices and of links to devices. See `isListedDevice` in shared/model/container/devices.ts. */
+  /**
+   * Paths of devices and of links to devices. See `isListedDevice` in shared/model/container/devices.ts.
+   * Empty if the node has too many.
+   */
   devices: string[];
   /** Qualified names of the devices in the node's CDI files, such as nvidia.com/gpu=0. */
   cdiDevices: string[];

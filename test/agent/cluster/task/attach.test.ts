@@ -52,3 +52,10 @@ test('interfaces that the service names keep their names after adoption', (t) =>
   t.like(attachedTask('task', config), { interfaceNames: { app: 'app' } });
   t.like(nodeLocalAttachment(config), { endpoints: [{ interfaceName: 'eth0' }] });
 });
+
+test('a port on a node-local network keeps its host address after adoption', (t) => {
+  const ports = [{ protocol: 'tcp', target: 80, published: 80, hostAddress: '127.0.0.2' }];
+  t.like(nodeLocalAttachment({ ...containerOn(LAN), ports }), {
+    ports: [{ hostAddress: '127.0.0.2' }],
+  });
+});
