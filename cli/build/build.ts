@@ -1,6 +1,8 @@
+import { messageOf } from '../../shared/errors.ts';
 import type { Flags, Values } from '../command-line/command.ts';
 import type { Engine } from '../engine/io/engine.ts';
-import { printNote } from '../output/io/output.ts';
+import { buildLogins } from '../image/io/registry-logins.ts';
+import { printNote, warn } from '../output/io/output.ts';
 import { contextTar, noFiles } from './io/context-tar.ts';
 
 /** Flags shared by all commands that build an image. */
@@ -67,9 +69,15 @@ export async function buildImage(engine: Engine, options: BuildOptions): Promise
   for (const tag of options.tags) query.append('t', tag);
   const isRemote = /^[\w+]+:\/\/|^git@|^github\.com\//.test(options.directory);
   if (isRemote) query.set('remote', options.directory);
+  // Most builds need no credentials, so an unreadable configuration must not prevent them.
+  const logins = await buildLogins().catch((error: unknown) => {
+    warn(`building without registry credentials: ${messageOf(error)}`);
+    return undefined;
+  });
+  const headers = logins === undefined ? {} : { 'x-registry-config': logins };
   const tar = isRemote ? noFiles() : await contextTar(options.directory, options.dockerfile);
   let id: string | undefined;
-  for await (const text of engine.uploadLines(`/build?${query}`, tar)) {
+  for await (const text of engine.uploadLines(`/build?${query}`, tar, headers)) {
     const { stream, aux, error } = JSON.parse(text) as Line;
     if (error !== undefined) throw new Error(error);
     if (stream !== undefined) printNote(stream);

@@ -14,7 +14,7 @@ import { builtImages } from '../stack/compose-build.ts';
 import { readProject } from '../stack/io/compose-files.ts';
 import { type ChangeOptions, type StackChange, stackChange } from '../stack/stack-change.ts';
 import { changeText } from '../stack/stack-change-text.ts';
-import { deploy as deployChange } from '../stack/stack-deploy.ts';
+import { deploy as deployChange, refusalsOf } from '../stack/stack-deploy.ts';
 import { defaultStack } from '../stack/stack-name.ts';
 import { nodesOfTasks } from '../task/io/task-nodes.ts';
 import { DETACH } from './service.ts';
@@ -112,6 +112,8 @@ const diff = command({
   async run({ engine, flags, rest }) {
     const change = await changeOf(engine, flags, rest, false);
     for (const note of change.notes) warn(note);
+    const refusals = await refusalsOf(engine, change);
+    for (const refusal of refusals) warn(`the deployment would fail: ${refusal}`);
     const steps = change.steps.map(({ kind, name }) => ({ kind, name }));
     const json = {
       steps,
@@ -120,6 +122,7 @@ const diff = command({
       others: change.others,
       storage: change.storage.summary,
       held: change.held,
+      refusals,
     };
     printOutput(flags, { json, text: changeText(change) });
   },

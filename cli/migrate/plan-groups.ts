@@ -1,3 +1,4 @@
+import { keepingVolumePolicy, withVolumePolicy } from '../../shared/compose/volume-policy.ts';
 import { ANONYMOUS_VOLUME_LABEL, MIGRATE_STARTS_LABEL } from '../../shared/labels/names.ts';
 import { groupsOf } from './groups.ts';
 import { type ContainerMember, type Member, type ServiceMember, targetState } from './members.ts';
@@ -125,7 +126,10 @@ function planService(
     return { ...item, verdict: 'stop', notes: [next], job: { make: undefined, stops, hosts } };
   }
   const existing = now.services.find(({ Spec }) => Spec.Name === member.title);
-  const make = { body: member.converted.body, update: existing?.ID };
+  const body = existing
+    ? keepingVolumePolicy(member.converted.body, existing.Spec)
+    : withVolumePolicy(member.converted.body, options.features ?? new Set());
+  const make = { body, update: existing?.ID };
   const notes = [
     ...member.notes,
     ...(stops === undefined ? [] : ['will be stopped in Docker first']),

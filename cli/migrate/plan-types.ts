@@ -2,6 +2,8 @@ import type { StringMap } from '../../shared/docker/api/common.ts';
 import type { ServiceSpecJson } from '../../shared/docker/api/service-spec.ts';
 
 export type Options = Readonly<{
+  /** The open version gates of the Shoal cluster. */
+  features?: ReadonlySet<string>;
   /** Names of the services and containers to migrate, along with their dependencies. Empty means everything. */
   only: readonly string[];
   /** Stop each original before its replacement starts. */

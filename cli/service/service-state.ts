@@ -11,6 +11,10 @@ export type ServiceState = Readonly<{
   reached: Readonly<Record<Wait, boolean>>;
   /** The reason why the service cannot converge without intervention. */
   failure: string | undefined;
+  /** The task whose exit caused `failure`. */
+  failedTask: TaskJson | undefined;
+  /** Whether the tasks exit with status 0, and are then restarted. */
+  isRepeating: boolean;
   /** Why the last update was rolled back. Undefined if it was not. */
   rollbackReason: string | undefined;
   /** The most recent error of a task. For a task that has not started, this is the step that it waits for. */
@@ -40,11 +44,23 @@ export function serviceState(service: ServiceJson, tasks: readonly TaskJson[]): 
   const job = completions(service);
   const desired = ServiceStatus?.DesiredTasks ?? 0;
   const wanted = Spec.Mode.Replicated?.Replicas ?? desired;
-  const hasAllTasks = running >= Math.min(wanted, desired) && (desired > 0 || wanted === 0);
   const hasEnded = states.length > 0 && states.every((state) => ENDED.includes(state));
+  const { Condition = 'any', MaxAttempts = 0 } = Spec.TaskTemplate.RestartPolicy ?? {};
+  const completed = states.filter((state) => state === 'complete').length;
+  const failed = own
+    .filter(({ Status }) => ['failed', 'rejected'].includes(Status.State))
+    .sort((a, b) => (a.Status.Timestamp < b.Status.Timestamp ? 1 : -1));
+  // The orchestrator creates a replacement in the transaction that shuts down the failed task.
+  const isAbandoned = hasEnded && own.every(({ DesiredState }) => DesiredState === 'shutdown');
+  const hasGivenUp = job
+    ? hasEnded && desired === 0
+    : failed.length > 0 &&
+      (Condition === 'none' || (MaxAttempts > 0 && isAbandoned && completed === 0));
   const isDone = job
     ? job.total > 0 && job.done >= job.total
-    : states.includes('complete') && hasEnded;
+    : completed > 0 && hasEnded && !hasGivenUp;
+  const succeeded = running + (Condition === 'any' ? 0 : completed);
+  const hasAllTasks = succeeded >= Math.min(wanted, desired) && (desired > 0 || wanted === 0);
   const hasSchedule = Spec.Labels?.[CRON_SCHEDULE_LABEL] !== undefined;
   const isStopped = STOPPED.includes(UpdateStatus?.State ?? '');
   const isReady = job
@@ -58,11 +74,21 @@ export function serviceState(service: ServiceJson, tasks: readonly TaskJson[]): 
       healthy: isReady,
       completed: isDone,
     },
-    failure: isStopped
-      ? `the update is paused: ${UpdateStatus?.Message}`
-      : job && !isDone && hasEnded && desired === 0
-        ? `the job's tasks failed and will not be retried: ${lastError ?? 'see "service ps"'}`
-        : undefined,
+    failure:
+      hasGivenUp && !isDone
+        ? `${job ? "the job's tasks" : 'a task'} failed and will not be retried: ${lastError ?? 'see "service ps"'}`
+        : isStopped
+          ? `the update is paused: ${UpdateStatus?.Message}`
+          : undefined,
+    failedTask: hasGivenUp && !isDone ? failed[0] : undefined,
+    isRepeating:
+      !job &&
+      Condition === 'any' &&
+      !isStopped &&
+      !isBusy(UpdateStatus?.State) &&
+      failed.length === 0 &&
+      completed > 0 &&
+      running + completed >= wanted,
     rollbackReason:
       UpdateStatus?.State === 'rollback_completed'
         ? (canaryResult ?? lastError ?? 'see "service ps"')

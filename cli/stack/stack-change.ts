@@ -1,13 +1,15 @@
 import { type FoundImage, findImage, withFoundImage } from '../../shared/compose/apply.ts';
 import { noteText } from '../../shared/compose/check.ts';
+import { clusterFeatures } from '../../shared/compose/check-steps.ts';
 import { type DifferenceLine, differenceOf } from '../../shared/compose/io/difference.ts';
 import { loadCompose } from '../../shared/compose/load.ts';
-import { ALL_COMPOSE, deployedMeanings, type MeaningOf } from '../../shared/compose/meaning.ts';
+import { deployedMeanings, type MeaningOf } from '../../shared/compose/meaning.ts';
 import { nodeOf } from '../../shared/compose/node.ts';
 import { planOf, recordingMeaning, type Step } from '../../shared/compose/plan.ts';
 import { clusterVolumesIn, planVolumes, withVolumes } from '../../shared/compose/plan-volumes.ts';
 import { isTree, PlaceError, type Tree } from '../../shared/compose/reader.ts';
 import { type Need, readStack, type Stack, type StackFile } from '../../shared/compose/stack.ts';
+import { keepingVolumePolicy, withVolumePolicy } from '../../shared/compose/volume-policy.ts';
 import { writeStack } from '../../shared/compose/write-stack.ts';
 import type { ClusterVolumeBody } from '../../shared/docker/api/cluster-volume.ts';
 import type { NetworkJson, VolumeJson } from '../../shared/docker/api/engine.ts';
@@ -15,7 +17,7 @@ import type { ServiceSpecJson } from '../../shared/docker/api/service-spec.ts';
 import type { FileJson, ServiceJson } from '../../shared/docker/api/swarm.ts';
 import { isSameImageName, withoutDigest } from '../../shared/docker/reference.ts';
 import { messageOf } from '../../shared/errors.ts';
-import { CRON_SCHEDULE_LABEL, STACK_IMAGE_LABEL, STACK_LABEL } from '../../shared/labels/names.ts';
+import { STACK_IMAGE_LABEL, STACK_LABEL } from '../../shared/labels/names.ts';
 import { parseAutoscaleLabels } from '../../shared/model/autoscale/labels.ts';
 import {
   routeAddresses,
@@ -38,7 +40,8 @@ import {
 import { bytesIn, type Project, type ProjectFiles } from './io/compose-files.ts';
 import { shipmentSteps } from './shipments.ts';
 import { StackBinds, type StorageChange } from './stack-binds.ts';
-import { chooseMeanings, type HeldChange, heldNotes } from './stack-meanings.ts';
+import { rerunSteps } from './rerun-steps.ts';
+import { chooseMeanings, type HeldChange } from './stack-meanings.ts';
 
 export type StackChange = Readonly<{
   steps: readonly Step[];
@@ -88,9 +91,9 @@ export async function stackChange(
     const read = project.reading(() => withCheckedLabels(readStack(tree, stack, meaningOf), stack));
     return binds.resolve(read, project, meaningOf, specs);
   };
-  const { meaningOf, held } = acceptChanges
-    ? { meaningOf: ALL_COMPOSE, held: [] }
-    : await chooseMeanings(stack, specs, convert);
+  const features = await clusterFeatures(engine);
+  const situation = { stack, live: specs, features, acceptChanges };
+  const { meaningOf, held, notes: heldNotes } = await chooseMeanings(situation, convert);
   const project = source.load(meaningOf, stack);
   const { reading } = project;
   // Builds are slow, so validate the file first.
@@ -120,7 +123,7 @@ export async function stackChange(
     volumes: wanted.volumes.map((volume) => withSecrets(volume, files.names)),
   };
   const { stack: pinned, warnings } = await withWantedImages(engine, renamed, specs, resolveImage);
-  const after = withLiveCounts(pinned, specs);
+  const after = withVolumePolicies(withLiveCounts(pinned, specs), specs, features);
   const inFile = new Set(after.services.map(({ Name }) => Name));
   const others = specs.map(({ Name }) => Name).filter((name) => !inFile.has(name));
   const kept =
@@ -135,7 +138,7 @@ export async function stackChange(
       ...files.steps,
       ...shipped.steps,
       ...volumes.steps,
-      ...[...steps, ...jobRerunSteps(after, steps, specs)].map((step) =>
+      ...[...steps, ...(await rerunSteps(engine, after, steps, specs))].map((step) =>
         recordingMeaning(step, meaningOf(step.name.slice(stack.length + 1))),
       ),
     ],
@@ -143,7 +146,7 @@ export async function stackChange(
     difference: differenceOf(...withVolumes(kept, after, liveVolumes), stack),
     notes: [
       ...project.notes.map(noteText),
-      ...heldNotes(held),
+      ...heldNotes,
       ...files.notes,
       ...storage.notes,
       ...volumes.notes,
@@ -294,6 +297,19 @@ function withLiveCounts(after: Stack, specs: readonly ServiceSpecJson[]): Stack 
   return { ...after, services };
 }
 
+/** Gives new services the default volume policy, and lets existing services keep theirs. */
+function withVolumePolicies(
+  after: Stack,
+  specs: readonly ServiceSpecJson[],
+  features: ReadonlySet<string>,
+): Stack {
+  const services = after.services.map((spec) => {
+    const live = specs.find(({ Name }) => Name === spec.Name);
+    return live ? keepingVolumePolicy(spec, live) : withVolumePolicy(spec, features);
+  });
+  return { ...after, services };
+}
+
 const isScaled = (spec: ServiceSpecJson) =>
   'Autoscale' in spec ||
   Object.keys(spec.Labels ?? {}).some((key) => /^(swarm\.)?autoscale/.test(key));
@@ -336,29 +352,6 @@ async function withWantedImages(
     }),
   );
   return { stack: { ...after, services }, warnings };
-}
-
-/**
- * Returns steps that rerun unchanged jobs, as Docker does on every deployment. Scheduled jobs wait for their schedule.
- */
-function jobRerunSteps(
-  after: Stack,
-  steps: readonly Step[],
-  live: readonly ServiceSpecJson[],
-): readonly Step[] {
-  const done = new Set(steps.map(({ name }) => name));
-  const existing = new Set(live.map(({ Name }) => Name));
-  return after.services
-    .filter(({ Name, Mode, Labels }) => {
-      const isJob = Mode?.ReplicatedJob !== undefined || Mode?.GlobalJob !== undefined;
-      return (
-        isJob &&
-        existing.has(Name) &&
-        !done.has(Name) &&
-        Labels?.[CRON_SCHEDULE_LABEL] === undefined
-      );
-    })
-    .map(({ Name }) => ({ kind: 'update', name: Name, replaces: true, change: (spec) => spec }));
 }
 
 type FileChange = Readonly<{

@@ -2,40 +2,74 @@ import { ALL_COMPOSE, type MeaningOf, meaningOfSpec } from '../../shared/compose
 import { meaningDifference } from '../../shared/compose/meaning-difference.ts';
 import type { Stack } from '../../shared/compose/stack.ts';
 import type { ServiceSpecJson } from '../../shared/docker/api/service-spec.ts';
-import { isShoalError, ShoalError } from '../../shared/errors.ts';
+import { isShoalError, messageOf, ShoalError } from '../../shared/errors.ts';
+import { FEATURES, VERSION_GATES } from '../../shared/version-gates/table.ts';
 
-/** An existing service that keeps the Swarm meaning, with the changes that `--accept-changes` would apply. */
+/** A service that keeps the Swarm meaning, with the changes that `--accept-changes` would apply. */
 export type HeldChange = Readonly<{ service: string; changes: readonly string[] }>;
 
-export type Meanings = Readonly<{ meaningOf: MeaningOf; held: readonly HeldChange[] }>;
+export type Meanings = Readonly<{
+  meaningOf: MeaningOf;
+  held: readonly HeldChange[];
+  /** The warning that lists `held`, if that list is not empty. */
+  notes: readonly string[];
+}>;
+
+type Situation = Readonly<{
+  stack: string;
+  live: readonly ServiceSpecJson[];
+  /** The cluster's open version gates. */
+  features: ReadonlySet<string>;
+  acceptChanges: boolean;
+}>;
+
+/** The release that added the service options on which the Compose meaning depends. */
+const REQUIRED_VERSION = '0.3.0';
+
+const NOTHING_HELD: Meanings = { meaningOf: ALL_COMPOSE, held: [], notes: [] };
 
 /**
  * Chooses the meaning of each service. A service that was deployed with the Swarm meaning keeps it if its Compose
- * meaning would give a different spec. `convert` converts the whole project and must not change the cluster.
+ * meaning would give a different spec. Until the cluster is upgraded, the same applies to new services. `convert`
+ * converts the whole project and must not change the cluster.
  */
 export async function chooseMeanings(
-  stack: string,
-  live: readonly ServiceSpecJson[],
+  { stack, live, features, acceptChanges }: Situation,
   convert: (meaningOf: MeaningOf) => Promise<Stack>,
 ): Promise<Meanings> {
-  const older = new Set(live.filter((s) => meaningOfSpec(s) === 'swarm').map(({ Name }) => Name));
-  if (older.size === 0) return { meaningOf: ALL_COMPOSE, held: [] };
-  const keeping =
-    (names: ReadonlySet<string>): MeaningOf =>
-    (service) =>
-      names.has(`${stack}_${service}`) ? 'swarm' : 'compose';
-  const compose = await orInvalid(convert(ALL_COMPOSE));
-  const swarm = await orInvalid(convert(keeping(older)));
-  if (swarm instanceof ShoalError) {
-    if (compose instanceof ShoalError) throw swarm;
-    throw new ShoalError(
-      'invalid-argument',
-      `${swarm.message}\nThe file is valid only with its Compose meaning, which the existing services do not have yet. Preview it with "shoal stack diff --accept-changes".`,
+  const isUpgraded = FEATURES.every(
+    (feature) => VERSION_GATES[feature].since !== REQUIRED_VERSION || features.has(feature),
+  );
+  if (acceptChanges) {
+    if (isUpgraded) return NOTHING_HELD;
+    throw new Error(
+      `--accept-changes requires Shoal ${REQUIRED_VERSION} on all nodes: finish the upgrade first`,
     );
   }
+  const deployed = new Map(live.map((spec) => [spec.Name, meaningOfSpec(spec)]));
+  if (isUpgraded && ![...deployed.values()].includes('swarm')) return NOTHING_HELD;
+  const canKeep = (name: string) =>
+    (deployed.get(name) ?? (isUpgraded ? 'compose' : 'swarm')) === 'swarm';
+  const keeping =
+    (test: (name: string) => boolean): MeaningOf =>
+    (service) =>
+      test(`${stack}_${service}`) ? 'swarm' : 'compose';
+
+  const compose = await convert(ALL_COMPOSE).catch((error: unknown) => {
+    // An older cluster also lacks the requests that the Compose meaning needs.
+    if (isUpgraded && !isShoalError(error, 'invalid-argument')) throw error;
+    return messageOf(error);
+  });
+  const swarm = await convert(keeping(canKeep)).catch((error: unknown) => {
+    if (typeof compose === 'string' || !isShoalError(error, 'invalid-argument')) throw error;
+    throw new ShoalError(
+      'invalid-argument',
+      `${messageOf(error)}\nThe file is valid only with its Compose meaning, which these services do not have yet. Preview it with "shoal stack diff --accept-changes".`,
+    );
+  });
   const changesOf = (spec: ServiceSpecJson): readonly string[] => {
-    if (compose instanceof ShoalError)
-      return older.has(spec.Name) ? [`the file is rejected: ${compose.message}`] : [];
+    if (typeof compose === 'string')
+      return canKeep(spec.Name) ? [`the file is rejected: ${compose}`] : [];
     const other = compose.services.find(({ Name }) => Name === spec.Name);
     return other ? meaningDifference(spec, other, stack) : ['is no longer part of the project'];
   };
@@ -43,26 +77,16 @@ export async function chooseMeanings(
   const held = swarm.services
     .map((spec): HeldChange => ({ service: spec.Name, changes: changesOf(spec) }))
     .filter(({ changes }) => changes.length > 0);
-  const kept = held.map(({ service }) => service).filter((name) => older.has(name));
-  if (kept.length === 0) return { meaningOf: ALL_COMPOSE, held: [] };
-  return { meaningOf: keeping(new Set(kept)), held };
-}
-
-/** Returns the error instead of throwing it if the Compose file is invalid. */
-function orInvalid(conversion: Promise<Stack>): Promise<Stack | ShoalError> {
-  return conversion.catch((error: unknown) => {
-    if (isShoalError(error) && error.code === 'invalid-argument') return error;
-    throw error;
-  });
-}
-
-/** Formats the held changes as one warning, or as none if there are no such changes. */
-export function heldNotes(held: readonly HeldChange[]): string[] {
-  if (held.length === 0) return [];
-  return [
-    [
-      'these existing services keep settings that differ from the Compose meaning of the file. To apply the following changes, deploy with --accept-changes:',
-      ...held.flatMap(({ service, changes }) => changes.map((each) => `  ${service}: ${each}`)),
-    ].join('\n'),
-  ];
+  const kept = new Set(held.map(({ service }) => service).filter(canKeep));
+  if (kept.size === 0 && typeof compose !== 'string') return NOTHING_HELD;
+  const remedy = isUpgraded ? '' : `upgrade all nodes to Shoal ${REQUIRED_VERSION} and `;
+  const note = [
+    `these services keep settings that differ from the Compose meaning of the file. To apply the following changes, ${remedy}deploy with --accept-changes:`,
+    ...held.flatMap(({ service, changes }) => changes.map((each) => `  ${service}: ${each}`)),
+  ].join('\n');
+  return {
+    meaningOf: keeping((name) => kept.has(name)),
+    held,
+    notes: held.length > 0 ? [note] : [],
+  };
 }

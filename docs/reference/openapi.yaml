@@ -82,6 +82,84 @@ paths:
                 $ref: '#/components/schemas/Explanation'
         default:
           $ref: '#/components/responses/Error'
+  /services/check:
+    post:
+      operationId: ServiceCheckChanges
+      tags:
+        - Services
+      summary: Validate the changes of a deployment
+      description: Validates and authorizes up to 5000 changes in order, each on top of the earlier ones, and changes nothing.
+      x-shoal-permission:
+        role: viewer
+        scoped: true
+        hosts: false
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              properties:
+                Changes:
+                  type: array
+                  items:
+                    type: object
+                    properties:
+                      Action:
+                        type: string
+                        enum:
+                          - create-network
+                          - create-secret
+                          - create-config
+                          - create-volume
+                          - create-service
+                          - update-service
+                          - remove-service
+                      Name:
+                        description: The service to update or remove.
+                        type: string
+                      Body:
+                        description: The body of the real request.
+                        type: object
+                        properties: {}
+                        additionalProperties: true
+                    required:
+                      - Action
+              required:
+                - Changes
+      responses:
+        '200':
+          description: The result of the check.
+          content:
+            application/json:
+              schema:
+                type: object
+                properties:
+                  Errors:
+                    description: The changes that would be rejected.
+                    type: array
+                    items:
+                      type: object
+                      properties:
+                        Index:
+                          description: The position of the change.
+                          type: integer
+                          format: int64
+                        Message:
+                          type: string
+                      required:
+                        - Index
+                        - Message
+                  Features:
+                    description: The version-gated features that the cluster can use.
+                    type: array
+                    items:
+                      type: string
+                required:
+                  - Errors
+                  - Features
+        default:
+          $ref: '#/components/responses/Error'
   /services/plan:
     post:
       operationId: ServicePlanCreate

@@ -3,6 +3,8 @@ import { type Action, can } from '../../shared/access/can.ts';
 import { isShoalError } from '../../shared/errors.ts';
 import type { ListCertificatesResponse } from '../../shared/gen/shoal/v1/certificates.ts';
 import type {
+  CheckChangesRequest,
+  CheckChangesResponse,
   ClusterInfo,
   CreateRequest,
   ExplainServiceRequest,
@@ -36,6 +38,7 @@ import type { Consensus } from '../raft/client/consensus.ts';
 import { toStoreObject } from '../store/tables.ts';
 import type { WatchableStore } from '../store/types.ts';
 import { servicesOfHost } from './certificates.ts';
+import { checkChanges } from './check-changes.ts';
 import type { Control } from './control.ts';
 import type { VisibilityFilter } from './list.ts';
 import { checkPermission, nameless, subjectOf } from './method-permissions.ts';
@@ -229,6 +232,15 @@ export class AuthorizedControl {
       return isSeen ? task : { ...task, name: 'a task outside your scope' };
     });
     return { ...planned, displaced: preempted };
+  }
+
+  /** Authorizes each change as the real call would. Nothing is changed, so nothing is audited. */
+  checkChanges(request: CheckChangesRequest, signal?: AbortSignal): Promise<CheckChangesResponse> {
+    const audit: AuditTrail = { follow: (_caller, _subject, change) => change() };
+    return this.#deps.control.rehearse((control, rehearsal) => {
+      const deps = { ...this.#deps, control, store: rehearsal.draft, audit };
+      return checkChanges(rehearsal, new AuthorizedControl(deps, this.#caller), request, signal);
+    }, signal);
   }
 
   /** Omits the routes of services, and the problems of nodes, that the caller is not allowed to read. */

@@ -32,11 +32,13 @@ import type { Service, StoreObject } from '../../shared/gen/shoal/v1/objects.ts'
 import { invalid, unimplemented } from '../model/errors.ts';
 import { find, type Kind, parseKind, parseWatchedKind } from '../model/find.ts';
 import type { ConsensusStatus } from '../raft/client/consensus.ts';
+import { DraftStore } from '../store/draft-store.ts';
 import { hasNewRecord } from '../store/scale-log.ts';
 import { toStoreObject } from '../store/tables.ts';
 import type { Change, ChangeBatch, Tables, WatchOptions } from '../store/types.ts';
 import { attachmentReady, createAttachment, removeAttachments } from './attachments.ts';
 import { listCertificates, renewCertificate } from './certificates.ts';
+import type { Rehearsal } from './check-changes.ts';
 import { listChunks, watchChunks } from './chunks.ts';
 import { clusterInfo, updateCluster } from './cluster.ts';
 import type { ControlDeps } from './deps.ts';
@@ -353,6 +355,22 @@ export class Control {
       () => planService(this.#deps, request, signal, inScope),
       signal,
     );
+  }
+
+  /** Calls `run` with a control API whose writes go to a draft of the current state, which is then discarded. */
+  async rehearse<T>(
+    run: (control: Control, rehearsal: Rehearsal) => Promise<T>,
+    signal?: AbortSignal,
+  ): Promise<T> {
+    await this.#barrier(false, signal);
+    const { store, clock } = this.#deps;
+    const draft = new DraftStore(store);
+    const control = new Control({
+      ...this.#deps,
+      store: draft,
+      writer: { write: async (actions) => draft.write(actions, clock.now()) },
+    });
+    return await this.#plans.exclusive(() => run(control, { draft, clock }), signal);
   }
 
   /** Attaches a standalone container on the given node to a cluster network. */

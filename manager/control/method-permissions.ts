@@ -41,6 +41,7 @@ export const METHOD_PERMISSIONS: Readonly<Record<AuthorizedPath, Rule>> = {
   '/shoal.v1.Control/GetServiceFailures': 'by-object',
   '/shoal.v1.Control/FindUsageNodes': 'by-object',
   '/shoal.v1.Control/PlanService': 'by-object',
+  '/shoal.v1.Control/CheckChanges': 'by-object',
   '/shoal.v1.Control/GetTaskSummary': 'by-object',
   '/shoal.v1.Control/GetTaskPage': 'by-object',
   '/shoal.v1.Control/ListCertificates': 'by-object',

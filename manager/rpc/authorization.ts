@@ -65,6 +65,7 @@ export const ACCESS: Readonly<Record<MethodPath, readonly CallerKind[]>> = {
   '/shoal.v1.Control/GetServiceFailures': ADMINISTRATORS,
   '/shoal.v1.Control/FindUsageNodes': THIS_HOST,
   '/shoal.v1.Control/PlanService': ADMINISTRATORS,
+  '/shoal.v1.Control/CheckChanges': ADMINISTRATORS,
   '/shoal.v1.Control/ListCertificates': ADMINISTRATORS,
   '/shoal.v1.Control/RenewCertificate': ADMINISTRATORS,
   '/shoal.v1.Control/ReadAcmeDirectory': ADMINISTRATORS,

@@ -85,6 +85,11 @@ export class TableSet {
     this.#replace(table, object.id, undefined, object);
   }
 
+  /** Removes an object that this set holds. */
+  remove(table: TableName, object: AnyObject): void {
+    this.#replace(table, object.id, object, undefined);
+  }
+
   #replace(
     table: TableName,
     id: string,

@@ -89,14 +89,20 @@ function addressesOf(spec: ServiceSpecJson | undefined): string[] {
   return routeAddresses(routesOf(spec?.Labels ?? {}));
 }
 
-/** Puts the services that give up an HTTP route first, so that another service of the stack can take the route over. */
+/** Returns the HTTP routes and published ports of a service, which no other service can use. */
+function claimsOf(spec: ServiceSpecJson | undefined): string[] {
+  const ports = (spec?.EndpointSpec?.Ports ?? []).filter(({ PublishedPort }) => PublishedPort);
+  return [...addressesOf(spec), ...ports.map((port) => `${port.PublishedPort}/${port.Protocol}`)];
+}
+
+/** Puts the services that give up a route or a port first, so that another service of the stack can take it over. */
 function releasingFirst(
   services: readonly ServiceSpecJson[],
   old: ReadonlyMap<string, ServiceSpecJson>,
 ): ServiceSpecJson[] {
   const releasing = services.filter((spec) => {
-    const kept = new Set(addressesOf(spec));
-    return addressesOf(old.get(spec.Name)).some((address) => !kept.has(address));
+    const kept = new Set(claimsOf(spec));
+    return claimsOf(old.get(spec.Name)).some((address) => !kept.has(address));
   });
   return [...new Set([...releasing, ...services])];
 }

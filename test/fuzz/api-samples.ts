@@ -392,6 +392,18 @@ export const SAMPLES: Readonly<Record<string, readonly Sample[]>> = {
 
   'GET /services': [filtered({ ...named, mode: ['replicated'] }, { status: '1' })],
   'POST /services/create': [{ body: { ...service, Name: 'new' } }, { body: job }],
+  'POST /services/check': [
+    {
+      body: {
+        Changes: [
+          { Action: 'create-network', Body: { Name: 'new', Driver: 'overlay' } },
+          { Action: 'create-secret', Body: { Name: 'new', Data: 'AA==' } },
+          { Action: 'create-service', Body: { ...service, Name: 'new' } },
+          { Action: 'remove-service', Name: 'new' },
+        ],
+      },
+    },
+  ],
   'POST /services/plan': [{ body: { ...service, Name: 'new' } }],
   'POST /services/{id}/plan': [{ query: version, body: service }],
   'POST /services/{id}/update': [

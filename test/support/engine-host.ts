@@ -69,6 +69,7 @@ import { plainHostWarnings, type TcpHost } from '../../agent/settings/tcp-host.t
 import { runAllocator } from '../../manager/allocator/runner.ts';
 import type { AuditTrail } from '../../manager/audit/audit-log.ts';
 import { localRoots } from '../../manager/ca/io/roots.ts';
+import { checkChanges } from '../../manager/control/check-changes.ts';
 import { Control } from '../../manager/control/control.ts';
 import { readableService } from '../../manager/control/readable-service.ts';
 import { serviceFailures } from '../../manager/control/service-failures.ts';
@@ -637,6 +638,8 @@ export class EngineHost {
         const found = services.map((id) => readableService(this.store, SOCKET_CALLER, id));
         return usageNodes(this.store, found, Date.now());
       },
+      checkChanges: (changes) =>
+        this.control.rehearse((draft, rehearsal) => checkChanges(rehearsal, draft, { changes })),
       planService: (change) => this.control.planService({ change }),
       nodeLoads: async () => ({ [this.self.id]: { cpu: 0.25, memory: 0.5 } }),
       certificates: () => control.certificates(),

@@ -1,5 +1,6 @@
 import { applyStep, ofStack } from '../../shared/compose/apply.ts';
 import type { Note } from '../../shared/compose/check.ts';
+import { checkSteps, clusterFeatures } from '../../shared/compose/check-steps.ts';
 import { type DifferenceLine, differenceOf } from '../../shared/compose/io/difference.ts';
 import { parseYaml, yamlText } from '../../shared/compose/io/yaml.ts';
 import { loadCompose } from '../../shared/compose/load.ts';
@@ -8,6 +9,7 @@ import { planOf, recordingMeaning, type Step } from '../../shared/compose/plan.t
 import { clusterVolumesIn, planVolumes, withVolumes } from '../../shared/compose/plan-volumes.ts';
 import { isTree, PlaceError } from '../../shared/compose/reader.ts';
 import { readStack, type Stack, type StackFile } from '../../shared/compose/stack.ts';
+import { withVolumePolicy } from '../../shared/compose/volume-policy.ts';
 import { writeStack } from '../../shared/compose/write-stack.ts';
 import type { ClusterVolumeBody } from '../../shared/docker/api/cluster-volume.ts';
 import type { NetworkJson, VolumeJson } from '../../shared/docker/api/engine.ts';
@@ -157,8 +159,19 @@ function fileStep(
   return { kind: `create-${kind}`, name, file };
 }
 
-/** Applies the steps of a deployment plan in order, and calls `onUpdate` before each one. */
-export async function apply(steps: readonly Step[], onUpdate: (step: Step) => void): Promise<void> {
+/** Checks all steps of a deployment plan, then applies them in order, and calls `onUpdate` before each one. */
+export async function apply(
+  planned: readonly Step[],
+  onUpdate: (step: Step) => void,
+): Promise<void> {
+  const features = await clusterFeatures(cluster);
+  const steps = planned.map((step) =>
+    step.kind === 'create' ? { ...step, spec: withVolumePolicy(step.spec, features) } : step,
+  );
+  // A single step needs no dry run.
+  const refusals = steps.length > 1 ? await checkSteps(cluster, steps) : [];
+  if (refusals.length > 0)
+    throw new Error(refusals.map(({ step, message }) => `${step.name}: ${message}`).join('\n'));
   try {
     for (const step of steps) {
       onUpdate(step);

@@ -126,6 +126,7 @@ function withRpcErrors(client: ControlClient, by: Reads | undefined): ControlCli
     explainService: (service, signal) => client.explainService(service, signal).catch(raise),
     serviceFailures: (service, signal) => client.serviceFailures(service, signal).catch(raise),
     findUsageNodes: (services, signal) => client.findUsageNodes(services, signal).catch(raise),
+    checkChanges: (changes, signal) => client.checkChanges(changes, signal).catch(raise),
     planService: (change, signal) => client.planService(change, signal).catch(raise),
     metrics: (signal) => client.metrics(signal).catch(raise),
     nodeLoads: (signal) => client.nodeLoads(signal).catch(raise),

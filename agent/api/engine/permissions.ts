@@ -59,6 +59,7 @@ export const UNRESTRICTED_ROUTES: ReadonlySet<string> = new Set([
   'GET /services/{id}/explain',
   'GET /services/{id}/failures',
   'GET /recommendations',
+  'POST /services/check',
   'POST /services/plan',
   'POST /services/{id}/plan',
   'DELETE /services/{id}',

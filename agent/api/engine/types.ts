@@ -8,6 +8,8 @@ import type {
   ListCertificatesResponse,
 } from '../../../shared/gen/shoal/v1/certificates.ts';
 import type {
+  CheckChangesResponse,
+  CheckedChange,
   ClusterInfo,
   ExplainServiceResponse,
   FindTaskContainerRequest,
@@ -209,6 +211,8 @@ export interface ControlClient {
   serviceFailures(service: string, signal?: AbortSignal): Promise<GetServiceFailuresResponse>;
   /** Returns the nodes to query for the resource usage of services. */
   findUsageNodes(services: string[], signal?: AbortSignal): Promise<FindUsageNodesResponse>;
+  /** Dry run that returns the errors that a list of changes would cause. */
+  checkChanges(changes: CheckedChange[], signal?: AbortSignal): Promise<CheckChangesResponse>;
   /** Dry run that returns the effect that creating or updating a service would have on its tasks. */
   planService(
     change: NonNullable<PlanServiceRequest['change']>,

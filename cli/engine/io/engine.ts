@@ -105,8 +105,13 @@ export class Engine {
   }
 
   /** Uploads a tar archive and yields the lines of the response as they arrive. */
-  async *uploadLines(path: string, body: Readable): AsyncGenerator<string> {
-    const response = await this.#send('POST', path, { 'content-type': 'application/x-tar' }, body);
+  async *uploadLines(
+    path: string,
+    body: Readable,
+    headers: Readonly<Record<string, string>> = {},
+  ): AsyncGenerator<string> {
+    const all = { ...headers, 'content-type': 'application/x-tar' };
+    const response = await this.#send('POST', path, all, body);
     for await (const line of createInterface({ input: response })) if (line !== '') yield line;
   }
 

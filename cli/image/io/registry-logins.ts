@@ -16,19 +16,43 @@ type Config = Readonly<{
  * registry of an image, or undefined if there are no credentials.
  */
 export async function registryLogins(): Promise<(image: string) => Promise<string | undefined>> {
-  const path = `${process.env.DOCKER_CONFIG ?? `${homedir()}/.docker`}/config.json`;
-  const text = existsSync(path) ? (await inputFile(path)).text : '{}';
-  const config: Config = objectIn(text, `${path} is not valid JSON`);
-  const { auths = {}, credsStore, credHelpers = {} } = config;
+  const config = await dockerConfig();
   return async (image) => {
-    const registry = registryOf(image);
-    const helper = credHelpers[registry] ?? credsStore;
-    const login =
-      helper === undefined ? auths[registry] : await runCredentialHelper(helper, registry);
-    const addressed = login && { ...login, serveraddress: registry };
-    return addressed && Buffer.from(JSON.stringify(addressed)).toString('base64url');
+    const login = await loginFor(config, registryOf(image));
+    return login && encoded(login);
   };
 }
+
+/**
+ * Returns the `X-Registry-Config` header of a build, or undefined if there are no credentials. As in `docker build`, it
+ * has the credentials for all registries, because only the daemon resolves the base images of a Dockerfile.
+ */
+export async function buildLogins(): Promise<string | undefined> {
+  const config = await dockerConfig();
+  const logins: [string, object][] = [];
+  for (const registry of Object.keys({ ...config.auths, ...config.credHelpers })) {
+    const login = await loginFor(config, registry);
+    if (login !== undefined) logins.push([registry, login]);
+  }
+  return logins.length === 0 ? undefined : encoded(Object.fromEntries(logins));
+}
+
+async function dockerConfig(): Promise<Config> {
+  const path = `${process.env.DOCKER_CONFIG ?? `${homedir()}/.docker`}/config.json`;
+  const text = existsSync(path) ? (await inputFile(path)).text : '{}';
+  return objectIn(text, `${path} is not valid JSON`);
+}
+
+async function loginFor(
+  { auths, credsStore, credHelpers }: Config,
+  registry: string,
+): Promise<object | undefined> {
+  const helper = credHelpers?.[registry] || credsStore;
+  const login = helper ? await runCredentialHelper(helper, registry) : auths?.[registry];
+  return login && { ...login, serveraddress: registry };
+}
+
+const encoded = (value: object) => Buffer.from(JSON.stringify(value)).toString('base64url');
 
 /**
  * Parses a JSON object. Throws `errorMessage` instead of the parser's error, which could quote a password from the

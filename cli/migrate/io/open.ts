@@ -1,4 +1,5 @@
 import { createHash } from 'node:crypto';
+import { clusterFeatures } from '../../../shared/compose/check-steps.ts';
 import { Engine, NoDaemonError } from '../../engine/io/engine.ts';
 import { untilStopped } from '../../output/io/until-stopped.ts';
 import { plan } from '../plan.ts';
@@ -32,9 +33,12 @@ export async function openMigration(engine: Engine, address: string) {
   }
   const old = await readDockerSnapshot(from);
   const now = await readShoalSnapshot(engine, new Set(old.volumes.map(({ Name }) => Name)));
+  // A host that is not a manager creates no services, and cannot ask for the features.
+  const features = now.isManager ? await clusterFeatures(engine) : new Set<string>();
   const engines = { from, engine };
   return {
-    plan: (options: Omit<Options, 'digest'>): Plan => plan(old, now, { ...options, digest }),
+    plan: (options: Omit<Options, 'digest'>): Plan =>
+      plan(old, now, { ...options, digest, features }),
     run: (migrationPlan: Plan) =>
       untilStopped(STOPPING, async (signal) => {
         const failures = await new Migration(engines, old, signal).run(migrationPlan);

@@ -1,4 +1,7 @@
+import type { TaskJson } from '../../../shared/docker/api/swarm.ts';
+import { messageOf } from '../../../shared/errors.ts';
 import { FrameReader } from '../../../shared/stream-frames.ts';
+import { printable } from '../../../shared/text.ts';
 import type { Engine } from '../../engine/io/engine.ts';
 
 /** Prints the logs of a service's tasks, keeping stdout and stderr separate. */
@@ -23,4 +26,29 @@ export async function serviceLogs(
       (stream === 2 ? process.stderr : process.stdout).write(data);
     }
   }
+}
+
+const LAST_LINES = 20;
+const LAST_OUTPUT_TIMEOUT_MS = 10_000;
+
+/** Returns the last log lines of a task under a heading, or the reason why they are not available. */
+export async function lastOutput(engine: Engine, { ID, Spec }: TaskJson): Promise<string[]> {
+  const chunks: Uint8Array[] = [];
+  try {
+    const response = await engine.stream(`/tasks/${ID}/logs?stdout=1&stderr=1&tail=${LAST_LINES}`);
+    const late = () => response.destroy(new Error('its node did not respond'));
+    response.setTimeout(LAST_OUTPUT_TIMEOUT_MS, late);
+    const frames = new FrameReader();
+    for await (const chunk of response) {
+      const bytes = chunk as Uint8Array;
+      chunks.push(
+        ...(Spec.ContainerSpec?.TTY ? [bytes] : frames.push(bytes).map(({ data }) => data)),
+      );
+    }
+  } catch (error) {
+    return [`Cannot read the log of task ${ID}: ${messageOf(error)}`];
+  }
+  const text = Buffer.concat(chunks).toString().trimEnd();
+  if (text === '') return [];
+  return ['Last log lines:', ...text.split(/\r?\n/).map((line) => `  ${printable(line)}`)];
 }

@@ -3,6 +3,7 @@ import type { ServiceJson, TaskJson } from '../../../shared/docker/api/swarm.ts'
 import { printable } from '../../../shared/text.ts';
 import type { Engine } from '../../engine/io/engine.ts';
 import { type ServiceState, serviceState } from '../service-state.ts';
+import { lastOutput } from './service-logs.ts';
 
 const POLL_MS = 300;
 
@@ -11,6 +12,8 @@ export type WatchOptions = Readonly<{
   signal: AbortSignal;
   /** The services that were just updated. A rollback of one of them counts as a failure. */
   updated: ReadonlySet<string>;
+  /** The services whose failure does not stop the wait. */
+  optional?: ReadonlySet<string>;
 }>;
 
 /**
@@ -20,7 +23,7 @@ export type WatchOptions = Readonly<{
 export async function watchServices(
   engine: Engine,
   names: readonly string[],
-  { withinMs, signal, updated }: WatchOptions,
+  { withinMs, signal, updated, optional }: WatchOptions,
   isOver: (states: ReadonlyMap<string, ServiceState>) => boolean,
 ): Promise<void> {
   const end = Date.now() + withinMs;
@@ -43,8 +46,13 @@ export async function watchServices(
         notices.set(name, notice);
         process.stderr.write(`${isShown ? '\r\x1b[K' : ''}${name}: ${printable(notice)}\n`);
       }
-      const failed = open.find(({ failure }) => failure !== undefined);
-      if (failed) throw new Error(`${failed.name}: ${failed.failure}`);
+      const failed = open.find(
+        ({ name, failure }) => failure !== undefined && !optional?.has(name),
+      );
+      if (failed) {
+        const output = failed.failedTask ? await lastOutput(engine, failed.failedTask) : [];
+        throw new Error([`${failed.name}: ${failed.failure}`, ...output].join('\n'));
+      }
       if (Date.now() > end) {
         const why = open.map(
           ({ name, text, lastError }) => `${name}: ${text}${lastError ? `: ${lastError}` : ''}`,

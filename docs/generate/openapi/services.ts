@@ -1,5 +1,5 @@
 import { DONE, returns, type Section } from './operation.ts';
-import { array, boolean, integer, object, oneOf, ref, string } from './schema.ts';
+import { array, boolean, integer, object, oneOf, openObject, ref, string } from './schema.ts';
 
 export const READS = { role: 'viewer', isScoped: true } as const;
 export const CHANGES = { role: 'operator', isScoped: true } as const;
@@ -65,6 +65,42 @@ export const SERVICES: Section = {
       summary: "Explain the placement of a service's tasks",
       ...READS,
       responses: returns('The result for each node and task.', ref('Explanation')),
+    },
+    'POST /services/check': {
+      id: 'ServiceCheckChanges',
+      summary: 'Validate the changes of a deployment',
+      description:
+        'Validates and authorizes up to 5000 changes in order, each on top of the earlier ones, and changes nothing.',
+      ...READS,
+      body: {
+        schema: object({
+          Changes: array(
+            object({
+              Action: oneOf([
+                'create-network',
+                'create-secret',
+                'create-config',
+                'create-volume',
+                'create-service',
+                'update-service',
+                'remove-service',
+              ]),
+              'Name?': string('The service to update or remove.'),
+              'Body?': openObject({}, 'The body of the real request.'),
+            }),
+          ),
+        }),
+      },
+      responses: returns(
+        'The result of the check.',
+        object({
+          Errors: array(
+            object({ Index: integer('The position of the change.'), Message: string() }),
+            'The changes that would be rejected.',
+          ),
+          Features: array(string(), 'The version-gated features that the cluster can use.'),
+        }),
+      ),
     },
     'POST /services/plan': {
       id: 'ServicePlanCreate',

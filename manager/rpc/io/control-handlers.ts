@@ -184,6 +184,11 @@ export function controlHandlers(methods: Methods, deps: ControlHandlerDeps) {
         return usageNodes(deps.store, found, deps.clock.now());
       }),
     ),
+    checkChanges: handleUnary(
+      methods.here(ControlService.checkChanges.path, (request, signal, caller) =>
+        controlFor(caller).checkChanges(request, signal),
+      ),
+    ),
     planService: handleUnary(
       methods.here(ControlService.planService.path, (request, signal, caller) =>
         controlFor(caller).planService(request, signal),

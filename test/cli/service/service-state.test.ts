@@ -79,3 +79,28 @@ test('a rollback reports the result of the canary, or else the error of a task',
   t.is(reason('rollback_completed', 'rollback completed'), 'exit 1');
   t.is(reason('completed', 'update completed: canary passed'), undefined);
 });
+
+const withPolicy = (Condition: string): Partial<ServiceJson> => ({
+  Spec: { Name: 'web', Mode: REPLICATED, TaskTemplate: { RestartPolicy: { Condition } } },
+  ServiceStatus: { RunningTasks: 0, DesiredTasks: 2, CompletedTasks: 0 },
+});
+
+test('a service that is not restarted is ready after status 0, and fails after any other', (t) => {
+  const once = withPolicy('none');
+  t.true(stateOf(REPLICATED, ['complete', 'running'], once).reached.healthy);
+  t.like(stateOf(REPLICATED, ['complete', 'failed'], once), {
+    reached: { healthy: false, completed: false },
+    failure: 'a task failed and will not be retried: exit 1',
+    failedTask: { ID: '1' },
+  });
+  t.is(stateOf(REPLICATED, ['failed', 'ready'], withPolicy('on-failure')).failure, undefined);
+});
+
+test('a service that is restarted after status 0 is repeating, not healthy', (t) => {
+  const state = (...states: string[]) => stateOf(REPLICATED, states, withPolicy('any'));
+  t.like(state('complete', 'complete', 'ready'), {
+    isRepeating: true,
+    reached: { healthy: false },
+  });
+  t.false(state('complete', 'complete', 'failed', 'ready').isRepeating);
+});

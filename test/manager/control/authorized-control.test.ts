@@ -406,3 +406,27 @@ test("the list of routes omits services outside the caller's scope", async (t) =
   t.deepEqual(namesFor(operator), ['shop_web']);
   t.deepEqual(namesFor(viewer), ['shop_web', 'blog']);
 });
+
+test('a check authorizes each change on top of the earlier ones, and leaves no trace', async (t) => {
+  const { by, store, lines } = await setUp();
+  const using = (name: string) => ({ secrets: [{ secretName: name }] });
+  const objects = [
+    object('secret', { name: 'shop_key', data: Buffer.from('text') }),
+    serviceObject('shop_web', using('shop_key')),
+    serviceObject('shop_web'),
+    serviceObject('blog_web'),
+    serviceObject('shop_root', { mounts: [{ type: 'bind', source: '/', target: '/host' }] }),
+  ];
+  const changes = objects.map(
+    (each) => ({ kind: { $case: 'create', value: { object: each } } }) as const,
+  );
+  const before = store.index;
+  const { errors, features } = await by(operator).checkChanges({ changes });
+  t.deepEqual(
+    errors.map(({ index }) => index),
+    [2, 3, 4],
+  );
+  t.regex(errors[2]?.message ?? '', /host/);
+  t.true(features.includes('volume-copies'));
+  t.deepEqual([store.index, await lines()], [before, []]);
+});

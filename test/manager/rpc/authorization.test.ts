@@ -54,6 +54,7 @@ const EXPECTED: Readonly<Record<string, string>> = {
   'Control/ExplainService': '                         no  no  yes yes',
   'Control/GetServiceFailures': '                     no  no  yes yes',
   'Control/FindUsageNodes': '                         no  no  no  yes',
+  'Control/CheckChanges': '                           no  no  yes yes',
   'Control/PlanService': '                            no  no  yes yes',
   'Control/ListCertificates': '                       no  no  yes yes',
   'Control/RenewCertificate': '                       no  no  yes yes',

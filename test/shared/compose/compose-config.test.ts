@@ -79,3 +79,76 @@ test('cyclic links impose no order, and a mode must be octal', (t) => {
   const mode = 'services: {a: {image: a, secrets: [{source: key, mode: "0999"}]}}';
   t.throws(() => stackOf(mode, 'shop'), { message: /expected a mode/ });
 });
+
+const VARIABLE_FILES = {
+  '.env': `FROM_DOTENV=dotenv
+EMPTIED=for-another-service
+BOTH=dotenv
+YAML_STYLE: colon
+COMPOSE_PROJECT_NAME=named
+ESCAPES="a\\tb\\vc\\0101\\q\\$HOME"
+`,
+  'first.env': `# a comment
+EARLIER=first
+BOTH=first
+QUOTED="a b" # a comment
+SINGLE='$EARLIER\\n'
+MULTI="one
+two"
+FROM_LINE=\${EARLIER}/\${BOTH}/\${INLINE}/\${NOWHERE:-default}
+FROM_DOTENV
+NOWHERE
+EMPTIED_IN_FILE=
+DOLLARS=a$$b$
+HASH=a#b #c
+CRLF=windows\r
+list[0].name=spring
+OVERRIDDEN=file
+UNSET_INLINE=file
+`,
+  'second.env': 'FROM_FILE=$EARLIER\nEARLIER=second\nQUOTED\n',
+  'raw.env': 'RAW="$EARLIER" # kept\n',
+  'compose.yaml': `
+services:
+  app:
+    image: app
+    env_file: [first.env, second.env, {path: raw.env, format: raw}, {path: none.env, required: false}]
+    environment:
+      INLINE: inline
+      EMPTIED: ""
+      OVERRIDDEN: ""
+      UNSET_INLINE:
+      YAML_STYLE:
+      ESCAPES:
+      PROJECT: $COMPOSE_PROJECT_NAME
+      NUMBER: 80
+      FLAG: true
+      NESTED: \${NOWHERE:-\${BOTH:+set}}
+  list:
+    image: app
+    environment: [EMPTIED=, BOTH, NOWHERE, A=b=c]
+`,
+};
+
+test('services get the variables that docker compose gives them', async (t) => {
+  const cwd = await mkdtemp(join(tmpdir(), 'shoal-compose-'));
+  t.teardown(() => rm(cwd, { recursive: true }));
+  for (const [name, text] of Object.entries(VARIABLE_FILES)) await writeFile(join(cwd, name), text);
+  const { stdout } = await promisify(execFile)(COMPOSE, ['config', '--format', 'json'], { cwd });
+  const expected: {
+    name: string;
+    services: Record<string, { environment: Record<string, string | null> }>;
+  } = JSON.parse(stdout.replaceAll('$$', '$'));
+  const project = await readProject([join(cwd, 'compose.yaml')], []);
+  t.is(project.name, expected.name);
+  t.deepEqual(
+    readStack(project.load().tree, 'shop').services.map(
+      ({ TaskTemplate }) => TaskTemplate.ContainerSpec?.Env,
+    ),
+    Object.values(expected.services).map(({ environment }) =>
+      Object.entries(environment)
+        .map(([name, value]) => (value === null ? name : `${name}=${value}`))
+        .sort(),
+    ),
+  );
+});

@@ -137,6 +137,8 @@ function controlClient(
       link.unary(ControlService.getServiceFailures, { service }, read(signal)),
     findUsageNodes: (services, signal) =>
       link.unary(ControlService.findUsageNodes, { services }, read(signal)),
+    checkChanges: (changes, signal) =>
+      link.unary(ControlService.checkChanges, { changes }, read(signal)),
     planService: (change, signal) =>
       link.unary(ControlService.planService, { change }, read(signal)),
     metrics: async (signal) =>

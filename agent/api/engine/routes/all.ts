@@ -9,6 +9,7 @@ import { autoscaleRoutes } from './autoscale.ts';
 import { buildRoutes } from './build.ts';
 import { certificateRoutes } from './certificates.ts';
 import { changeRoutes } from './changes.ts';
+import { checkChangeRoutes } from './check-changes.ts';
 import { clusterRoutes } from './cluster.ts';
 import { clusterVolumeRoutes } from './cluster-volumes.ts';
 import { commitRoutes } from './commit.ts';
@@ -55,6 +56,7 @@ export function engineRoutes(deps: EngineDeps): Route[] {
     ...userRoutes(deps),
     ...nodeRoutes(deps),
     ...serviceRoutes(deps),
+    ...checkChangeRoutes(deps),
     ...failureRoutes(deps),
     ...autoscaleRoutes(deps),
     ...httpRouteRoutes(deps),

@@ -168,6 +168,13 @@ async function create(deps: Deps, call: Call): Promise<Reply> {
   return json({ ID: service.id, Warnings: warningsOf(given, undefined, service, warnings) }, 201);
 }
 
+/** Decodes and checks a spec as a create or an update does, but without registry credentials or a registry lookup. */
+export function checkedServiceSpec(body: unknown): ServiceSpec {
+  const given = serviceSpec.decode(body, '');
+  checkTemplates(given);
+  return withoutIgnoredSettings(given);
+}
+
 async function createdBy(deps: Deps, call: Call) {
   const given = withCredentials(serviceSpec.decode(await call.json(), ''), call);
   checkTemplates(given);

@@ -31,7 +31,7 @@ type Deps = ClusterVolumeDeps &
     'events' | 'log' | 'runtime' | 'volumeArchives' | 'volumeClaims' | 'volumeOverview'
   >;
 
-const volumeCreate = struct<
+export const volumeCreate = struct<
   Pick<VolumeSpec, 'name' | 'driver' | 'labels' | 'driverOptions'> & {
     cluster: VolumeSpec | undefined;
   }

@@ -106,6 +106,32 @@ export interface PlannedTask {
   reason: string;
 }
 
+export interface CheckChangesRequest {
+  changes: CheckedChange[];
+}
+
+export interface CheckedChange {
+  kind:
+    | { $case: "create"; value: CreateRequest }
+    | //
+    /** Only for services. `version` is ignored. */
+    { $case: "update"; value: UpdateRequest }
+    | { $case: "remove"; value: RemoveRequest }
+    | undefined;
+}
+
+export interface CheckChangesResponse {
+  errors: RefusedChange[];
+  /** The names of the version gates that no node blocks. */
+  features: string[];
+}
+
+export interface RefusedChange {
+  /** The position of the change in the request. */
+  index: number;
+  message: string;
+}
+
 export interface FindTaskContainerRequest {
   /** The container's name, its id, or an id prefix of at least 12 digits. */
   container: string;
@@ -1204,6 +1230,293 @@ export const PlannedTask: MessageFns<PlannedTask> = {
     message.from = object.from ?? "";
     message.to = object.to ?? "";
     message.reason = object.reason ?? "";
+    return message;
+  },
+};
+
+function createBaseCheckChangesRequest(): CheckChangesRequest {
+  return { changes: [] };
+}
+
+export const CheckChangesRequest: MessageFns<CheckChangesRequest> = {
+  encode(message: CheckChangesRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.changes) {
+      CheckedChange.encode(v!, writer.uint32(10).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): CheckChangesRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseCheckChangesRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.changes.push(CheckedChange.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<CheckChangesRequest>): CheckChangesRequest {
+    return CheckChangesRequest.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<CheckChangesRequest>): CheckChangesRequest {
+    const message = createBaseCheckChangesRequest();
+    message.changes = object.changes?.map((e) => CheckedChange.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBaseCheckedChange(): CheckedChange {
+  return { kind: undefined };
+}
+
+export const CheckedChange: MessageFns<CheckedChange> = {
+  encode(message: CheckedChange, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    switch (message.kind?.$case) {
+      case "create":
+        CreateRequest.encode(message.kind.value, writer.uint32(10).fork()).join();
+        break;
+      case "update":
+        UpdateRequest.encode(message.kind.value, writer.uint32(18).fork()).join();
+        break;
+      case "remove":
+        RemoveRequest.encode(message.kind.value, writer.uint32(26).fork()).join();
+        break;
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): CheckedChange {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseCheckedChange();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.kind = { $case: "create", value: CreateRequest.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.kind = { $case: "update", value: UpdateRequest.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.kind = { $case: "remove", value: RemoveRequest.decode(reader, reader.uint32()) };
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<CheckedChange>): CheckedChange {
+    return CheckedChange.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<CheckedChange>): CheckedChange {
+    const message = createBaseCheckedChange();
+    switch (object.kind?.$case) {
+      case "create": {
+        if (object.kind?.value !== undefined && object.kind?.value !== null) {
+          message.kind = { $case: "create", value: CreateRequest.fromPartial(object.kind.value) };
+        }
+        break;
+      }
+      case "update": {
+        if (object.kind?.value !== undefined && object.kind?.value !== null) {
+          message.kind = { $case: "update", value: UpdateRequest.fromPartial(object.kind.value) };
+        }
+        break;
+      }
+      case "remove": {
+        if (object.kind?.value !== undefined && object.kind?.value !== null) {
+          message.kind = { $case: "remove", value: RemoveRequest.fromPartial(object.kind.value) };
+        }
+        break;
+      }
+    }
+    return message;
+  },
+};
+
+function createBaseCheckChangesResponse(): CheckChangesResponse {
+  return { errors: [], features: [] };
+}
+
+export const CheckChangesResponse: MessageFns<CheckChangesResponse> = {
+  encode(message: CheckChangesResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.errors) {
+      RefusedChange.encode(v!, writer.uint32(10).fork()).join();
+    }
+    for (const v of message.features) {
+      writer.uint32(18).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): CheckChangesResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseCheckChangesResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.errors.push(RefusedChange.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.features.push(reader.string());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<CheckChangesResponse>): CheckChangesResponse {
+    return CheckChangesResponse.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<CheckChangesResponse>): CheckChangesResponse {
+    const message = createBaseCheckChangesResponse();
+    message.errors = object.errors?.map((e) => RefusedChange.fromPartial(e)) || [];
+    message.features = object.features?.map((e) => e) || [];
+    return message;
+  },
+};
+
+function createBaseRefusedChange(): RefusedChange {
+  return { index: 0, message: "" };
+}
+
+export const RefusedChange: MessageFns<RefusedChange> = {
+  encode(message: RefusedChange, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.index !== 0) {
+      writer.uint32(8).int64(message.index);
+    }
+    if (message.message !== "") {
+      writer.uint32(18).string(message.message);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): RefusedChange {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseRefusedChange();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.index = longToNumber(reader.int64());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.message = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<RefusedChange>): RefusedChange {
+    return RefusedChange.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<RefusedChange>): RefusedChange {
+    const message = createBaseRefusedChange();
+    message.index = object.index ?? 0;
+    message.message = object.message ?? "";
     return message;
   },
 };
@@ -5368,6 +5681,17 @@ export const ControlService = {
     responseSerialize: (value: PlanServiceResponse): Buffer => Buffer.from(PlanServiceResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): PlanServiceResponse => PlanServiceResponse.decode(value),
   },
+  /** Validates and authorizes a list of changes, each on top of the earlier ones. Changes nothing. */
+  checkChanges: {
+    path: "/shoal.v1.Control/CheckChanges" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: CheckChangesRequest): Buffer => Buffer.from(CheckChangesRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): CheckChangesRequest => CheckChangesRequest.decode(value),
+    responseSerialize: (value: CheckChangesResponse): Buffer =>
+      Buffer.from(CheckChangesResponse.encode(value).finish()),
+    responseDeserialize: (value: Buffer): CheckChangesResponse => CheckChangesResponse.decode(value),
+  },
   /** Returns the node that runs a task's container, and records the action in the audit log. Called by the local shoald. */
   findTaskContainer: {
     path: "/shoal.v1.Control/FindTaskContainer" as const,
@@ -5446,6 +5770,8 @@ export interface ControlServer extends UntypedServiceImplementation {
   findUsageNodes: handleUnaryCall<FindUsageNodesRequest, FindUsageNodesResponse>;
   /** Previews the effect of creating or updating a service on its tasks. Changes nothing. */
   planService: handleUnaryCall<PlanServiceRequest, PlanServiceResponse>;
+  /** Validates and authorizes a list of changes, each on top of the earlier ones. Changes nothing. */
+  checkChanges: handleUnaryCall<CheckChangesRequest, CheckChangesResponse>;
   /** Returns the node that runs a task's container, and records the action in the audit log. Called by the local shoald. */
   findTaskContainer: handleUnaryCall<FindTaskContainerRequest, TaskContainer>;
   /**
@@ -5813,6 +6139,22 @@ export interface ControlClient extends Client {
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: PlanServiceResponse) => void,
+  ): ClientUnaryCall;
+  /** Validates and authorizes a list of changes, each on top of the earlier ones. Changes nothing. */
+  checkChanges(
+    request: CheckChangesRequest,
+    callback: (error: ServiceError | null, response: CheckChangesResponse) => void,
+  ): ClientUnaryCall;
+  checkChanges(
+    request: CheckChangesRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: CheckChangesResponse) => void,
+  ): ClientUnaryCall;
+  checkChanges(
+    request: CheckChangesRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: CheckChangesResponse) => void,
   ): ClientUnaryCall;
   /** Returns the node that runs a task's container, and records the action in the audit log. Called by the local shoald. */
   findTaskContainer(

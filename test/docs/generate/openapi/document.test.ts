@@ -83,6 +83,7 @@ test('service routes match their schemas', async (t) => {
   const spec = { Name: 'web', ...TASK, Mode: { Replicated: { Replicas: 0 } } };
   const scaled = { ...spec, Mode: { Replicated: { Replicas: 2 } } };
   await check(t, 'POST /services/plan', scaled);
+  await check(t, 'POST /services/check', { Changes: [{ Action: 'remove-service', Name: 'none' }] });
   await check(t, 'POST /services/create', spec);
   const version = await versionOf(t, '/services/web');
   await check(t, `POST /services/web/plan?version=${version}`, scaled);

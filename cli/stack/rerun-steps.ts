@@ -1,0 +1,40 @@
+import type { Step } from '../../shared/compose/plan.ts';
+import type { Stack } from '../../shared/compose/stack.ts';
+import type { ServiceSpecJson } from '../../shared/docker/api/service-spec.ts';
+import type { TaskJson } from '../../shared/docker/api/swarm.ts';
+import { CRON_SCHEDULE_LABEL } from '../../shared/labels/names.ts';
+import type { Engine } from '../engine/io/engine.ts';
+
+/**
+ * Returns steps for the unchanged services that run again in every deployment. These are jobs, as in Docker, and
+ * services with `restart: "no"` that have exited, as in `docker compose up`. Scheduled jobs wait for their schedule.
+ */
+export async function rerunSteps(
+  engine: Pick<Engine, 'get'>,
+  after: Stack,
+  steps: readonly Step[],
+  live: readonly ServiceSpecJson[],
+): Promise<readonly Step[]> {
+  const changed = new Set(steps.filter(({ kind }) => kind === 'update').map(({ name }) => name));
+  const existing = new Set(live.map(({ Name }) => Name));
+  const reruns: Step[] = [];
+  for (const { Name: name, Mode, Labels } of after.services) {
+    if (!existing.has(name) || changed.has(name) || Labels?.[CRON_SCHEDULE_LABEL] !== undefined)
+      continue;
+    if (Mode.ReplicatedJob !== undefined || Mode.GlobalJob !== undefined) {
+      reruns.push({ kind: 'update', name, replaces: true, change: (spec) => spec });
+    } else if (after.oneShots.has(name)) {
+      const tasks = await engine.get<TaskJson[]>('/tasks', { service: [name] });
+      if (tasks.length > 0 && tasks.every(({ DesiredState }) => DesiredState === 'shutdown'))
+        reruns.push({ kind: 'update', name, replaces: true, change: forced });
+    }
+  }
+  return reruns;
+}
+
+function forced(spec: ServiceSpecJson): ServiceSpecJson {
+  // A counter beyond 2^53 is not a number here. Any other value also replaces the tasks.
+  const { ForceUpdate: count = 0 } = spec.TaskTemplate;
+  const ForceUpdate = Number.isSafeInteger(count) ? count + 1 : 0;
+  return { ...spec, TaskTemplate: { ...spec.TaskTemplate, ForceUpdate } };
+}

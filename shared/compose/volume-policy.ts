@@ -1,0 +1,38 @@
+import type { MountJson, ServiceSpecJson } from '../docker/api/service-spec.ts';
+import { PLACE_VOLUME_LABEL } from '../labels/names.ts';
+import type { Feature } from '../version-gates/table.ts';
+
+const GATE: Feature = 'volume-copies';
+
+/**
+ * Returns the spec of a new service with the policy `follow`, if it mounts a named local volume and sets no policy.
+ * `features` are the cluster's open version gates.
+ */
+export function withVolumePolicy(
+  spec: ServiceSpecJson,
+  features: ReadonlySet<string>,
+): ServiceSpecJson {
+  const { Labels = {}, Mode, TaskTemplate } = spec;
+  const isGlobal = Mode?.Global !== undefined || Mode?.GlobalJob !== undefined;
+  const hasData = TaskTemplate.ContainerSpec?.Mounts?.some(isLocalVolume) ?? false;
+  if (!features.has(GATE) || PLACE_VOLUME_LABEL in Labels || isGlobal || !hasData) return spec;
+  return { ...spec, Labels: { ...Labels, [PLACE_VOLUME_LABEL]: 'follow' } };
+}
+
+/**
+ * Returns the wanted spec of an existing service with its current `follow` policy, unless it sets a policy itself. That
+ * policy usually comes from `withVolumePolicy`, so its absence from the Compose file does not mean that it was removed.
+ */
+export function keepingVolumePolicy(
+  wanted: ServiceSpecJson,
+  live: ServiceSpecJson,
+): ServiceSpecJson {
+  if (live.Labels?.[PLACE_VOLUME_LABEL] !== 'follow') return wanted;
+  return { ...wanted, Labels: { [PLACE_VOLUME_LABEL]: 'follow', ...wanted.Labels } };
+}
+
+function isLocalVolume({ Type = 'volume', Source, VolumeOptions }: MountJson): boolean {
+  const { Name, Options } = VolumeOptions?.DriverConfig ?? {};
+  const isPlain = (!Name || Name === 'local') && Object.keys(Options ?? {}).length === 0;
+  return Type === 'volume' && Boolean(Source) && isPlain;
+}

@@ -1,0 +1,136 @@
+// Tests what `shoal stack deploy` checks and keeps before it changes a stack, with the real control plane.
+import { execFile } from 'node:child_process';
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { promisify } from 'node:util';
+import test from 'ava';
+import { EngineHost } from '../support/engine-host.ts';
+
+const MAIN = fileURLToPath(new URL('../../cli/main.ts', import.meta.url));
+const run = promisify(execFile);
+
+let host: EngineHost;
+let cwd: string;
+let env: NodeJS.ProcessEnv;
+test.before(async () => {
+  host = await EngineHost.start();
+  cwd = await mkdtemp(join(tmpdir(), 'shoal-deploy-'));
+  env = { ...process.env, DOCKER_HOST: `unix://${host.socketPath}`, DOCKER_CONFIG: cwd };
+});
+test.after.always(async () => {
+  await host?.close();
+  await rm(cwd, { recursive: true, force: true });
+});
+
+const NEVER = ['--resolve-image', 'never'];
+const stack = (verb: 'deploy' | 'diff', ...args: string[]) =>
+  run(process.execPath, [MAIN, 'stack', verb, ...NEVER, ...args], { cwd, env });
+const docker = (...args: string[]) => run('docker', args, { cwd, env });
+const dockerDeploy = (name: string) =>
+  docker('stack', 'deploy', '--detach=true', ...NEVER, '-c', 'compose.yaml', name);
+const write = (name: string, text: string) => writeFile(join(cwd, name), text);
+const service = (name: string) => host.store.byName('service', name);
+const envOf = (name: string) => service(name)?.spec?.task?.container?.env;
+
+test.serial('an existing service keeps its settings until the change is accepted', async (t) => {
+  await write('app.env', 'PASSWORD="hunter2"\n');
+  const file = `services:
+  app: {image: app, env_file: app.env, container_name: application}
+  plain: {image: plain}
+`;
+  await write('compose.yaml', file);
+  await dockerDeploy('held');
+  const before = ['held_app', 'held_plain'].map(service);
+  await write('compose.yaml', `${file}  added: {image: app, env_file: app.env}\n`);
+
+  const { stderr } = await stack('deploy', '-d', 'held');
+  t.regex(stderr, /--accept-changes:\n {2}held_app: environment.PASSWORD gets another value\n/);
+  t.regex(stderr, /held_app: networks.default.aliases: \(not set\) becomes \["application"\]/);
+  t.notRegex(stderr, /hunter2|held_plain|held_added/);
+  t.deepEqual(
+    ['held_app', 'held_plain'].map((name) => service(name)?.spec),
+    before.map((each) => each?.spec),
+  );
+  t.deepEqual(envOf('held_added'), ['PASSWORD=hunter2']);
+
+  await stack('deploy', '-d', '--accept-changes', 'held');
+  t.deepEqual(envOf('held_app'), ['PASSWORD=hunter2']);
+  t.like(await stack('diff', 'held'), { stdout: 'No changes.\n', stderr: '' });
+
+  await docker('service', 'rollback', '--detach', 'held_app');
+  await stack('deploy', '-d', 'held');
+  t.deepEqual(envOf('held_app'), ['PASSWORD="hunter2"'], 'a rollback restores the meaning');
+
+  await dockerDeploy('held');
+  t.regex((await stack('diff', 'held')).stderr, /held_added: environment.PASSWORD/);
+});
+
+test.serial('only new services get the volume policy follow, and they keep it', async (t) => {
+  const file = (image: string, more = '') => `services:
+  old: {image: ${image}, volumes: ["aa:/a"]}
+${more}volumes: {aa: , b: , c: , d: {driver_opts: {type: nfs, device: ":/d", o: addr=127.0.0.1}}}
+`;
+  const added = (image: string) => `  db: {image: ${image}, volumes: ["b:/b"]}
+  own: {image: a, volumes: ["c:/c"], deploy: {labels: {shoal.place-volume: prefer}}}
+  nfs: {image: a, volumes: ["d:/d"]}
+`;
+  await write('compose.yaml', file('a'));
+  await dockerDeploy('data');
+  for (const image of ['a', 'b']) {
+    await write('compose.yaml', file(image, added(image)));
+    await stack('deploy', '-d', 'data');
+    t.deepEqual(
+      ['old', 'db', 'own', 'nfs'].map(
+        (key) => service(`data_${key}`)?.spec?.labels['shoal.place-volume'],
+      ),
+      [undefined, 'follow', 'prefer', undefined],
+    );
+  }
+});
+
+test.serial('all invalid services are reported before the first change', async (t) => {
+  await write(
+    'compose.yaml',
+    `services:
+  good: {image: a, ports: ["8080:80"], secrets: [key]}
+  twin: {image: a, ports: ["8080:80"]}
+  lost: {image: a, networks: [outside]}
+  wrong: {image: a, deploy: {placement: {constraints: [nonsense]}}}
+networks: {outside: {external: true}}
+secrets: {key: {content: text}}
+`,
+  );
+  const { stderr } = await stack('diff', 'early');
+  t.is(stderr.match(/the deployment would fail/g)?.length, 3);
+  await t.throwsAsync(stack('deploy', 'early'), {
+    message:
+      /early_twin: port '8080' is already in use.*\n.*early_lost: network outside not found\n.*early_wrong: .*\nNothing was changed/,
+  });
+  for (const kind of ['service', 'network', 'secret'] as const)
+    t.deepEqual(host.store.byNamePrefix(kind, 'early'), []);
+});
+
+test.serial('a port can pass from a removed service to a new one', async (t) => {
+  for (const key of ['first', 'second']) {
+    await write('compose.yaml', `services: {${key}: {image: a, ports: ["8081:80"]}}`);
+    await stack('deploy', '-d', '--prune', 'ports');
+  }
+  t.deepEqual(
+    host.store.byNamePrefix('service', 'ports').map(({ spec }) => spec?.name),
+    ['ports_second'],
+  );
+});
+
+test.serial('COMPOSE_PROJECT_NAME does not start a second copy of an existing stack', async (t) => {
+  await write('compose.yaml', 'services: {a: {image: a}}');
+  await dockerDeploy('named');
+  await write('compose.yaml', 'name: named\nservices: {a: {image: a}}');
+  await write('.env', 'COMPOSE_PROJECT_NAME=other\n');
+  t.regex((await stack('deploy', '-d')).stderr, /using "named"/);
+  t.is(service('other_a'), undefined);
+  await write('compose.yaml', 'services: {a: {image: a, environment: [A=$COMPOSE_PROJECT_NAME]}}');
+  await stack('deploy', '-d');
+  t.deepEqual(envOf('other_a'), ['A=other']);
+});
