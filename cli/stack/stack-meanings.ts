@@ -55,11 +55,9 @@ export async function chooseMeanings(
     (service) =>
       test(`${stack}_${service}`) ? 'swarm' : 'compose';
 
-  const compose = await convert(ALL_COMPOSE).catch((error: unknown) => {
-    // An older cluster also lacks the requests that the Compose meaning needs.
-    if (isUpgraded && !isShoalError(error, 'invalid-argument')) throw error;
-    return messageOf(error);
-  });
+  // The Compose meaning needs more than the Swarm meaning, such as responses from the nodes. Its failure must not
+  // prevent a deployment that works without it.
+  const compose = await convert(ALL_COMPOSE).catch(messageOf);
   const swarm = await convert(keeping(canKeep)).catch((error: unknown) => {
     if (typeof compose === 'string' || !isShoalError(error, 'invalid-argument')) throw error;
     throw new ShoalError(
@@ -69,7 +67,7 @@ export async function chooseMeanings(
   });
   const changesOf = (spec: ServiceSpecJson): readonly string[] => {
     if (typeof compose === 'string')
-      return canKeep(spec.Name) ? [`the file is rejected: ${compose}`] : [];
+      return canKeep(spec.Name) ? [`the changes cannot be determined: ${compose}`] : [];
     const other = compose.services.find(({ Name }) => Name === spec.Name);
     return other ? meaningDifference(spec, other, stack) : ['is no longer part of the project'];
   };
