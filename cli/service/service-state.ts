@@ -52,10 +52,9 @@ export function serviceState(service: ServiceJson, tasks: readonly TaskJson[]): 
     .sort((a, b) => (a.Status.Timestamp < b.Status.Timestamp ? 1 : -1));
   // The orchestrator creates a replacement in the transaction that shuts down the failed task.
   const isAbandoned = hasEnded && own.every(({ DesiredState }) => DesiredState === 'shutdown');
-  const hasGivenUp = job
-    ? hasEnded && desired === 0
-    : failed.length > 0 &&
-      (Condition === 'none' || (MaxAttempts > 0 && isAbandoned && completed === 0));
+  const hasNoRetry = Condition === 'none' || (MaxAttempts > 0 && isAbandoned && completed === 0);
+  const hasGivenUp =
+    (failed.length > 0 && hasNoRetry) || (job !== undefined && hasEnded && desired === 0);
   const isDone = job
     ? job.total > 0 && job.done >= job.total
     : completed > 0 && hasEnded && !hasGivenUp;

@@ -38,9 +38,9 @@ import {
   obsoleteVersions,
 } from './file-versions.ts';
 import { bytesIn, type Project, type ProjectFiles } from './io/compose-files.ts';
+import { rerunSteps } from './rerun-steps.ts';
 import { shipmentSteps } from './shipments.ts';
 import { StackBinds, type StorageChange } from './stack-binds.ts';
-import { rerunSteps } from './rerun-steps.ts';
 import { chooseMeanings, type HeldChange } from './stack-meanings.ts';
 
 export type StackChange = Readonly<{

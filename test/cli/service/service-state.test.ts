@@ -104,3 +104,11 @@ test('a service that is restarted after status 0 is repeating, not healthy', (t)
   });
   t.false(state('complete', 'complete', 'failed', 'ready').isRepeating);
 });
+
+test('a job that is not restarted fails at once, although its task is still desired', (t) => {
+  const { failure } = stateOf(JOB, ['failed'], {
+    Spec: { Name: 'web', Mode: JOB, TaskTemplate: { RestartPolicy: { Condition: 'none' } } },
+    ServiceStatus: { RunningTasks: 0, DesiredTasks: 1, CompletedTasks: 0 },
+  });
+  t.regex(failure ?? '', /will not be retried/);
+});
