@@ -193,7 +193,14 @@ function notesOf(bind: BindSource, { kind, creates }: BindDecision, facts: BindF
   if (kind === 'host') {
     const outdated = (facts.nodes ?? []).filter(({ Outdated }) => Outdated);
     const isFound = facts.nodes?.some(({ Sources }) => Sources[path] === 'present');
-    if (outdated.length === 0 || isFound || creates) return [];
+    if (isFound || creates) return [];
+    if (outdated.length === 0) {
+      return bind.asksForHostPath && bind.holdsData && !bind.isDeployed
+        ? [
+            `${path} is created on the node of each task, and its data does not follow the task: add a placement constraint, or use the short syntax`,
+          ]
+        : [];
+    }
     const names = outdated.map(({ Hostname }) => Hostname).join(', ');
     return [
       `${source} stays a host path, because it may exist on nodes that are not upgraded: ${names}`,

@@ -209,6 +209,13 @@ test('a missing directory in a host path is created there', async (t) => {
   t.is(summary[1], 'bind ./d/sub: host path ./d/sub on n1, created if it is missing');
 });
 
+test('create_host_path creates a path outside of the project on the node, with a warning', async (t) => {
+  const bind = { type: 'bind', source: '/srv/x', target: '/x', bind: { create_host_path: true } };
+  const { mounts, notes } = await project(t).resolve(mounting(bind));
+  t.deepEqual(mounts, ['/srv/x /x']);
+  t.regex(notes.join(), /its data does not follow the task/);
+});
+
 test('a volume stays a volume when the path appears, also after the stack was removed', async (t) => {
   const { resolve } = project(t);
   const first = await resolve(mounting('./data:/data'));
