@@ -40,6 +40,7 @@ import type { ExternalSigner } from './model/external-signer.ts';
 import type { LeaderDeps } from './model/loop.ts';
 import { runCron } from './orchestrator/cron-runner.ts';
 import { runOrchestrator } from './orchestrator/runner.ts';
+import { runConfigCollector } from './orchestrator/superseded-configs.ts';
 import { nodeClient } from './outbound/io/node-get.ts';
 import { operatorProgram } from './outbound/io/operator-program.ts';
 import type { Consensus } from './raft/client/consensus.ts';
@@ -234,6 +235,7 @@ async function main(): Promise<void> {
         name: 'volumes',
         run: (signal) => runVolumes({ ...deps, controller }, signal),
       },
+      { name: 'config-collector', run: (signal) => runConfigCollector(deps, signal) },
       { name: 'rebalancer', run: (signal) => runRebalancer(deps, signal) },
       {
         name: 'host-pool',

@@ -145,6 +145,7 @@ function createMembership(context: DaemonContext): NodeMembership {
           managerSocket: paths.managerSocket,
           managerPidFile: paths.managerPidFile,
           signatures: (digest) => trust.localSignatures(digest),
+          cacheSignatures: (candidate, signal) => trust.cacheSignatures(candidate, signal),
           managerConnections: {
             protocols: [TASKS_PROTOCOL],
             accept: (socket) => taskServer.accept(socket),

@@ -21,21 +21,38 @@ export type NamedImage = Readonly<{
 }>;
 
 const DANGLING = 'dangling@';
+const HOLD = 'service@';
 
 /** Returns the placeholder name that keeps an untagged image from being garbage collected until it is removed. */
 export function danglingName(targetDigest: string): string {
   return `${DANGLING}${targetDigest}`;
 }
 
-export function isDangling(name: string): boolean {
-  return name.startsWith(DANGLING);
+/** Returns the placeholder name that keeps an image while a service needs it. `key` is a key of `NeededImages`. */
+export function holdName(key: string): string {
+  return `${HOLD}${key}`;
+}
+
+/** Returns the key in the name of a hold, or undefined for any other name. */
+export function holdKeyOf(name: string): string | undefined {
+  return name.startsWith(HOLD) ? name.slice(HOLD.length) : undefined;
+}
+
+/** Reports whether a name only keeps its image from being garbage collected. Users never see such a name. */
+export function isPlaceholder(name: string): boolean {
+  return name.startsWith(DANGLING) || name.startsWith(HOLD);
+}
+
+/** Reports whether a service needs the image. */
+export function isHeld(imageId: string, all: readonly NamedImage[]): boolean {
+  return all.some((each) => each.imageId === imageId && each.name.startsWith(HOLD));
 }
 
 export type Names = Readonly<{ tags: readonly string[]; repoDigests: readonly string[] }>;
 
 /** Reports whether an image has no names, or at least one name that did not come from a registry. */
 export function isLocallyCreated(imageId: string, all: readonly NamedImage[]): boolean {
-  const own = all.filter((each) => each.imageId === imageId && !isDangling(each.name));
+  const own = all.filter((each) => each.imageId === imageId && !isPlaceholder(each.name));
   return own.length === 0 || own.some(({ pulled }) => !pulled);
 }
 
@@ -44,7 +61,7 @@ export function namesOf(imageId: string, all: readonly NamedImage[]): Names {
   const tags = new Set<string>();
   const repoDigests = new Set<string>();
   for (const { name, imageId: id, targetDigest, pulled } of all) {
-    if (id !== imageId || isDangling(name)) continue;
+    if (id !== imageId || isPlaceholder(name)) continue;
     const reference = parseReference(name);
     if (reference.digest === undefined) tags.add(familiarName(reference));
     if (reference.digest !== undefined || pulled) {
@@ -79,7 +96,7 @@ export function findImage(nameOrId: string, all: readonly NamedImage[]): NamedIm
 function findNamed(raw: string, all: readonly NamedImage[]): NamedImage | undefined {
   const wanted = parseReference(raw);
   return all.find(({ name, targetDigest }) => {
-    if (isDangling(name)) return false;
+    if (isPlaceholder(name)) return false;
     const reference = parseReference(name);
     if (reference.domain !== wanted.domain || reference.path !== wanted.path) return false;
     // If the reference has a digest, its tag is ignored.
@@ -118,7 +135,7 @@ export function savedNames(
   }
   const wanted = parseReference(nameOrId);
   const tagged = all.flatMap((each) => {
-    if (isDangling(each.name)) return [];
+    if (isPlaceholder(each.name)) return [];
     const reference = parseReference(each.name);
     const { domain, path, tag, digest } = reference;
     const isWanted =
@@ -146,7 +163,8 @@ export type Removal = Readonly<{
 
 /**
  * Applies Docker's rules for `docker rmi`. `container` is a container that uses the image, if any. Throws
- * `failed-precondition` with Docker's message if the removal requires `force` or cannot be forced.
+ * `failed-precondition` with Docker's message if the removal requires `force` or cannot be forced. An image that a
+ * service needs can lose its tags, but is never deleted.
  */
 export function planRemoval(
   nameOrId: string,
@@ -155,14 +173,15 @@ export function planRemoval(
   options: Readonly<{ force: boolean; container: ImageUser | undefined }>,
 ): Removal {
   const { force, container } = options;
-  const own = all.filter(({ imageId }) => imageId === found.imageId);
+  const own = all.filter(({ imageId, name }) => imageId === found.imageId && !holdKeyOf(name));
+  const isNeeded = isHeld(found.imageId, all);
   const short = found.imageId.slice('sha256:'.length, 'sha256:'.length + 12);
   const byName = isReferenceTo(nameOrId, found);
   if (byName) {
     const removed = removedNames(nameOrId, found, own);
     const untagged = removed.map((name) => familiarName(parseReference(name)));
     // If the image has other names, it remains. The placeholder name of an untagged image does not count.
-    if (own.some(({ name }) => !isDangling(name) && !removed.includes(name))) {
+    if (own.some(({ name }) => !isPlaceholder(name) && !removed.includes(name))) {
       return { names: removed, untagged, deletes: false, keepDangling: false };
     }
     if (container !== undefined && !force) {
@@ -172,9 +191,9 @@ export function planRemoval(
     }
     const repoDigest = `${familiarRepository(parseReference(found.name))}@${found.targetDigest}`;
     if (found.pulled && !untagged.includes(repoDigest)) untagged.push(repoDigest);
-    const inUse = container !== undefined;
+    const inUse = container !== undefined || isNeeded;
     return {
-      names: own.map(({ name }) => name).filter((name) => !(inUse && isDangling(name))),
+      names: own.map(({ name }) => name).filter((name) => !(inUse && isPlaceholder(name))),
       untagged,
       deletes: !inUse,
       keepDangling: inUse,
@@ -188,7 +207,14 @@ export function planRemoval(
       `unable to delete ${short} (${why}) - image is being used by ${state} container ${container.id.slice(0, 12)}`,
     );
   }
-  const named = own.filter(({ name }) => !isDangling(name)).map(({ name }) => parseReference(name));
+  if (isNeeded) {
+    throw conflict(
+      `unable to delete ${short} (cannot be forced) - image is being used by the current or previous spec of a service`,
+    );
+  }
+  const named = own
+    .filter(({ name }) => !isPlaceholder(name))
+    .map(({ name }) => parseReference(name));
   const repositories = new Set(named.map(familiarRepository));
   if (!force && (repositories.size > 1 || tagsOf(named).length > 1)) {
     throw conflict(
@@ -198,7 +224,7 @@ export function planRemoval(
   const { tags, repoDigests } = namesOf(found.imageId, all);
   const isUsed = container !== undefined;
   return {
-    names: own.map(({ name }) => name).filter((name) => !(isUsed && isDangling(name))),
+    names: own.map(({ name }) => name).filter((name) => !(isUsed && isPlaceholder(name))),
     untagged: [...tags, ...repoDigests],
     deletes: !isUsed,
     keepDangling: isUsed,
@@ -212,7 +238,7 @@ export function planRemoval(
 function removedNames(raw: string, found: NamedImage, own: readonly NamedImage[]): string[] {
   const wanted = parseReference(raw);
   const inRepository = own
-    .filter(({ name }) => !isDangling(name))
+    .filter(({ name }) => !isPlaceholder(name))
     .map(({ name }) => ({ name, ...parseReference(name) }))
     .filter(({ domain, path }) => domain === wanted.domain && path === wanted.path);
   if (wanted.digest !== undefined) {
@@ -225,7 +251,7 @@ function removedNames(raw: string, found: NamedImage, own: readonly NamedImage[]
 }
 
 function isReferenceTo(nameOrId: string, found: NamedImage): boolean {
-  if (isDangling(found.name) || nameOrId.startsWith('sha256:')) return false;
+  if (isPlaceholder(found.name) || nameOrId.startsWith('sha256:')) return false;
   if (/^[0-9a-f]{64}$/.test(nameOrId)) return false;
   return findNamed(nameOrId, [found]) !== undefined;
 }

@@ -56,8 +56,8 @@ export class ImageCollector {
     const wanted = await this.#wanted();
     const inUse = await users();
     const nowMs = clock.now();
-    const usedAtMs = ({ id }: Image) =>
-      inUse(id) !== undefined || wanted.has(id) ? nowMs : this.#deps.lastUsedAtMs(id);
+    const usedAtMs = ({ id, isHeld }: Image) =>
+      isHeld || inUse(id) !== undefined || wanted.has(id) ? nowMs : this.#deps.lastUsedAtMs(id);
     const uses = usesAt(all, usedAtMs, await file.load(), nowMs);
     await file.save(uses);
     for (const image of garbage(all, uses, nowMs, settings)) {

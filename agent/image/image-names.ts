@@ -3,7 +3,7 @@ import { parseReference } from '../../shared/docker/reference.ts';
 import { isShoalError, messageOf } from '../../shared/errors.ts';
 import { PULLED_LABEL } from '../../shared/labels/names.ts';
 import type { Log } from '../../shared/log.ts';
-import { danglingName, isDangling, type NamedImage } from './catalog.ts';
+import { danglingName, isPlaceholder, type NamedImage } from './catalog.ts';
 import type { ImageContent, ImageStore } from './io/image-store.ts';
 import type { Descriptor } from './manifest.ts';
 
@@ -21,6 +21,7 @@ export class ImageNames {
   readonly #store: ImageStore;
   readonly #clock: Clock;
   readonly #log: Log;
+  readonly #listeners = new Set<() => void>();
   #catalog: Promise<Catalog> | undefined;
   #catalogAtMs = 0;
 
@@ -86,6 +87,13 @@ export class ImageNames {
   /** Invalidates the cached names. */
   changed(): void {
     this.#catalog = undefined;
+    for (const listener of this.#listeners) listener();
+  }
+
+  /** Calls the listener after each change of the names. Returns a function that unsubscribes. */
+  onChange(listener: () => void): () => void {
+    this.#listeners.add(listener);
+    return () => this.#listeners.delete(listener);
   }
 
   async #readNames(): Promise<Catalog> {
@@ -110,7 +118,7 @@ export class ImageNames {
 
 /** Reports whether a name can be parsed. Other containerd clients can create names that are not image references. */
 function isReadable(name: string): boolean {
-  if (isDangling(name)) return true;
+  if (isPlaceholder(name)) return true;
   try {
     parseReference(name);
     return true;

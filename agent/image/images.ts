@@ -4,6 +4,7 @@ import type { Log } from '../../shared/log.ts';
 import type { ContainerdClient } from '../host/containerd/io/containerd.ts';
 import { ImageArchives } from './archives.ts';
 import { ImageCreator } from './creator.ts';
+import { ImageHolds } from './holds.ts';
 import { ImageNames } from './image-names.ts';
 import { ContentStore } from './io/content.ts';
 import { downloadChanged } from './io/download.ts';
@@ -44,6 +45,7 @@ export type ImagesOptions = Readonly<{
 export class ContainerdImages implements Images {
   /** The interface for serving images to other nodes. */
   readonly shared: SharedImages;
+  readonly holds: ImageHolds;
   readonly #store: ImageStore;
   readonly #registryOptions: RegistryOptions;
   readonly #local: LocalImages;
@@ -68,6 +70,7 @@ export class ContainerdImages implements Images {
     const transfers = new Transfers();
     const downloads = maxDownloads === undefined ? undefined : new Limiter(maxDownloads);
     this.shared = new HostImages(content, transfers, (name) => local.named(name));
+    this.holds = new ImageHolds(common);
     this.#store = store;
     this.#local = local;
     this.#registries = registries;
@@ -92,6 +95,10 @@ export class ContainerdImages implements Images {
 
   named(...args: Parameters<LocalImages['named']>) {
     return this.#local.named(...args);
+  }
+
+  isUnpublished(digest: string) {
+    return this.holds.isUnpublished(digest);
   }
 
   index(...args: Parameters<LocalImages['index']>) {
@@ -175,7 +182,7 @@ export class ContainerdImages implements Images {
   }
 
   remove(...args: Parameters<ImageTagger['remove']>) {
-    return this.#tagger.remove(...args);
+    return this.holds.whileStable(() => this.#tagger.remove(...args));
   }
 
   fetchLayer(from: ImageSource, work: LayerWork, signal: AbortSignal): Promise<void> {

@@ -1,6 +1,14 @@
 import type { Clock } from '../../shared/clock.ts';
 import { digestOfName, normalizedName, parseReference } from '../../shared/docker/reference.ts';
-import { findImage, isLocallyCreated, type NamedImage, namesOf, noSuchImage } from './catalog.ts';
+import {
+  findImage,
+  holdName,
+  isHeld,
+  isLocallyCreated,
+  type NamedImage,
+  namesOf,
+  noSuchImage,
+} from './catalog.ts';
 import type { FoundImage } from './found-image.ts';
 import type { Catalog, ImageNames } from './image-names.ts';
 import type { ImageContent, ImageStore } from './io/image-store.ts';
@@ -150,6 +158,14 @@ export class LocalImages {
     return this.#image(first, catalog);
   }
 
+  /** Returns the image that a service's reference last resolved to, or that has its digest under any name. */
+  async forService(reference: string): Promise<Image | undefined> {
+    const catalog = await this.#names.read();
+    const [digest, hold] = [digestOfName(reference), holdName(reference)];
+    const found = catalog.named.find((each) => each.targetDigest === digest || each.name === hold);
+    return found && this.#image(found, catalog);
+  }
+
   /** Returns the image whose manifest or index is `target`. */
   async byTarget(target: Descriptor): Promise<Image> {
     const catalog = await this.#names.read();
@@ -173,6 +189,7 @@ function imageOf(content: ImageContent, named: readonly NamedImage[]): Image {
     ...(named.some(({ imageId }) => imageId === parent) && { parent }),
     ...namesOf(content.id, named),
     isLocallyCreated: isLocallyCreated(content.id, named),
+    ...(isHeld(content.id, named) && { isHeld: true }),
     ...content.document.image,
     sizeBytes: content.layerBytes.reduce((sum, bytes) => sum + bytes, 0),
     layerBytes: content.layerBytes,

@@ -1,4 +1,5 @@
 import { parseReference, type Reference } from '../../shared/docker/reference.ts';
+import { isPlaceholder } from './catalog.ts';
 import type { Catalog } from './image-names.ts';
 
 /** Maximum number of repositories that one push mounts layers from. Each adds a scope to the registry token request. */
@@ -17,7 +18,7 @@ export function mountSources(
   const found = new Map<string, string>();
   const sources = new Set<string>();
   for (const { name, pulled, targetDigest } of named) {
-    if (!pulled) continue;
+    if (!pulled || isPlaceholder(name)) continue;
     const { domain, path } = parseReference(name);
     if (domain !== target.domain || path === target.path) continue;
     if (!sources.has(path) && sources.size === MAX_SOURCES) continue;

@@ -75,8 +75,10 @@ export class ImagePuller {
     signal: AbortSignal,
     peers?: ImagePeers,
   ): Promise<Image> {
+    const isPinned = digestOfName(reference) !== undefined;
+    const held = () => peers && this.#local.forService(reference);
     const existing = await this.#local.get(reference).catch((error) => {
-      if (isShoalError(error, 'not-found')) return undefined;
+      if (isShoalError(error, 'not-found')) return isPinned ? held() : undefined;
       throw error;
     });
     if (existing !== undefined) {
@@ -100,10 +102,16 @@ export class ImagePuller {
     } catch (error) {
       if (!isShoalError(error) || signal.aborted) throw error;
       this.#log.warn('failed to pull image', { image: reference, error: error.message });
+      // The service names a tag without a digest, and the tag was removed from this host.
+      const untagged = isPinned ? undefined : await held();
+      if (untagged !== undefined) {
+        await this.#unpacker.unpack(untagged, signal);
+        return untagged;
+      }
       const missing = noSuchImage(reference, error);
       // If other nodes were asked for the image, keep the detailed error message, which includes the result of that
       // search.
-      const wasShared = peers !== undefined && digestOfName(reference) !== undefined;
+      const wasShared = peers !== undefined && isPinned;
       if (error.code === 'not-found' && !wasShared) throw missing;
       throw new ShoalError(error.code, `${missing.message} (${error.message})`, { cause: error });
     }

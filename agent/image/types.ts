@@ -36,6 +36,8 @@ export type Image = Readonly<{
    * may not exist in any registry.
    */
   isLocallyCreated: boolean;
+  /** Set if the current or previous spec of a service names the image. Such an image cannot be deleted. */
+  isHeld?: true;
   architecture: string;
   /** The architecture variant, such as `v7`. */
   variant?: string;
@@ -136,7 +138,8 @@ export interface Images {
   get(nameOrId: string): Promise<Image>;
   /**
    * Returns the local image, pulling it if necessary. If the reference has a digest, only that digest matches, and
-   * `peers` are tried before the registry.
+   * `peers` are tried before the registry. `peers` is set for the image of a service, which matches even if the image
+   * has lost that name.
    */
   ensure(
     reference: string,
@@ -148,6 +151,8 @@ export interface Images {
   index(nameOrId: string): Promise<ImageIndex | undefined>;
   /** Looks up a local image by name or manifest digest, but not by image id. */
   named(name: string): Promise<FoundImage | undefined>;
+  /** Reports whether a service's image was built or loaded on a node, and not pulled from a registry. */
+  isUnpublished(digest: string): Promise<boolean>;
   pull(
     reference: string,
     options: {

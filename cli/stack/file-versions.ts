@@ -1,6 +1,12 @@
 import type { FileBody } from '../../shared/compose/plan.ts';
-import type { FileJson } from '../../shared/docker/api/swarm.ts';
-import { VERSION_LABEL, VERSION_OF_LABEL } from '../../shared/labels/names.ts';
+import type { FileJson, ServiceJson } from '../../shared/docker/api/swarm.ts';
+import {
+  EVENT_SINK_LABEL,
+  SIGN_IN_LABEL,
+  SUPERSEDED_LABEL,
+  VERSION_LABEL,
+  VERSION_OF_LABEL,
+} from '../../shared/labels/names.ts';
 import { sameValue } from '../../shared/model/equal.ts';
 import { type Engine, EngineError } from '../engine/io/engine.ts';
 import { contentVersion } from './io/content-version.ts';
@@ -11,7 +17,12 @@ export const originalName = ({ Spec }: FileJson) => Spec.Labels?.[VERSION_OF_LAB
 
 /** Returns the user-defined labels of an object, without the versioning labels. */
 export function ownLabels({ Spec }: Pick<FileJson, 'Spec'>): Readonly<Record<string, string>> {
-  const { [VERSION_LABEL]: _version, [VERSION_OF_LABEL]: _first, ...labels } = Spec.Labels ?? {};
+  const {
+    [VERSION_LABEL]: _version,
+    [VERSION_OF_LABEL]: _first,
+    [SUPERSEDED_LABEL]: _superseded,
+    ...labels
+  } = Spec.Labels ?? {};
   return labels;
 }
 
@@ -132,15 +143,31 @@ async function hasContent(
 
 /**
  * Removes the objects that no service uses. Returns the daemon's error messages for the objects that are still in use.
+ *
+ * A config that a service's previous spec names is kept for a rollback, and the managers remove it later. `freedName`
+ * is a name that must become available even so.
  */
 export async function removeUnused(
   engine: Engine,
   kind: FileKind,
   objects: readonly FileJson[],
+  freedName?: string,
 ): Promise<readonly string[]> {
   const used: string[] = [];
-  for (const { ID, Spec } of objects) {
+  const needed =
+    kind === 'config' && objects.length > 0 ? await rollbackConfigs(engine) : new Set();
+  for (const object of objects) {
+    const { ID, Spec } = object;
+    const labels = Spec.Labels ?? {};
+    // The managers apply a config with one of these labels for as long as it exists.
+    const isSetting = EVENT_SINK_LABEL in labels || SIGN_IN_LABEL in labels;
+    const isNeeded = !isSetting && (needed.has(ID) || needed.has(labels[SUPERSEDED_LABEL]));
     try {
+      if (isNeeded && Spec.Name !== freedName) {
+        await markSuperseded(engine, object);
+        continue;
+      }
+      if (isNeeded) await copySuperseded(engine, object);
       await engine.remove(`/${kind}s/${ID}`);
     } catch (error) {
       if (!(error instanceof EngineError)) throw error;
@@ -151,4 +178,33 @@ export async function removeUnused(
     }
   }
   return used;
+}
+
+/** Returns the IDs of the configs that the previous spec of a service names, and that no current spec names. */
+async function rollbackConfigs(engine: Engine): Promise<ReadonlySet<string | undefined>> {
+  const services = await engine.get<ServiceJson[]>('/services');
+  const idsOf = (key: 'Spec' | 'PreviousSpec') =>
+    new Set(
+      services
+        .flatMap((service) => service[key]?.TaskTemplate.ContainerSpec?.Configs ?? [])
+        .flatMap(({ ConfigID }) => ConfigID ?? []),
+    );
+  const current = idsOf('Spec');
+  return new Set([...idsOf('PreviousSpec')].filter((id) => !current.has(id)));
+}
+
+async function markSuperseded(engine: Engine, { ID, Version, Spec }: FileJson): Promise<void> {
+  if (Spec.Labels?.[SUPERSEDED_LABEL] !== undefined) return;
+  const Labels = { ...Spec.Labels, [SUPERSEDED_LABEL]: ID };
+  await engine.post(`/configs/${ID}/update?version=${Version.Index}`, { ...Spec, Labels });
+}
+
+/** Stores a config's content under another name, because a config cannot be renamed. A rollback finds it by its label. */
+async function copySuperseded(engine: Engine, { ID, Spec }: FileJson): Promise<void> {
+  const Name = `${Spec.Name}.${ID.slice(-10)}`;
+  const Labels = { ...Spec.Labels, [VERSION_OF_LABEL]: Spec.Name, [SUPERSEDED_LABEL]: ID };
+  await engine.post('/configs/create', { ...Spec, Name, Labels }).catch((error: unknown) => {
+    // An interrupted rotation may have created the copy.
+    if (!(error instanceof EngineError && error.status === 409)) throw error;
+  });
 }

@@ -84,7 +84,7 @@ export async function rotate(
       (states) => states.get(Spec.Name)?.reached.healthy === true,
     );
   }
-  for (const why of await removeUnused(engine, kind, earlier)) {
+  for (const why of await removeUnused(engine, kind, earlier, name)) {
     warn(`cannot remove the previous version: ${why}`);
   }
   const left = await engine.get<FileJson[]>(`/${kind}s`);

@@ -44,6 +44,7 @@ import type { VisibilityFilter } from './list.ts';
 import { checkPermission, nameless, subjectOf } from './method-permissions.ts';
 import { authorizeFields } from './permissions/authorize.ts';
 import type { NodeListeners } from './permissions/rules.ts';
+import { rollbackSpec } from './rollback-spec.ts';
 import type { InScope } from './routes.ts';
 import { claimsPorts } from './services.ts';
 import { dropsRecord } from './volumes.ts';
@@ -388,7 +389,8 @@ export class AuthorizedControl {
     // a later version of the service than the one that is authorized here.
     if (version > (service.meta?.version ?? 0)) throw outOfSequence();
     // An update request that only performs an action, such as pause or rebalance, has no spec.
-    const spec = (rollback ? service.previousSpec : kind.value.spec) ?? service.spec;
+    const spec =
+      (rollback ? rollbackSpec(this.#deps.store, service) : kind.value.spec) ?? service.spec;
     this.#authorize(stored, toStoreObject('service', { ...service, spec }), listeners);
   }
 

@@ -8,6 +8,7 @@ import { cronOf, hasSameSchedule } from '../../shared/model/jobs/cron-labels.ts'
 import { cronProgressOf, isBlocked, withNextRun } from '../../shared/model/jobs/cron-runs.ts';
 import { isJob } from '../../shared/model/jobs/jobs.ts';
 import { checkLogPatterns } from '../../shared/model/logging/log-patterns.ts';
+import { isForcedUpdate } from '../../shared/model/service/force-update.ts';
 import { explicitReplicas, replicasOf, withReplicas } from '../../shared/model/service/replicas.ts';
 import { canaryRulesOf } from '../../shared/model/service/rollout-labels.ts';
 import { missingCapability } from '../../shared/version-gates/support.ts';
@@ -23,6 +24,7 @@ import { checkCertificateSecrets } from './certificates.ts';
 import type { ControlDeps } from './deps.ts';
 import { checkPortConflicts, resolveReferences } from './references.ts';
 import { inheritedLogin } from './registry-login.ts';
+import { rollbackSpec } from './rollback-spec.ts';
 import { checkRoutes, type InScope } from './routes.ts';
 import { type Counted, countedSpec } from './scaled-replicas.ts';
 import { checkUpdateCapacity } from './update-capacity.ts';
@@ -97,7 +99,7 @@ export async function updateService(
 ): Promise<string> {
   const stored = find(store, 'service', reference);
   if (stored.meta?.version !== options.version) throw outOfSequence();
-  const wanted = options.rollback ? stored.previousSpec : given;
+  const wanted = options.rollback ? rollbackSpec(store, stored) : given;
   if (wanted === undefined) {
     throw options.rollback
       ? precondition(`service ${reference} does not have a previous spec`)
@@ -304,7 +306,7 @@ function updatedCron(
     previousSpec: sameValue(before, spec) ? (stored.previousSpec ?? before) : before,
     cron: { followedUntilMs: isSame ? followedUntilMs : nowMs, openRuns },
   };
-  const isForced = !rollback && forceUpdateOf(spec) !== forceUpdateOf(before);
+  const isForced = !rollback && isForcedUpdate(before, spec);
   if (!isForced) return updated;
   if (isBlocked(updated)) {
     throw precondition(
@@ -312,10 +314,6 @@ function updatedCron(
     );
   }
   return withNextRun(updated, updated.cron.followedUntilMs, nowMs);
-}
-
-function forceUpdateOf({ task }: ServiceSpec): string {
-  return task?.largeIntegers?.digits['.forceupdate'] ?? String(task?.forceUpdate ?? 0);
 }
 
 function startedUpdate(rollback: boolean, nowMs: number): UpdateStatus {

@@ -32,9 +32,10 @@ import type { ChangeBatch, WatchableStore } from '../store/types.ts';
 import { Admission } from './admission.ts';
 import type { Connections } from './busy-agents.ts';
 import { DrainRelease } from './drain-release.ts';
-import { FanOut } from './fan-out.ts';
+import { EAGER_MAX_NODES, FanOut } from './fan-out.ts';
 import { LivenessReport } from './liveness-report.ts';
 import { SampleRelay } from './sample-relay.ts';
+import { ServiceImageFeed } from './service-images.ts';
 import { DispatcherSession } from './session.ts';
 import { StatusRelay } from './status-relay.ts';
 
@@ -83,6 +84,7 @@ const ABANDONED_WINDOWS = 3;
 export class Dispatcher {
   readonly #deps: DispatcherDeps;
   readonly #fanOut: FanOut;
+  readonly #images: ServiceImageFeed;
   readonly #relay: StatusRelay;
   readonly #samples: SampleRelay;
   readonly #sessions = new Map<string, DispatcherSession>();
@@ -108,6 +110,7 @@ export class Dispatcher {
     });
     this.#drains.resume(store);
     this.#fanOut = new FanOut({ store, clock, sessions: this.#sessions, drains: this.#drains });
+    this.#images = new ServiceImageFeed(store);
     this.#admission = new Admission(clock);
     this.#liveness = new LivenessReport({
       ...deps,
@@ -232,6 +235,7 @@ export class Dispatcher {
       clock,
       update: () => updateFor(store.get('node', nodeId) ?? node, this.#facts),
       leaderSilentMs: () => this.#liveness.leaderSilentMs(),
+      nextImages: this.#images.reader(),
     });
     const replaced = this.#sessions.get(nodeId);
     replaced?.close(new ShoalError('cancelled', 'the node has opened another session'));
@@ -351,6 +355,7 @@ export class Dispatcher {
   #committed(batch: ChangeBatch): void {
     this.#fanOut.committed(batch);
     this.#drains.committed(batch, this.#deps.store);
+    if (this.#images.committed(batch)) this.#flushImages();
     for (const change of batch.changes) {
       if (change.table !== 'node') continue;
       const session = this.#sessions.get(change.object.id);
@@ -364,6 +369,13 @@ export class Dispatcher {
     if (sameValue(facts, this.#facts)) return;
     this.#facts = facts;
     for (const session of this.#sessions.values()) session.scheduleUpdate();
+  }
+
+  /** In a large cluster, only this manager's own agent receives the change before its next heartbeat. */
+  #flushImages(): void {
+    const { store, nodeId } = this.#deps;
+    const nodeIds = store.count('node') <= EAGER_MAX_NODES ? this.#sessions.keys() : [nodeId];
+    for (const id of nodeIds) this.#sessions.get(id)?.flushImages();
   }
 
   async #superviseSessions(signal: AbortSignal): Promise<void> {

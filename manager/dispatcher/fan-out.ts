@@ -9,7 +9,7 @@ import { ResumePoints } from './resume-points.ts';
 import { Topics } from './topics.ts';
 
 /** In a cluster of up to this many nodes, no change waits for a heartbeat, because a message to every node is cheap. */
-const EAGER_MAX_NODES = 50;
+export const EAGER_MAX_NODES = 50;
 /** Maximum time that a change waits for heartbeats. It matters only if the cluster has a longer heartbeat period. */
 const MAX_DEFERRAL_MS = 10_000;
 

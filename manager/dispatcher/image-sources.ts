@@ -7,6 +7,7 @@ import { isWanted } from '../../shared/model/service/task-state.ts';
 import { type Random, randomInt } from '../../shared/random.ts';
 import { isHeld, takesTraffic } from '../model/items.ts';
 import type { ReadView } from '../store/types.ts';
+import { planImage } from './image-copies.ts';
 import { standbyTasks } from './standby-tasks.ts';
 
 /**
@@ -19,7 +20,7 @@ export type FoundSources = Omit<ImageSources, 'ticket'> & Readonly<{ digest: str
 
 /**
  * Returns the peers from which a node can fetch the image of a task. Considers only the nodes that run tasks of the
- * same service. All managers choose the same node to pull from the registry (`puller`) at the same store index. Throws
+ * same service or that report the image. All managers choose the same node to pull from the registry (`puller`) at the same store index. Throws
  * ShoalError `permission-denied` unless the task is meant to run on this node, or would fail over to it.
  */
 export function imageSources(
@@ -45,7 +46,7 @@ export function imageSources(
   if (digest === undefined)
     return { digest, holders: [], managers: managersOf(view, nodeId), puller: '' };
   const architecture = view.get('node', nodeId)?.description?.platform?.architecture;
-  const holders = new Set<string>();
+  const holders = new Set(reportersOf(view, digest, nodeId));
   let first = task;
   for (const other of view.tasksOfService(task.serviceId)) {
     if (other.nodeId === nodeId || imageOf(other) !== image) continue;
@@ -67,6 +68,47 @@ export function imageSources(
     managers: managersOf(view, nodeId),
     puller: first === task ? '' : (addressOf(view.get('node', first.nodeId)) ?? ''),
   };
+}
+
+/**
+ * Returns the peers from which a node can fetch its copy of an image that is in no registry. Throws ShoalError
+ * `permission-denied` unless the node is meant to copy the image.
+ */
+export function copySources(
+  view: ReadView,
+  nodeId: string,
+  digest: string,
+  random: Random,
+): FoundSources {
+  if (!planImage(view, digest)?.image.copyTo.includes(nodeId)) {
+    throw new ShoalError(
+      'permission-denied',
+      `node ${nodeId} is not meant to copy image ${digest}`,
+    );
+  }
+  const reporters = reportersOf(view, digest, nodeId);
+  // If all nodes that reported the image are down, the nodes that ran it can still have it.
+  const holders = reporters.length > 0 ? reporters : runnersOf(view, digest, nodeId);
+  const managers = managersOf(view, nodeId);
+  return { digest, holders: pickHolders(holders, random), managers, puller: '' };
+}
+
+/** Returns the addresses of the other live nodes that report an image that is in no registry. */
+function reportersOf(view: ReadView, digest: string, nodeId: string): string[] {
+  return view
+    .byKey('node', 'image', digest)
+    .flatMap((node) => (node.id === nodeId ? [] : (addressOf(node) ?? [])));
+}
+
+/** Returns the addresses of the other live nodes that have created a task's container from an image. */
+function runnersOf(view: ReadView, digest: string, nodeId: string): string[] {
+  const addresses = view
+    .byKey('service', 'image', digest)
+    .flatMap(({ id }) => [...view.tasksOfService(id)])
+    .filter((task) => task.nodeId !== nodeId && hadImage(task))
+    .filter((task) => digestOfName(imageOf(task)) === digest)
+    .flatMap((task) => addressOf(view.get('node', task.nodeId)) ?? []);
+  return [...new Set(addresses)];
 }
 
 function managersOf(view: ReadView, nodeId: string): string[] {

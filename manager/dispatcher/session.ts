@@ -31,6 +31,8 @@ export type SessionDeps = Readonly<{
   update: () => SessionUpdate;
   /** Returns the time since this manager last reached the leader. */
   leaderSilentMs?: () => number;
+  /** Returns the next encoded message about the images that services need, if there is one. */
+  nextImages?: () => Uint8Array | undefined;
 }>;
 
 /**
@@ -52,6 +54,7 @@ export class DispatcherSession {
   readonly #clock: Clock;
   readonly #update: () => SessionUpdate;
   readonly #leaderSilentMs: () => number;
+  readonly #nextImages: SessionDeps['nextImages'];
   readonly #wakeup = new WakeSignal();
   readonly #up = Promise.withResolvers<void>();
   /** Undefined if the agent does not support topic frames. */
@@ -78,6 +81,7 @@ export class DispatcherSession {
     this.#clock = deps.clock;
     this.#update = deps.update;
     this.#leaderSilentMs = deps.leaderSilentMs ?? (() => 0);
+    this.#nextImages = deps.nextImages;
     this.lastHeardMs = stallAwareClock(deps.clock).monotonicMs();
   }
 
@@ -167,6 +171,11 @@ export class DispatcherSession {
     this.#wakeup.notify();
   }
 
+  /** Sends the changes of the services' images now. Otherwise they follow the next message, such as a heartbeat's ack. */
+  flushImages(): void {
+    this.#wakeup.notify();
+  }
+
   scheduleUpdate(): void {
     this.#isUpdatePending = true;
     this.#wakeup.notify();
@@ -250,7 +259,12 @@ export class DispatcherSession {
       this.#logs.delete(id);
       return encodeMessage({ $case: 'logs', value: change });
     }
-    return this.#nextAssignments();
+    return this.#nextAssignments() ?? (this.#receivesImages() ? this.#nextImages?.() : undefined);
+  }
+
+  /** The outbox exists once the replica is current. An outdated list would make the agent release images. */
+  #receivesImages(): boolean {
+    return this.#outbox !== undefined && this.hello?.description?.images !== undefined;
   }
 
   #nextAssignments(): Uint8Array | undefined {

@@ -3,6 +3,7 @@ import { routeSecrets } from '../../shared/model/http/routes.ts';
 import { portKey } from '../../shared/model/network/port-key.ts';
 import { clusterMounts } from '../../shared/model/volume/cluster-mounts.ts';
 import { holdersOf } from '../../shared/replication/record.ts';
+import { imageKeys } from './image-keys.ts';
 import { claimedRoutes, routeDomainKeys, routeKeys } from './route-keys.ts';
 import type { IndexNames, TableName, Tables } from './types.ts';
 
@@ -26,6 +27,7 @@ export const INDEXES: {
     label: ({ description }) => labelKeys(description?.engineLabels),
     nodeLabel: ({ spec }) => labelKeys(spec?.labels),
     role: ({ spec }) => [spec?.role === NodeRole.MANAGER ? 'manager' : 'worker'],
+    image: ({ description }) => description?.images?.unpublished ?? [],
     raft: ({ managerStatus }) => (managerStatus === undefined ? [] : ['member']),
     wireguardAddress: ({ description }) =>
       description?.wireguardKey ? [description.dataPathAddress] : [],
@@ -36,6 +38,11 @@ export const INDEXES: {
     network: ({ spec }) => spec?.task?.networks.map(({ target }) => target) ?? [],
     publishMode: ({ spec }) =>
       spec?.endpoint?.ports.map((port) => (port.publishMode === 'host' ? 'host' : 'ingress')) ?? [],
+    image: imageKeys,
+    config: ({ spec, previousSpec }) =>
+      [spec, previousSpec].flatMap(
+        (each) => each?.task?.container?.configs.map(({ configId }) => configId) ?? [],
+      ),
     route: routeKeys,
     routeDomain: routeDomainKeys,
     routeSecret: (service) => routeSecrets(claimedRoutes(service)),

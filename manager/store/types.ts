@@ -47,12 +47,14 @@ export interface IndexNames extends Record<TableName, string> {
   /**
    * `name` is the hostname, `label` holds the engine labels, and `role` is the desired role: `manager` or `worker`. The
    * only key of `raft` is `member`. `wireguardAddress` is the data path address of a node that has a WireGuard key.
+   * `image` has the digests of the node's images that are in no registry.
    */
-  node: 'name' | 'label' | 'nodeLabel' | 'role' | 'raft' | 'wireguardAddress';
+  node: 'name' | 'label' | 'nodeLabel' | 'role' | 'raft' | 'wireguardAddress' | 'image';
   /**
    * The keys of `port` look like `tcp/80`, those of `network` are ids, and `publishMode` is `host` or `ingress`. `route`
    * has each host name with and without its path, and `ANY_ROUTE`. `routeDomain` has the wildcard that matches each
    * host name, and `routeSecret` has the names of the routes' secrets. `volume` has the sources of the cluster mounts.
+   * `image` has the image keys, and `config` has the config ids, of both the current and the previous spec.
    */
   service:
     | 'name'
@@ -60,6 +62,8 @@ export interface IndexNames extends Record<TableName, string> {
     | 'port'
     | 'network'
     | 'publishMode'
+    | 'image'
+    | 'config'
     | 'route'
     | 'routeDomain'
     | 'routeSecret'

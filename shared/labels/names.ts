@@ -81,6 +81,7 @@ export const EVENT_SINK_LABEL = 'shoal.event-sink';
 export const SIGN_IN_LABEL = 'shoal.sign-in';
 export const VERSION_LABEL = 'shoal.version';
 export const VERSION_OF_LABEL = 'shoal.version-of';
+export const SUPERSEDED_LABEL = 'shoal.superseded';
 
 export const POOL_HOST_LABEL = 'shoal.pool-host';
 export const REQUESTED_IMAGE_LABEL = 'io.shoal.requested-image';

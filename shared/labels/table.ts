@@ -552,6 +552,14 @@ export const LABELS: Readonly<Record<LabelName, LabelInfo>> = {
     format: 'A name',
     description: 'Holds the original name of a rotated secret or config.',
   },
+  [names.SUPERSEDED_LABEL]: {
+    topic: 'internal',
+    objects: ['config'],
+    setBy: 'Shoal',
+    format: 'The ID by which services refer to the content',
+    description:
+      'Marks an earlier version of a config that is kept for a rollback. The managers remove it once no current or previous spec names it.',
+  },
   [names.POOL_HOST_LABEL]: {
     topic: 'internal',
     objects: ['node'],

@@ -142,6 +142,65 @@ test.serial('rotating an unused config leaves exactly one copy', async (t) => {
   t.is(Buffer.from(JSON.parse(data), 'base64').toString(), 'two');
 });
 
+test.serial('a rollback restores a rotated config, and keeps the rotated secret', async (t) => {
+  const write = (content: string) => writeFile(join(folder, 'content'), content);
+  const file = '{file: ./content}';
+  await writeFile(
+    join(folder, 'back.yaml'),
+    `services: {a: {image: a, configs: [page], secrets: [key]}}\nconfigs: {page: ${file}}\nsecrets: {key: ${file}}`,
+  );
+  const deploy = async (content: string) => {
+    await write(content);
+    await shoal('stack', 'deploy', '--resolve-image', 'never', '-c', 'back.yaml', 'back');
+  };
+  const dataOf = (...names: string[]) =>
+    docker('config', 'inspect', '-f', '{{printf "%s" .Spec.Data}}', ...names);
+  const usedBy = async (reference: string) =>
+    (
+      await docker(
+        'service',
+        'inspect',
+        '-f',
+        `{{with .Spec.TaskTemplate.ContainerSpec}}{{${reference}}}{{end}}`,
+        'back_a',
+      )
+    ).trim();
+  const page = async () => dataOf(await usedBy('(index .Configs 0).ConfigID'));
+  const key = () => usedBy('(index .Secrets 0).SecretID');
+  const stored = async () => {
+    const ids = await docker('config', 'ls', '-q', '--filter', 'name=back_');
+    return (await dataOf(...ids.trim().split('\n'))).trim().split('\n').sort();
+  };
+
+  await deploy('one');
+  await write('two');
+  await shoal('config', 'rotate', 'back_page', 'content');
+  t.is(await dataOf('back_page'), 'two\n');
+  await docker('service', 'rollback', '-d', 'back_a');
+  t.is(await page(), 'one\n');
+
+  await deploy('three');
+  await deploy('four');
+  t.deepEqual(await stored(), ['four', 'three']);
+  const rotatedKey = await key();
+  await docker('service', 'rollback', '-d', 'back_a');
+  t.deepEqual([await page(), await key()], ['three\n', rotatedKey]);
+
+  // As in Docker, only a current spec prevents the removal of a config.
+  await docker('config', 'rm', await usedBy('(index .Configs 0).ConfigID')).then(
+    () => t.fail(),
+    (error: Error) => t.regex(error.message, /is in use/),
+  );
+  const previous = '{{(index .PreviousSpec.TaskTemplate.ContainerSpec.Configs 0).ConfigID}}';
+  await docker(
+    'config',
+    'rm',
+    (await docker('service', 'inspect', '-f', previous, 'back_a')).trim(),
+  );
+  t.deepEqual(await stored(), ['three']);
+  await shoal('stack', 'rm', 'back');
+});
+
 test.serial('rotating a secret updates all services, even after an interruption', async (t) => {
   const [first, second] = [join(folder, 'first'), join(folder, 'second')];
   await writeFile(first, 'one');

@@ -6,7 +6,7 @@ import { copyFileSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSyn
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
-import { type Host, TestCluster, until } from './support/cluster.ts';
+import { type Host, OVERTAKEN, TestCluster, until } from './support/cluster.ts';
 
 const cluster = new TestCluster('e2e-imgs');
 /** Nothing listens on this port, so the image's registry is unreachable. */
@@ -89,3 +89,61 @@ test.serial('service update --build builds once, and every host runs the result'
   }
   t.deepEqual(haveBuilt, [true, false, false]);
 });
+
+test.serial(
+  "a service's builds outlast their tags, pruning and the host that built them",
+  async (t) => {
+    const [manager, worker, builder] = [cluster.host(1), cluster.host(2), cluster.host(3)];
+    await cluster.ok(manager, 'service rm web none');
+    const tag = '127.0.0.1:9/own/app:1';
+    const build = (version: string) => {
+      const root = join(folder, 'root');
+      const steps = `COPY bin /bin\nLABEL app=1\nCMD ["sleep", "${version}"]`;
+      writeFileSync(join(root, 'Dockerfile'), `FROM scratch\n${steps}`);
+      return cluster.ok(builder, 'build -q -t', tag, root);
+    };
+    const imagesOf = async (host: Host) =>
+      (await cluster.ok(host, 'images -aq --no-trunc --filter label=app')).split('\n').sort();
+    const has = (host: Host, ...ids: string[]) =>
+      until(`${host.name} to have the builds`, async () => {
+        const present = await imagesOf(host);
+        return ids.every((id) => present.includes(id));
+      });
+    const prune = (host: Host) => cluster.ok(host, 'system prune -af --filter label=app');
+    const update = (line: string) =>
+      cluster.okOnceLet(manager, [OVERTAKEN], `service ${line} -d app`);
+
+    const first = await build('701');
+    const flags = `--replicas 0 --stop-grace-period 0s --constraint node.hostname==${worker.name}`;
+    await cluster.ok(manager, `service create -d --name app ${flags}`, tag);
+    await has(manager, first);
+    const second = await build('702');
+    await update('update --force');
+    const both = [first, second].sort();
+    await has(manager, ...both);
+    await cluster.ok(builder, 'rmi', tag);
+    for (const host of [manager, builder]) {
+      await prune(host);
+      t.deepEqual(await imagesOf(host), both);
+    }
+
+    await cluster.local('kill', '--host', builder.name);
+    await has(worker, ...both);
+    await cluster.local('stop', '--host', manager.name);
+    await cluster.local('restart', '--host', worker.name);
+    await prune(worker);
+    t.deepEqual(await imagesOf(worker), both);
+    await cluster.local('start', '--host', manager.name);
+    await cluster.ready(manager, 2);
+
+    await update('rollback');
+    await update('update --replicas 1');
+    await until('the first build to run', async () =>
+      (await cluster.ok(worker, 'ps')).includes('sleep 701'),
+    );
+    await until('the second build to be released', async () => {
+      await prune(worker);
+      return (await imagesOf(worker)).join() === first;
+    });
+  },
+);

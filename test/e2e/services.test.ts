@@ -429,9 +429,10 @@ test.serial('a stack runs on all hosts, and its secret and config can be rotated
   for (const task of await cluster.running(manager, 'shop_app', 3)) {
     t.is((await cluster.execIn(task, 'cat /run/secrets/key /page')).stdout, 'newnew');
   }
-  await t.throwsAsync(cluster.okOnceLet(manager, [OVERTAKEN], 'service rollback -d shop_app'), {
-    message: /page: it was rotated/,
-  });
+  await cluster.okOnceLet(manager, [OVERTAKEN], 'service rollback -d shop_app');
+  const config = '{{(index .Spec.TaskTemplate.ContainerSpec.Configs 0).ConfigName}}';
+  const name = await cluster.ok(manager, 'service inspect shop_app -f', config);
+  t.is(await cluster.ok(manager, 'config inspect -f', '{{printf "%s" .Spec.Data}}', name), 'old');
   await cluster.shoal(manager, 'stack', 'rm', 'shop');
   t.is(await cluster.ok(manager, 'service ls -q --filter name=shop_'), '');
 });

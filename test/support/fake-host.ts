@@ -344,8 +344,10 @@ export class FakeImages implements Images {
 
   async get(nameOrId: string): Promise<Image> {
     const found = [...this.images.values()].find(
-      ({ id, tags }) =>
-        id === nameOrId || id.startsWith(`sha256:${nameOrId}`) || tags.includes(nameOrId),
+      ({ id, tags, targetDigest }) =>
+        [id, targetDigest].includes(nameOrId) ||
+        id.startsWith(`sha256:${nameOrId}`) ||
+        tags.includes(nameOrId),
     );
     if (found === undefined) throw new ShoalError('not-found', `No such image: ${nameOrId}`);
     return found;
@@ -362,6 +364,12 @@ export class FakeImages implements Images {
     const mediaType = 'application/vnd.oci.image.manifest.v1+json';
     const isPulled = image.repoDigests.length > 0;
     return { digest, mediaType, sizeBytes, architecture, os, createdAt, isPulled };
+  }
+
+  async isUnpublished(digest: string): Promise<boolean> {
+    return [...this.images.values()].some(
+      ({ targetDigest, repoDigests }) => targetDigest === digest && repoDigests.length === 0,
+    );
   }
 
   ensure(reference: string): Promise<Image> {

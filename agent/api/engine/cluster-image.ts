@@ -8,12 +8,14 @@ import {
 import { isShoalError, messageOf, ShoalError } from '../../../shared/errors.ts';
 import type { ServiceSpec } from '../../../shared/gen/shoal/v1/objects.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
+import { isForcedUpdate } from '../../../shared/model/service/force-update.ts';
 import type { FoundImage } from '../../image/found-image.ts';
 import type { RegistryAuth } from '../../image/types.ts';
 import type { Call } from '../http/http.ts';
 import type { EngineDeps } from './deps.ts';
 import { shownTaskSpec } from './json/service-defaults.ts';
 import { canQueryRegistries } from './permissions.ts';
+import { imageAfterForce } from './rebuilt-image.ts';
 import { registryAuth } from './registry-auth.ts';
 import { comparesImages, requestedImage, withRequestedImage } from './requested-image.ts';
 import { withDeadline } from './routes/common.ts';
@@ -84,8 +86,12 @@ async function pin(
   const { caller, headers, signal } = call;
   const name = spec.task?.container?.image ?? '';
   const unchanged = { spec, warnings: [] };
-  if (name === '' || name.includes('@') || !canQueryRegistries(caller)) return unchanged;
   const current = before?.task?.container?.image ?? '';
+  if (name.includes('@') && name === current && before && isForcedUpdate(before, spec)) {
+    const { image, warnings } = await imageAfterForce(deps, current, signal);
+    return { spec: withImage(spec, image), warnings };
+  }
+  if (name === '' || name.includes('@') || !canQueryRegistries(caller)) return unchanged;
   const isSameTag = before !== undefined && isSameImageName(withoutDigest(current), name);
   if (before !== undefined && isSameTag && preservesTasks(before, spec, call)) {
     return { spec: withImageOf(before, spec), warnings: [] };

@@ -26,6 +26,7 @@ import type { QuorumView } from './quorum.ts';
 import type { NodeRecord } from './record.ts';
 import type { CertificateRenewer } from './renewal.ts';
 import { RoleReconciler } from './role-reconciler.ts';
+import type { ServiceImageKeeper } from './service-images.ts';
 import { followUnlockKey } from './unlock-key.ts';
 
 /** The manager process on a manager node. */
@@ -70,6 +71,7 @@ export type ClusterMemberDeps = Readonly<{
   /** Attachments of standalone containers to cluster networks. */
   guests: Pick<ClusterLinks, 'setAttachments' | 'leave'>;
   images: Readonly<{ findByName: Member['findImage']; close(): Promise<void> }>;
+  serviceImages: Pick<ServiceImageKeeper, 'receive' | 'disconnected' | 'run' | 'releaseAll'>;
   clusterVolumeNames: Member['clusterVolumeNames'];
   publishLogs(change: LogSubscriptionChange): void;
   /** Reports changes of this host's volume drivers, routes, disk pressure and listening ports to the managers, until the signal aborts. */
@@ -161,9 +163,11 @@ export class ClusterMember implements Member {
       update: (update) => member().#update(update),
       seen: (atMs) => member().#deps.tasks.seen(atMs),
       logs: (change) => member().#deps.publishLogs(change),
+      images: (message) => member().#deps.serviceImages.receive(message),
       connected: (isConnected) => {
         member().#hasSession = isConnected;
         if (isConnected) member().#connected.resolve();
+        else member().#deps.serviceImages.disconnected();
       },
       onRemoved: () => member().#deps.onRemoved(),
       refused: () => member().#deps.certificates.refused(),
@@ -205,6 +209,7 @@ export class ClusterMember implements Member {
         this.#managerStarted.then(() => this.#followUnlockKey(signal)),
         this.#deps.followHost(signal),
         this.#deps.inbound.run(signal),
+        this.#deps.serviceImages.run(signal),
       ].map((loop) =>
         loop.catch((error: unknown) => {
           if (!signal.aborted)
@@ -326,6 +331,7 @@ export class ClusterMember implements Member {
     await session.close();
     await this.#deps.proxy.remove();
     await removeTasksAndVolumes(tasks, this.#deps.volumes, this.#deps.clock);
+    await this.#deps.serviceImages.releaseAll();
     this.#deps.guests.leave(true);
     await dataPlane.removeAll();
     await dataPlane.close();

@@ -232,6 +232,9 @@ export class OpenSession {
       case 'update':
         this.#update(message.value);
         return;
+      case 'images':
+        handler.images?.(message.value);
+        return;
       case 'logs':
         handler.logs(message.value);
         return;

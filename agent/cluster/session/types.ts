@@ -5,6 +5,7 @@ import type {
   AttachNetworkResponse,
   DetachNetworkRequest,
   LogSubscriptionChange,
+  ServiceImages,
   SessionUpdate,
 } from '../../../shared/gen/shoal/v1/dispatcher.ts';
 import type { LogMessage } from '../../../shared/gen/shoal/v1/logs.ts';
@@ -19,6 +20,8 @@ export interface SessionHandler {
   assignments(change: Assignments): void;
   update(update: SessionUpdate): void;
   logs(change: LogSubscriptionChange): void;
+  /** Called with each message about the images that services need. */
+  images?(message: ServiceImages): void;
   /**
    * Reports the latest time, on the host's monotonic clock, at which the leader is known to have seen this node alive.
    */

@@ -126,19 +126,24 @@ export class ImageTrust implements ImageGate {
 
   /**
    * Caches the signatures of a newly pulled image if a policy may need them. The pull's credentials are no longer
-   * available when a container is created.
+   * available when a container is created. An image with `neighbours` is in no registry, so its signatures come from
+   * other nodes.
    */
-  async cacheSignatures({ image, name, auth }: Candidate, signal: AbortSignal): Promise<void> {
+  async cacheSignatures(
+    { image, name, auth, neighbours }: Candidate,
+    signal: AbortSignal,
+  ): Promise<void> {
     if (this.#deps.policies().every(({ policy }) => policy.signedBy.length === 0)) return;
     const digest = image.targetDigest;
     const known = await this.#deps.local.load(digest);
     const found = new Map(known.map((each) => [each.signature, each]));
-    for (const registry of registriesOf(image, name)) {
+    const fetched = [...((await neighbours?.signatures(digest, signal)) ?? [])];
+    for (const registry of neighbours ? [] : registriesOf(image, name)) {
       // An unreachable registry is ignored here. The image policy is enforced when a container is created.
-      const { signatures } = await this.#read(registry, digest, auth, signal);
-      for (const each of signatures) {
-        if (signedDigest(each.payload) === digest) found.set(each.signature, each);
-      }
+      fetched.push(...(await this.#read(registry, digest, auth, signal)).signatures);
+    }
+    for (const each of fetched) {
+      if (signedDigest(each.payload) === digest) found.set(each.signature, each);
     }
     if (found.size === known.length) return;
     await this.#deps.local.save(digest, [...found.values()].slice(-MAX_SIGNATURES));

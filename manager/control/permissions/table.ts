@@ -71,6 +71,7 @@ import {
   STACK_IMAGE_LABEL,
   STACK_LABEL,
   STACK_MEANING_LABEL,
+  SUPERSEDED_LABEL,
   UPDATE_CANARY_LABEL,
   UPDATE_DEADLINE_LABEL,
   VERSION_LABEL,
@@ -223,6 +224,7 @@ const FILE_LABELS: KeyRules<Named> = {
 
 const CONFIG_LABELS: KeyRules<Named> = {
   ...FILE_LABELS,
+  [SUPERSEDED_LABEL]: own,
   [EVENT_SINK_LABEL]: () => [wholeObject('admin', "the cluster's events")],
   [SIGN_IN_LABEL]: () => [wholeObject('admin', "control of the cluster's sign-in configuration")],
 };

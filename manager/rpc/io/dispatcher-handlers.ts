@@ -7,7 +7,7 @@ import { handleBidi, handleUnary, type RpcServer } from '../../../shared/rpc/io/
 import type { Control } from '../../control/control.ts';
 import type { Dispatcher } from '../../dispatcher/dispatcher.ts';
 import { driverSecret, type PluginCall } from '../../dispatcher/driver-secret.ts';
-import { imageSources } from '../../dispatcher/image-sources.ts';
+import { copySources, imageSources } from '../../dispatcher/image-sources.ts';
 import { reachesNode } from '../../dispatcher/io/reach-node.ts';
 import { standbyTasks } from '../../dispatcher/standby-tasks.ts';
 import type { LogBroker } from '../../logs/broker.ts';
@@ -82,8 +82,11 @@ export function dispatcherHandlers(methods: Methods, deps: DispatcherHandlerDeps
       })),
     ),
     locateImage: handleUnary(
-      methods.here(locateImage.path, ({ taskId }, _signal, { nodeId }) => {
-        const { digest, ...sources } = imageSources(store, nodeId, taskId, random);
+      methods.here(locateImage.path, (request, _signal, { nodeId }) => {
+        const { digest, ...sources } =
+          request.digest === undefined
+            ? imageSources(store, nodeId, request.taskId, random)
+            : copySources(store, nodeId, request.digest, random);
         if (digest === undefined) return { ...sources, ticket: undefined };
         const claim = { nodeId, digest, untilMs: clock.now() + TICKET_LIFETIME_MS };
         return { ...sources, ticket: signImageTicket(claim, identity.current()) };

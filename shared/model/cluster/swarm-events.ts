@@ -85,6 +85,7 @@ function swarmEvent(change: WatchEvent): SwarmEvent | undefined {
   if (kind.$case === 'autoscaling')
     return change.action === 'remove' ? undefined : scaled(kind.value);
   if (kind.$case === 'volume') return volumeEvent(change, kind.value);
+  if (kind.$case === 'node' && changesOnlyImages(change, kind.value)) return undefined;
   const name =
     kind.$case === 'node'
       ? kind.value.spec?.name || (kind.value.description?.hostname ?? '')
@@ -95,6 +96,14 @@ function swarmEvent(change: WatchEvent): SwarmEvent | undefined {
     actorId: kind.value.id,
     attributes: { name, ...differences(kind, change.previous?.kind) },
   };
+}
+
+/** Reports whether a node has only reported other images, which its representation in the API does not show. */
+function changesOnlyImages({ action, previous }: WatchEvent, node: Node): boolean {
+  const before = action === 'update' && previous?.kind?.$case === 'node' && previous.kind.value;
+  if (!before || sameValue(before.description?.images, node.description?.images)) return false;
+  const rest = (each: Node) => [each.spec, each.status, { ...each.description, images: undefined }];
+  return sameValue(rest(before), rest(node));
 }
 
 /** Uses the actor and the action names of local volumes. Changes that only record the driver's progress have no event. */

@@ -13,12 +13,14 @@ import { ContentStore } from '../../../agent/image/io/content.ts';
 import { ImageStore } from '../../../agent/image/io/image-store.ts';
 import { releaseAbandonedLeases } from '../../../agent/image/io/leases.ts';
 import { type Manifest, OCI_LAYER } from '../../../agent/image/manifest.ts';
+import type { ImagePeers } from '../../../agent/image/peers/types.ts';
 import { isShoalError } from '../../../shared/errors.ts';
 import { LeasesService } from '../../../shared/gen/containerd/leases.ts';
 import { containerConfig } from '../../support/container-config.ts';
 import { soon } from '../../support/container-host.ts';
 import { busyboxRootfs, TestContainerd } from '../../support/containerd.ts';
 import { FakeRegistry, layer, sha256 } from '../../support/fake-registry.ts';
+import { partialFake } from '../../support/partial-fake.ts';
 
 const test = anyTest as TestFn;
 let daemon: TestContainerd;
@@ -563,3 +565,33 @@ for (const [index, [title, damage]] of Object.entries(DAMAGES).entries()) {
     });
   }
 }
+
+test.serial('a held image outlasts its tags and a restart, until it is released', async (t) => {
+  const { signal } = new AbortController();
+  const create = async (content: string) => {
+    const options = { reference: 'held:1', message: '', config: {}, signal };
+    return images.import(chunks(await tarOf([['file', content]])), options);
+  };
+  const first = await create('first');
+  const needed = { isUnpublished: false, isCopiedHere: false };
+  images.holds.setNeeded(new Map([[first.targetDigest, needed]]));
+  const second = await create('second');
+  const byForce = { ...IDLE, force: true };
+  t.regex(await refused(images.remove(first.id, byForce)), /cannot be forced.*spec of a service/);
+  t.deepEqual(await images.holds.unpublished(), [first.targetDigest]);
+
+  await images.tag(first.id, 'held:again');
+  t.deepEqual(await images.remove('held:again', IDLE), [{ untagged: 'held:again' }]);
+  await collectGarbage();
+  const restarted = daemon.images();
+  t.regex(await refused(restarted.remove(first.id, byForce)), /cannot be forced/);
+  const peers = partialFake<ImagePeers>({});
+  const found = await restarted.ensure(`held:1@${first.targetDigest}`, undefined, signal, peers);
+  t.like(found, { id: first.id, tags: [], repoDigests: [], isHeld: true });
+
+  await restarted.holds.releaseAll();
+  t.is((await restarted.get(first.id)).isHeld, undefined);
+  for (const { id } of [first, second]) await restarted.remove(id, IDLE);
+  t.regex(await refused(restarted.get(first.id)), /^not-found/);
+  images.holds.setNeeded(new Map());
+});

@@ -31,6 +31,7 @@ import type { EngineDeps } from '../deps.ts';
 import { type Filters, parseFilters, valuesIn } from '../filters.ts';
 import { ignoredSettingWarnings, withoutIgnoredSettings } from '../ignored-settings.ts';
 import { autoscaleStatusJson } from '../json/autoscaling.ts';
+import { orNull } from '../json/meta.ts';
 import { explanationJson, planJson } from '../json/placement.ts';
 import { serviceJson, serviceSpec } from '../json/service.ts';
 import { withStoredParts } from '../json/service-defaults.ts';
@@ -38,6 +39,7 @@ import { JsonCache } from '../json-cache.ts';
 import { joinElements, jsonList } from '../json-list.ts';
 import { headOf } from '../list-chunk.ts';
 import { asRequested, comparesImages } from '../requested-image.ts';
+import { rollbackWarnings } from '../rollback-warnings.ts';
 import { checkVersionGates } from '../version-gates.ts';
 import { versionOf, withDeadline } from './common.ts';
 
@@ -190,8 +192,9 @@ async function update(deps: Deps, call: Call): Promise<Reply> {
   await checkVersionGates(control, 'service', wanted, before.spec);
   const updated = await control.update(request);
   const after = updated.kind?.$case === 'service' ? updated.kind.value : undefined;
-  const hasWarnings = after !== undefined && !request.rollback;
-  return json({ Warnings: hasWarnings ? warningsOf(given, before, after, warnings) : null });
+  if (after === undefined) return json({ Warnings: null });
+  if (request.rollback) return json({ Warnings: orNull(rollbackWarnings(before, after)) });
+  return json({ Warnings: warningsOf(given, before, after, warnings) });
 }
 
 function warningsOf(

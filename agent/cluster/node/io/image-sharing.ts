@@ -1,6 +1,10 @@
 import { SOCKET_CALLER } from '../../../../shared/access/caller.ts';
 import { messageOf, ShoalError } from '../../../../shared/errors.ts';
-import { DispatcherService, ImageTicket } from '../../../../shared/gen/shoal/v1/dispatcher.ts';
+import {
+  DispatcherService,
+  ImageTicket,
+  type LocateImageRequest,
+} from '../../../../shared/gen/shoal/v1/dispatcher.ts';
 import { NodeState } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { systemClock } from '../../../../shared/io/system.ts';
 import type { Log } from '../../../../shared/log.ts';
@@ -121,12 +125,12 @@ export class ImageSharing {
   }
 
   neighboursOf(taskId: string): ImagePeers {
-    return {
-      peers: this.#client,
-      locate: (signal) => this.#locate(taskId, signal),
-      finder: this.#ownFinder(),
-      signatures: (digest, signal) => this.#signatures(taskId, digest, signal),
-    };
+    return this.#neighbours({ taskId });
+  }
+
+  /** Returns the peers for an image that the managers have asked this node to copy. */
+  sourcesOfCopy(digest: string): ImagePeers {
+    return this.#neighbours({ taskId: '', digest });
   }
 
   /** Searches all nodes for an image by name. This works only on a manager. */
@@ -139,18 +143,27 @@ export class ImageSharing {
     await this.#server.close();
   }
 
+  #neighbours(request: LocateImageRequest): ImagePeers {
+    return {
+      peers: this.#client,
+      locate: (signal) => this.#locate(request, signal),
+      finder: this.#ownFinder(),
+      signatures: (digest, signal) => this.#signatures(request, digest, signal),
+    };
+  }
+
   #ownFinder(): ImageFinder | undefined {
     return this.#deps.managers.hasLocal ? this.#finder : undefined;
   }
 
   async #signatures(
-    taskId: string,
+    request: LocateImageRequest,
     digest: string,
     signal: AbortSignal,
   ): Promise<readonly PeerSignature[]> {
     const finder = this.#ownFinder();
     if (finder !== undefined) return finder.signatures(digest, signal);
-    const located = await this.#locate(taskId, signal);
+    const located = await this.#locate(request, signal);
     if (located === undefined) return [];
     for (const manager of located.managers) {
       const found = await this.#queryWithTimeout(
@@ -165,10 +178,10 @@ export class ImageSharing {
   }
 
   /**
-   * Asks the managers which nodes have a task's image. Returns undefined if no manager answers. Managers of earlier
+   * Asks the managers which nodes have an image. Returns undefined if no manager answers. Managers of earlier
    * versions do not support the call.
    */
-  async #locate(taskId: string, signal: AbortSignal): Promise<Located | undefined> {
+  async #locate(request: LocateImageRequest, signal: AbortSignal): Promise<Located | undefined> {
     const { managers, identity, log } = this.#deps;
     for (const target of managers.targets()) {
       const credentials = target.startsWith('unix:')
@@ -177,7 +190,7 @@ export class ImageSharing {
       const channel = openChannel(target, credentials, { 'grpc.use_local_subchannel_pool': 1 });
       try {
         const options = { signal, deadlineMs: LOCATE_TIMEOUT_MS };
-        const found = await unary(channel, DispatcherService.locateImage, { taskId }, options);
+        const found = await unary(channel, DispatcherService.locateImage, request, options);
         if (found.ticket === undefined) return undefined;
         const ticket = Buffer.from(ImageTicket.encode(found.ticket).finish()).toString('base64');
         return { ...found, ticket };

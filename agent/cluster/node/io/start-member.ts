@@ -17,6 +17,7 @@ import { registryAuth } from '../../../api/engine/registry-auth.ts';
 import { cgroupMounts } from '../../../containers/runtime/io/cgroup-files.ts';
 import { BlobStore } from '../../../containers/shipped/io/blob-store.ts';
 import type { PeerSignature } from '../../../image/peers/types.ts';
+import type { ImageTrust } from '../../../image/trust/image-trust.ts';
 import { hostRoutes } from '../../../network/host-routes/io/host-routes.ts';
 import { LogPublisher } from '../../logs/publisher.ts';
 import { managerLink } from '../../session/io/manager-link.ts';
@@ -32,6 +33,7 @@ import { ClusterMember } from '../cluster-member.ts';
 import { InboundMonitor } from '../inbound.ts';
 import type { NodeRecord } from '../record.ts';
 import { CertificateRenewer } from '../renewal.ts';
+import { ServiceImageKeeper } from '../service-images.ts';
 import { checkInbound } from './check-inbound.ts';
 import { clusterVolumeNames } from './cluster-volume-names.ts';
 import { blobFetcher } from './fetch-blob.ts';
@@ -57,6 +59,7 @@ type MemberParts = HostParts &
     managerPidFile: string;
     /** Returns the signatures that this host stores for an image. */
     signatures: (digest: string) => Promise<readonly PeerSignature[]>;
+    cacheSignatures: ImageTrust['cacheSignatures'];
     /** Handles connections from managers to this host's tasks. */
     managerConnections: ImageSharingDeps['managerConnections'];
     nodeConnections: ImageSharingDeps['nodeConnections'];
@@ -148,6 +151,18 @@ export async function startMember(
     },
     log: log.with({ part: 'image sharing' }),
   });
+  const serviceImages = new ServiceImageKeeper({
+    nodeId: record.nodeId,
+    holds: parts.images.holds,
+    async copy({ key, reference: name }, signal) {
+      const neighbours = sharing.sourcesOfCopy(key);
+      const image = await parts.images.ensure(name, undefined, signal, neighbours);
+      await parts.cacheSignatures({ image, name, neighbours }, signal);
+    },
+    onChange: () => session.describe(description()),
+    clock,
+    log: log.with({ part: 'service images' }),
+  });
   await sharing.listen(listening.host, flags.imagePort);
   const host = describeNode(flags, record.dataPathAddress);
   let plugins = host.plugins;
@@ -186,6 +201,7 @@ export async function startMember(
       storage: { csi: csi.drivers.describe(), replication: replication.support },
       tls: tlsFacts(identity.current()),
       imagePort: sharing.port,
+      images: { unpublished: [...serviceImages.unpublished] },
       diskPressure: parts.disk.pressure,
       ...(host.networkFeatures.includes('encrypted') && {
         wireguardKey: dataPlane.encryption.announced,
@@ -329,6 +345,7 @@ export async function startMember(
     standbyImages: () => replication.standbyImages,
     guests: parts.guests,
     images: sharing,
+    serviceImages,
     followHost: async (signal) => {
       await Promise.all([
         followDrivers(signal),

@@ -204,6 +204,7 @@ export async function removeTasks(parts: HostParts, record: NodeRecord): Promise
       new ClusterVolumes([replication.loader, csi.loader], log),
       systemClock,
     );
+    await parts.images.holds.releaseAll();
     await dataPlane.removeAll();
   } finally {
     await dataPlane.close();

@@ -114,6 +114,33 @@ export interface StandbyImage {
 
 export interface LocateImageRequest {
   taskId: string;
+  /** Set instead of `task_id` by a node that is in the image's `ServiceImage.copy_to`. */
+  digest?: string | undefined;
+}
+
+/**
+ * The images that the current and previous specs of all services name. Sent only to agents that have
+ * `NodeDescription.images`. The manager sends the complete list first, and then its changes.
+ */
+export interface ServiceImages {
+  /** If true, the update replaces the agent's list. */
+  complete: boolean;
+  changed: ServiceImage[];
+  /** Keys. */
+  removed: string[];
+  /** True if the update continues in the next message. */
+  more: boolean;
+}
+
+export interface ServiceImage {
+  /** The digest of the image. For a reference without a digest, the reference itself. */
+  key: string;
+  /** True if a node reports that the image is in no registry. */
+  isUnpublished: boolean;
+  /** The ids of the nodes that must download the image, because too few live nodes have it. */
+  copyTo: string[];
+  /** The name for those copies, as `repository@digest`. */
+  reference: string;
 }
 
 /** Each address is the host:port of another node's image server. */
@@ -254,6 +281,7 @@ export interface ManagerMessage {
     | { $case: "ack"; value: ReportAck }
     | { $case: "update"; value: SessionUpdate }
     | { $case: "logs"; value: LogSubscriptionChange }
+    | { $case: "images"; value: ServiceImages }
     | undefined;
 }
 
@@ -1383,13 +1411,16 @@ export const StandbyImage: MessageFns<StandbyImage> = {
 };
 
 function createBaseLocateImageRequest(): LocateImageRequest {
-  return { taskId: "" };
+  return { taskId: "", digest: undefined };
 }
 
 export const LocateImageRequest: MessageFns<LocateImageRequest> = {
   encode(message: LocateImageRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.taskId !== "") {
       writer.uint32(10).string(message.taskId);
+    }
+    if (message.digest !== undefined) {
+      writer.uint32(18).string(message.digest);
     }
     return writer;
   },
@@ -1415,6 +1446,14 @@ export const LocateImageRequest: MessageFns<LocateImageRequest> = {
             message.taskId = reader.string();
             continue;
           }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.digest = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1433,6 +1472,189 @@ export const LocateImageRequest: MessageFns<LocateImageRequest> = {
   fromPartial(object: DeepPartial<LocateImageRequest>): LocateImageRequest {
     const message = createBaseLocateImageRequest();
     message.taskId = object.taskId ?? "";
+    message.digest = object.digest ?? undefined;
+    return message;
+  },
+};
+
+function createBaseServiceImages(): ServiceImages {
+  return { complete: false, changed: [], removed: [], more: false };
+}
+
+export const ServiceImages: MessageFns<ServiceImages> = {
+  encode(message: ServiceImages, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.complete !== false) {
+      writer.uint32(8).bool(message.complete);
+    }
+    for (const v of message.changed) {
+      ServiceImage.encode(v!, writer.uint32(18).fork()).join();
+    }
+    for (const v of message.removed) {
+      writer.uint32(26).string(v!);
+    }
+    if (message.more !== false) {
+      writer.uint32(32).bool(message.more);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ServiceImages {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseServiceImages();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.complete = reader.bool();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.changed.push(ServiceImage.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.removed.push(reader.string());
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.more = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<ServiceImages>): ServiceImages {
+    return ServiceImages.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<ServiceImages>): ServiceImages {
+    const message = createBaseServiceImages();
+    message.complete = object.complete ?? false;
+    message.changed = object.changed?.map((e) => ServiceImage.fromPartial(e)) || [];
+    message.removed = object.removed?.map((e) => e) || [];
+    message.more = object.more ?? false;
+    return message;
+  },
+};
+
+function createBaseServiceImage(): ServiceImage {
+  return { key: "", isUnpublished: false, copyTo: [], reference: "" };
+}
+
+export const ServiceImage: MessageFns<ServiceImage> = {
+  encode(message: ServiceImage, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.key !== "") {
+      writer.uint32(10).string(message.key);
+    }
+    if (message.isUnpublished !== false) {
+      writer.uint32(16).bool(message.isUnpublished);
+    }
+    for (const v of message.copyTo) {
+      writer.uint32(26).string(v!);
+    }
+    if (message.reference !== "") {
+      writer.uint32(34).string(message.reference);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ServiceImage {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseServiceImage();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.key = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.isUnpublished = reader.bool();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.copyTo.push(reader.string());
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.reference = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<ServiceImage>): ServiceImage {
+    return ServiceImage.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<ServiceImage>): ServiceImage {
+    const message = createBaseServiceImage();
+    message.key = object.key ?? "";
+    message.isUnpublished = object.isUnpublished ?? false;
+    message.copyTo = object.copyTo?.map((e) => e) || [];
+    message.reference = object.reference ?? "";
     return message;
   },
 };
@@ -2595,6 +2817,9 @@ export const ManagerMessage: MessageFns<ManagerMessage> = {
       case "logs":
         LogSubscriptionChange.encode(message.message.value, writer.uint32(42).fork()).join();
         break;
+      case "images":
+        ServiceImages.encode(message.message.value, writer.uint32(82).fork()).join();
+        break;
     }
     return writer;
   },
@@ -2652,6 +2877,14 @@ export const ManagerMessage: MessageFns<ManagerMessage> = {
             message.message = { $case: "logs", value: LogSubscriptionChange.decode(reader, reader.uint32()) };
             continue;
           }
+          case 10: {
+            if (tag !== 82) {
+              break;
+            }
+
+            message.message = { $case: "images", value: ServiceImages.decode(reader, reader.uint32()) };
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2697,6 +2930,12 @@ export const ManagerMessage: MessageFns<ManagerMessage> = {
       case "logs": {
         if (object.message?.value !== undefined && object.message?.value !== null) {
           message.message = { $case: "logs", value: LogSubscriptionChange.fromPartial(object.message.value) };
+        }
+        break;
+      }
+      case "images": {
+        if (object.message?.value !== undefined && object.message?.value !== null) {
+          message.message = { $case: "images", value: ServiceImages.fromPartial(object.message.value) };
         }
         break;
       }
@@ -4941,7 +5180,7 @@ export const DispatcherService = {
     responseSerialize: (value: VolumeNames): Buffer => Buffer.from(VolumeNames.encode(value).finish()),
     responseDeserialize: (value: Buffer): VolumeNames => VolumeNames.decode(value),
   },
-  /** Returns the peers from which the calling node can fetch the image of one of its tasks. */
+  /** Returns the peers from which the calling node can fetch the image of one of its tasks, or an image that it must copy. */
   locateImage: {
     path: "/shoal.v1.Dispatcher/LocateImage" as const,
     requestStream: false as const,
@@ -5032,7 +5271,7 @@ export interface DispatcherServer extends UntypedServiceImplementation {
   detachNetwork: handleUnaryCall<DetachNetworkRequest, DetachNetworkResponse>;
   /** Returns those of the names that belong to cluster volumes, so that the node creates no local volume that hides one. */
   matchVolumeNames: handleUnaryCall<VolumeNames, VolumeNames>;
-  /** Returns the peers from which the calling node can fetch the image of one of its tasks. */
+  /** Returns the peers from which the calling node can fetch the image of one of its tasks, or an image that it must copy. */
   locateImage: handleUnaryCall<LocateImageRequest, ImageSources>;
   /** Returns the images of the tasks that would fail over to the calling node, which has a copy of their volume. */
   listStandbyImages: handleUnaryCall<StandbyImagesRequest, StandbyImages>;
@@ -5125,7 +5364,7 @@ export interface DispatcherClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: VolumeNames) => void,
   ): ClientUnaryCall;
-  /** Returns the peers from which the calling node can fetch the image of one of its tasks. */
+  /** Returns the peers from which the calling node can fetch the image of one of its tasks, or an image that it must copy. */
   locateImage(
     request: LocateImageRequest,
     callback: (error: ServiceError | null, response: ImageSources) => void,

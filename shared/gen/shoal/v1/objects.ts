@@ -720,6 +720,13 @@ export interface NodeDescription {
   imagePort?:
     | number
     | undefined;
+  /**
+   * Absent if the node is too old to keep the images of services. The node reports the value in every session, so a
+   * leader of an earlier version can drop it.
+   */
+  images?:
+    | NodeImages
+    | undefined;
   /** Features that this node's version supports and earlier versions do not, such as `users` in the replicated state. */
   features: string[];
   /** Optional overlay network features that the node supports, such as ipv6, encrypted and allow-from. */
@@ -774,6 +781,11 @@ export interface HostInventory {
 export interface NodeStorage {
   csi: CsiDriver[];
   replication?: ReplicationSupport | undefined;
+}
+
+export interface NodeImages {
+  /** The digests of the node's images that a service names and that are in no registry. */
+  unpublished: string[];
 }
 
 /** The TLS material that a node currently uses. Digests have the same format as in join tokens. */
@@ -7567,6 +7579,7 @@ function createBaseNodeDescription(): NodeDescription {
     tls: undefined,
     shoalVersion: undefined,
     imagePort: undefined,
+    images: undefined,
     features: [],
     networkFeatures: [],
     wireguardKey: undefined,
@@ -7615,6 +7628,9 @@ export const NodeDescription: MessageFns<NodeDescription> = {
     }
     if (message.imagePort !== undefined) {
       writer.uint32(88).uint32(message.imagePort);
+    }
+    if (message.images !== undefined) {
+      NodeImages.encode(message.images, writer.uint32(362).fork()).join();
     }
     for (const v of message.features) {
       writer.uint32(98).string(v!);
@@ -7756,6 +7772,14 @@ export const NodeDescription: MessageFns<NodeDescription> = {
             message.imagePort = reader.uint32();
             continue;
           }
+          case 45: {
+            if (tag !== 362) {
+              break;
+            }
+
+            message.images = NodeImages.decode(reader, reader.uint32());
+            continue;
+          }
           case 12: {
             if (tag !== 98) {
               break;
@@ -7884,6 +7908,9 @@ export const NodeDescription: MessageFns<NodeDescription> = {
     message.tls = (object.tls !== undefined && object.tls !== null) ? NodeTls.fromPartial(object.tls) : undefined;
     message.shoalVersion = object.shoalVersion ?? undefined;
     message.imagePort = object.imagePort ?? undefined;
+    message.images = (object.images !== undefined && object.images !== null)
+      ? NodeImages.fromPartial(object.images)
+      : undefined;
     message.features = object.features?.map((e) => e) || [];
     message.networkFeatures = object.networkFeatures?.map((e) => e) || [];
     message.wireguardKey = object.wireguardKey ?? undefined;
@@ -8114,6 +8141,61 @@ export const NodeStorage: MessageFns<NodeStorage> = {
     message.replication = (object.replication !== undefined && object.replication !== null)
       ? ReplicationSupport.fromPartial(object.replication)
       : undefined;
+    return message;
+  },
+};
+
+function createBaseNodeImages(): NodeImages {
+  return { unpublished: [] };
+}
+
+export const NodeImages: MessageFns<NodeImages> = {
+  encode(message: NodeImages, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.unpublished) {
+      writer.uint32(10).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): NodeImages {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseNodeImages();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.unpublished.push(reader.string());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<NodeImages>): NodeImages {
+    return NodeImages.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<NodeImages>): NodeImages {
+    const message = createBaseNodeImages();
+    message.unpublished = object.unpublished?.map((e) => e) || [];
     return message;
   },
 };

@@ -88,6 +88,45 @@ test("a service uses another node's image unless a registry has an image of that
   t.is(await imageOf('public', 'there:1'), `there:1@${digestOf('5')}`);
 });
 
+test('only a forced update moves a service to a new build of its tag', async (t) => {
+  const { host, registry, deploy } = await withRegistry(t);
+  const build = (digit: string, year: number, fields = {}) => {
+    const { images } = host.images;
+    for (const [id, old] of images) images.set(id, { ...old, tags: [] });
+    const [id, createdAt] = [digestOf(digit), `${year}-01-01T00:00:00Z`];
+    const own = { id, targetDigest: id, tags: ['app:1'], isLocallyCreated: true, createdAt };
+    images.set(id, imageFixture({ ...own, ...fields }));
+    return `app:1@${id}`;
+  };
+  let ForceUpdate = 0;
+  const force = (image: string) => deploy({ image, task: { ForceUpdate: ++ForceUpdate } });
+  const first = build('4', 2021);
+  await deploy({ image: 'app:1' });
+  const second = build('5', 2022);
+  t.like(await deploy({ image: first, replicas: 2, labels: { a: 'b' } }), { image: first });
+  t.like(await force(first), { image: second, warnings: '' });
+  const older = build('6', 2020, { isLocallyCreated: false });
+  t.like(await force(second), { image: older, warnings: '' }, 'the tag was moved on this host');
+
+  build('7', 2019);
+  const stale = await force(older);
+  t.is(stale.image, older, 'this host has only a copy of the running build');
+  t.regex(stale.warnings, /is older than the build that the service runs/);
+
+  host.elsewhere.set('app:1', { ...onNode(digestOf('8')), createdAt: '2024-01-01T00:00:00Z' });
+  const third = build('9', 2023);
+  t.regex((await force(older)).warnings, /has a newer build on another node/);
+  build('b', 2023, { tags: [] });
+  t.like(await force(third), { image: `app:1@${digestOf('8')}`, warnings: '' });
+
+  for (const image of [`app@${digestOf('4')}`, `${TAG}@${digestOf('1')}`]) {
+    build('c', 2025, { tags: [TAG, 'app:latest'] });
+    await deploy({ image, task: { ForceUpdate } });
+    t.like(await force(image), { image }, 'a bare digest and a pulled image stay');
+  }
+  t.is(registry.requests, 0);
+});
+
 const TAG = 'registry.test/app:latest';
 
 /**

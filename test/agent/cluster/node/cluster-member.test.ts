@@ -94,6 +94,7 @@ function sideOf(written: Role, certificate: Role) {
       onApplied: () => () => undefined,
       close: async () => undefined,
     }),
+    serviceImages: partialFake({ run: async () => undefined, disconnected: () => undefined }),
     followHost: async () => undefined,
     inbound: partialFake({ run: async () => undefined }),
     guests: { setAttachments: () => undefined, leave: () => undefined },

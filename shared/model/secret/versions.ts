@@ -1,0 +1,13 @@
+import type { ServiceSpec } from '../../gen/shoal/v1/objects.ts';
+import { routeSecrets, routesOf } from '../http/routes.ts';
+
+/** Returns the name of a secret without the version suffix that a rotation adds. */
+export function withoutVersion(name: string): string {
+  return name.replace(/\.[0-9a-f]{10}$/, '');
+}
+
+/** Returns the names of the secrets that a spec mounts, or that its HTTP routes use. */
+export function secretNamesOf({ task, labels }: ServiceSpec): string[] {
+  const mounted = (task?.container?.secrets ?? []).map(({ secretName }) => secretName);
+  return [...mounted, ...routeSecrets(routesOf(labels))];
+}
