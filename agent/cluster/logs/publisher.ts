@@ -1,4 +1,4 @@
-import { messageOf } from '../../../shared/errors.ts';
+import { isShoalError, messageOf } from '../../../shared/errors.ts';
 import type { LogSubscriptionChange } from '../../../shared/gen/shoal/v1/dispatcher.ts';
 import type { LogMessage, LogSubscription } from '../../../shared/gen/shoal/v1/logs.ts';
 import type { Log } from '../../../shared/log.ts';
@@ -85,7 +85,8 @@ export class LogPublisher {
     if (open.tasks.has(taskId)) return;
     open.tasks.add(taskId);
     open.merged.add(this.#lines(taskId, subscription, open.end.signal), (cause) => {
-      if (open.end.signal.aborted) return;
+      // A task whose container was removed, for example by a prune, has no log.
+      if (open.end.signal.aborted || isShoalError(cause, 'not-found')) return;
       const error = messageOf(cause);
       open.failures.push(`cannot read the log of task ${taskId}: ${error}`);
       this.#deps.log.warn('cannot read the log of a task', { task: taskId, error });

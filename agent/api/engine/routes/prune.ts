@@ -1,6 +1,8 @@
+import { isSameImageName, withoutDigest } from '../../../../shared/docker/reference.ts';
 import { ShoalError } from '../../../../shared/errors.ts';
 import { imageUsers } from '../../../containers/common/image-users.ts';
 import { imageSizes } from '../../../image/sizes.ts';
+import type { Image } from '../../../image/types.ts';
 import { isPredefined } from '../../../network/bridge/definitions.ts';
 import { type Call, HttpError, json, type Reply } from '../../http/http.ts';
 import type { Route } from '../../http/router.ts';
@@ -80,7 +82,10 @@ async function pruneContainers(deps: Deps, call: Call): Promise<Reply> {
   return pruneReply(deps, 'container', 'ContainersDeleted', orNull(removed), reclaimedBytes);
 }
 
-/** Removes dangling images. With `dangling=false`, removes all images that no container uses. */
+/**
+ * Removes dangling images. With `dangling=false`, removes all images that no container uses, and the spare tags of the
+ * others. An image that a service needs is kept with its tags.
+ */
 async function pruneImages(deps: Deps, call: Call): Promise<Reply> {
   const { images, clock } = deps;
   const filters = parseFilters(call.query, [...COMMON_FILTERS, 'dangling']);
@@ -89,22 +94,34 @@ async function pruneImages(deps: Deps, call: Call): Promise<Reply> {
   const before = await images.list();
   const removed: Removed[number][] = [];
   for (const image of before) {
-    if (onlyDangling && image.tags.length > 0) continue;
+    if (image.isHeld || (onlyDangling && image.tags.length > 0)) continue;
     if (!isWanted(image.config.labels, Date.parse(image.createdAt) || 0)) continue;
     // Look up the images in use again for each image, because removals take time and containers can be created
     // meanwhile.
     const inUse = await imageUsers(deps.runtime);
-    if (inUse(image.id) !== undefined) continue;
-    await unlessUsed(deps, image.id, async () => {
-      const own = await images.remove(image.id, { force: true, inUse });
-      publishRemoved(deps, image, own);
-      removed.push(...own);
-    });
+    const force = inUse(image.id) === undefined;
+    for (const name of force ? [image.id] : await spareTags(deps, image)) {
+      await unlessUsed(deps, name, async () => {
+        const own = await images.remove(name, { force, inUse });
+        publishRemoved(deps, image, own);
+        removed.push(...own);
+      });
+    }
   }
   const left = new Set((await images.list()).map(({ id }) => id));
   const remaining = before.filter(({ id }) => left.has(id));
   const bytes = imageSizes(before).totalBytes - imageSizes(remaining).totalBytes;
   return pruneReply(deps, 'image', 'ImagesDeleted', removedJson(removed), bytes);
+}
+
+/** Returns the tags of a used image that no container was created from. As in Docker, at least one tag stays. */
+async function spareTags({ runtime }: Deps, { id, tags }: Image): Promise<readonly string[]> {
+  if (tags.length < 2) return [];
+  const used = (await runtime.list())
+    .filter(({ config }) => config.imageId === id)
+    .map(({ config }) => withoutDigest(config.image));
+  const spare = tags.filter((tag) => !used.some((name) => isSameImageName(name, tag)));
+  return spare.length === tags.length ? spare.slice(0, -1) : spare;
 }
 
 /** Removes unused volumes. Since API 1.42, only anonymous volumes are removed unless the `all` filter is set. */
