@@ -1,8 +1,8 @@
 import type { MountJson, ServiceSpecJson } from '../docker/api/service-spec.ts';
 import { PLACE_VOLUME_LABEL } from '../labels/names.ts';
-import type { Feature } from '../version-gates/table.ts';
 
-const GATE: Feature = 'volume-copies';
+/** The dashboard cannot import the table of version gates, which depends on Node's types. */
+const GATE = 'volume-copies';
 
 /**
  * Returns the spec of a new service with the policy `follow`, if it mounts a named local volume and sets no policy.
