@@ -1,16 +1,21 @@
 // Measures how long a drain stops a task with a 2 GiB volume that changes little, beside the time of the full copy.
-// Requires root, 5 GiB of free space and about three minutes. The argument is the number of drains (default 3).
+// Requires root, 5 GiB of free space and about three minutes.
+// Arguments: the number of drains (default 3), and the size of each of the four tables in MiB (default 480).
 import { setTimeout } from 'node:timers/promises';
 import { type Host, type TaskView, TestCluster, until } from '../e2e/support/cluster.ts';
 
 const DRAINS = Number(process.argv[2] ?? 3);
+const TABLE_BYTES = Number(process.argv[3] ?? 480) << 20;
 /** A pass relies only on timestamps that are older than 30 s, as those of most files in a real volume are. */
 const SETTLE_MS = 31_000;
 
-/** Four tables of 480 MiB, and 8,192 files of 16 KiB. */
+/** Creates the tables, and 8,192 files of 16 KiB. */
 const FILL = `cd /data
-for n in 1 2 3 4; do head -c 503316480 /dev/urandom >table$n.new; done
-for n in $(seq 32); do mkdir small$n; head -c 4194304 /dev/urandom | split -b 16384 - small$n/; done
+for n in 1 2 3 4; do head -c ${TABLE_BYTES} /dev/urandom >table$n.new; done
+for n in $(seq 32); do
+  mkdir small$n
+  for file in $(seq 256); do printf %16384s $RANDOM >small$n/$file; done
+done
 for n in 1 2 3 4; do mv table$n.new table$n; done
 sync -f .`;
 
@@ -19,13 +24,13 @@ const WRITE = `trap exit TERM
 cd /data
 while :; do
   for table in table?; do
-    [ -f $table ] && dd if=/dev/urandom of=$table bs=8192 count=1 seek=$((RANDOM * 61440 / 32768)) conv=notrunc 2>/dev/null
+    [ -f $table ] && dd if=/dev/urandom of=$table bs=8192 count=1 seek=$((RANDOM * ${TABLE_BYTES / 8192} / 32768)) conv=notrunc 2>/dev/null
   done
   date >>log
   sleep 0.2 & wait
 done`;
 
-const cluster = new TestCluster('copy-bench');
+const cluster = new TestCluster('b-vol');
 
 async function main(): Promise<void> {
   await cluster.up(2, 1);
