@@ -60,6 +60,7 @@ if [ "${1:-}" = --test ]; then
   need protoc protobuf-compiler
   need chromium chromium
   need pebble pebble
+  compgen -G '/usr/lib/postgresql/*/bin/postgres' >/dev/null || missing="$missing postgresql"
 fi
 case ${1:-} in --test | --demo) need wrk wrk ;; esac
 

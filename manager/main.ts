@@ -34,6 +34,8 @@ import { runEvents } from './events/runner.ts';
 import { runVolumeAlerts } from './events/volume-alerts.ts';
 import { runHostPool } from './host-pool/runner.ts';
 import { superviseLeadership } from './leadership.ts';
+import { openVolumeCopier } from './local-volumes/io/volume-copier.ts';
+import { runLocalVolumes } from './local-volumes/runner.ts';
 import { LogLock } from './log-lock.ts';
 import { announceAddresses } from './members/announce.ts';
 import type { ExternalSigner } from './model/external-signer.ts';
@@ -218,6 +220,7 @@ async function main(): Promise<void> {
       ? undefined
       : operatorProgram('host provisioning program', start.hostProgram, log);
   const getFromNode = nodeClient(identity);
+  const copier = openVolumeCopier({ store, getFromNode });
   const leading = superviseLeadership(
     consensus,
     [
@@ -236,6 +239,7 @@ async function main(): Promise<void> {
         run: (signal) => runVolumes({ ...deps, controller }, signal),
       },
       { name: 'config-collector', run: (signal) => runConfigCollector(deps, signal) },
+      { name: 'local-volumes', run: (signal) => runLocalVolumes({ ...deps, copier }, signal) },
       { name: 'rebalancer', run: (signal) => runRebalancer(deps, signal) },
       {
         name: 'host-pool',

@@ -6,6 +6,9 @@ import { command, type Group, STALE } from '../command-line/command.ts';
 import { printLine, printList } from '../output/io/output.ts';
 import { nodeRows } from '../output/rows.ts';
 import { waitForDrain } from '../service/io/wait-for-tasks.ts';
+import { waitForVolumes } from '../volume/io/follow-moves.ts';
+import { readLocations } from '../volume/io/locations.ts';
+import { stayingLine } from '../volume/move-progress.ts';
 
 const ls = command({
   name: 'ls',
@@ -24,17 +27,24 @@ const ls = command({
 const drain = command({
   name: 'drain',
   about:
-    'Move all tasks off a node. Services with the update order start-first start their replacements first',
+    'Move all tasks off a node, together with their local volumes. Services with the update order start-first start their replacements first',
   takes: 'NODE',
   flags: {
     deadline: {
       value: 'DURATION',
       about:
-        'Stop the remaining tasks after this time, even if they have no replacement (default: 10m)',
+        'Stop the remaining tasks after this time, even if they have no replacement (default: 10m). It does not apply to tasks whose volumes have not moved yet',
+    },
+    'keep-volumes': {
+      about:
+        'Leave local volumes on the node, for a reboot. Their tasks stop, and start again when the node is active',
     },
     wait: { about: 'Wait until the node has no tasks, and show the progress' },
   },
-  examples: ['shoal node drain h2 --wait --deadline 5m'],
+  examples: [
+    'shoal node drain h2 --wait --deadline 5m',
+    'shoal node drain h2 --wait --keep-volumes',
+  ],
   async run({ engine, flags, rest }) {
     const name = oneArgument(rest, 'a node');
     const withinMs = parseDuration(flags.deadline ?? '10m');
@@ -45,9 +55,22 @@ const drain = command({
     }
     const { ID, Spec, Version } = await engine.get<NodeJson>(`/nodes/${encodeURIComponent(name)}`);
     const DrainUntil = Math.round(Date.now() + withinMs);
-    const spec = { ...Spec, Availability: 'drain', DrainUntil };
+    const keepsVolumes = flags['keep-volumes'] === true;
+    // Daemons of earlier releases do not know the field, so it is sent only if it matters.
+    const volumes = (keepsVolumes || 'KeepVolumes' in Spec) && { KeepVolumes: keepsVolumes };
+    const spec = { ...Spec, Availability: 'drain', DrainUntil, ...volumes };
     await engine.post(`/nodes/${ID}/update?version=${Version.Index}`, spec);
-    if (flags.wait) await waitForDrain(engine, ID, withinMs);
+    for (const location of await readLocations(engine, { node: ID })) {
+      if (location.Move === undefined) printLine(stayingLine(location, keepsVolumes));
+      else if (!flags.wait)
+        printLine(
+          `volume ${location.Volume} moves to another node: keep ${name} running until "shoal node drain ${name} --wait" has finished`,
+        );
+    }
+    if (flags.wait) {
+      await waitForVolumes(engine, ID, withinMs);
+      await waitForDrain(engine, ID, withinMs);
+    }
     printLine(flags.wait ? `${name} is drained` : `${name} is being drained`);
   },
 });

@@ -5,10 +5,12 @@ import { command, type Group } from '../command-line/command.ts';
 import { EngineError } from '../engine/io/engine.ts';
 import { clearProgress, printLine, printList, showBytes, warn } from '../output/io/output.ts';
 import { untilStopped } from '../output/io/until-stopped.ts';
+import { recordCopy } from '../volume/io/locations.ts';
 import { moveVolume } from '../volume/io/move-volume.ts';
 import { backupVolume, restoreVolume } from '../volume/io/volume-file.ts';
 import { create, detach, expand, inspect, promote, rm, update } from './cluster-volume.ts';
 import { snapshot } from './volume-snapshot.ts';
+import { use } from './volume-use.ts';
 
 const ls = command({
   name: 'ls',
@@ -67,12 +69,13 @@ const restore = command({
     await restoreVolume(engine, name, file, showBytes('sent'));
     clearProgress();
     printLine(`restored volume ${name} from ${file}`);
+    await recordCopy(engine, name);
   },
 });
 
 const move = command({
   name: 'move',
-  about: 'Copy a volume to another node, and move the tasks that use it to that node',
+  about: 'Move a local volume to another node, together with its tasks and their other volumes',
   takes: 'VOLUME',
   flags: {
     to: { value: 'NODE', about: 'Destination node (required)' },
@@ -91,7 +94,7 @@ const move = command({
       (signal) => moveVolume(engine, wanted, showBytes('copied'), signal),
     );
     clearProgress();
-    printLine(`moved volume ${name} to ${moved.to}`);
+    for (const each of moved.volumes) printLine(`moved volume ${each} to ${moved.to}`);
     for (const service of services) printLine(`service ${service} resumes on ${moved.to}`);
     for (const service of idle) {
       const bind = `docker service update --constraint-add node.hostname==${moved.to} ${service}`;
@@ -124,6 +127,7 @@ export const volume: Group = {
     backup,
     restore,
     move,
+    use,
     detach,
     promote,
   ],

@@ -1,4 +1,5 @@
 import type { NodeJson, ServiceJson, TaskJson } from '../../shared/docker/api/swarm.ts';
+import type { VolumeLocationJson } from '../../shared/docker/api/volume-location.ts';
 import { formatBinarySize } from '../../shared/docker/size.ts';
 
 /** The response of `GET /nodes/NODE/volumes/NAME/state`. */
@@ -31,6 +32,22 @@ export function findNode(nodes: readonly NodeJson[], reference: string): NodeJso
   if (found !== undefined) return found;
   const known = nodes.map(hostnameOf).sort().slice(0, 10).join(', ');
   throw new Error(`node ${reference} not found (available nodes: ${known})`);
+}
+
+/** Returns the record of the copy to move, or undefined if that copy has no record. */
+export function chooseRecord(
+  records: readonly VolumeLocationJson[],
+  nodes: readonly NodeJson[],
+  from: string | undefined,
+): VolumeLocationJson | undefined {
+  if (from !== undefined) return records.find(({ NodeID }) => NodeID === findNode(nodes, from).ID);
+  const used = records.filter(({ Services }) => Services.length > 0);
+  const [first, second] = (used.length > 0 ? used : records).filter(({ NodeID }) => NodeID !== '');
+  if (second === undefined) return first;
+  const names = records.map(({ NodeName }) => NodeName).join(', ');
+  throw new Error(
+    `multiple nodes have a volume named ${second.Volume}: select one with --from: ${names}`,
+  );
 }
 
 /** Returns the node that has the volume. Throws unless exactly one node has it. */

@@ -2320,6 +2320,85 @@ paths:
                   - Warnings
         default:
           $ref: '#/components/responses/Error'
+  /cluster/volume-locations:
+    get:
+      operationId: VolumeLocationList
+      tags:
+        - Volumes
+      summary: List which nodes have the local volumes of services
+      x-shoal-permission:
+        role: viewer
+        scoped: false
+        hosts: true
+      parameters:
+        - name: volume
+          in: query
+          description: A volume's name.
+          required: false
+          schema:
+            type: string
+        - name: node
+          in: query
+          description: A node's ID.
+          required: false
+          schema:
+            type: string
+      responses:
+        '200':
+          description: The records.
+          content:
+            application/json:
+              schema:
+                type: array
+                items:
+                  $ref: '#/components/schemas/VolumeLocation'
+        default:
+          $ref: '#/components/responses/Error'
+  /cluster/volume-locations/{name}:
+    post:
+      operationId: VolumeLocationChange
+      tags:
+        - Volumes
+      summary: Choose the current copy of a local volume, or move the volume
+      x-shoal-permission:
+        role: viewer
+        scoped: false
+        hosts: true
+      parameters:
+        - name: name
+          in: path
+          description: Name of the volume.
+          required: true
+          schema:
+            type: string
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              properties:
+                Action:
+                  description: '`use` makes the volume on `Node` current. `restored` does the same unless a task uses another copy. `empty` starts without the data of a lost node. `move` starts a move to `Node`, and `cancel` ends it.'
+                  type: string
+                Node:
+                  description: An ID or hostname.
+                  type: string
+                From:
+                  description: The current node, if services use separate volumes with this name.
+                  type: string
+              additionalProperties: false
+      responses:
+        '200':
+          description: The records that changed.
+          content:
+            application/json:
+              schema:
+                type: array
+                items:
+                  $ref: '#/components/schemas/VolumeLocation'
+        default:
+          $ref: '#/components/responses/Error'
   /cluster/volumes/{name}/archive:
     post:
       operationId: ClusterVolumeImport
@@ -5338,6 +5417,84 @@ components:
         Signature:
           description: The signature of the payload, in base64.
           type: string
+    VolumeLocation:
+      type: object
+      properties:
+        ID:
+          type: string
+        Volume:
+          type: string
+        NodeID:
+          description: Empty if the volume starts empty on the node of its next task.
+          type: string
+        NodeName:
+          type: string
+        CopyID:
+          type: string
+        Services:
+          description: The services that use the volume or move with it.
+          type: array
+          items:
+            type: string
+        Policy:
+          description: '`prefer`, `follow` or `require`.'
+          type: string
+        Waiting:
+          description: Why the tasks wait for a lost node.
+          type: string
+        LeftOn:
+          description: The nodes with earlier data that the tasks continued without.
+          type: array
+          items:
+            type: string
+        Move:
+          type: object
+          properties:
+            ID:
+              description: The `CopyID` after the move.
+              type: string
+            Phase:
+              description: '`waiting`, `copying` or `stopping`.'
+              type: string
+            NodeName:
+              description: The destination.
+              type: string
+            Problem:
+              description: Why the move does not advance.
+              type: string
+            SizeBytes:
+              type: integer
+              format: int64
+            CopiedBytes:
+              type: integer
+              format: int64
+          required:
+            - ID
+            - Phase
+            - NodeName
+            - Problem
+            - SizeBytes
+            - CopiedBytes
+        MoveError:
+          description: Why the last requested move failed.
+          type: string
+        PendingCleanups:
+          description: The IDs of the nodes that have not yet marked an outdated copy.
+          type: array
+          items:
+            type: string
+      required:
+        - ID
+        - Volume
+        - NodeID
+        - NodeName
+        - CopyID
+        - Services
+        - Policy
+        - Waiting
+        - LeftOn
+        - MoveError
+        - PendingCleanups
     VolumeState:
       type: object
       properties:
@@ -5582,6 +5739,9 @@ components:
     NodeSpec:
       type: object
       properties:
+        KeepVolumes:
+          description: Whether the local volumes of a drained node stay on it.
+          type: boolean
         DrainUntil:
           description: Deadline for stopping a drained node's tasks, as Unix time in milliseconds.
           type: integer

@@ -26,9 +26,13 @@ import type {
   WatchChunk,
   WatchRequest,
 } from '../../shared/gen/shoal/v1/control.ts';
+import type {
+  ChangeVolumeLocationRequest,
+  ChangeVolumeLocationResponse,
+} from '../../shared/gen/shoal/v1/locations.ts';
 import type { LogSubscription } from '../../shared/gen/shoal/v1/logs.ts';
 import type { StoreObject } from '../../shared/gen/shoal/v1/objects.ts';
-import { RouteCertificate } from '../../shared/gen/shoal/v1/objects.ts';
+import { RouteCertificate, VolumeLocation } from '../../shared/gen/shoal/v1/objects.ts';
 import type { ListRoutesResponse } from '../../shared/gen/shoal/v1/route_status.ts';
 import type { AuditTrail } from '../audit/audit-log.ts';
 import { resolveSelector } from '../logs/select.ts';
@@ -189,6 +193,25 @@ export class AuthorizedControl {
     const about = toStoreObject('certificate', RouteCertificate.fromPartial({ id: host }));
     return this.#change('renew', about, signal, authorize, () =>
       control.renewCertificate(host, signal),
+    );
+  }
+
+  /** Requires the permission to use hosts, as all access to local volumes does. */
+  changeVolumeLocation(
+    request: ChangeVolumeLocationRequest,
+    signal?: AbortSignal,
+  ): Promise<ChangeVolumeLocationResponse> {
+    const { action, volume, node } = request;
+    const about = toStoreObject('location', VolumeLocation.fromPartial({ id: volume, volume }));
+    const authorize = () => checkPermission(this.#caller, 'use', nameless('host'));
+    const carryOut = () => this.#deps.control.changeVolumeLocation(request, signal);
+    return this.#change(
+      action.slice(0, MAX_ARGUMENT_CHARACTERS),
+      about,
+      signal,
+      authorize,
+      carryOut,
+      node,
     );
   }
 

@@ -28,6 +28,12 @@ import type {
   AttachNetworkResponse,
   DetachNetworkRequest,
 } from '../../shared/gen/shoal/v1/dispatcher.ts';
+import type {
+  ChangeVolumeLocationRequest,
+  ChangeVolumeLocationResponse,
+  ListVolumeLocationsRequest,
+  ListVolumeLocationsResponse,
+} from '../../shared/gen/shoal/v1/locations.ts';
 import type { Service, StoreObject } from '../../shared/gen/shoal/v1/objects.ts';
 import { invalid, unimplemented } from '../model/errors.ts';
 import { find, type Kind, parseKind, parseWatchedKind } from '../model/find.ts';
@@ -59,6 +65,7 @@ import { changesProxyPorts, type InScope } from './routes.ts';
 import { createService, needsExclusiveLock, removeService, updateService } from './services.ts';
 import { taskPageOf, taskSummaryOf } from './task-overview.ts';
 import { actOnVolume } from './volume-actions.ts';
+import { changeVolumeLocation, listVolumeLocations } from './volume-locations.ts';
 import { isVolumeStep, stepVolumeMove } from './volume-move.ts';
 import { createVolume, removeVolume, updateVolume } from './volumes.ts';
 
@@ -411,6 +418,22 @@ export class Control {
 
   renewCertificate(host: string, signal?: AbortSignal): Promise<void> {
     return this.#retryIfStale(() => renewCertificate(this.#deps, host, signal), signal);
+  }
+
+  async listVolumeLocations(
+    request: ListVolumeLocationsRequest,
+    signal?: AbortSignal,
+  ): Promise<ListVolumeLocationsResponse> {
+    await this.#barrier(false, signal);
+    return { locations: listVolumeLocations(this.#deps.store, request) };
+  }
+
+  async changeVolumeLocation(
+    request: ChangeVolumeLocationRequest,
+    signal?: AbortSignal,
+  ): Promise<ChangeVolumeLocationResponse> {
+    await this.#barrier(false, signal);
+    return { locations: await changeVolumeLocation(this.#deps, request, signal) };
   }
 
   /** Returns the unlock key, which is empty if autolock is disabled. */

@@ -12,6 +12,8 @@ import { isTerminal, isWanted } from '../../shared/model/service/task-state.ts';
 import { explainCanary } from '../model/canary.ts';
 import { claimId, claimObstacle } from '../model/claims.ts';
 import { displayName, find } from '../model/find.ts';
+import { moveText } from '../model/locations/home.ts';
+import { setOfTask } from '../model/locations/volume-set.ts';
 import { rebalancePolicyOf } from '../model/rebalance-labels.ts';
 import { stateOf } from '../orchestrator/draft.ts';
 import { nextTask } from '../orchestrator/next-task.ts';
@@ -92,6 +94,8 @@ function explainTasks(
       const obstacle = claim && claimObstacle(store, claim);
       if (obstacle !== undefined) return obstacle;
     }
+    const moving = setOfTask(store, service, task)?.locations.find(({ move }) => move);
+    if (moving !== undefined) return moveText(store, moving);
     const awaited = task.serviceLabels[PARTITION_LABEL];
     if (awaited !== undefined && store.get('node', task.nodeId)?.status?.state === NodeState.DOWN) {
       return `the node is down: ${PARTITION_LABEL} ${awaited} determines when the task is replaced`;
@@ -104,6 +108,8 @@ function explainTasks(
     const isGlobal = service.spec?.mode?.$case.startsWith('global') ?? false;
     const group = groupOf(store, cluster, [task]);
     const own = isGlobal ? group : { ...group, nodeId: undefined };
+    const home = group.local?.home;
+    if (home?.kind === 'node') return home.reason;
     const found = explainPlacement(cluster, own, task);
     known.set(key, found);
     return found;

@@ -55,6 +55,8 @@ export const METHOD_PERMISSIONS: Readonly<Record<AuthorizedPath, Rule>> = {
   '/shoal.v1.Control/IssueServerCertificate': 'nobody',
   '/shoal.v1.Control/FindTaskContainer': 'by-object', // Denied calls are audited too.
   '/shoal.v1.Control/FindVolumeHost': 'by-object',
+  '/shoal.v1.Control/ListVolumeLocations': { action: 'use', kind: 'host' },
+  '/shoal.v1.Control/ChangeVolumeLocation': 'by-object',
 
   '/shoal.v1.Access/Identify': 'nobody',
   '/shoal.v1.Access/BeginProviderSignIn': 'nobody',
@@ -111,6 +113,8 @@ export function subjectOf(view: Pick<ReadView, 'get'>, object: StoreObject): Acc
       const spec = view.get('volume', kind.value.volumeId)?.spec;
       return { kind: 'volume', name: spec?.name ?? '', labels: spec?.labels ?? {} };
     }
+    case 'location':
+      return { kind: 'volume', name: kind.value.volume, labels: {} };
     case 'task': {
       // Use the service's current labels. The task's own copy of the labels dates from the task's creation.
       const labels = view.get('service', kind.value.serviceId)?.spec?.labels ?? {};

@@ -16,7 +16,9 @@ import { VERSION_GATES } from '../../shared/version-gates/table.ts';
 import { isReplicated } from '../model/claims.ts';
 import { invalid, outOfSequence, precondition } from '../model/errors.ts';
 import { find } from '../model/find.ts';
-import { unsupportedFeatureInUse } from '../model/version-gates.ts';
+import { lossReason } from '../model/locations/home.ts';
+import { nameOf, setOfLocation } from '../model/locations/volume-set.ts';
+import { checkFeature, unsupportedFeatureInUse } from '../model/version-gates.ts';
 import type { ConsensusStatus } from '../raft/client/consensus.ts';
 import { removeAction, taskStatusAction, updateAction } from '../store/tables.ts';
 import type { ReadView } from '../store/types.ts';
@@ -46,6 +48,7 @@ export async function updateNode(
     if (!versions.hasPresentSpec(stored, version)) throw outOfSequence();
     checkNodeSpec(given);
     const spec = withDrainEnd(given, stored.spec, clock.now());
+    if (spec.keepVolumes) checkFeature(store, 'volume-copies');
     const demoted = stored.spec?.role === NodeRole.MANAGER && spec.role === NodeRole.WORKER;
     if (demoted) checkDemotion(store, stored, consensus.status());
     const promoted = stored.spec?.role === NodeRole.WORKER && spec.role === NodeRole.MANAGER;
@@ -63,16 +66,17 @@ export async function updateNode(
 const DRAIN_TIMEOUT_MS = 600_000;
 
 /**
- * Sets the drain deadline. A node that stays drained keeps its deadline, because clients that do not support the field
- * omit it.
+ * Sets the drain deadline. A node that stays drained keeps its deadline and whether its volumes stay, because clients
+ * that do not support these fields omit them.
  */
 function withDrainEnd(
-  { drainUntilMs, ...spec }: NodeSpec,
+  { drainUntilMs, keepVolumes, ...given }: NodeSpec,
   before: NodeSpec | undefined,
   nowMs: number,
 ): NodeSpec {
-  if (spec.availability !== NodeAvailability.DRAIN) return spec;
+  if (given.availability !== NodeAvailability.DRAIN) return given;
   const wasDrained = before?.availability === NodeAvailability.DRAIN;
+  const spec = (keepVolumes ?? before?.keepVolumes) ? { ...given, keepVolumes: true } : given;
   const kept = wasDrained ? before.drainUntilMs : nowMs + DRAIN_TIMEOUT_MS;
   const untilMs = drainUntilMs ?? kept;
   return untilMs === undefined ? spec : { ...spec, drainUntilMs: untilMs };
@@ -98,6 +102,7 @@ export async function removeNode(
   if (!force && node.status?.state === NodeState.READY) {
     throw precondition(`node ${node.id} is not down and can't be removed`);
   }
+  if (!force) checkNoData(store, node);
   const fences = fenceActions(store, node, force);
   const nowMs = clock.now();
   const orphans = [...store.tasksOfNode(node.id)].filter(
@@ -111,6 +116,19 @@ export async function removeNode(
   // The first transaction removes the node. If the node has many tasks, further transactions mark the remaining ones as
   // ORPHANED.
   for (const batch of splitActions(actions)) await writer.write(batch, signal);
+}
+
+/** Throws if a service waits for a local volume on the node. A removed node cannot return with its data. */
+function checkNoData(view: ReadView, { id }: Node): void {
+  for (const location of view.byKey('location', 'node', id)) {
+    const set = setOfLocation(view, location);
+    const [member] = set.members;
+    if (location.nodeId !== id || member === undefined || lossReason(view, set) === undefined)
+      continue;
+    throw precondition(
+      `node ${id} has the only current copy of volume ${location.volume}, which service ${nameOf(member.service)} uses: start the node and drain it, or remove it with --force`,
+    );
+  }
 }
 
 /** Releases a node's CSI volumes. A down node might still write, so `force` must confirm that it is powered off. */

@@ -25,8 +25,9 @@ import { isUpdating } from '../orchestrator/update.ts';
 import { groupOf } from '../scheduler/group.ts';
 import { Mirror } from '../scheduler/mirror.ts';
 import { StoreOccupancy } from '../scheduler/occupancy.ts';
-import { type Group, groupKey, plan } from '../scheduler/plan.ts';
+import { type Group, plan } from '../scheduler/plan.ts';
 import { preempt } from '../scheduler/preempt.ts';
+import { queueKey } from '../scheduler/queue.ts';
 import { taskStatusAction, updateAction } from '../store/tables.ts';
 import { evaluate, type TransactionBase } from '../store/transaction.ts';
 import type { ReadView, TableName, Tables } from '../store/types.ts';
@@ -184,13 +185,13 @@ class DryRun implements TransactionBase {
     const waiting = new Map<string, [Task, ...Task[]]>();
     for (const task of this.#tasks.values()) {
       if (!isWanted(task.desiredState) || stateOf(task) >= TaskState.ASSIGNED) continue;
-      const key = `${groupKey(task)}/${task.nodeId}`;
+      const key = queueKey(task);
       const group = waiting.get(key);
       if (group === undefined) waiting.set(key, [task]);
       else group.push(task);
     }
     const groups = [...waiting.values()].map((tasks) => {
-      const group = groupOf(this.#view, this.#mirror, tasks);
+      const group = groupOf(this.#view, this.#mirror, tasks, this.#service);
       return group.storage === undefined ? group : { ...group, storage: this.#storage() };
     });
     const decisions = plan(this.#mirror, groups);

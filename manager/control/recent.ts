@@ -1,4 +1,4 @@
-import { clusterEvents } from '../../shared/model/cluster/swarm-events.ts';
+import { clusterEvents, locationEvent } from '../../shared/model/cluster/swarm-events.ts';
 import { hasNewRecord } from '../store/scale-log.ts';
 import type { Change, WatchableStore } from '../store/types.ts';
 
@@ -51,13 +51,15 @@ export class RecentChanges {
 }
 
 /**
- * Reports whether a cluster or autoscaling change produces no event. The autoscaling log can change every few seconds
+ * Reports whether a change of the cluster, an autoscaling log or a volume's record produces no event. The autoscaling log can change every few seconds
  * and would otherwise evict real events.
  */
 function isWithoutEvent(change: Change): boolean {
   if (change.table === 'cluster') {
     return clusterEvents(change.previous, change.object).length === 0;
   }
+  if (change.table === 'location')
+    return locationEvent(change.previous, change.object) === undefined;
   if (change.table !== 'autoscaling') return false;
   const last = change.object.records.at(-1);
   if (change.action === 'remove' || !hasNewRecord(change.object, change.previous)) return true;

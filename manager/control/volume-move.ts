@@ -1,18 +1,21 @@
-import { sleep } from '../../shared/clock.ts';
-import { isShoalError, ShoalError } from '../../shared/errors.ts';
+import { ShoalError } from '../../shared/errors.ts';
 import {
+  CopyStart,
   type Service,
   type Task,
   TaskState,
   type VolumeMove,
 } from '../../shared/gen/shoal/v1/objects.ts';
+import { newId } from '../../shared/ids.ts';
 import { isTerminal, isWanted } from '../../shared/model/service/task-state.ts';
 import { invalid, precondition } from '../model/errors.ts';
 import { find } from '../model/find.ts';
 import { localVolumes } from '../model/local-volume.ts';
+import { locationActions, movedTo } from '../model/locations/records.ts';
 import { placementOf } from '../model/placement-labels.ts';
 import { updateAction } from '../store/tables.ts';
 import type { ControlDeps } from './deps.ts';
+import { retryConflicts } from './volume-locations.ts';
 
 /**
  * How long a volume move keeps the service's tasks stopped. The client that copies the volume must renew the move
@@ -20,10 +23,7 @@ import type { ControlDeps } from './deps.ts';
  */
 const HOLD_MS = 60_000;
 
-type Deps = Pick<ControlDeps, 'store' | 'writer' | 'clock'>;
-
-const WRITE_ATTEMPTS = 20;
-const RETRY_MS = 100;
+type Deps = Pick<ControlDeps, 'store' | 'writer' | 'clock' | 'random'>;
 
 const STEPS = ['hold', 'renew', 'place', 'release'] as const;
 type Step = (typeof STEPS)[number];
@@ -33,7 +33,8 @@ export function isVolumeStep(value: string): value is Step {
 }
 
 /**
- * Performs one step of moving a volume to another node:
+ * Performs one step of a move in which the client copies the volume. That applies to volumes without a record, and to
+ * the clients of earlier releases.
  * - `hold` stops the tasks that use the volume and keeps their replacements pending.
  * - `renew` extends the hold while the copy is in progress.
  * - `place` schedules the replacements on the new node.
@@ -46,19 +47,11 @@ export async function stepVolumeMove(
   wanted: VolumeMove | undefined,
   signal?: AbortSignal,
 ): Promise<string> {
-  for (let tries = 1; ; tries += 1) {
-    try {
-      return await tryStep(deps, reference, step, wanted, signal);
-    } catch (error) {
-      // The write can conflict with status reports from agents, and with the orchestrator replacing the same tasks.
-      if (!isShoalError(error, 'out-of-sequence') || tries === WRITE_ATTEMPTS) throw error;
-      await sleep(deps.clock, RETRY_MS, signal);
-    }
-  }
+  return await retryConflicts(deps, signal, () => tryStep(deps, reference, step, wanted, signal));
 }
 
 async function tryStep(
-  { store, writer, clock }: Deps,
+  { store, writer, clock, random }: Deps,
   reference: string,
   step: Step,
   wanted: VolumeMove | undefined,
@@ -71,6 +64,12 @@ async function tryStep(
   const isSame = before !== undefined && isSameMove(before, move);
   const name = service.spec?.name ?? '';
   if (step === 'release' && !isSame) return service.id;
+  const records = store
+    .byKey('location', 'volume', move.volume)
+    .filter(({ nodeId }) => nodeId === move.fromNodeId);
+  if (step === 'hold' && records.some((record) => record.move !== undefined)) {
+    throw precondition(`volume ${move.volume} is already being moved`);
+  }
   if (step === 'hold') checkHold(service, move);
   else if (!isSame) {
     throw precondition(
@@ -95,6 +94,10 @@ async function tryStep(
             .map((task) => ({ ...task, volumeNodeId: move.toNodeId }))
         : [];
   const actions = changed.map((task) => updateAction('task', task));
+  if (step === 'place') {
+    const to = { nodeId: move.toNodeId, copyId: newId(random), start: CopyStart.ADOPT };
+    actions.push(...locationActions(records.map((record) => movedTo(store, record, to))));
+  }
   await writer.write([updateAction('service', { ...service, volumeMove }), ...actions], signal);
   return service.id;
 }

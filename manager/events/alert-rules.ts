@@ -13,14 +13,19 @@ import {
 import { isMeasuredPerTask, metricName } from '../../shared/model/autoscale/autoscale.ts';
 import { effectiveAutoscale } from '../../shared/model/autoscale/labels.ts';
 import { isWanted } from '../../shared/model/service/task-state.ts';
+import { leftDataText } from '../../shared/model/volume/left-data.ts';
 import { NEARLY_FULL_PERCENT, usedPercent } from '../../shared/volumes/row-text.ts';
 import { expiryAlertAtMs, servedCertificate } from '../model/certificates.ts';
+import { lossReason } from '../model/locations/home.ts';
+import { isActive, type LocationView, nameOf, setOfTask } from '../model/locations/volume-set.ts';
 import type { MemberStatus } from '../raft/client/consensus.ts';
 
 export type AlertKind =
   | 'task-pending'
   | 'crash-loop'
   | 'metric-unreadable'
+  | 'data-unavailable'
+  | 'data-left-behind'
   | 'node-down'
   | 'disk-pressure'
   | 'certificate-failed'
@@ -81,6 +86,29 @@ export function pendingTasks(tasks: readonly Task[], nowMs: number, pendingMs: n
   const why = status?.err || status?.message || 'not scheduled yet';
   const count = waiting.filter(({ dueMs }) => dueMs <= nowMs).length;
   return { message: `${count} pending for more than ${pendingMs / 1000} s: ${why}` };
+}
+
+/** Detects a task that waits for the lost node of its local volume. */
+export function dataUnavailable(
+  view: LocationView,
+  service: Service,
+  tasks: readonly Task[],
+): Finding {
+  for (const task of tasks) {
+    const set = isActive(task) && task.nodeId === '' ? setOfTask(view, service, task) : undefined;
+    const message = set && lossReason(view, set);
+    if (message !== undefined) return { message };
+  }
+  return {};
+}
+
+/** Detects a service that continued without the data of a local volume. The alert ends when an operator chooses a copy. */
+export function dataLeftBehind(view: LocationView, service: Service): Finding {
+  for (const { volume, left } of view.byKey('location', 'service', nameOf(service))) {
+    const oldest = left.at(-1);
+    if (oldest !== undefined) return { message: leftDataText(volume, oldest.nodeName) };
+  }
+  return {};
 }
 
 /** Detects a crash loop. Only the current spec version counts, so an update immediately clears the alert. */

@@ -10,6 +10,8 @@ import {
   certificateExpiring,
   certificateFailed,
   crashLoop,
+  dataLeftBehind,
+  dataUnavailable,
   diskPressure,
   type Finding,
   nodeDown,
@@ -145,6 +147,8 @@ class Alerts implements LoopBody {
     const findings: readonly (readonly [AlertKind, Finding])[] = [
       ['task-pending', pendingTasks(tasks, nowMs, pendingMs)],
       ['crash-loop', service === undefined ? {} : crashLoop(service, tasks, nowMs)],
+      ['data-unavailable', service === undefined ? {} : dataUnavailable(store, service, tasks)],
+      ['data-left-behind', service === undefined ? {} : dataLeftBehind(store, service)],
       [
         'metric-unreadable',
         service === undefined ? {} : unreadableMetric(store.get('autoscaling', id), service),
@@ -221,6 +225,12 @@ class Alerts implements LoopBody {
     else if (table === 'service' || table === 'autoscaling') this.#services.add(object.id);
     else if (table === 'node') this.#nodes.add(object.id);
     else if (table === 'certificate') this.#hosts.add(object.id);
+    else if (table === 'location') {
+      const services = object.services.flatMap(
+        (name) => this.#deps.store.byName('service', name) ?? [],
+      );
+      for (const { id } of services) this.#services.add(id);
+    }
   }
 
   #plan(): void {

@@ -105,7 +105,7 @@ class PoolLoop implements LoopBody {
     }
     let needsRound = false;
     for (const { table, action, object } of batch.changes) {
-      if (['cluster', 'node', 'volume', 'claim'].includes(table)) needsRound = true;
+      if (['cluster', 'node', 'volume', 'claim', 'location'].includes(table)) needsRound = true;
       if (table !== 'task') continue;
       const before = this.#waiting.size;
       if (action === 'remove') this.#waiting.delete(object.id);
@@ -309,7 +309,9 @@ class PoolLoop implements LoopBody {
   #hasVolumes(nodeId: string): boolean {
     const { store } = this.#deps;
     return (
-      store.countByKey('claim', 'node', nodeId) + store.countByKey('volume', 'copy', nodeId) > 0
+      store.countByKey('claim', 'node', nodeId) > 0 ||
+      store.countByKey('volume', 'copy', nodeId) > 0 ||
+      store.countByKey('location', 'node', nodeId) > 0
     );
   }
 

@@ -12,7 +12,7 @@ export type PoolNode = Readonly<{
   idleSinceMs: number | undefined;
   /** Number of tasks that have not terminated, including those of global services. */
   tasks: number;
-  /** True if the node has a claim on a cluster volume, or a copy of one. Such a node is never idle. */
+  /** True if the node has a claim on a cluster volume, a copy of one, or a recorded local volume. Such a node is never idle. */
   hasVolumes: boolean;
 }>;
 
@@ -147,7 +147,7 @@ class Step {
       }
     } else if (host.state === 'draining') {
       // A volume can be placed on the node between the decision to drain it and the commit of that decision.
-      if (seen?.hasVolumes) this.#reactivate(host, 'the node has a cluster volume');
+      if (seen?.hasVolumes) this.#reactivate(host, 'the node has a volume');
       else if (seen === undefined || seen.tasks === 0) this.#move(host, 'removing', host.reason);
       else if (demand.hosts > this.#reactivated && seen.isReady) {
         this.#reactivated += 1;

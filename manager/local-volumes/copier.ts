@@ -20,8 +20,8 @@ export interface VolumeCopier {
   /** Makes a hidden, staged copy on the destination equal to the source. `onProgress` gets the total of this pass. */
   copy(pass: CopyPass, onProgress: (bytes: number) => void, signal: AbortSignal): Promise<void>;
   /**
-   * Renames a finished staged copy into place and sets aside the present volume, as the start of a task does, so that
-   * the data of a service without tasks becomes visible. Does nothing if the node has no such staged copy.
+   * Renames a finished staged copy into place and sets aside the present volume, as the start of a task does.
+   * Does nothing if the node has no such staged copy.
    */
   activate(copy: CopyReference, signal: AbortSignal): Promise<void>;
   /** Marks the volume with this id, or without an id, as outdated. It keeps its name. A missing volume is no error. */

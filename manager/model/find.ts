@@ -17,7 +17,7 @@ const KINDS = [
 export type Kind = (typeof KINDS)[number];
 
 /** The kinds of objects that a client can watch. */
-const WATCHED_KINDS = [...KINDS, 'autoscaling', 'cluster'] as const;
+const WATCHED_KINDS = [...KINDS, 'autoscaling', 'cluster', 'location'] as const;
 type WatchedKind = (typeof WATCHED_KINDS)[number];
 
 /** A shorter reference to a cluster volume could be the name of a local volume, which uses the same commands. */

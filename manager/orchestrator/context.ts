@@ -1,5 +1,6 @@
 import type { LogDriver, Node, Task } from '../../shared/gen/shoal/v1/objects.ts';
 import type { StorageView } from '../model/claims.ts';
+import type { LocationView } from '../model/locations/volume-set.ts';
 import type { Unit } from '../model/loop.ts';
 import type { DirtyCheck } from './dirty.ts';
 
@@ -16,6 +17,8 @@ export interface ClusterContext {
   readonly defaultLogDriver: LogDriver | undefined;
   /** The cluster volumes and their claims. If undefined, they are ignored. */
   readonly storage?: StorageView | undefined;
+  /** The records of local volumes. If undefined, they are ignored. */
+  readonly locations?: LocationView | undefined;
   node(id: string): Node | undefined;
   nodes(): Iterable<Node>;
   /** Returns the earliest time at which the tasks of a down node can be replaced. */

@@ -1,7 +1,7 @@
 import { NodeAvailability, type Service, type Task } from '../../shared/gen/shoal/v1/objects.ts';
 import { isDirty, nodeOf, type ServiceContext } from './context.ts';
 import { isDown, isDrained, meets } from './nodes.ts';
-import { awaitsFailover, isNeededPlugin, losesVolume } from './volumes.ts';
+import { awaitsFailover, isNeededPlugin, localTie, losesVolume } from './volumes.ts';
 
 /** The reason why a task cannot stay on its node. */
 export type EvictionReason = 'gone' | 'down' | 'drained' | 'constraint' | 'volume';
@@ -20,7 +20,11 @@ export function evictionReasonOf(
   if (node === undefined) return 'gone';
   if (losesVolume(context.cluster, task)) return 'volume';
   if (isDown(node)) return awaitsFailover(context.cluster, task) ? undefined : 'down';
-  if (isDrained(node) && !isNeededPlugin(context.cluster, service, node.id)) return 'drained';
+  const tie = localTie(context.cluster, service, task);
+  if (tie?.kind === 'leave') return 'volume';
+  // A task stays on a drained node until its local volumes have been copied, whatever the drain's deadline is.
+  if (isDrained(node) && !tie && !isNeededPlugin(context.cluster, service, node.id))
+    return 'drained';
   // Tasks on a paused node are left alone.
   if (node.spec?.availability !== NodeAvailability.ACTIVE) return undefined;
   const wanted = service.spec?.task?.placement?.constraints ?? [];

@@ -6,7 +6,7 @@ import { isDown, isDrained } from './nodes.ts';
 import { restartPolicyOf, updatePolicyOf } from './policy.ts';
 import { isPaused, moveAway } from './restart.ts';
 import { newTask } from './tasks.ts';
-import { canOverlap, isNeededPlugin, losesVolume } from './volumes.ts';
+import { canOverlap, isNeededPlugin, localTie, losesVolume } from './volumes.ts';
 
 /**
  * A replacement task that is not ready within this time no longer blocks the next move to another node, so that every
@@ -26,8 +26,10 @@ export function leavingCheck(service: Service, cluster: ClusterContext): (task: 
     if (task.nodeId === '') return false;
     const node = cluster.node(task.nodeId);
     if (node === undefined || isDown(node)) return false;
+    if (!isDrained(node) && !requested.has(task.id)) return false;
+    if (localTie(cluster, service, task) !== undefined) return false;
     if (losesVolume(cluster, task) || isNeededPlugin(cluster, service, node.id)) return false;
-    return isDrained(node) ? drainUntilMs(task, cluster) > cluster.nowMs : requested.has(task.id);
+    return !isDrained(node) || drainUntilMs(task, cluster) > cluster.nowMs;
   };
 }
 

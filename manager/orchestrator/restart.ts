@@ -7,6 +7,7 @@ import { type EvictionReason, evictionReasonOf } from './eviction-reason.ts';
 import { awaitedUntilMs, isExclusive, mayStillRun } from './partition.ts';
 import { type RestartPolicy, restartPolicyOf } from './policy.ts';
 import { newTask, startDueMs } from './tasks.ts';
+import { localTie } from './volumes.ts';
 
 /**
  * Restart backoff for services without a configured delay. A single failure is retried almost immediately, and a crash
@@ -109,6 +110,8 @@ export function moveAway(
     draft.wakeAt(awaitedMs);
     return;
   }
+  const tie = evictionReason === 'volume' ? localTie(cluster, service, task) : undefined;
+  if (tie?.kind === 'leave') entry.task = { ...task, stopReason: tie.reason };
   // A job must complete, so its restart policy applies only to failed tasks and not to tasks that lost their node.
   const isNeverRestarted =
     restartPolicyOf(task).condition === 'none' && task.jobIteration === undefined;

@@ -9,6 +9,7 @@ import { newId } from '../../shared/ids.ts';
 import { sameValue } from '../../shared/model/equal.ts';
 import { isAttachment } from '../../shared/model/network/attachment.ts';
 import { isTerminal } from '../../shared/model/service/task-state.ts';
+import { peersOf, setOfLocation } from '../model/locations/volume-set.ts';
 import {
   type LeaderDeps,
   type LoopBody,
@@ -88,6 +89,7 @@ export class Orchestrator implements LoopBody {
       else if (change.table === 'node') this.#onNode(change, nowMs, wentDown);
       else if (change.table === 'cluster') this.#onCluster(change);
       else if (change.table === 'claim') this.#onClaim(change);
+      else if (change.table === 'location') this.#onLocation(change);
       else if (change.table === 'volume') this.#onVolume(change);
     }
     if (wentDown.length > 0) {
@@ -150,6 +152,7 @@ export class Orchestrator implements LoopBody {
       historyLimit: spec?.taskHistoryLimit ?? DEFAULT_HISTORY_LIMIT,
       defaultLogDriver: spec?.defaultLogDriver,
       storage: store,
+      locations: store,
       node: (id) => store.get('node', id),
       nodes: () => store.all('node'),
       mayReplaceAtMs: (nodeId) => this.#eviction.mayReplaceAtMs(nodeId),
@@ -215,7 +218,8 @@ export class Orchestrator implements LoopBody {
 
   #onService(change: Extract<Change, { table: 'service' }>, nowMs: number): void {
     const { object } = change;
-    this.#dirtyService(object.id);
+    // A change of one service can change the volumes that its whole placement group uses.
+    for (const { id } of peersOf(this.#deps.store, object)) this.#dirtyService(id);
     if (change.action === 'remove') {
       this.#globals.delete(object.id);
       this.#lifetimes.delete(object.id);
@@ -258,6 +262,13 @@ export class Orchestrator implements LoopBody {
     if (object.spec?.availability === previous?.spec?.availability) return;
     for (const { nodeId } of this.#deps.store.byKey('claim', 'volume', object.id)) {
       this.#dirtyByNode(nodeId);
+    }
+  }
+
+  #onLocation({ object, previous }: Extract<Change, { table: 'location' }>): void {
+    if (object.nodeId === previous?.nodeId && object.move?.phase === previous.move?.phase) return;
+    for (const { service, slot } of setOfLocation(this.#deps.store, object).members) {
+      this.#dirtySlot(service.id, slot);
     }
   }
 

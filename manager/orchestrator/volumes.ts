@@ -11,9 +11,11 @@ import {
   sharingOf,
   writesTo,
 } from '../model/claims.ts';
+import { type Tie, tieOf } from '../model/locations/home.ts';
+import { setOfTask } from '../model/locations/volume-set.ts';
 import { volumesOfSource } from '../model/volumes.ts';
 import type { ClusterContext } from './context.ts';
-import type { Slot } from './draft.ts';
+import { isOnNode, type Slot } from './draft.ts';
 import { meets, takesNewTasks } from './nodes.ts';
 
 /** Reports whether a task must stop because one of its cluster volumes is drained, or was taken from its node. */
@@ -48,6 +50,15 @@ export function awaitsFailover({ storage }: ClusterContext, { volumes, nodeId }:
   });
 }
 
+/** Returns how a task's local volumes tie it to its node, if they do. */
+export function localTie(
+  { locations }: ClusterContext,
+  service: Service,
+  task: Task,
+): Tie | undefined {
+  return locations && tieOf(locations, service, task);
+}
+
 /** Reports whether the service is a CSI node plugin that has to stay on a node until its volumes are unmounted. */
 export function isNeededPlugin(
   { storage }: ClusterContext,
@@ -58,7 +69,7 @@ export function isNeededPlugin(
 }
 
 /**
- * Reports whether the cluster volumes of a running task allow its replacement to start first. Otherwise, the replacement
+ * Reports whether the volumes of a running task allow its replacement to start first. Otherwise, the replacement
  * would wait for a volume that the old task never releases.
  */
 export function canOverlap(
@@ -68,6 +79,7 @@ export function canOverlap(
   purpose: 'update' | 'move',
 ): boolean {
   const { storage } = cluster;
+  if (purpose === 'update' && !fitsBeside(cluster, service, old)) return false;
   if (old.volumes === undefined || storage === undefined) return true;
   const spec = service.spec?.task;
   const node = cluster.node(old.nodeId);
@@ -88,6 +100,28 @@ export function canOverlap(
       return canStay || !isSingleNode(volume);
     }),
   );
+}
+
+/** Reports whether a replacement that is tied to the old task's node can run there beside the old task. */
+function fitsBeside(cluster: ClusterContext, service: Service, old: Task): boolean {
+  const { locations } = cluster;
+  if (locations === undefined || setOfTask(locations, service, old) === undefined) return true;
+  const { placement, resources } = service.spec?.task ?? {};
+  const hasHostPort = service.spec?.endpoint?.ports.some(
+    ({ publishMode, publishedPort }) => publishMode === 'host' && publishedPort !== 0,
+  );
+  if (hasHostPort || placement?.maxReplicasPerNode || resources?.reservations?.generic.length)
+    return false;
+  const tasks = [...locations.tasksOfNode(old.nodeId)].filter(isOnNode);
+  const capacity = cluster.node(old.nodeId)?.description?.resources;
+  return (['nanoCpus', 'memoryBytes'] as const).every((key) => {
+    const needed = resources?.reservations?.[key] ?? 0;
+    const used = tasks.reduce(
+      (sum, { spec }) => sum + (spec?.resources?.reservations?.[key] ?? 0),
+      0,
+    );
+    return needed === 0 || used + needed <= (capacity?.[key] ?? 0);
+  });
 }
 
 /** Returns the cluster volumes that the slot last had, for the scheduler to choose them again. */

@@ -39,6 +39,8 @@ export function immovableReason(store: ReadView, { spec }: Service): string | un
   if ((rules?.volume ?? 'prefer') !== 'ignore' && hasLocalVolume(spec.task)) {
     return 'tasks are pinned to their local volumes: set the label shoal.place-volume to ignore to move tasks without their data';
   }
+  if (rules?.group)
+    return 'tasks run on the node of their placement group: drain the node to move them';
   if (
     clusterMounts(spec.task).some(({ source }) => volumesOfSource(store, source).some(isSingleNode))
   ) {

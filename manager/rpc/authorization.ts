@@ -68,6 +68,8 @@ export const ACCESS: Readonly<Record<MethodPath, readonly CallerKind[]>> = {
   '/shoal.v1.Control/CheckChanges': ADMINISTRATORS,
   '/shoal.v1.Control/ListCertificates': ADMINISTRATORS,
   '/shoal.v1.Control/RenewCertificate': ADMINISTRATORS,
+  '/shoal.v1.Control/ListVolumeLocations': ADMINISTRATORS,
+  '/shoal.v1.Control/ChangeVolumeLocation': ADMINISTRATORS,
   '/shoal.v1.Control/ReadAcmeDirectory': ADMINISTRATORS,
   '/shoal.v1.Control/GetUnlockKey': THIS_HOST,
   '/shoal.v1.Control/FollowUnlockKey': THIS_HOST,

@@ -10,8 +10,8 @@ import type { ReadView } from '../store/types.ts';
 const LIMITS = { maxActions: 100, maxBytes: 256 * 1024 };
 
 export type VolumeAssignment = Readonly<{
-  /** The update that assigns the task. */
-  action: StoreAction;
+  /** The update that assigns the task, with the records of its local volumes. */
+  actions: Unit;
   nodeId: string;
   volumeIds: readonly string[];
 }>;
@@ -22,10 +22,12 @@ export type VolumeAssignment = Readonly<{
  * assignment with an unknown outcome took effect in the meantime.
  */
 export function withClaims(view: ReadView, assignments: readonly VolumeAssignment[]): Unit {
-  const units = assignments.map(({ action }) => [action]);
+  const units = assignments.map(({ actions }) => actions);
   const [tasks = []] = batchUnits(units, LIMITS);
+  const taken = new Set(tasks);
+  const included = assignments.filter(({ actions }) => actions.every((one) => taken.has(one)));
   const actions = new Map<string, StoreAction>();
-  for (const { nodeId, volumeIds } of assignments.slice(0, tasks.length)) {
+  for (const { nodeId, volumeIds } of included) {
     for (const volume of volumeIds.flatMap((id) => view.get('volume', id) ?? [])) {
       const id = claimId(volume.id, nodeId);
       const stored = view.get('claim', id);

@@ -43,7 +43,10 @@ export type FilterOptions = Readonly<{
   storage?: StorageView | undefined;
   /** The volumes that earlier placements have taken. By default, there are none. */
   ledger?: VolumeLedger | undefined;
-  isNeededPlugin?: boolean;
+  /** True if the task can start on its node although the node is drained. */
+  ignoresDrain?: boolean;
+  /** Returns the filters that follow from the task's local volumes and placement group. */
+  setFilters?: (options: FilterOptions) => Filter[];
 }> &
   TaskContext;
 
@@ -52,7 +55,7 @@ export function filtersOf(task: Task, options: FilterOptions = {}): Filter[] {
   const claim = claimOf(task);
   const { constraints = [], platforms = [], maxReplicasPerNode = 0 } = task.spec?.placement ?? {};
   const { plugins = [], networkNeeds = [] } = options;
-  const filters: Filter[] = options.isNeededPlugin ? [upFilter] : [readyFilter, diskFilter];
+  const filters: Filter[] = options.ignoresDrain ? [upFilter] : [readyFilter, diskFilter];
   if (claim.nanoCpus > 0 || claim.memoryBytes > 0) filters.push(resourceFilter(claim));
   for (const [kind, needed] of claim.generic) filters.push(genericFilter(kind, needed));
   for (const name of reservedNames(task)) filters.push(namedFilter(name));
@@ -71,6 +74,7 @@ export function filtersOf(task: Task, options: FilterOptions = {}): Filter[] {
   if (maxReplicasPerNode > 0) filters.push(maxReplicasFilter(task.serviceId, maxReplicasPerNode));
   const ledger = options.storage && (options.ledger ?? new VolumeLedger(options.storage));
   if (ledger !== undefined) filters.push(volumeFilter(task, ledger));
+  if (options.setFilters !== undefined) filters.push(...options.setFilters(options));
   return filters;
 }
 
@@ -87,7 +91,10 @@ const readyFilter: Filter = {
   },
 };
 
-/** Ignores the node's availability, because a drained node needs its CSI node plugin to unmount volumes. */
+/**
+ * Ignores the node's availability. A drained node needs its CSI node plugin to unmount volumes, and restarts a task whose
+ * local volumes have not moved yet.
+ */
 const upFilter: Filter = {
   ...readyFilter,
   key: 'up',
@@ -103,7 +110,7 @@ const diskFilter: Filter = {
   detail: ({ node }) => `disk pressure: ${node.description?.diskPressure ?? ''}`,
 };
 
-function resourceFilter(claim: Claim): Filter {
+export function resourceFilter(claim: Pick<Claim, 'nanoCpus' | 'memoryBytes'>): Filter {
   const missing = ({ node, usage }: NodeInfo): string | undefined => {
     const has = node.description?.resources;
     if (claim.nanoCpus > (has?.nanoCpus ?? 0) - usage.reservedNanoCpus) {

@@ -1,19 +1,51 @@
-import type { Task } from '../../shared/gen/shoal/v1/objects.ts';
+import type { Service, Task } from '../../shared/gen/shoal/v1/objects.ts';
 import { isWanted } from '../../shared/model/service/task-state.ts';
 import { clusterMounts } from '../../shared/model/volume/cluster-mounts.ts';
 import { needsPlugin } from '../model/claims.ts';
+import { homeOf } from '../model/locations/home.ts';
+import { placementGroupOf } from '../model/locations/slot-volumes.ts';
+import { setOfTask } from '../model/locations/volume-set.ts';
 import { networkNeeds } from '../model/network-needs.ts';
 import type { ReadView } from '../store/types.ts';
 import { affinityRulesOf } from './affinity.ts';
+import type { FilterOptions } from './filters.ts';
 import type { Mirror } from './mirror.ts';
 import { type Group, groupKey } from './plan.ts';
 import { pluginsOf } from './plugins.ts';
+import { avoidanceFilters, wholeSetFilters } from './set-filters.ts';
 import { isOnNode } from './usage.ts';
 
 /**
  * Builds a group from tasks of the same service and spec version. The first task determines the rules for all of them.
+ * `service` is the stored service, unless the caller previews a change.
  */
 export function groupOf(
+  store: ReadView,
+  cluster: Pick<Mirror, 'rules' | 'rulesOf'>,
+  tasks: readonly [Task, ...Task[]],
+  service: Service | undefined = store.get('service', tasks[0].serviceId),
+): Group {
+  const group = separateGroupOf(store, cluster, tasks);
+  const set = service && setOfTask(store, service, tasks[0]);
+  if (service === undefined || set === undefined) return group;
+  const home = homeOf(store, set);
+  // The first task of a placement group chooses the node for all of its services.
+  const isFirst = home.kind === 'anywhere' && placementGroupOf(service) !== undefined;
+  const setFilters = (options: FilterOptions) => [
+    ...avoidanceFilters(store, set),
+    ...(isFirst
+      ? wholeSetFilters(set, (task) => ({
+          ...separateGroupOf(store, cluster, [task]),
+          seen: options.seen ?? (() => []),
+        }))
+      : []),
+  ];
+  const ignoresDrain = home.kind === 'node' && home.ignoresDrain;
+  return { ...group, local: { set, home }, setFilters, ignoresDrain };
+}
+
+/** Builds a group without the rules that follow from recorded local volumes and placement groups. */
+export function separateGroupOf(
   store: ReadView,
   cluster: Pick<Mirror, 'rules' | 'rulesOf'>,
   tasks: readonly [Task, ...Task[]],
@@ -38,7 +70,7 @@ export function groupOf(
       storage: store,
       isMoving: store.get('service', first.serviceId)?.moves !== undefined,
     }),
-    ...(needsPlugin(store, first.nodeId, first.serviceLabels) && { isNeededPlugin: true }),
+    ...(needsPlugin(store, first.nodeId, first.serviceLabels) && { ignoresDrain: true }),
     tasks,
   };
 }

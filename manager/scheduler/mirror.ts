@@ -82,6 +82,7 @@ export class Mirror implements ClusterView {
         return { roomMayHaveGrown: this.#applyService(change) };
       case 'volume':
       case 'claim':
+      case 'location':
         return { roomMayHaveGrown: true };
       case 'cluster':
         // A changed image policy can make tasks schedulable, because a policy excludes the nodes that cannot enforce
@@ -149,8 +150,8 @@ export class Mirror implements ClusterView {
     if (change.action === 'remove') this.#nodes.delete(object.id);
     else this.#nodes.set(object.id, object);
     this.#onNodeChange?.(object.id);
-    if (change.action === 'remove') return false;
-    if (previous === undefined) return true;
+    // Tasks that waited for the local volumes of a removed node can now start elsewhere.
+    if (change.action === 'remove' || previous === undefined) return true;
     return (
       previous.spec !== object.spec ||
       !sameValue(previous.description, object.description) ||

@@ -1,12 +1,14 @@
 import type { Node, Task, VolumeMove } from '../../shared/gen/shoal/v1/objects.ts';
 import type { NetworkCapability, TaskContext } from '../../shared/version-gates/table.ts';
 import type { StorageView } from '../model/claims.ts';
+import type { Home } from '../model/locations/home.ts';
+import type { VolumeSet } from '../model/locations/volume-set.ts';
 import type { PlacementRules } from '../model/placement-labels.ts';
 import type { AffinityRule } from './affinity.ts';
 import type { Domain } from './candidate-index.ts';
 import type { ClusterView } from './cluster-view.ts';
 import { type Filter, type NodeInfo, passesAll } from './filter.ts';
-import { filtersOf } from './filters.ts';
+import { type FilterOptions, filtersOf } from './filters.ts';
 import { chooseGeneric } from './generic.ts';
 import { NodeIndexes } from './node-indexes.ts';
 import { Overlay } from './overlay.ts';
@@ -44,9 +46,10 @@ export type Group = Readonly<{
   ledger?: VolumeLedger | undefined;
   /** True if the service's tasks are being moved, so that they do not return to the nodes of their predecessors. */
   isMoving?: boolean;
-  /** True if the tasks are the CSI node plugin that the claims of their preassigned node need. */
-  isNeededPlugin?: boolean;
+  /** The recorded local volumes and the placement group of the tasks, and where they allow the tasks to start. */
+  local?: Readonly<{ set: VolumeSet; home: Home }>;
 }> &
+  Pick<FilterOptions, 'ignoresDrain' | 'setFilters'> &
   TaskContext;
 
 export type Decision =
@@ -141,8 +144,13 @@ export class Planner {
     }
     const filters = filtersOf(first, { ...group, ledger, seen: (id) => this.#nodesOfService(id) });
     if (group.nodeId !== undefined) return this.#placeOn(group, group.nodeId, filters);
+    const { home, set } = group.local ?? {};
+    if (home !== undefined && home.kind !== 'anywhere')
+      return group.tasks.map((task) => this.#placeAtHome(group, task, home, filters));
     const decisions: Decision[] = [];
-    let tasks = this.#placeAtVolumes(group, filters, decisions);
+    let tasks = set?.locations.length
+      ? group.tasks
+      : this.#placeAtVolumes(group, filters, decisions);
     if (ledger !== undefined && !group.isMoving) {
       tasks = tasks.filter((task) => {
         const decision = this.#follow(group, task, ledger.previousNodeOf(task), filters);
@@ -185,9 +193,26 @@ export class Planner {
     });
   }
 
+  #placeAtHome(
+    group: Group,
+    task: Task,
+    home: Exclude<Home, { kind: 'anywhere' }>,
+    filters: readonly Filter[],
+  ): Decision {
+    const wait = (err: string): Decision => {
+      return { kind: 'wait', task, group, err, message: 'pending task scheduling' };
+    };
+    const node = home.kind === 'node' ? this.#cluster.node(home.nodeId) : undefined;
+    if (home.kind === 'wait' || node === undefined) return wait(home.reason);
+    const seen = this.#infoOf(node);
+    const failed = filters.find((filter) => !filter.passes(seen));
+    if (failed === undefined) return this.#assign(group, task, node);
+    return wait(`no suitable node (${home.reason}: ${failed.detail(seen)})${home.note}`);
+  }
+
   /**
-   * Schedules the tasks that belong on the node that has their slot's local volumes. Returns the remaining tasks, which
-   * can go anywhere.
+   * Schedules tasks whose local volumes have no record on the node where their slot last ran. Returns the remaining
+   * tasks, which can go anywhere.
    */
   #placeAtVolumes(
     group: Group,

@@ -135,8 +135,11 @@ function projected(cluster: ClusterView, occupancy: Occupancy): ClusterView {
 }
 
 function nodesOf(cluster: ClusterView, group: Group, task: Task): Iterable<Node> {
+  const home = group.local?.home;
+  if (home?.kind === 'wait') return [];
   const nodeId =
-    group.nodeId ?? (group.rules?.volume === 'require' ? task.volumeNodeId : undefined);
+    (home?.kind === 'node' ? home.nodeId : group.nodeId) ??
+    (group.rules?.volume === 'require' ? task.volumeNodeId : undefined);
   if (nodeId === undefined) return cluster.nodes();
   const node = cluster.node(nodeId);
   return node === undefined ? [] : [node];

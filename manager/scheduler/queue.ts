@@ -1,4 +1,5 @@
 import type { Task } from '../../shared/gen/shoal/v1/objects.ts';
+import { hasVolumeTemplates } from '../model/locations/slot-volumes.ts';
 import { groupKey } from './plan.ts';
 
 /** A group of pending tasks that the scheduler treats as equivalent. */
@@ -67,11 +68,13 @@ export class Queue {
   }
 }
 
-function queueKey(task: Task): string {
+/** Returns a key that is equal for tasks that the scheduler treats as equivalent. */
+export function queueKey(task: Task): string {
   let key = task.nodeId === '' ? groupKey(task) : `${groupKey(task)}/${task.nodeId}`;
   // Tasks that wait for different cluster volumes are not equivalent.
   if (task.volumes !== undefined)
     key += `/${task.volumes.previous.map(({ volumeId }) => volumeId)}`;
+  if (hasVolumeTemplates(task.spec)) key += `/slot ${task.slot}`;
   if (task.jobIteration === undefined) return key;
   // Updating a scheduled job keeps its spec version, so tasks of one run can differ in the fields that the filters
   // read.

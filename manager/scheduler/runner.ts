@@ -1,5 +1,7 @@
 import { type Node, type Task, TaskState } from '../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../shared/gen/shoal/v1/store.ts';
+import { locationActions, recordAssignment } from '../model/locations/records.ts';
+import type { VolumeSet } from '../model/locations/volume-set.ts';
 import {
   type LeaderDeps,
   type LoopBody,
@@ -114,6 +116,7 @@ class Scheduler implements LoopBody {
     this.#forget(nowMs);
     const retryInMs = this.#retryRefused(clock.monotonicMs(), nowMs);
     const { taken, decisions, more } = this.#placeBatch();
+    const sets = setsOf(taken.keys());
     const units: Unit[] = [];
     const assigned = new Set<string>();
     const refused = new Map<WaitingGroup, Reason>();
@@ -123,10 +126,10 @@ class Scheduler implements LoopBody {
       const { task } = decision;
       if (decision.kind === 'assign') {
         assigned.add(task.id);
-        const action = assignment(task, decision.nodeId, nowMs);
+        const actions = this.#assignment(decision, sets.get(task.id), nowMs);
         const volumeIds = task.volumes?.attachments.map(({ volumeId }) => volumeId) ?? [];
-        if (volumeIds.length === 0) units.push([action]);
-        else withVolumes.push({ action, nodeId: decision.nodeId, volumeIds });
+        if (volumeIds.length === 0) units.push(actions);
+        else withVolumes.push({ actions, nodeId: decision.nodeId, volumeIds });
       } else {
         const group = taken.get(decision.group);
         if (group !== undefined) refused.set(group, decision);
@@ -147,6 +150,16 @@ class Scheduler implements LoopBody {
       this.#statusRefreshAtMs === undefined ? Infinity : this.#statusRefreshAtMs - nowMs;
     const wakeInMs = Math.min(retryInMs ?? Infinity, refreshInMs);
     return { units, wakeInMs: wakeInMs === Infinity ? undefined : wakeInMs };
+  }
+
+  #assignment(
+    { task, nodeId }: Extract<Decision, { kind: 'assign' }>,
+    set: VolumeSet | undefined,
+    nowMs: number,
+  ): Unit {
+    if (set === undefined) return [assignment(task, nodeId, nowMs)];
+    const recorded = recordAssignment(this.#deps.store, set, task, nodeId);
+    return [...locationActions(recorded.locations), assignment(recorded.task, nodeId, nowMs)];
   }
 
   /** Stops tasks on overcommitted nodes, and preempts tasks for those of higher priority. */
@@ -218,7 +231,9 @@ class Scheduler implements LoopBody {
       ? new Reservations(planner, this.#expected.values(), (id) => mirror.priorityOf(id))
       : undefined;
     const evaluationsBefore = planner.evaluations;
+    const assignedSets = new Set<string>();
     let placements = 0;
+    let more = false;
     try {
       for (const waiting of this.#byPriority(this.#queue.fresh())) {
         const left = BATCH_SIZE - decisions.length;
@@ -228,15 +243,25 @@ class Scheduler implements LoopBody {
         }
         const [first, ...others] = [...waiting.tasks.values()].sort(bySlot).slice(0, left);
         if (first === undefined) continue;
-        const group = groupOf(this.#deps.store, mirror, [first, ...others]);
+        const whole = groupOf(this.#deps.store, mirror, [first, ...others]);
+        // An assignment changes the records of its volume set, so a round assigns only one task of each set.
+        const keys = setKeys(whole);
+        const group = keys.length === 0 ? whole : { ...whole, tasks: [first] };
+        if (keys.some((key) => assignedSets.has(key))) {
+          more = true;
+          continue;
+        }
         taken.set(group, waiting);
         for (const decision of (reservations ?? planner).place(group)) {
           decisions.push(decision);
-          if (decision.kind === 'assign') placements += 1;
+          if (decision.kind !== 'assign') continue;
+          placements += 1;
+          for (const key of keys) assignedSets.add(key);
+          more ||= group !== whole && others.length > 0;
         }
-        if (group.tasks.length < waiting.tasks.size) return { taken, decisions, more: true };
+        if (whole.tasks.length < waiting.tasks.size) return { taken, decisions, more: true };
       }
-      return { taken, decisions, more: false };
+      return { taken, decisions, more };
     } finally {
       planner.endRound();
     }
@@ -285,6 +310,21 @@ class Scheduler implements LoopBody {
 }
 
 type Reason = Readonly<{ err: string; message: string }>;
+
+/** Returns the volume sets of the groups' tasks, by task id. */
+function setsOf(groups: Iterable<Group>): Map<string, VolumeSet> {
+  const sets = new Map<string, VolumeSet>();
+  for (const { local, tasks } of groups) {
+    if (local !== undefined) for (const { id } of tasks) sets.set(id, local.set);
+  }
+  return sets;
+}
+
+/** Returns the slots and volume names that an assignment of the group affects. */
+function setKeys({ local }: Group): string[] {
+  const members = local?.set.members ?? [];
+  return members.flatMap(({ service, slot, volumes }) => [`${service.id}/${slot}`, ...volumes]);
+}
 
 /** Uses a versioned update, so that the write fails if the task has just terminated. */
 function stopAction(task: Task, stopReason: string): StoreAction {

@@ -63,7 +63,8 @@ export const INDEXES: {
   location: {
     volume: ({ volume }) => [volume],
     service: ({ services }) => services,
-    node: ({ nodeId }) => [nodeId],
+    node: ({ nodeId, move, left }) =>
+      [nodeId, move?.toNodeId ?? '', ...left.map((one) => one.nodeId)].filter(Boolean),
     state: ({ move, cleanups }) => [
       ...(move ? ['moving'] : []),
       ...(cleanups.length > 0 ? ['cleanup'] : []),

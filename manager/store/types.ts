@@ -77,7 +77,10 @@ export interface IndexNames extends Record<TableName, string> {
   volume: 'name' | 'label' | 'group' | 'driver' | 'secret' | 'copy';
   /** The keys are ids. */
   claim: 'volume' | 'node';
-  /** `volume` and `service` have names, and `node` has ids. The keys of `state` are `moving` and `cleanup`. */
+  /**
+   * `volume` and `service` have names, and the keys of `state` are `moving` and `cleanup`.
+   * `node` has the ids of the nodes with the current data, with earlier data, and with the copy of a move.
+   */
   location: 'volume' | 'service' | 'node' | 'state';
   cluster: never;
   task: never;

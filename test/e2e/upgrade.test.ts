@@ -138,6 +138,10 @@ async function upgrade(
       return found.taskId !== database.taskId && found;
     });
     t.is(replaced.data, database.data, 'a new task has the same data');
+    // The managers now have a record of the volume, which the earlier version cannot read.
+    t.regex(await cluster.shoal(h1, 'volume', 'move', 'db', '--to', 'h3'), /resumes on h3/);
+    await until('db to resume', async () => (await readDatabase(cluster)).data === database.data);
+    return;
   }
 
   // The earlier version can read this version's state as long as no new feature is in use.

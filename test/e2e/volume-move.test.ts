@@ -66,7 +66,7 @@ test.serial('a volume move copies all files intact, and the task resumes with th
     return task?.ID === next.ID ? undefined : task;
   });
   t.is(after.NodeID, next.NodeID);
-  t.regex(await cluster.shoal(manager, 'audit'), /copy-to +volume +data/);
+  t.regex(await cluster.shoal(manager, 'audit'), /move +location +data/);
 });
 
 test.serial(
@@ -89,19 +89,20 @@ test.serial(
     const volumes = join(dirname(manager.socket), 'state/volumes');
     await until(
       'the copy to begin',
-      async () => (await readdir(volumes)).includes('.restore-data'),
+      async () => (await readdir(join(volumes, '.staged'))).length > 0,
       60_000,
     );
     moving.kill('SIGINT');
     t.is(await new Promise((resolve) => moving.once('close', resolve)), 1);
     t.regex(said, /interrupted: volume data was not moved/);
     await runsOn(from);
-    t.deepEqual(await readdir(volumes), []);
+    t.deepEqual(await readdir(join(volumes, '.staged')), []);
+    t.deepEqual(await readdir(volumes), ['.staged']);
 
     await cluster.shoal(manager, ...args, '--remove-source');
     const { stdout } = await cluster.execIn(await runsOn('h1'), 'stat -c %s /data/big');
     t.is(Number(stdout), 300 * 2 ** 20);
     const old = cluster.hosts.find(({ name }) => name === from);
-    t.deepEqual(await readdir(join(dirname(old?.socket ?? ''), 'state/volumes')), []);
+    t.false((await readdir(join(dirname(old?.socket ?? ''), 'state/volumes'))).includes('data'));
   },
 );

@@ -643,6 +643,8 @@ export class EngineHost {
       planService: (change) => this.control.planService({ change }),
       nodeLoads: async () => ({ [this.self.id]: { cpu: 0.25, memory: 0.5 } }),
       certificates: () => control.certificates(),
+      listVolumeLocations: (request) => this.control.listVolumeLocations(request),
+      changeVolumeLocation: (request) => control.changeVolumeLocation(request),
       renewCertificate: (host) => control.renewCertificate(host),
       readAcmeDirectory: async ({ directory }) => ({
         termsUrl: `${directory}/terms`,

@@ -134,6 +134,10 @@ function withRpcErrors(client: ControlClient, by: Reads | undefined): ControlCli
     renewCertificate: (host, signal) => client.renewCertificate(host, signal).catch(raise),
     readAcmeDirectory: (settings, signal) =>
       client.readAcmeDirectory(settings, signal).catch(raise),
+    listVolumeLocations: (request, signal) =>
+      client.listVolumeLocations(request, signal).catch(raise),
+    changeVolumeLocation: (request, signal) =>
+      client.changeVolumeLocation(request, signal).catch(raise),
     listRoutes: (signal) => client.listRoutes(signal).catch(raise),
     taskSummary: (signal) => client.taskSummary(signal).catch(raise),
     taskPage: (request, signal) => client.taskPage(request, signal).catch(raise),

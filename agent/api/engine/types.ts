@@ -31,6 +31,12 @@ import type {
   WatchChunk,
 } from '../../../shared/gen/shoal/v1/control.ts';
 import type { Host } from '../../../shared/gen/shoal/v1/dispatcher.ts';
+import type {
+  ChangeVolumeLocationRequest,
+  ChangeVolumeLocationResponse,
+  ListVolumeLocationsRequest,
+  ListVolumeLocationsResponse,
+} from '../../../shared/gen/shoal/v1/locations.ts';
 import type { LogMessage, LogSubscription } from '../../../shared/gen/shoal/v1/logs.ts';
 import type {
   ClusterSpec,
@@ -205,6 +211,14 @@ export interface ControlClient {
   ): Promise<GetAutoscalingResponse>;
   /** Returns the HTTP routes with their recent traffic. */
   listRoutes(signal?: AbortSignal): Promise<ListRoutesResponse>;
+  listVolumeLocations(
+    request: ListVolumeLocationsRequest,
+    signal?: AbortSignal,
+  ): Promise<ListVolumeLocationsResponse>;
+  changeVolumeLocation(
+    request: ChangeVolumeLocationRequest,
+    signal?: AbortSignal,
+  ): Promise<ChangeVolumeLocationResponse>;
   /** Explains the placement of a service's tasks, and why any are pending. */
   explainService(service: string, signal?: AbortSignal): Promise<ExplainServiceResponse>;
   /** Returns the recent failures of a service's tasks. */

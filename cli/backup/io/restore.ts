@@ -6,6 +6,7 @@ import { pipeline } from 'node:stream/promises';
 import type { VolumeJson } from '../../../shared/docker/api/engine.ts';
 import { type Engine, EngineError } from '../../engine/io/engine.ts';
 import { createFileAtomically } from '../../files/io/atomic-file.ts';
+import { recordCopy } from '../../volume/io/locations.ts';
 import { countBytes, TAR, volumePath } from '../../volume/io/volume-file.ts';
 import type { BackupSource } from './backup-source.ts';
 import { openVolumeBackup } from './volume-backup.ts';
@@ -40,7 +41,9 @@ export async function restoreVolumeBackup(
       });
       return `wrote volume ${from.volume} ${origin} to ${to.file}`;
     }
-    await upload(engine, await archivePath(engine, to, labels), counted);
+    const path = await archivePath(engine, to, labels);
+    await upload(engine, path, counted);
+    if (!path.startsWith('/cluster/')) await recordCopy(engine, to.volume, to.node);
     return `restored volume ${to.volume} ${origin}`;
   } finally {
     await chunks.return?.();

@@ -5,6 +5,7 @@ import { type Engine, EngineError } from '../../engine/io/engine.ts';
 import { printNote } from '../../output/io/output.ts';
 import {
   checkMove,
+  chooseRecord,
   chooseSource,
   findNode,
   hostnameOf,
@@ -14,6 +15,8 @@ import {
   type VolumeQueryResult,
   type VolumeStateJson,
 } from '../volume-move.ts';
+import { readLocations, recordCopy } from './locations.ts';
+import { moveRecorded } from './managed-move.ts';
 import { countBytes, TAR } from './volume-file.ts';
 
 /** Time to wait for tasks to stop. Their stop grace period can be long. */
@@ -37,6 +40,8 @@ export type Move = Readonly<{
 export type Moved = Readonly<{
   from: string;
   to: string;
+  /** Names of the volumes that moved, which include the other volumes of the same tasks. */
+  volumes: readonly string[];
   /** Names of the services that resume on the destination node. */
   services: readonly string[];
   /** Names of the services that mount the volume but have no tasks. They can later start on any node. */
@@ -47,7 +52,8 @@ type Route = Readonly<{ volume: string; from: NodeJson; to: NodeJson }>;
 
 /**
  * Copies a volume to another node and restarts the tasks that use it there. If the move fails or `signal` aborts, the
- * tasks resume on the source node and no data is left on the destination.
+ * tasks resume on the source node and no data is left on the destination. The leader moves a volume that it has a record
+ * of, and this client copies any other volume.
  */
 export async function moveVolume(
   engine: Engine,
@@ -57,6 +63,23 @@ export async function moveVolume(
 ): Promise<Moved> {
   const nodes = await engine.get<NodeJson[]>('/nodes');
   const to = findNode(nodes, toName);
+  const record = chooseRecord(await readLocations(engine, { volume }), nodes, fromName);
+  if (record !== undefined) {
+    for (const name of record.Services) {
+      await checkPlacement(engine, await engine.get<ServiceJson>(`/services/${name}`), to);
+    }
+    const volumes = await moveRecorded(engine, record, to, signal);
+    for (const name of removeSource ? volumes : []) {
+      await engine.remove(`${pathAt({ ID: record.NodeID }, name)}?moved=1`);
+    }
+    return {
+      from: record.NodeName,
+      to: hostnameOf(to),
+      volumes,
+      services: record.Services,
+      idle: [],
+    };
+  }
   const from = await sourceOf(engine, nodes, volume, to, fromName);
   checkMove(volume, from, await queryVolume(engine, volume, to));
   const tasks = await engine.get<TaskJson[]>('/tasks');
@@ -80,15 +103,17 @@ export async function moveVolume(
   });
   if (removeSource) await engine.remove(`${pathAt(from.node, volume)}?moved=1`);
   const all = await engine.get<ServiceJson[]>('/services');
+  if (services.length === 0) await recordCopy(engine, volume, hostnameOf(to));
   return {
     from: hostnameOf(from.node),
     to: hostnameOf(to),
+    volumes: [volume],
     services: services.map(({ Spec }) => Spec.Name),
     idle: idleServices(volume, all),
   };
 }
 
-const pathAt = ({ ID }: NodeJson, volume: string) =>
+const pathAt = ({ ID }: Pick<NodeJson, 'ID'>, volume: string) =>
   `/nodes/${ID}/volumes/${encodeURIComponent(volume)}`;
 
 async function sourceOf(
@@ -112,7 +137,7 @@ async function sourceOf(
   return chooseSource(volume, results);
 }
 
-async function queryVolume(
+export async function queryVolume(
   engine: Engine,
   volume: string,
   node: NodeJson,

@@ -95,6 +95,7 @@ export const DOCKER_ADDITIONS: Section = {
       'AllocationError?': ALLOCATION_ERROR,
     }),
     NodeSpec: openObject({
+      'KeepVolumes?': boolean('Whether the local volumes of a drained node stay on it.'),
       'DrainUntil?': integer(
         "Deadline for stopping a drained node's tasks, as Unix time in milliseconds.",
       ),

@@ -75,6 +75,7 @@ const PATH_PARAMETERS: Readonly<Record<string, string>> = {
   'certificates/{host}': 'A host name of a route, as written in the route.',
   'users/{name}': 'Name of the user.',
   'volumes/{name}': 'Name of the volume.',
+  'locations/{name}': 'Name of the volume.',
 };
 
 /** Renders the OpenAPI description of Shoal's additions to the Engine API. */

@@ -1,5 +1,6 @@
+import { locationChange } from '../../../agent/api/engine/routes/volume-locations.ts';
 import { DONE, NO_CONTENT, type Operation, returns, type Section } from './operation.ts';
-import { array, boolean, integer, object, ref, string, stringMap } from './schema.ts';
+import { array, boolean, fromCodec, integer, object, ref, string, stringMap } from './schema.ts';
 
 const TAR = 'application/x-tar';
 
@@ -55,6 +56,30 @@ export const VOLUMES: Section = {
   name: 'Volumes',
   description: 'Backup and transfer of volumes. The routes below `/nodes` require a manager.',
   schemas: {
+    VolumeLocation: object({
+      ID: string(),
+      Volume: string(),
+      NodeID: string('Empty if the volume starts empty on the node of its next task.'),
+      NodeName: string(),
+      CopyID: string(),
+      Services: array(string(), 'The services that use the volume or move with it.'),
+      Policy: string('`prefer`, `follow` or `require`.'),
+      Waiting: string('Why the tasks wait for a lost node.'),
+      LeftOn: array(string(), 'The nodes with earlier data that the tasks continued without.'),
+      'Move?': object({
+        ID: string('The `CopyID` after the move.'),
+        Phase: string('`waiting`, `copying` or `stopping`.'),
+        NodeName: string('The destination.'),
+        Problem: string('Why the move does not advance.'),
+        SizeBytes: integer(),
+        CopiedBytes: integer(),
+      }),
+      MoveError: string('Why the last requested move failed.'),
+      PendingCleanups: array(
+        string(),
+        'The IDs of the nodes that have not yet marked an outdated copy.',
+      ),
+    }),
     VolumeState: object({
       Present: boolean('Whether the volume exists.'),
       Labels: stringMap(),
@@ -106,6 +131,25 @@ export const VOLUMES: Section = {
           Warnings: array(string(), 'The nodes and plugins that did not respond.'),
         }),
       ),
+    },
+    'GET /cluster/volume-locations': {
+      id: 'VolumeLocationList',
+      summary: 'List which nodes have the local volumes of services',
+      query: { 'volume?': string("A volume's name."), 'node?': string("A node's ID.") },
+      responses: returns('The records.', array(ref('VolumeLocation'))),
+    },
+    'POST /cluster/volume-locations/{name}': {
+      id: 'VolumeLocationChange',
+      summary: 'Choose the current copy of a local volume, or move the volume',
+      body: {
+        schema: fromCodec(locationChange, {
+          Action:
+            '`use` makes the volume on `Node` current. `restored` does the same unless a task uses another copy. `empty` starts without the data of a lost node. `move` starts a move to `Node`, and `cancel` ends it.',
+          Node: 'An ID or hostname.',
+          From: 'The current node, if services use separate volumes with this name.',
+        }),
+      },
+      responses: returns('The records that changed.', array(ref('VolumeLocation'))),
     },
     'POST /cluster/volumes/{name}/archive': {
       id: 'ClusterVolumeImport',

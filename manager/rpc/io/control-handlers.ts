@@ -136,6 +136,16 @@ export function controlHandlers(methods: Methods, deps: ControlHandlerDeps) {
         return {};
       }),
     ),
+    listVolumeLocations: handleUnary(
+      methods.here(ControlService.listVolumeLocations.path, (request, signal) =>
+        control.listVolumeLocations(request, signal),
+      ),
+    ),
+    changeVolumeLocation: handleUnary(
+      methods.onLeader(ControlService.changeVolumeLocation, (request, signal, caller) =>
+        controlFor(caller).changeVolumeLocation(request, signal),
+      ),
+    ),
     readAcmeDirectory: handleUnary(
       methods.onLeader(ControlService.readAcmeDirectory, (settings, signal) =>
         readDirectory(settings, deps.proxies ?? NO_PROXIES, signal),

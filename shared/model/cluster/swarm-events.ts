@@ -7,9 +7,11 @@ import {
   type Service,
   type StoreObject,
   type Volume,
+  type VolumeLocation,
 } from '../../gen/shoal/v1/objects.ts';
 import { sameValue } from '../equal.ts';
 import { replicasOf } from '../service/replicas.ts';
+import { leftDataText } from '../volume/left-data.ts';
 
 /** A cluster change in the format of `docker events`. */
 export type SwarmEvent = Readonly<{
@@ -29,6 +31,7 @@ export const EVENT_KINDS = [
   'autoscaling',
   'cluster',
   'volume',
+  'location',
 ] as const;
 
 type EventKind = (typeof EVENT_KINDS)[number];
@@ -86,6 +89,10 @@ function swarmEvent(change: WatchEvent): SwarmEvent | undefined {
     return change.action === 'remove' ? undefined : scaled(kind.value);
   if (kind.$case === 'volume') return volumeEvent(change, kind.value);
   if (kind.$case === 'node' && changesOnlyImages(change, kind.value)) return undefined;
+  if (kind.$case === 'location') {
+    const before = change.previous?.kind;
+    return locationEvent(before?.$case === 'location' ? before.value : undefined, kind.value);
+  }
   const name =
     kind.$case === 'node'
       ? kind.value.spec?.name || (kind.value.description?.hostname ?? '')
@@ -119,6 +126,19 @@ function volumeEvent({ action, previous }: WatchEvent, volume: Volume): SwarmEve
     actorId: name,
     attributes: { name, driver, ...changes },
   };
+}
+
+/** Returns an event if the current copy of a local volume is now on another node. Docker has no such events. */
+export function locationEvent(
+  before: VolumeLocation | undefined,
+  { volume: name, nodeId, nodeName, left, isArriving }: VolumeLocation,
+): SwarmEvent | undefined {
+  if (before === undefined || before.nodeId === nodeId || before.nodeId === '') return undefined;
+  const isLeft = left.some((one) => one.nodeId === before.nodeId);
+  const action = isLeft || nodeId === '' ? 'start-empty' : isArriving ? 'move' : 'use';
+  const attributes = { name, 'node.old': before.nodeName, 'node.new': nodeName };
+  const message = isLeft && { message: leftDataText(name, before.nodeName) };
+  return { type: 'volume', action, actorId: name, attributes: { ...attributes, ...message } };
 }
 
 function volumeFacts({ spec, info, replication, snapshots }: Volume): Record<string, string> {

@@ -78,7 +78,7 @@ test('a task waits for the lost host of its volume only if the service requests 
       .tasks(id)
       .filter((task) => isWanted(task.desiredState) && task.nodeId === '');
     for (const task of waiting)
-      t.regex(task.status?.err ?? '', /the volumes of this slot are on \S+: not ready/);
+      t.regex(task.status?.err ?? '', /volume data is on \S+, which is down: wait for the node/);
     await cluster.up(nodeId);
     await cluster.run(5000);
     if (rule === 'require') t.deepEqual(where(), before);
@@ -86,8 +86,8 @@ test('a task waits for the lost host of its volume only if the service requests 
   }
 });
 
-test('tasks with a local volume leave a drained node, and remote volumes do not pin tasks', async (t) => {
-  const { cluster, id, where } = await withDatabase(1);
+test('replicas with a volume on each node leave a drained node, and remote volumes do not pin tasks', async (t) => {
+  const { cluster, id, where } = await withDatabase(2);
   const before = where();
   const nodeId = cluster.serving(id)[0]?.nodeId ?? '';
   cluster.behaviour = () => ({ stopMs: 3000 });
@@ -96,10 +96,10 @@ test('tasks with a local volume leave a drained node, and remote volumes do not 
     spec: { name: '', labels: {}, role: 0, availability: NodeAvailability.DRAIN },
   }));
   await cluster.run(1000);
-  const next = cluster.tasks(id).find((task) => isWanted(task.desiredState));
+  const next = cluster.tasks(id).find((task) => task.slot === 1 && isWanted(task.desiredState));
   t.not(next?.nodeId, '', 'nothing is to be waited for there');
   await cluster.run(5000);
-  t.is(where().length, 1);
+  t.is(where().length, 2);
   t.notDeepEqual(where(), before);
   await cluster.stopLeading();
   const remote = await withDatabase(1, undefined, { type: 'nfs', device: ':/data' });

@@ -57,6 +57,8 @@ const EXPECTED: Readonly<Record<string, string>> = {
   'Control/CheckChanges': '                           no  no  yes yes',
   'Control/PlanService': '                            no  no  yes yes',
   'Control/ListCertificates': '                       no  no  yes yes',
+  'Control/ListVolumeLocations': '                    no  no  yes yes',
+  'Control/ChangeVolumeLocation': '                   no  no  yes yes',
   'Control/RenewCertificate': '                       no  no  yes yes',
   'Control/ReadAcmeDirectory': '                      no  no  yes yes',
   'Control/GetUnlockKey': '                           no  no  no  yes',

@@ -151,6 +151,10 @@ function controlClient(
     },
     readAcmeDirectory: (settings, signal) =>
       link.unary(ControlService.readAcmeDirectory, settings, read(signal)),
+    listVolumeLocations: (request, signal) =>
+      link.unary(ControlService.listVolumeLocations, request, read(signal)),
+    changeVolumeLocation: (request, signal) =>
+      link.unary(ControlService.changeVolumeLocation, request, write(signal)),
     listRoutes: (signal) => link.unary(ControlService.listRoutes, {}, read(signal)),
     taskSummary: (signal) => link.unary(ControlService.getTaskSummary, {}, read(signal)),
     taskPage: (request, signal) => link.unary(ControlService.getTaskPage, request, read(signal)),

@@ -8,6 +8,7 @@ import {
 } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { shownDesiredState, shownSlot } from '../../../../shared/model/jobs/jobs.ts';
 import { isTerminal } from '../../../../shared/model/service/task-state.ts';
+import { leftDataText } from '../../../../shared/model/volume/left-data.ts';
 import { metaFields, rfc3339 } from './meta.ts';
 import { driverStateJson, swarmIpamConfigs, swarmNetworkSpecJson } from './network.ts';
 import { portConfig } from './service.ts';
@@ -64,7 +65,8 @@ export function taskJson(task: Task, networkOf: (id: string) => Network | undefi
 function statusJson(task: Task) {
   const status = task.status;
   const container = status?.container;
-  const err = status?.err || task.stopReason;
+  const left = task.localVolumes?.uses.find(({ leftOn }) => leftOn !== '');
+  const err = status?.err || task.stopReason || (left && leftDataText(left.name, left.leftOn));
   return {
     Timestamp: rfc3339(status?.atMs ?? 0),
     State: taskState.encode(status?.state ?? TaskState.NEW),

@@ -40,6 +40,7 @@ import { taskOverviewRoutes } from './task-overview.ts';
 import { taskRoutes } from './tasks.ts';
 import { unsupportedRoutes } from './unsupported.ts';
 import { userRoutes } from './users.ts';
+import { volumeLocationRoutes } from './volume-locations.ts';
 import { volumeRoutes } from './volumes.ts';
 
 /** Returns all routes of the Engine API, in the order in which they are matched. */
@@ -83,6 +84,7 @@ export function engineRoutes(deps: EngineDeps): Route[] {
     ...signatureRoutes(deps),
     ...volumeRoutes(deps),
     ...clusterVolumeRoutes(deps),
+    ...volumeLocationRoutes(deps),
     ...pluginRoutes(deps),
     ...unsupportedRoutes,
   ];

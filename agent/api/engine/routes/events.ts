@@ -171,7 +171,7 @@ type EventSink = Readonly<{
 
 /** Returns the kinds to watch after a manager has rejected `kinds`, which omits the most recently added one. */
 function olderKinds(kinds: readonly WatchedKind[]): readonly WatchedKind[] {
-  const newest = kinds.includes('volume') ? 'volume' : 'cluster';
+  const newest = (['location', 'volume'] as const).find((one) => kinds.includes(one)) ?? 'cluster';
   return kinds.filter((kind) => kind !== newest);
 }
 

@@ -34,6 +34,12 @@ import {
   RenewCertificateResponse,
 } from "./certificates.ts";
 import { NodeLoad } from "./dispatcher.ts";
+import {
+  ChangeVolumeLocationRequest,
+  ChangeVolumeLocationResponse,
+  ListVolumeLocationsRequest,
+  ListVolumeLocationsResponse,
+} from "./locations.ts";
 import { LogMessage, LogSubscription } from "./logs.ts";
 import { Cluster, ClusterSpec, NodeRole, StoreObject, Task, TaskState, VolumeMove } from "./objects.ts";
 import { ListRoutesRequest, ListRoutesResponse } from "./route_status.ts";
@@ -5717,6 +5723,30 @@ export const ControlService = {
     responseSerialize: (value: TaskContainer): Buffer => Buffer.from(TaskContainer.encode(value).finish()),
     responseDeserialize: (value: Buffer): TaskContainer => TaskContainer.decode(value),
   },
+  /** Returns which nodes have the local volumes of services, and the state of their moves. */
+  listVolumeLocations: {
+    path: "/shoal.v1.Control/ListVolumeLocations" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: ListVolumeLocationsRequest): Buffer =>
+      Buffer.from(ListVolumeLocationsRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): ListVolumeLocationsRequest => ListVolumeLocationsRequest.decode(value),
+    responseSerialize: (value: ListVolumeLocationsResponse): Buffer =>
+      Buffer.from(ListVolumeLocationsResponse.encode(value).finish()),
+    responseDeserialize: (value: Buffer): ListVolumeLocationsResponse => ListVolumeLocationsResponse.decode(value),
+  },
+  /** Chooses the current copy of a local volume, or requests a move. */
+  changeVolumeLocation: {
+    path: "/shoal.v1.Control/ChangeVolumeLocation" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: ChangeVolumeLocationRequest): Buffer =>
+      Buffer.from(ChangeVolumeLocationRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): ChangeVolumeLocationRequest => ChangeVolumeLocationRequest.decode(value),
+    responseSerialize: (value: ChangeVolumeLocationResponse): Buffer =>
+      Buffer.from(ChangeVolumeLocationResponse.encode(value).finish()),
+    responseDeserialize: (value: Buffer): ChangeVolumeLocationResponse => ChangeVolumeLocationResponse.decode(value),
+  },
 } as const;
 
 export interface ControlServer extends UntypedServiceImplementation {
@@ -5779,6 +5809,10 @@ export interface ControlServer extends UntypedServiceImplementation {
    * local shoald.
    */
   findVolumeHost: handleUnaryCall<FindVolumeHostRequest, TaskContainer>;
+  /** Returns which nodes have the local volumes of services, and the state of their moves. */
+  listVolumeLocations: handleUnaryCall<ListVolumeLocationsRequest, ListVolumeLocationsResponse>;
+  /** Chooses the current copy of a local volume, or requests a move. */
+  changeVolumeLocation: handleUnaryCall<ChangeVolumeLocationRequest, ChangeVolumeLocationResponse>;
 }
 
 export interface ControlClient extends Client {
@@ -6190,6 +6224,38 @@ export interface ControlClient extends Client {
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: TaskContainer) => void,
+  ): ClientUnaryCall;
+  /** Returns which nodes have the local volumes of services, and the state of their moves. */
+  listVolumeLocations(
+    request: ListVolumeLocationsRequest,
+    callback: (error: ServiceError | null, response: ListVolumeLocationsResponse) => void,
+  ): ClientUnaryCall;
+  listVolumeLocations(
+    request: ListVolumeLocationsRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: ListVolumeLocationsResponse) => void,
+  ): ClientUnaryCall;
+  listVolumeLocations(
+    request: ListVolumeLocationsRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: ListVolumeLocationsResponse) => void,
+  ): ClientUnaryCall;
+  /** Chooses the current copy of a local volume, or requests a move. */
+  changeVolumeLocation(
+    request: ChangeVolumeLocationRequest,
+    callback: (error: ServiceError | null, response: ChangeVolumeLocationResponse) => void,
+  ): ClientUnaryCall;
+  changeVolumeLocation(
+    request: ChangeVolumeLocationRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: ChangeVolumeLocationResponse) => void,
+  ): ClientUnaryCall;
+  changeVolumeLocation(
+    request: ChangeVolumeLocationRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: ChangeVolumeLocationResponse) => void,
   ): ClientUnaryCall;
 }
 

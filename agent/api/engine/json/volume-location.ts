@@ -1,0 +1,37 @@
+import type { VolumeLocationJson } from '../../../../shared/docker/api/volume-location.ts';
+import type { LocationStatus } from '../../../../shared/gen/shoal/v1/locations.ts';
+import { MovePhase, VolumeLocation } from '../../../../shared/gen/shoal/v1/objects.ts';
+
+const PHASES = {
+  [MovePhase.WAITING]: 'waiting',
+  [MovePhase.COPYING]: 'copying',
+  [MovePhase.STOPPING]: 'stopping',
+} as const;
+
+export function volumeLocationJson(status: LocationStatus): VolumeLocationJson {
+  const { location = VolumeLocation.fromPartial({}) } = status;
+  const { move } = location;
+  return {
+    ID: location.id,
+    Volume: location.volume,
+    NodeID: location.nodeId,
+    NodeName: location.nodeName,
+    CopyID: location.copyId,
+    Services: status.services,
+    Policy: status.policy,
+    Waiting: status.waiting,
+    LeftOn: location.left.map(({ nodeName }) => nodeName),
+    ...(status.isLeaving && {
+      Move: {
+        ID: move?.id ?? '',
+        Phase: PHASES[move?.phase ?? MovePhase.WAITING],
+        NodeName: status.toNodeName,
+        Problem: move?.problem ?? '',
+        SizeBytes: move?.sizeBytes ?? 0,
+        CopiedBytes: move?.copiedBytes ?? 0,
+      },
+    }),
+    MoveError: location.moveError,
+    PendingCleanups: location.cleanups.map(({ nodeId }) => nodeId),
+  };
+}

@@ -1,0 +1,48 @@
+import type { NodeJson } from '../../shared/docker/api/swarm.ts';
+import { UsageError } from '../command-line/arguments.ts';
+import { command } from '../command-line/command.ts';
+import { printLine } from '../output/io/output.ts';
+import { changeLocation, readLocations } from '../volume/io/locations.ts';
+import { queryVolume } from '../volume/io/move-volume.ts';
+import { findNode, hostnameOf } from '../volume/volume-move.ts';
+
+export const use = command({
+  name: 'use',
+  about:
+    'Choose the node whose copy of a local volume services use, and restart their tasks there. No copy is deleted',
+  takes: 'VOLUME [NODE]',
+  flags: {
+    empty: { about: "Start with a new, empty volume, because the volume's node is lost" },
+    from: {
+      value: 'NODE',
+      about: 'Current node of the volume, if services use separate volumes with this name',
+    },
+  },
+  examples: ['shoal volume use shop_pgdata h2', 'shoal volume use shop_pgdata --empty'],
+  async run({ engine, flags, rest: [volume, name, ...more] }) {
+    if (
+      volume === undefined ||
+      more.length > 0 ||
+      (name === undefined) !== (flags.empty === true)
+    ) {
+      throw new UsageError('this command requires a volume, and either a node or --empty');
+    }
+    const before = await readLocations(engine, {});
+    const node =
+      name === undefined ? undefined : findNode(await engine.get<NodeJson[]>('/nodes'), name);
+    if (node !== undefined) {
+      const { state, error } = await queryVolume(engine, volume, node);
+      if (error !== undefined) throw new Error(`cannot query node ${hostnameOf(node)}: ${error}`);
+      if (!state?.Present)
+        throw new Error(`volume ${volume} not found on node ${hostnameOf(node)}`);
+    }
+    const change = { Action: node ? 'use' : 'empty', Node: node?.ID, From: flags.from } as const;
+    for (const { ID, Volume, NodeID, NodeName } of await changeLocation(engine, volume, change)) {
+      const old = before.find((one) => one.ID === ID && one.NodeID !== NodeID)?.NodeName;
+      const now = node
+        ? `services use volume ${Volume} on ${NodeName}`
+        : `volume ${Volume} starts empty`;
+      printLine(old ? `${now}; the previous copy remains on ${old}` : now);
+    }
+  },
+});

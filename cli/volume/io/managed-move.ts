@@ -1,0 +1,43 @@
+import type { NodeJson } from '../../../shared/docker/api/swarm.ts';
+import type { VolumeLocationJson } from '../../../shared/docker/api/volume-location.ts';
+import type { Engine } from '../../engine/io/engine.ts';
+import { hostnameOf } from '../volume-move.ts';
+import { followMoves } from './follow-moves.ts';
+import { changeLocation, readLocations } from './locations.ts';
+
+const CLEANUP_TIMEOUT_MS = 30_000;
+
+/**
+ * Asks the leader to move a recorded volume with the volumes that belong to the same tasks, and returns their names.
+ * Aborting `signal` cancels the move, unless it has just finished.
+ */
+export async function moveRecorded(
+  engine: Engine,
+  { ID, Volume, NodeID }: VolumeLocationJson,
+  to: NodeJson,
+  signal: AbortSignal,
+): Promise<readonly string[]> {
+  const all = await changeLocation(engine, Volume, { Action: 'move', Node: to.ID, From: NodeID });
+  const own = (locations: readonly VolumeLocationJson[]) => locations.find((one) => one.ID === ID);
+  const moveId = own(all)?.Move?.ID;
+  const follow = (isDone: (now: VolumeLocationJson | undefined) => boolean, until?: AbortSignal) =>
+    followMoves(engine, { volume: Volume }, (locations) => isDone(own(locations)), until).then(own);
+  let now: VolumeLocationJson | undefined;
+  try {
+    now = await follow((one) => one?.Move === undefined || one.Move.ID !== moveId, signal);
+  } catch (error) {
+    if (!signal.aborted) throw error;
+    now = own(await readLocations(engine, { volume: Volume }));
+    if (now?.Move?.ID === moveId)
+      await changeLocation(engine, Volume, { Action: 'cancel', From: now?.NodeID });
+  }
+  // The outdated copy is marked, or the unfinished one removed, shortly after the move has ended.
+  const endMs = performance.now() + CLEANUP_TIMEOUT_MS;
+  now = await follow((one) => !one?.PendingCleanups.length || performance.now() > endMs);
+  if (now?.NodeID !== to.ID) {
+    signal.throwIfAborted();
+    const why = now?.MoveError || 'the move was cancelled';
+    throw new Error(`volume ${Volume} was not moved to ${hostnameOf(to)}: ${why}`);
+  }
+  return all.filter((one) => one.NodeID !== to.ID).map((one) => one.Volume);
+}

@@ -1,0 +1,21 @@
+import type { VolumeLocationJson } from '../../shared/docker/api/volume-location.ts';
+import { formatBinarySize } from '../../shared/docker/size.ts';
+
+/** Describes the state of a volume's move in one line. The line changes only with the phase, not with the progress. */
+export function moveLine({ Volume, Move }: VolumeLocationJson): string | undefined {
+  if (Move === undefined) return undefined;
+  if (Move.Problem !== '') return `volume ${Volume} cannot move yet: ${Move.Problem}`;
+  if (Move.Phase === 'waiting') return undefined;
+  return Move.Phase === 'copying'
+    ? `copying volume ${Volume} (${formatBinarySize(Move.SizeBytes, ' ')}) to ${Move.NodeName}`
+    : `stopping the tasks of volume ${Volume}, and copying its changes to ${Move.NodeName}`;
+}
+
+/** Returns why a drain leaves a volume on its node. */
+export function stayingLine(location: VolumeLocationJson, keepsVolumes: boolean): string {
+  const { Volume, NodeName, Services, Policy } = location;
+  const start = `volume ${Volume} stays on ${NodeName}`;
+  if (Services.length === 0) return `${start}, because no service uses it`;
+  const cause = !keepsVolumes && Policy === 'require' ? ' (shoal.place-volume: require)' : '';
+  return `${start}${cause}, and these services wait until the node is active: ${Services.join(', ')}`;
+}

@@ -1,0 +1,30 @@
+/** An entry in the response of `GET /cluster/volume-locations`. */
+export type VolumeLocationJson = Readonly<{
+  ID: string;
+  Volume: string;
+  /** Empty if the volume starts empty on the node of its next task. */
+  NodeID: string;
+  NodeName: string;
+  CopyID: string;
+  /** The services that use the volume or move with it. */
+  Services: readonly string[];
+  Policy: string;
+  /** Why the tasks wait for a lost node. Empty if they do not. */
+  Waiting: string;
+  /** The names of the nodes with earlier data that the tasks continued without, oldest last. */
+  LeftOn: readonly string[];
+  /** Present while the volume is moving or has to move. */
+  Move?: Readonly<{
+    /** The `CopyID` that the volume has after the move. Empty until the move has begun. */
+    ID: string;
+    Phase: 'waiting' | 'copying' | 'stopping';
+    NodeName: string;
+    Problem: string;
+    SizeBytes: number;
+    CopiedBytes: number;
+  }>;
+  /** Why the last requested move failed. */
+  MoveError: string;
+  /** The ids of the nodes that have not yet marked or removed an outdated copy. */
+  PendingCleanups: readonly string[];
+}>;

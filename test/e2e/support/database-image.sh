@@ -1,0 +1,34 @@
+#!/usr/bin/env bash
+# database-image.sh OUT.tar
+# Builds a root file system for `docker import` from this machine's PostgreSQL, Redis and busybox. Like the official
+# image, `start-postgres` initializes its data directory if that is empty.
+set -euo pipefail
+out=$1
+[ ! "$out" -nt "$0" ] || exit 0
+rootfs=$(mktemp -d)
+trap 'rm -rf "$rootfs"' EXIT
+version=$(ls /usr/lib/postgresql | sort -n | tail -n 1)
+files=("/usr/lib/postgresql/$version"/{bin/{postgres,initdb,psql},lib/{plpgsql,dict_snowball}.so} /usr/bin/redis-{server,cli})
+for file in "${files[@]}" $(ldd "${files[@]}" | grep -o '[[:space:]]/[^ ]*' | sort -u); do install -D "$file" "$rootfs$file"; done
+cp -rL --parents "/usr/share/postgresql/$version"/{*.*,timezonesets,tsearch_data/*.stop,extension/plpgsql*} "$rootfs"
+install -D /usr/share/zoneinfo/Etc/UTC "$rootfs/usr/share/zoneinfo/UTC"
+install -D "$(command -v busybox)" "$rootfs/bin/busybox"
+for applet in $(busybox --list); do [ -e "$rootfs/bin/$applet" ] || ln -s busybox "$rootfs/bin/$applet"; done
+for program in postgres initdb psql; do ln -s "/usr/lib/postgresql/$version/bin/$program" "$rootfs/bin/"; done
+install -d -m 1777 "$rootfs/tmp"
+install -d -m 700 -o 999 -g 999 "$rootfs/pgdata"
+mkdir -p "$rootfs/etc"
+printf 'root:x:0:0::/:/bin/sh\npostgres:x:999:999::/:/bin/sh\n' >"$rootfs/etc/passwd"
+printf 'root:x:0:\npostgres:x:999:\n' >"$rootfs/etc/group"
+cat >"$rootfs/bin/start-postgres" <<'TEXT'
+#!/bin/sh -e
+export PGDATA=/pgdata TZ=UTC
+if [ ! -s $PGDATA/PG_VERSION ]; then
+  initdb --auth=trust --no-locale --wal-segsize=1
+  echo 'host all all all trust' >>$PGDATA/pg_hba.conf
+fi
+exec postgres -c 'listen_addresses=*' -c unix_socket_directories=/tmp -c jit=off
+TEXT
+chmod 755 "$rootfs" "$rootfs/bin/start-postgres"
+tar -C "$rootfs" --numeric-owner -cf "$out.$$" .
+mv "$out.$$" "$out"
