@@ -24,6 +24,7 @@ const ALLOWED: Readonly<Record<string, string>> = {
   'Control/FollowUnlockKey': '',
   'Control/Backup': '',
   'Control/GetMetrics': 'admin',
+  'Control/ListVolumeLocations': 'admin',
   'Control/IssueServerCertificate': '',
   'Access/Identify': '',
   'Access/BeginProviderSignIn': '',
