@@ -1,4 +1,3 @@
-import { execFileSync } from 'node:child_process';
 import { appendFileSync, existsSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -9,10 +8,9 @@ import { SeededRandom } from '../../support/seeded-random.ts';
 import { differences, matches, show } from './differences.ts';
 import { Engine, type EngineHost, type Observation } from './engine.ts';
 import { readKnownDifferences } from './known-differences.ts';
+import { CHECKOUT, DOCKERD, hasReferenceVersion } from './reference.ts';
 
 const here = (path: string) => fileURLToPath(new URL(path, import.meta.url));
-const DOCKERD = `${TEST_CACHE}/dockerd-28/dockerd`;
-const REFERENCE_VERSION = /version 28\.5\./;
 
 /** `npm run test:differential` runs every row. Other commands run a seeded sample. */
 export const IS_FULL_RUN = process.env.SHOAL_DIFF_FULL === '1';
@@ -50,7 +48,7 @@ export type SuiteOptions = Readonly<{
  * on all engines at once, and fails on each difference between their observations that docs/reference/compatibility.md does not list.
  */
 export function differentialSuite(options: SuiteOptions): (title: string, run: Scenario) => void {
-  if (!REFERENCE_VERSION.test(execFileSync(DOCKERD, ['--version']).toString())) {
+  if (!hasReferenceVersion()) {
     return (title) => test.skip(`${title} (needs dockerd 28.5)`, (t) => t.fail());
   }
   const runtimes = (options.runtimes ?? ['crun']).filter((runtime) => {
@@ -127,7 +125,7 @@ function testHost(options: SuiteOptions, runtime: Runtime | undefined, index: nu
     SHOAL_LOCAL_RESOLVER: '192.0.2.53',
     ENGINE_DOCKERD: runtime === undefined ? DOCKERD : '',
     ENGINE_SETTINGS: JSON.stringify(options.settings) ?? '',
-    ENGINE_CHECKOUT: process.env.SHOAL_DIFF_CHECKOUT ?? here('../../..'),
+    ENGINE_CHECKOUT: CHECKOUT,
   });
   const flags = ['--root', here('host'), ...(path === undefined ? [] : ['--path', `h1=${path}`])];
   const start = async (): Promise<EngineHost> => {

@@ -1,0 +1,164 @@
+/** Compares projects on one dockerd and one Shoal cluster of three hosts. */
+
+import { execFileSync } from 'node:child_process';
+import { chmodSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { basename, join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { messageOf } from '../../../shared/errors.ts';
+import { TestCluster } from '../../e2e/support/cluster.ts';
+import { clientEnvironment } from '../../support/docker-clients.ts';
+import { differences, matches, show } from '../support/differences.ts';
+import { readKnownDifferences } from '../support/known-differences.ts';
+import { CHECKOUT, DOCKERD } from '../support/reference.ts';
+import { composePlatform, type Platform, shoalPlatform } from './platform.ts';
+import { exclusiveResources, type Project, readProject } from './project.ts';
+import { ProjectRun } from './run.ts';
+import { adaptToMachine, buildStandIn } from './stand-in.ts';
+
+const here = (path: string) => fileURLToPath(new URL(path, import.meta.url));
+
+/** Names and ports reach the other nodes shortly after a task starts, so a differing result is observed up to this many times. */
+const NETWORK_OBSERVATIONS = 3;
+const NETWORK_FIELD = /^\S+ \S+ \.(names|ports|loopback)/;
+
+export type Difference = Readonly<{
+  /** As in `compose PROJECT/SERVICE .environment.PATH`. */
+  field: string;
+  values: string;
+  /** Whether docs/reference/compatibility.md lists the difference. */
+  isListed: boolean;
+}>;
+
+export type Result = Readonly<{
+  /** The reasons why the project could not be run or observed. */
+  errors: readonly string[];
+  differences: readonly Difference[];
+  /** The output of `shoal stack diff` before the deployment. */
+  preview: string;
+  /** What each service saw on dockerd. */
+  reference: ProjectRun['views'];
+}>;
+
+type Running = Readonly<{
+  projects: readonly Project[];
+  docker: Platform;
+  shoal: ReturnType<typeof shoalPlatform>;
+  probe: string;
+}>;
+
+export class Comparison {
+  readonly #work = mkdtempSync(join(tmpdir(), 'compose-'));
+  /** The client's copy of the projects. On Shoal's hosts, this directory is empty. */
+  readonly #projects = join(this.#work, 'projects');
+  /** dockerd's copy of the projects, which its host has at the same path as the client. */
+  readonly #reference = join(this.#work, 'reference');
+  readonly #docker: TestCluster;
+  readonly #shoal: TestCluster;
+  readonly #active = new Map<Promise<unknown>, readonly string[]>();
+  #running: Running | undefined;
+
+  /** `name` is the prefix of the two clusters' names, and has up to seven characters. */
+  constructor(name: string) {
+    const env = {
+      ENGINE_CHECKOUT: CHECKOUT,
+      ENGINE_PROJECTS: this.#projects,
+    };
+    const reference = { ENGINE_DOCKERD: DOCKERD, ENGINE_PROJECTS_SOURCE: this.#reference };
+    this.#docker = new TestCluster(`${name}0`, { ...env, ...reference });
+    this.#shoal = new TestCluster(`${name}1`, env);
+  }
+
+  /** Copies the projects, starts the hosts and loads the stand-in image. `timeoutS` ends a deployment that does not converge. */
+  async start(directories: readonly string[], timeoutS = 240): Promise<void> {
+    const HOME = join(this.#projects, '.home');
+    mkdirSync(HOME, { recursive: true });
+    chmodSync(this.#work, 0o755);
+    execFileSync('cp', ['-a', ...directories, this.#projects]);
+    const env = {
+      ...clientEnvironment('current', join(HOME, '.docker')),
+      HOME,
+      HTTP_PROXY: 'http://127.0.0.1:9',
+      HTTPS_PROXY: 'http://127.0.0.1:9',
+    };
+    const projects: Project[] = [];
+    for (const directory of directories) {
+      const copy = join(this.#projects, basename(directory));
+      projects.push(adaptToMachine(await readProject(copy, env)));
+    }
+    execFileSync('cp', ['-a', this.#projects, this.#reference]);
+    const { archive, probe } = buildStandIn(projects, join(this.#work, 'image'));
+
+    // An interrupted run leaves its hosts behind.
+    await Promise.all([this.#docker.down(), this.#shoal.down()]);
+    const flags = ['--root', here('../support/host')];
+    const host = await this.#docker.alone('h1', ...flags);
+    await this.#shoal.up(3, 1, ...flags);
+    // With the default of 1 s, a busy machine can make a node miss its heartbeats.
+    await this.#shoal.ok(this.#shoal.host(1), 'swarm update --dispatcher-heartbeat 10s');
+    const docker = composePlatform(this.#docker, host, { env, timeoutS });
+    const shoal = shoalPlatform(this.#shoal, { env, timeoutS });
+    const engines = [...docker.engines, ...shoal.engines];
+    await Promise.all(engines.map((engine) => engine.ok(['load', '-q', '-i', archive])));
+    this.#running = { projects, docker, shoal, probe };
+  }
+
+  /** Compares a project. Waits until no other comparison uses the project's ports and container names. */
+  async compare(name: string): Promise<Result> {
+    const running = this.#running;
+    const project = running?.projects.find((each) => each.name === name);
+    if (running === undefined || project === undefined) throw new Error(`no project ${name}`);
+    const needed = exclusiveResources(project);
+    const conflicts = [...this.#active].flatMap(([other, used]) =>
+      used.some((resource) => needed.includes(resource)) ? [other] : [],
+    );
+    const result = Promise.allSettled(conflicts).then(() => compareProject(project, running));
+    this.#active.set(result, needed);
+    return result;
+  }
+
+  async stop(): Promise<void> {
+    await Promise.all([this.#docker.down(), this.#shoal.down()]);
+    rmSync(this.#work, { recursive: true, force: true });
+  }
+}
+
+async function compareProject(project: Project, running: Running): Promise<Result> {
+  const docker = new ProjectRun(project, running.docker, running.probe);
+  const shoal = new ProjectRun(project, running.shoal, running.probe);
+  const errors: string[] = [];
+  const onBoth = (step: (run: ProjectRun) => Promise<void>) =>
+    Promise.all(
+      Object.entries({ dockerd: docker, shoal }).map(([name, run]) =>
+        step(run).catch((error) => errors.push(`${name}: ${messageOf(error)}`)),
+      ),
+    );
+  const compare = () => differencesOf(project, docker.views, shoal.views);
+
+  const { stdout, stderr } = await running.shoal.diff(project);
+  await onBoth((run) => run.start());
+  for (let i = 0; i < NETWORK_OBSERVATIONS && errors.length === 0; i++) {
+    await onBoth((run) => run.observeNetwork());
+    if (!compare().some(({ field, isListed }) => !isListed && NETWORK_FIELD.test(field))) break;
+  }
+  if (errors.length === 0) await onBoth((run) => run.observeRestarts());
+  await onBoth((run) => run.stop());
+  const found = errors.length === 0 ? compare() : [];
+  return { errors, differences: found, preview: stderr + stdout, reference: docker.views };
+}
+
+function differencesOf(
+  { name, services }: Project,
+  docker: ProjectRun['views'],
+  shoal: ProjectRun['views'],
+): Difference[] {
+  const known = readKnownDifferences();
+  return [...new Set([...Object.keys(services), ...Object.keys(shoal)])].flatMap((service) =>
+    differences(docker[service], shoal[service]).map((each) => {
+      const field = `compose ${name}/${service} ${each.path}`;
+      const [a, b] = [each.docker, each.shoal].map((value) => show(value).slice(0, 300));
+      const isListed = known.some(({ pattern }) => matches(pattern, field));
+      return { field, values: `dockerd ${a}, shoal ${b}`, isListed };
+    }),
+  );
+}

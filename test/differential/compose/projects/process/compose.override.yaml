@@ -1,0 +1,3 @@
+services:
+  variables:
+    environment: [FROM_OVERRIDE=yes]
