@@ -102,7 +102,7 @@ function toOciMount(mount: ContainerMount): OciMount | undefined {
         destination: clean(mount.target),
         type: 'bind',
         source: mount.source,
-        options: [...options, ...readOnlyOptions(mount)],
+        options: [...options, ...readOnlyOptions(mount), ...(mount.restrictions ?? [])],
       };
     }
     case 'volume':

@@ -1,5 +1,5 @@
-/** A host mount point and its propagation tags from mountinfo, such as `shared` or `master`. */
-type HostMount = Readonly<{ target: string; peers: readonly string[] }>;
+/** A host mount point from mountinfo, with its options and its propagation tags, such as `shared` or `master`. */
+type HostMount = Readonly<{ target: string; options: readonly string[]; peers: readonly string[] }>;
 
 /**
  * Maps each propagation mode to mountinfo tags. To support the mode, the host mount of the source must have at least
@@ -29,15 +29,21 @@ export function propagationProblem(
   return `path ${source} is mounted on ${target} but it is not a ${kind} mount`;
 }
 
+/** Returns the options `nosuid`, `nodev` and `noexec` of the mount that contains `source`. */
+export function restrictionsOf(source: string, mountinfo: string): string[] {
+  return mountOf(source, mountinfo).options.filter((option) => /^no(suid|dev|exec)$/.test(option));
+}
+
 function mountOf(path: string, mountinfo: string): HostMount {
-  let found: HostMount = { target: '/', peers: [] };
+  let found: HostMount = { target: '/', options: [], peers: [] };
   for (const line of mountinfo.split('\n')) {
     const [left = ''] = line.split(' - ');
-    const [, , , , target = '', , ...optional] = left.split(' ');
+    const [, , , , target = '', options = '', ...optional] = left.split(' ');
     const contains = path === target || path.startsWith(target === '/' ? '/' : `${target}/`);
     // If several mounts have the same mount point, the last one is visible.
     if (target === '' || !contains || target.length < found.target.length) continue;
-    found = { target, peers: optional.map((field) => field.split(':')[0] ?? '') };
+    const peers = optional.map((field) => field.split(':')[0] ?? '');
+    found = { target, options: options.split(','), peers };
   }
   return found;
 }

@@ -24,6 +24,8 @@ export type ContainerMount =
        * older kernels, `read-only` is ignored and `forced` fails.
        */
       submounts?: 'writable' | 'read-only' | 'forced';
+      /** Options of the source's mount, such as `noexec`, which the runtime would clear when it makes the bind read-only. */
+      restrictions?: readonly string[];
       /** On SELinux hosts, relabels the files for this container only (`private`) or for all containers (`shared`). */
       relabel?: 'private' | 'shared';
     }>

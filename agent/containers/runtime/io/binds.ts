@@ -3,7 +3,7 @@ import { existsSync, mkdirSync, readFileSync, realpathSync, statSync } from 'nod
 import { promisify } from 'node:util';
 import { ShoalError } from '../../../../shared/errors.ts';
 import { isAtLeast } from '../kernel-version.ts';
-import { propagationProblem } from '../propagation.ts';
+import { propagationProblem, restrictionsOf } from '../propagation.ts';
 import { isSystemPath, type SelinuxContexts } from '../selinux.ts';
 import type { ContainerMount } from '../types.ts';
 import { dockerDataRootHint } from './docker-data-root.ts';
@@ -71,7 +71,9 @@ async function prepareBind(mount: Bind, selinux: Contexts | undefined): Promise<
     const { files } = relabel === 'private' ? selinux.own : selinux.ofAll;
     await run('chcon', ['--recursive', '--', files, source], { timeout: RELABEL_MS });
   }
+  const restrictions = mount.readOnly ? restrictionsOf(real, mountinfo) : [];
+  const prepared = restrictions.length > 0 ? { ...mount, restrictions } : mount;
   // A file has no submounts. It must not get the `rro` (recursive read-only) option, because crun would then treat its
   // mount point as a directory.
-  return statSync(source).isDirectory() ? mount : { ...mount, submounts: 'writable' };
+  return statSync(source).isDirectory() ? prepared : { ...prepared, submounts: 'writable' };
 }

@@ -1,8 +1,8 @@
 import test from 'ava';
-import { propagationProblem } from '../../../../agent/containers/runtime/propagation.ts';
+import { propagationProblem, restrictionsOf } from '../../../../agent/containers/runtime/propagation.ts';
 
 const MOUNTINFO = `22 1 8:1 / / rw,relatime - ext4 /dev/sda1 rw
-30 22 8:2 / /data rw,relatime shared:7 - ext4 /dev/sda2 rw
+30 22 8:2 / /data rw,nosuid,noexec,relatime shared:7 - ext4 /dev/sda2 rw
 31 22 8:3 / /data/in rw,relatime master:7 - ext4 /dev/sda3 rw`;
 
 test('propagationProblem() requires a shared or slave source mount for mount propagation', (t) => {
@@ -22,4 +22,9 @@ test('propagationProblem() requires a shared or slave source mount for mount pro
     problem('/etc', 'rslave'),
     'path /etc is mounted on / but it is not a shared or slave mount',
   );
+});
+
+test('restrictionsOf() returns the restrictions of the innermost mount', (t) => {
+  t.deepEqual(restrictionsOf('/data/x', MOUNTINFO), ['nosuid', 'noexec']);
+  t.deepEqual(restrictionsOf('/data/in/x', MOUNTINFO), []);
 });

@@ -31,6 +31,7 @@ services:
       - ./site:/var/www/site:ro
       - ./conf/start.sh:/usr/local/bin/start.sh:ro
       - /etc/passwd:/host/passwd:ro
+      - /proc:/host/proc:ro
       - type: bind
         source: ./cache
         target: /var/cache/web
