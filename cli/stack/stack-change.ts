@@ -3,7 +3,7 @@ import { noteText } from '../../shared/compose/check.ts';
 import { clusterFeatures } from '../../shared/compose/check-steps.ts';
 import { type DifferenceLine, differenceOf } from '../../shared/compose/io/difference.ts';
 import { loadCompose } from '../../shared/compose/load.ts';
-import { deployedMeanings, type MeaningOf } from '../../shared/compose/meaning.ts';
+import { ALL_COMPOSE, deployedMeanings, type MeaningOf } from '../../shared/compose/meaning.ts';
 import { nodeOf } from '../../shared/compose/node.ts';
 import { planOf, recordingMeaning, type Step } from '../../shared/compose/plan.ts';
 import { clusterVolumesIn, planVolumes, withVolumes } from '../../shared/compose/plan-volumes.ts';
@@ -29,7 +29,7 @@ import {
 import { parseCronLabels } from '../../shared/model/jobs/cron-labels.ts';
 import { rolloutErrors } from '../../shared/model/service/rollout-labels.ts';
 import { labelWarnings } from '../../shared/model/service/service-labels.ts';
-import type { Engine } from '../engine/io/engine.ts';
+import { type Engine, EngineError } from '../engine/io/engine.ts';
 import { buildsOfCompose } from './compose-file.ts';
 import {
   type DesiredFile,
@@ -38,6 +38,7 @@ import {
   obsoleteVersions,
 } from './file-versions.ts';
 import { bytesIn, type Project, type ProjectFiles } from './io/compose-files.ts';
+import { publishedServices, withoutBuilds } from './published-images.ts';
 import { rerunSteps } from './rerun-steps.ts';
 import { shipmentSteps } from './shipments.ts';
 import { StackBinds, type StorageChange } from './stack-binds.ts';
@@ -83,10 +84,17 @@ export async function stackChange(
       ({ Spec }) => Spec,
     );
   let specs = await liveSpecs();
+  const published = await publishedServices(
+    source.load(acceptChanges ? ALL_COMPOSE : deployedMeanings(specs, stack), stack),
+    stack,
+    specs,
+    (image) => imageExists(engine, image),
+  );
+  const load = (meaningOf: MeaningOf) => withoutBuilds(source.load(meaningOf, stack), published);
   const binds = new StackBinds(engine, stack, source.directory);
   /** Converts the project without changing the cluster. Every step that depends on a meaning belongs here. */
   const convert = async (meaningOf: MeaningOf, images?: ReadonlyMap<string, string>) => {
-    const project = source.load(meaningOf, stack);
+    const project = load(meaningOf);
     const tree = withImages(project.tree, images ?? currentImages(project, stack, specs));
     const read = project.reading(() => withCheckedLabels(readStack(tree, stack, meaningOf), stack));
     return binds.resolve(read, project, meaningOf, specs);
@@ -94,7 +102,7 @@ export async function stackChange(
   const features = await clusterFeatures(engine);
   const situation = { stack, live: specs, features, acceptChanges };
   const { meaningOf, held, notes: heldNotes } = await chooseMeanings(situation, convert);
-  const project = source.load(meaningOf, stack);
+  const project = load(meaningOf);
   const { reading } = project;
   // Builds are slow, so validate the file first.
   let wanted = await convert(meaningOf);
@@ -147,6 +155,9 @@ export async function stackChange(
     notes: [
       ...project.notes.map(noteText),
       ...heldNotes,
+      ...[...published].map(
+        (name) => `${name} uses its image and is not built: to build it, set pull_policy: build`,
+      ),
       ...files.notes,
       ...storage.notes,
       ...volumes.notes,
@@ -168,6 +179,19 @@ export async function stackChange(
     storage,
     outdated: [...files.outdated, { kind: 'secret', objects: shipped.outdated }],
   };
+}
+
+/** Reports whether the daemon or a registry has an image. */
+async function imageExists(engine: Engine, image: string): Promise<boolean> {
+  // A build cannot produce a given digest.
+  if (image.includes('@')) return true;
+  try {
+    await engine.get(`/images/${image}/json`);
+    return true;
+  } catch (error) {
+    if (!(error instanceof EngineError)) throw error;
+    return (await findImage(engine, image)) !== undefined;
+  }
 }
 
 async function clusterVolumes(engine: Engine): Promise<ClusterVolumeBody[]> {
