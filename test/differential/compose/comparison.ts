@@ -100,6 +100,9 @@ export class Comparison {
     const shoal = shoalPlatform(this.#shoal, { env, timeoutS });
     const engines = [...docker.engines, ...shoal.engines];
     await Promise.all(engines.map((engine) => engine.ok(['load', '-q', '-i', archive])));
+    // External networks come first, so that no other network takes their subnets.
+    for (const project of projects)
+      await Promise.all([docker.prepare(project), shoal.prepare(project)]);
     this.#running = { projects, docker, shoal, probe };
   }
 

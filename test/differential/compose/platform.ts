@@ -18,7 +18,8 @@ export type Container = Readonly<{ id: string; service: string; engine: Engine }
 
 export type Platform = Readonly<{
   engines: readonly Engine[];
-  /** Creates the external networks and volumes, and deploys the project. */
+  /** Creates the external networks and volumes of a project. */
+  prepare(project: Project): Promise<void>;
   up(project: Project): Promise<Output>;
   down(project: Project): Promise<Output>;
   running(project: Project): Promise<Container[]>;
@@ -49,10 +50,8 @@ export function composePlatform(
     (await engine.request(`GET /containers/${id}/json`)).body;
   return {
     engines: [engine],
-    async up(project) {
-      await createExternal(project, [engine], 'bridge');
-      return compose(project, '--progress', 'quiet', 'up', '--detach', '--pull', 'never');
-    },
+    prepare: (project) => createExternal(project, [engine], 'bridge'),
+    up: (project) => compose(project, '--progress', 'quiet', 'up', '--detach', '--pull', 'never'),
     // With a project name and no files, Compose would not run the pre_stop hooks.
     down: (project) => compose({ ...project, files: composeFiles(project) }, 'down', '--volumes'),
     running: ({ name }) =>
@@ -89,8 +88,8 @@ export function shoalPlatform(cluster: TestCluster, { env, timeoutS }: Client) {
     });
   const platform: Platform = {
     engines,
-    async up(project) {
-      await createExternal(project, engines, 'overlay');
+    prepare: (project) => createExternal(project, engines, 'overlay'),
+    up(project) {
       const timeout = ['--timeout', `${timeoutS}s`];
       return stack(project, 'deploy', ...timeout, ...selectionFlags(project, '-c'));
     },

@@ -1,5 +1,8 @@
 import test from 'ava';
-import { propagationProblem, restrictionsOf } from '../../../../agent/containers/runtime/propagation.ts';
+import {
+  propagationProblem,
+  restrictionsOf,
+} from '../../../../agent/containers/runtime/propagation.ts';
 
 const MOUNTINFO = `22 1 8:1 / / rw,relatime - ext4 /dev/sda1 rw
 30 22 8:2 / /data rw,nosuid,noexec,relatime shared:7 - ext4 /dev/sda2 rw

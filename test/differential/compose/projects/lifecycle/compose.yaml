@@ -9,6 +9,7 @@ services:
       retries: 3
       start_period: 30s
       start_interval: 500ms
+    volumes: ["in-memory:/in-memory"]
     stop_signal: SIGINT
     stop_grace_period: 30s
     pre_stop:
@@ -40,6 +41,8 @@ services:
 
   once:
     image: example.test/app:1
+    # The image exists, so the service is not built.
+    build: {context: app, dockerfile: App.dockerfile}
     restart: "no"
 
   retried:
@@ -67,3 +70,4 @@ services:
 
 volumes:
   state:
+  in-memory: {driver_opts: {type: tmpfs, device: tmpfs, o: size=1m}}

@@ -45,7 +45,6 @@ services:
     depends_on: [app]
     volumes:
       - ./seed/nested:/nested
-      - in-memory:/in-memory
       - existing:/existing
       - {type: volume, source: seeded, target: /part, volume: {subpath: directory}}
     restart: always
@@ -59,7 +58,6 @@ volumes:
   shared: {driver: local, labels: {com.example.backup: daily}}
   seeded: {name: storage-seeded}
   empty:
-  in-memory: {driver_opts: {type: tmpfs, device: tmpfs, o: size=1m}}
   existing: {external: true, name: storage-existing}
 
 secrets:
