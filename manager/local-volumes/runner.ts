@@ -1,6 +1,7 @@
 import { sleepOrAbort } from '../../shared/clock.ts';
 import { messageOf } from '../../shared/errors.ts';
 import { TaskState } from '../../shared/gen/shoal/v1/objects.ts';
+import { isLeaving } from '../model/locations/home.ts';
 import { nameOf, peersOf, setOfLocation } from '../model/locations/volume-set.ts';
 import { WakeSignal } from '../model/wake-signal.ts';
 import type { Change } from '../store/types.ts';
@@ -42,7 +43,12 @@ export async function runLocalVolumes(deps: MoverDeps, signal: AbortSignal): Pro
     } else if (change.table === 'node' && isRelevant(change)) {
       const own = store.byKey('location', 'node', change.object.id);
       const moving = store.byKey('location', 'state', 'moving');
-      for (const { id } of [...own, ...moving]) moves.request(id, 'now');
+      // A node that joins or gets a label can take a set whose constraints have kept it on a drained node.
+      const isCandidate = change.object.spec !== change.previous?.spec;
+      const drained = isCandidate
+        ? [...store.all('location')].filter(({ nodeId }) => isLeaving(store.get('node', nodeId)))
+        : [];
+      for (const { id } of [...own, ...moving, ...drained]) moves.request(id, 'now');
       for (const { id } of store.byKey('location', 'state', 'cleanup')) cleanups.request(id, 'now');
     } else if (change.table === 'service' && change.object.spec !== change.previous?.spec) {
       for (const peer of peersOf(store, change.object)) requestFor(nameOf(peer), 'now');

@@ -11,7 +11,12 @@ import { supports, unsupportedMessage } from '../../shared/version-gates/support
 import { hostnameOf, isLost } from '../model/claims.ts';
 import { isLeaving, placedLocations } from '../model/locations/home.ts';
 import { withoutMove } from '../model/locations/records.ts';
-import { activeTasks, type LocationView, type VolumeSet } from '../model/locations/volume-set.ts';
+import {
+  activeTasks,
+  isPinned,
+  type LocationView,
+  type VolumeSet,
+} from '../model/locations/volume-set.ts';
 import { isOnNode } from '../scheduler/usage.ts';
 import type { VolumeFacts } from './copier.ts';
 
@@ -61,7 +66,8 @@ export function needOf(view: LocationView, set: VolumeSet): Need | undefined {
   if (set.members.length === 0 || set.policy === 'require') return undefined;
   const nodes = [...new Set(placed.map(({ nodeId }) => nodeId))].map((id) => view.get('node', id));
   if (nodes.length === 0 || nodes.some((node) => node?.spec?.keepVolumes)) return undefined;
-  if (nodes.some(isLeaving)) return 'drain';
+  const drained = nodes.find(isLeaving);
+  if (drained !== undefined) return isPinned(view, set, drained.id) ? undefined : 'drain';
   if (nodes.length > 1) return 'split';
   const isStuck = activeTasks(set).some(
     ({ status }) => status?.state === TaskState.PENDING && status.err !== '',

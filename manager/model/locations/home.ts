@@ -10,7 +10,13 @@ import {
   type VolumeLocation,
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import { hostnameOf, isLost } from '../claims.ts';
-import { activeTasks, type LocationView, setOfTask, type VolumeSet } from './volume-set.ts';
+import {
+  activeTasks,
+  isPinned,
+  type LocationView,
+  setOfTask,
+  type VolumeSet,
+} from './volume-set.ts';
 
 /** Where the tasks of a set can start. */
 export type Home =
@@ -66,7 +72,8 @@ export function tieOf(view: LocationView, service: Service, task: Task): Tie | u
     return { kind: 'leave', reason: `its group runs on ${hostnameOf(view, home.nodeId)}` };
   }
   const hasVolumes = placed.length > 0 || !isWithoutVolumes;
-  return hasVolumes && set.policy !== 'require' && isLeaving(node) ? { kind: 'stay' } : undefined;
+  const moves = hasVolumes && set.policy !== 'require' && isLeaving(node);
+  return moves && !isPinned(view, set, node.id) ? { kind: 'stay' } : undefined;
 }
 
 /** Reports whether a node is drained, and its volumes are to move to other nodes. */

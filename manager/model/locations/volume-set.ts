@@ -23,7 +23,7 @@ import {
 
 export type LocationView = Pick<
   ReadView,
-  'get' | 'count' | 'byKey' | 'byName' | 'tasksOfNode' | 'tasksOfService'
+  'get' | 'all' | 'count' | 'byKey' | 'byName' | 'tasksOfNode' | 'tasksOfService'
 >;
 
 /** One slot of a service, with its tasks and the names of its local volumes. */
@@ -67,6 +67,14 @@ export function setOfTask(view: LocationView, service: Service, task: Task): Vol
 /** Returns the set of a record. It has no members if no service uses the volume. */
 export function setOfLocation(view: LocationView, location: VolumeLocation): VolumeSet {
   return closure(view, usersOf(view, location), [location]);
+}
+
+/** Reports whether the constraints of a set's members exclude every node but one. */
+export function isPinned(view: LocationView, { members }: VolumeSet, nodeId: string): boolean {
+  for (const { id } of view.all('node')) {
+    if (id !== nodeId && members.every(({ service }) => canRunOn(view, service, id))) return false;
+  }
+  return true;
 }
 
 /** Returns the members' tasks that are meant to run and have not terminated. */

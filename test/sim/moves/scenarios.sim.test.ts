@@ -191,6 +191,17 @@ test('keep-volumes and require stop the task in place, also through a reboot', a
   }
 });
 
+test('a drain stops a task in place if its constraints allow no other node', async (t) => {
+  const world = await withDatabase(t);
+  await world.update('db', withTask(on('n1')));
+  await world.drain('n1');
+  await world.run(30);
+  t.deepEqual([world.nodesOf('db'), record(world)?.move], [[], undefined]);
+  await world.update('db', withTask({}));
+  await world.run(10);
+  t.deepEqual([world.nodesOf('db'), [...world.violations]], [['n0'], []]);
+});
+
 test('ignore, and a volume that several replicas mount, have no record', async (t) => {
   const world = await withDatabase(t, { labels: policy('ignore') });
   await world.addService('many', { volumes: ['cache'], replicas: 3 });
