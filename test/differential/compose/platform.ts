@@ -23,8 +23,12 @@ export type Platform = Readonly<{
   up(project: Project): Promise<Output>;
   down(project: Project): Promise<Output>;
   running(project: Project): Promise<Container[]>;
-  /** Reports whether a container has started again, or whether the platform still runs it or is about to replace it. */
-  restartState(project: Project, exited: Container): Promise<'restarted' | 'pending' | 'stopped'>;
+  /** Reports whether a container has started again after `sinceMs`, or whether the platform still runs it or is about to replace it. */
+  restartState(
+    project: Project,
+    exited: Container,
+    sinceMs: number,
+  ): Promise<'restarted' | 'pending' | 'stopped'>;
   /** Returns the host port that the platform chose for a port without `published`. */
   assignedPort(project: Project, container: Container, port: Port): Promise<string>;
 }>;
@@ -58,12 +62,12 @@ export function composePlatform(
       list([engine], `com.docker.compose.project=${name}`, (labels) =>
         String(labels['com.docker.compose.service']),
       ),
-    async restartState(_, exited) {
+    async restartState(_, exited, sinceMs) {
       const { State } = await inspect(exited);
       if (State.Status === 'exited') return 'stopped';
-      const hasExited = Date.parse(State.FinishedAt) > 0;
-      const isLater = Date.parse(State.StartedAt) > Date.parse(State.FinishedAt);
-      return State.Status === 'running' && hasExited && isLater ? 'restarted' : 'pending';
+      return State.Status === 'running' && Date.parse(State.StartedAt) > sinceMs
+        ? 'restarted'
+        : 'pending';
     },
     async assignedPort(_, container, { target, protocol }) {
       const { NetworkSettings } = await inspect(container);

@@ -134,11 +134,12 @@ export class ProjectRun {
   /** Returns the container that runs after `container` has exited, or undefined if the service stays stopped. */
   async #restart(container: Container, code: number): Promise<Container | undefined> {
     const before = this.#containers(container.service).length;
+    const sinceMs = Date.now();
     await exit(container, code);
     let lastActive = Date.now();
     let next: Container | undefined;
     await this.#poll(`${container.service} to restart or stop`, async () => {
-      const state = await this.#platform.restartState(this.#project, container);
+      const state = await this.#platform.restartState(this.#project, container, sinceMs);
       next = state === 'restarted' ? container : this.#containers(container.service)[before];
       if (state !== 'stopped') lastActive = Date.now();
       return next !== undefined || Date.now() - lastActive > STOPPED_MS;
