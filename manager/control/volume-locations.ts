@@ -15,7 +15,7 @@ import {
 } from '../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../shared/gen/shoal/v1/store.ts';
 import { newId } from '../../shared/ids.ts';
-import { needOf } from '../local-volumes/step.ts';
+import { needOf, sourceObstacle } from '../local-volumes/step.ts';
 import { hostnameOf, isLost } from '../model/claims.ts';
 import { invalid, precondition } from '../model/errors.ts';
 import { find } from '../model/find.ts';
@@ -217,12 +217,15 @@ function statusOf(view: ReadView, location: VolumeLocation): LocationStatus {
   const set = setOfLocation(view, location);
   const need = needOf(view, set);
   const toNodeId = location.move?.toNodeId;
+  const isLeaving = location.move !== undefined || need === 'drain' || need === 'split';
+  // No move begins while its source is down, so there is no stored move that has the reason.
+  const problem = isLeaving && !location.move && sourceObstacle(view, placedLocations(set));
   return {
-    location,
+    location: problem ? { ...location, move: LocationMove.fromPartial({ problem }) } : location,
     services: [...new Set(set.members.map(({ service }) => nameOf(service)))].sort(),
     policy: set.policy,
     waiting: set.members.length === 0 ? '' : (lossReason(view, set) ?? ''),
-    isLeaving: location.move !== undefined || need === 'drain' || need === 'split',
+    isLeaving,
     toNodeName: toNodeId ? hostnameOf(view, toNodeId) : '',
   };
 }

@@ -121,7 +121,11 @@ export function hasData(location: VolumeLocation, facts: VolumeFacts): boolean {
   );
 }
 
-function sourceObstacle(view: LocationView, placed: readonly VolumeLocation[]): string | undefined {
+/** Returns why the nodes of the records cannot send their data. */
+export function sourceObstacle(
+  view: LocationView,
+  placed: readonly VolumeLocation[],
+): string | undefined {
   for (const { nodeId, nodeName } of placed) {
     const node = view.get('node', nodeId);
     if (node === undefined || isLost(node)) return `${nodeName} is down`;

@@ -1,6 +1,7 @@
 // The rules for tasks with local volumes, one scenario each, with the real leader loops and model hosts.
 import test, { type ExecutionContext } from 'ava';
 import { removeNode } from '../../../manager/control/nodes.ts';
+import { listVolumeLocations } from '../../../manager/control/volume-locations.ts';
 import { dataLeftBehind, dataUnavailable } from '../../../manager/events/alert-rules.ts';
 import { removeAction } from '../../../manager/store/tables.ts';
 import {
@@ -173,6 +174,20 @@ test('a drain waits past its deadline while no node has space, and the task can 
   world.host('n2').freeBytes = 500;
   await world.run(130);
   t.deepEqual([world.nodesOf('db'), [...world.violations]], [['n2'], []]);
+});
+
+test('the drain of a node that is down reports why its volume cannot move', async (t) => {
+  const world = await withDatabase(t, { labels: policy('follow') });
+  world.fail('n1', 'crash');
+  await world.run(60);
+  await world.drain('n1');
+  await world.run(5);
+  const [status] = listVolumeLocations(world.store, { volume: '', nodeId: 'n1' });
+  t.deepEqual([status?.isLeaving, status?.location?.move?.problem], [true, 'n1 is down']);
+  await world.recover('n1');
+  await world.run(30);
+  t.notDeepEqual(world.nodesOf('db'), ['n1']);
+  t.deepEqual([world.nodesOf('db').length, [...world.violations]], [1, []]);
 });
 
 test('keep-volumes and require stop the task in place, also through a reboot', async (t) => {
