@@ -69,6 +69,12 @@ const drain = command({
     }
     if (flags.wait) {
       await waitForVolumes(engine, ID, withinMs);
+      const now = await engine.get<NodeJson>(`/nodes/${ID}`);
+      if (now.Spec.Availability !== 'drain') {
+        throw new Error(
+          `the drain was cancelled: the availability of ${name} is now ${now.Spec.Availability}`,
+        );
+      }
       await waitForDrain(engine, ID, withinMs);
     }
     printLine(flags.wait ? `${name} is drained` : `${name} is being drained`);

@@ -1,9 +1,10 @@
 import type { NodeJson } from '../../shared/docker/api/swarm.ts';
 import { UsageError } from '../command-line/arguments.ts';
 import { command } from '../command-line/command.ts';
-import { printLine } from '../output/io/output.ts';
+import { printLine, warn } from '../output/io/output.ts';
 import { changeLocation, readLocations } from '../volume/io/locations.ts';
 import { queryVolume } from '../volume/io/move-volume.ts';
+import { outdatedWarning } from '../volume/move-progress.ts';
 import { findNode, hostnameOf } from '../volume/volume-move.ts';
 
 export const use = command({
@@ -35,6 +36,8 @@ export const use = command({
       if (error !== undefined) throw new Error(`cannot query node ${hostnameOf(node)}: ${error}`);
       if (!state?.Present)
         throw new Error(`volume ${volume} not found on node ${hostnameOf(node)}`);
+      if (state.MovedTo !== undefined)
+        warn(outdatedWarning(volume, hostnameOf(node), state.MovedTo));
     }
     const change = { Action: node ? 'use' : 'empty', Node: node?.ID, From: flags.from } as const;
     for (const { ID, Volume, NodeID, NodeName } of await changeLocation(engine, volume, change)) {

@@ -19,3 +19,8 @@ export function stayingLine(location: VolumeLocationJson, keepsVolumes: boolean)
   const cause = !keepsVolumes && Policy === 'require' ? ' (shoal.place-volume: require)' : '';
   return `${start}${cause}, and these services wait until the node is active: ${Services.join(', ')}`;
 }
+
+/** Returns the warning for choosing the source of an earlier move as the current copy. */
+export function outdatedWarning(volume: string, node: string, movedTo: string): string {
+  return `volume ${volume} on ${node} is outdated: it lacks the changes since its data moved to ${movedTo}`;
+}

@@ -8,6 +8,8 @@ export type VolumeStateJson = Readonly<{
   Labels: Readonly<Record<string, string>>;
   Folder: boolean;
   Empty: boolean;
+  /** For an outdated copy, the node that its data moved to. */
+  MovedTo?: string;
   UsedBytes: number;
   FreeBytes: number;
   Users: readonly Readonly<{ ID: string; Name: string; Running: boolean }>[];

@@ -2286,6 +2286,9 @@ paths:
                               - ID
                               - Hostname
                               - Role
+                        Copy:
+                          description: 'For a local volume with a record: `current`, `outdated`, `left behind` or `not current`.'
+                          type: string
                         SizeBytes:
                           type: integer
                           format: int64
@@ -5510,6 +5513,9 @@ components:
           type: boolean
         Empty:
           type: boolean
+        MovedTo:
+          description: For an outdated copy, the node that its data moved to.
+          type: string
         UsedBytes:
           description: Disk usage, excluding holes in sparse files.
           type: integer

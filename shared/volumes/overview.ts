@@ -1,7 +1,17 @@
-import type { VolumeOverviewJson, VolumeRowJson } from '../docker/api/volume-overview.ts';
-import type { Node, Volume, VolumeClaim } from '../gen/shoal/v1/objects.ts';
+import type {
+  CopyState,
+  VolumeOverviewJson,
+  VolumeRowJson,
+} from '../docker/api/volume-overview.ts';
+import {
+  CopyStart,
+  type Node,
+  type Volume,
+  type VolumeClaim,
+  type VolumeLocation,
+} from '../gen/shoal/v1/objects.ts';
 import { volumeHealth } from './health.ts';
-import type { MountedVolume, NodeReport } from './node-report.ts';
+import type { HostVolume, MountedVolume, NodeReport } from './node-report.ts';
 
 export type VolumeObjects = Readonly<{
   volumes: readonly Volume[];
@@ -19,17 +29,21 @@ export function claimingNodes({ claims, nodes }: VolumeObjects): Node[] {
 export function volumeOverview(
   { volumes, claims, nodes }: VolumeObjects,
   reports: readonly NodeReport[],
+  locations: readonly VolumeLocation[] = [],
 ): Omit<VolumeOverviewJson, 'NodeID'> {
   const byId = new Map(nodes.map((node) => [node.id, node]));
   const claimsOf = Map.groupBy(claims, ({ volumeId }) => volumeId);
   const usage = new Map(
     reports.flatMap(({ report }) => report?.mounted ?? []).map((one) => [one.id, one]),
   );
+  const records = Map.groupBy(locations, ({ volume }) => volume);
+  const silent = new Set(reports.filter(({ report }) => !report).map(({ nodeId }) => nodeId));
   const rows = [
     ...volumes.map((volume) =>
       clusterRow(volume, claimsOf.get(volume.id) ?? [], byId, usage.get(volume.id)),
     ),
-    ...reports.flatMap(hostRows),
+    ...reports.flatMap((report) => hostRows(report, records)),
+    ...locations.filter(({ nodeId }) => silent.has(nodeId)).map(unreachableRow),
   ];
   const key = ({ Name, Nodes }: VolumeRowJson) => `${Name} ${Nodes[0]?.Hostname}`;
   return {
@@ -72,15 +86,50 @@ function clusterRow(
   };
 }
 
-function hostRows({ nodeId, hostname, report }: NodeReport): VolumeRowJson[] {
-  return (report?.own ?? []).map(({ name, driver, labels, usedBytes, problem }) => ({
+function hostRows(
+  { nodeId, hostname, report }: NodeReport,
+  records: ReadonlyMap<string, readonly VolumeLocation[]>,
+): VolumeRowJson[] {
+  return (report?.own ?? []).map(({ name, driver, labels, usedBytes, problem, isOutdated }) => ({
     ID: '',
     Name: name,
     Driver: driver,
     Labels: labels,
     Nodes: [{ ID: nodeId, Hostname: hostname, Role: 'local' }],
+    ...copyField(copyState(nodeId, isOutdated, records.get(name) ?? [])),
     ...(usedBytes !== undefined && { UsedBytes: usedBytes }),
     Health: problem === '' ? 'healthy' : 'degraded',
     Message: problem,
   }));
+}
+
+function copyField(Copy: CopyState | undefined): Pick<VolumeRowJson, 'Copy'> {
+  return Copy === undefined ? {} : { Copy };
+}
+
+function copyState(
+  nodeId: string,
+  isOutdated: HostVolume['isOutdated'],
+  records: readonly VolumeLocation[],
+): CopyState | undefined {
+  const own = records.find((record) => record.nodeId === nodeId);
+  // A copy that an operator has chosen keeps its mark until a task uses it.
+  if (own !== undefined && (!isOutdated || own.start === CopyStart.ADOPT)) return 'current';
+  if (isOutdated) return 'outdated';
+  if (records.some(({ left }) => left.some((one) => one.nodeId === nodeId))) return 'left behind';
+  return records.length === 0 ? undefined : 'not current';
+}
+
+/** Lists the current copy of a node that did not respond, so that no other copy is taken for it. */
+function unreachableRow({ volume, nodeId, nodeName }: VolumeLocation): VolumeRowJson {
+  return {
+    ID: '',
+    Name: volume,
+    Driver: 'local',
+    Labels: {},
+    Nodes: [{ ID: nodeId, Hostname: nodeName, Role: 'local' }],
+    Copy: 'current',
+    Health: 'waiting',
+    Message: 'its node does not respond',
+  };
 }

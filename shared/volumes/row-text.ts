@@ -19,9 +19,10 @@ export function volumeTexts(row: VolumeRowJson) {
   const bytes = (value: number | undefined) =>
     value === undefined ? '-' : formatBinarySize(value);
   const percent = usedPercent(row);
-  const nodes = row.Nodes.map(({ Hostname, Role }) =>
-    Role === 'primary' ? `${Hostname} (primary)` : Hostname,
-  );
+  const nodes = row.Nodes.map(({ Hostname, Role }) => {
+    const note = Role === 'primary' ? Role : row.Copy;
+    return note === undefined ? Hostname : `${Hostname} (${note})`;
+  });
   return {
     size: bytes(row.SizeBytes),
     used: `${bytes(row.UsedBytes)}${percent === undefined ? '' : ` (${percent}%)`}`,

@@ -44,6 +44,14 @@ export function readClusterVolumes(deps: ClusterVolumeDeps, call: Call) {
   });
 }
 
+/** Returns the records of local volumes, or undefined if this host is not a manager. */
+export function readVolumeLocations(deps: ClusterVolumeDeps, call: Call) {
+  return read(deps, call, async (control, signal) => {
+    const { locations } = await control.listVolumeLocations({ volume: '', nodeId: '' }, signal);
+    return locations.flatMap(({ location }) => location ?? []);
+  });
+}
+
 /** Returns a cluster volume by name or id, or undefined if there is none or this host is not a manager. */
 export function findClusterVolume(
   deps: ClusterVolumeDeps,

@@ -9,7 +9,7 @@ import {
   type VolumeObjects,
   volumeOverview,
 } from '../../../shared/volumes/overview.ts';
-import { readClusterVolumes } from '../engine/cluster-volumes.ts';
+import { readClusterVolumes, readVolumeLocations } from '../engine/cluster-volumes.ts';
 import type { EngineDeps } from '../engine/deps.ts';
 import { usesHosts } from '../engine/permissions.ts';
 import type { Call } from '../http/http.ts';
@@ -44,12 +44,13 @@ export async function readVolumeOverview(
     if (reply.kind !== 'stream') throw new Error('the node returned no volumes');
     return reply;
   };
-  const [report, reports] = await Promise.all([
+  const [report, reports, locations] = await Promise.all([
     deps.volumeUsage.report(detail),
     collectReports({ get, clock: deps.clock }, others, detail, call.signal),
+    found !== undefined && detail === 'sizes' ? readVolumeLocations(deps, call) : [],
   ]);
   const own: NodeReport = { nodeId, hostname: deps.hostname, report };
-  const { Volumes, Warnings } = volumeOverview(objects, [own, ...reports]);
+  const { Volumes, Warnings } = volumeOverview(objects, [own, ...reports], locations);
   const isPartial = found === undefined && localState === 'active' && !clusterOnly;
   const notes = isPartial
     ? ['only the volumes of this host are listed: use a manager to list all']

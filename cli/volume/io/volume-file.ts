@@ -24,6 +24,7 @@ export async function backupVolume(
   pause: boolean,
   progress: Progress,
 ): Promise<number> {
+  await rejectOutdated(engine, volume);
   return await createFileAtomically(path, async (file) => {
     const answer = await engine.stream(`${volumePath(volume)}${pause ? '?pause=1' : ''}`);
     const users = String(answer.headers['x-shoal-volume-users'] ?? '');
@@ -40,6 +41,17 @@ export async function backupVolume(
     else await pipeline(counted, createGzip({ level: GZIP_LEVEL }), write);
     return counted.bytes();
   });
+}
+
+type Inspected = Readonly<{ Status?: Readonly<{ MovedTo?: string; OriginalName?: string }> }>;
+
+/** After a drain, a script on the old node would otherwise keep backing up the old data without an error. */
+async function rejectOutdated(engine: Engine, volume: string): Promise<void> {
+  const { Status } = await engine.get<Inspected>(`/volumes/${encodeURIComponent(volume)}`);
+  if (Status?.MovedTo === undefined || Status.OriginalName !== undefined) return;
+  throw new Error(
+    `volume ${volume} on this node is outdated, because its data moved to node ${Status.MovedTo}: back it up on the node that "shoal volume ls" lists as current`,
+  );
 }
 
 /** Creates a volume from an archive that `backupVolume` wrote. */

@@ -87,6 +87,7 @@ export const VOLUMES: Section = {
         'Whether the volume is a plain directory, and not a device or plugin volume.',
       ),
       Empty: boolean(),
+      'MovedTo?': string('For an outdated copy, the node that its data moved to.'),
       UsedBytes: integer('Disk usage, excluding holes in sparse files.'),
       FreeBytes: integer('Free space on the disk that holds the volumes.'),
       Users: array(
@@ -120,6 +121,9 @@ export const VOLUMES: Section = {
                   Hostname: string(),
                   Role: string('`local`, `attached`, `primary` or `copy`.'),
                 }),
+              ),
+              'Copy?': string(
+                'For a local volume with a record: `current`, `outdated`, `left behind` or `not current`.',
               ),
               'SizeBytes?': integer(),
               'UsedBytes?': integer(),

@@ -111,6 +111,7 @@ async function state(deps: Deps, { params }: Call): Promise<Reply> {
     Labels: found.volume?.labels ?? {},
     Folder: found.isFolder,
     Empty: found.isEmpty,
+    MovedTo: found.volume?.movedTo,
     UsedBytes: found.usedBytes,
     FreeBytes: found.freeBytes,
     Users: users,

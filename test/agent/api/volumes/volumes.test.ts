@@ -5,7 +5,13 @@ import { openVolumeBackup } from '../../../../cli/backup/io/volume-backup.ts';
 import { runVolumeAlerts } from '../../../../manager/events/volume-alerts.ts';
 import { BackupFileError } from '../../../../shared/backup-format.ts';
 import type { VolumeHealth } from '../../../../shared/docker/api/volume-overview.ts';
-import { NodeState, Volume, VolumeClaim } from '../../../../shared/gen/shoal/v1/objects.ts';
+import {
+  CopyStart,
+  NodeState,
+  Volume,
+  VolumeClaim,
+  VolumeLocation,
+} from '../../../../shared/gen/shoal/v1/objects.ts';
 import { sealBackup } from '../../../../shared/io/sealed-backup.ts';
 import { EVENT_SINK_LABEL } from '../../../../shared/labels/names.ts';
 import { volumeHealth } from '../../../../shared/volumes/health.ts';
@@ -86,6 +92,33 @@ test('the CLI and the dashboard show the usage that a node reports for a CSI vol
   t.deepEqual(Volumes.map(volumeTexts), [
     { size: '1000B', used: '920B (92%)', nodes: 'a', health: 'nearly full' },
   ]);
+});
+
+test('the overview distinguishes the current copy of a local volume from the other copies', (t) => {
+  const report = (nodeId: string, isOutdated = false) => {
+    const own = [
+      { name: 'data', driver: 'local', labels: {}, usedBytes: 1, problem: '', isOutdated },
+    ];
+    return { nodeId, hostname: nodeId, report: { own, mounted: [], warnings: [] } };
+  };
+  const down = { nodeId: 'e', hostname: 'e', problem: 'the node is down' };
+  const reports = [report('a'), report('b', true), report('c'), report('d'), down];
+  const listed = (...records: Partial<VolumeLocation>[]) =>
+    volumeOverview(
+      { volumes: [], claims: [], nodes: [] },
+      reports,
+      records.map((one) => VolumeLocation.fromPartial({ volume: 'data', ...one })),
+    )
+      .Volumes.map((row) => volumeTexts(row).nodes)
+      .join(', ');
+  t.is(listed(), 'a, b (outdated), c, d');
+  t.is(
+    listed({ nodeId: 'a', left: [{ nodeId: 'c', nodeName: 'c' }] }),
+    'a (current), b (outdated), c (left behind), d (not current)',
+  );
+  t.regex(listed({ nodeId: 'e', nodeName: 'e' }), /^a \(not current\).*e \(current\)$/);
+  t.regex(listed({ nodeId: 'b', start: CopyStart.ADOPT }), /b \(current\)/);
+  t.regex(listed({ nodeId: 'b', start: CopyStart.KEEP }), /b \(outdated\)/);
 });
 
 test('the alert for a nearly full volume needs two samples, and ends below 85%', async (t) => {

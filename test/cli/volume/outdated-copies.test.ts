@@ -1,0 +1,63 @@
+// Runs the commands that meet an outdated copy or a cancelled drain against a daemon with fixed responses.
+import { execFile } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdtemp, readdir, rm } from 'node:fs/promises';
+import { createServer } from 'node:http';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { promisify } from 'node:util';
+import test, { type ExecutionContext } from 'ava';
+
+const MAIN = fileURLToPath(new URL('../../../cli/main.ts', import.meta.url));
+const NODE = {
+  ID: 'n2',
+  Version: { Index: 1 },
+  Spec: { Availability: 'active' },
+  Description: { Hostname: 'h2' },
+  Status: { State: 'ready' },
+};
+
+/** Starts a daemon that returns the response for the end of a request's path, or an empty list. */
+async function daemon(t: ExecutionContext, responses: Readonly<Record<string, unknown>>) {
+  const directory = await mkdtemp(join(tmpdir(), 'shoal-outdated-'));
+  const server = createServer((request, response) => {
+    const { pathname } = new URL(request.url ?? '', 'http://localhost');
+    const found = Object.entries(responses).find(([path]) => pathname.endsWith(path));
+    response.setHeader('Content-Type', 'application/json');
+    response.end(JSON.stringify(found?.[1] ?? []));
+  });
+  const socket = join(directory, 'socket');
+  await once(server.listen(socket), 'listening');
+  t.teardown(async () => {
+    server.close();
+    await rm(directory, { recursive: true });
+  });
+  const env = { ...process.env, DOCKER_HOST: `unix://${socket}`, DOCKER_CONFIG: directory };
+  const shoal = (line: string) =>
+    promisify(execFile)(process.execPath, [MAIN, ...line.split(' ')], { cwd: directory, env });
+  return { shoal, directory };
+}
+
+test('volume backup rejects the source of a move, unless it was renamed', async (t) => {
+  const { shoal, directory } = await daemon(t, {
+    '/volumes/data': { Status: { Outdated: true, MovedTo: 'h3' } },
+    '/volumes/old': { Status: { Outdated: true, MovedTo: 'h3', OriginalName: 'data' } },
+  });
+  await t.throwsAsync(shoal('volume backup data data.tar'), { message: /outdated.* node h3/ });
+  await shoal('volume backup old old.tar');
+  t.deepEqual((await readdir(directory)).sort(), ['old.tar', 'socket']);
+});
+
+test('volume use warns that the source of a move lacks later changes', async (t) => {
+  const { shoal } = await daemon(t, {
+    '/nodes': [NODE],
+    '/volumes/data/state': { Present: true, MovedTo: 'h3' },
+  });
+  t.regex((await shoal('volume use data h2')).stderr, /data on h2 is outdated.* moved to h3/);
+});
+
+test('node drain --wait fails if the node was made active again', async (t) => {
+  const { shoal } = await daemon(t, { '/nodes/h2': NODE, '/nodes/n2': NODE });
+  await t.throwsAsync(shoal('node drain h2 --wait'), { message: /drain was cancelled.*active/ });
+});
