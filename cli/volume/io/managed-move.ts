@@ -8,7 +8,8 @@ import { changeLocation, readLocations } from './locations.ts';
 const CLEANUP_TIMEOUT_MS = 30_000;
 
 /**
- * Asks the leader to move a recorded volume with the volumes that belong to the same tasks, and returns their names.
+ * Asks the leader to move a recorded volume with the volumes that belong to the same tasks, and returns their records
+ * from before the move. The volumes of a placement group can start on different nodes.
  * Aborting `signal` cancels the move, unless it has just finished.
  */
 export async function moveRecorded(
@@ -16,7 +17,7 @@ export async function moveRecorded(
   { ID, Volume, NodeID }: VolumeLocationJson,
   to: NodeJson,
   signal: AbortSignal,
-): Promise<readonly string[]> {
+): Promise<readonly VolumeLocationJson[]> {
   const all = await changeLocation(engine, Volume, { Action: 'move', Node: to.ID, From: NodeID });
   const own = (locations: readonly VolumeLocationJson[]) => locations.find((one) => one.ID === ID);
   const moveId = own(all)?.Move?.ID;
@@ -39,5 +40,5 @@ export async function moveRecorded(
     const why = now?.MoveError || 'the move was cancelled';
     throw new Error(`volume ${Volume} was not moved to ${hostnameOf(to)}: ${why}`);
   }
-  return all.filter((one) => one.NodeID !== to.ID).map((one) => one.Volume);
+  return all.filter((one) => one.NodeID !== to.ID);
 }

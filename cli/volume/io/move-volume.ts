@@ -68,14 +68,14 @@ export async function moveVolume(
     for (const name of record.Services) {
       await checkPlacement(engine, await engine.get<ServiceJson>(`/services/${name}`), to);
     }
-    const volumes = await moveRecorded(engine, record, to, signal);
-    for (const name of removeSource ? volumes : []) {
-      await engine.remove(`${pathAt({ ID: record.NodeID }, name)}?moved=1`);
+    const sources = await moveRecorded(engine, record, to, signal);
+    for (const { NodeID, Volume } of removeSource ? sources : []) {
+      await engine.remove(`${pathAt({ ID: NodeID }, Volume)}?moved=1`);
     }
     return {
       from: record.NodeName,
       to: hostnameOf(to),
-      volumes,
+      volumes: sources.map(({ Volume }) => Volume),
       services: record.Services,
       idle: [],
     };

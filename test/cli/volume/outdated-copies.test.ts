@@ -18,14 +18,17 @@ const NODE = {
   Status: { State: 'ready' },
 };
 
-/** Starts a daemon that returns the response for the end of a request's path, or an empty list. */
+/** Starts a daemon that returns the response for the end of a request's path, or an empty list. A function is called for each request. */
 async function daemon(t: ExecutionContext, responses: Readonly<Record<string, unknown>>) {
   const directory = await mkdtemp(join(tmpdir(), 'shoal-outdated-'));
+  const removed: string[] = [];
   const server = createServer((request, response) => {
     const { pathname } = new URL(request.url ?? '', 'http://localhost');
     const found = Object.entries(responses).find(([path]) => pathname.endsWith(path));
     response.setHeader('Content-Type', 'application/json');
-    response.end(JSON.stringify(found?.[1] ?? []));
+    if (request.method === 'DELETE') removed.push(pathname.slice(pathname.indexOf('/nodes/')));
+    const body = found?.[1] ?? [];
+    response.end(JSON.stringify(typeof body === 'function' ? body() : body));
   });
   const socket = join(directory, 'socket');
   await once(server.listen(socket), 'listening');
@@ -36,7 +39,7 @@ async function daemon(t: ExecutionContext, responses: Readonly<Record<string, un
   const env = { ...process.env, DOCKER_HOST: `unix://${socket}`, DOCKER_CONFIG: directory };
   const shoal = (line: string) =>
     promisify(execFile)(process.execPath, [MAIN, ...line.split(' ')], { cwd: directory, env });
-  return { shoal, directory };
+  return { shoal, directory, removed };
 }
 
 test('volume backup rejects the source of a move, unless it was renamed', async (t) => {
@@ -60,4 +63,25 @@ test('volume use warns that the source of a move lacks later changes', async (t)
 test('node drain --wait fails if the node was made active again', async (t) => {
   const { shoal } = await daemon(t, { '/nodes/h2': NODE, '/nodes/n2': NODE });
   await t.throwsAsync(shoal('node drain h2 --wait'), { message: /drain was cancelled.*active/ });
+});
+
+test('volume move --remove-source removes each volume from the node that it came from', async (t) => {
+  const record = (Volume: string, NodeID: string) => ({
+    ID: Volume,
+    Volume,
+    NodeID,
+    Services: [],
+    PendingCleanups: [],
+  });
+  let nodeId = 'n1';
+  const { shoal, removed } = await daemon(t, {
+    '/nodes': [NODE],
+    '/volume-locations': () => [record('data', nodeId)],
+    '/volume-locations/data': () => {
+      nodeId = NODE.ID;
+      return [record('data', 'n1'), record('logs', 'n3')];
+    },
+  });
+  await shoal('volume move data --to h2 --remove-source');
+  t.deepEqual(removed, ['/nodes/n1/volumes/data', '/nodes/n3/volumes/logs']);
 });
