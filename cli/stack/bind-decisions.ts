@@ -45,6 +45,16 @@ export const volumeNameOf = (stack: string, source: string) =>
   `${stack}_${derivedVolumeKey('bind', source)}`;
 
 /**
+ * Returns the directories around a source, whose volumes can hold its data from an earlier deployment. Files of the
+ * project that services only read are not data.
+ */
+export function enclosingSources({ source, isWritable, existsLocally }: BindSource): string[] {
+  if (!isWritable && existsLocally) return [];
+  const parts = source.split('/');
+  return parts.map((_, length) => parts.slice(0, length).join('/')).filter(Boolean);
+}
+
+/**
  * Returns the decision for each source, by source. A source inside a volume's source gets the decision of that source.
  * Throws ShoalError `invalid-argument` if a source cannot be decided.
  */
@@ -53,7 +63,12 @@ export function decideBinds(
   facts: BindFacts,
 ): ReadonlyMap<string, BindDecision> {
   const decisions = new Map<string, BindDecision>();
-  const volumes = facts.records.filter(({ kind }) => kind === 'volume');
+  const remaining = sources
+    .filter(({ source }) => !facts.records.some((record) => record.source === source))
+    .flatMap(enclosingSources)
+    .filter((source) => hasVolume(facts, source))
+    .map((source): BindRecord => ({ source, kind: 'volume' }));
+  const volumes = [...facts.records.filter(({ kind }) => kind === 'volume'), ...remaining];
   // Directories come before the sources in them.
   for (const each of sources.toSorted((a, b) => a.path.length - b.path.length)) {
     const decision = decide(each, facts, volumes, [...decisions.values()]);
@@ -70,7 +85,7 @@ function decide(
   earlier: readonly BindDecision[],
 ): BindDecision {
   const { source, path } = bind;
-  const { stack, directory, records, nodes } = facts;
+  const { directory, records, nodes } = facts;
   const recorded = records.find((record) => record.source === source);
   if (recorded?.kind === 'host') return recordedHost(bind, recorded, nodes);
   if (recorded?.kind === 'volume') return { source, kind: 'volume' };
@@ -78,9 +93,7 @@ function decide(
   const having = idsWith(nodes, path, 'present');
   const isMissing = nodes?.every(({ Sources }) => Sources[path] === 'missing') ?? false;
   if (bind.isDeployed && !isMissing) return onHost(bind, path, having, nodes);
-  // A volume outlives its stack, and the records do not.
-  if (idsWith(nodes, volumeNameOf(stack, source), 'present', 'written').length > 0)
-    return { source, kind: 'volume' };
+  if (hasVolume(facts, source)) return { source, kind: 'volume' };
   const around = volumes
     .filter((root) => isOfProject(root) === isOfProject(bind))
     .map((root) => ({ root, path: absolutePath(directory, root.source) }))
@@ -109,6 +122,10 @@ function decide(
   return { source, kind: bind.isWritable ? 'volume' : 'shipped' };
 }
 
+/** Reports whether a node has the volume of a source. A volume outlives its stack, and the records do not. */
+const hasVolume = ({ stack, nodes }: BindFacts, source: string) =>
+  idsWith(nodes, volumeNameOf(stack, source), 'present', 'written').length > 0;
+
 /** Throws unless the source can be treated as missing on all nodes. */
 function checkMissing(bind: BindSource, nodes: BindFacts['nodes']): void {
   if (nodes === undefined && !isOfProject(bind)) {
@@ -130,8 +147,16 @@ function recordedHost(
   record: BindRecord,
   nodes: BindFacts['nodes'],
 ): BindDecision {
-  // Follow the project to another directory only if nodes have that directory.
-  const isMoved = record.path !== bind.path && idsWith(nodes, bind.path, 'present').length > 0;
+  // Follow the project to another directory only if nodes have that directory. A second checkout does not contain what
+  // the services wrote, so a writable source follows only after its old path is gone.
+  const leavesData =
+    bind.isWritable &&
+    nodes?.some(
+      ({ ID, Sources }) =>
+        (record.nodes?.includes(ID) ?? true) && Sources[record.path ?? ''] !== 'missing',
+    );
+  const isMoved =
+    record.path !== bind.path && !leavesData && idsWith(nodes, bind.path, 'present').length > 0;
   const path = isMoved ? bind.path : (record.path ?? bind.path);
   const having = idsWith(nodes, path, 'present');
   if (nodes === undefined || having.length === 0) return record;

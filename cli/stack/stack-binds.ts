@@ -6,17 +6,21 @@ import type { BindSourcesJson } from '../../shared/docker/api/bind-sources.ts';
 import type { ServiceSpecJson } from '../../shared/docker/api/service-spec.ts';
 import type { NodeJson } from '../../shared/docker/api/swarm.ts';
 import type { Engine } from '../engine/io/engine.ts';
+import { withNamedVolumes } from './anonymous-volumes.ts';
 import {
   type BindDecision,
   type BindFacts,
   type BindSource,
   decideBinds,
+  enclosingSources,
   isOfProject,
   volumeNameOf,
 } from './bind-decisions.ts';
+import { isWithin } from './bind-paths.ts';
 import { volumesBelow, withBinds } from './bind-plan.ts';
 import { recordsOf } from './bind-records.ts';
 import { bindSourcesOf, sourcePathOf } from './bind-sources.ts';
+import { checkExternalVolumes } from './external-volumes.ts';
 import type { Project } from './io/compose-files.ts';
 import { existsLocally } from './io/project-files.ts';
 import { sharingOf, withGroups } from './place-groups.ts';
@@ -62,7 +66,11 @@ export class StackBinds {
     const [stack, directory] = [this.#stack, this.#directory];
     const keyOf = (name: string) => name.slice(stack.length + 1);
     const isHeld = (name: string) => meaningOf(keyOf(name)) === 'swarm';
-    const current = read.services.filter(({ Name }) => !isHeld(Name));
+    const named = read.services
+      .filter(({ Name }) => !isHeld(Name))
+      .map((spec) => withNamedVolumes(spec, stack, live));
+    const current = named.map(({ spec }) => spec);
+    await checkExternalVolumes(this.#engine, current, live, (names) => this.#lookUp(names));
     const inputs = { ...project, stack, directory, live, existsLocally };
     const bound = await this.#binds(bindSourcesOf({ ...inputs, services: current }), current, live);
     const services = read.services.map(
@@ -85,8 +93,8 @@ export class StackBinds {
     const groups = withGroups(groupInputs, sets, nodes);
     const storage = {
       shipments: bound.shipments,
-      summary: [...bound.summary, ...groups.summary],
-      notes: [...bound.notes, ...groups.notes],
+      summary: [...bound.summary, ...named.flatMap(({ summary }) => summary), ...groups.summary],
+      notes: [...bound.notes, ...named.flatMap(({ notes }) => notes), ...groups.notes],
     };
     return { ...read, services: groups.services, storage };
   }
@@ -100,12 +108,13 @@ export class StackBinds {
     const unchanged = { services, sources: [], shipments: [], summary: [], notes: [] };
     if (sources.length === 0) return unchanged;
     const records = live.flatMap(recordsOf);
-    const found = await this.#lookUp(
-      [...sources, ...records].flatMap(({ source, path }) => [
+    const found = await this.#lookUp([
+      ...[...sources, ...records].flatMap(({ source, path }) => [
         ...(path === undefined ? [] : [path]),
         volumeNameOf(stack, source),
       ]),
-    );
+      ...sources.flatMap(enclosingSources).map((source) => volumeNameOf(stack, source)),
+    ]);
     if (!found.Features.includes('stack-binds')) {
       const paths = sources.map(({ path }) => path).join(', ');
       const note = `not all managers are upgraded, so these bind sources must exist on the nodes: ${paths}`;
@@ -114,7 +123,16 @@ export class StackBinds {
     const facts = { stack, directory, records, nodes: found.Nodes };
     const decisions = decideBinds(sources, facts);
     const byPath = new Map(sources.map(({ source, path }) => [path, decisions.get(source)]));
-    const roots = [...new Map([...decisions.values()].map((it) => [it.source, it])).values()];
+    const covered = [...byPath].flatMap(([path, its]) => (its?.kind === 'host' ? [] : path));
+    // A volume stays part of a mounted directory, even if the file no longer names the volume's own source.
+    const inner = records.filter(
+      ({ kind, source }) =>
+        kind === 'volume' &&
+        covered.some((path) => isWithin(path, absolutePath(directory, source))),
+    );
+    const roots: BindDecision[] = [
+      ...new Map([...decisions.values(), ...inner].map((it) => [it.source, it])).values(),
+    ];
     const volumes = roots.filter(({ kind }) => kind === 'volume');
     const shipments: Shipment[] = [];
     for (const decision of roots.filter(({ kind }) => kind !== 'host')) {
@@ -188,9 +206,15 @@ function summaryOf(bind: BindSource, decision: BindDecision, { stack, nodes }: B
 }
 
 /** Warns about the new decisions that the user may not expect. */
-function notesOf(bind: BindSource, { kind, creates }: BindDecision, facts: BindFacts): string[] {
+function notesOf(bind: BindSource, decision: BindDecision, facts: BindFacts): string[] {
   const { source, path } = bind;
+  const { kind, creates } = decision;
   if (kind === 'host') {
+    if (decision.path !== undefined && decision.path !== path) {
+      return [
+        `${source} stays the host path ${decision.path}, where it was first deployed. To use ${path}, move the directory there on its node and deploy again`,
+      ];
+    }
     const outdated = (facts.nodes ?? []).filter(({ Outdated }) => Outdated);
     const isFound = facts.nodes?.some(({ Sources }) => Sources[path] === 'present');
     if (isFound || creates) return [];

@@ -36,10 +36,14 @@ function project(t: ExecutionContext, script = '') {
     const { sources = {}, live = [], usesHosts = true, meaningOf = () => 'compose' } = cluster;
     const all = Object.entries(services).map(([name, own]) => [name, { image: 'web', ...own }]);
     const nfs = { driver_opts: { type: 'nfs', device: ':/x', o: 'addr=nas' } };
-    const file = { services: Object.fromEntries(all), volumes: { one: {}, two: {}, nfs } };
+    const file = {
+      services: Object.fromEntries(all),
+      volumes: { one: {}, two: {}, nfs, ext: { external: true }, shared: { external: true } },
+    };
     writeFileSync(join(directory, 'compose.yaml'), JSON.stringify(file));
     const loaded = (await readProject([join(directory, 'compose.yaml')], [])).load(meaningOf);
     const get = async (path: string) => {
+      if (path === '/volumes') return { Volumes: [{ Name: 'shared' }] };
       if (path === '/nodes')
         return NODES.map((ID) => ({ ID, Spec: {}, Description: { Hostname: ID }, Status: {} }));
       const asked = new URLSearchParams(path.split('?')[1]).getAll('source');
@@ -238,6 +242,62 @@ test('a host path keeps the node with its data, and only readers get new nodes',
   ]);
   t.deepEqual((await resolve(services, { live })).live, live);
   t.deepEqual((await resolve(services, { live, usesHosts: false })).live, live);
+});
+
+test('data stays visible when a mount changes to a directory inside or around its volume', async (t) => {
+  const { resolve } = project(t);
+  const afterRemoval = await resolve(mounting('./data/db:/db'), {
+    sources: { [DATA]: ['written'] },
+  });
+  t.deepEqual(afterRemoval.mounts, [`${DATA} content/db /db`]);
+
+  const { live } = await resolve(mounting('./data:/data'));
+  const widened = await resolve(mounting('.:/app'), { live });
+  t.is(widened.mounts[1], `${DATA} content /app/data`);
+  t.deepEqual((await resolve(mounting('.:/app'), widened)).live, widened.live);
+});
+
+test('a written host path follows the project to another directory only after it was moved', async (t) => {
+  const { resolve } = project(t);
+  const record = { source: './data', kind: 'host', path: '/old/data', nodes: ['n1'] };
+  const Mounts = [{ Type: 'bind', Source: '/old/data', Target: '/d' }];
+  const Labels = { 'shoal.binds': JSON.stringify([record]) };
+  const live = [{ Name: 'app_web', Labels, Mode: {}, TaskTemplate: { ContainerSpec: { Mounts } } }];
+  const deploy = (volume: string, old: SourceState) =>
+    resolve(mounting(volume), { live, sources: { './data': ['present'], '/old/data': [old] } });
+  for (const old of ['present', 'unknown'] as const) {
+    const { mounts, notes } = await deploy('./data:/d', old);
+    t.deepEqual(mounts, ['/old/data /d']);
+    t.regex(notes.join(), /stays the host path \/old\/data/);
+  }
+  t.deepEqual((await deploy('./data:/d', 'missing')).mounts, ['./data /d']);
+  t.deepEqual((await deploy('./data:/d:ro', 'present')).mounts, ['./data /d ro']);
+});
+
+test('an anonymous volume of a single replica keeps its data, also after scaling up', async (t) => {
+  const { resolve } = project(t);
+  const first = await resolve(mounting('/db'));
+  t.deepEqual(first.mounts, [`app_${derivedVolumeKey('anon', 'web/db')}-{{.Task.Slot}} /db`]);
+  t.deepEqual(first.notes, []);
+  const scaled = { web: { volumes: ['/db'], scale: 3 } };
+  t.deepEqual((await resolve(scaled, first)).mounts, first.mounts);
+
+  const several = await resolve(scaled);
+  t.deepEqual(several.mounts, ['/db']);
+  t.regex(several.notes.join(), /starts empty in every new task/);
+  const held = await resolve(mounting('/db'), { meaningOf: () => 'swarm' });
+  t.deepEqual(held.mounts, ['/db']);
+  t.regex((await resolve(mounting('/db'), held)).notes.join(), /is deleted with its task/);
+});
+
+test('a new external volume must exist on a node or in the cluster', async (t) => {
+  const { resolve } = project(t);
+  const services = mounting('ext:/e', 'shared:/s', 'one:/o');
+  await t.throwsAsync(resolve(services), { message: /^external volume "ext" not found/ });
+  const { live } = await resolve(services, { sources: { ext: ['missing', 'present'] } });
+  await t.notThrowsAsync(resolve(services, { live }));
+  await t.notThrowsAsync(resolve(services, { sources: { ext: ['unknown'] } }));
+  await t.notThrowsAsync(resolve(services, { usesHosts: false }));
 });
 
 test('a forged record does not turn a bind into a host path', async (t) => {
