@@ -20,7 +20,7 @@ import { isWithin } from './bind-paths.ts';
 import { volumesBelow, withBinds } from './bind-plan.ts';
 import { recordsOf } from './bind-records.ts';
 import { bindSourcesOf, sourcePathOf } from './bind-sources.ts';
-import { checkExternalVolumes } from './external-volumes.ts';
+import { type Adoption, findExistingVolumes } from './existing-volumes.ts';
 import type { Project } from './io/compose-files.ts';
 import { existsLocally } from './io/project-files.ts';
 import { sharingOf, withGroups } from './place-groups.ts';
@@ -30,12 +30,13 @@ import { lookUpSources } from './source-lookup.ts';
 /** What a deployment does about the binds and the shared storage of its services. */
 export type StorageChange = Readonly<{
   shipments: readonly Shipment[];
+  adoptions: readonly Adoption[];
   /** One line for each bind source and each group. */
   summary: readonly string[];
   notes: readonly string[];
 }>;
 
-type Resolved = StorageChange &
+type Resolved = Omit<StorageChange, 'adoptions'> &
   Readonly<{ services: readonly ServiceSpecJson[]; sources: readonly string[] }>;
 
 /**
@@ -70,7 +71,9 @@ export class StackBinds {
       .filter(({ Name }) => !isHeld(Name))
       .map((spec) => withNamedVolumes(spec, stack, live));
     const current = named.map(({ spec }) => spec);
-    await checkExternalVolumes(this.#engine, current, live, (names) => this.#lookUp(names));
+    const existing = await findExistingVolumes(this.#engine, current, live, (names) =>
+      this.#lookUp(names),
+    );
     const inputs = { ...project, stack, directory, live, existsLocally };
     const bound = await this.#binds(bindSourcesOf({ ...inputs, services: current }), current, live);
     const services = read.services.map(
@@ -93,8 +96,19 @@ export class StackBinds {
     const groups = withGroups(groupInputs, sets, nodes);
     const storage = {
       shipments: bound.shipments,
-      summary: [...bound.summary, ...named.flatMap(({ summary }) => summary), ...groups.summary],
-      notes: [...bound.notes, ...named.flatMap(({ notes }) => notes), ...groups.notes],
+      adoptions: existing.adoptions,
+      summary: [
+        ...bound.summary,
+        ...named.flatMap(({ summary }) => summary),
+        ...existing.summary,
+        ...groups.summary,
+      ],
+      notes: [
+        ...bound.notes,
+        ...named.flatMap(({ notes }) => notes),
+        ...existing.notes,
+        ...groups.notes,
+      ],
     };
     return { ...read, services: groups.services, storage };
   }

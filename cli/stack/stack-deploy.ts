@@ -7,6 +7,7 @@ import type { Engine } from '../engine/io/engine.ts';
 import { printLine, warn } from '../output/io/output.ts';
 import { type WatchOptions, watchServices } from '../service/io/service-watch.ts';
 import type { ServiceState } from '../service/service-state.ts';
+import { changeLocation } from '../volume/io/locations.ts';
 import { removeUnused } from './file-versions.ts';
 import { uploadBlobs } from './shipments.ts';
 import type { StackChange } from './stack-change.ts';
@@ -84,6 +85,8 @@ export async function deploy(
   if (steps.length > 0) for (const line of storage.summary) printLine(line);
   for (const step of steps.filter((each) => !isService(each))) await run(step);
   await uploadBlobs(engine, storage.shipments);
+  for (const { volume, nodeId } of storage.adoptions)
+    await changeLocation(engine, volume, { Action: 'restored', Node: nodeId });
 
   let waiting = steps.filter(isService);
   while (waiting.length > 0) {

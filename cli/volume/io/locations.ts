@@ -14,7 +14,7 @@ export type LocationChange = Readonly<{
 
 /** Returns the managers' records of local volumes. A daemon of an earlier release has none. */
 export async function readLocations(
-  engine: Engine,
+  engine: Pick<Engine, 'get'>,
   filters: Readonly<{ volume?: string; node?: string }>,
 ): Promise<readonly VolumeLocationJson[]> {
   try {

@@ -44,6 +44,8 @@ function project(t: ExecutionContext, script = '') {
     const loaded = (await readProject([join(directory, 'compose.yaml')], [])).load(meaningOf);
     const get = async (path: string) => {
       if (path === '/volumes') return { Volumes: [{ Name: 'shared' }] };
+      if (path.startsWith('/cluster/volume-locations'))
+        return path.endsWith('=app_two') ? [{}] : [];
       if (path === '/nodes')
         return NODES.map((ID) => ({ ID, Spec: {}, Description: { Hostname: ID }, Status: {} }));
       const asked = new URLSearchParams(path.split('?')[1]).getAll('source');
@@ -70,6 +72,7 @@ function project(t: ExecutionContext, script = '') {
     return {
       live: stack.services,
       shipments: stack.storage.shipments,
+      adoptions: stack.storage.adoptions,
       summary: stack.storage.summary.map(short),
       notes: stack.storage.notes.map(short),
       constraints: stack.services.map(({ TaskTemplate }) => TaskTemplate.Placement?.Constraints),
@@ -298,6 +301,26 @@ test('a new external volume must exist on a node or in the cluster', async (t) =
   await t.notThrowsAsync(resolve(services, { live }));
   await t.notThrowsAsync(resolve(services, { sources: { ext: ['unknown'] } }));
   await t.notThrowsAsync(resolve(services, { usesHosts: false }));
+});
+
+test('a new service starts on the node that already has its volume', async (t) => {
+  const { resolve } = project(t);
+  const sources = {
+    app_one: ['missing', 'written'],
+    app_two: ['written'],
+    ext: ['written', 'written'],
+  } as const;
+  const volumes = ['one:/o', 'two:/recorded', 'ext:/e'];
+  const { adoptions, notes, live } = await resolve(mounting(...volumes), { sources });
+  t.deepEqual(adoptions, [{ volume: 'app_one', nodeId: 'n2' }]);
+  t.deepEqual(notes, [
+    'volume ext exists on n1, n2. To choose a copy, run "shoal volume use ext NODE"',
+  ]);
+  t.deepEqual((await resolve(mounting(...volumes), { sources, live })).adoptions, []);
+
+  const scaled = await resolve({ web: { volumes: ['one:/o'], scale: 2 } }, { sources });
+  t.deepEqual(scaled.adoptions, []);
+  t.regex(scaled.notes.join(), /exists on n2, and a task on another node starts with an empty/);
 });
 
 test('a forged record does not turn a bind into a host path', async (t) => {

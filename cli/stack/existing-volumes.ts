@@ -1,0 +1,87 @@
+// Finds the volumes that exist before a stack first mounts them, such as those that `docker compose up` created.
+import type { BindSourcesJson } from '../../shared/docker/api/bind-sources.ts';
+import type { VolumeJson } from '../../shared/docker/api/engine.ts';
+import type { MountJson, ServiceSpecJson } from '../../shared/docker/api/service-spec.ts';
+import { ShoalError } from '../../shared/errors.ts';
+import { PLACE_VOLUME_LABEL, STACK_LABEL } from '../../shared/labels/names.ts';
+import type { Engine } from '../engine/io/engine.ts';
+import { readLocations } from '../volume/io/locations.ts';
+import { mountsOf } from './bind-records.ts';
+import { hasOneTask } from './place-groups.ts';
+
+/** A local volume whose node the deployment records, so that its tasks start there. */
+export type Adoption = Readonly<{ volume: string; nodeId: string }>;
+
+export type ExistingVolumes = Readonly<{
+  adoptions: readonly Adoption[];
+  summary: readonly string[];
+  notes: readonly string[];
+}>;
+
+/** Nodes expand templates, so a name with a template cannot be looked up. */
+function isPlainVolume({ Type, Source = '', VolumeOptions }: MountJson): boolean {
+  const { Name = 'local', Options = {} } = VolumeOptions?.DriverConfig ?? {};
+  const isLocal = Name === 'local' && Object.keys(Options).length === 0;
+  return Type === 'volume' && Source !== '' && !Source.includes('{{') && isLocal;
+}
+
+const staysWithVolume = (spec: ServiceSpecJson) =>
+  hasOneTask(spec) && spec.Labels?.[PLACE_VOLUME_LABEL] !== 'ignore';
+
+/**
+ * Looks up the volumes that no deployed service of the stack mounts. Throws ShoalError `invalid-argument` if an external
+ * volume exists on no node. Without the hosts permission, the nodes cannot be asked and nothing is found.
+ */
+export async function findExistingVolumes(
+  engine: Pick<Engine, 'get'>,
+  services: readonly ServiceSpecJson[],
+  live: readonly ServiceSpecJson[],
+  lookUp: (names: readonly string[]) => Promise<BindSourcesJson>,
+): Promise<ExistingVolumes> {
+  const deployed = new Set(live.flatMap(mountsOf).map(({ Source }) => Source));
+  const uses = services.flatMap((spec) =>
+    mountsOf(spec)
+      .filter((mount) => isPlainVolume(mount) && !deployed.has(mount.Source))
+      .map((mount) => ({ spec, mount })),
+  );
+  const byVolume = Map.groupBy(uses, ({ mount }) => mount.Source ?? '');
+  const [adoptions, summary, notes]: [Adoption[], string[], string[]] = [[], [], []];
+  if (byVolume.size === 0) return { adoptions, summary, notes };
+  const { Nodes = [], Features } = await lookUp([...byVolume.keys()]);
+  for (const [volume, all] of byVolume) {
+    const inState = (...states: string[]) =>
+      Nodes.filter(({ Sources }) => states.includes(Sources[volume] ?? ''));
+    const having = inState('present', 'written');
+    const [first] = having;
+    if (first === undefined) {
+      const isExternal = all.some(({ mount }) => !mount.VolumeOptions?.Labels?.[STACK_LABEL]);
+      if (isExternal && Nodes.length > 0 && inState('missing').length === Nodes.length)
+        await requireClusterVolume(engine, volume);
+      continue;
+    }
+    const where = `volume ${volume} exists on ${having.map(({ Hostname }) => Hostname).join(', ')}`;
+    if (!Features.includes('volume-copies') || !all.every(({ spec }) => staysWithVolume(spec))) {
+      if (having.length < Nodes.length)
+        notes.push(`${where}, and a task on another node starts with an empty volume`);
+      continue;
+    }
+    if ((await readLocations(engine, { volume })).length > 0) continue;
+    if (having.length > 1) {
+      notes.push(`${where}. To choose a copy, run "shoal volume use ${volume} NODE"`);
+    } else {
+      adoptions.push({ volume, nodeId: first.ID });
+      summary.push(`${where}, and its services start with that data`);
+    }
+  }
+  return { adoptions, summary, notes };
+}
+
+/** A cluster volume exists without being on a node. */
+async function requireClusterVolume(engine: Pick<Engine, 'get'>, volume: string): Promise<void> {
+  const { Volumes } = await engine.get<{ Volumes: VolumeJson[] }>('/volumes');
+  if (Volumes.some(({ Name }) => Name === volume)) return;
+  throw new ShoalError(
+    'invalid-argument',
+    `external volume "${volume}" not found on any node: create it with "docker volume create ${volume}", or remove "external"`,
+  );
+}
