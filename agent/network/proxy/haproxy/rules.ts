@@ -238,6 +238,9 @@ function taskRules(layout: Layout): string[] {
 export const backendRules = (layout: Layout) => [
   'http-request set-var(req.rate) be_sess_rate',
   `http-request disable-l7-retry if { var(req.rate) -m int gt ${MAX_REPLAY_RATE} } || !{ method GET HEAD OPTIONS }`,
+  // An HTTP/2 client can end its stream short of its Content-Length after an early response. HAProxy would then reuse
+  // the task's connection, and the task would read the next client's request as the rest of the body.
+  'http-request set-header connection close if { fc_http_major eq 2 } { req.hdr_val(content-length) gt 0 }',
   `http-request set-timeout server ${field('timeoutMs')}`,
   `http-request track-sc0 be_name table activity if { rand(1000),mul(req.rate) lt ${1000 * TIMED_PER_SECOND} }`,
   `http-response add-header set-cookie "${COOKIE}=%s; Path=%[var(txn.cookie)]; HttpOnly; SameSite=Lax" if ${found('var(txn.cookie)')} !{ srv_name,strcmp(txn.task) eq 0 }`,
