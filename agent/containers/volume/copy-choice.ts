@@ -1,7 +1,7 @@
 import { CopyStart, type LocalVolumeUse } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { CopyMarks, Volume } from './types.ts';
 
-/** What a node has for one volume name and copy id. */
+/** The volumes on a node that match a name or a copy id. */
 export type FoundCopies = Readonly<{
   /** The volume that has the name. */
   present: Volume | undefined;

@@ -38,69 +38,45 @@ test.serial('no history of drains, requests and failures loses a write', async (
   for (let seed = 1; seed <= SEEDS; seed++) t.deepEqual(await runHistory(seed), [], `seed ${seed}`);
 });
 
+async function searchHistories(loops: Loops): Promise<string[]> {
+  for (let seed = 1; seed <= MUTANT_SEEDS; seed++) {
+    const violations = await runHistory(seed, loops);
+    if (violations.length > 0) return violations;
+  }
+  return [];
+}
+
 const [MOVER, HOME] = ['local-volumes/mover.ts', 'model/locations/home.ts'];
-const MUTANTS = [
-  [
-    'the final pass is skipped',
-    'kill',
-    MOVER,
-    'const isDone = await isInPlace();',
-    'const isDone = true;',
-  ],
-  [
-    'a task starts during the final pass',
-    'kill',
-    HOME,
-    'if (stopping !== undefined) return',
-    'if (false) return',
-  ],
-  ['the deadline stops a task', 'kill', 'orchestrator/eviction-reason.ts', '&& !tie &&', '&&'],
-  [
-    'prefer gives up on a move',
-    'kill',
-    HOME,
-    'move !== undefined || isArriving ||',
-    'isArriving ||',
-  ],
-  [
-    'prefer gives up on an arrival',
-    'kill',
-    HOME,
-    'move !== undefined || isArriving ||',
-    'move !== undefined ||',
-  ],
-  ['the source is not marked', 'kill', 'local-volumes/cleanup.ts', "kind === 'retire' ||", ' '],
-  [
-    'an abandoned copy is not marked',
-    'kill',
-    'local-volumes/cleanup.ts',
-    '|| facts.copyId === copyId',
-    ' ',
-  ],
-  [
-    'a group is ignored',
-    'kill',
-    'model/locations/volume-set.ts',
-    'if (group === undefined) return [service];',
-    'return [service];',
-  ],
-  ['follow does not wait', 'history', HOME, "set.policy !== 'prefer' ||", ' '],
-  ['a new attempt keeps the copy id', 'history', MOVER, 'newId(this.#deps.random)', "'same'"],
+const [CLEANUP, SET] = ['local-volumes/cleanup.ts', 'model/locations/volume-set.ts'];
+const EVICTION = 'orchestrator/eviction-reason.ts';
+const [LOST, STUCK, UNMARKED] = [/has lost writes/, /do not settle/, /is not marked/];
+const EXPECTED = 'move !== undefined || isArriving ||';
+
+/** Each planted bug with the violation that it must cause, and its edit. */
+const KILL_MUTANTS = [
+  ['the final pass is skipped', LOST, MOVER, 'isDone = await isInPlace()', 'isDone = true'],
+  ['a task starts during the final pass', STUCK, HOME, 'if (stopping !== undefined)', 'if (0)'],
+  ['the deadline stops a task', /stopped before/, EVICTION, '&& !tie &&', '&&'],
+  ['prefer gives up on a move', LOST, HOME, EXPECTED, 'isArriving ||'],
+  ['prefer gives up on an arrival', LOST, HOME, EXPECTED, 'move !== undefined ||'],
+  ['the source is not marked', UNMARKED, CLEANUP, "kind === 'retire' ||", ' '],
+  ['an abandoned copy is not marked', UNMARKED, CLEANUP, '|| facts.copyId === copyId', ' '],
+  ['a group is ignored', /group is split/, SET, 'if (group === undefined)', 'if (1)'],
+] as const;
+const HISTORY_MUTANTS = [
+  ['follow does not wait', LOST, HOME, "set.policy !== 'prefer' ||", ' '],
+  ['all moves have one copy id', STUCK, MOVER, 'newId(this.#deps.random)', "'same'"],
 ] as const;
 
-for (const [name, search, file, find, replace] of MUTANTS) {
-  test.serial(`the simulation finds the bug: ${name}`, async (t) => {
-    const entry = '../test/sim/moves/loops.ts';
-    const loops = (await loadEdited(name, [{ file, find, replace }], entry, MANAGER)) as Loops;
-    let violations = search === 'kill' ? await killEverywhere(loops) : [];
-    for (
-      let seed = 1;
-      seed <= MUTANT_SEEDS && search === 'history' && violations.length === 0;
-      seed++
-    ) {
-      violations = await runHistory(seed, loops);
-    }
-    t.log(violations.join('; '));
-    t.not(violations.length, 0);
-  });
+for (const [search, mutants] of [
+  [killEverywhere, KILL_MUTANTS],
+  [searchHistories, HISTORY_MUTANTS],
+] as const) {
+  for (const [name, violation, file, find, replace] of mutants) {
+    test.serial(`the simulation finds the bug: ${name}`, async (t) => {
+      const entry = '../test/sim/moves/loops.ts';
+      const loops = (await loadEdited(name, [{ file, find, replace }], entry, MANAGER)) as Loops;
+      t.regex((await search(loops)).join('; '), violation);
+    });
+  }
 }
