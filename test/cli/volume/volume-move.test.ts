@@ -41,9 +41,15 @@ async function setUp(t: ExecutionContext) {
       await new Promise((resolve) => setTimeout(resolve, 50));
     }
   };
-  const serve = (name: string, constraints: string[] = [], volume = 'data') =>
+  const serve = (
+    name: string,
+    constraints: string[] = [],
+    volume = 'data',
+    Labels: Record<string, string> = {},
+  ) =>
     engine.post('/services/create', {
       Name: name,
+      Labels,
       TaskTemplate: {
         ContainerSpec: {
           Image: 'db:1',
@@ -60,12 +66,12 @@ test('an unused volume is copied with its labels, and the source is removed on r
   const { engine, move, far } = await setUp(t);
   const seen: number[] = [];
   const moved = await move({ removeSource: true }, (bytes) => seen.push(bytes));
-  t.deepEqual(moved, { from: 'h1', to: 'h2', services: [], idle: [] });
+  t.deepEqual(moved, { from: 'h1', to: 'h2', volumes: ['data'], services: [], idle: [] });
   t.is((await readFile(far('data/_data/rows'))).length, 2_000_000);
   t.like(JSON.parse(await readFile(far('data/volume.json'), 'utf8')), { labels: { of: 'a=b' } });
   t.true((seen.at(-1) ?? 0) >= 2_000_000);
   await t.throwsAsync(engine.get('/volumes/data'), { message: /no such volume/ });
-  await t.throwsAsync(move(), { message: 'volume data not found on any other node' });
+  await t.throwsAsync(move(), { message: 'volume data is already on h2' });
 });
 
 test('an impossible volume move is rejected with the reason before anything changes', async (t) => {
@@ -102,7 +108,8 @@ test('Ctrl-C during the copy leaves the service in place and no data on the targ
   // The node with fewer tasks gets the next one.
   await serve('other', ['node.hostname==h2'], 'logs');
   t.is(await place('other'), 'h2');
-  await serve('db');
+  // The volume of a service that can get a second replica has no record, so the client copies it.
+  await serve('db', [], 'data', { 'autoscale.max': '2', 'autoscale.cpu': '500m' });
   t.is(await place('db'), 'h1');
   const stop = new AbortController();
   const progress = () => stop.abort(new Error('stopped'));
