@@ -24,7 +24,7 @@ export const FLAG_DETAILS: Readonly<Partial<Record<(typeof FLAGS)[number][0], Fl
     key: 'metrics-addr',
     note: 'An example is `127.0.0.1:9323`. See [Monitoring](../guides/monitoring.md).',
   },
-  'acme-dns-program': { note: 'See [Certificates](../guides/http.md#certificates).' },
+  'acme-dns-program': { note: 'See [Certificates](../guides/certificates.md).' },
   'replication-volume-group': {
     note: 'See [Replicated volumes](../guides/storage.md#replicated-volumes).',
   },
