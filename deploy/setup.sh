@@ -112,6 +112,7 @@ elif [ -n "$needs_cc" ]; then
 fi
 if [ "${1:-}" = --test ]; then
   bash test/support/containerd-versions.sh
+  bash test/support/haproxy-versions.sh
   bash test/support/docker-clients.sh
   bash test/support/docker-daemon.sh
   bash test/support/prometheus.sh

@@ -184,7 +184,7 @@ export class HaproxyController implements Haproxy {
     const worker = await readWorker(this.#run, layout, state.tables);
     state.tables.touchAll(worker.tables);
     this.#worker = worker;
-    this.#unfollow = sockets.follow(layout.workerSocket, 'show events held -w -n', onHeld, () => {
+    this.#unfollow = sockets.follow(layout.workerSocket, 'show events holds -w -n', onHeld, () => {
       log.warn('lost the connection to the HTTP proxy');
       this.#recoverLater();
     });

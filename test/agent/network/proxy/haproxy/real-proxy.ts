@@ -12,6 +12,7 @@ import { parseProcesses } from '../../../../../agent/network/proxy/haproxy/runti
 import type { Haproxy, ProxyProcess } from '../../../../../agent/network/proxy/haproxy/types.ts';
 import { systemClock } from '../../../../../shared/io/system.ts';
 import { silentLog } from '../../../../../shared/log.ts';
+import { DEFAULT_HAPROXY } from '../../../../support/haproxy.ts';
 import { freePort } from '../../../../support/ports.ts';
 import { until } from '../../../../support/until.ts';
 
@@ -29,19 +30,21 @@ export class RealProxy implements ProxyProcess {
   readonly listeners = { http: [3], https: [4] };
   readonly httpPort: number;
   readonly httpsPort: number;
+  readonly binary: string;
   readonly warnings: string[] = [];
   heldSignals = 0;
   args: readonly string[] = [];
   proxy: Haproxy = this.#open();
   #child: ChildProcess | undefined;
 
-  private constructor(httpPort: number, httpsPort: number) {
+  private constructor(httpPort: number, httpsPort: number, binary: string) {
+    this.binary = binary;
     this.httpPort = httpPort;
     this.httpsPort = httpsPort;
   }
 
-  static async create(): Promise<RealProxy> {
-    return new RealProxy(await freePort(), await freePort());
+  static async create(binary = DEFAULT_HAPROXY): Promise<RealProxy> {
+    return new RealProxy(await freePort(), await freePort(), binary);
   }
 
   async isRunning(): Promise<boolean> {
@@ -56,8 +59,7 @@ export class RealProxy implements ProxyProcess {
     const fds = servers.map((server): number => Reflect.get(server, '_handle').fd);
     const errors = process.env.SHOAL_TEST_HAPROXY_LOG ? 'inherit' : 'ignore';
     this.args = args;
-    const binary = process.env.SHOAL_TEST_HAPROXY ?? '/usr/sbin/haproxy';
-    this.#child = spawn('/usr/bin/setpriv', ['--pdeathsig', 'TERM', binary, ...args], {
+    this.#child = spawn('/usr/bin/setpriv', ['--pdeathsig', 'TERM', this.binary, ...args], {
       stdio: ['ignore', 'ignore', errors, ...fds],
     }).on('exit', () => {
       this.#child = undefined;
