@@ -3,7 +3,7 @@ import type { BindSourcesJson } from '../../shared/docker/api/bind-sources.ts';
 import type { VolumeJson } from '../../shared/docker/api/engine.ts';
 import type { MountJson, ServiceSpecJson } from '../../shared/docker/api/service-spec.ts';
 import { ShoalError } from '../../shared/errors.ts';
-import { PLACE_VOLUME_LABEL, STACK_LABEL } from '../../shared/labels/names.ts';
+import { PLACE_GROUP_LABEL, PLACE_VOLUME_LABEL, STACK_LABEL } from '../../shared/labels/names.ts';
 import type { Engine } from '../engine/io/engine.ts';
 import { readLocations } from '../volume/io/locations.ts';
 import { mountsOf } from './bind-records.ts';
@@ -74,6 +74,35 @@ export async function findExistingVolumes(
     }
   }
   return { adoptions, summary, notes };
+}
+
+/**
+ * Adds the new volumes of each group that has an adopted volume. `depends_on` can make a deployment create another member
+ * first, which would otherwise create these volumes on any node.
+ */
+export async function withGroupVolumes(
+  engine: Pick<Engine, 'get'>,
+  adoptions: readonly Adoption[],
+  services: readonly ServiceSpecJson[],
+  live: readonly ServiceSpecJson[],
+): Promise<Adoption[]> {
+  const deployed = new Set(live.flatMap(mountsOf).map(({ Source }) => Source));
+  const all = new Map(adoptions.map((adoption) => [adoption.volume, adoption]));
+  for (const [group, members] of Map.groupBy(services, (one) => one.Labels?.[PLACE_GROUP_LABEL])) {
+    const volumes = members
+      .flatMap(mountsOf)
+      .filter(({ Source }) => !deployed.has(Source))
+      .map((mount) => ({ ...mount, Source: mount.Source?.replace('{{.Task.Slot}}', '1') ?? '' }))
+      .filter(isPlainVolume)
+      .map(({ Source }) => Source);
+    const nodeId = adoptions.find(({ volume }) => volumes.includes(volume))?.nodeId;
+    if (group === undefined || nodeId === undefined) continue;
+    for (const volume of volumes) {
+      if (all.has(volume) || (await readLocations(engine, { volume })).length > 0) continue;
+      all.set(volume, { volume, nodeId });
+    }
+  }
+  return [...all.values()];
 }
 
 /** A cluster volume exists without being on a node. */

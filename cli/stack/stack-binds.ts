@@ -20,7 +20,7 @@ import { isWithin } from './bind-paths.ts';
 import { volumesBelow, withBinds } from './bind-plan.ts';
 import { recordsOf } from './bind-records.ts';
 import { bindSourcesOf, sourcePathOf } from './bind-sources.ts';
-import { type Adoption, findExistingVolumes } from './existing-volumes.ts';
+import { type Adoption, findExistingVolumes, withGroupVolumes } from './existing-volumes.ts';
 import type { Project } from './io/compose-files.ts';
 import { existsLocally } from './io/project-files.ts';
 import { sharingOf, withGroups } from './place-groups.ts';
@@ -96,7 +96,7 @@ export class StackBinds {
     const groups = withGroups(groupInputs, sets, nodes);
     const storage = {
       shipments: bound.shipments,
-      adoptions: existing.adoptions,
+      adoptions: await withGroupVolumes(this.#engine, existing.adoptions, groups.services, live),
       summary: [
         ...bound.summary,
         ...named.flatMap(({ summary }) => summary),
