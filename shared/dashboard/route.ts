@@ -25,6 +25,7 @@ const CALLS: Readonly<Record<string, readonly string[]>> = {
   POST: [
     `(services|nodes)/${NAME}/update`,
     '(services|networks|volumes|secrets|configs)/create',
+    'services/check',
     `volumes/${NAME}/expand`,
     `containers/${NAME}/exec`,
     `exec/${NAME}/resize`,

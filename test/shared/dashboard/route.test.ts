@@ -20,6 +20,7 @@ for (const [method, path, wanted] of [
   ['GET', 'api/distribution/../../json', 403],
   ['GET', 'api/secrets/key', 403],
   ['POST', 'api/secrets/create', 'api'],
+  ['POST', 'api/services/check', 'api'],
   ['POST', 'api/containers/create', 403],
   ['POST', 'api/images/create', 403],
   ['DELETE', 'api/nodes/h2', 403],
