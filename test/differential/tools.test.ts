@@ -106,11 +106,14 @@ compare(
     await engine.ok(`${CREATE} --name again ${flags} ${IMAGE} sleep 1d`);
     const first = await taskIn(engine, 'again', 'running');
     await peers();
+    // dockerd removes the network from the node when its last task stops, which can make the restart fail.
+    await engine.ok(`${CREATE} --name holder --network mesh ${IMAGE} sleep 1d`);
+    await taskIn(engine, 'holder', 'running');
     const id = await containerOf(engine, first);
     await engine.observe('task-action', `POST /containers/${id}/start`);
     await engine.observe('task-action', `POST /containers/${id}/restart?t=0`);
     await until('another task', async () => (await taskIn(engine, 'again', 'running')) !== first);
-    await engine.request('DELETE /services/again');
+    for (const name of ['again', 'holder']) await engine.request(`DELETE /services/${name}`);
   },
 );
 

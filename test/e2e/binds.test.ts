@@ -120,11 +120,11 @@ test.serial('large content is encrypted, and survives the loss of its first copy
     t.is(await onHost(index, `ls ${stateOf(index)}/shipped | wc -l`), '1');
   t.is(await onHost(1, `find ${stateOf(1)}/manager -type f -size +2M`), '');
 
+  const secret = await cluster.ok(cluster.host(1), 'secret ls -q --filter name=big_');
+  const copies = () => onHost(3, `grep -c /shipped/${secret.trim()} /proc/mounts`);
+  t.is(await copies(), '1');
   await cluster.ok(cluster.host(1), 'service scale -d big_web=0');
-  await until(
-    'the memory to be freed',
-    async () => (await onHost(3, 'grep -c /shipped/ /proc/mounts')) === '0',
-  );
+  await until('the memory to be freed', async () => (await copies()) === '0');
   await onHost(1, `rm ${stateOf(1)}/shipped/*`);
   await cluster.ok(cluster.host(1), 'service scale -d big_web=1');
   t.is(await shell('big_web', 'sha256sum /assets/data'), sum);

@@ -66,7 +66,7 @@ test.serial('a volume move copies all files intact, and the task resumes with th
     return task?.ID === next.ID ? undefined : task;
   });
   t.is(after.NodeID, next.NodeID);
-  t.regex(await cluster.shoal(manager, 'audit'), /move +location +data/);
+  t.regex(await cluster.shoal(manager, 'audit'), new RegExp(`move ${next.NodeID} +location +data`));
 });
 
 test.serial(

@@ -111,6 +111,7 @@ export const COMMAND_RUNS: readonly (readonly [line: string, output: RegExp, out
     ['volume backup shop_data data.tar.gz', /data\.tar\.gz/],
     ['volume restore restored data.tar.gz', /restored/],
     ['volume move restored --to h2', /h2/, 'is rejected'],
+    ['volume use restored h2', /h2/, 'is rejected'],
     ['backup schedule @daily --to $PWD --passphrase-secret shop_key', /scheduled/],
     ['backup now', /bytes/],
     ['backup status', /@daily/],
