@@ -65,19 +65,16 @@ function optionsOf(route: Entry): Map<RouteOption, Entry> {
 }
 
 function labelValue(option: RouteOption, value: Entry, secretName: SecretName): string {
-  switch (option) {
-    case 'host':
-    case 'allow':
+  switch (ROUTE_OPTIONS[option].form) {
+    case 'list':
       return value.texts.join(',');
-    case 'redirect':
-    case 'sticky':
+    case 'flag':
       return String(value.flag);
-    case 'basic-auth':
-    case 'certificate':
+    case 'secret':
       return secretName(value);
-    case 'timeout':
+    case 'duration':
       return typeof value.value === 'number' ? `${value.value}s` : value.text;
-    default:
+    case 'text':
       return value.text;
   }
 }

@@ -3,7 +3,7 @@ import type { HttpIngressSettings } from '../../gen/shoal/v1/ingress.ts';
 import type { ClusterSpec } from '../../gen/shoal/v1/objects.ts';
 import { sameValue } from '../equal.ts';
 import { parseConstraints } from '../service/constraint.ts';
-import { MAX_ADDRESS_RANGES, normalizeRange } from './route-options.ts';
+import { MAX_ADDRESS_RANGES, normalizeRange } from './option-parsers.ts';
 
 const MAX_CONSTRAINTS = 32;
 const MAX_CONSTRAINT_LENGTH = 512;

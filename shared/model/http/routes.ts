@@ -3,7 +3,8 @@
 
 import { HTTP_PREFIX } from '../../labels/names.ts';
 import { nearest } from '../../nearest.ts';
-import { type HttpRoute, isRouteOption, ROUTE_OPTIONS, type RouteOption } from './route-options.ts';
+import { type HttpRoute, ROUTE_DEFAULTS } from './http-route.ts';
+import { isRouteOption, ROUTE_OPTIONS, type RouteOption } from './route-options.ts';
 
 export const DEFAULT_ROUTE = 'default';
 export const ROUTE_NAME = /^[a-z0-9][a-z0-9_-]{0,31}$/;
@@ -11,19 +12,6 @@ const MAX_ROUTES = 100;
 /** Maximum number of combinations of a host name and a path in one service. */
 const MAX_ADDRESSES = 1000;
 const MAX_QUOTED_LENGTH = 200;
-
-const DEFAULTS: Omit<HttpRoute, 'name'> = {
-  hosts: [],
-  path: '/',
-  port: 80,
-  protocol: 'http',
-  redirect: true,
-  sticky: false,
-  allow: [],
-  maxBodyBytes: 0,
-  timeoutMs: 60_000,
-  certificateSecret: '',
-};
 
 type Labels = Readonly<Record<string, string>>;
 type Parsed = Readonly<{ routes: HttpRoute[]; errors: string[] }>;
@@ -106,9 +94,9 @@ function parse(labels: Labels, keys: readonly string[]): Parsed {
       );
     } else if (isRouteOption(option)) {
       const text = labels[label] ?? '';
-      const fields = ROUTE_OPTIONS[option](text.trim());
+      const fields = ROUTE_OPTIONS[option].parse(text.trim());
       const route = byName.get(name ?? DEFAULT_ROUTE) ?? {
-        ...DEFAULTS,
+        ...ROUTE_DEFAULTS,
         name: name ?? DEFAULT_ROUTE,
       };
       if (typeof fields === 'string')

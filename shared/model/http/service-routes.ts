@@ -3,14 +3,14 @@
 import type { HttpRoute } from '../../gen/shoal/v1/ingress.ts';
 import type { ServiceSpec, Task, TaskSpec } from '../../gen/shoal/v1/objects.ts';
 import { isJob } from '../jobs/jobs.ts';
-import type { HttpRoute as ParsedRoute } from './route-options.ts';
+import type { HttpRoute as ParsedRoute } from './http-route.ts';
 import { routesOf } from './routes.ts';
 
 /** Makes all fields required, because assignability ignores an optional field that only one type has. */
 type Complete<T> = { [K in keyof T]-?: Complete<NonNullable<T[K]>> };
 type Same<A, B> = [A, B] extends [B, A] ? true : false;
 
-// Fails to compile if the type in `route-options.ts` differs from the generated one.
+// Fails to compile if the type in `http-route.ts` differs from the generated one.
 true satisfies Same<Complete<ParsedRoute>, Complete<HttpRoute>>;
 
 const NO_ROUTES = routesOf({});

@@ -1,7 +1,7 @@
 import type { Log } from '../../../../shared/log.ts';
 import type { ProxyUpdate } from '../types.ts';
+import type { Digest } from './effect.ts';
 import type { Layout } from './layout.ts';
-import type { Digest } from './route-entries.ts';
 import type { Run, WorkerState } from './runtime-api.ts';
 import type { DesiredTables } from './tables.ts';
 import type { Files } from './types.ts';

@@ -1,14 +1,8 @@
 import { backendName } from './backend-pool.ts';
+import { BUCKET_MAP, backendRules, DEFAULT_TIMEOUT_MS, SERVER_OPTIONS } from './backend-rules.ts';
+import { holdScript } from './hold-rules.ts';
 import type { Layout } from './layout.ts';
-import { DEFAULT_TIMEOUT_MS } from './route-entries.ts';
-import {
-  BUCKET_MAP,
-  backendRules,
-  ERROR_PAGES,
-  frontendRules,
-  holdScript,
-  SERVER_OPTIONS,
-} from './rules.ts';
+import { ERROR_PAGES, frontendRules } from './rules.ts';
 import { MAPS, type Tables } from './tables.ts';
 import type { ProxyProcess } from './types.ts';
 

@@ -10,10 +10,10 @@ import { BackendPool } from './backend-pool.ts';
 import { Certificates } from './certificates.ts';
 import { baseConfig, type ProcessOptions, renderFiles } from './config.ts';
 import { DesiredState } from './desired-state.ts';
+import type { Digest } from './effect.ts';
+import { holdScript } from './hold-rules.ts';
 import { Master } from './master.ts';
 import { Meter } from './meter.ts';
-import type { Digest } from './route-entries.ts';
-import { holdScript } from './rules.ts';
 import {
   applyChanges,
   deleteIdleServers,

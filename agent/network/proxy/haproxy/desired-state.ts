@@ -1,9 +1,10 @@
 import type { HttpIngressSettings } from '../../../../shared/gen/shoal/v1/ingress.ts';
 import type { Log } from '../../../../shared/log.ts';
-import { normalizeRange } from '../../../../shared/model/http/route-options.ts';
+import { normalizeRange } from '../../../../shared/model/http/option-parsers.ts';
 import type { ProxiedService, ProxyUpdate } from '../types.ts';
 import type { BackendPool } from './backend-pool.ts';
-import { type Digest, hostEntries, planRoute, type RoutePlan } from './route-entries.ts';
+import type { Digest } from './effect.ts';
+import { hostEntries, planRoute, type RoutePlan } from './route-entries.ts';
 import { DesiredTables, type Entry } from './tables.ts';
 import { isChallenge, isUsableLogin, isUsableRoute } from './validate.ts';
 

@@ -1,49 +1,19 @@
-// Converts routes to table entries. rules.ts reads the values that are encoded here.
+// Converts routes to the table entries that the rules read.
 
 import type { HttpRoute } from '../../../../shared/gen/shoal/v1/ingress.ts';
-import { bitsOf, formatIp, parseCidr, parseIp } from '../../../../shared/model/network/cidr.ts';
+import { ROUTE_OPTION_NAMES } from '../../../../shared/model/http/route-options.ts';
+import { formatIp, parseIp } from '../../../../shared/model/network/cidr.ts';
 import type { ProxiedService } from '../types.ts';
+import { BY_PATH } from './client-rules.ts';
+import type { Digest, EncodeContext, RuleEffect } from './effect.ts';
+import { EFFECTS } from './effects.ts';
+import { FIELDS, type Field, type Flag, flagList } from './rule-syntax.ts';
 import type { Entry } from './tables.ts';
-import { isPort, isUsableLogin } from './validate.ts';
-
-/** Returns a collision-resistant hash in hexadecimal. The result must be the same on all nodes. */
-export type Digest = (text: string) => string;
-
-/** The fields of a value in the `routes` map, which are separated by vertical bars. */
-export const FIELDS = [
-  'backend',
-  'flags',
-  'timeoutMs',
-  'allowList',
-  'realm',
-  'maxBodyBytes',
-  'canaryBackend',
-  'canaryShare',
-  'path',
-  'direct-http',
-  'direct-https',
-] as const;
-
-/** The letters of the field `flags`. */
-export const FLAGS = {
-  redirect: 'r',
-  allowList: 'a',
-  login: 'l',
-  maxBody: 'm',
-  hold: 'h',
-  sticky: 's',
-  canary: 'c',
-  grpc: 'g',
-} as const;
+import { SHARE_SCALE } from './task-rules.ts';
+import { isPort } from './validate.ts';
 
 /** In place of a backend, this value means that the request needs the general rules. */
 const NOT_DIRECT = '-';
-/** In the maps `direct-http` and `direct-https`, this value means that the backend depends on the path. */
-export const BY_PATH = '/';
-
-export const SHARE_SCALE = 10_000;
-/** The response timeout of routes that take the direct path. */
-export const DEFAULT_TIMEOUT_MS = 60_000;
 /**
  * Maximum number of spellings in a `guards` entry, which must fit into one of HAProxy's 16 KiB buffers together with the
  * request's path. Requests for further spellings are rejected as ambiguous.
@@ -59,6 +29,7 @@ export type RoutePlan = Readonly<{
   value: string;
   /** The backend for each scheme whose requests need no further rule. */
   direct: Readonly<Record<DirectMap, string>>;
+  isGuarded: boolean;
   isHolding: boolean;
   /** Whether the main backend consists of canary tasks, because no other task is ready. */
   isAllCanary: boolean;
@@ -102,54 +73,62 @@ export function planRoute(
     if (isSplit && isCanary && route.sticky) entries.push(['canaries', key, '1']);
   }
 
-  const allowList = route.allow.length === 0 ? '' : digest(`${owner} ${route.allow}`);
-  for (const prefix of route.allow.flatMap(addressPrefixesOf)) {
-    entries.push(['allowed', `${allowList}/${prefix}`, '1']);
-  }
-  const logins = Object.entries(route.basicAuth?.hashes ?? {})
-    .filter(([user, hash]) => isUsableLogin(user, hash))
-    .map(([user, hash]) => `${hexOf(user)}:${hash}`)
-    .sort();
-  const realm = route.basicAuth ? digest(`users ${logins}`) : '';
-
-  const flags = [
-    route.allow.length > 0 && FLAGS.allowList,
-    route.basicAuth && FLAGS.login,
-    route.maxBodyBytes > 0 && FLAGS.maxBody,
-    route.maxBodyBytes > 0 && route.protocol === 'h2c' && FLAGS.grpc,
-    isHolding && FLAGS.hold,
-    route.sticky && FLAGS.sticky,
-    isSplit && FLAGS.canary,
-  ].filter(Boolean);
-  const isPlain = flags.length === 0 && route.timeoutMs === DEFAULT_TIMEOUT_MS;
+  const options = encodeOptions(route, { owner, digest });
+  const states: Flag[] = [];
+  if (isHolding) states.push('hold');
+  if (isSplit) states.push('canary');
   const direct = {
-    'direct-http': isPlain && !route.redirect ? backend : NOT_DIRECT,
-    'direct-https': isPlain ? backend : NOT_DIRECT,
+    'direct-http': states.length + options.effects.length === 0 ? backend : NOT_DIRECT,
+    'direct-https':
+      states.length === 0 && options.effects.every(({ isHttpOnly }) => isHttpOnly)
+        ? backend
+        : NOT_DIRECT,
   };
-  const fields: Record<(typeof FIELDS)[number], string | number> = {
-    backend,
-    flags: `-${route.redirect ? FLAGS.redirect : ''}${flags.join('')}`,
-    timeoutMs: route.timeoutMs,
-    allowList,
-    realm,
-    maxBodyBytes: route.maxBodyBytes,
-    path: route.path,
+  const fields: Fields = {
+    ...options.fields,
     ...direct,
-    canaryBackend,
-    canaryShare: isSplit
+    backend,
+    flags: flagList([...options.flags, ...states]),
+    'canary-backend': canaryBackend,
+    'canary-share': isSplit
       ? Math.round(Math.min(Math.max(canary?.share || 0, 0), 1) * SHARE_SCALE)
       : 0,
   };
   return {
     route,
-    value: FIELDS.map((name) => fields[name]).join('|'),
+    value: FIELDS.map((name) => fields[name] ?? '').join('|'),
     direct,
+    isGuarded: options.effects.some(({ isGuard }) => isGuard),
     isHolding,
     isAllCanary: canaries > 0 && !isSplit,
     owners,
-    entries,
-    users: logins.length > 0 ? ['users', realm, logins.join(' ')] : undefined,
+    entries: [...entries, ...options.entries.filter(([table]) => table !== 'users')],
+    users: options.entries.find(([table]) => table === 'users'),
   };
+}
+
+type Fields = { [F in Field]?: string | number | undefined };
+
+/** Returns the fields of all options, and the flags, effects and entries of the options with rules that the route uses. */
+function encodeOptions(route: HttpRoute, context: EncodeContext) {
+  const fields: Fields = {};
+  const flags: Flag[] = [];
+  const effects: RuleEffect[] = [];
+  const entries: Entry[] = [];
+  for (const option of ROUTE_OPTION_NAMES) {
+    const effect = EFFECTS[option];
+    if (effect.kind === 'selection') {
+      fields[option] = effect.value?.(route);
+      continue;
+    }
+    const encoded = effect.encode(route, context);
+    if (encoded === undefined) continue;
+    fields[option] = encoded.value;
+    flags.push(option);
+    effects.push(effect);
+    entries.push(...(encoded.entries ?? []));
+  }
+  return { fields, flags, effects, entries };
 }
 
 /** Returns the entries that select among the routes of one host name. */
@@ -162,8 +141,8 @@ export function hostEntries(host: string, plans: readonly RoutePlan[]): Entry[] 
   const only = byPath.size === 1 ? byPath.get('/') : undefined;
   if (only === undefined) {
     const guards = new Map([['/', ['/']]]);
-    for (const [path, { route }] of byPath) {
-      if (path === '/' || (route.allow.length === 0 && !route.basicAuth)) continue;
+    for (const [path, { isGuarded }] of byPath) {
+      if (path === '/' || !isGuarded) continue;
       guards.set(path.toLowerCase(), [...(guards.get(path.toLowerCase()) ?? []), path]);
     }
     for (const [path, spellings] of guards) {
@@ -187,25 +166,4 @@ function targetOf(
   if (ip === undefined || !isPort(port)) return undefined;
   const host = ip.family === 4 ? formatIp(ip) : `[${formatIp(ip)}]`;
   return `${host}:${port}${protocol === 'h2c' ? ' proto h2' : ''}`;
-}
-
-/**
- * Returns the prefixes that the addresses of a range have in the form DIGITS/HEX. As strings, the ranges of all routes
- * fit into one map.
- */
-function addressPrefixesOf(range: string): string[] {
-  const cidr = parseCidr(range);
-  if (cidr === undefined) return [];
-  const width = bitsOf(cidr.family) / 4;
-  const digits = Math.ceil(cidr.prefix / 4);
-  const step = 1n << BigInt(4 * (width - digits));
-  return Array.from({ length: 2 ** (4 * digits - cidr.prefix) }, (_, index) => {
-    const hex = (cidr.base + BigInt(index) * step).toString(16).padStart(width, '0');
-    return `${width}/${hex.slice(0, digits).toUpperCase()}`;
-  });
-}
-
-function hexOf(text: string): string {
-  const bytes = [...new TextEncoder().encode(text)];
-  return bytes.map((byte) => byte.toString(16).padStart(2, '0').toUpperCase()).join('');
 }

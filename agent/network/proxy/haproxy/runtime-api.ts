@@ -1,8 +1,8 @@
 // Commands of HAProxy's runtime API, and the parsers of their output.
 
 import { ShoalError } from '../../../../shared/errors.ts';
+import { SERVER_OPTIONS } from './backend-rules.ts';
 import type { Layout } from './layout.ts';
-import { SERVER_OPTIONS } from './rules.ts';
 import { type Change, MAPS, Tables } from './tables.ts';
 
 /** Connects to HAProxy's sockets. */

@@ -33,7 +33,7 @@ export function isUsableLogin(user: string, hash: string): boolean {
 }
 
 export function isUsableRoute(serviceId: string, route: HttpRoute): boolean {
-  const parsed = ROUTE_OPTIONS.path(route.path);
+  const parsed = ROUTE_OPTIONS.path.parse(route.path);
   return (
     TOKEN.test(serviceId) &&
     ROUTE_NAME.test(route.name) &&
@@ -41,6 +41,7 @@ export function isUsableRoute(serviceId: string, route: HttpRoute): boolean {
     typeof parsed !== 'string' &&
     parsed.path === route.path &&
     isPort(route.port) &&
+    TOKEN.test(route.protocol) &&
     isBetween(route.timeoutMs, 1, MAX_TIMEOUT_MS) &&
     isBetween(route.maxBodyBytes, 0, Number.MAX_SAFE_INTEGER)
   );

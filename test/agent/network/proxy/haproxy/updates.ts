@@ -4,20 +4,15 @@ import {
   type HttpRoute,
   ServiceRoutes,
 } from '../../../../../shared/gen/shoal/v1/ingress.ts';
+import { ROUTE_DEFAULTS } from '../../../../../shared/model/http/http-route.ts';
 
 export function routeOf(host: string, port: number, fields: Partial<HttpRoute> = {}): HttpRoute {
   return {
+    ...ROUTE_DEFAULTS,
     name: 'default',
     hosts: [host],
-    path: '/',
     port,
-    protocol: 'http',
     redirect: false,
-    sticky: false,
-    allow: [],
-    maxBodyBytes: 0,
-    timeoutMs: 60_000,
-    certificateSecret: '',
     ...fields,
   };
 }

@@ -1,0 +1,36 @@
+// The rules that choose among the tasks of a route.
+
+import type { RuleEffect } from './effect.ts';
+import type { Layout } from './layout.ts';
+import { field, found, has } from './rule-syntax.ts';
+
+export const COOKIE = 'shoal-task';
+export const SHARE_SCALE = 10_000;
+
+export const STICKY: RuleEffect = {
+  kind: 'rules',
+  encode: ({ sticky }) => (sticky ? {} : undefined),
+  rules: { task: cookieRules },
+  isGuard: false,
+};
+
+/** Reads the cookie of a sticky route. The backend's rules set it. */
+function cookieRules(): string[] {
+  return [
+    // Clients send the cookie with the longest path first.
+    `http-request set-var(txn.task) 'req.fhdr(cookie),regsub("^.*?${COOKIE}=(\\w*).*$","\\1")' if ${has('sticky')} ${found(`req.cook(${COOKIE})`)}`,
+    `http-request set-var(txn.cookie) ${field('path')} if ${has('sticky')}`,
+  ];
+}
+
+/** Chooses between the canary and the other tasks. */
+export function canaryRules(layout: Layout): string[] {
+  const task = found('var(txn.task)');
+  const isCanaryTask = found(
+    `${field('canary-backend')},concat(/,txn.task),map(${layout.map('canaries')})`,
+  );
+  return [
+    `http-request set-var(txn.share) ${field('canary-share')} if ${has('canary')}`,
+    `http-request set-var(txn.backend) ${field('canary-backend')} if ${has('canary')} ${task} ${isCanaryTask} || ${has('canary')} !${task} { rand(${SHARE_SCALE}),sub(txn.share) lt 0 }`,
+  ];
+}

@@ -1,0 +1,37 @@
+/**
+ * The fields of `HttpRoute` in `ingress.proto`. The dashboard loads this file, and cannot import generated code.
+ * `service-routes.ts` makes the type checker compare the two types.
+ */
+export type HttpRoute = {
+  name: string;
+  hosts: string[];
+  path: string;
+  port: number;
+  protocol: string;
+  redirect: boolean;
+  sticky: boolean;
+  allow: string[];
+  basicAuth?: { secret: string; hashes: Record<string, string> } | undefined;
+  maxBodyBytes: number;
+  timeoutMs: number;
+  certificateSecret: string;
+};
+
+/** The fields that options set. */
+export type OptionField = Exclude<keyof HttpRoute, 'name'>;
+
+/** The field that an option sets, or the advice for an invalid value. */
+export type Parsed<F extends OptionField> = Pick<HttpRoute, F> | string;
+
+export const ROUTE_DEFAULTS: Omit<HttpRoute, 'name'> = {
+  hosts: [],
+  path: '/',
+  port: 80,
+  protocol: 'http',
+  redirect: true,
+  sticky: false,
+  allow: [],
+  maxBodyBytes: 0,
+  timeoutMs: 60_000,
+  certificateSecret: '',
+};
