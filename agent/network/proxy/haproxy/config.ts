@@ -5,11 +5,14 @@ import type { Layout } from './layout.ts';
 import { ERROR_PAGES, frontendRules } from './rules.ts';
 import { MAPS, type Tables } from './tables.ts';
 import type { ProxyProcess } from './types.ts';
+import type { HaproxyVersion } from './version.ts';
 
 export type ProcessOptions = Readonly<{
   layout: Layout;
   listeners: ProxyProcess['listeners'];
   threads: number;
+  /** The version that loads the configuration. */
+  haproxy: HaproxyVersion;
 }>;
 
 /** Entries of the table `activity` expire after this time without a request. */

@@ -23,8 +23,9 @@ import {
   type WorkerState,
 } from './runtime-api.ts';
 import type { Files, Haproxy, ProxyProcess } from './types.ts';
+import { requireSupported } from './version.ts';
 
-type Options = ProcessOptions &
+type Options = Omit<ProcessOptions, 'haproxy'> &
   Readonly<{
     process: ProxyProcess;
     sockets: Sockets;
@@ -47,7 +48,8 @@ export class HaproxyController implements Haproxy {
   readonly #meter: Meter;
   readonly #run: Run;
   /** Identifies the rules, which can change in an upgrade. */
-  readonly #version: string;
+  #version = '';
+  #config: ProcessOptions | undefined;
   readonly #queue = new Limiter(1);
   readonly #recoveryDelay = new Backoff({ firstMs: 10, lastMs: 10_000 });
   readonly #saveRetryDelay = new Backoff({ firstMs: 250, lastMs: 30_000 });
@@ -66,7 +68,6 @@ export class HaproxyController implements Haproxy {
     this.#meter = new Meter(options.clock, (backend) => this.#desired?.state.useOf(backend));
     this.#run = async (commands) =>
       commands.length === 0 ? [] : options.sockets.run(options.layout.workerSocket, commands);
-    this.#version = options.digest(baseConfig(options) + holdScript(options.layout));
   }
 
   apply(update: ProxyUpdate): Promise<void> {
@@ -105,7 +106,11 @@ export class HaproxyController implements Haproxy {
 
   /** Takes over the backend assignments and the certificates of a running process, if there is one. */
   async #adopt(): Promise<Desired> {
-    const { layout, digest, log } = this.#options;
+    const { layout, digest, log, process } = this.#options;
+    const { version } = await process.binary();
+    requireSupported(version);
+    this.#config = { ...this.#options, haproxy: version };
+    this.#version = digest(baseConfig(this.#config) + holdScript(layout));
     const worker = (await this.#master.hasWorker())
       ? await readWorker(this.#run, layout)
       : undefined;
@@ -243,11 +248,11 @@ export class HaproxyController implements Haproxy {
   #save(): void {
     this.#saveTimer?.cancel();
     this.#saveTimer = undefined;
-    if (this.#desired === undefined) return;
+    if (this.#desired === undefined || this.#config === undefined) return;
     const { files, layout } = this.#options;
     const { tables, pool } = this.#desired.state;
     files.remove(layout.config);
-    for (const [path, content] of renderFiles(this.#options, tables, pool.size, this.#version)) {
+    for (const [path, content] of renderFiles(this.#config, tables, pool.size, this.#version)) {
       files.write(path, content);
     }
     this.#saveRetryDelay.reset();

@@ -1,4 +1,8 @@
 import type { HttpProxy } from '../types.ts';
+import type { HaproxyVersion } from './version.ts';
+
+/** `id` changes when the file is replaced. */
+export type HaproxyBinary = Readonly<{ id: string; version: HaproxyVersion }>;
 
 /** Starts, finds and stops the HAProxy master process. */
 export interface ProxyProcess {
@@ -11,6 +15,8 @@ export interface ProxyProcess {
   readonly socketDirectory: string;
   /** The descriptor numbers under which the process inherits its listening sockets. IPv6 sockets are IPv6-only. */
   readonly listeners: Readonly<{ http: readonly number[]; https: readonly number[] }>;
+  /** Returns the binary that the next start or reload executes. Throws if there is none that works. */
+  binary(): Promise<HaproxyBinary>;
   /** Reports whether the process runs, including one that an earlier shoald started. */
   isRunning(): Promise<boolean>;
   /** Starts `haproxy` in the foreground. The implementation can restart it with the same arguments when it exits. */

@@ -2,7 +2,7 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { chmod, chown, mkdir, readFile, rm } from 'node:fs/promises';
-import { join, resolve } from 'node:path';
+import { resolve } from 'node:path';
 import { text } from 'node:stream/consumers';
 import type { Clock } from '../../../../shared/clock.ts';
 import { ShoalError } from '../../../../shared/errors.ts';
@@ -13,14 +13,13 @@ import { readPid, Supervisor, writePid } from '../../../host/process/io/supervis
 import { TOOL_ENV } from '../../kernel/io/run.ts';
 import type { ProxyBinding } from '../attachment.ts';
 import type { ProxyProcess } from '../haproxy/types.ts';
+import { InstalledHaproxy } from './installed-haproxy.ts';
 
 /**
  * The proxy's user ID and group ID. Neither Debian nor systemd assigns it. Any process with this ID could read the
  * proxy's memory, so `nobody` is not suitable.
  */
 export const PROXY_USER = 65521;
-/** The directories that are searched for the binary. Each is visible in the proxy's sandbox. */
-const SEARCH_PATH = ['/usr/local/sbin', '/usr/sbin', '/usr/bin', '/sbin'];
 /** Longer than the launcher's own grace period, after which it kills the proxy. */
 const STOP_MS = 5_000;
 /** Sends the launcher's errors to the standard output, which separates them from the warnings of a wrapper. */
@@ -45,9 +44,11 @@ export type ProxyLauncherOptions = Readonly<{
 export class ProxyLauncher {
   readonly #options: ProxyLauncherOptions;
   readonly #paths;
+  readonly #installed: InstalledHaproxy;
 
   constructor(options: ProxyLauncherOptions) {
     this.#options = options;
+    this.#installed = new InstalledHaproxy(options.binaries);
     const path = (name: string) => resolve(options.directory, name);
     this.#paths = {
       binding: path('binding.json'),
@@ -87,6 +88,7 @@ export class ProxyLauncher {
       directory: config,
       socketDirectory: sockets,
       listeners: hasIpv6 ? { http: [3, 5], https: [4, 6] } : { http: [3], https: [4] },
+      binary: () => this.#installed.describe(),
       isRunning: async () => this.isRunning(),
       start: (args) => this.#start(binding, netnsPath, hasIpv6, args),
       stop: () => this.stop(),
@@ -112,11 +114,8 @@ export class ProxyLauncher {
     hasIpv6: boolean,
     args: readonly string[],
   ): Promise<void> {
-    const { program, binaries = SEARCH_PATH.map((path) => join(path, 'haproxy')) } = this.#options;
-    const binary = binaries.find((path) => existsSync(path));
-    if (binary === undefined) {
-      throw refusal('haproxy is not installed: run "shoal setup" on this host');
-    }
+    const { program } = this.#options;
+    const binary = this.#installed.path();
     if (!existsSync(program))
       throw refusal(`${program} is missing: run "shoal setup" on this host`);
     const { root, config, sockets, log, pid } = this.#paths;

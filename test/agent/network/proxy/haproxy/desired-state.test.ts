@@ -20,7 +20,12 @@ import fc from '../../../../support/properties.ts';
 import { routeOf, serviceOf, updateOf } from './updates.ts';
 
 const layout = layoutOf({ directory: '/run/proxy', socketDirectory: '/run/sockets' });
-const options = { layout, listeners: { http: [3], https: [4] }, threads: 1 };
+const options = {
+  layout,
+  listeners: { http: [3], https: [4] },
+  threads: 1,
+  haproxy: { text: '2.6.12', major: 2, minor: 6 },
+};
 const HASH = `$6$salt$${'a'.repeat(86)}`;
 
 /** Returns the desired state, a model of the worker, and a function that returns the commands for an update. */

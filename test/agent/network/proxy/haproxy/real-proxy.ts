@@ -10,6 +10,7 @@ import { openHaproxy } from '../../../../../agent/network/proxy/haproxy/io/open-
 import { unixSockets } from '../../../../../agent/network/proxy/haproxy/io/sockets.ts';
 import { parseProcesses } from '../../../../../agent/network/proxy/haproxy/runtime-api.ts';
 import type { Haproxy, ProxyProcess } from '../../../../../agent/network/proxy/haproxy/types.ts';
+import { InstalledHaproxy } from '../../../../../agent/network/proxy/io/installed-haproxy.ts';
 import { systemClock } from '../../../../../shared/io/system.ts';
 import { silentLog } from '../../../../../shared/log.ts';
 import { DEFAULT_HAPROXY } from '../../../../support/haproxy.ts';
@@ -30,7 +31,8 @@ export class RealProxy implements ProxyProcess {
   readonly listeners = { http: [3], https: [4] };
   readonly httpPort: number;
   readonly httpsPort: number;
-  readonly binary: string;
+  readonly binaryPath: string;
+  readonly #installed = new InstalledHaproxy();
   readonly warnings: string[] = [];
   heldSignals = 0;
   args: readonly string[] = [];
@@ -38,13 +40,17 @@ export class RealProxy implements ProxyProcess {
   #child: ChildProcess | undefined;
 
   private constructor(httpPort: number, httpsPort: number, binary: string) {
-    this.binary = binary;
+    this.binaryPath = binary;
     this.httpPort = httpPort;
     this.httpsPort = httpsPort;
   }
 
   static async create(binary = DEFAULT_HAPROXY): Promise<RealProxy> {
     return new RealProxy(await freePort(), await freePort(), binary);
+  }
+
+  binary() {
+    return this.#installed.describe(this.binaryPath);
   }
 
   async isRunning(): Promise<boolean> {
@@ -59,7 +65,7 @@ export class RealProxy implements ProxyProcess {
     const fds = servers.map((server): number => Reflect.get(server, '_handle').fd);
     const errors = process.env.SHOAL_TEST_HAPROXY_LOG ? 'inherit' : 'ignore';
     this.args = args;
-    this.#child = spawn('/usr/bin/setpriv', ['--pdeathsig', 'TERM', this.binary, ...args], {
+    this.#child = spawn('/usr/bin/setpriv', ['--pdeathsig', 'TERM', this.binaryPath, ...args], {
       stdio: ['ignore', 'ignore', errors, ...fds],
     }).on('exit', () => {
       this.#child = undefined;
