@@ -3,7 +3,8 @@
  * Listens on both ports in the caller's network namespace, and runs PROGRAM in a sandbox with those sockets as file
  * descriptors 3 and 4 (IPv4), and 5 and 6 (IPv6). If PROGRAM exits, it is restarted with backoff, and new connections
  * wait in the sockets' queues. If its first run fails quickly with code 1, it cannot work and the launcher exits.
- * PROGRAM's output goes to the file LOG, which is rotated. The launcher never accepts a connection.
+ * PROGRAM's standard error goes to the file LOG, and its standard output, which has the lines of the access log, goes to
+ * LOG.requests. Both files are rotated. The launcher never accepts a connection.
  *
  * The launcher closes its standard error once it listens. Any earlier output is the reason for a failure.
  * SIGTERM stops PROGRAM, first with SIGUSR1, and then the launcher exits. The removal of NETNS has the same effect,
@@ -31,9 +32,17 @@
 enum { FIRST_LISTENER = 3, PORT_ARGUMENT = 8, PROGRAM_ARGUMENT = 10 };
 enum { FIRST_DELAY_MS = 50, LAST_DELAY_MS = 5000, STABLE_AFTER_MS = 10000, STOP_GRACE_MS = 3000 };
 enum { LOG_MAX_BYTES = 1 << 20, CHECK_PERIOD_MS = 1000 };
+enum { REQUESTS_MAX_BYTES = 8 << 20, REQUESTS_PIPE_BYTES = 1 << 20, REQUESTS_GATHER_MS = 5 };
 
-static const char *log_path;
-static int log_file = -1;
+struct log {
+  char path[PATH_MAX - sizeof ".1"];
+  off_t max_bytes;
+  int file;
+};
+
+static struct log messages = {.max_bytes = LOG_MAX_BYTES, .file = -1};
+static struct log requests = {.max_bytes = REQUESTS_MAX_BYTES, .file = -1};
+static int requests_pipe[2];
 static int listeners;
 
 void fail(const char *what) {
@@ -47,17 +56,35 @@ static long long now_ms(void) {
   return now.tv_sec * 1000LL + now.tv_nsec / 1000000;
 }
 
-/* Appends to the log. A failure loses the text, because the proxy must not depend on its log. */
-static void append_log(const char *text, size_t length) {
-  if (log_file >= 0 && lseek(log_file, 0, SEEK_END) >= LOG_MAX_BYTES) {
+/* Appends to a log. A failure loses the text, because the proxy must not depend on its logs. */
+static void append_to(struct log *log, const char *text, size_t length) {
+  if (log->file >= 0 && lseek(log->file, 0, SEEK_END) >= log->max_bytes) {
     char previous[PATH_MAX];
-    snprintf(previous, sizeof previous, "%s.1", log_path);
-    if (rename(log_path, previous) < 0) unlink(log_path);
-    close(log_file);
-    log_file = -1;
+    snprintf(previous, sizeof previous, "%s.1", log->path);
+    if (rename(log->path, previous) < 0) unlink(log->path);
+    close(log->file);
+    log->file = -1;
   }
-  if (log_file < 0) log_file = open(log_path, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, 0600);
-  if (log_file >= 0 && write(log_file, text, length) < 0) return;
+  if (log->file < 0) log->file = open(log->path, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, 0600);
+  if (log->file >= 0 && write(log->file, text, length) < 0) return;
+}
+
+static void append_log(const char *text, size_t length) { append_to(&messages, text, length); }
+
+/* Copies pending lines of the access log. The pause lets one wake-up cover many requests. */
+static void copy_requests(void) {
+  static char text[1 << 16];
+  const ssize_t length = read(requests_pipe[0], text, sizeof text);
+  if (length > 0) append_to(&requests, text, length);
+  if (length < (ssize_t)sizeof text) poll(NULL, 0, REQUESTS_GATHER_MS);
+}
+
+/* Creates the pipe and the file for the access log. The file's existence shows shoald that this launcher writes it. */
+static void open_requests(void) {
+  snprintf(requests.path, sizeof requests.path, "%.*s.requests", PATH_MAX - 16, messages.path);
+  if (pipe2(requests_pipe, O_CLOEXEC) < 0) fail("cannot start");
+  fcntl(requests_pipe[0], F_SETPIPE_SZ, REQUESTS_PIPE_BYTES);
+  append_to(&requests, "", 0);
 }
 
 static void log_exit(int status) {
@@ -87,7 +114,7 @@ static int listen_on(const char *port, int is_ipv6) {
 static pid_t start(const struct sandbox *sandbox, char **argv, int output) {
   const pid_t pid = syscall(SYS_clone, CLONE_NEWPID | CLONE_NEWNS | CLONE_NEWIPC | SIGCHLD, NULL, NULL, NULL, NULL);
   if (pid != 0) return pid;
-  dup2(output, STDOUT_FILENO);
+  dup2(requests_pipe[1], STDOUT_FILENO);
   dup2(output, STDERR_FILENO);
   enter_sandbox(sandbox);
   /* A change of the user clears this setting, so it comes last. */
@@ -111,12 +138,13 @@ static int open_signals(void) {
 
 /* Copies pending output to the log, and returns the next signal or 0. Waits until `due_ms` if it is not 0, and for at most one period. */
 static int next_signal(int signals, int output, long long due_ms) {
-  struct pollfd sources[] = {{.fd = output, .events = POLLIN}, {.fd = signals, .events = POLLIN}};
+  struct pollfd sources[] = {{.fd = output, .events = POLLIN}, {.fd = signals, .events = POLLIN}, {.fd = requests_pipe[0], .events = POLLIN}};
   const long long left_ms = due_ms - now_ms();
-  if (poll(sources, 2, due_ms == 0 || left_ms > CHECK_PERIOD_MS ? CHECK_PERIOD_MS : left_ms < 0 ? 0 : (int)left_ms) <= 0) return 0;
+  if (poll(sources, 3, due_ms == 0 || left_ms > CHECK_PERIOD_MS ? CHECK_PERIOD_MS : left_ms < 0 ? 0 : (int)left_ms) <= 0) return 0;
   static char text[1 << 16];
   const ssize_t length = sources[0].revents == 0 ? 0 : read(output, text, sizeof text);
   if (length > 0) append_log(text, length);
+  if (sources[2].revents != 0) copy_requests();
   struct signalfd_siginfo received;
   return read(signals, &received, sizeof received) == sizeof received ? (int)received.ssi_signo : 0;
 }
@@ -164,10 +192,11 @@ int main(int argc, char **argv) {
     return 2;
   }
   const struct sandbox sandbox = {.netns = argv[1], .root = argv[2], .config = argv[3], .sockets = argv[4], .id = atoi(argv[5])};
-  log_path = argv[6];
+  snprintf(messages.path, sizeof messages.path, "%s", argv[6]);
   listeners = strcmp(argv[7], "dual") == 0 ? 4 : 2;
   for (int i = 0; i < listeners; i++)
     if (listen_on(argv[PORT_ARGUMENT + i % 2], i >= 2) != FIRST_LISTENER + i) fail("only the standard streams may be open");
+  open_requests();
   int output[2];
   const int signals = open_signals();
   if (signals < 0 || pipe2(output, O_CLOEXEC) < 0 || chdir("/") < 0 || dup2(STDIN_FILENO, STDERR_FILENO) < 0) fail("cannot start");

@@ -133,16 +133,20 @@ test('the ports are freed if the network namespace is removed, as an older shoal
   await sh('ip', 'netns', 'add', basename(host.netns));
 });
 
-test('the log is rotated, and a program that ignores the stop signal is killed', async (t) => {
+test('both logs are rotated, and a program that ignores the stop signal is killed', async (t) => {
   const host = await createHost(t);
   await host.start(
     '/bin/sh',
     '-c',
-    'head -c 5000000 /dev/urandom; echo; echo done; exec sleep 1000',
+    'head -c 20000000 /dev/zero; echo last; (head -c 5000000 /dev/urandom; echo; echo done) >&2; exec sleep 1000',
   );
   const log = join(host.directory, 'proxy.log');
   await until(() => textOf(log).endsWith('done\n'));
   for (const path of [log, `${log}.1`]) t.true((await stat(path)).size <= (1 << 20) + (1 << 16));
+  const requests = `${log}.requests`;
+  await until(() => textOf(requests).endsWith('last\n'));
+  for (const path of [requests, `${requests}.1`])
+    t.true((await stat(path)).size <= (8 << 20) + (1 << 16));
   const processes = host.processes();
   await host.call('remove');
   t.false(processes.some(isAlive));
