@@ -4,6 +4,7 @@ import type { ServiceSpecJson } from '../../../shared/docker/api/service-spec.ts
 
 const service = (group: string | undefined, ...volumes: string[]): ServiceSpecJson => ({
   Name: 'any',
+  Mode: {},
   Labels: group === undefined ? {} : { 'shoal.place-group': group },
   TaskTemplate: {
     ContainerSpec: { Mounts: volumes.map((Source) => ({ Type: 'volume', Source })) },
