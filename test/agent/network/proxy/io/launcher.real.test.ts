@@ -138,7 +138,7 @@ test('both logs are rotated, and a program that ignores the stop signal is kille
   await host.start(
     '/bin/sh',
     '-c',
-    'head -c 20000000 /dev/zero; echo last; (head -c 5000000 /dev/urandom; echo; echo done) >&2; exec sleep 1000',
+    'head -c 10000000 /dev/urandom; echo last; (head -c 5000000 /dev/urandom; echo; echo done) >&2; exec sleep 1000',
   );
   const log = join(host.directory, 'proxy.log');
   await until(() => textOf(log).endsWith('done\n'));
