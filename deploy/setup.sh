@@ -59,7 +59,6 @@ if [ "${1:-}" = --test ]; then
   need wireguard-go wireguard-go
   need protoc protobuf-compiler
   need chromium chromium
-  need pebble pebble
   compgen -G '/usr/lib/postgresql/*/bin/postgres' >/dev/null || missing="$missing postgresql"
 fi
 case ${1:-} in --test | --demo) need wrk wrk ;; esac
@@ -115,6 +114,7 @@ if [ "${1:-}" = --test ]; then
   bash test/support/haproxy-versions.sh
   bash test/support/docker-clients.sh
   bash test/support/docker-daemon.sh
+  bash test/support/pebble.sh
   bash test/support/prometheus.sh
   printf '%s\n' faa161a b03e9246 2ad154a9 | xargs -n 1 -P 3 bash test/support/released-version.sh
 fi

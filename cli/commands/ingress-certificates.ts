@@ -20,6 +20,7 @@ type AcmeJson = Readonly<{
   CARoot: string;
   EABKeyID: string;
   DNSForAll: boolean;
+  Profile?: string;
 }>;
 type CertificateJson = Readonly<{
   Host: string;
@@ -46,6 +47,10 @@ const ENABLE_FLAGS = {
   'eab-key-id': { value: 'ID', about: 'Key ID for external account binding' },
   'eab-secret': { value: 'SECRET', about: 'Secret with the HMAC key for external account binding' },
   'dns-for-all': { about: 'Validate all names by DNS-01, instead of only wildcards' },
+  profile: {
+    value: 'NAME',
+    about: "Certificate profile, such as shortlived (default: the certificate authority's choice)",
+  },
 } as const satisfies Flags;
 
 export const acme = command({
@@ -97,6 +102,7 @@ async function enable({ engine, flags }: Call<typeof ENABLE_FLAGS>): Promise<voi
     EABKeyID: flags['eab-key-id'] ?? '',
     EABSecret: flags['eab-secret'] ?? '',
     DNSForAll: flags['dns-for-all'] ?? false,
+    Profile: flags.profile ?? '',
   });
   const terms =
     enabled.TermsOfService && `Accepted terms of service: ${printable(enabled.TermsOfService)}\n`;
@@ -106,7 +112,14 @@ async function enable({ engine, flags }: Call<typeof ENABLE_FLAGS>): Promise<voi
   });
 }
 
-function settingsText({ Directory, Email, CARoot, EABKeyID, DNSForAll }: AcmeJson): string {
+function settingsText({
+  Directory,
+  Email,
+  CARoot,
+  EABKeyID,
+  DNSForAll,
+  Profile,
+}: AcmeJson): string {
   if (Directory === '')
     return 'ACME is disabled. Issued certificates are used until they expire.\n';
   return [
@@ -115,6 +128,7 @@ function settingsText({ Directory, Email, CARoot, EABKeyID, DNSForAll }: AcmeJso
     `CA root:    ${CARoot === '' ? 'system' : 'custom'}`,
     `EAB key ID: ${printable(EABKeyID) || 'none'}`,
     `DNS-01:     ${DNSForAll ? 'all names' : 'wildcards'}`,
+    `Profile:    ${Profile || 'default'}`,
     '',
   ].join('\n');
 }

@@ -1387,6 +1387,9 @@ paths:
                   DNSForAll:
                     description: Validates all names by DNS-01, instead of only wildcards.
                     type: boolean
+                  Profile:
+                    description: A certificate profile that the directory offers. If empty, the certificate authority chooses one.
+                    type: string
         default:
           $ref: '#/components/responses/Error'
     post:
@@ -1427,6 +1430,9 @@ paths:
                 DNSForAll:
                   description: Validates all names by DNS-01, instead of only wildcards.
                   type: boolean
+                Profile:
+                  description: A certificate profile that the directory offers. If empty, the certificate authority chooses one.
+                  type: string
       responses:
         '200':
           description: ACME is enabled.

@@ -19,19 +19,23 @@ const FAILURES_PER_HOUR = 4;
 const STORED_FAILURES = 16;
 const BACKOFF_MINUTES = [2, 8, 30, 60, 180, 360, 720, 1440];
 const MIN_RENEWAL_DELAY_MS = 1_000;
+const SHORT_LIFETIME_MS = 10 * DAY_MS;
 
 type Validity = Readonly<{ notBeforeMs: number; notAfterMs: number }>;
 
 /**
- * Returns a time shortly before two thirds of the lifetime. A certificate that is backdated by most of its lifetime is
- * used for half of its remaining time instead, so that it is not renewed in a loop.
+ * Returns a time shortly before two thirds of the lifetime, or shortly after half of a short lifetime, which leaves more
+ * time for retries. A certificate that is backdated by most of its lifetime is used for half of its remaining time
+ * instead, so that it is not renewed in a loop.
  */
 export function renewalTime(
   { notBeforeMs, notAfterMs }: Validity,
   nowMs: number,
   random: Random,
 ): number {
-  const dueMs = notBeforeMs + (notAfterMs - notBeforeMs) * (2 / 3 - random.next() / 20);
+  const lifetimeMs = notAfterMs - notBeforeMs;
+  const part = lifetimeMs < SHORT_LIFETIME_MS ? 0.55 : 2 / 3;
+  const dueMs = notBeforeMs + lifetimeMs * (part - random.next() / 20);
   return Math.round(Math.max(dueMs, (nowMs + notAfterMs) / 2, nowMs + MIN_RENEWAL_DELAY_MS));
 }
 

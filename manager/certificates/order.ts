@@ -5,7 +5,7 @@ import type { AcmeOrder, AcmeSettings } from '../../shared/gen/shoal/v1/certific
 import type { RouteCertificate } from '../../shared/gen/shoal/v1/objects.ts';
 import { type CertificateBundle, coversHost } from '../../shared/pki/bundle.ts';
 import type { LeaderDeps } from '../model/loop.ts';
-import type { Accounts } from './account.ts';
+import { AccountReplaced, type Accounts } from './account.ts';
 import { changeTxtRecord } from './dns-challenge.ts';
 import { needsDns } from './plan-host.ts';
 import {
@@ -20,6 +20,7 @@ import {
   AcmeError,
   type CertificateTools,
   type DnsProgram,
+  isRejection,
   type RemoteChallenge,
   type RemoteOrder,
 } from './types.ts';
@@ -29,6 +30,8 @@ const POLL_PAUSES = { firstMs: 100, lastMs: 5_000 };
 const MAX_POLL_PAUSE_MS = 60_000;
 /** An order that makes no progress for this long is paused, which frees its place for another host. */
 const STALL_MS = 120_000;
+/** After this long, a pending order is checked for an error that the CA has recorded without ending the order. */
+const VALIDATION_MS = 5_000;
 
 export type OrderDeps = LeaderDeps &
   Readonly<{
@@ -60,15 +63,18 @@ export async function runOrder(deps: OrderDeps, accounts: Accounts, job: OrderJo
   const { host, settings, signal } = job;
   let bundle: CertificateBundle;
   try {
-    bundle = await new OrderRun(deps, job, await accounts.open(settings, signal)).run();
+    bundle = await accounts.use(settings, signal, (acme) => new OrderRun(deps, job, acme).run());
   } catch (error) {
     if (signal.aborted || error instanceof NotLeaderError) throw error;
     const failure = failureOf(error);
     log.warn('failed to obtain a certificate', { host, error: failure.message });
     if (error instanceof AcmeError) await updateAccount(deps, job, error);
-    await commit(deps, job, (record) =>
-      withFailure(record, failure, { settings, nowMs: clock.now(), random }),
-    );
+    await commit(deps, job, (record) => {
+      // An order belongs to its account, so a new account has to create it again.
+      const isLost = error instanceof AccountReplaced;
+      const kept = isLost ? withOrder(withoutChallenge(record), { url: '' }) : record;
+      return withFailure(kept, failure, { settings, nowMs: clock.now(), random });
+    });
     return;
   }
   await commit(deps, job, (record) => withCertificate(record, bundle, clock.now(), random));
@@ -104,25 +110,31 @@ class OrderRun {
         hasActed = this.#hasRequestedValidation = await this.#authorize(order);
       }
       if (hasActed) [polls, progressAtMs] = [0, clock.monotonicMs()];
-      if (clock.monotonicMs() - progressAtMs > STALL_MS) {
-        throw new Error(`the order is still ${order.status} after ${STALL_MS / 1000} s`);
-      }
       polls += 1;
       const pauseMs = Math.max(doubledMs(polls, POLL_PAUSES), order.retryAfterMs);
-      if (pauseMs > MAX_POLL_PAUSE_MS) {
-        const response = { status: 200, type: '', retryAfterMs: pauseMs };
-        throw new AcmeError(`the order is still ${order.status}`, response);
+      const waitedMs = clock.monotonicMs() - progressAtMs;
+      const isSlow = waitedMs > VALIDATION_MS || pauseMs > MAX_POLL_PAUSE_MS;
+      if (isSlow && order.status === 'pending' && this.#hasRequestedValidation) {
+        // The error pauses the order, which requests the validation again when it continues (RFC 8555, section 8.2).
+        const cause = await this.#challengeError(order);
+        if (cause !== undefined) throw stillOpen(cause, order);
       }
+      if (waitedMs > STALL_MS) {
+        throw new Error(`the order is still ${order.status} after ${STALL_MS / 1000} s`);
+      }
+      if (pauseMs > MAX_POLL_PAUSE_MS) throw stillOpen(`the order is still ${order.status}`, order);
       await sleep(clock, pauseMs, this.#job.signal);
     }
   }
 
   async #create(): Promise<string> {
-    const { host, isNew } = this.#job;
+    const { host, settings, isNew } = this.#job;
     // An earlier request may have created the order although its URL was never committed. Let's Encrypt does not list
     // orders, but it returns the pending order when the request is repeated.
     const found = isNew ? undefined : await this.#acme.findOrder(host);
-    const url = found ?? (await this.#acme.createOrder(host));
+    const current = this.#deps.store.get('certificate', host)?.acme;
+    const replaced = current?.origin === settings.directory ? current.chainPem : undefined;
+    const url = found ?? (await this.#acme.createOrder(host, replaced));
     await commit(this.#deps, this.#job, (record) => withOrder(record, { url }));
     return url;
   }
@@ -191,12 +203,22 @@ class OrderRun {
     }
   }
 
-  async #explain({ authorizationUrl, error }: RemoteOrder): Promise<string> {
-    const { challenges } = await this.#acme.authorization(authorizationUrl);
-    const failed = challenges.find((challenge) => challenge.error !== '');
-    if (failed !== undefined) return `the ${failed.type} challenge failed: ${failed.error}`;
-    return `the order is invalid: ${error || 'it has expired or was revoked'}`;
+  async #explain(order: RemoteOrder): Promise<string> {
+    const fallback = `the order is invalid: ${order.error || 'it has expired or was revoked'}`;
+    return (await this.#challengeError(order)) ?? fallback;
   }
+
+  /** Returns the CA's reason why the last validation failed, unless a later one has succeeded. */
+  async #challengeError({ authorizationUrl }: RemoteOrder): Promise<string | undefined> {
+    const { challenges } = await this.#acme.authorization(authorizationUrl);
+    const failed = challenges.find(({ status, error }) => error !== '' && status !== 'valid');
+    return failed && `the ${failed.type} challenge failed: ${failed.error}`;
+  }
+}
+
+/** Returns a temporary error for an order that the CA keeps open. */
+function stillOpen(message: string, { retryAfterMs }: RemoteOrder): AcmeError {
+  return new AcmeError(message, { status: 200, type: '', retryAfterMs });
 }
 
 function withOrder(record: RouteCertificate, change: Partial<AcmeOrder>): RouteCertificate {
@@ -223,21 +245,11 @@ async function updateAccount(
   error: AcmeError,
 ): Promise<void> {
   const account = ['issuer', settings.directory] as const;
-  if (error.type === 'accountDoesNotExist') {
-    await updateStored(deps, account, (stored) => ({ ...stored, accountUrl: '' }), signal);
-    return;
-  }
   const isAccountWide =
     error.status === 503 || /too many new (orders|registrations)/i.test(error.message);
   if (!isAccountWide || error.retryAfterMs === 0) return;
   const pausedUntilMs = retryTime(error.retryAfterMs, deps.clock.now());
   await updateStored(deps, account, (stored) => ({ ...stored, pausedUntilMs }), signal);
-}
-
-/** Reports whether the CA rejected a request that would fail again if it were repeated. */
-function isRejection(error: unknown): error is AcmeError {
-  if (!(error instanceof AcmeError) || error.type === 'badNonce') return false;
-  return error.status >= 400 && error.status < 500 && error.status !== 429;
 }
 
 function failureOf(error: unknown): OrderFailure {
@@ -247,10 +259,7 @@ function failureOf(error: unknown): OrderFailure {
     const isName = ['rejectedIdentifier', 'unsupportedIdentifier'].includes(error.type);
     return { message, retryAfterMs, scope: isName ? 'name' : 'order' };
   }
-  const isLimited = error instanceof AcmeError && error.status === 429 && retryAfterMs === 0;
-  return {
-    message,
-    retryAfterMs,
-    scope: error instanceof OrderFailed || isLimited ? 'order' : 'temporary',
-  };
+  if (error instanceof AcmeError && error.status === 429)
+    return { message, retryAfterMs, scope: 'limit' };
+  return { message, retryAfterMs, scope: error instanceof OrderFailed ? 'order' : 'temporary' };
 }

@@ -46,7 +46,8 @@ export function planUnusedHost(stored: RouteCertificate, { settings, nowMs }: Ho
   const unusedSinceMs = stored.unusedSinceMs || nowMs;
   const ended = stored.order === undefined ? stored : withoutOrder(stored, false, nowMs);
   const hasHistory =
-    settings !== undefined && (ended.acme !== undefined || ended.attempts.length > 0);
+    settings !== undefined &&
+    (ended.acme !== undefined || ended.attempts.length > 0 || ended.failure !== undefined);
   const isKept = hasHistory && nowMs < unusedSinceMs + RETENTION_MS;
   if (!isKept && ended.staleTxt.length === 0) return { record: undefined, wakeAtMs: [] };
   return {

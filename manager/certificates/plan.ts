@@ -88,9 +88,11 @@ function* admitOrders(
   let [active, recent] = [0, 0];
   for (const record of view.all('certificate')) {
     if (isOrderActive(record, nowMs)) active += 1;
+    // An order can reach the CA at any time before its attempt ends, or before it is paused with a URL.
+    const { order, failure } = record;
+    const createdByMs = order?.url && order.retries > 0 && failure ? failure.atMs : nowMs;
     for (const attempt of isLimited ? record.attempts : []) {
-      // The order can reach the CA at any time before the attempt ends.
-      const freeAtMs = (attempt.endedAtMs || nowMs) + ACCOUNT_WINDOW_MS;
+      const freeAtMs = (attempt.endedAtMs || createdByMs) + ACCOUNT_WINDOW_MS;
       if (attempt.directory !== directory || freeAtMs <= nowMs) continue;
       recent += 1;
       wakeAt(freeAtMs);

@@ -14,12 +14,17 @@ const MAX_RETRIES = 14;
 /** A private name that never received a certificate is not ordered again after this many failures. */
 const MAX_PRIVATE_NAME_FAILURES = 5;
 const MAX_RETRY_AFTER_MS = 8 * DAY_MS;
+/** The wait after the CA has refused to create an order, if it requests none. It also applies to a requested renewal. */
+const REFUSAL_WAIT_MS = 900_000;
 const MAX_MESSAGE_LENGTH = 500;
 
 export type OrderFailure = Readonly<{
   message: string;
-  /** `temporary` keeps the order, `order` ends it, and `name` means that the CA does not issue for the name. */
-  scope: 'temporary' | 'order' | 'name';
+  /**
+   * `temporary` keeps the order, and `order` ends it. `name` means that the CA does not issue for the name, and `limit`
+   * that it has applied a rate limit.
+   */
+  scope: 'temporary' | 'order' | 'name' | 'limit';
   retryAfterMs: number;
 }>;
 
@@ -32,11 +37,11 @@ export function storedCertificate(
 
 /** Returns a string that changes with the settings. It starts with the directory and a space. */
 export function settingsKey(settings: AcmeSettings): string {
-  const { directory, email, caPem, eabKeyId, eabSecret, dnsForAll } = settings;
+  const { directory, email, caPem, eabKeyId, eabSecret, dnsForAll, profile } = settings;
   // A certificate ends with its signature, which identifies it.
-  return [directory, email, caPem.length, caPem.slice(-80), eabKeyId, eabSecret, dnsForAll].join(
-    ' ',
-  );
+  const parts = [directory, email, caPem.length, caPem.slice(-80), eabKeyId, eabSecret, dnsForAll];
+  // Stored failures have this key, so it does not change for settings without a profile.
+  return [...parts, profile].join(' ').trimEnd();
 }
 
 /** Removes the order, and schedules the removal of its TXT record. */
@@ -84,7 +89,9 @@ export function withFailure(
   { settings, nowMs, random }: Readonly<{ settings: AcmeSettings; nowMs: number; random: Random }>,
 ): RouteCertificate {
   const { id, order, acme } = record;
-  const notBeforeMs = retryAfterMs > 0 ? retryTime(retryAfterMs, nowMs) : 0;
+  const isRefused = scope === 'limit' && order?.url === '';
+  const waitMs = retryAfterMs || (isRefused ? REFUSAL_WAIT_MS : 0);
+  const notBeforeMs = waitMs > 0 ? retryTime(waitMs, nowMs) : 0;
   const failure = {
     message: message
       .replace(/[\p{Cc}\p{Cf}]+/gu, ' ')
@@ -95,19 +102,25 @@ export function withFailure(
     notBeforeMs,
     settingsKey: settingsKey(settings),
   };
-  if (scope === 'temporary' && order !== undefined && order.retries < MAX_RETRIES) {
+  const isTemporary = scope === 'temporary' || (scope === 'limit' && !isRefused && waitMs > 0);
+  if (isTemporary && order !== undefined && order.retries < MAX_RETRIES) {
     const retries = order.retries + 1;
     const retryAtMs = Math.max(notBeforeMs, nowMs + doubledMs(retries, RETRY_PAUSES));
     return { ...record, order: { ...order, retries }, failure: { ...failure, retryAtMs } };
   }
   const count = failure.count + 1;
-  const isHopeless = scope === 'name' || (!isPublicName(id) && count >= MAX_PRIVATE_NAME_FAILURES);
+  const isHopeless =
+    scope === 'name' ||
+    (scope !== 'limit' && !isPublicName(id) && count >= MAX_PRIVATE_NAME_FAILURES);
   const current = acme !== undefined && acme.notAfterMs > nowMs ? acme : undefined;
   const retryAtMs =
     isHopeless && acme === undefined
       ? 0
       : Math.max(notBeforeMs, nowMs + orderBackoffMs(count, current, random));
-  return { ...withoutOrder(record, false, nowMs), failure: { ...failure, count, retryAtMs } };
+  // An order that the CA has not created uses none of the account's orders.
+  const attempts = record.attempts.filter(({ endedAtMs }) => endedAtMs > 0 || !isRefused);
+  const ended = withoutOrder({ ...record, attempts }, false, nowMs);
+  return { ...ended, failure: { ...failure, count, retryAtMs } };
 }
 
 /** Converts a Retry-After delay to a time. The cap exceeds the longest rate limit window. */

@@ -14,6 +14,7 @@ import { declaredHosts, reservedNames } from './names.ts';
 import { type OrderDeps, runOrder } from './order.ts';
 import { isOrderActive, MAX_ACTIVE_ORDERS, planCertificates } from './plan.ts';
 import { settingsKey } from './record.ts';
+import { RenewalChecks } from './renewal-checks.ts';
 import type { OpenAcme } from './types.ts';
 import { updateStored } from './update.ts';
 
@@ -42,6 +43,7 @@ class CertificateLoop implements LoopBody {
   readonly #deps: CertificateDeps;
   readonly #signal: AbortSignal;
   readonly #accounts: Accounts;
+  readonly #renewalChecks: RenewalChecks;
   readonly #jobs = new Map<string, Job>();
   /** The private key of the order that each host had when this leader last could have sent a request for it. */
   readonly #attempted = new Map<string, string>();
@@ -54,6 +56,7 @@ class CertificateLoop implements LoopBody {
     this.#deps = deps;
     this.#signal = signal;
     this.#accounts = new Accounts(deps, signal);
+    this.#renewalChecks = new RenewalChecks(deps, signal);
   }
 
   start(wake: () => void): void {
@@ -117,6 +120,7 @@ class CertificateLoop implements LoopBody {
         );
       }
     }
+    this.#renewalChecks.schedule();
     return false;
   }
 
@@ -126,6 +130,7 @@ class CertificateLoop implements LoopBody {
   }
 
   async jobsDone(): Promise<void> {
+    await this.#renewalChecks.close();
     await Promise.all([...this.#jobs.values()].map(({ done }) => done));
   }
 

@@ -39,13 +39,26 @@ export type RemoteAuthorization = Readonly<{
   challenges: readonly RemoteChallenge[];
 }>;
 
+/** The period in which the CA suggests renewing a certificate (RFC 9773). */
+export type RenewalInfo = Readonly<{
+  startMs: number;
+  endMs: number;
+  /** A page that explains the period, or an empty string. */
+  explanationUrl: string;
+  /** The polling interval that the CA requests, or 0. */
+  retryAfterMs: number;
+}>;
+
 /** The requests of RFC 8555 for one account. Each method throws AcmeError if the CA rejects a request. */
 export interface AcmeClient {
   /** Registers the account, or updates the account that has the same key, and returns its URL. */
   register(): Promise<string>;
+  /** Reports whether the CA has an account for the key that can no longer be used. */
+  isDeactivated(): Promise<boolean>;
   /** Returns the URL of an unfinished order for the host, if the CA lists the account's orders and has one. */
   findOrder(host: string): Promise<string | undefined>;
-  createOrder(host: string): Promise<string>;
+  /** Returns the URL of a new order. `replacedPem` is the chain that the order renews. */
+  createOrder(host: string, replacedPem?: string): Promise<string>;
   order(url: string): Promise<RemoteOrder>;
   authorization(url: string): Promise<RemoteAuthorization>;
   /** Asks the CA to validate a challenge. */
@@ -53,6 +66,10 @@ export interface AcmeClient {
   finalize(order: RemoteOrder, host: string, keyPem: string): Promise<void>;
   /** Returns the certificate chain of a valid order. */
   download(order: RemoteOrder): Promise<string>;
+  /** Reports whether the CA suggests renewal times. Like `renewalInfo`, it needs no account. */
+  hasRenewalInfo(): Promise<boolean>;
+  /** Returns the CA's suggestion for a chain's leaf, or undefined if the response has no valid window. */
+  renewalInfo(chainPem: string): Promise<RenewalInfo | undefined>;
 }
 
 export type AcmeAccount = Readonly<{
@@ -84,6 +101,12 @@ export class AcmeError extends Error {
     this.type = type;
     this.retryAfterMs = retryAfterMs;
   }
+}
+
+/** Reports whether the CA rejected a request that would fail again if it were repeated. */
+export function isRejection(error: unknown): error is AcmeError {
+  if (!(error instanceof AcmeError) || error.type === 'badNonce') return false;
+  return error.status >= 400 && error.status < 500 && error.status !== 429;
 }
 
 /** The operator's executable that creates and removes TXT records. It resolves with an error message, or undefined. */

@@ -6,7 +6,10 @@ import type { Tables } from '../store/types.ts';
 
 const MAX_TRIES = 10;
 
-/** Applies `change` to the current version of an object, again after a conflict. Does nothing if the object is gone. */
+/**
+ * Applies `change` to the current version of an object, again after a conflict. Writes nothing if the object is gone, or
+ * if `change` returns its argument.
+ */
 export async function updateStored<K extends 'certificate' | 'issuer'>(
   { store, writer }: Pick<LeaderDeps, 'store' | 'writer'>,
   [table, id]: readonly [K, string],
@@ -17,9 +20,11 @@ export async function updateStored<K extends 'certificate' | 'issuer'>(
     signal.throwIfAborted();
     const stored = store.get(table, id);
     if (stored === undefined) return;
+    const changed = change(stored);
+    if (changed === stored) return;
     try {
       await writer.write(
-        [requireAction(CERTIFICATES_FEATURE), updateAction(table, change(stored))],
+        [requireAction(CERTIFICATES_FEATURE), updateAction(table, changed)],
         signal,
       );
       return;

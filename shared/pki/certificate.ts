@@ -2,6 +2,7 @@ import {
   bitString,
   boolean,
   contextTag,
+  type DerNode,
   der,
   objectId,
   octetString,
@@ -55,6 +56,7 @@ export const BACKDATE_MS = 3_600_000;
 
 const OID = {
   ecdsaWithSha256: '1.2.840.10045.4.3.2',
+  extensionRequest: '1.2.840.113549.1.9.14',
   commonName: '2.5.4.3',
   organization: '2.5.4.10',
   organizationalUnit: '2.5.4.11',
@@ -70,6 +72,7 @@ const OID = {
 } as const;
 
 /** Positions in the body of a version 3 certificate, which always starts with the version field. */
+const SERIAL_FIELD = 1;
 const SUBJECT_FIELD = 5;
 const PUBLIC_KEY_FIELD = 6;
 
@@ -96,8 +99,6 @@ export function nameOf(name: SubjectName): Uint8Array {
 
 /** Encodes the TBSCertificate, which the issuer signs. */
 export function certificateBody(content: CertificateContent): Uint8Array {
-  const extension = (oid: string, critical: boolean, value: Uint8Array) =>
-    sequence(objectId(oid), ...(critical ? [boolean(true)] : []), octetString(value));
   const { excludedDomains } = content;
   const authority = excludedDomains ? CA_WITHOUT_SUBORDINATES : sequence(boolean(true));
   const extensions = [
@@ -141,6 +142,10 @@ export function certificateBody(content: CertificateContent): Uint8Array {
   );
 }
 
+function extension(oid: string, critical: boolean, value: Uint8Array): Uint8Array {
+  return sequence(objectId(oid), ...(critical ? [boolean(true)] : []), octetString(value));
+}
+
 /** Encodes name constraints that exclude the domains and all IP addresses. */
 function nameConstraints(domains: readonly string[]): Uint8Array {
   const subtrees = [
@@ -152,9 +157,21 @@ function nameConstraints(domains: readonly string[]): Uint8Array {
 }
 
 /** Encodes the CertificationRequestInfo, which the key's owner signs. */
-export function requestBody(subject: Uint8Array, publicKey: Uint8Array): Uint8Array {
+export function requestBody(
+  subject: Uint8Array,
+  publicKey: Uint8Array,
+  dnsName?: string,
+): Uint8Array {
   const version = unsignedInteger(Uint8Array.of(0));
-  return sequence(version, subject, publicKey, der(contextTag(0, true)));
+  const attributes = dnsName === undefined ? [] : [nameRequest(dnsName)];
+  return sequence(version, subject, publicKey, der(contextTag(0, true), ...attributes));
+}
+
+/** Encodes the attribute that requests a subject alternative name. */
+function nameRequest(dnsName: string): Uint8Array {
+  const names = sequence(der(contextTag(2, false), new TextEncoder().encode(dnsName)));
+  const extensions = sequence(extension(OID.subjectAltName, false, names));
+  return sequence(objectId(OID.extensionRequest), der(TAG.set, extensions));
 }
 
 /** Encodes a signed certificate or request. Both consist of a body, an algorithm and a signature. */
@@ -203,10 +220,35 @@ export function publicKeyOf(certificate: Uint8Array): Uint8Array {
   return bodyField(certificate, PUBLIC_KEY_FIELD);
 }
 
+/**
+ * Returns the two values that identify a certificate to its CA, or undefined if it has no authority key ID. The serial
+ * number keeps the leading zero of its encoding. Throws RangeError on malformed input.
+ */
+export function renewalIdentityOf(
+  certificate: Uint8Array,
+): Readonly<{ authorityKeyId: Uint8Array; serial: Uint8Array }> | undefined {
+  const fields = bodyFields(certificate);
+  const [extensions] = childrenOf(fields.find(({ tag }) => tag === contextTag(3, true)));
+  const oid = objectId(OID.authorityKeyId);
+  const parts = childrenOf(extensions)
+    .map(childrenOf)
+    .find(([id]) => id !== undefined && sameBytes(id.raw, oid));
+  const [value] = childrenOf(parts?.at(-1));
+  const keyId = childrenOf(value).find(({ tag }) => tag === contextTag(0, false));
+  const serial = fields[SERIAL_FIELD];
+  return keyId && serial && { authorityKeyId: keyId.content, serial: serial.content };
+}
+
+function childrenOf(node: DerNode | undefined): DerNode[] {
+  return node === undefined ? [] : readDer(node.content);
+}
+
+function bodyFields(certificate: Uint8Array): DerNode[] {
+  return childrenOf(childrenOf(readDer(certificate)[0])[0]);
+}
+
 function bodyField(certificate: Uint8Array, position: number): Uint8Array {
-  const [outer] = readDer(certificate);
-  const [body] = outer === undefined ? [] : readDer(outer.content);
-  const field = body === undefined ? undefined : readDer(body.content)[position];
+  const field = bodyFields(certificate)[position];
   if (field?.tag !== TAG.sequence) throw new RangeError('cannot parse certificate');
   return field.raw;
 }

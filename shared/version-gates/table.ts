@@ -263,6 +263,13 @@ const TABLE = {
     detect: { cluster: ({ acme }) => acme?.directory && acme },
     requiredInLog: true,
   },
+  'acme-profiles': {
+    title: 'ACME profiles',
+    usage: '`shoal ingress acme enable --profile`',
+    since: '0.3.0',
+    detect: { cluster: ({ acme }) => acme?.profile },
+    requiredInLog: true,
+  },
   'paced-sessions': {
     title: 'paced sessions',
     usage:

@@ -22,12 +22,19 @@ test('ingress acme enables ACME only with accepted terms, and disables it', asyn
   await t.throwsAsync(enable('https://ca.test/eab', '--accept-terms'), {
     message: /requires external account binding/,
   });
+  await t.throwsAsync(enable('letsencrypt', '--accept-terms', '--profile', 'short'), {
+    message: /does not offer the profile short: use one of classic, shortlived/,
+  });
   t.is(host.store.cluster()?.spec?.acme, undefined);
   t.regex(
-    await enable('letsencrypt-staging', '--accept-terms'),
+    await enable('letsencrypt-staging', '--accept-terms', '--profile', 'shortlived'),
     /terms of service: https:\/\/acme-staging-v02\./,
   );
-  t.like(host.store.cluster()?.spec?.acme, { email: 'ops@example.com', termsAccepted: true });
+  t.like(host.store.cluster()?.spec?.acme, {
+    email: 'ops@example.com',
+    termsAccepted: true,
+    profile: 'shortlived',
+  });
   t.regex(await acme('disable'), /^ACME is disabled/);
   t.is(host.store.cluster()?.spec?.acme?.directory, '');
 });

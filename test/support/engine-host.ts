@@ -649,6 +649,7 @@ export class EngineHost {
       readAcmeDirectory: async ({ directory }) => ({
         termsUrl: `${directory}/terms`,
         requiresEab: directory.endsWith('/eab'),
+        profiles: ['classic', 'shortlived'],
       }),
       listRoutes: async () => listRoutes(this.store, this.traffic),
       taskSummary: () => control.taskSummary(),

@@ -2,13 +2,23 @@
 // every query itself, so nothing leaves the machine.
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { closeSync, mkdtempSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  closeSync,
+  existsSync,
+  mkdtempSync,
+  openSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { createKeyAndCsr, createRootCa, signServerCsr } from '../../shared/pki/io/x509.ts';
 import { freePort } from './ports.ts';
 import { until } from './until.ts';
+
+const BINARIES = join(process.env.SHOAL_TEST_CACHE ?? '/var/cache/shoal', 'pebble/usr/bin');
 
 export type PebbleOptions = Readonly<{
   /** The port that Pebble connects to for HTTP-01 challenges. */
@@ -19,8 +29,10 @@ export type PebbleOptions = Readonly<{
   address?: string;
   /** The IPv4 address of every name. The default is 127.0.0.1. */
   resolvesTo?: string;
-  /** Lifetime of the certificates. The default is 90 days. */
-  validitySeconds?: number;
+  /** Lifetimes of the certificates in seconds, by profile. An order without a profile gets a random one. */
+  profiles?: Readonly<Record<string, number>>;
+  /** The percentage of valid nonces that are rejected. The default is 0. */
+  rejectedNonces?: number;
   /** HMAC keys by key ID. If set, external account binding is required. */
   eabKeys?: Readonly<Record<string, string>>;
   blockedNames?: readonly string[];
@@ -36,12 +48,17 @@ export type Pebble = Readonly<{
   dnsApi: string;
   /** Returns the numbers of orders and of issued certificates so far. */
   counts(): Readonly<{ orders: number; certificates: number }>;
+  /** Returns the number of orders that named the certificate that they replace. */
+  replacements(): number;
+  /** Sets the body of the renewal information for a chain's leaf. */
+  setRenewalInfo(chainPem: string, body: string): Promise<void>;
   /** Makes a name resolve to an IPv4 address. */
   resolve(host: string, address: string): Promise<void>;
   stop(): Promise<void>;
 }>;
 
 export async function startPebble(options: PebbleOptions): Promise<Pebble> {
+  if (!existsSync(BINARIES)) throw new Error(`${BINARIES} is missing: run deploy/setup.sh --test`);
   const { prefix = [], address = '127.0.0.1', resolvesTo = '127.0.0.1', eabKeys } = options;
   const directory = mkdtempSync(join(tmpdir(), 'shoal-pebble-'));
   const file = (name: string, content: string) => {
@@ -68,7 +85,13 @@ export async function startPebble(options: PebbleOptions): Promise<Pebble> {
     privateKey: file('key.pem', keyPem),
     httpPort: options.httpPort,
     tlsPort: options.httpPort,
-    certificateValidityPeriod: options.validitySeconds ?? 90 * 86_400,
+    keyAlgorithm: 'ecdsa',
+    profiles: Object.fromEntries(
+      Object.entries(options.profiles ?? { default: 90 * 86_400 }).map(([name, validityPeriod]) => [
+        name,
+        { description: name, validityPeriod },
+      ]),
+    ),
     externalAccountBindingRequired: eabKeys !== undefined,
     externalAccountMACKeys: eabKeys,
     domainBlocklist: options.blockedNames,
@@ -80,7 +103,7 @@ export async function startPebble(options: PebbleOptions): Promise<Pebble> {
     PATH: process.env.PATH,
     PEBBLE_VA_NOSLEEP: '1',
     // By default, Pebble rejects nonces and reuses authorizations at random.
-    PEBBLE_WFE_NONCEREJECT: '0',
+    PEBBLE_WFE_NONCEREJECT: `${options.rejectedNonces ?? 0}`,
     PEBBLE_AUTHZREUSE: '0',
   };
   const run = (...command: string[]) => {
@@ -107,15 +130,21 @@ export async function startPebble(options: PebbleOptions): Promise<Pebble> {
   };
   const count = (text: string) => readFileSync(logPath, 'utf8').split(text).length - 1;
 
-  const unused = ['-http01=', '-https01=', '-tlsalpn01=', '-defaultIPv6='];
+  const unused = ['-http01=', '-doh=', '-https01=', '-tlsalpn01=', '-defaultIPv6='];
   run(
-    'pebble-challtestsrv',
+    join(BINARIES, 'pebble-challtestsrv'),
     ...unused,
     `-defaultIPv4=${resolvesTo}`,
-    `-dns01=${dns}`,
+    `-dnsserver=${dns}`,
     `-management=${dnsApi}`,
   );
-  run('pebble', '-config', file('config.json', JSON.stringify({ pebble })), '-dnsserver', dns);
+  run(
+    join(BINARIES, 'pebble'),
+    '-config',
+    file('config.json', JSON.stringify({ pebble })),
+    '-dnsserver',
+    dns,
+  );
   try {
     await until("Pebble's DNS server", () => resolve('ready.test', resolvesTo).then(() => true));
     await until('Pebble', () => curl(`https://${acme}/dir`));
@@ -128,6 +157,11 @@ export async function startPebble(options: PebbleOptions): Promise<Pebble> {
         orders: count('Added order '),
         certificates: count('Issued certificate serial'),
       }),
+      replacements: () => count('is a replacement of'),
+      async setRenewalInfo(Certificate, ARIResponse) {
+        const body = JSON.stringify({ Certificate, ARIResponse });
+        await curl('-d', body, `https://${management}/set-renewal-info/`);
+      },
       resolve,
       stop,
     };

@@ -16,6 +16,10 @@ const REMEDIES: readonly (readonly [RegExp, string])[] = [
     /cannot reach the ACME server/,
     'check that the managers can connect to the ACME directory, directly or through HTTPS_PROXY',
   ],
+  [
+    /invalidProfile/,
+    'run "shoal ingress acme enable" with a profile that the certificate authority offers',
+  ],
   [/CAA/, "allow the certificate authority in the domain's CAA record"],
   [
     /dns-01|acme-dns-program/,

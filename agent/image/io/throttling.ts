@@ -1,7 +1,7 @@
 import { type Clock, sleep } from '../../../shared/clock.ts';
 import { ShoalError } from '../../../shared/errors.ts';
+import { retryAfterMs } from '../../../shared/retry-after.ts';
 import type { HttpResponse } from '../../host/http/io/http.ts';
-import { retryAfterMs } from '../retry-after.ts';
 import type { ImageProgress } from '../types.ts';
 
 /** Enables waiting for `Retry-After`. Each wait is reported to `onProgress`. */
@@ -21,7 +21,7 @@ export async function honoringRetryAfter(
   let waitedMs = 0;
   for (let waits = 0; ; waits += 1) {
     const response = await send();
-    const requestedMs = throttling && retryAfterMs(response, throttling.clock.now());
+    const requestedMs = throttling && requestedDelayMs(response, throttling.clock.now());
     if (throttling === undefined || requestedMs === undefined) return response;
     const delayMs = Math.max(requestedMs, MIN_WAIT_MS);
     waitedMs += delayMs;
@@ -41,7 +41,7 @@ export async function honoringRetryAfter(
  */
 export function statusError(response: HttpResponse, detail: string | undefined): ShoalError {
   const { status, url, headers } = response;
-  const isDeferred = retryAfterMs(response, 0) !== undefined;
+  const isDeferred = requestedDelayMs(response, 0) !== undefined;
   const when = isDeferred ? ` (Retry-After: ${headers['retry-after']})` : '';
   const options = isDeferred ? { cause: { code: 'EFINAL' } } : {};
   if (status === 429) {
@@ -50,4 +50,8 @@ export function statusError(response: HttpResponse, detail: string | undefined):
   }
   const message = `${url}: received unexpected HTTP status: ${status}${detail ? ` (${detail})` : ''}`;
   return new ShoalError('unavailable', `${message}${when}`, options);
+}
+
+function requestedDelayMs({ status, headers }: HttpResponse, nowMs: number): number | undefined {
+  return status === 429 || status === 503 ? retryAfterMs(headers, nowMs) : undefined;
 }

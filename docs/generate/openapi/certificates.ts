@@ -12,6 +12,8 @@ const SETTINGS = fromCodec(acmeSettingsJson, {
   EABKeyID: 'The key ID for external account binding.',
   EABSecret: 'The name of a secret with the HMAC key for external account binding.',
   DNSForAll: 'Validates all names by DNS-01, instead of only wildcards.',
+  Profile:
+    'A certificate profile that the directory offers. If empty, the certificate authority chooses one.',
 });
 
 export const CERTIFICATES: Section = {

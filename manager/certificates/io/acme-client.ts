@@ -1,9 +1,9 @@
-// Adapts the acme-client package, which signs the requests and handles nonces and external account binding. Import this
-// file lazily, because the package takes about 35 MB of memory.
-import { AsyncLocalStorage } from 'node:async_hooks';
-import acme, { type Client, type Order } from 'acme-client';
+// The requests of RFC 8555, with renewal information (RFC 9773) and profiles. Retries are left to the stored backoff.
 import type { Clock } from '../../../shared/clock.ts';
 import type { ProxySettings } from '../../../shared/model/network/http-proxy.ts';
+import { csrOfHost } from '../../../shared/pki/io/x509.ts';
+import { retryAfterMs } from '../../../shared/retry-after.ts';
+import { certificateId } from '../renewal-window.ts';
 import {
   type AcmeAccount,
   type AcmeClient,
@@ -11,7 +11,9 @@ import {
   type RemoteAuthorization,
   type RemoteChallenge,
   type RemoteOrder,
+  type RenewalInfo,
 } from '../types.ts';
+import { AccountKey } from './jws.ts';
 import {
   type AcmeResponse,
   AcmeTransport,
@@ -19,7 +21,6 @@ import {
   fieldOf,
   listOf,
   problemOf,
-  retryAfterMs,
   textOf,
 } from './transport.ts';
 
@@ -28,52 +29,61 @@ const MAX_ORDER_PAGES = 100;
 const MAX_ORDERS_READ = 200;
 /** The proxies serve a token in a URL path, so it must be base64url, as RFC 8555 requires. */
 const TOKEN = /^[\w-]{1,256}$/;
+const MAX_NONCE_TRIES = 6;
+const RFC_3339 = /^\d{4}-\d\d-\d\dT[\d:.]+(Z|[+-]\d\d:\d\d)$/i;
 
-type Call = { readonly transport: AcmeTransport; last?: AcmeResponse };
-const calls = new AsyncLocalStorage<Call>();
-
-// The package has one HTTP client for the whole process. Replace its transport, to apply the roots, the proxy and the
-// signal of each call. Remove its retries, which ignore signals and would hide rate limits from the stored backoff.
-acme.axios.interceptors.request.clear();
-acme.axios.interceptors.response.clear();
-acme.axios.defaults.transformResponse = [];
-acme.axios.defaults.adapter = async (config) => {
-  const call = calls.getStore();
-  if (call === undefined) throw new Error('an ACME request was sent outside of a call');
-  delete call.last;
-  const { method = 'get', url = '', data: body } = config;
-  call.last = await call.transport.send(method.toUpperCase(), url, body);
-  const { status, headers, data } = call.last;
-  return { status, statusText: '', headers: headers as Record<string, string>, data, config };
-};
-
-export class PackageAcmeClient implements AcmeClient {
+export class HttpAcmeClient implements AcmeClient {
   readonly #account: AcmeAccount;
-  readonly #client: Client;
   readonly #transport: AcmeTransport;
   readonly #clock: Clock;
+  #parsedKey: AccountKey | undefined;
+  #directory: AcmeResponse | undefined;
+  /** The unused nonce of the last response. */
+  #nonce: string | undefined;
 
   constructor(
     account: AcmeAccount,
     { proxies, clock }: Readonly<{ proxies: ProxySettings; clock: Clock }>,
     signal: AbortSignal,
   ) {
-    const { settings, keyPem, url, eabKey } = account;
     this.#account = account;
     this.#clock = clock;
-    this.#transport = new AcmeTransport(settings.caPem, proxies, signal);
-    this.#client = new acme.Client({
-      directoryUrl: settings.directory,
-      accountKey: keyPem,
-      ...(url !== '' && { accountUrl: url }),
-      ...(eabKey !== '' && { externalAccountBinding: { kid: settings.eabKeyId, hmacKey: eabKey } }),
-    });
+    this.#transport = new AcmeTransport(account.settings.caPem, proxies, signal);
   }
 
   async register(): Promise<string> {
-    const contact = [`mailto:${this.#account.settings.email}`];
-    await this.#call(() => this.#client.createAccount({ termsOfServiceAgreed: true, contact }));
-    return this.#client.getAccountUrl();
+    const { settings, url: known, eabKey } = this.#account;
+    const contact = [`mailto:${settings.email}`];
+    let url = known;
+    if (url === '') {
+      const endpoint = await this.#endpoint('newAccount');
+      const request = {
+        termsOfServiceAgreed: true,
+        contact,
+        ...(eabKey !== '' && {
+          externalAccountBinding: this.#key.binding(endpoint, settings.eabKeyId, eabKey),
+        }),
+      };
+      const response = await this.#post(endpoint, request, { jwk: this.#key.jwk });
+      url = locationOf(response);
+      // The CA ignores the request's contact if the key already has an account.
+      if (response.status === 201) return url;
+    }
+    await this.#post(url, { contact }, { kid: url });
+    return url;
+  }
+
+  async isDeactivated(): Promise<boolean> {
+    const endpoint = await this.#endpoint('newAccount');
+    try {
+      const request = { onlyReturnExisting: true };
+      const { data } = await this.#post(endpoint, request, { jwk: this.#key.jwk });
+      return ['deactivated', 'revoked'].includes(textOf(data, 'status'));
+    } catch (error) {
+      if (error instanceof AcmeError && error.type === 'accountDoesNotExist') return false;
+      if (error instanceof AcmeError && error.type === 'unauthorized') return true;
+      throw error;
+    }
   }
 
   async findOrder(host: string): Promise<string | undefined> {
@@ -87,43 +97,46 @@ export class PackageAcmeClient implements AcmeClient {
     return undefined;
   }
 
-  async createOrder(host: string): Promise<string> {
-    const identifiers = [{ type: 'dns', value: host }];
-    const { headers } = await this.#call(() => this.#client.createOrder({ identifiers }));
-    return checkedUrl(headers.location ?? '').href;
+  async createOrder(host: string, replacedPem?: string): Promise<string> {
+    const { profile } = this.#account.settings;
+    const endpoint = await this.#endpoint('newOrder');
+    const request = { identifiers: [{ type: 'dns', value: host }], ...(profile && { profile }) };
+    const replaces = replacedPem && (await this.hasRenewalInfo()) && certificateId(replacedPem);
+    if (replaces) {
+      try {
+        return locationOf(await this.#post(endpoint, { ...request, replaces }));
+      } catch (error) {
+        // The certificate can belong to a previous account, or have a replacement already. CAs use various statuses for that.
+        if (!(error instanceof AcmeError) || [429, 503].includes(error.status)) throw error;
+      }
+    }
+    return locationOf(await this.#post(endpoint, request));
   }
 
   async order(url: string): Promise<RemoteOrder> {
-    const response = await this.#read(url);
-    const { data } = response;
+    const { data, headers } = await this.#post(url);
     return {
       status: textOf(data, 'status'),
       authorizationUrl: String(listOf(data, 'authorizations')[0]),
       finalizeUrl: textOf(data, 'finalize'),
       certificateUrl: textOf(data, 'certificate'),
       error: textOf(fieldOf(data, 'error'), 'detail'),
-      retryAfterMs: retryAfterMs(response, this.#clock.now()),
+      retryAfterMs: retryAfterMs(headers, this.#clock.now()) ?? 0,
     };
   }
 
   async authorization(url: string): Promise<RemoteAuthorization> {
-    const { data } = await this.#read(url);
+    const { data } = await this.#post(url);
     const challenges: RemoteChallenge[] = [];
     for (const one of listOf(data, 'challenges')) {
       const [type, token] = [textOf(one, 'type'), textOf(one, 'token')];
       if ((type !== 'http-01' && type !== 'dns-01') || !TOKEN.test(token)) continue;
-      const { href } = checkedUrl(textOf(one, 'url'));
       challenges.push({
         type,
         token,
-        url: href,
+        url: checkedUrl(textOf(one, 'url')).href,
         status: textOf(one, 'status'),
-        response: await this.#client.getChallengeKeyAuthorization({
-          type,
-          token,
-          url: href,
-          status: 'pending',
-        }),
+        response: this.#key.challengeResponse(type, token),
         error: textOf(fieldOf(one, 'error'), 'detail'),
       });
     }
@@ -131,19 +144,39 @@ export class PackageAcmeClient implements AcmeClient {
   }
 
   async validate(url: string): Promise<void> {
-    await this.#call(() =>
-      this.#client.completeChallenge({ url, type: 'http-01', token: '', status: 'pending' }),
-    );
+    await this.#post(url, {});
   }
 
   async finalize({ finalizeUrl }: RemoteOrder, host: string, keyPem: string): Promise<void> {
-    const [, csr] = await acme.crypto.createCsr({ altNames: [host] }, keyPem);
-    await this.#call(() => this.#client.finalizeOrder({ finalize: finalizeUrl } as Order, csr));
+    const csr = Buffer.from(csrOfHost(host, keyPem)).toString('base64url');
+    await this.#post(finalizeUrl, { csr });
   }
 
   async download({ certificateUrl }: RemoteOrder): Promise<string> {
-    const order = { status: 'valid', certificate: certificateUrl } as Order;
-    return String((await this.#call(() => this.#client.getCertificate(order))).data);
+    return String((await this.#post(certificateUrl)).data);
+  }
+
+  async hasRenewalInfo(): Promise<boolean> {
+    return (await this.#endpoint('renewalInfo')) !== '';
+  }
+
+  async renewalInfo(chainPem: string): Promise<RenewalInfo | undefined> {
+    const id = certificateId(chainPem);
+    if (id === undefined) return undefined;
+    const base = (await this.#endpoint('renewalInfo')).replace(/\/$/, '');
+    const { data, headers } = await this.#send('GET', `${base}/${id}`);
+    const timeOf = (name: string) => {
+      const text = textOf(fieldOf(data, 'suggestedWindow'), name);
+      return RFC_3339.test(text) ? Date.parse(text) : Number.NaN;
+    };
+    const [startMs, endMs] = [timeOf('start'), timeOf('end')];
+    if (!(startMs < endMs)) return undefined;
+    return {
+      startMs,
+      endMs,
+      explanationUrl: URL.parse(textOf(data, 'explanationURL').slice(0, 500))?.href ?? '',
+      retryAfterMs: retryAfterMs(headers, this.#clock.now()) ?? 0,
+    };
   }
 
   /** Returns the URLs of the account's orders. The list is empty if the CA does not provide it. */
@@ -161,7 +194,7 @@ export class PackageAcmeClient implements AcmeClient {
   /** Reads a resource that the CA may not provide, in which case the result is empty. */
   async #readOptional(url: string): Promise<Omit<AcmeResponse, 'status'>> {
     try {
-      return await this.#read(url);
+      return await this.#post(url);
     } catch (error) {
       const isAbsent =
         error instanceof AcmeError && [400, 403, 404, 405, 501].includes(error.status);
@@ -170,20 +203,50 @@ export class PackageAcmeClient implements AcmeClient {
     }
   }
 
-  /** Reads any JSON resource. `getOrder` is a plain POST-as-GET request. */
-  #read(url: string): Promise<AcmeResponse> {
-    return this.#call(() => this.#client.getOrder({ url } as Order));
+  get #key(): AccountKey {
+    this.#parsedKey ??= new AccountKey(this.#account.keyPem);
+    return this.#parsedKey;
   }
 
-  /** Runs a method of the package and returns its last response, because the package drops statuses and headers. */
-  async #call(method: () => Promise<unknown>): Promise<AcmeResponse> {
-    const call: Call = { transport: this.#transport };
-    try {
-      await calls.run(call, method);
-    } catch (error) {
-      throw call.last && call.last.status >= 400 ? problemOf(call.last, this.#clock.now()) : error;
-    }
-    if (call.last === undefined) throw new Error('the ACME client sent no request');
-    return call.last;
+  /** Returns a URL from the directory, or an empty string if the directory does not have it. */
+  async #endpoint(name: 'newNonce' | 'newAccount' | 'newOrder' | 'renewalInfo'): Promise<string> {
+    this.#directory ??= await this.#send('GET', this.#account.settings.directory);
+    return textOf(this.#directory.data, name);
   }
+
+  /** Sends a signed request, again if the CA rejects its nonce. Without a payload, it reads the resource. */
+  async #post(
+    url: string,
+    payload?: object,
+    signer: Readonly<{ kid: string } | { jwk: object }> = { kid: this.#account.url },
+  ): Promise<AcmeResponse> {
+    for (let tries = 1; ; tries++) {
+      if (this.#nonce === undefined) await this.#send('HEAD', await this.#endpoint('newNonce'));
+      const nonce = this.#nonce;
+      if (nonce === undefined) throw new Error('the ACME server sent no nonce');
+      this.#nonce = undefined;
+      const body = JSON.stringify(this.#key.sign({ ...signer, nonce, url }, payload));
+      try {
+        return await this.#send('POST', url, body);
+      } catch (error) {
+        const isBadNonce = error instanceof AcmeError && error.type === 'badNonce';
+        if (!isBadNonce || tries === MAX_NONCE_TRIES) throw error;
+      }
+    }
+  }
+
+  /** Throws AcmeError unless the response reports success. */
+  async #send(method: string, url: string, body?: string): Promise<AcmeResponse> {
+    const response = await this.#transport.send(method, url, body);
+    const nonce = response.headers['replay-nonce'];
+    if (typeof nonce === 'string') this.#nonce = nonce;
+    if (response.status >= 300) throw problemOf(response, this.#clock.now());
+    return response;
+  }
+}
+
+/** Returns the URL of a created resource unchanged, because the CA compares it with the URLs in signed requests. */
+function locationOf({ headers: { location = '' } }: AcmeResponse): string {
+  checkedUrl(location);
+  return location;
 }

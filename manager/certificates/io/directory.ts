@@ -1,10 +1,12 @@
 import { messageOf, ShoalError } from '../../../shared/errors.ts';
 import type { AcmeDirectory, AcmeSettings } from '../../../shared/gen/shoal/v1/certificates.ts';
+import { isProfileName } from '../../../shared/model/http/acme.ts';
 import type { ProxySettings } from '../../../shared/model/network/http-proxy.ts';
 import { AcmeTransport, fieldOf, problemOf, textOf } from './transport.ts';
 
 /** Shorter than the deadline of the call, so that the user receives the cause. */
 const TIMEOUT_MS = 8_000;
+const MAX_PROFILES = 100;
 
 /** Reads an ACME directory, without using or creating an account. Throws ShoalError `failed-precondition`. */
 export async function readDirectory(
@@ -26,6 +28,9 @@ export async function readDirectory(
     return {
       termsUrl: URL.parse(textOf(meta, 'termsOfService'))?.href ?? '',
       requiresEab: fieldOf(meta, 'externalAccountRequired') === true,
+      profiles: Object.keys(fieldOf(meta, 'profiles') ?? {})
+        .filter(isProfileName)
+        .slice(0, MAX_PROFILES),
     };
   } catch (error) {
     signal.throwIfAborted();

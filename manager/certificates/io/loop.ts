@@ -6,6 +6,7 @@ import type { LeaderDeps } from '../../model/loop.ts';
 import { proxyNodeFilter } from '../../model/routes.ts';
 import { operatorProgram } from '../../outbound/io/operator-program.ts';
 import { type CertificateDeps, runCertificates } from '../runner.ts';
+import { HttpAcmeClient } from './acme-client.ts';
 import { certificateTools } from './tools.ts';
 
 const APPLIED_WAIT_MS = 10_000;
@@ -38,10 +39,7 @@ export function certificateLoop(
       acmeDnsProgram === undefined
         ? undefined
         : operatorProgram('DNS program', acmeDnsProgram, log),
-    async openAcme(account, signal) {
-      const { PackageAcmeClient } = await import('./acme-client.ts');
-      return new PackageAcmeClient(account, { proxies, clock }, signal);
-    },
+    openAcme: async (account, signal) => new HttpAcmeClient(account, { proxies, clock }, signal),
     async awaitProxies(index, signal) {
       if (proxyNodes().length === 0) {
         throw new Error(

@@ -3,6 +3,7 @@ import { messageOf } from '../../../shared/errors.ts';
 import { CONNECT_LIMITS, openConnection } from '../../../shared/io/connect.ts';
 import { createAgent, readLimited, sendRequest } from '../../../shared/io/http-request.ts';
 import { type ProxySettings, proxyFor } from '../../../shared/model/network/http-proxy.ts';
+import { retryAfterMs } from '../../../shared/retry-after.ts';
 import { SHOAL_VERSION } from '../../../shared/version.ts';
 import { tlsOptions } from '../../outbound/io/tls.ts';
 import { AcmeError } from '../types.ts';
@@ -71,7 +72,7 @@ export class AcmeTransport {
       return {
         status: response.status,
         headers: response.headers,
-        data: isJson ? JSON.parse(text) : text,
+        data: isJson ? parsedOrText(text) : text,
       };
     } catch (error) {
       this.#signal.throwIfAborted();
@@ -81,6 +82,15 @@ export class AcmeTransport {
         : messageOf(error) || code;
       throw new Error(`cannot reach the ACME server ${url.host}: ${reason}`, { cause: error });
     }
+  }
+}
+
+/** Returns malformed JSON as text, which has no fields, so that the response's status is not lost. */
+function parsedOrText(text: string): unknown {
+  try {
+    return JSON.parse(text);
+  } catch {
+    return text;
   }
 }
 
@@ -108,18 +118,11 @@ export function listOf(value: unknown, name: string): readonly unknown[] {
   return Array.isArray(field) ? field : [];
 }
 
-/** Returns the delay in a Retry-After header, which is a number of seconds or a date. Returns 0 without one. */
-export function retryAfterMs({ headers }: Pick<AcmeResponse, 'headers'>, nowMs: number): number {
-  const value = headers['retry-after'] ?? '';
-  const delayMs = /^\d+$/.test(value) ? Number(value) * 1000 : Date.parse(value) - nowMs;
-  return delayMs > 0 ? delayMs : 0;
-}
-
 /** Converts an error response, which normally has a problem document (RFC 7807). */
 export function problemOf(response: AcmeResponse, nowMs: number): AcmeError {
-  const { status, data } = response;
+  const { status, headers, data } = response;
   const type = textOf(data, 'type').replace('urn:ietf:params:acme:error:', '');
   const detail = [type, textOf(data, 'detail')].filter((part) => part !== '').join(': ');
   const message = `the ACME server returned status ${status}${detail && `: ${detail}`}`;
-  return new AcmeError(message, { status, type, retryAfterMs: retryAfterMs(response, nowMs) });
+  return new AcmeError(message, { status, type, retryAfterMs: retryAfterMs(headers, nowMs) ?? 0 });
 }

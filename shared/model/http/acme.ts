@@ -18,6 +18,10 @@ export function isLetsEncrypt(directory: string): boolean {
   return URL.parse(directory)?.hostname.endsWith('.letsencrypt.org') === true;
 }
 
+export function isProfileName(text: string): boolean {
+  return /^[!-~]{1,100}$/.test(text);
+}
+
 /** Validates the settings that are needed to connect to a directory. Throws ShoalError `invalid-argument`. */
 function checkAcmeDirectory({ directory, caPem }: Pick<AcmeSettings, 'directory' | 'caPem'>): void {
   // Do not quote the URL, because it may contain a password.
@@ -43,7 +47,7 @@ function checkAcmeDirectory({ directory, caPem }: Pick<AcmeSettings, 'directory'
 export function checkAcmeSettings(settings: AcmeSettings | undefined): void {
   if (settings === undefined || settings.directory === '') return;
   checkAcmeDirectory(settings);
-  const { email, termsAccepted, eabKeyId, eabSecret } = settings;
+  const { email, termsAccepted, eabKeyId, eabSecret, profile } = settings;
   if (Math.max(email.length, eabKeyId.length, eabSecret.length) > MAX_FIELD_LENGTH) {
     throw invalid(
       `the email address and the EAB settings are limited to ${MAX_FIELD_LENGTH} characters`,
@@ -54,6 +58,9 @@ export function checkAcmeSettings(settings: AcmeSettings | undefined): void {
   }
   if ((eabKeyId === '') !== (eabSecret === '')) {
     throw invalid('external account binding needs both a key ID and a secret');
+  }
+  if (profile !== '' && !isProfileName(profile)) {
+    throw invalid('a profile name has up to 100 ASCII characters and no spaces');
   }
   if (!termsAccepted)
     throw invalid("the certificate authority's terms of service must be accepted");

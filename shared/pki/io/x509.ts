@@ -23,6 +23,7 @@ import {
   signed,
   subjectOf,
 } from '../certificate.ts';
+import { sequence } from '../der.ts';
 import type { TlsIdentity } from '../identity.ts';
 import { digestToken } from '../join-token.ts';
 import { fromPem, toPem } from '../pem.ts';
@@ -93,6 +94,14 @@ export function createKeyAndCsr(): { keyPem: string; csrPem: string } {
   const spki = publicKey.export({ type: 'spki', format: 'der' });
   const body = requestBody(nameOf({ commonName: 'swarm-node' }), spki);
   return { keyPem: keyToPem(privateKey), csrPem: signWith(privateKey, body, REQUEST) };
+}
+
+/** Creates a certificate request in DER format for a host name. The subject is empty, because a name can exceed its limit. */
+export function csrOfHost(host: string, keyPem: string): Uint8Array {
+  const key = createPrivateKey(keyPem);
+  const spki = createPublicKey(key).export({ type: 'spki', format: 'der' });
+  const body = requestBody(sequence(), spki, host);
+  return signed(body, sign('sha256', body, { key, dsaEncoding: 'der' }));
 }
 
 /** Creates a certificate request with the subject and key of a root, for an external CA to cross-sign. */

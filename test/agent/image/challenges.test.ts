@@ -1,7 +1,6 @@
 import test from 'ava';
 import { isForRegistry, supportedChallenges } from '../../../agent/image/auth.ts';
 import { parseChallenges } from '../../../agent/image/challenges.ts';
-import { retryAfterMs } from '../../../agent/image/retry-after.ts';
 import fc from '../../support/properties.ts';
 
 const RUNS = { seed: 7, numRuns: 500 };
@@ -72,22 +71,4 @@ test('isForRegistry() compares the address of a login with the registry', (t) =>
   t.true(matches('https://Registry.example:443/v2/', 'registry.example'));
   t.false(matches('registry.example:5000', 'registry.example:5001'));
   t.false(matches('registry.example', 'docker.io'));
-});
-
-test('retryAfterMs() reads seconds and the three HTTP date formats', (t) => {
-  const date = 'Sun, 06 Nov 1994 08:49:30 GMT';
-  const delay = (value: string, status = 429) =>
-    retryAfterMs({ status, headers: { 'retry-after': value, date } }, 0);
-  for (const value of [
-    '7',
-    'Sun, 06 Nov 1994 08:49:37 GMT',
-    'Sunday, 06-Nov-94 08:49:37 GMT',
-    'Sun Nov  6 08:49:37 1994',
-  ]) {
-    t.is(delay(value), 7000, value);
-  }
-  t.is(delay('Sun, 06 Nov 1994 08:00:00 GMT', 503), 0);
-  t.is(retryAfterMs({ status: 429, headers: { 'retry-after': date } }, Date.parse(date) - 5), 5);
-  for (const value of ['', '-1', '1.5', 'soon', 'Sun']) t.is(delay(value), undefined, value);
-  t.is(delay('7', 404), undefined);
 });

@@ -1,5 +1,4 @@
-import test, { type ExecutionContext } from 'ava';
-import type { CertificateDeps } from '../../../manager/certificates/runner.ts';
+import test from 'ava';
 import { AcmeError } from '../../../manager/certificates/types.ts';
 import { renewCertificate } from '../../../manager/control/certificates.ts';
 import { runAlerts } from '../../../manager/events/alerts.ts';
@@ -7,35 +6,11 @@ import { hostCertificateOf } from '../../../manager/model/certificates.ts';
 import { createAction } from '../../../manager/store/tables.ts';
 import { EVENT_SINK_LABEL } from '../../../shared/labels/names.ts';
 import { silentLog } from '../../../shared/log.ts';
-import { directoryUrl } from '../../../shared/model/http/acme.ts';
-import { settle } from '../../support/manual-clock.ts';
 import { configFixture } from '../../support/objects.ts';
-import { DAY_MS, FakeCa, HOUR_MS } from './fake-ca.ts';
-import { certificateFixture } from './fixture.ts';
+import { DAY_MS, HOUR_MS } from './fake-ca.ts';
+import { setUp } from './simulation.ts';
 
 const HOST = 'shop.example.com';
-
-/** Runs the loop on a manual clock. The fake CA takes the place of every directory, so nothing is contacted. */
-async function setUp(t: ExecutionContext, deps: Partial<CertificateDeps> = {}) {
-  const the = await certificateFixture();
-  const ca = new FakeCa(the.clock);
-  await the.setAcme({ directory: directoryUrl('letsencrypt') });
-  const lead = () => the.lead({ tools: ca.tools, openAcme: async () => ca, ...deps });
-  let stop = lead();
-  t.teardown(() => stop());
-  return {
-    ...the,
-    ca,
-    async pass(durationMs: number) {
-      await settle();
-      await the.clock.advance(durationMs);
-    },
-    async changeLeader() {
-      await stop();
-      stop = lead();
-    },
-  };
-}
 
 /** Returns the highest number of the sorted times that fall into one window. */
 function peak(times: readonly number[], windowMs: number): number {
@@ -162,6 +137,77 @@ for (const [message, isAccountWide] of [
     );
   });
 }
+
+for (const retryAfterMs of [0, 4 * HOUR_MS]) {
+  test(`orders that the CA refuses with a Retry-After of ${retryAfterMs} ms do not use the account's limit`, async (t) => {
+    const the = await setUp(t);
+    const error = new AcmeError('too many certificates', {
+      status: 429,
+      type: 'rateLimited',
+      retryAfterMs,
+    });
+    let refusals = 0;
+    the.ca.refusal = (host) => {
+      refusals += Number(host === 'h0-0.example.com');
+      return host.endsWith('.com') ? error : undefined;
+    };
+    for (let at = 0; at < 3; at++)
+      await the.route(Array.from({ length: 90 }, (_, n) => `h${at}-${n}.example.com`).join());
+    await the.pass(60_000);
+    await the.route('www.example.org');
+    await renewCertificate(the, 'h0-0.example.com');
+    await the.pass(60_000);
+    t.deepEqual([the.status('www.example.org').source, refusals], ['acme', 1]);
+  });
+}
+
+test('the cause of a failed challenge is shown while the CA keeps the order open', async (t) => {
+  const the = await setUp(t);
+  Object.assign(the.ca, { keepsOrdersOpen: true, isBroken: () => true });
+  await the.route(HOST);
+  await the.pass(15_000);
+  const error = 'the http-01 challenge failed: connection refused';
+  t.like(the.status(HOST), { pending: true, error });
+  the.ca.isBroken = () => false;
+  await the.pass(60_000);
+  t.deepEqual([the.status(HOST).source, the.ca.orders.length], ['acme', 1]);
+});
+
+for (const [name, isUsed] of [
+  ['*.example.com', true],
+  ['other.example.com', false],
+  ['example.com', false],
+  [`*.${HOST}`, false],
+] as const) {
+  test(`a certificate that the CA issues to ${name} ${isUsed ? 'replaces' : 'does not replace'} the one of ${HOST}`, async (t) => {
+    const the = await setUp(t);
+    await the.route(HOST);
+    await the.pass(1_000);
+    const first = hostCertificateOf(the.record(HOST));
+    the.ca.nameOf = () => name;
+    await renewCertificate(the, HOST);
+    await the.pass(1_000);
+    t.is(hostCertificateOf(the.record(HOST))?.keyPem !== first?.keyPem, isUsed);
+    const error = `cannot use the certificate that the CA issued: it is not valid for ${HOST}`;
+    t.is(the.status(HOST).error, isUsed ? '' : error);
+  });
+}
+
+test('only a deactivated account is replaced, and at most once an hour', async (t) => {
+  const the = await setUp(t);
+  const keys = new Set<string | undefined>();
+  the.ca.refusal = () => {
+    keys.add(the.store.get('issuer', the.store.cluster()?.spec?.acme?.directory ?? '')?.keyPem);
+    return new AcmeError('unauthorized', { status: 403, type: 'unauthorized', retryAfterMs: 0 });
+  };
+  await the.route(HOST);
+  await the.pass(HOUR_MS);
+  t.is(keys.size, 1);
+  the.ca.isAccountDeactivated = true;
+  await the.route('a.example.com,b.example.com,c.example.com');
+  await the.pass(HOUR_MS - 1_000);
+  t.is(keys.size, 2);
+});
 
 test('an unreachable CA is retried with the same order, and validation waits for the proxies', async (t) => {
   let isApplied = false;

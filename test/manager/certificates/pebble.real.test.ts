@@ -5,14 +5,17 @@ import { type AddressInfo, connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { PackageAcmeClient } from '../../../manager/certificates/io/acme-client.ts';
+import { HttpAcmeClient } from '../../../manager/certificates/io/acme-client.ts';
 import { readDirectory } from '../../../manager/certificates/io/directory.ts';
+import { AccountKey } from '../../../manager/certificates/io/jws.ts';
+import { AcmeTransport, textOf } from '../../../manager/certificates/io/transport.ts';
 import type { CertificateDeps } from '../../../manager/certificates/runner.ts';
 import type { OpenAcme } from '../../../manager/certificates/types.ts';
 import { httpChallengeOf } from '../../../manager/model/certificates.ts';
 import { operatorProgram } from '../../../manager/outbound/io/operator-program.ts';
 import { updateAction } from '../../../manager/store/tables.ts';
 import type { Writer } from '../../../manager/store/types.ts';
+import { AcmeSettings } from '../../../shared/gen/shoal/v1/certificates.ts';
 import { systemClock } from '../../../shared/io/system.ts';
 import { silentLog } from '../../../shared/log.ts';
 import { NO_PROXIES } from '../../../shared/model/network/http-proxy.ts';
@@ -21,7 +24,7 @@ import { until } from '../../support/until.ts';
 import { certificateFixture } from './fixture.ts';
 
 const openAcme: OpenAcme = async (account, signal) =>
-  new PackageAcmeClient(account, { proxies: NO_PROXIES, clock: systemClock }, signal);
+  new HttpAcmeClient(account, { proxies: NO_PROXIES, clock: systemClock }, signal);
 
 /** Starts Pebble and a stand-in for the proxies, which serves a challenge only after the leader has waited for it. */
 async function setUp(t: ExecutionContext, options: Partial<PebbleOptions> = {}) {
@@ -57,6 +60,22 @@ async function setUp(t: ExecutionContext, options: Partial<PebbleOptions> = {}) 
     issued: (host: string) =>
       until(`a certificate for ${host}`, async () => the.record(host)?.acme),
     failed: (host: string) => until(`a failure of ${host}`, async () => the.record(host)?.failure),
+    renewed: (host: string, old: Readonly<{ keyPem: string }>) =>
+      until(`the renewal of ${host}`, async () => {
+        const { acme } = the.record(host) ?? {};
+        return acme?.keyPem === old.keyPem ? undefined : acme;
+      }),
+    /** Deactivates the cluster's account, as its owner can with any ACME client. */
+    async deactivateAccount() {
+      const { keyPem = '', accountUrl: url = '' } = the.store.get('issuer', pebble.directory) ?? {};
+      const transport = new AcmeTransport(pebble.caPem, NO_PROXIES, new AbortController().signal);
+      const { data } = await transport.send('GET', pebble.directory);
+      const { headers } = await transport.send('HEAD', textOf(data, 'newNonce'));
+      const header = { kid: url, url, nonce: headers['replay-nonce'] };
+      const body = new AccountKey(keyPem).sign(header, { status: 'deactivated' });
+      t.is((await transport.send('POST', url, JSON.stringify(body))).status, 200);
+      return url;
+    },
     async requestRenewal(host: string) {
       const record = the.record(host);
       if (record)
@@ -122,6 +141,10 @@ test('a leader change before or after any request or write causes one order and 
         findOrder: (name) => client.findOrder(name),
         order: (url) => client.order(url),
         authorization: (url) => client.authorization(url),
+        isDeactivated: () => client.isDeactivated(),
+        // A moved renewal would be one more write after the order.
+        hasRenewalInfo: async () => false,
+        renewalInfo: (chain) => client.renewalInfo(chain),
         register: () => around(() => client.register()),
         createOrder: (name) => around(() => client.createOrder(name)),
         validate: (url) => around(() => client.validate(url)),
@@ -172,7 +195,7 @@ test('a leader change before or after any request or write causes one order and 
 });
 
 test('a short-lived certificate is renewed automatically', async (t) => {
-  const the = await setUp(t, { validitySeconds: 6 });
+  const the = await setUp(t, { profiles: { default: 6 } });
   await the.route('shop.example.com');
   await the.setAcme(the.settings);
   the.lead();
@@ -183,6 +206,82 @@ test('a short-lived certificate is renewed automatically', async (t) => {
   );
   t.true((the.record('shop.example.com')?.acme?.notAfterMs ?? 0) > first.notAfterMs);
 });
+
+test('orders request the profile of the settings, and rejected nonces are replaced', async (t) => {
+  const DAY = 86_400;
+  const profiles = { classic: 90 * DAY, shortlived: 6 * DAY };
+  const the = await setUp(t, { profiles, rejectedNonces: 10 });
+  the.lead();
+  for (const [profile, seconds] of Object.entries(profiles)) {
+    await the.setAcme({ ...the.settings, profile });
+    await the.route(`${profile}.example.com`);
+    const { notBeforeMs, notAfterMs } = await the.issued(`${profile}.example.com`);
+    t.is(Math.round((notAfterMs - notBeforeMs) / 1000 / DAY), seconds / DAY);
+  }
+  await the.setAcme({ ...the.settings, profile: 'withdrawn' });
+  await the.route('shop.example.com');
+  t.regex((await the.failed('shop.example.com')).message, /invalidProfile.*withdrawn/);
+});
+
+test('a certificate is replaced at once if its renewal window has moved into the past', async (t) => {
+  const the = await setUp(t);
+  await the.route('shop.example.com');
+  await the.setAcme(the.settings);
+  const stop = the.lead();
+  const first = await the.issued('shop.example.com');
+  const suggest = (start: string, end: string) =>
+    the.pebble.setRenewalInfo(first.chainPem, JSON.stringify({ suggestedWindow: { start, end } }));
+  const account = {
+    keyPem: '',
+    url: '',
+    eabKey: '',
+    settings: AcmeSettings.fromPartial(the.settings),
+  };
+  const client = await openAcme(account, new AbortController().signal);
+  const info = await client.renewalInfo(first.chainPem);
+  t.is(info?.retryAfterMs, 6 * 3_600_000);
+  await until('a time in the window', async () => {
+    const atMs = the.record('shop.example.com')?.acme?.renewAtMs ?? 0;
+    return info !== undefined && info.startMs <= atMs && atMs <= info.endMs;
+  });
+  await stop();
+
+  for (const body of ['{', 'null', '{"suggestedWindow":{"start":"1","end":"2"}}']) {
+    await the.pebble.setRenewalInfo(first.chainPem, body);
+    t.is(await client.renewalInfo(first.chainPem), undefined, body);
+  }
+  await suggest('2020-01-02T00:00:00Z', '2020-01-01T00:00:00Z');
+  t.is(await client.renewalInfo(first.chainPem), undefined);
+
+  await suggest('2020-01-01T00:00:00Z', '2020-01-02T00:00:00.5+01:00');
+  the.lead();
+  await the.renewed('shop.example.com', first);
+  t.deepEqual([the.pebble.counts().orders, the.pebble.replacements()], [2, 1]);
+});
+
+for (const [when, email] of [
+  ['an order', 'ops@example.com'],
+  ['a change of the email address', 'new@example.com'],
+] as const) {
+  test(`a deactivated account is replaced during ${when}`, async (t) => {
+    const key = Buffer.alloc(32, 0xfb).toString('base64url');
+    const the = await setUp(t, { eabKeys: { team: key } });
+    const settings = { ...the.settings, eabKeyId: 'team', eabSecret: 'eab' };
+    await the.secret('eab', key);
+    await the.route('shop.example.com');
+    await the.setAcme(settings);
+    the.lead();
+    const first = await the.issued('shop.example.com');
+    const oldUrl = await the.deactivateAccount();
+    await the.setAcme({ ...settings, email });
+    await Promise.all([the.requestRenewal('shop.example.com'), the.route('new.example.com')]);
+    // Pebble refuses to replace a certificate of the old account.
+    await the.renewed('shop.example.com', first);
+    await the.issued('new.example.com');
+    t.not(the.store.get('issuer', the.pebble.directory)?.accountUrl, oldUrl);
+    t.deepEqual(the.pebble.counts(), { orders: 3, certificates: 3 });
+  });
+}
 
 test('failures keep the old certificate, explain themselves and do not delay other hosts', async (t) => {
   const the = await setUp(t, { blockedNames: ['blocked.example.com'] });
@@ -201,7 +300,7 @@ test('failures keep the old certificate, explain themselves and do not delay oth
   await the.pebble.resolve('shop.example.com', '127.0.0.2');
   await the.requestRenewal('shop.example.com');
   await the.failed('shop.example.com');
-  t.like(the.record('shop.example.com'), { acme: first, local: undefined });
+  t.like(the.record('shop.example.com'), { acme: { keyPem: first.keyPem }, local: undefined });
   await the.pebble.resolve('shop.example.com', '127.0.0.1');
   await the.requestRenewal('shop.example.com');
   await until('the recovery', async () => the.status('shop.example.com').error === '');
@@ -271,6 +370,6 @@ test('readDirectory() verifies the server, and connects through the proxy', asyn
     proxies,
     signal,
   );
-  t.like(info, { requiresEab: false });
+  t.like(info, { requiresEab: false, profiles: ['default'] });
   t.regex(info.termsUrl, /^data:/);
 });

@@ -13,6 +13,7 @@ export const acmeSettingsJson = struct<AcmeSettings>({
   eabKeyId: ['EABKeyID', text],
   eabSecret: ['EABSecret', text],
   dnsForAll: ['DNSForAll', flag],
+  profile: ['Profile', text],
 });
 
 export function certificateStateJson(state: CertificateState): Record<string, unknown> {

@@ -52,11 +52,18 @@ async function enable(deps: Deps, call: Call): Promise<Reply> {
   const control = deps.access.control(call.caller);
   // An older leader does not have the next call, so let the version gate explain that first.
   await checkVersionGates(control, 'cluster', ClusterSpec.fromPartial({ acme }), undefined);
-  const { termsUrl, requiresEab } = await control.readAcmeDirectory(acme, call.signal);
+  const { termsUrl, requiresEab, profiles } = await control.readAcmeDirectory(acme, call.signal);
   if (requiresEab && acme.eabKeyId === '') {
     throw new HttpError(
       400,
       'ACME: the certificate authority requires external account binding: set a key ID and a secret',
+    );
+  }
+  if (acme.profile !== '' && !profiles.includes(acme.profile)) {
+    const remedy = profiles.length > 0 ? `use one of ${profiles.join(', ')}` : 'omit the profile';
+    throw new HttpError(
+      400,
+      `ACME: the certificate authority does not offer the profile ${acme.profile}: ${remedy}`,
     );
   }
   await changeCluster(deps, call, () => ({ acme }));

@@ -17,6 +17,8 @@ export interface AcmeSettings {
   eabSecret: string;
   /** If true, all names are validated by DNS-01. Otherwise only wildcards are. */
   dnsForAll: boolean;
+  /** The certificate profile that orders request. If empty, the certificate authority chooses one. */
+  profile: string;
 }
 
 export interface IssuedCertificate {
@@ -127,10 +129,21 @@ export interface AcmeDirectory {
   /** Empty if the certificate authority publishes no terms of service. */
   termsUrl: string;
   requiresEab: boolean;
+  /** The names of the certificate profiles that orders can request. */
+  profiles: string[];
 }
 
 function createBaseAcmeSettings(): AcmeSettings {
-  return { directory: "", email: "", termsAccepted: false, caPem: "", eabKeyId: "", eabSecret: "", dnsForAll: false };
+  return {
+    directory: "",
+    email: "",
+    termsAccepted: false,
+    caPem: "",
+    eabKeyId: "",
+    eabSecret: "",
+    dnsForAll: false,
+    profile: "",
+  };
 }
 
 export const AcmeSettings: MessageFns<AcmeSettings> = {
@@ -155,6 +168,9 @@ export const AcmeSettings: MessageFns<AcmeSettings> = {
     }
     if (message.dnsForAll !== false) {
       writer.uint32(56).bool(message.dnsForAll);
+    }
+    if (message.profile !== "") {
+      writer.uint32(66).string(message.profile);
     }
     return writer;
   },
@@ -228,6 +244,14 @@ export const AcmeSettings: MessageFns<AcmeSettings> = {
             message.dnsForAll = reader.bool();
             continue;
           }
+          case 8: {
+            if (tag !== 66) {
+              break;
+            }
+
+            message.profile = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -252,6 +276,7 @@ export const AcmeSettings: MessageFns<AcmeSettings> = {
     message.eabKeyId = object.eabKeyId ?? "";
     message.eabSecret = object.eabSecret ?? "";
     message.dnsForAll = object.dnsForAll ?? false;
+    message.profile = object.profile ?? "";
     return message;
   },
 };
@@ -1217,7 +1242,7 @@ export const RenewCertificateResponse: MessageFns<RenewCertificateResponse> = {
 };
 
 function createBaseAcmeDirectory(): AcmeDirectory {
-  return { termsUrl: "", requiresEab: false };
+  return { termsUrl: "", requiresEab: false, profiles: [] };
 }
 
 export const AcmeDirectory: MessageFns<AcmeDirectory> = {
@@ -1227,6 +1252,9 @@ export const AcmeDirectory: MessageFns<AcmeDirectory> = {
     }
     if (message.requiresEab !== false) {
       writer.uint32(16).bool(message.requiresEab);
+    }
+    for (const v of message.profiles) {
+      writer.uint32(26).string(v!);
     }
     return writer;
   },
@@ -1260,6 +1288,14 @@ export const AcmeDirectory: MessageFns<AcmeDirectory> = {
             message.requiresEab = reader.bool();
             continue;
           }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.profiles.push(reader.string());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1279,6 +1315,7 @@ export const AcmeDirectory: MessageFns<AcmeDirectory> = {
     const message = createBaseAcmeDirectory();
     message.termsUrl = object.termsUrl ?? "";
     message.requiresEab = object.requiresEab ?? false;
+    message.profiles = object.profiles?.map((e) => e) || [];
     return message;
   },
 };

@@ -1,14 +1,10 @@
-type Response = Readonly<{
-  status: number;
-  headers: Readonly<{ 'retry-after'?: string | undefined; date?: string | undefined }>;
-}>;
+type Headers = Readonly<{ 'retry-after'?: string | undefined; date?: string | undefined }>;
 
 /**
- * Returns the delay that a 429 or 503 response requests with `Retry-After`, as seconds or as a date. A date is compared with
- * the response's own `Date`, so that the clock of this host need not agree with the registry's.
+ * Returns the delay that a response requests with `Retry-After`, as seconds or as a date. A date is compared with the
+ * response's own `Date`, so that the clock of this host need not agree with the server's.
  */
-export function retryAfterMs({ status, headers }: Response, nowMs: number): number | undefined {
-  if (status !== 429 && status !== 503) return undefined;
+export function retryAfterMs(headers: Headers, nowMs: number): number | undefined {
   const value = headers['retry-after']?.trim() ?? '';
   if (/^\d+$/.test(value)) return Number(value) * 1000;
   const untilMs = httpDateMs(value);
