@@ -75,7 +75,7 @@ export function checkProxySettings(view: ReadView, spec: ClusterSpec): void {
   const { constraints } = ingressSettingsOf(spec);
   if (sameValue(constraints, ingressSettingsOf(view.cluster()?.spec).constraints)) return;
   if (view.countByKey('service', 'route', ANY_ROUTE) === 0) return;
-  if ([...view.all('node')].some(proxyNodeFilter(spec))) return;
+  if ([...view.all('node')].some(proxyNodeFilter(view, spec))) return;
   throw precondition(
     'HTTP ingress: no node meets these constraints, so all routes would become unreachable: label the nodes first',
   );

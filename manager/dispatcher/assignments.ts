@@ -14,6 +14,7 @@ import {
 } from '../../shared/topics/keys.ts';
 import { ShortIds } from '../../shared/topics/short-ids.ts';
 import { unreachable } from '../../shared/unreachable.ts';
+import { supports } from '../../shared/version-gates/support.ts';
 import {
   endpointOf,
   hostOf,
@@ -164,8 +165,10 @@ export class AssignmentIndex implements TopicContent {
     return this.#ingress.size > 0 ? [HOSTS_TOPIC, ...topics] : topics;
   }
 
-  runsProxy(nodeId: string): boolean {
-    return this.#proxy.followers.has(nodeId);
+  /** `features` are those of the node's session, which can be fewer than the stored ones after a downgrade. */
+  runsProxy(nodeId: string, features?: readonly string[]): boolean {
+    const { followers, gates } = this.#proxy;
+    return followers.has(nodeId) && (!features || gates.every((gate) => supports(features, gate)));
   }
 
   /** Returns the nodes that follow a topic, or undefined if all nodes do. */

@@ -1,6 +1,5 @@
 import type { Clock, Timer } from '../../shared/clock.ts';
 import type { TopicsHello } from '../../shared/gen/shoal/v1/dispatcher.ts';
-import { supports } from '../../shared/version-gates/support.ts';
 import type { ChangeBatch, ReadView } from '../store/types.ts';
 import { AssignmentIndex, type TopicChange } from './assignments.ts';
 import { type Flushable, FlushPacer } from './flush-pacer.ts';
@@ -83,12 +82,11 @@ export class FanOut {
   openOutbox(nodeId: string, hello: TopicsHello | undefined, features?: readonly string[]): Outbox {
     const { store, drains, limits } = this.#deps;
     const [index, resumePoints] = [this.#index, this.#resumePoints];
-    const supportsRoutes = features === undefined || supports(features, 'http-routes');
     const source: ItemSource = {
       keys: () => index.ownKeysOf(nodeId),
       encodedChange: (key) => index.encodedChange(nodeId, key),
       followedTopics: () => index.topicsOf(nodeId),
-      runsProxy: () => supportsRoutes && index.runsProxy(nodeId),
+      runsProxy: () => index.runsProxy(nodeId, features),
       revision: () => store.index,
       resumeToken: () => resumePoints.token,
       isTokenAging: (revision) => resumePoints.isAging(revision),

@@ -1,10 +1,11 @@
 import type { Node, RouteCertificate } from '../../shared/gen/shoal/v1/objects.ts';
 import { sameValue } from '../../shared/model/equal.ts';
 import { ingressSettingsOf } from '../../shared/model/http/ingress-settings.ts';
+import type { RouteGate } from '../../shared/model/http/route-options.ts';
 import { keyOf, PROXY_SETTINGS_KEY } from '../../shared/topics/keys.ts';
 import { hostCertificateOf, httpChallengeOf } from '../model/certificates.ts';
 import type { Item } from '../model/items.ts';
-import { proxyNodeFilter, serviceRoutesOf } from '../model/routes.ts';
+import { proxyGates, proxyNodeFilter, serviceRoutesOf } from '../model/routes.ts';
 import type { Change, ChangeBatch, ReadView } from '../store/types.ts';
 
 export interface ProxySink {
@@ -26,6 +27,7 @@ export class ProxyItems {
   readonly #followers = new Set<string>();
   /** Undefined while there are no routes. */
   #runsProxy: ((node: Node) => boolean) | undefined;
+  #gates: readonly RouteGate[] = [];
 
   constructor(view: ReadView, sink: ProxySink) {
     this.#view = view;
@@ -44,11 +46,21 @@ export class ProxyItems {
     return this.#followers;
   }
 
+  /** The features that a node needs to receive the items. */
+  get gates(): readonly RouteGate[] {
+    return this.#gates;
+  }
+
   apply({ changes }: ChangeBatch): void {
     const services = new Set<string>();
     for (const change of changes) this.#applyOne(change, services);
     for (const id of services) this.#serviceChanged(id);
-    if (this.#routedServices.size > 0 !== (this.#runsProxy !== undefined)) this.#settingsChanged();
+    if (
+      this.#routedServices.size > 0 !== (this.#runsProxy !== undefined) ||
+      (services.size > 0 && !sameValue(this.#gates, proxyGates(this.#view)))
+    ) {
+      this.#settingsChanged();
+    }
   }
 
   /** Adds the services whose item may have changed to `services`, so that each item is built once per commit. */
@@ -93,10 +105,11 @@ export class ProxyItems {
     if (is) this.#put(keyOf.challenge(is.token), { $case: 'challenge', value: is });
   }
 
-  /** Handles a change of the settings, the first route and the removal of the last route. */
+  /** Handles a change of the settings or the gates, the first route and the removal of the last route. */
   #settingsChanged(): void {
     const spec = this.#view.cluster()?.spec;
-    this.#runsProxy = this.#routedServices.size > 0 ? proxyNodeFilter(spec) : undefined;
+    this.#runsProxy = this.#routedServices.size > 0 ? proxyNodeFilter(this.#view) : undefined;
+    this.#gates = proxyGates(this.#view);
     const value = ingressSettingsOf(spec);
     this.#put(PROXY_SETTINGS_KEY, this.#runsProxy && { $case: 'proxy', value });
     for (const { id } of this.#view.all('node')) this.#nodeChanged(id);

@@ -3,7 +3,8 @@
 import type { HttpRoute } from '../../shared/gen/shoal/v1/ingress.ts';
 import type { Service } from '../../shared/gen/shoal/v1/objects.ts';
 import { wildcardOf } from '../../shared/model/http/host-name.ts';
-import { routeAddresses } from '../../shared/model/http/routes.ts';
+import type { RouteGate } from '../../shared/model/http/route-options.ts';
+import { routeAddresses, routeGates } from '../../shared/model/http/routes.ts';
 import { routesOfSpec } from '../../shared/model/http/service-routes.ts';
 import { canaryRulesOf } from '../../shared/model/service/rollout-labels.ts';
 
@@ -23,10 +24,14 @@ export function claimedRoutes({ spec, previousSpec, updateStatus }: Service): re
   return canRollBack ? [...routesOfSpec(spec), ...routesOfSpec(previousSpec)] : routesOfSpec(spec);
 }
 
+/** Returns the key of the `route` index for the services whose routes need a version gate. No host name has a space. */
+export const gateKey = (gate: RouteGate) => `gate ${gate}`;
+
 export function routeKeys(service: Service): string[] {
   const routes = claimedRoutes(service);
   if (routes.length === 0) return [];
-  return [ANY_ROUTE, ...routeAddresses(routes), ...routes.flatMap(({ hosts }) => hosts)];
+  const gates = routeGates(service.spec?.labels ?? {}).map(gateKey);
+  return [ANY_ROUTE, ...gates, ...routeAddresses(routes), ...routes.flatMap(({ hosts }) => hosts)];
 }
 
 export function routeDomainKeys(service: Service): string[] {

@@ -30,7 +30,7 @@ export function listRoutes(view: ReadView, traffic: Traffic): ListRoutesResponse
     .flatMap((service) => statusesOf(view, traffic, service))
     .sort((a, b) => (address(a) < address(b) ? -1 : 1));
   if (routes.length === 0) return { routes, proxies: 0, problems: [] };
-  const nodes = [...view.all('node')].filter(proxyNodeFilter(view.cluster()?.spec));
+  const nodes = [...view.all('node')].filter(proxyNodeFilter(view));
   const problems = nodes
     .flatMap((node) => problemsOf(node, traffic))
     .sort((a, b) => (a.hostname < b.hostname ? -1 : 1));

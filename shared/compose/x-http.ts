@@ -1,3 +1,4 @@
+import { isHeaderName, isHeaderValue } from '../model/http/header-parsers.ts';
 import { isRouteOption, ROUTE_OPTIONS, type RouteOption } from '../model/http/route-options.ts';
 import { DEFAULT_ROUTE, ROUTE_NAME, routeLabel } from '../model/http/routes.ts';
 import { nearest } from '../nearest.ts';
@@ -74,7 +75,23 @@ function labelValue(option: RouteOption, value: Entry, secretName: SecretName): 
       return secretName(value);
     case 'duration':
       return typeof value.value === 'number' ? `${value.value}s` : value.text;
+    case 'headers':
+      return headerLines(value);
     case 'text':
       return value.text;
   }
+}
+
+/** Converts a mapping of headers to lines. Each part is checked first, so that no value can add a line of its own. */
+function headerLines(headers: Entry): string {
+  const lines = headers.entries.map(([name, entry]) => {
+    if (!isHeaderName(name)) throw invalidValue(headers.path, 'a header name', name);
+    const value = entry.isGiven ? entry.text.trim() : '';
+    if (isHeaderValue(value)) return `${name}: ${value}`.trimEnd();
+    throw new PlaceError(
+      entry.path,
+      'has a line break or a control character: write the value on one line, or fold it with ">"',
+    );
+  });
+  return lines.join('\n');
 }

@@ -178,6 +178,80 @@ export const LABELS: Readonly<Record<LabelName, LabelInfo>> = {
     default: 'a certificate that the managers obtain',
     description: 'Presents the certificate chain and key in this secret.',
   },
+  [names.HTTP_REQUEST_HEADERS_LABEL]: {
+    ...setting('http', 'service'),
+    format: '`Name: value` on each line. An empty value removes the header.',
+    description: 'Sets or removes headers of the requests that the tasks receive.',
+  },
+  [names.HTTP_RESPONSE_HEADERS_LABEL]: {
+    ...setting('http', 'service'),
+    format: '`Name: value` on each line. An empty value removes the header.',
+    description: "Sets or removes headers of the tasks' responses.",
+  },
+  [names.HTTP_HSTS_LABEL]: {
+    ...setting('http', 'service'),
+    format: '`true`, `false` or a duration, optionally followed by `subdomains` and `preload`',
+    default: '`false`',
+    description: 'Adds `Strict-Transport-Security` to responses over HTTPS.',
+  },
+  [names.HTTP_CORS_ORIGINS_LABEL]: {
+    ...setting('http', 'service'),
+    format: 'Origins, such as `https://app.example.com`, or `*`',
+    description:
+      'Allows browsers to send requests from these origins, and answers their preflights.',
+  },
+  [names.HTTP_CORS_METHODS_LABEL]: {
+    ...setting('http', 'service'),
+    format: 'Methods, such as `GET,PUT`',
+    default: 'the common methods',
+    description: 'Lists the methods that a preflight allows.',
+  },
+  [names.HTTP_CORS_HEADERS_LABEL]: {
+    ...setting('http', 'service'),
+    format: 'Header names',
+    default: 'all headers',
+    description: 'Lists the request headers that a preflight allows.',
+  },
+  [names.HTTP_CORS_EXPOSE_HEADERS_LABEL]: {
+    ...setting('http', 'service'),
+    format: 'Header names',
+    description: 'Lists additional response headers that scripts of other origins can read.',
+  },
+  [names.HTTP_CORS_CREDENTIALS_LABEL]: {
+    ...setting('http', 'service'),
+    format: '`true` or `false`',
+    default: '`false`',
+    description: 'Allows requests from other origins to include cookies.',
+  },
+  [names.HTTP_CORS_MAX_AGE_LABEL]: {
+    ...setting('http', 'service'),
+    format: 'A duration up to `24h`',
+    default: "the browser's default",
+    description: 'How long a browser can cache the response to a preflight.',
+  },
+  [names.HTTP_REDIRECT_TO_LABEL]: {
+    ...setting('http', 'service'),
+    format: 'A URL, optionally followed by `temporary`',
+    description:
+      'Redirects all requests of the route to this URL, with the rest of their path and their query.',
+  },
+  [names.HTTP_STRIP_PREFIX_LABEL]: {
+    ...setting('http', 'service'),
+    format: "The route's path or its leading segments, such as `/api`",
+    description: 'Removes this prefix from the path that the tasks receive.',
+  },
+  [names.HTTP_COMPRESS_LABEL]: {
+    ...setting('http', 'service'),
+    format: '`true` or `false`',
+    default: '`false`',
+    description: 'Compresses text responses with gzip.',
+  },
+  [names.HTTP_RATE_LIMIT_LABEL]: {
+    ...setting('http', 'service'),
+    format: 'Requests per period, such as `10/s` or `600/m burst 20`',
+    default: 'no limit',
+    description: 'Limits the requests of each client on each node.',
+  },
 
   [names.UPDATE_DEADLINE_LABEL]: {
     ...setting('updates', 'service'),

@@ -33,6 +33,8 @@ import { specInLabels } from '../model/autoscale/labels.ts';
 import { usesContainerOptions } from '../model/container/container-options.ts';
 import { GPU_RESOURCE } from '../model/container/devices.ts';
 import { hasCustomIngressSettings } from '../model/http/ingress-settings.ts';
+import { ROUTE_OPTION_NAMES, ROUTE_OPTIONS, type RouteGate } from '../model/http/route-options.ts';
+import { routeGates } from '../model/http/routes.ts';
 import { routesOfSpec, routesOfTask } from '../model/http/service-routes.ts';
 import { isJob } from '../model/jobs/jobs.ts';
 import { isAlsoOnBridge } from '../model/network/bridged.ts';
@@ -330,6 +332,17 @@ const TABLE = {
     // An older node would not admit the proxies' connections to the task.
     restrictsTask: (task) => routesOfTask(task).length > 0,
   },
+  'route-options': {
+    title: 'these options of HTTP routes',
+    usage: `A route with ${optionsOfGate('route-options')}. An older node that joins later runs no proxy while such a route exists.`,
+    since: '0.3.0',
+    detect: { service: ({ labels }) => routeGates(labels).includes('route-options') },
+    requiredInLog: true,
+    // An older proxy would serve the route without the option.
+    requiresAllNodes: true,
+    // An older node would find no routes in the task's labels.
+    restrictsTask: ({ serviceLabels }) => routeGates(serviceLabels).includes('route-options'),
+  },
   'stack-binds': {
     title: 'shipped files and lists of nodes',
     usage:
@@ -408,6 +421,11 @@ function cronLabels(spec: ServiceSpec): Readonly<Record<string, string>> | undef
   return Object.fromEntries(
     Object.entries(spec.labels).filter(([label]) => label.startsWith(CRON_PREFIX)),
   );
+}
+
+function optionsOfGate(gate: RouteGate): string {
+  const options = ROUTE_OPTION_NAMES.filter((option) => ROUTE_OPTIONS[option].gate === gate);
+  return `one of the options ${options.map((option) => `\`${option}\``).join(', ')}`;
 }
 
 function usesRouteMetrics({ autoscale, labels }: ServiceSpec): boolean {

@@ -1,6 +1,7 @@
 import { doubledMs } from '../../../shared/backoff.ts';
 import { type Clock, sleepOrAbort } from '../../../shared/clock.ts';
 import type { Task } from '../../../shared/gen/shoal/v1/objects.ts';
+import { routePorts } from '../../../shared/model/http/routes.ts';
 import { routesOfTask } from '../../../shared/model/http/service-routes.ts';
 import { PROXY_ADDRESS } from '../../network/model/names.ts';
 import { usesHostNetwork } from './container-config.ts';
@@ -60,7 +61,7 @@ const FROM_PROXY = new RegExp(
  */
 export function expectedPorts(task: Task, exposed: readonly string[]): ExpectedPorts | undefined {
   if (usesHostNetwork(task)) return undefined;
-  const routed = routesOfTask(task).map(({ port }) => `${port}/tcp`);
+  const routed = routePorts(routesOfTask(task)).map((port) => `${port}/tcp`);
   if (routed.length > 0) return { ports: new Set(routed), arePublished: true };
   const published = task.ports.map(
     ({ targetPort, protocol }) => `${targetPort}/${protocol || 'tcp'}`,

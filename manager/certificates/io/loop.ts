@@ -30,7 +30,7 @@ export function certificateLoop(
   const { store, clock } = deps;
   const log = deps.log.with({ part: 'certificates' });
   const proxyNodes = () =>
-    [...store.all('node')].filter(proxyNodeFilter(store.cluster()?.spec)).map(({ id }) => id);
+    [...store.all('node')].filter(proxyNodeFilter(store)).map(({ id }) => id);
   const all: CertificateDeps = {
     ...deps,
     log,

@@ -21,6 +21,19 @@ const OPTIONS: Readonly<Record<RouteOption, RouteRule>> = {
   'max-body': own,
   timeout: own,
   certificate: routeSecret,
+  'request-headers': own,
+  'response-headers': own,
+  hsts: own,
+  'cors-origins': own,
+  'cors-methods': own,
+  'cors-headers': own,
+  'cors-expose-headers': own,
+  'cors-credentials': own,
+  'cors-max-age': own,
+  'redirect-to': own,
+  'strip-prefix': own,
+  compress: own,
+  'rate-limit': own,
 };
 
 export function isRouteLabel(label: string): boolean {

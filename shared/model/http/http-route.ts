@@ -15,7 +15,22 @@ export type HttpRoute = {
   maxBodyBytes: number;
   timeoutMs: number;
   certificateSecret: string;
+  requestHeaders: HeaderChange[];
+  responseHeaders: HeaderChange[];
+  hsts: string;
+  corsOrigins: string[];
+  corsMethods: string[];
+  corsHeaders: string[];
+  corsExposeHeaders: string[];
+  corsCredentials: boolean;
+  corsMaxAgeMs: number;
+  redirectTo?: { url: string; temporary: boolean } | undefined;
+  stripPrefix: string;
+  compress: boolean;
+  rateLimit?: { requests: number; periodMs: number; burst: number } | undefined;
 };
+
+export type HeaderChange = { name: string; value: string };
 
 /** The fields that options set. */
 export type OptionField = Exclude<keyof HttpRoute, 'name'>;
@@ -34,4 +49,15 @@ export const ROUTE_DEFAULTS: Omit<HttpRoute, 'name'> = {
   maxBodyBytes: 0,
   timeoutMs: 60_000,
   certificateSecret: '',
+  requestHeaders: [],
+  responseHeaders: [],
+  hsts: '',
+  corsOrigins: [],
+  corsMethods: [],
+  corsHeaders: [],
+  corsExposeHeaders: [],
+  corsCredentials: false,
+  corsMaxAgeMs: 0,
+  stripPrefix: '',
+  compress: false,
 };

@@ -1,11 +1,11 @@
-// The parsers of the route options that select and guard a route. Every value is reduced to a small alphabet or to a
+// The parsers of the route options that select, guard and redirect requests. Every value is reduced to a small alphabet or to a
 // number here, because the proxies write it into their configuration.
 
 import { parseLabelDuration } from '../../docker/duration.ts';
 import { parseSize } from '../../docker/size.ts';
 import { bitsOf, formatCidr, parseCidr, parseIp } from '../network/cidr.ts';
-import { normalizeHost } from './host-name.ts';
-import type { Parsed } from './http-route.ts';
+import { isWildcard, normalizeHost } from './host-name.ts';
+import type { HttpRoute, Parsed } from './http-route.ts';
 
 const MAX_HOSTS = 100;
 export const MAX_ADDRESS_RANGES = 256;
@@ -14,6 +14,10 @@ const MAX_BODY_BYTES = 2 ** 40;
 const MAX_TIMEOUT_MS = 24 * 3_600_000;
 const ACME_PATH = '/.well-known/acme-challenge';
 const PATH_SEGMENT = /^(?!\.\.?$)[\w.~@:+-]+$/;
+const REDIRECT = /^(https?):\/\/([^\s:/]+)(:[1-9]\d{0,4})?(\/\S*)?( +temporary)?$/i;
+const RATE_LIMIT = /^(\d+)\/([\w.]{1,20})(?: +burst +(\d+))?$/;
+const MAX_RATE_REQUESTS = 100_000;
+const MAX_RATE_PERIOD_MS = 24 * 3_600_000;
 const SECRET_NAME = /^[a-zA-Z0-9]([\w.-]{0,253}[a-zA-Z0-9])?$/;
 
 export function parseHosts(text: string): Parsed<'hosts'> {
@@ -81,6 +85,47 @@ export const parseCertificate = (text: string): Parsed<'certificateSecret'> =>
   SECRET_NAME.test(text)
     ? { certificateSecret: text }
     : 'use the name of a secret that contains a certificate chain and its key';
+
+export function parseRedirectTo(text: string): Parsed<'redirectTo'> {
+  const [, scheme, name = '', port = '', given, temporary] = REDIRECT.exec(text) ?? [];
+  const host = normalizeHost(name);
+  const parsed = parsePath(given ?? '/');
+  if (host === undefined || isWildcard(host) || Number(port.slice(1)) > 65_535) {
+    return 'use a URL without a query, such as https://example.com, optionally followed by "temporary"';
+  }
+  if (typeof parsed === 'string') return parsed;
+  const url = `${scheme?.toLowerCase()}://${host}${port}${parsed.path.replace(/\/$/, '')}`;
+  return { redirectTo: { url, temporary: temporary !== undefined } };
+}
+
+export function parseStripPrefix(text: string): Parsed<'stripPrefix'> {
+  const parsed = parsePath(text);
+  return typeof parsed === 'string' || parsed.path === '/'
+    ? 'use the path of the route or its leading segments, such as /api'
+    : { stripPrefix: parsed.path };
+}
+
+export function parseRateLimit(text: string): Parsed<'rateLimit'> {
+  const [, count, period = '', burst = count] = RATE_LIMIT.exec(text) ?? [];
+  const periodMs = parseLabelDuration(/^\d/.test(period) ? period : `1${period}`) ?? 0;
+  const rateLimit = {
+    requests: Number(count),
+    periodMs: Math.round(periodMs),
+    burst: Number(burst),
+  };
+  return isRateLimit(rateLimit)
+    ? { rateLimit }
+    : `use up to ${MAX_RATE_REQUESTS} requests per period from 1s to 24h, such as 10/s, 100/5m or "600/m burst 20"`;
+}
+
+export function isRateLimit({
+  requests,
+  periodMs,
+  burst,
+}: NonNullable<HttpRoute['rateLimit']>): boolean {
+  const isCount = (count: number) => count >= 1 && count <= MAX_RATE_REQUESTS;
+  return isCount(requests) && isCount(burst) && periodMs >= 1000 && periodMs <= MAX_RATE_PERIOD_MS;
+}
 
 /** Returns an address or a range in canonical CIDR notation, or undefined if it is invalid. */
 export function normalizeRange(text: string): string | undefined {

@@ -1,6 +1,13 @@
 // The table of route options. The compiler requires an entry for each field of `HttpRoute`, and for each entry an effect
 // in the proxy (`EFFECTS` in the agent) and a permission rule. CONTRIBUTING.md has the steps to add an option.
 
+import {
+  parseCorsMaxAge,
+  parseHeaderChanges,
+  parseHsts,
+  parseNames,
+  parseOrigins,
+} from './header-parsers.ts';
 import type { OptionField, Parsed } from './http-route.ts';
 import {
   flagParser,
@@ -12,11 +19,15 @@ import {
   parsePath,
   parsePort,
   parseProtocol,
+  parseRateLimit,
+  parseRedirectTo,
+  parseStripPrefix,
   parseTimeout,
 } from './option-parsers.ts';
 
 /** The version gates of options. Released nodes already announce their gates, so each release needs a new one. */
-export type RouteGate = 'http-routes' | 'route-options';
+export const ROUTE_GATES = ['http-routes', 'route-options'] as const;
+export type RouteGate = (typeof ROUTE_GATES)[number];
 
 type Option<F extends OptionField> = Readonly<{
   /** The field of `HttpRoute` that the option sets. */
@@ -24,8 +35,10 @@ type Option<F extends OptionField> = Readonly<{
   /** Parses the value of the option's label. */
   parse(text: string): Parsed<F>;
   /** The type of the value in `x-http`. */
-  form: 'text' | 'list' | 'flag' | 'duration' | 'secret';
+  form: 'text' | 'list' | 'flag' | 'duration' | 'secret' | 'headers';
   gate: RouteGate;
+  /** Set if the option restricts access, so that no request may reach the route's paths through another route. */
+  isGuard?: true;
 }>;
 
 export const ROUTE_OPTIONS = {
@@ -45,8 +58,14 @@ export const ROUTE_OPTIONS = {
     form: 'flag',
     gate: 'http-routes',
   },
-  allow: { field: 'allow', parse: parseAllow, form: 'list', gate: 'http-routes' },
-  'basic-auth': { field: 'basicAuth', parse: parseBasicAuth, form: 'secret', gate: 'http-routes' },
+  allow: { field: 'allow', parse: parseAllow, form: 'list', gate: 'http-routes', isGuard: true },
+  'basic-auth': {
+    field: 'basicAuth',
+    parse: parseBasicAuth,
+    form: 'secret',
+    gate: 'http-routes',
+    isGuard: true,
+  },
   'max-body': { field: 'maxBodyBytes', parse: parseMaxBody, form: 'text', gate: 'http-routes' },
   timeout: { field: 'timeoutMs', parse: parseTimeout, form: 'duration', gate: 'http-routes' },
   certificate: {
@@ -55,6 +74,76 @@ export const ROUTE_OPTIONS = {
     form: 'secret',
     gate: 'http-routes',
   },
+  'request-headers': {
+    field: 'requestHeaders',
+    parse: (text) => mapList(parseHeaderChanges(text), (requestHeaders) => ({ requestHeaders })),
+    form: 'headers',
+    gate: 'route-options',
+  },
+  'response-headers': {
+    field: 'responseHeaders',
+    parse: (text) => mapList(parseHeaderChanges(text), (responseHeaders) => ({ responseHeaders })),
+    form: 'headers',
+    gate: 'route-options',
+  },
+  hsts: { field: 'hsts', parse: parseHsts, form: 'text', gate: 'route-options' },
+  'cors-origins': {
+    field: 'corsOrigins',
+    parse: parseOrigins,
+    form: 'list',
+    gate: 'route-options',
+  },
+  'cors-methods': {
+    field: 'corsMethods',
+    parse: (text) =>
+      mapList(parseNames(text.toUpperCase(), 'GET or PUT'), (corsMethods) => ({ corsMethods })),
+    form: 'list',
+    gate: 'route-options',
+  },
+  'cors-headers': {
+    field: 'corsHeaders',
+    parse: (text) => mapList(parseNames(text, 'Content-Type'), (corsHeaders) => ({ corsHeaders })),
+    form: 'list',
+    gate: 'route-options',
+  },
+  'cors-expose-headers': {
+    field: 'corsExposeHeaders',
+    parse: (text) =>
+      mapList(parseNames(text, 'ETag'), (corsExposeHeaders) => ({ corsExposeHeaders })),
+    form: 'list',
+    gate: 'route-options',
+  },
+  'cors-credentials': {
+    field: 'corsCredentials',
+    parse: flagParser((corsCredentials) => ({ corsCredentials })),
+    form: 'flag',
+    gate: 'route-options',
+  },
+  'cors-max-age': {
+    field: 'corsMaxAgeMs',
+    parse: parseCorsMaxAge,
+    form: 'duration',
+    gate: 'route-options',
+  },
+  'redirect-to': {
+    field: 'redirectTo',
+    parse: parseRedirectTo,
+    form: 'text',
+    gate: 'route-options',
+  },
+  'strip-prefix': {
+    field: 'stripPrefix',
+    parse: parseStripPrefix,
+    form: 'text',
+    gate: 'route-options',
+  },
+  compress: {
+    field: 'compress',
+    parse: flagParser((compress) => ({ compress })),
+    form: 'flag',
+    gate: 'route-options',
+  },
+  'rate-limit': { field: 'rateLimit', parse: parseRateLimit, form: 'text', gate: 'route-options' },
 } as const satisfies Record<string, { [F in OptionField]: Option<F> }[OptionField]>;
 
 export type RouteOption = keyof typeof ROUTE_OPTIONS;
@@ -64,6 +153,13 @@ true satisfies OptionField extends (typeof ROUTE_OPTIONS)[RouteOption]['field'] 
 
 export const ROUTE_OPTION_NAMES = Object.keys(ROUTE_OPTIONS).filter(isRouteOption);
 
+export const GUARD_OPTIONS = ROUTE_OPTION_NAMES.filter((name) => 'isGuard' in ROUTE_OPTIONS[name]);
+
 export function isRouteOption(key: string): key is RouteOption {
   return Object.hasOwn(ROUTE_OPTIONS, key);
+}
+
+/** Converts a parsed list to a field, and passes the advice for an invalid value through. */
+function mapList<T, F>(parsed: T[] | string, fields: (list: T[]) => F): F | string {
+  return typeof parsed === 'string' ? parsed : fields(parsed);
 }

@@ -4,7 +4,8 @@
 import { HTTP_PREFIX } from '../../labels/names.ts';
 import { nearest } from '../../nearest.ts';
 import { type HttpRoute, ROUTE_DEFAULTS } from './http-route.ts';
-import { isRouteOption, ROUTE_OPTIONS, type RouteOption } from './route-options.ts';
+import { optionConflicts } from './option-conflicts.ts';
+import { isRouteOption, ROUTE_OPTIONS, type RouteGate, type RouteOption } from './route-options.ts';
 
 export const DEFAULT_ROUTE = 'default';
 export const ROUTE_NAME = /^[a-z0-9][a-z0-9_-]{0,31}$/;
@@ -32,9 +33,10 @@ export function routeErrors(labels: Labels): readonly string[] {
   return cachedParse(labels).errors;
 }
 
-/** Returns the distinct ports that the routes use, in ascending order. */
+/** Returns the distinct ports that the routes send requests to, in ascending order. */
 export function routePorts(routes: readonly HttpRoute[]): number[] {
-  return [...new Set(routes.map(({ port }) => port))].sort((a, b) => a - b);
+  const ports = routes.flatMap(({ port, redirectTo }) => (redirectTo ? [] : port));
+  return [...new Set(ports)].sort((a, b) => a - b);
 }
 
 export function routeLabel(route: string, option: RouteOption): string {
@@ -46,6 +48,19 @@ export function splitRouteLabel(label: string): { name: string | undefined; opti
   const key = label.slice(HTTP_PREFIX.length);
   const dot = key.lastIndexOf('.');
   return { name: dot < 0 ? undefined : key.slice(0, dot), option: key.slice(dot + 1) };
+}
+
+/**
+ * Returns the version gates that the routes need. An option counts even with its default value, because an older node
+ * ignores all routes of a service that has an unknown label.
+ */
+export function routeGates(labels: Labels): RouteGate[] {
+  if (routesOf(labels).length === 0) return [];
+  const gates = Object.keys(labels).flatMap((label) => {
+    const { option } = splitRouteLabel(label);
+    return label.startsWith(HTTP_PREFIX) && isRouteOption(option) ? ROUTE_OPTIONS[option].gate : [];
+  });
+  return [...new Set(gates)];
 }
 
 /** Returns the names of the secrets that the routes use. */
@@ -138,7 +153,7 @@ function conflictsOf(routes: readonly HttpRoute[]): string[] {
   if (owners.size > MAX_ADDRESSES) {
     errors.push(`the routes of a service can have at most ${MAX_ADDRESSES} host names in total`);
   }
-  return errors;
+  return errors.length > 0 ? errors : optionConflicts(routes, routeLabel);
 }
 
 function shortened(text: string): string {

@@ -15,7 +15,6 @@ export const ALLOW: RuleEffect = {
     };
   },
   rules: { guard: allowListRules },
-  isGuard: true,
 };
 
 function allowListRules(layout: Layout): string[] {

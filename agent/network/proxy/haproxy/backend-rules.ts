@@ -22,7 +22,6 @@ export const TIMEOUT: RuleEffect = {
   kind: 'rules',
   encode: ({ timeoutMs }) => (timeoutMs === DEFAULT_TIMEOUT_MS ? undefined : { value: timeoutMs }),
   rules: {},
-  isGuard: false,
 };
 
 /** The rules of every route's backend. The table `activity` lists the backends in use and counts their latencies. */

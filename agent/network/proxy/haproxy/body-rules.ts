@@ -8,7 +8,6 @@ export const MAX_BODY: RuleEffect = {
   kind: 'rules',
   encode: ({ maxBodyBytes }) => (maxBodyBytes > 0 ? { value: maxBodyBytes } : undefined),
   rules: { guard: bodyRules },
-  isGuard: false,
 };
 
 /** HAProxy cannot count a body while it streams, so a body without a declared length must fit into its buffer. */

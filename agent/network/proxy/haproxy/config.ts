@@ -1,8 +1,8 @@
-import { backendName } from './backend-pool.ts';
+import { backendNames, isCompressing } from './backend-pool.ts';
 import { BUCKET_MAP, backendRules, DEFAULT_TIMEOUT_MS, SERVER_OPTIONS } from './backend-rules.ts';
-import { holdScript } from './hold-rules.ts';
+import { COMPRESSION_DIRECTIVES } from './compression-rules.ts';
 import type { Layout } from './layout.ts';
-import { ERROR_PAGES, frontendRules } from './rules.ts';
+import { ERROR_PAGES, frontendRules, luaScript } from './rules.ts';
 import { MAPS, type Tables } from './tables.ts';
 import type { ProxyProcess } from './types.ts';
 import type { HaproxyVersion } from './version.ts';
@@ -28,6 +28,9 @@ export function baseConfig({ layout, listeners, threads }: ProcessOptions): stri
       'fd-hard-limit 131072',
       // The patterns are short or in trees, so a cache of results costs more than it saves.
       'tune.pattern.cache-size 0',
+      // Each buffer reserves `maxrewrite` for the headers that rules add. Without the space, they would be dropped.
+      'tune.bufsize 24576',
+      'tune.maxrewrite 8192',
       `stats socket ${layout.workerSocket} mode 600 level admin`,
       'stats timeout 24d',
       'log ring@holds format raw daemon debug debug',
@@ -114,21 +117,23 @@ export function renderFiles(
     .set(layout.loaded, lines([['version', version], ['backends', `${backends}`], ...realms]))
     .set(layout.certificateList, lines(hosts.map((host) => [layout.certificate(host), host])))
     .set(layout.buckets, BUCKET_MAP)
-    .set(layout.script, holdScript(layout))
+    .set(layout.script, luaScript(layout))
     .set(layout.config, baseConfig(options) + backendSections(tables, backends) + userList(tables));
 }
 
 function backendSections(tables: Tables, count: number): string {
   const servers = Map.groupBy(tables.of('servers'), ([key]) => key.slice(0, key.indexOf('/')));
-  return Array.from({ length: count }, (_, index) => {
-    const name = backendName(index);
-    return section(`backend ${name}`, [
-      'use-server %[var(txn.task)] if { var(txn.task) -m found }',
-      ...(servers.get(name) ?? []).map(
-        ([key, target]) => `server ${key.slice(name.length + 1)} ${target} ${SERVER_OPTIONS}`,
-      ),
-    ]);
-  }).join('');
+  return backendNames(count)
+    .map((name) => {
+      return section(`backend ${name}`, [
+        'use-server %[var(txn.task)] if { var(txn.task) -m found }',
+        ...(isCompressing(name) ? COMPRESSION_DIRECTIVES : []),
+        ...(servers.get(name) ?? []).map(
+          ([key, target]) => `server ${key.slice(name.length + 1)} ${target} ${SERVER_OPTIONS}`,
+        ),
+      ]);
+    })
+    .join('');
 }
 
 function userList(tables: Tables): string {

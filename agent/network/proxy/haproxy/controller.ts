@@ -11,9 +11,9 @@ import { Certificates } from './certificates.ts';
 import { baseConfig, type ProcessOptions, renderFiles } from './config.ts';
 import { DesiredState } from './desired-state.ts';
 import type { Digest } from './effect.ts';
-import { holdScript } from './hold-rules.ts';
 import { Master } from './master.ts';
 import { Meter } from './meter.ts';
+import { luaScript } from './rules.ts';
 import {
   applyChanges,
   deleteIdleServers,
@@ -110,7 +110,7 @@ export class HaproxyController implements Haproxy {
     const { version } = await process.binary();
     requireSupported(version);
     this.#config = { ...this.#options, haproxy: version };
-    this.#version = digest(baseConfig(this.#config) + holdScript(layout));
+    this.#version = digest(baseConfig(this.#config) + luaScript(layout));
     const worker = (await this.#master.hasWorker())
       ? await readWorker(this.#run, layout)
       : undefined;

@@ -45,6 +45,7 @@ export class DesiredState {
     for (const [id, service] of services) this.#setService(id, service);
     for (const [token, answer] of challenges) this.#setChallenge(token, answer);
     for (const owner of this.#unused.splice(0)) this.pool.release(owner);
+    this.pool.releaseReplaced();
     if (complete) this.pool.retain(new Set(this.tables.of('owners').values()));
   }
 
@@ -121,8 +122,10 @@ export class DesiredState {
         service: id,
       });
     }
-    const acquire = (owner: string) => this.pool.acquire(owner);
-    return routes.map((route) => planRoute(id, service, route, acquire, this.#digest));
+    return routes.map((route) => {
+      const acquire = (owner: string) => this.pool.acquire(owner, route.compress);
+      return planRoute(id, service, route, acquire, this.#digest);
+    });
   }
 }
 

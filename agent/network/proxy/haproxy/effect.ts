@@ -5,8 +5,17 @@ import type { Entry } from './tables.ts';
 /** Returns a collision-resistant hash in hexadecimal. The result must be the same on all nodes. */
 export type Digest = (text: string) => string;
 
-/** The points at which rules of options run. `rules.ts` has their order. */
-export type Stage = 'redirect' | 'guard' | 'task';
+/**
+ * The points at which the rules of options run, in this order:
+ *
+ * - `prepare` sets variables once the route is known, also for the responses that the proxy creates itself.
+ * - `redirect` sends the client to HTTPS.
+ * - `guard` rejects or answers a request.
+ * - `task` chooses a task, after the request was held.
+ * - `request` changes the request. It runs once, in the worker that connects to the task.
+ * - `response` changes the response.
+ */
+export type Stage = 'prepare' | 'redirect' | 'guard' | 'task' | 'request' | 'response';
 
 /** `owner` identifies the route in the cluster. */
 export type EncodeContext = Readonly<{ owner: string; digest: Digest }>;
@@ -24,13 +33,13 @@ export type RuleEffect = Readonly<{
   /** Returns undefined if the route does not use the option. */
   encode(route: HttpRoute, context: EncodeContext): Encoded | undefined;
   rules: { readonly [S in Stage]?: (layout: Layout) => readonly string[] };
-  /** Whether the option restricts requests, so that no other spelling of the route's path may reach another route. */
-  isGuard: boolean;
+  /** Lua code with the actions that the rules call. */
+  script?: (layout: Layout) => string;
   /** Set if the rules do nothing for HTTPS, so that those requests stay on the direct path. */
   isHttpOnly?: true;
 }>;
 
-/** An option that selects the route, its servers or its certificate. Requests stay on the direct path. */
+/** An option that selects the route, its backend, its servers or its certificate. Requests stay on the direct path. */
 type SelectionEffect = Readonly<{
   kind: 'selection';
   /** The file that implements the option. */

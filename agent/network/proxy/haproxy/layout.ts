@@ -19,7 +19,7 @@ export function layoutOf({
   }
   return {
     config: `${directory}/haproxy.cfg`,
-    script: `${directory}/hold.lua`,
+    script: `${directory}/actions.lua`,
     buckets: `${directory}/buckets.map`,
     /** Describes the parts of the configuration that only a reload changes. */
     loaded: `${directory}/loaded.map`,

@@ -16,7 +16,6 @@ export const BASIC_AUTH: RuleEffect = {
     return { value: realm, entries: logins.length > 0 ? [['users', realm, logins.join(' ')]] : [] };
   },
   rules: { guard: loginRules },
-  isGuard: true,
 };
 
 /**

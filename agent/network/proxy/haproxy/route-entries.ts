@@ -1,7 +1,7 @@
 // Converts routes to the table entries that the rules read.
 
 import type { HttpRoute } from '../../../../shared/gen/shoal/v1/ingress.ts';
-import { ROUTE_OPTION_NAMES } from '../../../../shared/model/http/route-options.ts';
+import { GUARD_OPTIONS, ROUTE_OPTION_NAMES } from '../../../../shared/model/http/route-options.ts';
 import { formatIp, parseIp } from '../../../../shared/model/network/cidr.ts';
 import type { ProxiedService } from '../types.ts';
 import { BY_PATH } from './client-rules.ts';
@@ -53,14 +53,15 @@ export function planRoute(
       .filter((each) => each.route === route.name)
       .flatMap((each) => each.taskIds.map((taskId) => [taskId, each] as const)),
   );
-  const servers = [...backends].flatMap(([taskId, address]) => {
+  const tasks = route.redirectTo ? [] : [...backends];
+  const servers = tasks.flatMap(([taskId, address]) => {
     const target = targetOf(address, previous.get(taskId) ?? route);
     if (target === undefined) return [];
     return { name: digest(`${taskId} ${target}`), target, isCanary: canaryIds.has(taskId) };
   });
   const canaries = servers.filter(({ isCanary }) => isCanary).length;
   const isSplit = canaries > 0 && canaries < servers.length;
-  const isHolding = hold && servers.length === 0;
+  const isHolding = hold && servers.length === 0 && !route.redirectTo;
 
   const owner = `${serviceId}/${route.name}`;
   const owners = isSplit ? [owner, `${owner}/canary`] : [owner];
@@ -98,7 +99,7 @@ export function planRoute(
     route,
     value: FIELDS.map((name) => fields[name] ?? '').join('|'),
     direct,
-    isGuarded: options.effects.some(({ isGuard }) => isGuard),
+    isGuarded: GUARD_OPTIONS.some((option) => options.flags.includes(option)),
     isHolding,
     isAllCanary: canaries > 0 && !isSplit,
     owners,

@@ -2,8 +2,8 @@
 
 import { challengeRules } from './challenge-rules.ts';
 import { clientRules } from './client-rules.ts';
-import { optionRules } from './effects.ts';
-import { holdRules } from './hold-rules.ts';
+import { optionRules, optionScripts } from './effects.ts';
+import { holdRules, holdScript } from './hold-rules.ts';
 import type { Layout } from './layout.ts';
 import { routingRules } from './routing-rules.ts';
 import { flagList, found, reply } from './rule-syntax.ts';
@@ -19,6 +19,8 @@ export const ERROR_PAGES = [
 ];
 
 export function frontendRules(frontend: Frontend, layout: Layout): string[] {
+  const isStale = found('var(txn.stale)');
+  const isChanged = found('var(txn.changed)');
   return [
     // In a relayed request, the previous worker has set the forwarding headers.
     ...(frontend === 'relay' ? [] : clientRules(frontend, layout)),
@@ -26,6 +28,7 @@ export function frontendRules(frontend: Frontend, layout: Layout): string[] {
     'http-request allow if { stopping }',
     ...challengeRules(layout),
     ...routingRules(layout),
+    ...optionRules('prepare', layout),
     ...optionRules('redirect', layout),
     `http-request allow if { var(txn.flags) -m str ${flagList([])} ${flagList(['redirect'])} }`,
     'http-request set-var(txn.client) req.hdr_ip(x-forwarded-for)',
@@ -36,8 +39,19 @@ export function frontendRules(frontend: Frontend, layout: Layout): string[] {
     `http-request set-var(txn.stale) bool(1) unless { var(txn.backend),map(${layout.map('owners')}),strcmp(txn.owner) eq 0 }`,
     ...optionRules('task', layout),
     ...canaryRules(layout),
-    `use_backend %[var(txn.backend)] unless { stopping } || ${found('var(txn.stale)')}`,
+    'http-request set-var(txn.stale) bool(1) if { stopping }',
+    `http-request allow if ${isStale}`,
+    // The successor would apply its rules to the changed request, so the request is no longer relayed.
+    'http-request set-var(txn.changed) bool(1)',
+    ...optionRules('request', layout),
+    `http-response allow unless ${isChanged}`,
+    `http-after-response allow if !${found('var(txn.flags)')} || ${isStale}`,
+    ...optionRules('response', layout),
+    `use_backend %[var(txn.backend)] if !{ stopping } !${isStale} || ${isChanged}`,
     `use_backend relay-h2 if { fc_http_major eq 2 } !${found('req.hdr(upgrade)')}`,
     'default_backend relay-h1',
   ];
 }
+
+/** Returns the Lua file with the actions that the rules call. */
+export const luaScript = (layout: Layout) => holdScript(layout) + optionScripts(layout);

@@ -10,6 +10,8 @@ export const MAPS = [
   'certificates',
   'owners',
   'allowed',
+  'texts',
+  'origins',
   'canaries',
   'guards',
   'routes',

@@ -11,7 +11,6 @@ export const STICKY: RuleEffect = {
   kind: 'rules',
   encode: ({ sticky }) => (sticky ? {} : undefined),
   rules: { task: cookieRules },
-  isGuard: false,
 };
 
 /** Reads the cookie of a sticky route. The backend's rules set it. */

@@ -2,12 +2,21 @@
 // that neither a bug nor another version can inject a directive.
 
 import type { HostCertificate, HttpRoute } from '../../../../shared/gen/shoal/v1/ingress.ts';
+import { sameValue } from '../../../../shared/model/equal.ts';
+import {
+  isHeaderValue,
+  normalizeOrigin,
+  parseHeaderChanges,
+} from '../../../../shared/model/http/header-parsers.ts';
+import { isBelow } from '../../../../shared/model/http/option-conflicts.ts';
+import { isRateLimit, parseRedirectTo } from '../../../../shared/model/http/option-parsers.ts';
 import { ROUTE_OPTIONS } from '../../../../shared/model/http/route-options.ts';
 import { ROUTE_NAME } from '../../../../shared/model/http/routes.ts';
 
 const HOST = /^(\*\.)?[a-z0-9][a-z0-9.-]{0,252}$/;
 const TOKEN = /^[\w-]{1,256}$/;
 const KEY_AUTHORIZATION = /^[\w.-]{1,512}$/;
+const MAX_TEXT_LENGTH = 1024;
 const MAX_TIMEOUT_MS = 2 ** 31 - 1;
 /** HAProxy verifies a password on its event loop, and its watchdog aborts the process if that takes seconds. */
 const AFFORDABLE_HASH =
@@ -43,7 +52,33 @@ export function isUsableRoute(serviceId: string, route: HttpRoute): boolean {
     isPort(route.port) &&
     TOKEN.test(route.protocol) &&
     isBetween(route.timeoutMs, 1, MAX_TIMEOUT_MS) &&
-    isBetween(route.maxBodyBytes, 0, Number.MAX_SAFE_INTEGER)
+    isBetween(route.maxBodyBytes, 0, Number.MAX_SAFE_INTEGER) &&
+    hasUsableHeaders(route) &&
+    hasUsableTarget(route) &&
+    (route.rateLimit === undefined || isRateLimit(route.rateLimit))
+  );
+}
+
+function hasUsableHeaders(route: HttpRoute): boolean {
+  const { corsOrigins, corsMethods, corsHeaders, corsExposeHeaders } = route;
+  const texts = [route.hsts, ...[corsMethods, corsHeaders, corsExposeHeaders].map(String)];
+  return (
+    [route.requestHeaders, route.responseHeaders].every((changes) => {
+      const lines = changes.map(({ name, value }) => `${name}:${value}`).join('\n');
+      return sameValue(parseHeaderChanges(lines), changes);
+    }) &&
+    texts.every((text) => text.length <= MAX_TEXT_LENGTH && isHeaderValue(text)) &&
+    corsOrigins.every((origin) => origin === '*' || normalizeOrigin(origin) === origin)
+  );
+}
+
+function hasUsableTarget({ path, stripPrefix, redirectTo }: HttpRoute): boolean {
+  return (
+    isBelow(path, stripPrefix) &&
+    (redirectTo === undefined ||
+      sameValue(parseRedirectTo(redirectTo.url), {
+        redirectTo: { ...redirectTo, temporary: false },
+      }))
   );
 }
 

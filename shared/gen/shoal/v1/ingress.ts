@@ -69,6 +69,52 @@ export interface HttpRoute {
   timeoutMs: number;
   /** Name of a secret with the certificate chain and key for `hosts`. If empty, the managers issue the certificates. */
   certificateSecret: string;
+  /** Changes of the headers that a task receives, and of those that it returns. */
+  requestHeaders: HeaderChange[];
+  responseHeaders: HeaderChange[];
+  /** The value of Strict-Transport-Security. If empty, the proxy does not set that header. */
+  hsts: string;
+  /** The origins that browsers can send requests from, or "*". If empty, the proxy does not handle CORS. */
+  corsOrigins: string[];
+  /** If empty, the common methods are allowed. */
+  corsMethods: string[];
+  /** If empty, all request headers are allowed. */
+  corsHeaders: string[];
+  corsExposeHeaders: string[];
+  corsCredentials: boolean;
+  /** How long a browser can cache the response to a preflight. 0 selects the browser's default. */
+  corsMaxAgeMs: number;
+  /** If set, the proxy responds with a redirect, and the tasks receive no requests from this route. */
+  redirectTo?:
+    | RouteRedirect
+    | undefined;
+  /** The leading segments of `path` that the proxy removes from a request. */
+  stripPrefix: string;
+  /** If true, the proxy compresses text responses. */
+  compress: boolean;
+  rateLimit?: RateLimit | undefined;
+}
+
+export interface HeaderChange {
+  /** Lowercase. */
+  name: string;
+  /** Replaces all values of the header. If empty, the header is removed. */
+  value: string;
+}
+
+export interface RouteRedirect {
+  /** Replaces the scheme, the host and the route's path prefix. It does not end with a slash. */
+  url: string;
+  /** Selects status 307 instead of 308. */
+  temporary: boolean;
+}
+
+/** A token bucket for each client on each node. */
+export interface RateLimit {
+  requests: number;
+  periodMs: number;
+  /** The number of requests that a client can send at once. */
+  burst: number;
 }
 
 export interface BasicAuth {
@@ -453,6 +499,19 @@ function createBaseHttpRoute(): HttpRoute {
     maxBodyBytes: 0,
     timeoutMs: 0,
     certificateSecret: "",
+    requestHeaders: [],
+    responseHeaders: [],
+    hsts: "",
+    corsOrigins: [],
+    corsMethods: [],
+    corsHeaders: [],
+    corsExposeHeaders: [],
+    corsCredentials: false,
+    corsMaxAgeMs: 0,
+    redirectTo: undefined,
+    stripPrefix: "",
+    compress: false,
+    rateLimit: undefined,
   };
 }
 
@@ -493,6 +552,45 @@ export const HttpRoute: MessageFns<HttpRoute> = {
     }
     if (message.certificateSecret !== "") {
       writer.uint32(98).string(message.certificateSecret);
+    }
+    for (const v of message.requestHeaders) {
+      HeaderChange.encode(v!, writer.uint32(162).fork()).join();
+    }
+    for (const v of message.responseHeaders) {
+      HeaderChange.encode(v!, writer.uint32(170).fork()).join();
+    }
+    if (message.hsts !== "") {
+      writer.uint32(178).string(message.hsts);
+    }
+    for (const v of message.corsOrigins) {
+      writer.uint32(186).string(v!);
+    }
+    for (const v of message.corsMethods) {
+      writer.uint32(194).string(v!);
+    }
+    for (const v of message.corsHeaders) {
+      writer.uint32(202).string(v!);
+    }
+    for (const v of message.corsExposeHeaders) {
+      writer.uint32(210).string(v!);
+    }
+    if (message.corsCredentials !== false) {
+      writer.uint32(216).bool(message.corsCredentials);
+    }
+    if (message.corsMaxAgeMs !== 0) {
+      writer.uint32(224).int64(message.corsMaxAgeMs);
+    }
+    if (message.redirectTo !== undefined) {
+      RouteRedirect.encode(message.redirectTo, writer.uint32(234).fork()).join();
+    }
+    if (message.stripPrefix !== "") {
+      writer.uint32(242).string(message.stripPrefix);
+    }
+    if (message.compress !== false) {
+      writer.uint32(248).bool(message.compress);
+    }
+    if (message.rateLimit !== undefined) {
+      RateLimit.encode(message.rateLimit, writer.uint32(258).fork()).join();
     }
     return writer;
   },
@@ -606,6 +704,110 @@ export const HttpRoute: MessageFns<HttpRoute> = {
             message.certificateSecret = reader.string();
             continue;
           }
+          case 20: {
+            if (tag !== 162) {
+              break;
+            }
+
+            message.requestHeaders.push(HeaderChange.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 21: {
+            if (tag !== 170) {
+              break;
+            }
+
+            message.responseHeaders.push(HeaderChange.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 22: {
+            if (tag !== 178) {
+              break;
+            }
+
+            message.hsts = reader.string();
+            continue;
+          }
+          case 23: {
+            if (tag !== 186) {
+              break;
+            }
+
+            message.corsOrigins.push(reader.string());
+            continue;
+          }
+          case 24: {
+            if (tag !== 194) {
+              break;
+            }
+
+            message.corsMethods.push(reader.string());
+            continue;
+          }
+          case 25: {
+            if (tag !== 202) {
+              break;
+            }
+
+            message.corsHeaders.push(reader.string());
+            continue;
+          }
+          case 26: {
+            if (tag !== 210) {
+              break;
+            }
+
+            message.corsExposeHeaders.push(reader.string());
+            continue;
+          }
+          case 27: {
+            if (tag !== 216) {
+              break;
+            }
+
+            message.corsCredentials = reader.bool();
+            continue;
+          }
+          case 28: {
+            if (tag !== 224) {
+              break;
+            }
+
+            message.corsMaxAgeMs = longToNumber(reader.int64());
+            continue;
+          }
+          case 29: {
+            if (tag !== 234) {
+              break;
+            }
+
+            message.redirectTo = RouteRedirect.decode(reader, reader.uint32());
+            continue;
+          }
+          case 30: {
+            if (tag !== 242) {
+              break;
+            }
+
+            message.stripPrefix = reader.string();
+            continue;
+          }
+          case 31: {
+            if (tag !== 248) {
+              break;
+            }
+
+            message.compress = reader.bool();
+            continue;
+          }
+          case 32: {
+            if (tag !== 258) {
+              break;
+            }
+
+            message.rateLimit = RateLimit.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -637,6 +839,236 @@ export const HttpRoute: MessageFns<HttpRoute> = {
     message.maxBodyBytes = object.maxBodyBytes ?? 0;
     message.timeoutMs = object.timeoutMs ?? 0;
     message.certificateSecret = object.certificateSecret ?? "";
+    message.requestHeaders = object.requestHeaders?.map((e) => HeaderChange.fromPartial(e)) || [];
+    message.responseHeaders = object.responseHeaders?.map((e) => HeaderChange.fromPartial(e)) || [];
+    message.hsts = object.hsts ?? "";
+    message.corsOrigins = object.corsOrigins?.map((e) => e) || [];
+    message.corsMethods = object.corsMethods?.map((e) => e) || [];
+    message.corsHeaders = object.corsHeaders?.map((e) => e) || [];
+    message.corsExposeHeaders = object.corsExposeHeaders?.map((e) => e) || [];
+    message.corsCredentials = object.corsCredentials ?? false;
+    message.corsMaxAgeMs = object.corsMaxAgeMs ?? 0;
+    message.redirectTo = (object.redirectTo !== undefined && object.redirectTo !== null)
+      ? RouteRedirect.fromPartial(object.redirectTo)
+      : undefined;
+    message.stripPrefix = object.stripPrefix ?? "";
+    message.compress = object.compress ?? false;
+    message.rateLimit = (object.rateLimit !== undefined && object.rateLimit !== null)
+      ? RateLimit.fromPartial(object.rateLimit)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseHeaderChange(): HeaderChange {
+  return { name: "", value: "" };
+}
+
+export const HeaderChange: MessageFns<HeaderChange> = {
+  encode(message: HeaderChange, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.name !== "") {
+      writer.uint32(10).string(message.name);
+    }
+    if (message.value !== "") {
+      writer.uint32(18).string(message.value);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): HeaderChange {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseHeaderChange();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.name = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.value = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<HeaderChange>): HeaderChange {
+    return HeaderChange.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<HeaderChange>): HeaderChange {
+    const message = createBaseHeaderChange();
+    message.name = object.name ?? "";
+    message.value = object.value ?? "";
+    return message;
+  },
+};
+
+function createBaseRouteRedirect(): RouteRedirect {
+  return { url: "", temporary: false };
+}
+
+export const RouteRedirect: MessageFns<RouteRedirect> = {
+  encode(message: RouteRedirect, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.url !== "") {
+      writer.uint32(10).string(message.url);
+    }
+    if (message.temporary !== false) {
+      writer.uint32(16).bool(message.temporary);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): RouteRedirect {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseRouteRedirect();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.url = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.temporary = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<RouteRedirect>): RouteRedirect {
+    return RouteRedirect.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<RouteRedirect>): RouteRedirect {
+    const message = createBaseRouteRedirect();
+    message.url = object.url ?? "";
+    message.temporary = object.temporary ?? false;
+    return message;
+  },
+};
+
+function createBaseRateLimit(): RateLimit {
+  return { requests: 0, periodMs: 0, burst: 0 };
+}
+
+export const RateLimit: MessageFns<RateLimit> = {
+  encode(message: RateLimit, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.requests !== 0) {
+      writer.uint32(8).uint32(message.requests);
+    }
+    if (message.periodMs !== 0) {
+      writer.uint32(16).int64(message.periodMs);
+    }
+    if (message.burst !== 0) {
+      writer.uint32(24).uint32(message.burst);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): RateLimit {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseRateLimit();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.requests = reader.uint32();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.periodMs = longToNumber(reader.int64());
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.burst = reader.uint32();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<RateLimit>): RateLimit {
+    return RateLimit.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<RateLimit>): RateLimit {
+    const message = createBaseRateLimit();
+    message.requests = object.requests ?? 0;
+    message.periodMs = object.periodMs ?? 0;
+    message.burst = object.burst ?? 0;
     return message;
   },
 };

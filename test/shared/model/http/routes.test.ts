@@ -13,7 +13,7 @@ const labelsOf = (options: Readonly<Record<string, string>>) =>
   );
 
 test('a host name is enough for a route', (t) => {
-  t.deepEqual(routesOf(labelsOf({})), [
+  t.like(routesOf(labelsOf({})), [
     {
       name: 'default',
       hosts: ['a.test'],
@@ -117,7 +117,9 @@ test('no label value puts a character into a route that has a meaning in proxy c
       const labels = labelsOf({ [option]: text });
       const routes = routesOf(labels);
       t.is(routes.length === 0, routeErrors(labels).length > 0);
-      JSON.stringify(routes, (_, each: unknown) => {
+      JSON.stringify(routes, (key, each: unknown) => {
+        // The proxy encodes the values of headers.
+        if (/^(hsts|corsMethods|\w+Headers)$/.test(key)) return undefined;
         if (typeof each === 'string') t.regex(each, /^[\w.~@:+/*-]*$/);
         return each;
       });

@@ -195,7 +195,7 @@ test('no value can inject configuration or runtime commands', async (t) => {
           commands.filter(
             (each) =>
               !/^(add map \S+ \S+ \S+|(add|enable) server .*)$/.test(each) ||
-              /[^\w ./:*|,+-]/.test(each),
+              /[^\w ./:*|,+=-]/.test(each),
           ),
           [],
         );

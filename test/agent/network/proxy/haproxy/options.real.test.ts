@@ -1,0 +1,476 @@
+import { once } from 'node:events';
+import { createServer, type IncomingMessage, type RequestListener, request } from 'node:http';
+import { connect } from 'node:net';
+import { buffer } from 'node:stream/consumers';
+import { gunzipSync } from 'node:zlib';
+import test, { type ExecutionContext } from 'ava';
+import { HttpIngressSettings } from '../../../../../shared/gen/shoal/v1/ingress.ts';
+import { routeErrors, routesOf } from '../../../../../shared/model/http/routes.ts';
+import { freePort } from '../../../../support/ports.ts';
+import fc from '../../../../support/properties.ts';
+import { until } from '../../../../support/until.ts';
+import { echoOf, fixture, issue, SECRET_HASH } from './fixture.ts';
+import type { RealProxy, Reply } from './real-proxy.ts';
+import { serviceOf, updateOf } from './updates.ts';
+
+type Options = Readonly<Record<string, string>>;
+
+const BEHIND_BALANCER = { settings: HttpIngressSettings.create({ trustedProxies: ['127.0.0.1'] }) };
+const POLICY = `default-src 'self' "a b"; report-uri /r?a=%20,b;%[src] \${HOME} \\n #x |y <<z`;
+
+/** Returns the labels of routes that answer over HTTP. The routes are named r0, r1 and so on. */
+function labelsOf(port: number, routes: readonly Options[]): Options {
+  return Object.fromEntries(
+    routes.flatMap((options, index) =>
+      Object.entries({ host: 'a.test', port: `${port}`, redirect: 'false', ...options }).map(
+        ([option, value]) => [`shoal.http.r${index}.${option}`, value],
+      ),
+    ),
+  );
+}
+
+function service(port: number, ...options: Options[]) {
+  const labels = labelsOf(port, options);
+  if (routeErrors(labels).length > 0) throw new Error(routeErrors(labels).join());
+  const hashes = { ann: SECRET_HASH };
+  return serviceOf(
+    routesOf(labels).map((route) =>
+      route.basicAuth ? { ...route, basicAuth: { ...route.basicAuth, hashes } } : route,
+    ),
+  );
+}
+
+/** Starts task 1 on another port. */
+async function serve(t: ExecutionContext, listener: RequestListener): Promise<number> {
+  const port = await freePort();
+  const server = createServer(listener).listen(port, '127.0.0.1');
+  t.teardown(() => server.close().closeAllConnections());
+  await once(server, 'listening');
+  return port;
+}
+
+/** Returns the response as soon as its headers have arrived. */
+async function open(
+  real: RealProxy,
+  host: string,
+  path: string,
+  encoding = 'gzip',
+): Promise<IncomingMessage> {
+  const headers = { host, 'accept-encoding': encoding };
+  const [response] = await once(
+    request({ host: '127.0.0.1', port: real.httpPort, path, agent: false, headers }).end(),
+    'response',
+  );
+  return response;
+}
+
+const corsOf = ({ headers }: Reply) =>
+  Object.fromEntries(
+    Object.entries(headers).flatMap(([name, value]) =>
+      name.startsWith('access-control-') ? [[name.slice('access-control-'.length), value]] : [],
+    ),
+  );
+
+test('sets and removes headers, and changes them without a reload', async (t) => {
+  const { real, port } = await fixture(t);
+  const apply = (options: Options) =>
+    real.proxy.apply(updateOf({ a: service(port, options, { host: 'b.test' }) }));
+  await apply({
+    'request-headers': `X-Policy: ${POLICY}\nX-User:\nX-Forwarded-Proto: https`,
+    'response-headers': `Content-Security-Policy: ${POLICY}\nDate:`,
+  });
+  const headers = {
+    'x-policy': 'own',
+    x_policy: 'own',
+    'x-user': 'root',
+    X_User: 'root',
+    'x-other': 'kept',
+  };
+  const reply = await real.send('a.test', '/', { headers });
+  t.like(echoOf(reply).headers, {
+    'x-policy': POLICY,
+    x_policy: undefined,
+    'x-user': undefined,
+    x_user: undefined,
+    'x-other': 'kept',
+    'x-forwarded-proto': 'https',
+  });
+  t.like(reply.headers, { 'content-security-policy': POLICY, date: undefined });
+  const other = await real.send('b.test', '/', { headers });
+  t.is(echoOf(other).headers['x-user'], 'root');
+  t.is(other.headers['content-security-policy'], undefined);
+
+  await apply({ 'response-headers': 'X-New: 1' });
+  t.like((await real.send('a.test')).headers, {
+    'x-new': '1',
+    'content-security-policy': undefined,
+  });
+  t.is((await real.processes()).reloads, 0);
+});
+
+test('the largest headers also fit into a message whose body fills the buffer', async (t) => {
+  const { real } = await fixture(t);
+  const body = 'x'.repeat(1_000_000);
+  const port = await serve(t, (incoming, response) => {
+    incoming
+      .resume()
+      .on('end', () =>
+        response.setHeader('x-seen', `${incoming.headers['x-a0']?.length}`).end(body),
+      );
+  });
+  const lines = Array.from({ length: 32 }, (_, index) => `X-A${index}: ${'v'.repeat(120)}`).join(
+    '\n',
+  );
+  await real.proxy.apply(
+    updateOf({ a: service(port, { 'request-headers': lines, 'response-headers': lines }) }),
+  );
+  for (let round = 0; round < 5; round++) {
+    const { headers } = await real.send('a.test', '/', { method: 'POST', body });
+    t.like(headers, { 'x-seen': '120', 'x-a31': 'v'.repeat(120) });
+  }
+});
+
+test('any accepted header arrives unchanged, and affects nothing else', async (t) => {
+  const { real } = await fixture(t);
+  let received: string[] = [];
+  const port = await serve(t, (incoming, response) => {
+    received = incoming.rawHeaders;
+    response.sendDate = false;
+    response.end();
+  });
+  const piece = fc.oneof(
+    fc.constantFrom(...'\r\n\0\t "\'\\%$#;,:|{}()[]<&'),
+    fc.constantFrom(
+      '%[src]',
+      '%ci',
+      '; shutdown frontend http;',
+      '<<',
+      '\r\nX-Injected: 1',
+      '\nX-Injected: 1',
+      ']]',
+      '\u0085',
+      '\u2028',
+    ),
+    fc.string({ unit: 'binary', maxLength: 3 }),
+    fc.string({ maxLength: 5 }),
+  );
+  const text = fc.array(piece, { maxLength: 6 }).map((pieces) => pieces.join(''));
+  const name = fc.oneof(
+    { weight: 4, arbitrary: fc.stringMatching(/^[a-z!#$%&'*+.^`|~]{1,8}$/) },
+    text,
+  );
+  const pairsOf = (raw: readonly string[]) =>
+    raw.flatMap((each, index) =>
+      index % 2 ? [] : `${each.toLowerCase()}=${Buffer.from(raw[index + 1] ?? '', 'latin1')}`,
+    );
+  const exchange = async () => {
+    const response = await open(real, 'a.test', '/');
+    await buffer(response);
+    return [pairsOf(received), pairsOf(response.rawHeaders)].map((pairs) => pairs.sort());
+  };
+  await real.proxy.apply(updateOf({ a: service(port, {}) }));
+  const plain = await exchange();
+  let accepted = 0;
+  await fc.assert(
+    fc.asyncProperty(name, text, async (suffix, value) => {
+      // The changes bypass the managers' parser, so that only the proxy's own checks apply.
+      const changes = [{ name: `x-t${suffix}`, value: `<${value}>` }];
+      const routes = service(port, {}).routes.routes.map((route) => ({
+        ...route,
+        requestHeaders: changes,
+        responseHeaders: changes,
+      }));
+      await real.proxy.apply(updateOf({ a: serviceOf(routes) }));
+      const isValid = /^[a-z0-9!#$%&'*+.^_`|~-]*$/.test(suffix) && !/(?!\t)\p{Cc}/u.test(value);
+      if (!isValid) return void t.is((await real.send('a.test')).status, 404);
+      accepted++;
+      t.deepEqual(
+        await exchange(),
+        plain.map((pairs) => [...pairs, `x-t${suffix}=<${value}>`].sort()),
+      );
+    }),
+    { numRuns: 200 },
+  );
+  t.true(accepted > 20);
+  t.is((await real.processes()).reloads, 0);
+});
+
+test('adds HSTS over HTTPS only, also to the responses of the proxy', async (t) => {
+  const { real, port } = await fixture(t);
+  const { ca, certificates } = issue('a.test');
+  const hsts = '180d subdomains';
+  await real.proxy.apply(
+    updateOf(
+      { a: service(port, { hsts }, { hsts, path: '/in', allow: '10.0.0.1' }) },
+      { certificates },
+    ),
+  );
+  const header = async (path: string, options = {}) => {
+    const { status, headers } = await real.send('a.test', path, options);
+    return [status, headers['strict-transport-security']];
+  };
+  const value = 'max-age=15552000; includeSubDomains';
+  t.deepEqual(await header('/', { ca, servername: 'a.test' }), [200, value]);
+  t.deepEqual(await header('/in', { ca, servername: 'a.test' }), [403, value]);
+  t.deepEqual(await header('/'), [200, undefined]);
+});
+
+test('answers preflights before authentication, and allows only the listed origins', async (t) => {
+  const { real } = await fixture(t);
+  const port = await serve(t, (_, response) =>
+    response.writeHead(200, { 'access-control-allow-origin': '*', vary: 'Accept' }).end('task'),
+  );
+  await real.proxy.apply(
+    updateOf({
+      a: service(
+        port,
+        {
+          'basic-auth': 'users',
+          'cors-origins': 'https://app.test, https://*.example.com:8443',
+          'cors-methods': 'get,put',
+          'cors-headers': 'Authorization',
+          'cors-expose-headers': 'ETag,Link',
+          'cors-credentials': 'true',
+          'cors-max-age': '10m',
+        },
+        { host: 'open.test', 'cors-origins': '*' },
+        { host: 'other.test', 'cors-origins': 'https://other.test' },
+      ),
+    }),
+  );
+  const preflight = (host: string, origin: string) =>
+    real.send(host, '/', {
+      method: 'OPTIONS',
+      headers: {
+        origin,
+        'access-control-request-method': 'PUT',
+        'access-control-request-headers': 'x-a,x-b',
+      },
+    });
+  for (const origin of ['https://app.test', 'https://a.example.com:8443']) {
+    const allowed = { 'allow-origin': origin, 'allow-credentials': 'true' };
+    const answer = await preflight('a.test', origin);
+    t.is(answer.status, 204);
+    t.deepEqual(corsOf(answer), {
+      ...allowed,
+      'allow-methods': 'GET, PUT',
+      'allow-headers': 'Authorization',
+      'max-age': '600',
+    });
+    const reply = await real.send('a.test', '/', { auth: 'ann:secret', headers: { origin } });
+    t.deepEqual(corsOf(reply), { ...allowed, 'expose-headers': 'ETag, Link' });
+    t.is(reply.headers.vary, 'Accept, Origin');
+    const refused = await real.send('a.test', '/', { method: 'OPTIONS', headers: { origin } });
+    t.deepEqual([refused.status, corsOf(refused)['allow-origin']], [401, origin]);
+  }
+  for (const origin of [
+    'null',
+    'http://app.test',
+    'https://app.test.evil.test',
+    'https://app.test, https://evil.test',
+    'https://other.test',
+    'https://example.com:8443',
+    'https://a.example.com',
+    'https://a.b.example.com:8443',
+    'https://*.example.com:8443',
+  ]) {
+    t.deepEqual(corsOf(await preflight('a.test', origin)), {}, origin);
+    t.deepEqual(
+      corsOf(await real.send('a.test', '/', { auth: 'ann:secret', headers: { origin } })),
+      {},
+      origin,
+    );
+  }
+  t.deepEqual(corsOf(await preflight('open.test', 'null')), {
+    'allow-origin': '*',
+    'allow-methods': 'GET, HEAD, POST, PUT, PATCH, DELETE',
+    'allow-headers': 'x-a,x-b',
+  });
+  t.is((await real.send('open.test', '/', { method: 'OPTIONS' })).body, 'task');
+});
+
+test('redirects with the rest of the path and the query, also without a task', async (t) => {
+  const { real, port } = await fixture(t);
+  const { routes } = service(
+    port,
+    { host: 'www.a.test', 'redirect-to': 'https://a.test' },
+    { path: '/old', 'redirect-to': 'http://b.test:8080/new/ temporary' },
+    { path: '/in', 'redirect-to': 'https://b.test', allow: '10.0.0.1' },
+  ).routes;
+  await real.proxy.apply(updateOf({ a: serviceOf(routes, [], { hold: true }) }));
+  for (const [host, path, status, location] of [
+    ['www.a.test', '/', 308, 'https://a.test/'],
+    ['WWW.a.test:80', '/a%20b/|c?d=%0d%0a&e=|/', 308, 'https://a.test/a%20b/|c?d=%0d%0a&e=|/'],
+    ['www.a.test', '//evil.test/@x', 308, 'https://a.test//evil.test/@x'],
+    ['a.test', '/old', 307, 'http://b.test:8080/new'],
+    ['a.test', '/old?a', 307, 'http://b.test:8080/new?a'],
+    ['a.test', '/old/old/', 307, 'http://b.test:8080/new/old/'],
+    ['a.test', '/old.evil.test', 404, undefined],
+    ['a.test', '/in', 403, undefined],
+  ] as const) {
+    const reply = await real.send(host, path);
+    t.deepEqual([reply.status, reply.headers.location], [status, location], path);
+  }
+  t.is(real.heldSignals, 0);
+});
+
+test('strips a prefix, without opening a way around a guard', async (t) => {
+  const { real, port } = await fixture(t);
+  const strip = { 'strip-prefix': '/api' };
+  await real.proxy.apply(
+    updateOf({
+      a: service(
+        port,
+        { path: '/api', ...strip },
+        { path: '/api/admin', ...strip, 'basic-auth': 'users' },
+      ),
+    }),
+  );
+  for (const [path, url] of [
+    ['/api', '/'],
+    ['/api/', '/'],
+    ['/api?a=/api', '/?a=/api'],
+    ['/api/api/a%2Fb?c=%20|', '/api/a%2Fb?c=%20|'],
+    ['/api//a', '//a'],
+    ['/api/admin/a', '/admin/a'],
+  ]) {
+    const echo = echoOf(
+      await real.send('a.test', path, {
+        auth: 'ann:secret',
+        headers: { 'x-forwarded-prefix': '/own' },
+      }),
+    );
+    t.deepEqual([echo.url, echo.headers['x-forwarded-prefix']], [url, '/api']);
+  }
+  t.is((await real.send('a.test', '/api/admin')).status, 401);
+  for (const path of [
+    '/api//admin',
+    '/api/%61dmin',
+    '/api/a/../admin',
+    '/api/../admin',
+    '/api/ADMIN',
+  ]) {
+    t.is((await real.send('a.test', path)).status, 400, path);
+  }
+});
+
+test('a held request that a reload relays is changed only once', async (t) => {
+  const { real, port } = await fixture(t);
+  const ready = service(port, { path: '/api', 'strip-prefix': '/api', 'cors-origins': '*' });
+  await real.proxy.apply(updateOf({ a: serviceOf(ready.routes.routes, [], { hold: true }) }));
+  const pending = real.send('a.test', '/api/api/a');
+  await until('a held request', async () => real.heldSignals > 0);
+  await real.proxy.apply(updateOf({ b: service(port, { host: 'b.test', 'basic-auth': 'users' }) }));
+  t.is((await real.processes()).reloads, 1);
+  await real.proxy.apply(updateOf({ a: ready }));
+  const reply = await pending;
+  t.like(echoOf(reply), { url: '/api/a', headers: { 'x-forwarded-prefix': '/api' } });
+  t.is(reply.headers.vary, 'Origin');
+});
+
+test('compresses text but no stream, and only on the routes that ask for it', async (t) => {
+  const { real } = await fixture(t);
+  const body = 'some text '.repeat(1000);
+  const port = await serve(t, ({ url = '' }, response) => {
+    const [type = '', kind] = url.slice(1).split('?');
+    response.setHeader('content-type', type);
+    if (kind === 'encoded') response.setHeader('content-encoding', 'br');
+    if (kind === 'no-transform') response.setHeader('cache-control', kind);
+    if (kind === 'endless') response.write('data: 1\n\n');
+    else response.end(body);
+  });
+  const apply = (compress: string) =>
+    real.proxy.apply(updateOf({ a: service(port, { compress }, { host: 'b.test' }) }));
+  const encodingOf = async (host: string, path: string, accepted?: string) => {
+    const response = await open(real, host, path, accepted);
+    const encoding = response.headers['content-encoding'];
+    const bytes = await buffer(response);
+    t.is(`${encoding === 'gzip' ? gunzipSync(bytes) : bytes}`, body);
+    return encoding;
+  };
+  await apply('false');
+  t.is(await encodingOf('a.test', '/text/html'), undefined);
+  await apply('true');
+  t.is(await encodingOf('a.test', '/text/html;charset=utf-8'), 'gzip');
+  t.is(await encodingOf('a.test', '/application/json'), 'gzip');
+  t.is(await encodingOf('a.test', '/text/html', 'identity'), undefined);
+  t.is(await encodingOf('a.test', '/text/html?encoded'), 'br');
+  t.is(await encodingOf('a.test', '/text/html?no-transform'), undefined);
+  t.is(await encodingOf('a.test', '/image/png'), undefined);
+  t.is(await encodingOf('b.test', '/text/html'), undefined);
+  for (const type of [
+    'text/event-stream',
+    'application/grpc',
+    'application/grpc-web+json',
+    'application/x-ndjson',
+  ]) {
+    const response = await open(real, 'a.test', `/${type}?endless`);
+    t.is(`${await once(response, 'data')}`, 'data: 1\n\n');
+    response.destroy();
+  }
+  await real.reopen();
+  await apply('true');
+  t.is(await encodingOf('a.test', '/text/html'), 'gzip');
+  await apply('false');
+  t.is(await encodingOf('a.test', '/text/html'), undefined);
+  t.is((await real.processes()).reloads, 0);
+});
+
+test('limits the rate of each client on each route', async (t) => {
+  const { real, port } = await fixture(t);
+  const limit = { 'rate-limit': '1/h burst 3' };
+  const apply = (first: Options) =>
+    real.proxy.apply(
+      updateOf({ a: service(port, first, { host: 'b.test', ...limit }) }, BEHIND_BALANCER),
+    );
+  const send = (host: string, client: string) =>
+    real.send(host, '/', { headers: { 'x-forwarded-for': client } });
+  const statuses = async (host: string, ...clients: string[]) => {
+    const all = [];
+    for (const client of clients) all.push((await send(host, client)).status);
+    return all;
+  };
+  await apply(limit);
+  const four = Array<string>(4).fill('192.0.2.1');
+  t.deepEqual(await statuses('a.test', ...four, '192.0.2.2'), [200, 200, 200, 429, 200]);
+  t.deepEqual(await statuses('b.test', ...four), [200, 200, 200, 429]);
+  t.deepEqual(
+    await statuses(
+      'a.test',
+      '2001:db8::1',
+      '2001:db8::2',
+      '2001:db8::3',
+      '2001:db8::4',
+      '2001:db8:0:1::1',
+    ),
+    [200, 200, 200, 429, 200],
+  );
+  const retryAfter = Number((await send('a.test', '192.0.2.1')).headers['retry-after']);
+  t.true(retryAfter > 3000 && retryAfter <= 3600, `${retryAfter}`);
+
+  await apply({ 'rate-limit': '5/s burst 1' });
+  await until('a rejection', async () => (await send('a.test', '192.0.2.1')).status === 429);
+  await until('a new token', async () => (await send('a.test', '192.0.2.1')).status === 200);
+  t.is((await real.processes()).reloads, 0);
+});
+
+test('a flood of clients evicts only the entries of its own route', async (t) => {
+  const { real, port } = await fixture(t);
+  const limit = { 'rate-limit': '1/h', 'redirect-to': 'https://c.test' };
+  await real.proxy.apply(
+    updateOf({ a: service(port, limit, { host: 'b.test', ...limit }) }, BEHIND_BALANCER),
+  );
+  const statuses = () =>
+    Promise.all(['a.test', 'b.test'].map(async (host) => (await real.send(host)).status));
+  t.deepEqual(await statuses(), [308, 308]);
+  t.deepEqual(await statuses(), [429, 429]);
+  const flood = Array.from(
+    { length: 20_001 },
+    (_, index) =>
+      `GET / HTTP/1.1\r\nHost: a.test\r\nX-Forwarded-For: 10.0.${index >> 8}.${index & 255}\r\n${index === 20_000 ? 'Connection: close\r\n' : ''}\r\n`,
+  );
+  const socket = connect(real.httpPort, '127.0.0.1');
+  socket.write(flood.join(''));
+  t.is(`${await buffer(socket)}`.split(' 308 ').length - 1, flood.length);
+  t.deepEqual(await statuses(), [308, 429]);
+});
