@@ -195,6 +195,42 @@ test('any accepted header arrives unchanged, and affects nothing else', async (t
   t.is((await real.processes()).reloads, 0);
 });
 
+test('finds the client and its port in the headers of a trusted proxy', async (t) => {
+  const { real, port } = await fixture(t);
+  const routes = service(port, {}, { host: 'b.test', path: '/b', 'strip-prefix': '/b' });
+  await real.proxy.apply(updateOf({ a: routes }, BEHIND_BALANCER));
+  const received = async (headers: Options, host = 'a.test') =>
+    echoOf(await real.send(host, '/b', { headers })).headers;
+  for (const [sent, client] of [
+    ['[2001:db8::1]:4711', '2001:db8::1'],
+    ['[2001:db8::1]', '2001:db8::1'],
+    ['2001:db8::1:80', '2001:db8::1:80'],
+    ['192.0.2.1:4711', '192.0.2.1'],
+    ['192.0.2.9, [2001:db8::1]:4711, 127.0.0.1:80', '2001:db8::1'],
+    ['192.0.2.9, unknown', '127.0.0.1'],
+    ['192.0.2.9, [nonsense]:80', '127.0.0.1'],
+  ] as const) {
+    t.like(
+      await received({ 'x-forwarded-for': sent }),
+      { 'x-forwarded-for': client, 'x-real-ip': client },
+      sent,
+    );
+  }
+  t.is((await received({ 'x-real-ip': '192.0.2.1' }))['x-real-ip'], '192.0.2.1');
+  for (const [host, headers, expected] of [
+    ['a.test', {}, '80'],
+    ['a.test:', {}, '80'],
+    ['a.test:8080', {}, '8080'],
+    ['b.test:8080', {}, '8080'],
+    ['a.test', { 'x-forwarded-proto': 'https' }, '443'],
+    ['a.test:8080', { 'x-forwarded-host': 'outer.test:8443' }, '8443'],
+  ] as const) {
+    t.is((await received(headers, host))['x-forwarded-port'], expected, host);
+  }
+  const nested = await received({ 'x-forwarded-prefix': '/outer/' }, 'b.test');
+  t.is(nested['x-forwarded-prefix'], '/outer/b');
+});
+
 test('adds HSTS over HTTPS only, also to the responses of the proxy', async (t) => {
   const { real, port } = await fixture(t);
   const { ca, certificates } = issue('a.test');

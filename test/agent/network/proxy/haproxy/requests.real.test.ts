@@ -185,6 +185,8 @@ test.serial('accepts a client address only from a trusted load balancer', async 
     'X-Forwarded-For': '203.0.113.1, 198.51.100.70, 10.1.1.1',
     'X-Forwarded-Proto': 'https',
     'X-Forwarded-Host': 'other.test',
+    'X-Forwarded-Port': '444',
+    'X-Forwarded-Prefix': '/outer',
     X_Forwarded_For: '203.0.113.1',
     'X-Real-IP': '203.0.113.1',
     Forwarded: 'for=203.0.113.1',
@@ -195,6 +197,8 @@ test.serial('accepts a client address only from a trusted load balancer', async 
     'x-forwarded-for': client,
     'x-forwarded-proto': proto,
     'x-forwarded-host': 'a.test',
+    'x-forwarded-port': proto === 'https' ? '443' : '80',
+    'x-real-ip': client,
   });
   const received = async (options: Parameters<typeof real.send>[2]) => {
     const { connection: _, ...rest } = echoOf(await real.send('a.test', '/', options)).headers;
@@ -208,10 +212,13 @@ test.serial('accepts a client address only from a trusted load balancer', async 
       name,
     );
   }
-  t.deepEqual(
-    await received({ headers, localAddress: '127.0.0.9' }),
-    forwarded('198.51.100.70', 'https'),
-  );
+  t.deepEqual(await received({ headers, localAddress: '127.0.0.9' }), {
+    ...forwarded('198.51.100.70', 'https'),
+    'x-forwarded-host': 'other.test',
+    'x-forwarded-port': '444',
+    'x-forwarded-prefix': '/outer',
+    forwarded: 'for=203.0.113.1',
+  });
   t.is((await real.send('inner.test', '/', { headers })).status, 403);
   for (const [client, status] of [
     ['198.51.100.63', 403],
