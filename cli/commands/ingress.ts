@@ -12,6 +12,8 @@ type Settings = Readonly<{
   HTTPSPort: number;
   TrustedProxies: readonly string[];
   ProxyProtocol: boolean;
+  DefaultRoute?: string;
+  DefaultCertificate?: string;
 }>;
 
 const inspect = command({
@@ -43,6 +45,16 @@ const UPDATE_FLAGS = {
     value: 'yes|no',
     about: 'Expect the PROXY protocol from the trusted load balancers (default: no)',
   },
+  'default-route': {
+    value: 'HOST',
+    about:
+      'Serve requests for unknown host names with the routes of this host name. An empty value rejects them',
+  },
+  'default-certificate': {
+    value: 'HOST',
+    about:
+      'Present the certificate of this host name to clients that send no known name. An empty value rejects them',
+  },
 } as const satisfies Flags;
 
 const update = command({
@@ -53,6 +65,7 @@ const update = command({
     'shoal ingress update --constraint node.labels.edge==true',
     'shoal ingress update --trusted-proxy 10.0.8.0/24 --proxy-protocol yes',
     'shoal ingress update --http-port 8080 --https-port 8443',
+    'shoal ingress update --default-route shop.example.com --default-certificate shop.example.com',
     'shoal ingress update --constraint ""',
   ],
   async run({ engine, flags }) {
@@ -65,6 +78,7 @@ const update = command({
 function changedSettings(flags: Values<typeof UPDATE_FLAGS>): Partial<Settings> {
   const { constraint, 'trusted-proxy': trusted, 'proxy-protocol': protocol } = flags;
   const { 'http-port': http, 'https-port': https } = flags;
+  const { 'default-route': route, 'default-certificate': certificate } = flags;
   if (protocol !== undefined && protocol !== 'yes' && protocol !== 'no') {
     throw new UsageError(`invalid value "${protocol}" for --proxy-protocol: use yes or no`);
   }
@@ -74,6 +88,8 @@ function changedSettings(flags: Values<typeof UPDATE_FLAGS>): Partial<Settings> 
     ...(https !== undefined && { HTTPSPort: portOf('https-port', https) }),
     ...(trusted && { TrustedProxies: filled(trusted.flatMap((each) => each.split(','))) }),
     ...(protocol !== undefined && { ProxyProtocol: protocol === 'yes' }),
+    ...(route !== undefined && { DefaultRoute: route }),
+    ...(certificate !== undefined && { DefaultCertificate: certificate }),
   };
   if (Object.keys(changed).length > 0) return changed;
   throw new UsageError('no setting to change: use at least one flag');
@@ -95,6 +111,8 @@ function settingsText(settings: Settings): string {
     `HTTPS port:      ${settings.HTTPSPort}`,
     `Trusted proxies: ${settings.TrustedProxies.join(', ') || 'none'}`,
     `PROXY protocol:  ${settings.ProxyProtocol ? 'yes' : 'no'}`,
+    `Default route:   ${settings.DefaultRoute || 'none'}`,
+    `Default cert:    ${settings.DefaultCertificate || 'none'}`,
     '',
   ].join('\n');
 }

@@ -5304,6 +5304,12 @@ components:
         ProxyProtocol:
           description: Whether trusted load balancers use the PROXY protocol instead of `X-Forwarded-For`.
           type: boolean
+        DefaultRoute:
+          description: The host name whose routes also serve requests for unknown host names. If empty, those get status 404.
+          type: string
+        DefaultCertificate:
+          description: The host name whose certificate is served to clients that send no known server name. If empty, their TLS handshake fails.
+          type: string
       additionalProperties: false
     ImagePolicy:
       type: object

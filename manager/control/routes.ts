@@ -24,6 +24,7 @@ import { secretData } from '../model/secret-data.ts';
 import { publishedPorts } from '../store/indexes.ts';
 import { ANY_ROUTE, claimedRoutes } from '../store/route-keys.ts';
 import type { ReadView } from '../store/types.ts';
+import { checkDefaultHosts, checkNotDefault } from './default-hosts.ts';
 
 /** Reports whether a service is in the caller's scope. Undefined stands for a caller without a scope. */
 export type InScope = ((spec: ServiceSpec | undefined) => boolean) | undefined;
@@ -53,7 +54,10 @@ export function checkRoutes(
   for (const { hosts, path } of routes) {
     for (const host of hosts) {
       if (claimed.has(host + path)) continue;
-      if (inScope !== undefined) checkHostScope(view, host, inScope);
+      if (inScope !== undefined) {
+        checkHostScope(view, host, inScope);
+        checkNotDefault(view, host);
+      }
       checkUnrouted(view, host + path);
     }
   }
@@ -72,6 +76,7 @@ export function changesProxyPorts(spec: ClusterSpec | undefined, view: ReadView)
 /** Checks new settings of the proxies against the nodes and the published ports. */
 export function checkProxySettings(view: ReadView, spec: ClusterSpec): void {
   checkProxyPorts(view, spec);
+  checkDefaultHosts(view, spec);
   const { constraints } = ingressSettingsOf(spec);
   if (sameValue(constraints, ingressSettingsOf(view.cluster()?.spec).constraints)) return;
   if (view.countByKey('service', 'route', ANY_ROUTE) === 0) return;

@@ -56,6 +56,7 @@ export const BACKDATE_MS = 3_600_000;
 
 const OID = {
   ecdsaWithSha256: '1.2.840.10045.4.3.2',
+  rsaEncryption: '1.2.840.113549.1.1.1',
   extensionRequest: '1.2.840.113549.1.9.14',
   commonName: '2.5.4.3',
   organization: '2.5.4.10',
@@ -75,6 +76,8 @@ const OID = {
 const SERIAL_FIELD = 1;
 const SUBJECT_FIELD = 5;
 const PUBLIC_KEY_FIELD = 6;
+
+const RSA_ALGORITHM_OFFSET = 9;
 
 const SIGNATURE_ALGORITHM = sequence(objectId(OID.ecdsaWithSha256));
 /**
@@ -237,6 +240,12 @@ export function renewalIdentityOf(
   const keyId = childrenOf(value).find(({ tag }) => tag === contextTag(0, false));
   const serial = fields[SERIAL_FIELD];
   return keyId && serial && { authorityKeyId: keyId.content, serial: serial.content };
+}
+
+/** Reports whether a private key in PKCS #8 format is an RSA key. Its algorithm follows two headers and the version. */
+export function isRsaKey(key: Uint8Array): boolean {
+  const oid = objectId(OID.rsaEncryption);
+  return sameBytes(key.subarray(RSA_ALGORITHM_OFFSET, RSA_ALGORITHM_OFFSET + oid.length), oid);
 }
 
 function childrenOf(node: DerNode | undefined): DerNode[] {

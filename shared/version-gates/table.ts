@@ -272,6 +272,16 @@ const TABLE = {
     detect: { cluster: ({ acme }) => acme?.profile },
     requiredInLog: true,
   },
+  'default-routes': {
+    title: 'a default route or certificate',
+    usage:
+      '`shoal ingress update --default-route` or `--default-certificate`. The proxies of older workers ignore them.',
+    since: '0.3.0',
+    detect: {
+      cluster: ({ httpIngress }) => httpIngress?.defaultRoute || httpIngress?.defaultCertificate,
+    },
+    requiredInLog: true,
+  },
   'paced-sessions': {
     title: 'paced sessions',
     usage:

@@ -500,6 +500,8 @@ export const SAMPLES: Readonly<Record<string, readonly Sample[]>> = {
         HTTPSPort: 8443,
         TrustedProxies: ['10.0.0.0/8'],
         ProxyProtocol: true,
+        DefaultRoute: '',
+        DefaultCertificate: '',
       },
     },
   ],

@@ -36,3 +36,16 @@ export function certificatesOf(host: string): Certificates {
     rmSync(folder, { recursive: true, force: true });
   }
 }
+
+/** Creates a self-signed certificate with an RSA key. */
+export function rsaCertificateOf(host: string): Certificate {
+  const args = 'req -x509 -newkey rsa:2048 -nodes -days 2 -subj /CN=rsa -keyout - -addext'.split(
+    ' ',
+  );
+  const pem = execFileSync('/usr/bin/openssl', [...args, `subjectAltName=DNS:${host}`], {
+    encoding: 'utf8',
+    stdio: ['ignore', 'pipe', 'ignore'],
+  });
+  const at = pem.indexOf('-----BEGIN CERTIFICATE-----');
+  return { key: pem.slice(0, at), cert: pem.slice(at) };
+}

@@ -78,6 +78,10 @@ export const CLUSTER: Section = {
         'Address ranges of the load balancers that are allowed to report a client address.',
       ProxyProtocol:
         'Whether trusted load balancers use the PROXY protocol instead of `X-Forwarded-For`.',
+      DefaultRoute:
+        'The host name whose routes also serve requests for unknown host names. If empty, those get status 404.',
+      DefaultCertificate:
+        'The host name whose certificate is served to clients that send no known server name. If empty, their TLS handshake fails.',
     }),
     ImagePolicy: fromCodec(policyJson, {
       Keys: 'Public keys in PEM format. An image must be signed by one of them. If empty, no signature is required.',

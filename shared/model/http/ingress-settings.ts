@@ -3,6 +3,7 @@ import type { HttpIngressSettings } from '../../gen/shoal/v1/ingress.ts';
 import type { ClusterSpec } from '../../gen/shoal/v1/objects.ts';
 import { sameValue } from '../equal.ts';
 import { parseConstraints } from '../service/constraint.ts';
+import { isWildcard, normalizeHost } from './host-name.ts';
 import { MAX_ADDRESS_RANGES, normalizeRange } from './option-parsers.ts';
 
 const MAX_CONSTRAINTS = 32;
@@ -14,6 +15,8 @@ const DEFAULT_SETTINGS: HttpIngressSettings = {
   httpsPort: 443,
   trustedProxies: [],
   proxyProtocol: false,
+  defaultRoute: '',
+  defaultCertificate: '',
 };
 
 /** Returns the cluster's proxy settings with the defaults filled in, and with address ranges in CIDR notation. */
@@ -26,6 +29,8 @@ export function ingressSettingsOf(
     httpPort: given.httpPort || DEFAULT_SETTINGS.httpPort,
     httpsPort: given.httpsPort || DEFAULT_SETTINGS.httpsPort,
     trustedProxies: [...new Set(given.trustedProxies.map((each) => normalizeRange(each) ?? each))],
+    defaultRoute: normalizeHost(given.defaultRoute) ?? given.defaultRoute,
+    defaultCertificate: normalizeHost(given.defaultCertificate) ?? given.defaultCertificate,
   };
 }
 
@@ -61,10 +66,23 @@ export function checkIngressSettings(spec: Pick<ClusterSpec, 'httpIngress'>): vo
       `trusted proxy ${JSON.stringify(range)} is not valid: use an address or a range such as 192.0.2.0/24`,
     );
   }
+  checkDefaults(ingressSettingsOf(spec));
   if (proxyProtocol && trustedProxies.length === 0) {
     throw invalid(
       'the PROXY protocol is accepted only from trusted proxies: add the addresses of your load balancers',
     );
+  }
+}
+
+function checkDefaults({ defaultRoute, defaultCertificate }: HttpIngressSettings): void {
+  if (
+    defaultRoute !== '' &&
+    (normalizeHost(defaultRoute) === undefined || isWildcard(defaultRoute))
+  ) {
+    throw invalid('the default route must be a host name without a wildcard, a port or a path');
+  }
+  if (defaultCertificate !== '' && normalizeHost(defaultCertificate) === undefined) {
+    throw invalid('the default certificate must be the host name of a route');
   }
 }
 

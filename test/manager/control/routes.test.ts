@@ -92,6 +92,29 @@ test('the previous routes stay reserved while a canary analysis can roll back', 
   });
 });
 
+for (const setting of ['defaultRoute', 'defaultCertificate'] as const) {
+  test(`${setting} needs a route, and no team can take over its host name`, async (t) => {
+    const { configure, createAsTeam, createService, remove } = await setUp();
+    await t.throwsAsync(configure({ [setting]: 'x.test' }), {
+      message: /no route has the host name x\.test/,
+    });
+    await createAsTeam('red_web', route('x.test'));
+    await t.throwsAsync(configure({ [setting]: 'x.test/' }), { message: /must be .* host name/ });
+    await configure({ [setting]: 'X.test' });
+    await createAsTeam('red_api', route('x.test', { path: '/api' }));
+    await t.throwsAsync(createAsTeam('blue_web', route('x.test', { path: '/b' })), {
+      message: /outside the scope/,
+    });
+    for (const name of ['red_web', 'red_api']) await remove('service', name);
+    await t.throwsAsync(createAsTeam('blue_web', route('x.test')), {
+      code: 'permission-denied',
+      message: /reserved as the cluster's default/,
+    });
+    await configure({ [setting]: 'x.test', httpPort: 8080 });
+    await createService({ labels: route('x.test') });
+  });
+}
+
 test('only the first route replaces tasks', async (t) => {
   const { createService, update } = await setUp();
   await createService({ name: 'a' });

@@ -1,4 +1,4 @@
-import { exact, flag, isObject, texts, whole } from '../../../../shared/codec.ts';
+import { exact, flag, isObject, text, texts, whole } from '../../../../shared/codec.ts';
 import type { HttpIngressSettings } from '../../../../shared/gen/shoal/v1/ingress.ts';
 
 const port = whole(0, 65_535);
@@ -9,6 +9,8 @@ export const ingressJson = exact<HttpIngressSettings>({
   httpsPort: ['HTTPSPort', port],
   trustedProxies: ['TrustedProxies', texts],
   proxyProtocol: ['ProxyProtocol', flag],
+  defaultRoute: ['DefaultRoute', text],
+  defaultCertificate: ['DefaultCertificate', text],
 });
 
 /** Applies the fields of a request to the settings. Omitted fields keep their values. */

@@ -1,5 +1,15 @@
 import type { Log } from '../../../../shared/log.ts';
+import { isWildcard, wildcardOf } from '../../../../shared/model/http/host-name.ts';
+import { isRsaKey } from '../../../../shared/pki/certificate.ts';
+import { fromPem } from '../../../../shared/pki/pem.ts';
 import type { ProxyUpdate } from '../types.ts';
+import {
+  addLine,
+  filtersOf,
+  RSA_PREFIX,
+  readLines,
+  rsaNamesByWildcard,
+} from './certificate-list.ts';
 import type { Digest } from './effect.ts';
 import type { Layout } from './layout.ts';
 import type { Run, WorkerState } from './runtime-api.ts';
@@ -19,6 +29,8 @@ export class Certificates {
   /** PEM bundles by host name. The value is undefined for a malformed certificate. */
   readonly #desired = new Map<string, string | undefined>();
   readonly #pending = new Set<string>();
+  /** The wildcards whose line in the worker's list can exclude the wrong names. */
+  readonly #staleWildcards = new Set<string>();
 
   /** `installed` lists the hashes of a running worker's certificates, by host name. */
   constructor(options: Options, tables: DesiredTables, installed: ReadonlyMap<string, string>) {
@@ -32,7 +44,7 @@ export class Certificates {
   }
 
   get hasPending(): boolean {
-    return this.#pending.size > 0;
+    return this.#pending.size + this.#staleWildcards.size > 0;
   }
 
   update({ complete, certificates }: ProxyUpdate): void {
@@ -50,10 +62,10 @@ export class Certificates {
 
   /** Prepares the files for a new process, whose directory can be empty. */
   restoreFiles(): void {
-    const { layout, files, digest } = this.#options;
+    const { layout, files } = this.#options;
     for (const [host, hash] of [...this.#tables.of('certificates')]) {
       const bundle = this.#desired.get(host);
-      if (bundle !== undefined && digest(bundle) === hash) {
+      if (bundle !== undefined && this.#hashOf(bundle) === hash) {
         files.write(layout.certificate(host), bundle);
       } else {
         files.remove(layout.certificate(host));
@@ -63,26 +75,37 @@ export class Certificates {
   }
 
   async sync(run: Run, worker: WorkerState): Promise<void> {
+    const removed: string[] = [];
     for (const host of this.#pending) {
-      const problem = this.#desired.has(host)
-        ? await this.#install(run, worker, host)
-        : await this.#remove(run, worker, host);
+      if (!this.#desired.has(host)) {
+        this.#record(host);
+        removed.push(host);
+        continue;
+      }
+      const problem = await this.#install(run, worker, host);
       if (problem !== undefined) {
         this.#options.log.warn('the HTTP proxy cannot use a certificate', { host, error: problem });
       }
+      this.#pending.delete(host);
+    }
+    // A wildcard must match a name again before the name's own certificate is removed.
+    await this.#updateWildcards(run);
+    for (const host of removed) {
+      await this.#remove(run, worker, host);
       this.#pending.delete(host);
     }
   }
 
   /** Returns the reason if the certificate is rejected. The previous certificate then stays in use. */
   async #install(run: Run, worker: WorkerState, host: string): Promise<string | undefined> {
-    const { layout, files, digest } = this.#options;
+    const { layout, files } = this.#options;
     const bundle = this.#desired.get(host);
     if (bundle === undefined)
       return 'the key and the chain must be PEM, and at most 15 kB together';
     const path = layout.certificate(host);
     const isListed = worker.certificates.has(path);
-    if (isListed && this.#tables.of('certificates').get(host) === digest(bundle)) return undefined;
+    if (isListed && this.#tables.of('certificates').get(host) === this.#hashOf(bundle))
+      return undefined;
     const outputs = await run([
       ...(isListed ? [] : [`new ssl cert ${path}`]),
       `set ssl cert ${path} <<\n${bundle}`,
@@ -90,9 +113,8 @@ export class Certificates {
     ]);
     let isAccepted = outputs.at(-1)?.includes('Success!');
     if (isAccepted && !isListed) {
-      outputs.push(
-        ...(await run([`add ssl crt-list ${layout.certificateList} <<\n${path} ${host}\n`])),
-      );
+      const rsaNames = isWildcard(host) ? rsaNamesByWildcard(this.#tables).get(host) : [];
+      outputs.push(await addLine(run, layout, host, filtersOf(host, rsaNames)));
       isAccepted = outputs.at(-1)?.includes('Success!');
     }
     if (!isAccepted) {
@@ -101,22 +123,63 @@ export class Certificates {
     }
     worker.certificates.add(path);
     files.write(path, bundle);
-    this.#record(host, digest(bundle));
+    this.#record(host, this.#hashOf(bundle));
     return undefined;
   }
 
-  async #remove(run: Run, worker: WorkerState, host: string): Promise<undefined> {
+  async #remove(run: Run, worker: WorkerState, host: string): Promise<void> {
     const { layout, files } = this.#options;
     const path = layout.certificate(host);
     if (worker.certificates.has(path)) {
       await run([`del ssl crt-list ${layout.certificateList} ${path}`, `del ssl cert ${path}`]);
       worker.certificates.delete(path);
     }
-    this.#record(host);
     files.remove(path);
   }
 
+  /** Replaces the lines of the wildcards whose exclusions have changed. The new line is added first, so no handshake fails. */
+  async #updateWildcards(run: Run): Promise<void> {
+    const { layout, log } = this.#options;
+    const stale = [...this.#staleWildcards].filter((host) =>
+      this.#tables.of('certificates').has(host),
+    );
+    if (stale.length > 0) {
+      const listed = await readLines(run, layout);
+      const rsaNames = rsaNamesByWildcard(this.#tables);
+      for (const host of stale) {
+        const names = rsaNames.get(host) ?? [];
+        const filters = filtersOf(host, names);
+        if (filters.length <= names.length) {
+          log.warn(
+            "too many names under a wildcard have RSA keys, so some get the wildcard's certificate: use ECDSA keys",
+            { host },
+          );
+        }
+        const lines = listed.get(layout.certificate(host)) ?? [];
+        const current = lines.find((line) => line.filters === filters.join(' '));
+        const output = current ? 'Success!' : await addLine(run, layout, host, filters);
+        if (!output.includes('Success!')) {
+          log.warn('the HTTP proxy cannot use a certificate', { host, error: output });
+          continue;
+        }
+        const outdated = lines.filter((line) => line !== current);
+        await run(outdated.map(({ id }) => `del ssl crt-list ${layout.certificateList} ${id}`));
+      }
+    }
+    this.#staleWildcards.clear();
+  }
+
+  #hashOf(bundle: string): string {
+    const isRsa =
+      bundle.includes('BEGIN RSA PRIVATE KEY') || fromPem('PRIVATE KEY', bundle).some(isRsaKey);
+    return (isRsa ? RSA_PREFIX : '') + this.#options.digest(bundle);
+  }
+
   #record(host: string, hash?: string): void {
+    const hashes = [hash, this.#tables.of('certificates').get(host)];
+    if (isWildcard(host) || hashes.some((each) => each?.startsWith(RSA_PREFIX))) {
+      this.#staleWildcards.add(isWildcard(host) ? host : (wildcardOf(host) ?? host));
+    }
     this.#tables.replace(`certificate ${host}`, hash ? [['certificates', host, hash]] : []);
   }
 }

@@ -1,5 +1,11 @@
 import { backendNames, isCompressing } from './backend-pool.ts';
 import { BUCKET_MAP, backendRules, DEFAULT_TIMEOUT_MS, SERVER_OPTIONS } from './backend-rules.ts';
+import {
+  certificateLists,
+  certificateOptions,
+  DEFAULT_CERTIFICATE,
+  defaultCertificateOf,
+} from './certificate-list.ts';
 import { COMPRESSION_DIRECTIVES } from './compression-rules.ts';
 import type { Layout } from './layout.ts';
 import { ERROR_PAGES, frontendRules, luaScript } from './rules.ts';
@@ -19,8 +25,11 @@ export type ProcessOptions = Readonly<{
 export const ACTIVITY_EXPIRY_MS = 15_000;
 
 /** Returns the part of the configuration that does not depend on the routes. */
-export function baseConfig({ layout, listeners, threads }: ProcessOptions): string {
-  const tls = `ssl crt-list ${layout.certificateList} strict-sni alpn h2,http/1.1`;
+export function baseConfig(
+  { layout, listeners, threads }: ProcessOptions,
+  hasDefaultCertificate = false,
+): string {
+  const tls = `ssl ${certificateOptions(layout, hasDefaultCertificate)} alpn h2,http/1.1`;
   const relay = `server successor unix@${layout.relaySocket} pool-max-conn 0`;
   return [
     section('global', [
@@ -112,13 +121,22 @@ export function renderFiles(
   const { layout } = options;
   const files = new Map(MAPS.map((name) => [layout.map(name), lines(tables.of(name))]));
   const realms = [...tables.of('users').keys()].map((realm) => [`realm/${realm}`, '1'] as const);
-  const hosts = [...tables.of('certificates').keys()];
+  const fallback = defaultCertificateOf(tables);
+  const defaults = fallback === undefined ? [] : [[DEFAULT_CERTIFICATE, fallback] as const];
+  for (const [path, content] of certificateLists(layout, tables)) files.set(path, content);
   return files
-    .set(layout.loaded, lines([['version', version], ['backends', `${backends}`], ...realms]))
-    .set(layout.certificateList, lines(hosts.map((host) => [layout.certificate(host), host])))
+    .set(
+      layout.loaded,
+      lines([['version', version], ['backends', `${backends}`], ...realms, ...defaults]),
+    )
     .set(layout.buckets, BUCKET_MAP)
     .set(layout.script, luaScript(layout))
-    .set(layout.config, baseConfig(options) + backendSections(tables, backends) + userList(tables));
+    .set(
+      layout.config,
+      baseConfig(options, fallback !== undefined) +
+        backendSections(tables, backends) +
+        userList(tables),
+    );
 }
 
 function backendSections(tables: Tables, count: number): string {

@@ -7,6 +7,7 @@ import type { Log } from '../../../../shared/log.ts';
 import type { HeldConnections } from '../../model/types.ts';
 import type { ProxyUpdate } from '../types.ts';
 import { BackendPool } from './backend-pool.ts';
+import { DEFAULT_CERTIFICATE, defaultCertificateOf } from './certificate-list.ts';
 import { Certificates } from './certificates.ts';
 import { baseConfig, type ProcessOptions, renderFiles } from './config.ts';
 import { DesiredState } from './desired-state.ts';
@@ -151,6 +152,7 @@ export class HaproxyController implements Haproxy {
     const needsReload =
       loaded.get('version') !== this.#version ||
       Number(loaded.get('backends')) < pool.size ||
+      loaded.get(DEFAULT_CERTIFICATE) !== defaultCertificateOf(tables) ||
       changes.some(({ table, key, to }) => table === 'users' && to && !loaded.has(`realm/${key}`));
     let current = worker;
     if (needsReload) {

@@ -3,10 +3,12 @@ import type { Log } from '../../../../shared/log.ts';
 import { normalizeRange } from '../../../../shared/model/http/option-parsers.ts';
 import type { ProxiedService, ProxyUpdate } from '../types.ts';
 import type { BackendPool } from './backend-pool.ts';
+import { DEFAULT_CERTIFICATE } from './certificate-list.ts';
 import type { Digest } from './effect.ts';
 import { hostEntries, planRoute, type RoutePlan } from './route-entries.ts';
+import { DEFAULT_ROUTE } from './routing-rules.ts';
 import { DesiredTables, type Entry } from './tables.ts';
-import { isChallenge, isUsableLogin, isUsableRoute } from './validate.ts';
+import { isChallenge, isHost, isUsableLogin, isUsableRoute } from './validate.ts';
 
 /** The route that a backend serves. */
 export type BackendUse = Readonly<{
@@ -136,6 +138,12 @@ function settingsEntries(settings: HttpIngressSettings): Entry[] {
     .map((range): Entry => [peers, range, '1']);
   if (settings.httpsPort !== 0 && settings.httpsPort !== 443) {
     entries.push(['settings', 'https-port', `:${settings.httpsPort}`]);
+  }
+  for (const [key, host] of [
+    [DEFAULT_ROUTE, settings.defaultRoute],
+    [DEFAULT_CERTIFICATE, settings.defaultCertificate],
+  ] as const) {
+    if (isHost(host)) entries.push(['settings', key, host]);
   }
   return entries;
 }

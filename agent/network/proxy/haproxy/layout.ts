@@ -24,6 +24,8 @@ export function layoutOf({
     /** Describes the parts of the configuration that only a reload changes. */
     loaded: `${directory}/loaded.map`,
     certificateList: `${directory}/certificates.list`,
+    /** Lists the default certificate, which only a reload can choose. */
+    defaultList: `${directory}/default-certificate.list`,
     certificate: (host: string) => `${directory}/${fileNameOf(host)}`,
     map: (name: MapName) => `${directory}/${name}.map`,
     masterSocket: `${socketDirectory}/master`,

@@ -1,5 +1,9 @@
+import { IS_CHALLENGE } from './challenge-rules.ts';
 import type { Layout } from './layout.ts';
 import { field, found, reject } from './rule-syntax.ts';
+
+/** The key of the default route's host name in the table `settings`. */
+export const DEFAULT_ROUTE = 'default-route';
 
 /** Finds the request's route, and rejects a path that could bypass the guard of another route. */
 export function routingRules(layout: Layout): string[] {
@@ -11,7 +15,12 @@ export function routingRules(layout: Layout): string[] {
     `http-request set-var(txn.host) req.fhdr(host),lower,field(1,:),rtrim(.) if { req.fhdr(host) -m reg '^[\\w.-]+(:\\d*)?$' }`,
     `http-request set-var(txn.site) var(txn.host),${hosts}`,
     `http-request set-var(txn.site) var(txn.host),regsub(^[^.]+,*),${hosts} unless ${found('var(txn.site)')}`,
+    // A task that answers a challenge can obtain a certificate for the whole host name. Therefore, a challenge never
+    // reaches the default route, and it reaches only the route for the path `/`.
+    `http-request set-var(txn.host) str(${DEFAULT_ROUTE}),map(${layout.map('settings')}) unless ${found('var(txn.site)')} || ${IS_CHALLENGE}`,
+    `http-request set-var(txn.site) var(txn.host),${hosts} unless ${found('var(txn.site)')}`,
     'http-request set-var(txn.path) path',
+    `http-request set-var(txn.path) str(/) if ${IS_CHALLENGE}`,
     `http-request set-var(txn.route) var(txn.site),concat(,txn.path,/),map_beg(${layout.map('routes')}) if ${found('var(txn.path)')}`,
     `${reject(404, 'No route matches this host name and path.')} unless ${found('var(txn.route)')}`,
 

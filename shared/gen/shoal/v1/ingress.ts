@@ -15,6 +15,10 @@ export interface HttpIngressSettings {
   trustedProxies: string[];
   /** If true, trusted load balancers send the client address by the PROXY protocol instead of in X-Forwarded-For. */
   proxyProtocol: boolean;
+  /** The host name whose routes also serve the requests for unknown host names. If empty, those get status 404. */
+  defaultRoute: string;
+  /** The host name whose certificate is served if a client names no known host. If empty, the TLS handshake fails. */
+  defaultCertificate: string;
 }
 
 /** The routes of one service. Its backends are its ready endpoints on the ingress network. */
@@ -175,7 +179,15 @@ export interface RouteSample {
 }
 
 function createBaseHttpIngressSettings(): HttpIngressSettings {
-  return { constraints: [], httpPort: 0, httpsPort: 0, trustedProxies: [], proxyProtocol: false };
+  return {
+    constraints: [],
+    httpPort: 0,
+    httpsPort: 0,
+    trustedProxies: [],
+    proxyProtocol: false,
+    defaultRoute: "",
+    defaultCertificate: "",
+  };
 }
 
 export const HttpIngressSettings: MessageFns<HttpIngressSettings> = {
@@ -194,6 +206,12 @@ export const HttpIngressSettings: MessageFns<HttpIngressSettings> = {
     }
     if (message.proxyProtocol !== false) {
       writer.uint32(40).bool(message.proxyProtocol);
+    }
+    if (message.defaultRoute !== "") {
+      writer.uint32(162).string(message.defaultRoute);
+    }
+    if (message.defaultCertificate !== "") {
+      writer.uint32(170).string(message.defaultCertificate);
     }
     return writer;
   },
@@ -251,6 +269,22 @@ export const HttpIngressSettings: MessageFns<HttpIngressSettings> = {
             message.proxyProtocol = reader.bool();
             continue;
           }
+          case 20: {
+            if (tag !== 162) {
+              break;
+            }
+
+            message.defaultRoute = reader.string();
+            continue;
+          }
+          case 21: {
+            if (tag !== 170) {
+              break;
+            }
+
+            message.defaultCertificate = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -273,6 +307,8 @@ export const HttpIngressSettings: MessageFns<HttpIngressSettings> = {
     message.httpsPort = object.httpsPort ?? 0;
     message.trustedProxies = object.trustedProxies?.map((e) => e) || [];
     message.proxyProtocol = object.proxyProtocol ?? false;
+    message.defaultRoute = object.defaultRoute ?? "";
+    message.defaultCertificate = object.defaultCertificate ?? "";
     return message;
   },
 };

@@ -160,7 +160,7 @@ test.serial('serves HTTPS, redirects to it, and answers ACME challenges', async 
       },
     ),
   );
-  t.is((await real.send('x.a.test', path)).status, 404);
+  t.is((await real.send('x.a.test', path)).status, 308);
   t.is((await real.send('x.a.test')).headers.location, 'https://x.a.test:8443/');
 });
 
