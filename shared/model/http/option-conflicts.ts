@@ -61,17 +61,22 @@ function bypassedGuards(routes: readonly HttpRoute[]): string[] {
   const forwarded = routes.filter(({ redirectTo }) => redirectTo === undefined);
   for (const guarded of forwarded) {
     const guards = GUARD_OPTIONS.filter((option) => uses(guarded, option));
-    const missingIn = (route: HttpRoute) =>
-      guards.find((option) => !sameValue(settingOf(route, option), settingOf(guarded, option)));
+    const missingIn = new Map(
+      routes.map((route) => [
+        route,
+        guards.find((option) => !sameValue(settingOf(route, option), settingOf(guarded, option))),
+      ]),
+    );
     const protectedPath = taskPathOf(guarded);
     for (const open of forwarded) {
-      const missing = missingIn(open);
+      const missing = missingIn.get(open);
       if (missing === undefined || open.port !== guarded.port) continue;
       if (open.stripPrefix === guarded.stripPrefix || !isBelow(protectedPath, taskPathOf(open)))
         continue;
       const detour = open.stripPrefix + protectedPath;
       const covering = routes.filter(
-        (each) => isBelow(each.path, open.path) && isBelow(detour, each.path) && !missingIn(each),
+        (each) =>
+          isBelow(each.path, open.path) && isBelow(detour, each.path) && !missingIn.get(each),
       );
       const host = open.hosts.find(
         (name) => servesHost(guarded, name) && !covering.some(({ hosts }) => hosts.includes(name)),

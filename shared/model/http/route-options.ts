@@ -143,7 +143,13 @@ export const ROUTE_OPTIONS = {
     form: 'flag',
     gate: 'route-options',
   },
-  'rate-limit': { field: 'rateLimit', parse: parseRateLimit, form: 'text', gate: 'route-options' },
+  'rate-limit': {
+    field: 'rateLimit',
+    parse: parseRateLimit,
+    form: 'text',
+    gate: 'route-options',
+    isGuard: true,
+  },
 } as const satisfies Record<string, { [F in OptionField]: Option<F> }[OptionField]>;
 
 export type RouteOption = keyof typeof ROUTE_OPTIONS;

@@ -71,6 +71,27 @@ test('a host name and path belong to one service, also for concurrent requests a
   await t.throwsAsync(update('a', {}, true), { message: /x\.test\/ is already in use/ });
 });
 
+test('a host name that redirects has the same conflict and scope rules', async (t) => {
+  const { createService, createAsTeam } = await setUp();
+  const redirect = { 'redirect-to': 'https://x.test' };
+  await createAsTeam('a_web', route('www.x.test', redirect));
+  await t.throwsAsync(createService({ name: 'b', labels: route('www.x.test') }), {
+    message: /already in use/,
+  });
+  await t.throwsAsync(createAsTeam('b_web', route('www.x.test', { path: '/login', ...redirect })), {
+    message: /outside the scope/,
+  });
+});
+
+test('a new option waits for all nodes, because an older proxy would ignore it', async (t) => {
+  const description = { hostname: 'old', shoalVersion: '0.2.0', features: ['http-routes'] };
+  const { createService } = await setUp({ node: [nodeFixture({ id: 'w', description })] });
+  await createService({ name: 'a', labels: route('x.test', { sticky: 'true' }) });
+  await t.throwsAsync(createService({ name: 'b', labels: route('y.test', { hsts: 'true' }) }), {
+    message: /options of HTTP routes: node old runs Shoal 0\.2\.0/,
+  });
+});
+
 test('the previous routes stay reserved while an update can roll back', async (t) => {
   const { createService, update } = await setUp();
   await createService({ name: 'a', labels: route('x.test') });

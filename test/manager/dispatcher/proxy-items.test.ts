@@ -155,6 +155,28 @@ test('a downgraded agent receives nothing, although the store still lists its fo
   });
 });
 
+test('a node receives no routes while one of them has an option that its proxy lacks', async (t) => {
+  const { clock, manager, put } = setUp();
+  put(
+    'node',
+    nodeFixture({ id: 'n1', description: { features: ['http-routes', 'route-options'] } }),
+  );
+  const agents = ['n0', 'n1'].map((id) => new Agent(id).connect(manager));
+  const served = async (labels: object) => {
+    put('service', routed('s', 80, labels));
+    await clock.advance(20);
+    for (const agent of agents) agent.readAll();
+    return agents.map(({ items }) => items.has('routes/s'));
+  };
+  t.deepEqual(await served({}), [true, true]);
+  t.deepEqual(await served({ 'shoal.http.rate-limit': '5/s' }), [false, true]);
+  const downgraded = manager.fanOut.openOutbox('n1', undefined, ['http-routes']).next();
+  t.like(ManagerMessage.decode(downgraded ?? new Uint8Array()).message, {
+    value: { complete: true, changes: { length: 0 } },
+  });
+  t.deepEqual(await served({}), [true, true]);
+});
+
 test('a route has the hashes of its secret, and holds requests during an update', async (t) => {
   const { clock, manager, put } = setUp();
   const service = routed('s', 80, { 'shoal.http.basic-auth': 'users' });

@@ -40,12 +40,34 @@ test('a list has several routes, whose secrets get their names in the cluster', 
   t.deepEqual(exported.services[0]?.Labels, stack.services[0]?.Labels);
 });
 
+test('headers are a mapping, and their text survives an export', (t) => {
+  const stack = stackOf(
+    file(`
+      host: a.test
+      response_headers:
+        Content-Security-Policy: >
+          default-src 'self';
+          report-uri "/a%20b,$$c"
+        Server: null
+        X-Count: 1`),
+  );
+  t.deepEqual(routesOf(stack.services[0]?.Labels ?? {})[0]?.responseHeaders, [
+    { name: 'content-security-policy', value: `default-src 'self'; report-uri "/a%20b,$c"` },
+    { name: 'server', value: '' },
+    { name: 'x-count', value: '1' },
+  ]);
+  const exported = stackOf(writeStack(stack.services, 'shop', (id) => id));
+  t.deepEqual(exported.services[0]?.Labels, stack.services[0]?.Labels);
+});
+
 test('a mistake in x-http is reported with its place', (t) => {
   for (const [http, message] of [
     ['{host: a.test, prot: 1}', /x-http\.prot: is unknown: did you mean "port"\?/],
     ['{port: 80}', /x-http: expected a host name/],
     ['{host: a.test, basic_auth: users}', /x-http\.basic_auth: .*"users" is not declared/],
     ['{host: a.test, allow: }', /x-http\.allow: expected a string/],
+    ['{host: a.test, request_headers: {A: "1\\nB: 2"}}', /request_headers\.A: has a line break/],
+    ['{host: a.test, request_headers: {"A: 1\\nB": 2}}', /expected a header name/],
     ['{host: a.test, max_body: 1, max-body: 2}', /is specified more than once/],
     ['[{name: a, host: a.test}, {name: a, host: b.test}]', /x-http\[1\]: another route/],
     ['{name: A.b, host: a.test}', /x-http\.name: expected up to 32/],

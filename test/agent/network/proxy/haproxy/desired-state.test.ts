@@ -78,6 +78,22 @@ test('an update does not give a removed route’s backend to another route', asy
   t.is(state.pool.size, 2 * names.length);
 });
 
+test('a route that starts to compress moves to another backend, and the pool grows for it', async (t) => {
+  const { state, apply } = model();
+  const service = (name: string, compress: boolean) =>
+    serviceOf([routeOf(`${name}.test`, 80, { compress })]);
+  const names = Array.from({ length: 128 }, (_, i) => `s${i}`);
+  await apply(updateOf(Object.fromEntries(names.map((name) => [name, service(name, false)]))));
+  await apply(updateOf({ s0: service('s0', true) }));
+  t.deepEqual([state.useOf('b0'), state.useOf('b1000000')?.serviceId], [undefined, 's0']);
+  await apply(updateOf({ next: service('next', false) }));
+  t.deepEqual([state.useOf('b0')?.serviceId, state.pool.size], ['next', 128]);
+  await apply(
+    updateOf(Object.fromEntries(names.slice(0, 33).map((name) => [name, service(name, true)]))),
+  );
+  t.deepEqual([state.useOf('b1000032')?.serviceId, state.pool.size], ['s32', 256]);
+});
+
 test('routes with the same users share one list, which the last route removes', async (t) => {
   const { state, apply } = model();
   const basicAuth = { secret: 'users', hashes: { ann: HASH } };
