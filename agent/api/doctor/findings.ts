@@ -1,4 +1,4 @@
-import { PROXY_PROBLEM_PREFIX } from '../../network/proxy/attachment.ts';
+import { PROXY_CHANGES_PREFIX, PROXY_PROBLEM_PREFIX } from '../../network/proxy/attachment.ts';
 import { ok, problem, warning } from './finding.ts';
 import { networkFindings } from './network-findings.ts';
 import type { ClusterNode, Finding, HostCheck, OverlayPath, ReachedManager } from './types.ts';
@@ -26,7 +26,7 @@ export function findings(check: HostCheck, others: readonly Finding[] = []): Fin
 }
 
 function hostWarning(text: string): Finding {
-  return text.startsWith(PROXY_PROBLEM_PREFIX)
+  return [PROXY_PROBLEM_PREFIX, PROXY_CHANGES_PREFIX].some((prefix) => text.startsWith(prefix))
     ? proxyProblem('this host', text)
     : warning('host', text, 'fix the cause of this warning');
 }
@@ -34,7 +34,7 @@ function hostWarning(text: string): Finding {
 function proxyProblem(host: string, text: string): Finding {
   const remedy = text.includes('already in use')
     ? 'stop the process or container that uses the port, or choose other ports or nodes with "shoal ingress update"'
-    : 'fix the cause on that host; Shoal retries every 5 s';
+    : 'fix the cause on that host; Shoal retries automatically';
   return problem('proxy', `${host} ${text}`, remedy);
 }
 

@@ -3,7 +3,7 @@ import type { Timer } from '../../../shared/clock.ts';
 import { isShoalError, messageOf } from '../../../shared/errors.ts';
 import type { Assignments } from '../../../shared/gen/shoal/v1/dispatcher.ts';
 import type { DataPlane } from '../../network/model/types.ts';
-import { PROXY_PROBLEM_PREFIX } from '../../network/proxy/attachment.ts';
+import { PROXY_CHANGES_PREFIX, PROXY_PROBLEM_PREFIX } from '../../network/proxy/attachment.ts';
 import type { AssignmentSet } from '../task/assignment-set.ts';
 import { type AppliedRevisions, untilApplied } from '../task/load-balancer-sync.ts';
 import { ProxyInstance, type ProxyInstanceDeps } from './instance.ts';
@@ -45,10 +45,21 @@ export class ProxyController implements AppliedRevisions {
   /** Whether the proxy has failed to start. It then sends no requests, so drains need not wait for it. */
   #isDown = false;
   #problem: string | undefined;
+  /** Why a proxy that serves requests cannot apply some changes. */
+  #partialProblem: string | undefined;
 
   constructor(deps: ProxyControllerDeps) {
     this.#deps = deps;
-    this.#instance = new ProxyInstance(deps, () => this.#reconcileSoon());
+    this.#instance = new ProxyInstance(
+      deps,
+      () => this.#reconcileSoon(),
+      (problem) => {
+        const text = problem && `${PROXY_CHANGES_PREFIX}${problem} (${deps.launcher.logFile})`;
+        if (text === this.#partialProblem) return;
+        this.#partialProblem = text;
+        this.#onProblem();
+      },
+    );
     deps.dataPlane.onApplied(() => this.#report());
   }
 
@@ -59,7 +70,7 @@ export class ProxyController implements AppliedRevisions {
 
   /** The reason why this node does not serve its routes, as a message for the administrator. */
   get problem(): string | undefined {
-    return this.#problem;
+    return this.#problem ?? this.#partialProblem;
   }
 
   onApplied(listener: (revision: number) => void): () => void {

@@ -21,7 +21,11 @@ export type ProxyInstanceDeps = Readonly<{
     stop(): Promise<void>;
     remove(): Promise<void>;
   }>;
-  open(process: ProxyProcess, onHeld: () => void): Promise<Haproxy>;
+  open(
+    process: ProxyProcess,
+    onHeld: () => void,
+    onProblem: (problem: string | undefined) => void,
+  ): Promise<Haproxy>;
   dataPlane: Pick<DataPlane, 'attach' | 'detach' | 'expect'>;
   send(samples: TaskSamples): void;
   clock: Clock;
@@ -32,14 +36,23 @@ export type ProxyInstanceDeps = Readonly<{
 export class ProxyInstance {
   readonly #deps: ProxyInstanceDeps;
   readonly #onBroken: () => void;
+  readonly #onProblem: (problem: string | undefined) => void;
   /** Set from the creation of the network attachment until its removal. */
   #binding: ProxyBinding | undefined;
   #proxy: Haproxy | undefined;
   #reporter: ProxyReporter | undefined;
   #isBroken = false;
 
-  /** `onBroken` is called if the proxy stops responding. The next update then opens it again. */
-  constructor(deps: ProxyInstanceDeps, onBroken: () => void) {
+  /**
+   * `onBroken` is called if the proxy stops responding. The next update then opens it again. `onProblem` reports failures
+   * of the slow work that continues after an update.
+   */
+  constructor(
+    deps: ProxyInstanceDeps,
+    onBroken: () => void,
+    onProblem: (problem: string | undefined) => void,
+  ) {
+    this.#onProblem = onProblem;
     this.#deps = deps;
     this.#onBroken = onBroken;
   }
@@ -73,7 +86,7 @@ export class ProxyInstance {
     try {
       const proxy = this.#proxy ?? (await this.#open(binding, signal));
       this.#proxy = proxy;
-      await proxy.apply(update);
+      await proxy.apply(update, 'tasks');
       this.#reporter ??= this.#report(proxy);
     } catch (error) {
       await this.release();
@@ -98,6 +111,7 @@ export class ProxyInstance {
     this.#proxy = undefined;
     await Promise.all([reporter?.close(), proxy?.close()]);
     this.#isBroken = false;
+    this.#onProblem(undefined);
   }
 
   #report(proxy: Haproxy): ProxyReporter {
@@ -119,6 +133,10 @@ export class ProxyInstance {
     const { netnsPath } = await dataPlane
       .attach(proxyAttachment(binding.networkId), AbortSignal.any([signal, late.signal]))
       .finally(() => timer.cancel());
-    return open(await launcher.prepare(binding, netnsPath), () => this.#reporter?.reportHeld());
+    return open(
+      await launcher.prepare(binding, netnsPath),
+      () => this.#reporter?.reportHeld(),
+      this.#onProblem,
+    );
   }
 }

@@ -28,10 +28,11 @@ export type ProxyUpdate = Readonly<{
 /** Configures the proxy process and reads its measurements. */
 export interface HttpProxy {
   /**
-   * Resolves when the change is in effect, so that no removed backend receives another request. The first update is
-   * complete. It starts the process, or adopts a running one without closing any connection. Calls must not overlap.
+   * Resolves when the change is in effect, so that no removed backend receives another request. With `tasks`, it does not
+   * wait for slow work, such as certificates and routes that need a reload. The first update is complete. It starts the
+   * process, or adopts a running one without closing any connection.
    */
-  apply(update: ProxyUpdate): Promise<void>;
+  apply(update: ProxyUpdate, waitFor?: 'tasks' | 'all'): Promise<void>;
   /** Returns the traffic since the previous call. */
   sample(): Promise<ProxySample>;
   /** Returns the counts of held requests. */

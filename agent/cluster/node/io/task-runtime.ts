@@ -122,9 +122,9 @@ export function createTaskRuntime(
     ...proxyDeps,
     dataPlane,
     launcher: new ProxyLauncher({ ...proxyDeps, program, directory, place: parts.detachedCommand }),
-    open: async (process, onHeld) => {
+    open: async (process, onHeld, onProblem) => {
       const { openHaproxy } = await import('../../../network/proxy/haproxy/io/open-haproxy.ts');
-      return openHaproxy({ ...proxyDeps, process, onHeld });
+      return openHaproxy({ ...proxyDeps, process, onHeld, onProblem });
     },
     send: (samples) => managers?.sendSamples(samples),
   });

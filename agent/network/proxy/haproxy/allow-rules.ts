@@ -1,21 +1,25 @@
 import { bitsOf, parseCidr } from '../../../../shared/model/network/cidr.ts';
-import type { RuleEffect } from './effect.ts';
+import type { Digest, RuleEffect } from './effect.ts';
 import type { Layout } from './layout.ts';
 import { field, found, has, reject } from './rule-syntax.ts';
+import type { Entry } from './tables.ts';
 
 export const ALLOW: RuleEffect = {
   kind: 'rules',
-  encode({ allow }, { owner, digest }) {
-    if (allow.length === 0) return undefined;
-    const list = digest(`${owner} ${allow}`);
-    const prefixes = allow.flatMap(addressPrefixesOf);
-    return {
-      value: list,
-      entries: prefixes.map((prefix) => ['allowed', `${list}/${prefix}`, '1']),
-    };
-  },
+  // `Staging` adds the list's entries, because they can be too many for one step.
+  encode: ({ allow }, { digest }) =>
+    allow.length === 0 ? undefined : { value: allowListId(allow, digest) },
   rules: { guard: allowListRules },
 };
+
+/** Routes with the same ranges share one list. */
+export function allowListId(ranges: readonly string[], digest: Digest): string {
+  return digest(`allow ${JSON.stringify(ranges)}`);
+}
+
+export function allowListEntries(list: string, ranges: readonly string[]): Entry[] {
+  return ranges.flatMap(addressPrefixesOf).map((prefix) => ['allowed', `${list}/${prefix}`, '1']);
+}
 
 function allowListRules(layout: Layout): string[] {
   const key = `%[${field('allow')}]/%[var(txn.client),hex,length]/%[var(txn.client),hex]`;

@@ -17,6 +17,8 @@ export function isCompressing(backend: string): boolean {
   return Number(backend.slice(1)) >= FIRST_COMPRESSING;
 }
 
+export type BackendRequest = Readonly<{ owner: string; compresses: boolean }>;
+
 /** Assigns HAProxy's backends, which only a reload can create, to routes. */
 export class BackendPool {
   readonly #byOwner = new Map<string, string>();
@@ -36,6 +38,24 @@ export class BackendPool {
 
   get size(): number {
     return this.#size;
+  }
+
+  /** Returns the size that the pool would have after these owners acquired backends. */
+  sizeFor(requests: readonly BackendRequest[]): number {
+    let [plain, compressing] = [0, 0];
+    for (const { owner, compresses } of requests) {
+      const known = this.#byOwner.get(owner);
+      if (known !== undefined && isCompressing(known) === compresses) continue;
+      if (compresses) compressing += 1;
+      else plain += 1;
+    }
+    const missing = Math.max(
+      plain - this.#free.plain.size,
+      (compressing - this.#free.compressing.size) * PLAIN_PER_COMPRESSING,
+    );
+    let size = this.#size;
+    while (size - this.#size < missing) size *= 2;
+    return size;
   }
 
   /** Returns the owner's backend. Doubles the pool if it has no free one. */

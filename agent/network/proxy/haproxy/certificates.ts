@@ -19,6 +19,9 @@ import { isHost, pemBundleOf } from './validate.ts';
 
 type Options = Readonly<{ layout: Layout; files: Files; digest: Digest; log: Log }>;
 
+/** Maximum number of certificates that one call of `sync` handles. Changes of tasks wait for that call. */
+const BATCH_SIZE = 8;
+
 /**
  * Installs certificates through the runtime API. A certificate is written to a file and listed in the table
  * `certificates` only after HAProxy has accepted it, so an unusable one never prevents a start or a reload.
@@ -28,6 +31,8 @@ export class Certificates {
   readonly #tables: DesiredTables;
   /** PEM bundles by host name. The value is undefined for a malformed certificate. */
   readonly #desired = new Map<string, string | undefined>();
+  /** The host names that wait for a batch. The newest comes first, so that it does not wait for another team's backlog. */
+  readonly #backlog = { changed: [] as string[], removed: [] as string[] };
   readonly #pending = new Set<string>();
   /** The wildcards whose line in the worker's list can exclude the wrong names. */
   readonly #staleWildcards = new Set<string>();
@@ -39,25 +44,33 @@ export class Certificates {
     for (const [host, hash] of installed) {
       if (!isHost(host)) continue;
       this.#record(host, hash);
-      this.#pending.add(host);
+      this.#backlog.removed.push(host);
     }
   }
 
   get hasPending(): boolean {
+    if (this.#backlog.changed.length + this.#backlog.removed.length > 0) return true;
     return this.#pending.size + this.#staleWildcards.size > 0;
   }
 
   update({ complete, certificates }: ProxyUpdate): void {
     if (complete) {
-      for (const host of this.#desired.keys()) this.#pending.add(host);
+      for (const host of this.#desired.keys()) this.#backlog.removed.push(host);
       this.#desired.clear();
     }
     for (const [host, certificate] of certificates) {
       if (!isHost(host)) continue;
       if (certificate === undefined) this.#desired.delete(host);
       else this.#desired.set(host, pemBundleOf(certificate));
-      this.#pending.add(host);
+      this.#backlog[certificate ? 'changed' : 'removed'].push(host);
     }
+  }
+
+  /** Chooses the certificates for the next `sync`. Removals come last, because a new certificate can take over their names. */
+  takeBatch(): void {
+    const { changed, removed } = this.#backlog;
+    for (const host of (changed.length > 0 ? changed : removed).splice(-BATCH_SIZE))
+      this.#pending.add(host);
   }
 
   /** Prepares the files for a new process, whose directory can be empty. */

@@ -1,4 +1,5 @@
 import { ACME_PATH } from './challenge-rules.ts';
+import { GATE_RULE } from './gate-rules.ts';
 import type { Layout } from './layout.ts';
 import { field, found } from './rule-syntax.ts';
 
@@ -25,6 +26,7 @@ export function clientRules(scheme: Scheme, layout: Layout): string[] {
     `tcp-request connection expect-proxy layer4 if ${isPeer('protocol-peers')}`,
     `tcp-request session set-var(sess.trusted) bool(1) if ${isPeer('header-peers')}`,
     'tcp-request session set-var-fmt(sess.client) %[src]',
+    GATE_RULE,
     `http-request set-var(txn.backend) req.fhdr(host),field(1,:),map(${layout.map(`direct-${scheme}`)}) unless ${SUPPLIED} || ${invalidPort} || ${found('req.hdr(upgrade)')} || { path_beg ${ACME_PATH} }`,
     `http-request set-var(txn.backend) ${field(`direct-${scheme}`, route)} if { var(txn.backend) -m str ${BY_PATH} } ${hasOneSpelling}`,
     `http-request add-header x-forwarded-for %[var(sess.client)] if ${direct}`,

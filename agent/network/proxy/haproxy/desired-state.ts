@@ -7,6 +7,7 @@ import { DEFAULT_CERTIFICATE } from './certificate-list.ts';
 import type { Digest } from './effect.ts';
 import { hostEntries, planRoute, type RoutePlan } from './route-entries.ts';
 import { DEFAULT_ROUTE } from './routing-rules.ts';
+import { type Capacity, Staging } from './staging.ts';
 import { DesiredTables, type Entry } from './tables.ts';
 import { isChallenge, isHost, isUsableLogin, isUsableRoute } from './validate.ts';
 
@@ -22,6 +23,7 @@ export type BackendUse = Readonly<{
 export class DesiredState {
   readonly tables = new DesiredTables();
   readonly pool: BackendPool;
+  readonly staging: Staging;
   readonly #digest: Digest;
   readonly #log: Log;
   readonly #plans = new Map<string, readonly RoutePlan[]>();
@@ -33,22 +35,31 @@ export class DesiredState {
 
   constructor(pool: BackendPool, digest: Digest, log: Log) {
     this.pool = pool;
+    this.staging = new Staging(this.tables, pool, digest);
     this.#digest = digest;
     this.#log = log;
   }
 
-  /** Applies everything except the certificates. */
-  update({ complete, settings, services, challenges }: ProxyUpdate): void {
+  /** Applies everything except the certificates. With the worker's capacity, routes that need slow work are postponed. */
+  update({ complete, settings, services, challenges }: ProxyUpdate, capacity?: Capacity): void {
     this.tables.replace('settings', settingsEntries(settings));
     if (complete) {
-      for (const id of [...this.#plans.keys()]) if (!services.has(id)) this.#setService(id);
+      for (const id of this.staging.ids()) if (!services.has(id)) this.#admit(id);
       for (const token of [...this.tables.of('challenges').keys()]) this.#setChallenge(token);
     }
-    for (const [id, service] of services) this.#setService(id, service);
+    for (const [id, service] of services) this.#admit(id, service, capacity);
     for (const [token, answer] of challenges) this.#setChallenge(token, answer);
-    for (const owner of this.#unused.splice(0)) this.pool.release(owner);
-    this.pool.releaseReplaced();
+    this.#releaseBackends();
     if (complete) this.pool.retain(new Set(this.tables.of('owners').values()));
+  }
+
+  /** Does one short step for the postponed routes. Reports whether the tables have changed. */
+  advance(capacity: Capacity): boolean {
+    const hasChanged = this.staging.step(capacity, (id, service) =>
+      this.#admit(id, service, capacity),
+    );
+    this.#releaseBackends();
+    return hasChanged;
   }
 
   useOf(backend: string): BackendUse | undefined {
@@ -62,6 +73,19 @@ export class DesiredState {
         isHolding: plan.isHolding,
       }
     );
+  }
+
+  #releaseBackends(): void {
+    for (const owner of this.#unused.splice(0)) this.pool.release(owner);
+    this.pool.releaseReplaced();
+  }
+
+  #admit(id: string, service?: ProxiedService, capacity?: Capacity): void {
+    // If only the invalid route were omitted, a shorter prefix of the service would serve its paths without its guards.
+    const isUsable = service?.routes.routes.every((route) => isUsableRoute(id, route)) ?? true;
+    if (!isUsable)
+      this.#log.warn('ignoring the routes of a service because one is invalid', { service: id });
+    this.#setService(id, this.staging.admit(id, isUsable ? service : undefined, capacity));
   }
 
   #setChallenge(token: string, answer?: string): void {
@@ -113,11 +137,6 @@ export class DesiredState {
 
   #plan(id: string, service: ProxiedService): RoutePlan[] {
     const { routes } = service.routes;
-    // If only the invalid route were omitted, a shorter prefix of the service would serve its paths without its guards.
-    if (!routes.every((route) => isUsableRoute(id, route))) {
-      this.#log.warn('ignoring the routes of a service because one is invalid', { service: id });
-      return [];
-    }
     const logins = routes.flatMap(({ basicAuth }) => Object.entries(basicAuth?.hashes ?? {}));
     if (!logins.every(([user, hash]) => isUsableLogin(user, hash))) {
       this.#log.warn('ignoring users whose password hashes are unsupported or too expensive', {

@@ -1,22 +1,32 @@
-import type { RuleEffect } from './effect.ts';
+import type { HttpRoute } from '../../../../shared/gen/shoal/v1/ingress.ts';
+import type { Digest, RuleEffect } from './effect.ts';
 import { field, found, has, reject } from './rule-syntax.ts';
+import type { Entry } from './tables.ts';
 import { isUsableLogin } from './validate.ts';
 
 const MAX_FAILED_LOGINS = 20;
 
 export const BASIC_AUTH: RuleEffect = {
   kind: 'rules',
-  encode({ basicAuth }, { digest }) {
-    if (basicAuth === undefined) return undefined;
-    const logins = Object.entries(basicAuth.hashes)
-      .filter(([user, hash]) => isUsableLogin(user, hash))
-      .map(([user, hash]) => `${hexOf(user)}:${hash}`)
-      .sort();
-    const realm = digest(`users ${logins}`);
-    return { value: realm, entries: logins.length > 0 ? [['users', realm, logins.join(' ')]] : [] };
-  },
+  encode: (route, { digest }) => encodeUsers(route, digest),
   rules: { guard: loginRules },
 };
+
+/** Returns the route's entry in the table `users`, if it has one. */
+export function usersOf(route: HttpRoute, digest: Digest): Entry[] {
+  return encodeUsers(route, digest)?.entries ?? [];
+}
+
+function encodeUsers({ basicAuth }: HttpRoute, digest: Digest) {
+  if (basicAuth === undefined) return undefined;
+  const logins = Object.entries(basicAuth.hashes)
+    .filter(([user, hash]) => isUsableLogin(user, hash))
+    .map(([user, hash]) => `${hexOf(user)}:${hash}`)
+    .sort();
+  const realm = digest(`users ${logins}`);
+  const entries: Entry[] = logins.length > 0 ? [['users', realm, logins.join(' ')]] : [];
+  return { value: realm, entries };
+}
 
 /**
  * All routes share one user list, whose names start with the realm. Successful logins are cached and failed ones are

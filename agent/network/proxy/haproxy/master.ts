@@ -2,6 +2,7 @@ import { type Clock, sleep } from '../../../../shared/clock.ts';
 import { messageOf, ShoalError } from '../../../../shared/errors.ts';
 import type { Log } from '../../../../shared/log.ts';
 import type { Layout } from './layout.ts';
+import { PROBE_MS, Progress } from './liveness.ts';
 import { type Processes, parseProcesses, type Sockets } from './runtime-api.ts';
 import type { ProxyProcess } from './types.ts';
 
@@ -14,10 +15,11 @@ type Options = Readonly<{
 }>;
 
 const POLL_MS = 10;
-const START_TIMEOUT_MS = 60_000;
-/** How long a process that exists can refuse connections before it is replaced. */
-const RESTART_GRACE_MS = 2000;
+const OBSERVE_MS = 500;
+/** Maximum time for a start or a reload that keeps using the CPU. */
+const MAX_LOAD_MS = 30 * 60_000;
 const MAX_OLD_WORKERS = 16;
+const STALLED = Symbol('stalled');
 
 /** Starts and reloads HAProxy's master process. */
 export class Master {
@@ -27,13 +29,18 @@ export class Master {
     this.#options = options;
   }
 
-  /** Reports whether a worker is running. Waits for one that is about to start. */
-  hasWorker(withinMs = RESTART_GRACE_MS): Promise<boolean> {
-    const { process, layout, sockets } = this.#options;
-    return this.#poll(withinMs, async () => {
-      if (!(await process.isRunning())) return false;
-      return (await sockets.accepts(layout.workerSocket)) || undefined;
-    });
+  /** Reports whether a worker is running. Waits for a start or a reload that makes progress. */
+  async hasWorker(): Promise<boolean> {
+    return (await this.#poll(() => this.#settledProcesses())) !== STALLED;
+  }
+
+  /** Reports whether a worker accepts a connection and does not respond. */
+  async isSilent(): Promise<boolean> {
+    const { layout, sockets } = this.#options;
+    return (
+      (await this.#ask('show version', layout.workerSocket)) === '' &&
+      (await sockets.accepts(layout.workerSocket))
+    );
   }
 
   async start(): Promise<void> {
@@ -46,39 +53,65 @@ export class Master {
       '-f',
       layout.config,
     ]);
-    if (!(await this.hasWorker(START_TIMEOUT_MS))) {
+    if (!(await this.hasWorker())) {
       throw new ShoalError('unavailable', 'HAProxy did not start: see its log for the reason');
     }
   }
 
-  /** Starts a worker with the current files, and waits until the previous worker routes no more requests. */
+  /**
+   * Starts a worker with the current files and binary, and waits until the previous worker routes no more requests.
+   * Kills a master that hangs.
+   */
   async reload(): Promise<void> {
-    const before = await this.#poll(START_TIMEOUT_MS, async () => {
-      return (await this.#options.process.isRunning()) && this.#processes();
-    });
-    if (before === false) throw new ShoalError('unavailable', 'HAProxy has no worker');
-    await this.#ask('reload');
-    let after = before;
-    const isDone = await this.#poll(START_TIMEOUT_MS, async () => {
-      after = (await this.#processes()) ?? before;
-      if (after.reloads === before.reloads) return undefined;
-      if (after.worker === before.worker) return false;
+    const { process, log } = this.#options;
+    const before = await this.#poll(() => this.#settledProcesses());
+    const pid = process.activity()?.pid;
+    const result = before === STALLED ? STALLED : await this.#reloadFrom(before, pid);
+    if (result === true) return;
+    if (result === STALLED && pid !== undefined && process.activity()?.pid === pid) {
+      log.warn('restarting the HTTP proxy because its reload makes no progress');
+      process.kill();
+    }
+    throw new ShoalError('unavailable', 'HAProxy did not reload: see its log for the reason');
+  }
+
+  /** Closes the streams of the oldest workers if there are too many, so that they exit. */
+  async evictOldWorkers(): Promise<void> {
+    for (const pid of (await this.#processes())?.oldWorkers.slice(0, -MAX_OLD_WORKERS) ?? []) {
+      this.#options.log.warn('closing the connections of the oldest HTTP proxy worker', { pid });
+      const streams = (await this.#ask(`@!${pid} show sess`)).matchAll(
+        /^(0x[0-9a-f]+): .* fe=(?:https?|relay) /gm,
+      );
+      for (const [, id] of streams) await this.#ask(`@!${pid} shutdown session ${id}`);
+    }
+  }
+
+  async #reloadFrom(before: Processes, pid: number | undefined): Promise<boolean | typeof STALLED> {
+    // From version 3.1, the master refuses a reload until it has noticed that the current worker is ready.
+    const asked = await this.#poll(async () =>
+      (await this.#ask('reload')).includes('still in progress') ? undefined : true,
+    );
+    if (asked === STALLED) return STALLED;
+    return this.#poll(async () => {
+      const after = await this.#settledProcesses();
+      if (after === undefined) return undefined;
+      if (after.reloads <= before.reloads) {
+        // After a crash, the new master counts from zero.
+        return this.#options.process.activity()?.pid === pid ? undefined : false;
+      }
+      if (after.worker === before.worker)
+        return after.failures > 0 ? false : undefined;
       if (!after.oldWorkers.includes(before.worker)) return true;
       return (await this.#ask(`@!${before.worker} show info`)).includes('Stopping: 1') || undefined;
     });
-    if (!isDone) {
-      throw new ShoalError('unavailable', 'HAProxy did not reload: see its log for the reason');
-    }
-    for (const pid of after.oldWorkers.slice(0, -MAX_OLD_WORKERS)) await this.#evict(pid);
   }
 
-  /** Closes an old worker's streams, so that it exits. */
-  async #evict(pid: string): Promise<void> {
-    this.#options.log.warn('closing the connections of the oldest HTTP proxy worker', { pid });
-    const streams = (await this.#ask(`@!${pid} show sess`)).matchAll(
-      /^(0x[0-9a-f]+): .* fe=(?:https?|relay) /gm,
-    );
-    for (const [, id] of streams) await this.#ask(`@!${pid} shutdown session ${id}`);
+  /** Returns the processes if the master's newest worker is the one that responds. It can still be loading otherwise. */
+  async #settledProcesses(): Promise<Processes | undefined> {
+    const processes = await this.#processes();
+    if (processes === undefined) return undefined;
+    const info = await this.#ask('show info', this.#options.layout.workerSocket);
+    return info.includes(`\nPid: ${processes.worker}\n`) ? processes : undefined;
   }
 
   async #processes(): Promise<Processes | undefined> {
@@ -86,22 +119,30 @@ export class Master {
   }
 
   /** Returns no output if the connection fails, which is normal while the master executes itself again. */
-  #ask(command: string): Promise<string> {
-    const { layout, sockets, log } = this.#options;
-    return sockets.ask(layout.masterSocket, command).catch((error: unknown) => {
-      log.debug('the HAProxy master did not respond', { command, error: messageOf(error) });
+  #ask(command: string, socket = this.#options.layout.masterSocket): Promise<string> {
+    const { sockets, log } = this.#options;
+    return sockets.ask(socket, command, PROBE_MS).catch((error: unknown) => {
+      log.debug('HAProxy did not respond', { command, error: messageOf(error) });
       return '';
     });
   }
 
-  /** Repeats `check` until it returns a result. Returns false after the timeout. */
-  async #poll<T>(timeoutMs: number, check: () => Promise<T | undefined>): Promise<T | false> {
-    const { clock } = this.#options;
-    const deadlineMs = clock.monotonicMs() + timeoutMs;
-    for (;;) {
+  /** Repeats `check` until it returns a result, or until the process is gone or has stopped working. */
+  async #poll<T>(check: () => Promise<T | undefined>): Promise<T | typeof STALLED> {
+    const { clock, process } = this.#options;
+    const progress = new Progress();
+    const deadlineMs = clock.monotonicMs() + MAX_LOAD_MS;
+    let observeAtMs = clock.monotonicMs() + OBSERVE_MS;
+    while (await process.isRunning()) {
       const result = await check();
-      if (result !== undefined || clock.monotonicMs() >= deadlineMs) return result ?? false;
+      if (result !== undefined) return result;
+      const nowMs = clock.monotonicMs();
+      if (nowMs >= observeAtMs) {
+        if (nowMs >= deadlineMs || progress.hasStalled(process.activity(), nowMs)) break;
+        observeAtMs = nowMs + OBSERVE_MS;
+      }
       await sleep(clock, POLL_MS);
     }
+    return STALLED;
   }
 }

@@ -3,6 +3,7 @@
 import { challengeRules } from './challenge-rules.ts';
 import { clientRules } from './client-rules.ts';
 import { optionRules, optionScripts } from './effects.ts';
+import { GATE_RULE, gateScript } from './gate-rules.ts';
 import { holdRules, holdScript } from './hold-rules.ts';
 import type { Layout } from './layout.ts';
 import { routingRules } from './routing-rules.ts';
@@ -23,7 +24,7 @@ export function frontendRules(frontend: Frontend, layout: Layout): string[] {
   const isChanged = found('var(txn.changed)');
   return [
     // In a relayed request, the previous worker has set the forwarding headers.
-    ...(frontend === 'relay' ? [] : clientRules(frontend, layout)),
+    ...(frontend === 'relay' ? [GATE_RULE] : clientRules(frontend, layout)),
     // After a reload, this worker's state is stale. It passes new requests on open connections to its successor.
     'http-request allow if { stopping }',
     ...challengeRules(layout),
@@ -54,4 +55,5 @@ export function frontendRules(frontend: Frontend, layout: Layout): string[] {
 }
 
 /** Returns the Lua file with the actions that the rules call. */
-export const luaScript = (layout: Layout) => holdScript(layout) + optionScripts(layout);
+export const luaScript = (layout: Layout) =>
+  gateScript(layout) + holdScript(layout) + optionScripts(layout);

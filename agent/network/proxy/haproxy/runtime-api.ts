@@ -9,8 +9,10 @@ import { type Change, MAPS, Tables } from './tables.ts';
 export interface Sockets {
   /** Runs commands on one connection and returns the output of each. */
   run(path: string, commands: readonly string[]): Promise<string[]>;
-  /** Runs one command on the master's socket, and returns its output. */
-  ask(path: string, command: string): Promise<string>;
+  /** Opens a connection that stays with one worker, even after a reload has passed the socket on. */
+  open(path: string): Session;
+  /** Runs one command on the master's or the worker's socket, and returns its output. */
+  ask(path: string, command: string, timeoutMs?: number): Promise<string>;
   /** Reports whether a process listens on the socket. */
   accepts(path: string): Promise<boolean>;
   /** Runs a command whose output does not end. Returns a function that disconnects without calling `onClose`. */
@@ -18,6 +20,9 @@ export interface Sockets {
 }
 
 export type Run = (commands: readonly string[]) => Promise<string[]>;
+
+/** Calls of `run` must not overlap. */
+export type Session = Readonly<{ run: Run; close(): void }>;
 
 /** The state of a running worker. */
 export type WorkerState = Readonly<{
@@ -31,14 +36,20 @@ export type WorkerState = Readonly<{
   certificates: Set<string>;
 }>;
 
-export async function readWorker(run: Run, layout: Layout, desired?: Tables): Promise<WorkerState> {
+/** `known` has the tables that a new worker has loaded. Its maps are then not read, which takes long if they are large. */
+export async function readWorker(
+  run: Run,
+  layout: Layout,
+  desired?: Tables,
+  known?: Tables,
+): Promise<WorkerState> {
   const [loaded = '', servers = '', certificates = '', ...maps] = await run([
     `show map ${layout.loaded}`,
     'show servers state',
     `show ssl crt-list ${layout.certificateList}`,
-    ...MAPS.map((name) => `show map ${layout.map(name)}`),
+    ...(known ? [] : MAPS.map((name) => `show map ${layout.map(name)}`)),
   ]);
-  const tables = new Tables();
+  const tables = known ?? new Tables();
   for (const [index, name] of MAPS.entries()) {
     for (const [key, value] of parseMap(maps[index] ?? '')) tables.of(name).set(key, value);
   }
@@ -147,17 +158,25 @@ export function parseStats(output: string): Map<string, BackendCounters> {
   return counters;
 }
 
-export type Processes = Readonly<{ reloads: number; worker: string; oldWorkers: string[] }>;
+export type Processes = Readonly<{
+  reloads: number;
+  failures: number;
+  worker: string;
+  oldWorkers: string[];
+}>;
 
 /** Parses the master's `show proc`. Returns undefined if it lists no worker. */
 export function parseProcesses(output: string): Processes | undefined {
   const [current = '', old = ''] = output.split('# old workers');
   const workersOf = (text: string) => rowsOf(text).filter(([, type]) => type === 'worker');
   const master = rowsOf(current).find(([, type]) => type === 'master');
-  const worker = workersOf(current)[0]?.[0];
-  if (master === undefined || worker === undefined) return undefined;
+  const failures = Number(/\[failed: (\d+)/.exec(current)?.[1] ?? 0);
   const oldestFirst = workersOf(old).sort((a, b) => Number(b[2]) - Number(a[2]));
-  return { reloads: Number(master[2]), worker, oldWorkers: oldestFirst.map(([pid = '']) => pid) };
+  const oldWorkers = oldestFirst.map(([pid = '']) => pid);
+  // After a failed reload, version 3.2 lists the worker that continues as an old one.
+  const worker = workersOf(current)[0]?.[0] ?? (failures > 0 ? oldWorkers.pop() : undefined);
+  if (master === undefined || worker === undefined) return undefined;
+  return { reloads: Number(master[2]), failures, worker, oldWorkers };
 }
 
 function rowsOf(output: string): string[][] {

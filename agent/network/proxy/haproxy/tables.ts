@@ -51,6 +51,12 @@ export class Tables {
     }
   }
 
+  copy(): Tables {
+    const copy = new Tables();
+    for (const [name, table] of this.#tables) copy.#tables.set(name, new Map(table));
+    return copy;
+  }
+
   record({ table, key, to }: Change): void {
     if (to === undefined) this.of(table).delete(key);
     else this.of(table).set(key, to);
@@ -83,12 +89,18 @@ export class DesiredTables extends Tables {
 
   /** Makes the next `takeChanges` compare all entries. */
   touchAll(actual: Tables): void {
-    for (const entry of [...actual.entries(), ...this.entries()]) {
-      this.#touched.set(idOf(entry), entry);
+    for (const entry of this.entries()) {
+      if (actual.of(entry[0]).get(entry[1]) !== entry[2]) this.#touched.set(idOf(entry), entry);
+    }
+    for (const entry of actual.entries()) {
+      if (!this.of(entry[0]).has(entry[1])) this.#touched.set(idOf(entry), entry);
     }
   }
 
-  /** Returns the differences from `actual` among the entries that were touched since the previous call. */
+  /**
+   * Returns the differences from `actual` among the entries that were touched since the previous call. Unused allow lists
+   * stay until the next reload, because before HAProxy 2.9, each deletion scans the whole map.
+   */
   takeChanges(actual: Tables): Change[] {
     const changes = [...this.#touched.values()].map(([table, key]) => ({
       table,
@@ -97,7 +109,9 @@ export class DesiredTables extends Tables {
       to: this.of(table).get(key),
     }));
     this.#touched.clear();
-    return changes.filter(({ from, to }) => from !== to);
+    return changes.filter(
+      ({ table, from, to }) => from !== to && (table !== 'allowed' || to !== undefined),
+    );
   }
 }
 

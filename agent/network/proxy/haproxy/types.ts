@@ -4,6 +4,9 @@ import type { HaproxyVersion } from './version.ts';
 /** `id` changes when the file is replaced. */
 export type HaproxyBinary = Readonly<{ id: string; version: HaproxyVersion }>;
 
+/** The ID of the master process, and the time that it and its newest worker have used or waited for a CPU. */
+export type Activity = Readonly<{ pid: number; demandMs: number }>;
+
 /** Starts, finds and stops the HAProxy master process. */
 export interface ProxyProcess {
   /**
@@ -19,6 +22,10 @@ export interface ProxyProcess {
   binary(): Promise<HaproxyBinary>;
   /** Reports whether the process runs, including one that an earlier shoald started. */
   isRunning(): Promise<boolean>;
+  /** Returns undefined if there is no master process, for example before a restart. */
+  activity(): Activity | undefined;
+  /** Kills the master process and its workers, as a crash would. */
+  kill(): void;
   /** Starts `haproxy` in the foreground. The implementation can restart it with the same arguments when it exits. */
   start(args: readonly string[]): Promise<void>;
   /** Terminates the process and its workers, if they run, and waits for them to exit. */

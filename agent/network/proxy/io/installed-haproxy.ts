@@ -16,8 +16,10 @@ export class InstalledHaproxy {
     this.#candidates = candidates;
   }
 
-  path(): string {
-    const path = this.#candidates.find((each) => existsSync(each));
+  /** Returns the first candidate that exists, and prefers one that is listed in `preferred`. */
+  path(preferred: readonly string[] = []): string {
+    const existing = this.#candidates.filter((each) => existsSync(each));
+    const path = existing.find((each) => preferred.includes(each)) ?? existing[0];
     if (path !== undefined) return path;
     throw new ShoalError(
       'failed-precondition',

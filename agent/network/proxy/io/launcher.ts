@@ -8,12 +8,13 @@ import type { Clock } from '../../../../shared/clock.ts';
 import { ShoalError } from '../../../../shared/errors.ts';
 import { replaceFileSync } from '../../../../shared/io/replace-file.ts';
 import type { Log } from '../../../../shared/log.ts';
-import { isAlive } from '../../../host/process/io/processes.ts';
+import { commandLine, isAlive, killProcess } from '../../../host/process/io/processes.ts';
 import { readPid, Supervisor, writePid } from '../../../host/process/io/supervisor.ts';
 import { TOOL_ENV } from '../../kernel/io/run.ts';
 import type { ProxyBinding } from '../attachment.ts';
 import type { ProxyProcess } from '../haproxy/types.ts';
 import { InstalledHaproxy } from './installed-haproxy.ts';
+import { activityOf, childrenOf } from './process-tree.ts';
 
 /**
  * The proxy's user ID and group ID. Neither Debian nor systemd assigns it. Any process with this ID could read the
@@ -88,7 +89,18 @@ export class ProxyLauncher {
       directory: config,
       socketDirectory: sockets,
       listeners: hasIpv6 ? { http: [3, 5], https: [4, 6] } : { http: [3], https: [4] },
-      binary: () => this.#installed.describe(),
+      // A running launcher keeps its path, even if another one has precedence by now.
+      binary: async () =>
+        this.#installed.describe(this.#installed.path(commandLine(readPid(this.#paths.pid)))),
+      activity: () => {
+        const master = this.#master();
+        return master === undefined ? undefined : activityOf(master);
+      },
+      kill: () => {
+        // The master is the first process of a PID namespace, so its workers exit with it.
+        const master = this.#master();
+        if (master !== undefined) killProcess(master);
+      },
       isRunning: async () => this.isRunning(),
       start: (args) => this.#start(binding, netnsPath, hasIpv6, args),
       stop: () => this.stop(),
@@ -106,6 +118,11 @@ export class ProxyLauncher {
   async remove(): Promise<void> {
     await this.stop();
     await rm(this.#options.directory, { recursive: true, force: true });
+  }
+
+  #master(): number | undefined {
+    const launcher = readPid(this.#paths.pid);
+    return launcher === 0 ? undefined : childrenOf(launcher)[0];
   }
 
   async #start(

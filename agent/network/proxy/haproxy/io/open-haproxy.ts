@@ -15,6 +15,8 @@ type Options = Readonly<{
   process: ProxyProcess;
   /** Called when the proxy starts to hold a request. */
   onHeld: () => void;
+  /** Called when the reason changes for which the proxy cannot apply some changes. */
+  onProblem: (problem: string | undefined) => void;
   clock: Clock;
   log: Log;
 }>;

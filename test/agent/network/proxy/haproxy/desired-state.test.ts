@@ -145,6 +145,11 @@ test('any sequence of updates results in the same tables as one complete update'
         await stepwise.apply(updateOf(changed, { complete }));
       }
       await atOnce.apply(updateOf(services, { complete: true }));
+      t.deepEqual(contents(stepwise.state.tables), contents(atOnce.worker.tables));
+      // The worker keeps unused allow lists.
+      const allowed = stepwise.worker.tables.of('allowed');
+      for (const key of allowed.keys())
+        if (!stepwise.state.tables.of('allowed').has(key)) allowed.delete(key);
       t.deepEqual(contents(stepwise.worker.tables), contents(atOnce.worker.tables));
     }),
   );

@@ -18,8 +18,11 @@ export function echoOf({ status, body }: Reply): Echo {
 }
 
 /** Starts a proxy and the tasks 1 to 4, which echo requests and WebSocket messages. `/hang` never responds. */
-export async function fixture(t: ExecutionContext): Promise<{ real: RealProxy; port: number }> {
-  const real = await RealProxy.create();
+export async function fixture(
+  t: ExecutionContext,
+  binary?: string,
+): Promise<{ real: RealProxy; port: number }> {
+  const real = await RealProxy.create(binary);
   t.teardown(() => real.remove());
   const port = await freePort();
   for (const task of [1, 2, 3, 4]) {

@@ -6,11 +6,14 @@ import { request as secureRequest } from 'node:https';
 import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { text } from 'node:stream/consumers';
+import { descendants, killProcess } from '../../../../../agent/host/process/io/processes.ts';
 import { openHaproxy } from '../../../../../agent/network/proxy/haproxy/io/open-haproxy.ts';
 import { unixSockets } from '../../../../../agent/network/proxy/haproxy/io/sockets.ts';
 import { parseProcesses } from '../../../../../agent/network/proxy/haproxy/runtime-api.ts';
 import type { Haproxy, ProxyProcess } from '../../../../../agent/network/proxy/haproxy/types.ts';
 import { InstalledHaproxy } from '../../../../../agent/network/proxy/io/installed-haproxy.ts';
+import { activityOf } from '../../../../../agent/network/proxy/io/process-tree.ts';
+import type { Clock } from '../../../../../shared/clock.ts';
 import { systemClock } from '../../../../../shared/io/system.ts';
 import { silentLog } from '../../../../../shared/log.ts';
 import { DEFAULT_HAPROXY } from '../../../../support/haproxy.ts';
@@ -35,6 +38,9 @@ export class RealProxy implements ProxyProcess {
   readonly #installed = new InstalledHaproxy();
   readonly warnings: string[] = [];
   heldSignals = 0;
+  problem: string | undefined;
+  /** The clock of the controller that `reopen` creates. */
+  clock: Clock = systemClock;
   args: readonly string[] = [];
   proxy: Haproxy = this.#open();
   #child: ChildProcess | undefined;
@@ -51,6 +57,16 @@ export class RealProxy implements ProxyProcess {
 
   binary() {
     return this.#installed.describe(this.binaryPath);
+  }
+
+  activity() {
+    const pid = this.#child?.pid;
+    return pid === undefined ? undefined : activityOf(pid);
+  }
+
+  kill(): void {
+    const pid = this.#child?.pid;
+    if (pid !== undefined) for (const each of [...descendants([pid]), pid]) killProcess(each);
   }
 
   async isRunning(): Promise<boolean> {
@@ -136,7 +152,10 @@ export class RealProxy implements ProxyProcess {
     return openHaproxy({
       process: this,
       onHeld: () => this.heldSignals++,
-      clock: systemClock,
+      onProblem: (problem) => {
+        this.problem = problem;
+      },
+      clock: this.clock,
       log: { ...silentLog, warn: (message) => this.warnings.push(message) },
     });
   }

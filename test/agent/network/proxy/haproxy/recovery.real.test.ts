@@ -1,0 +1,178 @@
+import { existsSync, mkdtempSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import test, { type ExecutionContext } from 'ava';
+import { childrenOf } from '../../../../../agent/network/proxy/io/process-tree.ts';
+import { HAPROXY_VERSIONS, haproxyBinary } from '../../../../support/haproxy.ts';
+import { until } from '../../../../support/until.ts';
+import { echoes, echoOf, fixture, issue, openWebSocket, SECRET_HASH } from './fixture.ts';
+import type { RealProxy } from './real-proxy.ts';
+import { routeOf, serviceOf, updateOf } from './updates.ts';
+
+const basicAuth = { secret: 'users', hashes: { ann: SECRET_HASH } };
+
+/** Returns a binary whose content a test can replace, as a package update does. */
+function replaceable(t: ExecutionContext, target: string) {
+  const directory = mkdtempSync(`${tmpdir()}/shoal-haproxy-`);
+  t.teardown(() => rmSync(directory, { recursive: true }));
+  const path = `${directory}/haproxy`;
+  const install = (script: string) => {
+    writeFileSync(`${path}.new`, `#!/bin/bash\n${script}\n`, { mode: 0o755 });
+    renameSync(`${path}.new`, path);
+  };
+  // The master must execute this script again, so it gets the script's path as its first argument.
+  const run = (binary: string) =>
+    binary.startsWith('/usr/')
+      ? `exec -a "$0" ${binary} "$@"`
+      : `lib=${binary.replace(/haproxy$/, 'lib')}\nexec $lib/ld-linux-*.so.? --argv0 "$0" --library-path $lib $lib/haproxy "$@"`;
+  install(run(target));
+  return { path, install, run };
+}
+
+const taskOf = async (real: RealProxy, host = 'a.test') => echoOf(await real.send(host)).task;
+
+for (const version of HAPROXY_VERSIONS) {
+  test.serial(
+    `${version}: tasks change during a reload, and the new worker never uses a removed one`,
+    async (t) => {
+      const binary = replaceable(t, haproxyBinary(version));
+      const { real, port } = await fixture(t, binary.path);
+      const site = (task: number, fields = {}) =>
+        serviceOf([routeOf('a.test', port, fields)], [task]);
+      await real.proxy.apply(updateOf({ site: site(1) }, { complete: true }));
+      const socket = await openWebSocket(real, 'a.test');
+      // The master waits for this file before it loads the configuration.
+      const release = `${real.directory}/release`;
+      const wait = `[ "$1" = -v ] || { touch ${release}.asked; until [ -e ${release} ]; do sleep 0.02; done; }`;
+      binary.install(`${wait}\n${binary.run(haproxyBinary(version))}`);
+      const guarded = (task: number) => serviceOf([routeOf('b.test', port, { basicAuth })], [task]);
+      await real.proxy.apply(
+        updateOf({
+          other: serviceOf([routeOf('b.test', port)]),
+          more: serviceOf([routeOf('c.test', port, { basicAuth })]),
+        }),
+        'tasks',
+      );
+      await until('the reload', async () => existsSync(`${release}.asked`));
+
+      await real.proxy.apply(updateOf({ site: site(2), other: guarded(3) }), 'tasks');
+      t.deepEqual([await taskOf(real), await taskOf(real, 'b.test')], [2, 3]);
+      t.is((await real.send('c.test')).status, 404);
+      await t.notThrowsAsync(real.proxy.sample());
+
+      let isLoaded = false;
+      const loading = real.proxy.apply(updateOf({})).finally(() => {
+        isLoaded = true;
+      });
+      writeFileSync(release, '');
+      const tasks = new Set<number>();
+      const client = async () => {
+        do tasks.add(await taskOf(real));
+        while (!isLoaded);
+      };
+      await Promise.all([loading, client(), client()]);
+      t.deepEqual([...tasks], [2]);
+      t.deepEqual(
+        [(await real.send('b.test')).status, (await real.send('c.test')).status],
+        [401, 401],
+      );
+      t.notRegex(await real.command(`show map ${real.directory}/loaded.map`), / gate /);
+      t.like(await real.processes(), { reloads: 1 });
+      t.true(await echoes(socket));
+      t.deepEqual(real.warnings, []);
+    },
+  );
+
+  test.serial(
+    `${version}: a failed reload is reported, blocks no other change, and is repeated`,
+    async (t) => {
+      const binary = replaceable(t, haproxyBinary(version));
+      const { real, port } = await fixture(t, binary.path);
+      const site = (task: number) => serviceOf([routeOf('a.test', port)], [task]);
+      await real.proxy.apply(updateOf({ site: site(1) }, { complete: true }));
+      const run = binary.run(haproxyBinary(version));
+      binary.install(
+        `[ "$1" = -v ] || echo unknown-keyword >>${real.directory}/haproxy.cfg\n${run}`,
+      );
+      const guarded = serviceOf([routeOf('b.test', port, { basicAuth })]);
+      await t.throwsAsync(real.proxy.apply(updateOf({ guarded })), { message: /did not reload/ });
+      t.regex(real.problem ?? '', /did not reload/);
+      await real.proxy.apply(updateOf({ site: site(2) }), 'tasks');
+      t.is(await taskOf(real), 2);
+      binary.install(run);
+      await until('the new route', async () => (await real.send('b.test')).status === 401);
+      await until('the end of the problem', async () => real.problem === undefined);
+    },
+  );
+}
+
+test.serial(
+  'moves to an updated binary without closing a connection, unless it is too old',
+  async (t) => {
+    const binary = replaceable(t, haproxyBinary('2.6'));
+    const { real, port } = await fixture(t, binary.path);
+    const site = (task: number) => serviceOf([routeOf('a.test', port)], [task]);
+    await real.proxy.apply(updateOf({ site: site(1) }, { complete: true }));
+    const socket = await openWebSocket(real, 'a.test');
+    binary.install('echo "HAProxy version 2.4.24-0ubuntu0.22.04.1 2023/10/31"');
+    const tooOld =
+      /^HAProxy 2\.4\.24-0ubuntu0\.22\.04\.1 is too old: install HAProxy 2\.6 or later/;
+    await t.throwsAsync(real.proxy.apply(updateOf({ site: site(2) })), { message: tooOld });
+    t.is(await taskOf(real), 2);
+    for (const version of ['3.0', '3.2'] as const) {
+      binary.install(binary.run(haproxyBinary(version)));
+      const failures: number[] = [];
+      await until(`version ${version}`, async () => {
+        await real.proxy.apply(updateOf({}), 'tasks');
+        const { status } = await real.send('a.test');
+        if (status !== 200) failures.push(status);
+        return (await real.command('show version')).startsWith(version);
+      });
+      await real.proxy.apply(updateOf({}));
+      t.deepEqual(failures, []);
+    }
+    t.true(await echoes(socket));
+    t.is(real.problem, undefined);
+  },
+);
+
+test.serial('a worker that hangs is replaced', async (t) => {
+  const { real, port } = await fixture(t);
+  await real.proxy.apply(
+    updateOf({ site: serviceOf([routeOf('a.test', port)]) }, { complete: true }),
+  );
+  const [worker = Number.NaN] = childrenOf(real.activity()?.pid ?? 0);
+  process.kill(worker, 'SIGSTOP');
+  await until('the restart', async () =>
+    real.warnings.some((each) => each.includes('does not respond')),
+  );
+  t.is(await until('a reply', () => taskOf(real)), 1);
+});
+
+test.serial('allow lists and certificates do not delay tasks or a newer certificate', async (t) => {
+  const { real, port } = await fixture(t);
+  const site = (task: number) => serviceOf([routeOf('a.test', port)], [task]);
+  await real.proxy.apply(updateOf({ site: site(1) }, { complete: true }));
+  const routes = Array.from({ length: 20 }, (_, at) =>
+    routeOf(`r${at}.test`, port, {
+      name: `r${at}`,
+      allow: [...Array.from({ length: 255 }, (_, i) => `100.${i}.${at}.0/24`), '127.0.0.0/8'],
+    }),
+  );
+  const { certificate } = issue('r.test');
+  const certificates = new Map(
+    Array.from({ length: 64 }, (_, at) => [`r${at}.test`, { ...certificate, host: `r${at}.test` }]),
+  );
+  const own = issue('a.test');
+  await real.proxy.apply(updateOf({ lists: serviceOf(routes) }, { certificates }), 'tasks');
+  await real.proxy.apply(updateOf({ site: site(2) }, { certificates: own.certificates }), 'tasks');
+  // Each call lets one step of the slow work pass.
+  await real.proxy.sample();
+  await real.proxy.sample();
+  const files = readdirSync(real.directory).filter((name) => name.startsWith('_'));
+  t.true(files.includes('_a.test') && files.length < 64);
+  t.is(echoOf(await real.send('a.test', '/', { ca: own.ca })).task, 2);
+  await real.proxy.apply(updateOf({}));
+  t.is(await taskOf(real, 'r19.test'), 1);
+  await real.proxy.apply(updateOf({ lists: undefined }));
+  t.is((await real.send('r19.test')).status, 404);
+});
