@@ -73,6 +73,10 @@ export function check(file: Node, meaningOf: MeaningOf = ALL_COMPOSE): Findings 
               path: below(path, key),
               text: unknownKey(key, shape.keys),
             });
+          } else {
+            const meant = misspelledExtension(key, shape.keys);
+            const text = `is ignored: did you mean "${meant}"?`;
+            if (meant) idle.push({ place: each.place, path: below(path, key), text });
           }
         }
         return;
@@ -152,4 +156,16 @@ function nameOf(shape: Shape): string {
 function unknownKey(key: string, known: Readonly<Record<string, Shape>>): string {
   const suggestion = nearest(key, Object.keys(known));
   return `is unknown${suggestion === undefined ? ': see the Compose Specification for its keys' : `: did you mean "${suggestion}"?`}`;
+}
+
+/** Returns the known extension that `key` resembles. Only near misses count, because other tools have extensions too. */
+function misspelledExtension(
+  key: string,
+  known: Readonly<Record<string, Shape>>,
+): string | undefined {
+  const names = Object.keys(known).flatMap((each) => (each.startsWith('x-') ? each.slice(2) : []));
+  const name = nearest(key.slice(2), names);
+  // `nearest` allows two edits, which would turn `x-icon` into `x-cron`.
+  const isClose = name && key.slice(2, 5).toLowerCase() === name.slice(0, 3);
+  return isClose ? `x-${name}` : undefined;
 }

@@ -68,6 +68,14 @@ const update = keys({
   order: choice('stop-first', 'start-first'),
 });
 
+/** The extensions that a service and its `deploy` section can have. Their readers validate them. */
+const EXTENSIONS = {
+  'x-autoscale': anything,
+  'x-canary': anything,
+  'x-cron': anything,
+  'x-http': anything,
+};
+
 const deploy = keys({
   mode: choice('replicated', 'global', 'replicated-job', 'global-job'),
   endpoint_mode: choice('vip', 'dnsrr'),
@@ -95,10 +103,7 @@ const deploy = keys({
     preferences: list(keys({ spread: text })),
     max_replicas_per_node: count,
   }),
-  'x-autoscale': anything,
-  'x-canary': anything,
-  'x-cron': anything,
-  'x-http': anything,
+  ...EXTENSIONS,
 });
 
 const files = list(
@@ -167,6 +172,7 @@ const service = keys({
     ),
   ),
   deploy,
+  ...EXTENSIONS,
   develop: ignored(),
   device_cgroup_rules: hostAccess(list(text)),
   devices: hostAccess(list(either(text, keys({ source: text, target: text, permissions: text })))),

@@ -2,7 +2,7 @@ import test from 'ava';
 import { planOf } from '../../../shared/compose/plan.ts';
 import { writeStack } from '../../../shared/compose/write-stack.ts';
 import { routesOf } from '../../../shared/model/http/routes.ts';
-import { stackOf } from '../../support/compose.ts';
+import { loadFiles, stackOf } from '../../support/compose.ts';
 
 const file = (http: string, rest = '') =>
   `services:\n  web:\n    image: shop:1\n    x-http: ${http}\n${rest}`;
@@ -91,4 +91,17 @@ test('a service that gives up a route is updated before the service that takes i
     { name: 'shop_b', replaces: false },
     { name: 'shop_a', replaces: true },
   ]);
+});
+
+test('a misspelled extension causes a warning, and those of other tools do not', (t) => {
+  const warningsOf = (keys: string) =>
+    loadFiles({ 'a.yaml': `services: {web: {image: a, ${keys}}}` })
+      .notes.map(({ text }) => text)
+      .join();
+  for (const key of ['x-HTTP', 'x-https', 'x-htttp']) {
+    t.regex(warningsOf(`${key}: a.test`), /is ignored: did you mean "x-http"\?/);
+    t.regex(warningsOf(`deploy: {${key}: a.test}`), /did you mean "x-http"/);
+  }
+  t.regex(warningsOf('x-auto-scale: {}'), /did you mean "x-autoscale"/);
+  t.is(warningsOf('x-http: a.test, x-icon: a, x-casaos: {}, x-auth: a, x-ports: []'), '');
 });
