@@ -55,6 +55,7 @@ function levelOf({ ReadyBackends, DesiredBackends, Canary }: RouteJson): Level {
 
 function problemOf(route: RouteJson, nowMs: number): string {
   const { Hosts, ReadyBackends, DesiredBackends, Traffic } = route;
+  if (route.PortProblem) return route.PortProblem;
   if (ReadyBackends === 0 && DesiredBackends > 0) return 'no task is ready';
   if (errorRate(Traffic) > MAX_ERROR_RATE)
     return `${percentText(errorRate(Traffic))} of the requests fail`;

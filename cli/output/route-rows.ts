@@ -26,13 +26,14 @@ export function routeRows(routes: readonly RouteJson[], nowMs: number): Listing 
   };
 }
 
-/** Returns a message for each problem of a certificate or a proxy. */
+/** Returns a message for each problem of a port, a certificate or a proxy. */
 export function routeWarnings({ Routes, Proxies, ProxyProblems }: RoutesJson): string[] {
   const certificates = Routes.flatMap(({ Hosts }) => Hosts).flatMap(({ Host, CertificateError }) =>
     CertificateError === undefined ? [] : [`certificate of ${Host}: ${CertificateError}`],
   );
   const isUnserved = Routes.length > 0 && Proxies === 0;
   return [
+    ...new Set(Routes.flatMap(({ PortProblem }) => PortProblem ?? [])),
     ...new Set(certificates),
     ...ProxyProblems.map(({ Hostname, Message }) => `proxy on ${Hostname}: ${Message}`),
     ...(isUnserved ? ['no node runs a proxy: see the constraints in "shoal ingress inspect"'] : []),

@@ -1,6 +1,7 @@
 import type { Wait } from '../../shared/compose/stack.ts';
 import type { ServiceJson, TaskJson } from '../../shared/docker/api/swarm.ts';
 import { CRON_SCHEDULE_LABEL } from '../../shared/labels/names.ts';
+import { routesOf } from '../../shared/model/http/routes.ts';
 import { completions } from '../jobs/job-progress.ts';
 
 /** The progress of a service in converging to its spec. */
@@ -13,6 +14,10 @@ export type ServiceState = Readonly<{
   failure: string | undefined;
   /** The task whose exit caused `failure`. */
   failedTask: TaskJson | undefined;
+  /** Whether the running tasks listen on the ports of their routes. A dependent service may be the one that opens them. */
+  isListening: boolean;
+  /** The error of a task that listens, but not on the port of a route. The task may still open that port. */
+  wrongPort: string | undefined;
   /** Whether the tasks exit with status 0, and are then restarted. */
   isRepeating: boolean;
   /** Why the last update was rolled back. Undefined if it was not. */
@@ -32,9 +37,14 @@ export function serviceState(service: ServiceJson, tasks: readonly TaskJson[]): 
   const { Spec, ServiceStatus, UpdateStatus } = service;
   const own = tasks.filter(({ ServiceID }) => ServiceID === service.ID);
   const states = own.map(({ Status }) => Status.State);
-  const running = own.filter(
+  const started = own.filter(
     ({ Status, DesiredState }) => Status.State === 'running' && DesiredState === 'running',
-  ).length;
+  );
+  const running = started.length;
+  const ports = routesOf(Spec.Labels ?? {}).map(({ port }) => port);
+  const notListening = started.filter(({ Status }) =>
+    Status.ClosedPorts?.Ports.some((port) => ports.includes(port)),
+  );
   const last = own
     .filter(({ Status }) => Status.Err)
     .sort((a, b) => (a.Status.Timestamp < b.Status.Timestamp ? 1 : -1))[0]?.Status;
@@ -80,6 +90,8 @@ export function serviceState(service: ServiceJson, tasks: readonly TaskJson[]): 
           ? `the update is paused: ${UpdateStatus?.Message}`
           : undefined,
     failedTask: hasGivenUp && !isDone ? failed[0] : undefined,
+    isListening: notListening.length === 0,
+    wrongPort: notListening.find(({ Status }) => Status.ClosedPorts?.ListensElsewhere)?.Status.Err,
     isRepeating:
       !job &&
       Condition === 'any' &&

@@ -98,7 +98,7 @@ export async function deploy(
   if (detach) return;
   let unready: readonly ServiceState[] = [];
   await watchServices(engine, services, watch, (states) => {
-    unready = [...states.values()].filter(({ reached }) => !reached.healthy);
+    unready = [...states.values()].filter((each) => !(each.reached.healthy && each.isListening));
     return unready.every(
       ({ name, failure, isRepeating }) => isRepeating || (optional.has(name) && failure),
     );

@@ -3492,9 +3492,7 @@ paths:
               schema:
                 type: array
                 items:
-                  type: object
-                  properties: {}
-                  additionalProperties: true
+                  $ref: '#/components/schemas/Task'
         default:
           $ref: '#/components/responses/Error'
   /tasks/{id}:
@@ -3539,9 +3537,7 @@ paths:
           content:
             application/json:
               schema:
-                type: object
-                properties: {}
-                additionalProperties: true
+                $ref: '#/components/schemas/Task'
         default:
           $ref: '#/components/responses/Error'
   /nodes:
@@ -5215,6 +5211,9 @@ components:
           description: Number of tasks that should run.
           type: integer
           format: int64
+        PortProblem:
+          description: Present if a task does not listen on the port. Names the ports that it listens on.
+          type: string
         Traffic:
           description: Absent while no proxy reports to the leader.
           $ref: '#/components/schemas/RouteTraffic'
@@ -5782,6 +5781,32 @@ components:
           additionalProperties: true
       required:
         - Spec
+        - Status
+      additionalProperties: true
+    Task:
+      type: object
+      properties:
+        Status:
+          type: object
+          properties:
+            ClosedPorts:
+              description: The ports of HTTP routes that the task does not listen on.
+              type: object
+              properties:
+                Ports:
+                  type: array
+                  items:
+                    type: integer
+                    format: int64
+                ListensElsewhere:
+                  description: True if the task listens on another port or only on localhost.
+                  type: boolean
+              required:
+                - Ports
+                - ListensElsewhere
+              additionalProperties: true
+          additionalProperties: true
+      required:
         - Status
       additionalProperties: true
     Network:

@@ -15,6 +15,7 @@ import { displayName, find } from '../model/find.ts';
 import { moveText } from '../model/locations/home.ts';
 import { setOfTask } from '../model/locations/volume-set.ts';
 import { rebalancePolicyOf } from '../model/rebalance-labels.ts';
+import { portProblemOf } from '../model/route-readiness.ts';
 import { stateOf } from '../orchestrator/draft.ts';
 import { nextTask } from '../orchestrator/next-task.ts';
 import { decideRebalance, type RebalanceView } from '../rebalancer/decide.ts';
@@ -100,6 +101,8 @@ function explainTasks(
     if (awaited !== undefined && store.get('node', task.nodeId)?.status?.state === NodeState.DOWN) {
       return `the node is down: ${PARTITION_LABEL} ${awaited} determines when the task is replaced`;
     }
+    const portProblem = portProblemOf(task);
+    if (portProblem !== undefined) return portProblem;
     // Tasks with the same spec version on the same node have the same explanation.
     const key = `${task.specVersion}/${task.nodeId}/${task.volumes ? task.id : ''}`;
     const reason = known.get(key);

@@ -4,6 +4,7 @@ import type { StoreAction } from '../../shared/gen/shoal/v1/store.ts';
 import { newId } from '../../shared/ids.ts';
 import { sameValue } from '../../shared/model/equal.ts';
 import { routesOf } from '../../shared/model/http/routes.ts';
+import { routesOfSpec } from '../../shared/model/http/service-routes.ts';
 import { cronOf, hasSameSchedule } from '../../shared/model/jobs/cron-labels.ts';
 import { cronProgressOf, isBlocked, withNextRun } from '../../shared/model/jobs/cron-runs.ts';
 import { isJob } from '../../shared/model/jobs/jobs.ts';
@@ -11,7 +12,7 @@ import { checkLogPatterns } from '../../shared/model/logging/log-patterns.ts';
 import { isForcedUpdate } from '../../shared/model/service/force-update.ts';
 import { explicitReplicas, replicasOf, withReplicas } from '../../shared/model/service/replicas.ts';
 import { canaryRulesOf } from '../../shared/model/service/rollout-labels.ts';
-import { missingCapability } from '../../shared/version-gates/support.ts';
+import { blockingNode, missingCapability } from '../../shared/version-gates/support.ts';
 import { pendingCanaryOf } from '../model/canary.ts';
 import { invalid, notFound, outOfSequence, precondition, unimplemented } from '../model/errors.ts';
 import { find } from '../model/find.ts';
@@ -84,6 +85,7 @@ export async function createService(
     // A scheduled job does not run on creation, only at its scheduled times.
     lastExecutionAtMs: isJob(spec) && !hasSchedule ? nowMs : undefined,
     cron: hasSchedule ? { followedUntilMs: nowMs, openRuns: [] } : undefined,
+    ...automaticOrderOf(store, spec),
   };
   const required = checkFeatures(store, spec);
   await writer.write([...required, createAction('service', service)], signal);
@@ -113,7 +115,7 @@ export async function updateService(
   const hasExplicitCount = !options.rollback && explicitReplicas(wanted) !== undefined;
   const counted = countedSpec(validated, stored, hasExplicitCount);
   const updated = updatedService(
-    stored,
+    { ...stored, ...automaticOrderOf(store, counted.spec, stored.spec) },
     counted,
     options.rollback,
     clock.now(),
@@ -140,6 +142,16 @@ export async function removeService(
       ? notFound('service', reference)
       : error;
   });
+}
+
+/** Marks a service that gets its first HTTP route. A service that already has a route keeps its default order. */
+function automaticOrderOf(
+  view: ReadView,
+  spec: ServiceSpec,
+  before?: ServiceSpec,
+): Pick<Service, 'automaticOrder'> {
+  if (routesOfSpec(spec).length === 0 || routesOfSpec(before).length > 0) return {};
+  return blockingNode(view.all('node'), 'automatic-update-order') ? {} : { automaticOrder: true };
 }
 
 /** Checks that the cluster supports the features of the spec. Returns the actions that must start the Raft entry. */

@@ -10,6 +10,7 @@ import { supports } from '../../shared/version-gates/support.ts';
 import { gateKey } from '../store/route-keys.ts';
 import type { ReadView } from '../store/types.ts';
 import { canarySplitOf } from './canary.ts';
+import { awaitsFirstListener, notListeningIds } from './route-readiness.ts';
 import { previousTargetsOf } from './route-targets.ts';
 import { holdsConnections } from './scaling.ts';
 
@@ -45,14 +46,21 @@ export function serviceRoutesOf(view: ReadView, service: Service): ServiceRoutes
   if (routes.length === 0) return undefined;
   const state = service.updateStatus?.state;
   const canary = canarySplitOf(view, service);
+  const tasks = [...view.tasksOfService(service.id)];
+  const taskIds = notListeningIds(tasks);
   return {
     serviceId: service.id,
     serviceName: service.spec?.name ?? '',
     routes: routes.map((route) => withHashes(view, route)),
     // An update that stops a task before it starts the new one can leave the service without a backend.
-    hold: holdsConnections(service) || state === 'updating' || state === 'rollback_started',
+    hold:
+      holdsConnections(service) ||
+      state === 'updating' ||
+      state === 'rollback_started' ||
+      awaitsFirstListener(tasks),
     ...(canary && { canary }),
-    previousTargets: previousTargetsOf(service, view.tasksOfService(service.id)),
+    previousTargets: previousTargetsOf(service, tasks),
+    ...(taskIds.length > 0 && { notListening: { taskIds } }),
   };
 }
 

@@ -29,6 +29,8 @@ export interface ClusterContext {
   downForMs(nodeId: string): number;
   /** Returns a task's observed lifetime. It is tracked only while the service is being updated. */
   lifetime(taskId: string): TaskLifetime | undefined;
+  /** Reports whether another service joins the network namespace of this one. If undefined, none does. */
+  sharesNetwork?(serviceName: string): boolean;
   newId(): string;
 }
 

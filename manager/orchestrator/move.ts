@@ -3,6 +3,7 @@ import { isTerminal } from '../../shared/model/service/task-state.ts';
 import type { ClusterContext, ServiceContext } from './context.ts';
 import { type Entry, isRunning, observed, type ServiceDraft, type Slot } from './draft.ts';
 import { isDown, isDrained } from './nodes.ts';
+import { startsFirst } from './order.ts';
 import { restartPolicyOf, updatePolicyOf } from './policy.ts';
 import { isPaused, moveAway } from './restart.ts';
 import { newTask } from './tasks.ts';
@@ -68,8 +69,9 @@ export function moveTasks(draft: ServiceDraft, service: Service, context: Servic
     free -= 1;
     const [first] = old;
     if (first === undefined) continue;
-    const startsFirst = order === 'start-first' && canOverlap(cluster, service, first.task, 'move');
-    if (isUp && startsFirst && canReplace(first)) {
+    const overlaps =
+      startsFirst(order, first.task, context) && canOverlap(cluster, service, first.task, 'move');
+    if (isUp && overlaps && canReplace(first)) {
       // While an update is paused, move the task with its current spec so that the update does not spread.
       const like = isPaused(service) ? { like: first.task } : {};
       draft.create(

@@ -1,10 +1,9 @@
 import type { Task } from '../../shared/gen/shoal/v1/objects.ts';
-import { drainDelayMs } from '../../shared/model/service/drain-delay.ts';
+import { maxStopMs } from '../../shared/model/http/stop-time.ts';
 import { partitionPolicyOf } from '../../shared/model/service/partition.ts';
 import { nodeOf, type ServiceContext } from './context.ts';
 import { isOnNode } from './draft.ts';
 import { isDown } from './nodes.ts';
-import { stopGraceMs } from './policy.ts';
 
 /** Margin for a node to stop a task beyond the service's configured delays, and for clock drift. */
 const STOP_MARGIN_MS = 15_000;
@@ -18,7 +17,7 @@ export function awaitedUntilMs(task: Task, context: ServiceContext): number {
   const policy = partitionPolicyOf(task.serviceLabels);
   const node = nodeOf(context, task);
   if (policy.kind === 'keep' || node === undefined || !isDown(node) || !isOnNode(task)) return 0;
-  const stopMs = (drainDelayMs(task.serviceLabels) ?? 0) + stopGraceMs(task) + STOP_MARGIN_MS;
+  const stopMs = maxStopMs(task) + STOP_MARGIN_MS;
   const waitMs = policy.afterMs + (policy.kind === 'stop-after' ? stopMs : 0);
   return context.nowMs + waitMs - context.cluster.downForMs(node.id);
 }

@@ -1,5 +1,6 @@
 import { nsToMs } from '../../shared/docker/units.ts';
 import { type Service, type Task, TaskState } from '../../shared/gen/shoal/v1/objects.ts';
+import { type UpdateOrder, updateOrderOf } from '../../shared/model/http/update-order.ts';
 import { isJob } from '../../shared/model/jobs/jobs.ts';
 import { replicasOf } from '../../shared/model/service/replicas.ts';
 import { rolloutOf } from '../../shared/model/service/rollout-labels.ts';
@@ -37,7 +38,7 @@ export type UpdatePolicy = Readonly<{
   monitorMs: number;
   /** Tolerated fraction (0 to 1) of the slots to update that may fail. */
   maxFailureRatio: number;
-  order: 'stop-first' | 'start-first';
+  order: UpdateOrder;
   /** A new task that is not running within this time counts as failed. If undefined, the update waits indefinitely. */
   deadlineMs: number | undefined;
   /** Number of tasks to update before pausing for the operator's approval, or 0 for no canary. */
@@ -45,8 +46,6 @@ export type UpdatePolicy = Readonly<{
 }>;
 
 const DEFAULT_MONITOR_MS = 5000; // Swarm's default
-/** Docker's default stop grace period. */
-const DEFAULT_STOP_GRACE_MS = 10_000;
 
 /** Returns the update or rollback policy. A failed rollback is never rolled back. It pauses instead. */
 export function updatePolicyOf(service: Service, rollback: boolean): UpdatePolicy {
@@ -60,7 +59,7 @@ export function updatePolicyOf(service: Service, rollback: boolean): UpdatePolic
     failureAction: action === 'continue' ? action : canRollBack ? 'rollback' : 'pause',
     monitorMs: config?.monitorNs ? nsToMs(config.monitorNs) : DEFAULT_MONITOR_MS,
     maxFailureRatio: config?.maxFailureRatio ?? 0,
-    order: config?.order === 'start-first' ? 'start-first' : 'stop-first',
+    order: updateOrderOf(service, rollback),
     deadlineMs,
     canary: rollback || service.updateStatus?.promoted === true ? 0 : canary,
   };
@@ -68,7 +67,7 @@ export function updatePolicyOf(service: Service, rollback: boolean): UpdatePolic
 
 /**
  * Returns how many tasks can be stopped now without causing more disruption than the service's updates allow. There is
- * no limit for a job. The result is 0 for a service with the update order start-first.
+ * no limit for a job. The result is 0 for a service that sets the update order start-first.
  */
 export function spareTasks(service: Service, tasks: Iterable<Task>): number {
   if (isJob(service.spec)) return Number.POSITIVE_INFINITY;
@@ -86,9 +85,4 @@ export function spareTasks(service: Service, tasks: Iterable<Task>): number {
   const all = replicasOf(service.spec) ?? nodes.size;
   const maxUnavailable = parallelism === 0 ? all : parallelism;
   return Math.max(0, serving.size - (all - maxUnavailable));
-}
-
-export function stopGraceMs(task: Task): number {
-  const graceNs = task.spec?.container?.stopGracePeriodNs;
-  return graceNs === undefined ? DEFAULT_STOP_GRACE_MS : nsToMs(graceNs);
 }

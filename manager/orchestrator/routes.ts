@@ -1,5 +1,6 @@
 import type { Service } from '../../shared/gen/shoal/v1/objects.ts';
-import { routesOfSpec } from '../../shared/model/http/service-routes.ts';
+import { routesOfSpec, routesOfTask } from '../../shared/model/http/service-routes.ts';
+import { closedPortsOf } from '../model/route-readiness.ts';
 import { hasOtherTargets, withRouteLabels } from '../model/route-targets.ts';
 import { isUpToDate } from '../model/spec-change.ts';
 import type { ServiceDraft } from './draft.ts';
@@ -9,11 +10,17 @@ import type { ServiceDraft } from './draft.ts';
  * proxies reach those tasks as their labels specify.
  */
 export function recordRouteTargets(draft: ServiceDraft, service: Service): void {
-  if (routesOfSpec(service.spec).length === 0) return;
+  const ports = routesOfSpec(service.spec).map(({ port }) => port);
+  if (ports.length === 0) return;
   for (const slot of draft.slots.values()) {
     for (const entry of slot.wanted) {
       const { task } = entry;
-      if (!hasOtherTargets(task, service) || !isUpToDate(task, service)) continue;
+      // The agent keeps reporting the closed port of a removed route until the task's labels change.
+      const hasRemovedRoute = routesOfTask(task).some(
+        ({ port }) => !ports.includes(port) && closedPortsOf(task).includes(port),
+      );
+      if (!(hasRemovedRoute || hasOtherTargets(task, service))) continue;
+      if (!isUpToDate(task, service)) continue;
       const serviceLabels = withRouteLabels(task.serviceLabels, service.spec?.labels ?? {});
       entry.task = { ...task, serviceLabels };
     }

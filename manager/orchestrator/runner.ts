@@ -6,6 +6,7 @@ import {
   TaskState,
 } from '../../shared/gen/shoal/v1/objects.ts';
 import { newId } from '../../shared/ids.ts';
+import { NETWORK_OF_LABEL } from '../../shared/labels/names.ts';
 import { sameValue } from '../../shared/model/equal.ts';
 import { isAttachment } from '../../shared/model/network/attachment.ts';
 import { isTerminal } from '../../shared/model/service/task-state.ts';
@@ -17,6 +18,7 @@ import {
   runLeaderLoop,
   type Unit,
 } from '../model/loop.ts';
+import { closedPortsOf } from '../model/route-readiness.ts';
 import { TaskScan } from '../model/task-scan.ts';
 import type { Change, ChangeBatch } from '../store/types.ts';
 import type { ClusterContext, TaskLifetime } from './context.ts';
@@ -160,6 +162,10 @@ export class Orchestrator implements LoopBody {
         clock.monotonicMs() - (this.#downAtMs.get(nodeId) ?? clock.monotonicMs()),
       downSinceMs: (nodeId) => this.#eviction.downSinceMs(nodeId),
       lifetime: (taskId) => this.#lifetimeOf(taskId),
+      sharesNetwork: (name) =>
+        [...store.all('service')].some(
+          ({ spec }) => spec?.task?.container?.labels[NETWORK_OF_LABEL] === name,
+        ),
       newId: () => newId(random),
     };
   }
@@ -204,6 +210,7 @@ export class Orchestrator implements LoopBody {
       object.desiredState !== previous.desiredState ||
       // A rolling update waits for its new tasks to be ready, so a change in health matters.
       (is === TaskState.RUNNING && object.status?.healthy !== previous.status?.healthy) ||
+      closedPortsOf(object).length !== closedPortsOf(previous).length ||
       // The node can fail or be drained while the scheduler's assignment is being committed.
       (object.nodeId !== previous.nodeId && this.#hasChangedSince(object.nodeId, previous))
     ) {

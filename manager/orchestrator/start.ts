@@ -1,9 +1,9 @@
 import { TaskState } from '../../shared/gen/shoal/v1/objects.ts';
+import { maxStopMs } from '../../shared/model/http/stop-time.ts';
 import { isTerminal, isWanted } from '../../shared/model/service/task-state.ts';
 import type { ServiceContext } from './context.ts';
 import { observed, type ServiceDraft, type Slot } from './draft.ts';
 import { awaitedUntilMs, isExclusive, mayStillRun } from './partition.ts';
-import { stopGraceMs } from './policy.ts';
 import { isFromFuture, startDueMs } from './tasks.ts';
 
 /** A replacement starts anyway if the old task is still running this long after its grace period. */
@@ -35,7 +35,7 @@ export function startPrepared(draft: ServiceDraft, slot: Slot, context: ServiceC
         dueMs = Math.max(dueMs, awaitedMs > nowMs ? awaitedMs : nowMs + RECHECK_MS);
         continue;
       }
-      const limitMs = Math.max(MIN_STOP_LIMIT_MS, stopGraceMs(other.task) + STOP_ALLOWANCE_MS);
+      const limitMs = Math.max(MIN_STOP_LIMIT_MS, maxStopMs(other.task) + STOP_ALLOWANCE_MS);
       dueMs = Math.max(dueMs, createdAtMs + limitMs);
     }
     if (dueMs > nowMs) draft.wakeAt(dueMs);

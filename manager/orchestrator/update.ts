@@ -4,6 +4,7 @@ import {
   TaskState,
   type UpdateStatus,
 } from '../../shared/gen/shoal/v1/objects.ts';
+import { routesOfSpec, routesOfTask } from '../../shared/model/http/service-routes.ts';
 import { canaryRulesOf } from '../../shared/model/service/rollout-labels.ts';
 import { slotName } from '../../shared/model/service/task-name.ts';
 import { isTerminal } from '../../shared/model/service/task-state.ts';
@@ -14,9 +15,11 @@ import {
   pendingCanaryOf,
   withCanaryResult,
 } from '../model/canary.ts';
+import { listensOnNoRoute } from '../model/route-readiness.ts';
 import { isDirty, type ServiceContext } from './context.ts';
 import { diskPressureCheck } from './disk-pressure.ts';
 import { type Entry, isRunning, observed, type ServiceDraft, type Slot } from './draft.ts';
+import { isNeededForRoutes, startsFirst, stopBlockingTasks } from './order.ts';
 import { mayStillRun } from './partition.ts';
 import { type UpdatePolicy, updatePolicyOf } from './policy.ts';
 import { exitedOnItsOwn, isPaused } from './restart.ts';
@@ -59,6 +62,7 @@ export function stepUpdate(draft: ServiceDraft, service: Service, context: Servi
   if (progress.failed.length > policy.maxFailureRatio * Math.max(1, updated)) {
     if (fail(draft, service, policy, progress.failed[0], context)) return;
   }
+  if (policy.order === 'automatic') stopBlockingTasks(draft, slots, service, context);
   const busy = progress.inFlight + progress.unready;
   const count = policy.parallelism === 0 ? dirty.length : policy.parallelism - busy;
   const isHeld = policy.canary > 0 && dirty.length > 0;
@@ -162,10 +166,15 @@ export function finishSlot(draft: ServiceDraft, slot: Slot, context: ServiceCont
     draft.setDesiredState(entry, TaskState.SHUTDOWN);
   }
   if (best === undefined || bestDirty === undefined || !isRunning(best)) return;
+  if (hasRoutes(draft) && isNeededForRoutes(bestDirty.task, best.task, context)) return;
   const isServing = isRunning(bestDirty) && bestDirty.task.status?.healthy === true;
   const untilMs = isServing ? unreadyUntilMs(draft, best, context) : 0;
   if (untilMs > context.nowMs) draft.wakeAt(untilMs);
   else draft.setDesiredState(bestDirty, TaskState.SHUTDOWN);
+}
+
+function hasRoutes({ service }: ServiceDraft): boolean {
+  return routesOfSpec(service?.spec).length > 0;
 }
 
 /** Returns the deadline for a running task to become ready, or 0 if it is ready or the service has no clients. */
@@ -241,6 +250,8 @@ function measure(
     draft.wakeAt(untilMs);
   };
   const up: { sinceMs: number; unreadyUntilMs: number }[] = [];
+  const routed = hasRoutes(draft) ? slots.flatMap(({ wanted }) => wanted) : [];
+  const old = routed.filter(({ task }) => isDirty(context, task));
   for (const slot of slots) {
     const created = slot.entries.filter(({ task }) => isCreatedBy(service, startedAtMs, task));
     if (created.length > 0) progress.updatedSlots += 1;
@@ -249,7 +260,11 @@ function measure(
     const current = slot.wanted.find(({ task }) => !isDirty(context, task));
     if (current === undefined) continue;
     const runningSinceMs = cluster.lifetime(current.task.id)?.runningSinceMs;
-    if (isRunning(current)) {
+    // A task that cannot serve the routes of the old tasks yet counts as starting, however long that takes.
+    if (
+      isRunning(current) &&
+      !old.some(({ task }) => isNeededForRoutes(task, current.task, context))
+    ) {
       if (runningSinceMs === undefined) continue;
       if (failed === undefined) {
         const untilMs = unreadyUntilMs(draft, current, context);
@@ -321,6 +336,11 @@ function failedEarly(
 ): boolean {
   if (!exitedOnItsOwn(task)) return false;
   const lifetime = cluster.lifetime(task.id);
+  if (routesOfTask(task).length > 0) {
+    // The monitor period of a task that never received requests has not begun.
+    const neverRan = lifetime !== undefined && lifetime.runningSinceMs === undefined;
+    if (neverRan || listensOnNoRoute(task)) return true;
+  }
   if (lifetime?.runningSinceMs !== undefined && lifetime.endedAtMs !== undefined) {
     return lifetime.endedAtMs - lifetime.runningSinceMs <= monitorMs;
   }
@@ -390,8 +410,17 @@ function updateSlot(
 ): void {
   const { cluster } = context;
   const { wanted } = slot;
-  const canShare = wanted.every(({ task }) => canOverlap(cluster, service, task, 'update'));
-  if (policy.order === 'start-first' && wanted.some(isRunning) && canShare) {
+  const overlaps = wanted.every(
+    ({ task }) =>
+      startsFirst(policy.order, task, context) && canOverlap(cluster, service, task, 'update'),
+  );
+  // A stopping task of an earlier update can still have a writable mount.
+  const awaitsStop =
+    policy.order === 'automatic' &&
+    slot.entries.some(
+      ({ task }) => mayStillRun(task, context) && !startsFirst(policy.order, task, context),
+    );
+  if (overlaps && !awaitsStop && wanted.some(isRunning)) {
     draft.create(slot, newTask(cluster, service, { slot, desiredState: TaskState.RUNNING }));
     return;
   }

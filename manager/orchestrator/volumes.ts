@@ -1,4 +1,10 @@
-import type { Service, Task, TaskSpec, TaskVolumes } from '../../shared/gen/shoal/v1/objects.ts';
+import type {
+  Node,
+  Service,
+  Task,
+  TaskSpec,
+  TaskVolumes,
+} from '../../shared/gen/shoal/v1/objects.ts';
 import { clusterMounts } from '../../shared/model/volume/cluster-mounts.ts';
 import {
   claimId,
@@ -113,9 +119,18 @@ function fitsBeside(cluster: ClusterContext, service: Service, old: Task): boole
   if (hasHostPort || placement?.maxReplicasPerNode || resources?.reservations?.generic.length)
     return false;
   const tasks = [...locations.tasksOfNode(old.nodeId)].filter(isOnNode);
-  const capacity = cluster.node(old.nodeId)?.description?.resources;
+  return hasCapacity(cluster.node(old.nodeId), tasks, service.spec?.task);
+}
+
+/** Reports whether a node that runs `tasks` has the CPU and memory that another task reserves. */
+export function hasCapacity(
+  node: Node | undefined,
+  tasks: readonly Task[],
+  added: TaskSpec | undefined,
+): boolean {
+  const capacity = node?.description?.resources;
   return (['nanoCpus', 'memoryBytes'] as const).every((key) => {
-    const needed = resources?.reservations?.[key] ?? 0;
+    const needed = added?.resources?.reservations?.[key] ?? 0;
     const used = tasks.reduce(
       (sum, { spec }) => sum + (spec?.resources?.reservations?.[key] ?? 0),
       0,

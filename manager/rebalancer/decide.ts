@@ -71,7 +71,7 @@ export function movesFor(
   return chooseMoves(cluster, groupOf(store, cluster, [nextTask(store, service, nowMs, newId)]), {
     tasks,
     budget,
-    startFirst: updatePolicyOf(service, false).order === 'start-first',
+    startFirst: updatePolicyOf(service, false).order !== 'stop-first',
     avoids: ({ id }) => avoided.has(id),
   });
 }

@@ -1,4 +1,9 @@
-import { type Node, type Service, TaskState } from '../../shared/gen/shoal/v1/objects.ts';
+import {
+  type Node,
+  type Service,
+  type Task,
+  TaskState,
+} from '../../shared/gen/shoal/v1/objects.ts';
 import type {
   ListRoutesResponse,
   ProxyProblem,
@@ -6,11 +11,13 @@ import type {
   RouteTraffic,
 } from '../../shared/gen/shoal/v1/route_status.ts';
 import { routesOfSpec } from '../../shared/model/http/service-routes.ts';
+import { slotName } from '../../shared/model/service/task-name.ts';
 import { isWanted } from '../../shared/model/service/task-state.ts';
 import { canarySplitOf } from '../model/canary.ts';
 import { certificateStatus } from '../model/certificates.ts';
 import { displayName } from '../model/find.ts';
 import { takesTraffic } from '../model/items.ts';
+import { closedPortsOf, listensOnNoRoute, portProblemOf } from '../model/route-readiness.ts';
 import { proxyNodeFilter } from '../model/routes.ts';
 import { ANY_ROUTE } from '../store/route-keys.ts';
 import type { ReadView } from '../store/types.ts';
@@ -55,7 +62,8 @@ function statusesOf(view: ReadView, traffic: Traffic, service: Service): RouteSt
     hosts: hosts.map((host) => certificateStatus(view, host)),
     path,
     port,
-    readyBackends: ready.length,
+    readyBackends: ready.filter((task) => isOpen(task, port)).length,
+    ...portProblem(wanted, port),
     desiredBackends: wanted.length,
     traffic: summaryOf(traffic.recent(service.id, WINDOW_MS, { route: name })),
     canary: split && {
@@ -65,6 +73,15 @@ function statusesOf(view: ReadView, traffic: Traffic, service: Service): RouteSt
       ),
     },
   }));
+}
+
+function isOpen(task: Task, port: number): boolean {
+  return !listensOnNoRoute(task) && !closedPortsOf(task).includes(port);
+}
+
+function portProblem(tasks: readonly Task[], port: number): Pick<RouteStatus, 'portProblem'> {
+  const task = tasks.find((each) => portProblemOf(each, port));
+  return task ? { portProblem: `task ${slotName(task)}: ${portProblemOf(task, port)}` } : {};
 }
 
 function summaryOf(window: TrafficWindow | undefined): RouteTraffic | undefined {

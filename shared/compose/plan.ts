@@ -6,7 +6,7 @@ import { type Meaning, withMeaning } from './meaning.ts';
 import { merged } from './merge.ts';
 import type { Tree } from './reader.ts';
 import type { NetworkBody, Stack, StackFile } from './stack.ts';
-import { withoutDefaults } from './without-defaults.ts';
+import { withoutDefaults, withoutUpdateDefaults } from './without-defaults.ts';
 
 /** The body of `POST /secrets/create` and of `POST /configs/create`. */
 export type FileBody = Readonly<{
@@ -59,8 +59,11 @@ export function planOf(
       if (was === undefined) return [{ kind: 'create', name: given.Name, spec: given }];
       const spec = withoutDefaults(given);
       if (sameValue(was, spec)) return [];
+      // With a route, a default that is sent back would become a setting.
+      const base = (live: ServiceSpecJson) =>
+        addressesOf(spec).length > 0 ? withoutUpdateDefaults(live) : live;
       const change = (live: ServiceSpecJson) =>
-        merged(live as unknown as Tree, was as unknown as Tree, spec as unknown as Tree);
+        merged(base(live) as unknown as Tree, was as unknown as Tree, spec as unknown as Tree);
       return [
         {
           kind: 'update',

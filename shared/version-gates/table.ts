@@ -353,6 +353,15 @@ const TABLE = {
     // An older node would find no routes in the task's labels.
     restrictsTask: ({ serviceLabels }) => routeGates(serviceLabels).includes('route-options'),
   },
+  'automatic-update-order': {
+    title: 'start-first updates by default',
+    usage:
+      'Automatic. A service that gets its first HTTP route before all managers support it keeps the default order `stop-first`.',
+    since: '0.3.0',
+    // An older manager drops the service's marker and updates it stop-first, which is safe.
+    detect: {},
+    requiredInLog: false,
+  },
   'stack-binds': {
     title: 'shipped files and lists of nodes',
     usage:

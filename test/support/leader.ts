@@ -20,6 +20,7 @@ import {
 } from '../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../shared/gen/shoal/v1/store.ts';
 import { type Log, type LogFields, silentLog } from '../../shared/log.ts';
+import { routesOfTask } from '../../shared/model/http/service-routes.ts';
 import { isJob } from '../../shared/model/jobs/jobs.ts';
 import { isTerminal, isWanted } from '../../shared/model/service/task-state.ts';
 import type { Random } from '../../shared/random.ts';
@@ -38,6 +39,8 @@ export type Behaviour = Readonly<{
    */
   readyMs: number;
   silentMs: number;
+  /** Time from running until the task listens on its routes' ports. It can be ready before that. */
+  listensMs: number;
   /** Ends the task in `state` after it has run for `afterMs`. With 0, it ends before it runs. */
   end?: Readonly<{ state: TaskState; afterMs: number }> | undefined;
 }>;
@@ -255,10 +258,15 @@ export class SimulatedCluster {
       const state = this.#next(task);
       const status = task.status;
       if (state === undefined || status === undefined) continue;
-      const { readyMs = 0, silentMs } = this.behaviour(task);
+      const { readyMs = 0, silentMs, listensMs } = this.behaviour(task);
       const isUp = state === TaskState.RUNNING;
       const healthy = isUp && this.#after(`${task.id}/ready`, silentMs ?? readyMs);
       const report = { ...status, atMs: this.nowMs, state, healthy };
+      if (isUp && listensMs !== undefined) {
+        const ports = routesOfTask(task).map(({ port }) => port);
+        const listens = this.#after(`${task.id}/listen`, listensMs);
+        report.closedPorts = listens ? undefined : { ports, listensElsewhere: false };
+      }
       const silent = healthy && silentMs !== undefined;
       reports.push(taskStatusAction(task.id, silent ? { ...report, silent } : report));
     }
@@ -275,6 +283,7 @@ export class SimulatedCluster {
     }
     if (state === TaskState.RUNNING) {
       if (end !== undefined && this.#after(`${task.id}/end`, end.afterMs)) return end.state;
+      if (task.status?.closedPorts && this.#after(`${task.id}/listen`, 0)) return state;
       return !task.status?.healthy && this.#after(`${task.id}/ready`, 0) ? state : undefined;
     }
     if (!this.#after(`${task.id}/start`, startMs)) return undefined;

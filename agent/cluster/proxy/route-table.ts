@@ -98,8 +98,9 @@ export class RouteTable {
       const backends = new Map<string, string>();
       services.set(serviceId, routes && { routes: routes.value, backends });
       if (routes === undefined) continue;
+      const notListening = new Set(routes.value.notListening?.taskIds);
       for (const [taskId, { value, since }] of this.#endpoints.get(serviceId) ?? []) {
-        if (!isBackend(value)) continue;
+        if (!isBackend(value) || notListening.has(taskId)) continue;
         backends.set(taskId, value.address);
         kernelRevision = Math.max(kernelRevision, since, routes.since);
       }

@@ -92,6 +92,13 @@ export class AssignmentSet {
     return item?.draining === true ? (item.drainWaitsFor ?? '') : undefined;
   }
 
+  /** Reports whether a service has a ready task on one of this node's networks. */
+  hasBackend(serviceId: string): boolean {
+    return this.#all('endpoint')
+      .values()
+      .some((each) => each.serviceId === serviceId && each.ready);
+  }
+
   secret(id: string): Secret | undefined {
     return valueOfKind('secret', this.#item(`secret/${id}`));
   }

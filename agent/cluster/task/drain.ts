@@ -3,14 +3,20 @@ import { doubledMs } from '../../../shared/backoff.ts';
 import { type Clock, sleepOrAbort } from '../../../shared/clock.ts';
 import type { Task } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { Log } from '../../../shared/log.ts';
+import { routesOfTask } from '../../../shared/model/http/service-routes.ts';
+import { stopGraceMs } from '../../../shared/model/http/stop-time.ts';
 import { drainDelayMs } from '../../../shared/model/service/drain-delay.ts';
+import { partitionPolicyOf } from '../../../shared/model/service/partition.ts';
 import { within } from '../../../shared/within.ts';
+import type { PendingInput } from './listening.ts';
 
 /** Maximum drain time. It exceeds the managers' own timeout, so it only applies if they cannot reach this agent. */
 const MAX_DRAIN_MS = 65_000;
 /** Maximum wait for a process to read pending input. A process that takes longer is unlikely to respond at all. */
 const MAX_UNREAD_MS = 2_000;
 const POLL_INTERVALS = { firstMs: 5, lastMs: 50 };
+/** Poll interval after `MAX_UNREAD_MS`. Reading the socket tables takes about 10 ms. */
+const SLOW_POLL_MS = 200;
 
 export type DrainOptions = Readonly<{
   /** Called with a description of the hosts that are unusually slow to stop sending the task new connections. */
@@ -20,8 +26,9 @@ export type DrainOptions = Readonly<{
    * it had to wait.
    */
   loadBalancerSync: () => Promise<boolean>;
-  /** Reports whether the process has unaccepted connections or unread requests. */
-  hasUnread: () => Promise<boolean>;
+  pendingInput: () => Promise<PendingInput>;
+  /** Reports whether another task of the service is ready. */
+  hasOtherBackend: () => boolean;
 }>;
 
 /** Delays the stop of a task until no host sends it new connections. */
@@ -32,10 +39,16 @@ export class Drain {
   /** A description of the hosts that are slow to stop routing to the task, or undefined if the task is not draining. */
   #waitsFor: string | undefined;
   #changed: () => void = () => undefined;
+  #requestWaitMs = 0;
 
   constructor(deps: Readonly<{ clock: Clock; log: Log }>) {
     this.#clock = deps.clock;
     this.#log = deps.log;
+  }
+
+  /** How long the drain waited for the requests of HTTP proxies. That time counts toward the grace period. */
+  get requestWaitMs(): number {
+    return this.#requestWaitMs;
   }
 
   /** Updates the drain state from the latest assignment. */
@@ -62,12 +75,19 @@ export class Drain {
   }
 
   /**
-   * Waits until no host sends new connections or the drain times out. Then waits for the process to read pending input,
-   * and for the service's drain delay. Returns true if the process exited in the meantime.
+   * Waits until no host sends new connections or the drain times out. Then waits for the process to read pending input
+   * and to finish the requests of HTTP proxies, and for the service's drain delay.
+   * Returns true if the process exited in the meantime.
    */
   async endsBy(exit: Promise<unknown>, task: Task, options: DrainOptions): Promise<boolean> {
     if (this.#waitsFor === undefined) {
-      if (await options.loadBalancerSync()) await this.#untilRead(options.hasUnread);
+      // After a reconnect or a restart, the first assignment that stops the task can arrive after the drain has ended.
+      // A task with the policy `stop-after` may be stopping because of a partition, and the proxies then still use it.
+      const mayHaveRequests =
+        routesOfTask(task).length > 0 &&
+        partitionPolicyOf(task.serviceLabels).kind !== 'stop-after';
+      if ((await options.loadBalancerSync()) || mayHaveRequests)
+        await this.#untilIdle(task, options);
       return false;
     }
     const drained = new Promise<'drained'>((resolve) => {
@@ -86,7 +106,7 @@ export class Drain {
         { task: task.id },
       );
     if (isInTime && (await end) === 'exit') return true;
-    await this.#untilRead(options.hasUnread);
+    await this.#untilIdle(task, options);
     const delayMs = drainDelayMs(task.serviceLabels) ?? 0;
     if (delayMs === 0) return false;
     const early = Promise.race([exit, aborted(this.#unlisted.signal)]);
@@ -95,14 +115,37 @@ export class Drain {
 
   /**
    * Waits for the process to read its pending input. On a busy host this can lag, and stopping earlier would reset
-   * those connections.
+   * those connections. Also waits for the connections of HTTP proxies to close. The task's own sockets show them, so
+   * the wait depends on neither the proxies' nodes nor the managers.
    */
-  async #untilRead(hasUnread: () => Promise<boolean>): Promise<void> {
-    const untilMs = this.#clock.monotonicMs() + MAX_UNREAD_MS;
+  async #untilIdle(task: Task, { pendingInput, hasOtherBackend }: DrainOptions): Promise<void> {
+    const sinceMs = this.#clock.monotonicMs();
     const { signal } = this.#unlisted;
-    for (let polls = 1; !signal.aborted && this.#clock.monotonicMs() < untilMs; polls += 1) {
-      if (!(await hasUnread())) return;
-      await sleepOrAbort(this.#clock, doubledMs(polls, POLL_INTERVALS), signal);
+    let limitMs: number | undefined;
+    for (let polls = 1; !signal.aborted; polls += 1) {
+      const input = await pendingInput();
+      if (input === 'none') return;
+      const waitedMs = this.#clock.monotonicMs() - sinceMs;
+      if (input === 'proxied') this.#requestWaitMs = waitedMs;
+      const isLate = waitedMs >= MAX_UNREAD_MS;
+      if (isLate) {
+        limitMs ??= maxRequestWaitMs(task, hasOtherBackend());
+        if (input === 'unread' || waitedMs >= limitMs) return;
+      }
+      await sleepOrAbort(
+        this.#clock,
+        isLate ? SLOW_POLL_MS : doubledMs(polls, POLL_INTERVALS),
+        signal,
+      );
     }
   }
+}
+
+/**
+ * Returns how long the requests of HTTP proxies can delay the stop signal. While no other task is ready, the proxies hold
+ * new requests, and a long stream must not make those time out.
+ */
+function maxRequestWaitMs(task: Task, hasOtherBackend: boolean): number {
+  const routes = hasOtherBackend ? [] : routesOfTask(task);
+  return Math.min(stopGraceMs(task), ...routes.map(({ timeoutMs }) => timeoutMs / 2));
 }

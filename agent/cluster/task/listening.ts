@@ -7,7 +7,10 @@ import { PROXY_ADDRESS } from '../../network/model/names.ts';
 import { usesHostNetwork } from './container-config.ts';
 
 /** Returns the ports that a process listens on, such as "80/tcp". The set is empty if the process has exited. */
-export type ReadPorts = () => Promise<ReadonlySet<string>>;
+export type ReadPorts = (scope?: PortScope) => Promise<ReadonlySet<string>>;
+
+/** Selects the ports that other hosts can reach, which is the default, or those on a loopback address. */
+export type PortScope = 'reachable' | 'loopback';
 
 /**
  * The ports that a task should listen on. These are the ports of its service's HTTP routes, or else its published ports,
@@ -15,20 +18,21 @@ export type ReadPorts = () => Promise<ReadonlySet<string>>;
  */
 export type ExpectedPorts = Readonly<{ ports: ReadonlySet<string>; arePublished: boolean }>;
 
-/** Reports whether a process has unaccepted TCP connections, unread data, or connections from an HTTP proxy. */
-export type HasUnread = (pid: number) => Promise<boolean>;
+/** `proxied` is a connection from an HTTP proxy. `unread` is another connection that is unaccepted or has unread data. */
+export type PendingInput = 'none' | 'unread' | 'proxied';
+export type ReadPendingInput = (pid: number) => Promise<PendingInput>;
 
 /**
  * Maximum time that a task without a health check is kept out of load balancing while Shoal waits for a published or an
  * exposed port.
  */
-const PUBLISHED_MS = 30_000;
+export const PUBLISHED_MS = 30_000;
 const EXPOSED_MS = 10_000;
 /**
  * Maximum wait if the task listens only on ports that its image does not expose. The task may open the exposed ports
  * later, or may be configured to use other ports.
  */
-const OTHER_PORT_MS = 5_000;
+export const OTHER_PORT_MS = 5_000;
 /** Maximum wait if nothing indicates that the task will ever listen. */
 const UNKNOWN_MS = 3_000;
 const POLL_INTERVALS = { firstMs: 10, lastMs: 250 };
@@ -40,6 +44,8 @@ const AWAITED_PAUSE = { minMs: 4, maxMs: 50 };
 /** TCP socket states in /proc/net/tcp (see include/net/tcp_states.h). */
 const LISTEN = '0A';
 const ESTABLISHED = '01';
+/** The process has closed the connection, but the peer has not acknowledged all data. */
+const FIN_WAIT1 = '04';
 /** The state of a UDP socket that is bound but not connected. */
 const UNCONNECTED = '07';
 /**
@@ -73,15 +79,18 @@ export function expectedPorts(task: Task, exposed: readonly string[]): ExpectedP
 }
 
 /**
- * Returns the listening ports in `table`, the content of /proc/PID/net/tcp, tcp6, udp or udp6. Loopback addresses are
- * ignored.
+ * Returns the listening ports in `table`, the content of /proc/PID/net/tcp, tcp6, udp or udp6.
  */
-export function openPorts(table: string, protocol: 'tcp' | 'udp'): string[] {
+export function openPorts(
+  table: string,
+  protocol: 'tcp' | 'udp',
+  scope: PortScope = 'reachable',
+): string[] {
   const open = protocol === 'tcp' ? LISTEN : UNCONNECTED;
   return table.split('\n').flatMap((line) => {
     const [, local = '', , state] = line.trim().split(/\s+/);
     const [address = '', port = ''] = local.split(':');
-    return state === open && !OWN_ADDRESS.test(address)
+    return state === open && OWN_ADDRESS.test(address) === (scope === 'loopback')
       ? [`${Number.parseInt(port, 16)}/${protocol}`]
       : [];
   });
@@ -108,24 +117,29 @@ function isListening(open: ReadonlySet<string>, { ports }: ExpectedPorts): boole
 const isTcp = (port: string) => port.endsWith('/tcp');
 
 /**
- * Reports whether inbound connections have unread input. `table` is the content of /proc/PID/net/tcp or tcp6. Outbound
+ * Returns the input that a stop would interrupt. `table` is the content of /proc/PID/net/tcp or tcp6. Outbound
  * connections are ignored, because they end with the process. A connection from an HTTP proxy counts even without
  * unread input. The proxy closes its idle connections to a draining task, so a request is probably in progress.
  */
-export function hasUnreadInput(table: string): boolean {
+export function pendingInputOf(table: string): PendingInput {
   const sockets = table.split('\n').map((line) => {
     const [, local = '', remote = '', state, queues = ''] = line.trim().split(/\s+/);
     // For a listening socket, the receive queue counts connections that are waiting to be accepted.
-    const isUnread = /:0*[1-9A-F]/.test(queues) || FROM_PROXY.test(remote);
-    return { port: local.split(':')[1], state, isUnread };
+    return { port: local.split(':')[1], remote, state, isUnread: /:0*[1-9A-F]/.test(queues) };
   });
+  const isProxied = sockets.some(
+    ({ remote, state }) =>
+      (state === ESTABLISHED || state === FIN_WAIT1) && FROM_PROXY.test(remote),
+  );
+  if (isProxied) return 'proxied';
   const listening = new Set(
     sockets.filter(({ state }) => state === LISTEN).map(({ port }) => port),
   );
-  return sockets.some(
+  const hasUnread = sockets.some(
     ({ port, state, isUnread }) =>
       isUnread && (state === LISTEN || (state === ESTABLISHED && listening.has(port))),
   );
+  return hasUnread ? 'unread' : 'none';
 }
 
 /**
@@ -143,6 +157,8 @@ export async function untilReady(
     notYet: () => void;
     /** Reports whether clients are waiting for the process. */
     isAwaited?: () => boolean;
+    /** Keeps waiting after the timeout while an expected TCP port exists and the process listens on no port. */
+    isPatient?: boolean;
   }>,
 ): Promise<'listening' | 'silent'> {
   const { clock, signal, ranMs, notYet, isAwaited } = options;
@@ -150,9 +166,10 @@ export async function untilReady(
   for (let polls = 1; ; polls += 1) {
     const pollAtMs = clock.monotonicMs();
     const open = await readPorts();
-    const isOver =
-      signal.aborted || clock.monotonicMs() - sinceMs >= readinessDelayMs(open, expected);
-    if (isOver) return isListening(open, expected) ? 'listening' : 'silent';
+    const isSilent = !isListening(open, expected);
+    const waitsOn = isSilent && options.isPatient && [...expected.ports].some(isTcp);
+    const isDue = clock.monotonicMs() - sinceMs >= readinessDelayMs(open, expected);
+    if (signal.aborted || (isDue && !waitsOn)) return isSilent ? 'silent' : 'listening';
     if (polls === 1) notYet();
     const pauseMs = isAwaited?.()
       ? awaitedPauseMs(clock.monotonicMs() - pollAtMs)

@@ -281,6 +281,7 @@ export class TaskManager {
         secret: (id) => this.#set.secret(id),
         config: (id) => this.#set.config(id),
         network: (id) => this.#set.network(id),
+        hasBackend: (serviceId) => this.#set.hasBackend(serviceId),
         report: (id, status) => {
           if (isTerminal(status.state)) this.#driverSecrets.release(id);
           this.#statuses.report(task, status);

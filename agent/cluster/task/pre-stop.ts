@@ -1,14 +1,12 @@
 import type { Clock } from '../../../shared/clock.ts';
-import { nsToMs } from '../../../shared/docker/units.ts';
 import type { Task } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { Log } from '../../../shared/log.ts';
+import { stopGraceMs } from '../../../shared/model/http/stop-time.ts';
 import { preStopOf } from '../../../shared/model/service/rollout-labels.ts';
 import { execInContainer } from '../../containers/common/exec-in-container.ts';
 import type { Stop } from '../../containers/common/stop-container.ts';
 import type { Runtime } from '../../containers/runtime/types.ts';
 
-/** Docker's default grace period. */
-const GRACE_MS = 10_000;
 const OUTPUT_BYTES = 1024;
 
 /**
@@ -18,12 +16,14 @@ const OUTPUT_BYTES = 1024;
 export async function runPreStop(
   deps: Readonly<{ runtime: Pick<Runtime, 'exec'>; clock: Clock; log: Log }>,
   task: Task,
-  { containerId, exit }: Pick<Stop, 'containerId' | 'exit'>,
+  {
+    containerId,
+    exit,
+    graceMs = stopGraceMs(task),
+  }: Pick<Stop, 'containerId' | 'exit' | 'graceMs'>,
 ): Promise<Pick<Stop, 'graceMs'>> {
   const command = preStopOf(task.serviceLabels);
   if (command === undefined) return {};
-  const grace = task.spec?.container?.stopGracePeriodNs;
-  const graceMs = grace === undefined ? GRACE_MS : nsToMs(grace);
   const startedAtMs = deps.clock.monotonicMs();
   const over = new AbortController();
   const execution = execInContainer(

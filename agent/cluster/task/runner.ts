@@ -39,6 +39,7 @@ export class TaskRunner {
   #task: Task;
   #process: TaskProcess | undefined;
   #isRestart = false;
+  #lastReport: Readonly<{ report: Report; portProblem: string }> | undefined;
   #onUpdate: () => void = () => undefined;
   /** Resolves when the task has been removed and its resources have been released. */
   readonly done: Promise<void>;
@@ -78,6 +79,7 @@ export class TaskRunner {
   update(task: Task, drainWaitsFor?: string): void {
     this.#task = task;
     this.#drain.set(drainWaitsFor);
+    this.#process?.taskChanged();
     if (!isWanted(task.desiredState)) {
       this.#stop.abort(new ShoalError('cancelled', 'the task is being stopped'));
     }
@@ -200,21 +202,35 @@ export class TaskRunner {
       task: () => this.#task,
       drain: this.#drain,
       onProgress: (event) => this.#dispatch(event),
+      onPortsChanged: () => this.#reportPorts(),
     });
     return this.#process.monitor(uptimeMs, this.#stop.signal);
   }
 
-  #report({ state, message, err = '', pid = 0, exitCode = 0, healthy = false }: Report): void {
+  /** Repeats the last status with the new ports. A task that is just opening its ports soon reports that it is healthy. */
+  #reportPorts(): void {
+    const last = this.#lastReport;
+    if (this.#state.phase !== 'running' || last?.report.state !== TaskState.RUNNING) return;
+    const problem = this.#process?.portFinding?.problem ?? '';
+    if (last.report.healthy || problem !== last.portProblem) this.#report(last.report);
+  }
+
+  #report(report: Report): void {
+    const { state, message, pid = 0, exitCode = 0, healthy = false } = report;
+    const finding = this.#process?.portFinding;
+    const portProblem = state === TaskState.RUNNING ? (finding?.problem ?? '') : '';
+    this.#lastReport = { report, portProblem };
     const { id, hostname, ports } = this.#container;
     this.#deps.report(this.#task.id, {
       atMs: this.#deps.clock.now(),
       state,
       message,
-      err,
+      err: report.err || portProblem,
       container: id === undefined ? undefined : { containerId: id, pid, exitCode, hostname },
       ports: [...ports],
       healthy,
       ...(healthy && this.#process?.isSilent && { silent: true }),
+      ...(finding && { closedPorts: finding.closed }),
     });
   }
 }

@@ -3,6 +3,7 @@ import { type Clock, sleep } from '../../../shared/clock.ts';
 import { isShoalError } from '../../../shared/errors.ts';
 import type { Task } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { Log } from '../../../shared/log.ts';
+import { remainingGraceMs } from '../../../shared/model/http/stop-time.ts';
 import { within } from '../../../shared/within.ts';
 import { monitorHealth } from '../../containers/common/health.ts';
 import type { HealthStore } from '../../containers/common/health-store.ts';
@@ -12,9 +13,10 @@ import type { Runtime } from '../../containers/runtime/types.ts';
 import type { Images } from '../../image/types.ts';
 import { containerSpec } from './container-config.ts';
 import type { Drain } from './drain.ts';
-import { expectedPorts, type HasUnread, type ReadPorts, untilReady } from './listening.ts';
+import { expectedPorts, type ReadPendingInput, type ReadPorts, untilReady } from './listening.ts';
 import type { LoadBalancerSync } from './load-balancer-sync.ts';
 import { runPreStop } from './pre-stop.ts';
+import { type PortFinding, RoutePorts } from './route-ports.ts';
 import { networkOwnerName } from './shared-network.ts';
 import type { Progress, Result } from './state-machine.ts';
 
@@ -23,7 +25,9 @@ export type TaskProcessDeps = Readonly<{
   images: Images;
   health: HealthStore;
   portReader: (pid: number) => ReadPorts;
-  hasUnread: HasUnread;
+  pendingInput: ReadPendingInput;
+  /** Reports whether a service has a ready task. */
+  hasBackend?: (serviceId: string) => boolean;
   /** Reports whether clients may be waiting for a service's first task. */
   isHeld?: (serviceId: string) => boolean;
   loadBalancerSync: Pick<LoadBalancerSync, 'caughtUp'>;
@@ -38,6 +42,8 @@ type TaskProcessOptions = Readonly<{
   task: () => Task;
   drain: Drain;
   onProgress: (event: Progress) => void;
+  /** Called when `portFinding` has changed. */
+  onPortsChanged: () => void;
 }>;
 
 const WAIT_RETRY_MS = 200;
@@ -54,6 +60,7 @@ export class TaskProcess {
   readonly #exited = new AbortController();
   readonly #exit: Promise<Outcome>;
   #isSilent = false;
+  #routePorts: RoutePorts | undefined;
 
   constructor(deps: TaskProcessDeps, options: TaskProcessOptions) {
     this.#deps = deps;
@@ -71,40 +78,66 @@ export class TaskProcess {
     return this.#isSilent;
   }
 
+  get portFinding(): PortFinding | undefined {
+    return this.#routePorts?.finding;
+  }
+
+  taskChanged(): void {
+    this.#routePorts?.taskChanged();
+  }
+
   /**
    * Runs the readiness and health checks until the process exits, `stop` aborts or the task becomes unhealthy.
    * `uptimeMs` is how long the process has already been running.
    */
   async monitor(uptimeMs: number, stop: AbortSignal): Promise<Result> {
     const { runtime, clock, portReader } = this.#deps;
-    const { containerId, pid, task, onProgress } = this.#options;
+    const { containerId, pid, task, onProgress, onPortsChanged: onChange } = this.#options;
     const signal = AbortSignal.any([this.#exited.signal, stop]);
     const image = await this.#imageConfig();
+    const readPorts = portReader(pid);
+    const routePorts = new RoutePorts({
+      task,
+      readPorts,
+      clock,
+      ranMs: uptimeMs,
+      signal,
+      onChange,
+    });
+    this.#routePorts = routePorts;
+    const expected = expectedPorts(task(), image?.exposedPorts ?? []);
+    const firstVerdict = new AbortController();
+    const waiting = {
+      clock,
+      signal: AbortSignal.any([signal, firstVerdict.signal]),
+      ranMs: uptimeMs,
+      isAwaited: () => this.#deps.isHeld?.(task().serviceId) === true,
+    };
     const verdicts = monitorHealth({
       runtime,
       clock,
       containerId,
       check: withImageHealthcheck(containerSpec(task()).healthcheck, image?.healthcheck),
       up: async () => {
-        const expected = expectedPorts(task(), image?.exposedPorts ?? []);
         if (expected === undefined) return;
-        const reportNotListening = () =>
-          onProgress({ kind: 'not-listening', ports: [...expected.ports] });
-        const readiness = await untilReady(portReader(pid), expected, {
-          clock,
-          signal,
-          ranMs: uptimeMs,
-          notYet: reportNotListening,
-          isAwaited: () => this.#deps.isHeld?.(task().serviceId) === true,
-        });
-        this.#isSilent = readiness === 'silent';
+        const notYet = () => onProgress({ kind: 'not-listening', ports: [...expected.ports] });
+        this.#isSilent =
+          (await untilReady(readPorts, expected, { ...waiting, notYet })) === 'silent';
+      },
+      // Many checks pass before the process listens, and an early success would then send it clients too soon.
+      probesEarlyAfter: async () => {
+        const notYet = () => undefined;
+        if (expected)
+          await untilReady(readPorts, expected, { ...waiting, notYet, isPatient: true });
       },
       book: this.#deps.health,
       signal,
     });
     const untilUnhealthy = async (): Promise<Result> => {
       for await (const { healthy, output } of verdicts) {
+        firstVerdict.abort();
         if (!healthy) return { kind: 'unhealthy', output };
+        await routePorts.check();
         onProgress({ kind: 'healthy' });
       }
       // No further health check result will arrive, so only an exit or a stop can end the race.
@@ -153,15 +186,21 @@ export class TaskProcess {
     const hasExited = await drain.endsBy(this.#exit, task(), {
       waits: (nodes) => onProgress({ kind: 'drain-slow', nodes }),
       loadBalancerSync: () => this.#deps.loadBalancerSync.caughtUp(),
-      hasUnread: () => this.#deps.hasUnread(pid),
+      pendingInput: () => this.#deps.pendingInput(pid),
+      hasOtherBackend: () => this.#deps.hasBackend?.(task().serviceId) === true,
     });
     return hasExited ? { kind: 'exited', outcome: await this.#exit } : { kind: 'done' };
   }
 
   /** Runs the pre-stop command and then stops the process. The two share the grace period. */
   async stop(): Promise<Outcome> {
-    const { containerId, task } = this.#options;
-    const stop = { containerId, stopSignal: containerSpec(task()).stopSignal, exit: this.#exit };
+    const { containerId, task, drain } = this.#options;
+    const stop = {
+      containerId,
+      stopSignal: containerSpec(task()).stopSignal,
+      exit: this.#exit,
+      ...(drain.requestWaitMs > 0 && { graceMs: remainingGraceMs(task(), drain.requestWaitMs) }),
+    };
     return stopContainer(this.#deps, { ...stop, ...(await runPreStop(this.#deps, task(), stop)) });
   }
 

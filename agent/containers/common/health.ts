@@ -1,6 +1,7 @@
 import { type Clock, sleep } from '../../../shared/clock.ts';
 import { nsToMs } from '../../../shared/docker/units.ts';
 import type { Healthcheck } from '../../../shared/gen/shoal/v1/objects.ts';
+import { within } from '../../../shared/within.ts';
 import type { Runtime } from '../runtime/types.ts';
 import { execInContainer } from './exec-in-container.ts';
 import type { HealthStore } from './health-store.ts';
@@ -13,6 +14,9 @@ const TIMEOUT_MS = 30_000;
 const START_INTERVAL_MS = 5_000;
 const RETRIES = 3;
 const OUTPUT_BYTES = 4096;
+/** The pause between early probes is half the time since the first one, within these limits. */
+const EARLY_PAUSE = { minMs: 250, maxMs: START_INTERVAL_MS };
+const SHORT_INTERVAL_MS = 1_000;
 
 export type Probe = Readonly<{ ok: boolean; output: string; exitCode: number }>;
 export type HealthState = Readonly<{
@@ -67,6 +71,11 @@ export async function* monitorHealth(options: {
   check: Healthcheck | undefined;
   /** Resolves when the container is ready or the signal aborts. */
   up: () => Promise<void>;
+  /**
+   * If given, additional probes run from the time it resolves until the first verdict. Their failures do not count. It
+   * must resolve when the signal aborts. A check with a start interval or a short interval gets no additional probes.
+   */
+  probesEarlyAfter?: () => Promise<void>;
   goesOn?: boolean;
   book: HealthStore;
   signal: AbortSignal;
@@ -82,11 +91,30 @@ export async function* monitorHealth(options: {
   }
   book.begin(containerId, check);
   let state: HealthState = { healthy: false, failures: 0, startedAtMs: clock.monotonicMs() };
+  const hasOwnPace =
+    (check.startIntervalNs > 0 && check.startPeriodNs > 0) ||
+    (check.intervalNs > 0 && nsToMs(check.intervalNs) <= SHORT_INTERVAL_MS && !check.startPeriodNs);
+  const early = hasOwnPace ? undefined : options.probesEarlyAfter?.();
+  let firstEarlyAtMs: number | undefined;
+  let dueMs: number | undefined;
   while (!signal.aborted) {
-    const waitMs = isStarting(state, check, clock.monotonicMs())
+    const intervalMs = isStarting(state, check, clock.monotonicMs())
       ? nsToMs(check.startIntervalNs) || START_INTERVAL_MS
       : nsToMs(check.intervalNs) || INTERVAL_MS;
-    if (!(await sleepUnlessAborted(clock, waitMs, signal))) return;
+    dueMs ??= clock.monotonicMs() + intervalMs;
+    let pauseMs = Number.POSITIVE_INFINITY;
+    if (early && statusOf(state) === 'starting') {
+      if (firstEarlyAtMs !== undefined)
+        pauseMs = earlyPauseMs(clock.monotonicMs() - firstEarlyAtMs);
+      else if (await within(clock, Math.max(0, dueMs - clock.monotonicMs()), early)) {
+        firstEarlyAtMs = clock.monotonicMs();
+        pauseMs = 0;
+      }
+    }
+    const leftMs = Math.max(0, dueMs - clock.monotonicMs());
+    const isEarly = pauseMs < leftMs;
+    if (!(await sleepUnlessAborted(clock, Math.min(pauseMs, leftMs), signal))) return;
+    if (!isEarly) dueMs = undefined;
     if ((await options.runtime.get(containerId))?.state.status === 'paused') continue;
     const startedAtMs = clock.now();
     const probe = await runProbe(
@@ -98,7 +126,10 @@ export async function* monitorHealth(options: {
       signal,
     );
     if (signal.aborted) return;
-    const next = afterProbe(state, probe, check, clock.monotonicMs());
+    const next =
+      isEarly && !probe.ok
+        ? { state, verdict: undefined }
+        : afterProbe(state, probe, check, clock.monotonicMs());
     state = next.state;
     const { exitCode, output } = probe;
     book.record(
@@ -109,6 +140,10 @@ export async function* monitorHealth(options: {
     if (next.verdict !== undefined) yield next.verdict;
     if (next.verdict?.healthy === false && !options.goesOn) return;
   }
+}
+
+function earlyPauseMs(sinceFirstMs: number): number {
+  return Math.min(EARLY_PAUSE.maxMs, Math.max(EARLY_PAUSE.minMs, sinceFirstMs / 2));
 }
 
 function statusOf({ healthy, unhealthy }: HealthState): 'starting' | 'healthy' | 'unhealthy' {

@@ -6,6 +6,8 @@ import { type ServiceState, serviceState } from '../service-state.ts';
 import { lastOutput } from './service-logs.ts';
 
 const POLL_MS = 300;
+/** How long a task may listen only on other ports than its route's. Some servers open a management port first. */
+const WRONG_PORT_MS = 60_000;
 
 export type WatchOptions = Readonly<{
   withinMs: number;
@@ -29,6 +31,7 @@ export async function watchServices(
   const end = Date.now() + withinMs;
   const isShown = process.stderr.isTTY;
   const notices = new Map<string, string>();
+  const wrongPortSinceMs = new Map<string, number>();
   try {
     for (;;) {
       const states = await statesOf(engine, names);
@@ -37,7 +40,9 @@ export async function watchServices(
       );
       if (back) throw new Error(`${back.name}: the update was rolled back: ${back.rollbackReason}`);
       if (isOver(states)) return;
-      const open = [...states.values()].filter(({ reached }) => !reached.healthy);
+      const open = [...states.values()].filter(
+        (each) => !(each.reached.healthy && each.isListening),
+      );
       const line = open.map(({ name, text }) => `${name} ${text}`).join(', ');
       if (isShown)
         process.stderr.write(`\r${line.slice(0, (process.stderr.columns ?? 80) - 1)}\x1b[K`);
@@ -52,6 +57,12 @@ export async function watchServices(
       if (failed) {
         const output = failed.failedTask ? await lastOutput(engine, failed.failedTask) : [];
         throw new Error([`${failed.name}: ${failed.failure}`, ...output].join('\n'));
+      }
+      for (const { name, wrongPort } of states.values()) {
+        const sinceMs = wrongPortSinceMs.get(name) ?? Date.now();
+        if (wrongPort === undefined) wrongPortSinceMs.delete(name);
+        else if (Date.now() - sinceMs < WRONG_PORT_MS) wrongPortSinceMs.set(name, sinceMs);
+        else throw new Error(`${name}: ${wrongPort}`);
       }
       if (Date.now() > end) {
         const why = open.map(

@@ -111,11 +111,24 @@ export const DOCKER_ADDITIONS: Section = {
         ),
       }),
     }),
+    Task: openObject({
+      Status: openObject({
+        'ClosedPorts?': openObject(
+          {
+            Ports: array(integer()),
+            ListensElsewhere: boolean(
+              'True if the task listens on another port or only on localhost.',
+            ),
+          },
+          'The ports of HTTP routes that the task does not listen on.',
+        ),
+      }),
+    }),
     Network: openObject({ 'AllocationError?': ALLOCATION_ERROR }),
   },
   operations: {
     ...reads('Service', ref('Service'), true),
-    ...reads('Task', openObject({}), true),
+    ...reads('Task', ref('Task'), true),
     ...reads('Node', ref('Node'), false),
     ...reads('Network', ref('Network'), false),
     ...reads('Secret', openObject({}), true),

@@ -25,6 +25,9 @@ export const HTTP_ROUTES: Section = {
       Port: integer('The port that the tasks listen on.'),
       ReadyBackends: integer('Number of tasks that receive requests.'),
       DesiredBackends: integer('Number of tasks that should run.'),
+      'PortProblem?': string(
+        'Present if a task does not listen on the port. Names the ports that it listens on.',
+      ),
       'Traffic?': ref('RouteTraffic', 'Absent while no proxy reports to the leader.'),
       'Canary?': object(
         {

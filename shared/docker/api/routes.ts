@@ -17,6 +17,8 @@ export type RouteJson = Readonly<{
   Port: number;
   ReadyBackends: number;
   DesiredBackends: number;
+  /** Explains why a task does not listen on `Port`. */
+  PortProblem?: string;
   /** Absent while no proxy reports. */
   Traffic?: RouteTrafficJson;
   Canary?: Readonly<{ Share: number; Traffic?: RouteTrafficJson }>;

@@ -58,6 +58,8 @@ export type TaskJson = Readonly<{
     Message?: string;
     Err?: string;
     ContainerStatus?: Readonly<{ ContainerID?: string }>;
+    /** The ports of HTTP routes that the task does not listen on. */
+    ClosedPorts?: Readonly<{ Ports: readonly number[]; ListensElsewhere: boolean }>;
   }>;
 }>;
 

@@ -112,3 +112,24 @@ test('a job that is not restarted fails at once, although its task is still desi
   });
   t.regex(failure ?? '', /will not be retried/);
 });
+
+test('a closed port counts only while a route uses it', (t) => {
+  const TaskTemplate = { ContainerSpec: { Image: 'web' } };
+  const ClosedPorts = { Ports: [80], ListensElsewhere: true };
+  const Status = { State: 'running', Timestamp: '', Err: 'wrong port', ClosedPorts };
+  const task = { ID: '1', ServiceID: 's', Spec: TaskTemplate, DesiredState: 'running', Status };
+  const stateWith = (Labels: Record<string, string>) =>
+    serviceState(
+      {
+        ID: 's',
+        Version: { Index: 1 },
+        Spec: { Name: 'web', Mode: REPLICATED, Labels, TaskTemplate },
+      },
+      [task],
+    );
+  t.like(stateWith({ 'shoal.http.host': 'a.test' }), {
+    isListening: false,
+    wrongPort: 'wrong port',
+  });
+  t.like(stateWith({}), { isListening: true, wrongPort: undefined });
+});

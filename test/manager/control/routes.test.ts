@@ -147,6 +147,25 @@ test('only the first route replaces tasks', async (t) => {
   t.is((await update('a', {})).specVersion, 2);
 });
 
+test('the first route makes the update order automatic, once all managers support that', async (t) => {
+  const stored = serviceFixture({ spec: { name: 'old', labels: route('old.test'), task: TASK } });
+  const { createService, update, service } = await setUp({ service: [stored] });
+  await createService({ name: 'a', labels: route('a.test') });
+  await createService({ name: 'b' });
+  t.true((await service('a')).automaticOrder);
+  t.falsy((await service('b')).automaticOrder);
+  t.true((await update('b', { labels: route('b.test') })).automaticOrder);
+  t.falsy((await update('old', { labels: route('new.test') })).automaticOrder);
+
+  const node = nodeFixture({
+    spec: { role: NodeRole.MANAGER },
+    description: { features: ['http-routes'] },
+  });
+  const mixed = await setUp({ node: [node] });
+  await mixed.createService({ name: 'a', labels: route('a.test') });
+  t.falsy((await mixed.service('a')).automaticOrder);
+});
+
 test('a route is rejected for a service that the proxies cannot reach', async (t) => {
   const { createService, remove } = await setUp();
   const labels = route('x.test');

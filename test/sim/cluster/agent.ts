@@ -119,7 +119,7 @@ export class Agent {
       },
       volumeClaims: new VolumeClaims(),
       portReader: () => async () => new Set(['80/tcp']),
-      hasUnread: async () => false,
+      pendingInput: async () => 'none',
       health: new HealthStore(),
       hostNames: async () => ({ resolvConf: '', hosts: '' }),
       host: { nodeId: hostname, hostname, architecture: 'x86_64', os: 'linux', address },

@@ -38,6 +38,7 @@ function routeJson({ traffic, canary, ...route }: RouteStatus): RouteJson {
     Port: route.port,
     ReadyBackends: route.readyBackends,
     DesiredBackends: route.desiredBackends,
+    ...(route.portProblem && { PortProblem: route.portProblem }),
     ...(traffic && { Traffic: trafficJson(traffic) }),
     ...(canary && {
       Canary: {

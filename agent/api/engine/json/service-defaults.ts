@@ -5,11 +5,14 @@ import { NS_PER_SECOND } from '../../../../shared/docker/units.ts';
 import type {
   EndpointSpec,
   Mount,
+  Service,
   ServiceSpec,
   TaskSpec,
   UpdateConfig,
 } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { sameValue } from '../../../../shared/model/equal.ts';
+import { routesOfSpec } from '../../../../shared/model/http/service-routes.ts';
+import { updateOrderOf } from '../../../../shared/model/http/update-order.ts';
 import { isJob } from '../../../../shared/model/jobs/jobs.ts';
 import { taskSpec } from './task-spec.ts';
 
@@ -19,10 +22,29 @@ export function shownSpec(spec: ServiceSpec): ServiceSpec {
   return {
     ...spec,
     task: task && { ...task, runtime: 'container' },
-    update: shownUpdate(spec.update),
-    rollback: shownUpdate(spec.rollback),
+    update: shownUpdate(spec.update, spec),
+    rollback: shownUpdate(spec.rollback, spec),
     endpoint: shownEndpoint(spec.endpoint),
   };
+}
+
+/**
+ * Returns a service's spec as inspect and list show it. If the order is automatic, the spec always has an update config,
+ * because `docker service update --update-delay` would otherwise create one with the order stop-first. Only
+ * `insertDefaults` fills in the order, so that a client that sends the spec back does not set it.
+ */
+export function shownServiceSpec(
+  service: Service,
+  spec: ServiceSpec,
+  insertDefaults: boolean,
+): ServiceSpec {
+  const shown = (config: UpdateConfig | undefined, isRollback: boolean) => {
+    if (updateOrderOf(service, isRollback) !== 'automatic') return config;
+    const given = config ?? filledUpdate(undefined);
+    return insertDefaults ? { ...given, order: 'start-first' } : given;
+  };
+  const full = { ...spec, update: shown(spec.update, false), rollback: shown(spec.rollback, true) };
+  return insertDefaults ? withDefaults(full) : shownSpec(full);
 }
 
 /** Returns the task spec as task inspect shows it. Unlike the spec of a service, it omits the `Runtime` field. */
@@ -71,10 +93,14 @@ export function withDefaults(spec: ServiceSpec): ServiceSpec {
   };
   // A job with an update config is invalid, so a client could not send such a spec back.
   if (isJob(spec)) return shownSpec(filled);
+  const withOrder = (config: UpdateConfig | undefined) => ({
+    ...filledUpdate(config),
+    order: config?.order || 'stop-first',
+  });
   return shownSpec({
     ...filled,
-    update: filledUpdate(spec.update),
-    rollback: filledUpdate(spec.rollback),
+    update: withOrder(spec.update),
+    rollback: withOrder(spec.rollback),
   });
 }
 
@@ -82,17 +108,34 @@ export function withDefaults(spec: ServiceSpec): ServiceSpec {
  * Returns the service spec `given` with each unchanged part replaced by its stored form. Clients send back the default
  * values that they were shown, and managers would treat those as a change and replace the tasks.
  */
-export function withStoredParts(given: ServiceSpec, stored: ServiceSpec | undefined): ServiceSpec {
+export function withStoredParts(given: ServiceSpec, service: Service): ServiceSpec {
+  const stored = service.spec;
   if (stored === undefined) return given;
   const keep = <T>(next: T, before: T, shown: (part: T) => T) =>
     sameValue(shown(next), shown(before)) ? before : next;
+  const keepUpdate = (field: 'update' | 'rollback') => {
+    const shown = (config: UpdateConfig | undefined) => shownUpdate(config, given);
+    const [next, before] = [given[field], stored[field]];
+    if (updateOrderOf(service, field === 'rollback') !== 'automatic')
+      return keep(next, before, shown);
+    // An order that `insertDefaults` filled in must stay automatic, or it would also apply to a later writable mount.
+    const isFilledIn = next?.order === 'start-first' && hasInsertedDefaults(given.task);
+    const meant = isFilledIn ? { ...next, order: '' } : next;
+    return sameValue(shown(meant), shown(before ?? filledUpdate(undefined))) ? before : meant;
+  };
   return {
     ...given,
     task: given.task && stored.task ? withStoredTask(given.task, stored.task) : given.task,
-    update: keep(given.update, stored.update, shownUpdate),
-    rollback: keep(given.rollback, stored.rollback, shownUpdate),
+    update: keepUpdate('update'),
+    rollback: keepUpdate('rollback'),
     endpoint: keep(given.endpoint, stored.endpoint, shownEndpoint),
   };
+}
+
+/** Reports whether a task spec has the fields that `withDefaults` adds, and that clients otherwise omit. */
+function hasInsertedDefaults(task: TaskSpec | undefined): boolean {
+  const fields = [task?.container?.stopGracePeriodNs, task?.container?.dns, task?.restart?.delayNs];
+  return fields.every((field) => field !== undefined);
 }
 
 /** Constraints and registry credentials can change without replacing tasks, so they do not count as a difference. */
@@ -117,12 +160,16 @@ function shownMount(mount: Mount): Mount {
   return { ...mount, bind: { ...bind, propagation: bind.propagation || 'rprivate' } };
 }
 
-function shownUpdate(config: UpdateConfig | undefined): UpdateConfig | undefined {
+/** For a service with an HTTP route, an empty order stays empty, because it can differ from stop-first. */
+function shownUpdate(
+  config: UpdateConfig | undefined,
+  spec: ServiceSpec,
+): UpdateConfig | undefined {
   return (
     config && {
       ...config,
       failureAction: config.failureAction || 'pause',
-      order: config.order || 'stop-first',
+      order: config.order || (routesOfSpec(spec).length > 0 ? '' : 'stop-first'),
     }
   );
 }

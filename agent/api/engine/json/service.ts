@@ -30,7 +30,7 @@ import { withLargeIntegers } from '../../../containers/common/large-integers.ts'
 import { autoscaleSpec } from './autoscale.ts';
 import { type CronField, cronField, cronJson, withCron } from './cron.ts';
 import { metaFields, rfc3339 } from './meta.ts';
-import { shownSpec, withDefaults } from './service-defaults.ts';
+import { shownServiceSpec, shownSpec } from './service-defaults.ts';
 import { anyCase, networkAttachmentConfig, taskSpec } from './task-spec.ts';
 
 export const portConfig = struct<PortConfig>({
@@ -167,7 +167,7 @@ export function serviceJson(service: Service, insertDefaults = false): Record<st
   const nextMs = nextRunMs(service);
   return {
     ...metaFields(service),
-    Spec: serviceSpec.encode(insertDefaults ? withDefaults(spec) : shownSpec(spec)),
+    Spec: serviceSpec.encode(shownServiceSpec(service, spec, insertDefaults)),
     ...(service.previousSpec && {
       PreviousSpec: serviceSpec.encode(shownSpec(service.previousSpec)),
     }),

@@ -80,6 +80,13 @@ function statusJson(task: Task) {
         ExitCode: container.exitCode,
       },
     }),
+    // Not in Docker's API. The ports of HTTP routes that the task does not listen on.
+    ...(status?.closedPorts && {
+      ClosedPorts: {
+        Ports: status.closedPorts.ports,
+        ListensElsewhere: status.closedPorts.listensElsewhere,
+      },
+    }),
     PortStatus:
       status === undefined || status.ports.length === 0 || isTerminal(status.state)
         ? {}

@@ -91,7 +91,8 @@ async function changeOf(
         }),
       );
     case 'update-service': {
-      const { id, spec: stored } = await control.get('service', name, signal);
+      const stored = await control.get('service', name, signal);
+      const { id } = stored;
       const spec = withStoredParts(checkedServiceSpec(Body), stored);
       const object = { kind: { $case: 'service' as const, value: { id, spec } } };
       return CheckedChange.fromPartial({ kind: { $case: 'update', value: { id, object } } });

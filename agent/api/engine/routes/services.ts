@@ -115,7 +115,9 @@ async function inspect(deps: Deps, rendered: JsonCache<Service>, call: Call): Pr
   const control = deps.access.control(call.caller, call.reads);
   const service = await control.get('service', call.params.id ?? '', call.signal);
   const status = await autoscaleStatus(deps, service, call);
-  const shown = comparesImages(call) ? asRequested(service) : service;
+  // Terraform also reports a change for an update config that it did not send.
+  const plain = service.automaticOrder ? { ...service, automaticOrder: undefined } : service;
+  const shown = comparesImages(call) ? asRequested(plain) : service;
   const insertDefaults = isTrue(call.query.get('insertDefaults'));
   if (insertDefaults || shown !== service) {
     return json({
@@ -230,7 +232,7 @@ async function updateBy(deps: Deps, call: Call) {
     rollback === 'none'
       ? await withPinnedImage(deps, wanted, call, before.spec)
       : { spec: wanted, warnings: [] };
-  const spec = withStoredParts(pinned, before.spec);
+  const spec = withStoredParts(pinned, before);
   const request: UpdateRequest = {
     id,
     version,

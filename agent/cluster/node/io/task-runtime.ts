@@ -38,7 +38,7 @@ import type { HostPaths } from '../../../settings/paths.ts';
 import { ProxyController } from '../../proxy/controller.ts';
 import type { FetchSecret } from '../../task/driver-secrets.ts';
 import { assignmentFile } from '../../task/io/assignment-file.ts';
-import { hasUnread, portReader } from '../../task/io/listening.ts';
+import { pendingInput, portReader } from '../../task/io/listening.ts';
 import { TaskManager } from '../../task/manager.ts';
 import { ClusterVolumes } from '../../volumes/cluster-volumes.ts';
 import type { DriverTasks } from '../../volumes/csi/io/driver-tasks.ts';
@@ -149,7 +149,7 @@ export function createTaskRuntime(
     }),
     health: parts.health,
     portReader: (pid) => portReader(pid, systemClock),
-    hasUnread,
+    pendingInput,
     host: {
       nodeId: record.nodeId,
       hostname: flags.hostname,

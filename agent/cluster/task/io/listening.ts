@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import type { Clock } from '../../../../shared/clock.ts';
-import { type HasUnread, hasUnreadInput, openPorts, type ReadPorts } from '../listening.ts';
+import { openPorts, pendingInputOf, type ReadPendingInput, type ReadPorts } from '../listening.ts';
 
 const TCP_TABLES = ['tcp', 'tcp6'] as const;
 const TABLES = [...TCP_TABLES, 'udp', 'udp6'] as const;
@@ -9,7 +9,12 @@ const TABLES = [...TCP_TABLES, 'udp', 'udp6'] as const;
 const MAX_AGE_MS = 250;
 
 type Table = (typeof TABLES)[number];
-type Listing = Readonly<{ count: number | undefined; atMs: number; ports: readonly string[] }>;
+type Listing = Readonly<{
+  count: number | undefined;
+  atMs: number;
+  reachable: readonly string[];
+  loopback: readonly string[];
+}>;
 
 /**
  * Returns a reader for the ports of a process, which lists only the tables whose number of sockets has changed. To list
@@ -17,23 +22,27 @@ type Listing = Readonly<{ count: number | undefined; atMs: number; ports: readon
  */
 export function portReader(pid: number, clock: Pick<Clock, 'monotonicMs'>): ReadPorts {
   const listings = new Map<Table, Listing>();
-  return async () => {
+  return async (scope = 'reachable') => {
     const counts = socketCounts(pid);
     for (const table of TABLES) {
       const [count, known, atMs] = [counts.get(table), listings.get(table), clock.monotonicMs()];
       const isCurrent = known && known.count === count && atMs - known.atMs < MAX_AGE_MS;
       if (isCurrent && count !== undefined) continue;
       const protocol = table.startsWith('tcp') ? 'tcp' : 'udp';
-      const ports = count === 0 ? [] : openPorts(await read(pid, table), protocol);
-      listings.set(table, { count, atMs, ports });
+      const text = count === 0 ? '' : await read(pid, table);
+      const [reachable, loopback] = [
+        openPorts(text, protocol),
+        openPorts(text, protocol, 'loopback'),
+      ];
+      listings.set(table, { count, atMs, reachable, loopback });
     }
-    return new Set([...listings.values()].flatMap(({ ports }) => ports));
+    return new Set([...listings.values()].flatMap((listing) => listing[scope]));
   };
 }
 
-export const hasUnread: HasUnread = async (pid) => {
-  for (const table of TCP_TABLES) if (hasUnreadInput(await read(pid, table))) return true;
-  return false;
+export const pendingInput: ReadPendingInput = async (pid) => {
+  const tables = await Promise.all(TCP_TABLES.map((table) => read(pid, table)));
+  return pendingInputOf(tables.join('\n'));
 };
 
 /** Returns the number of sockets in the process's network namespace, by table. These files never block. */

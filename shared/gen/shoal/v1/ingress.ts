@@ -34,6 +34,8 @@ export interface ServiceRoutes {
     | undefined;
   /** Set during an update that replaces tasks and also changes the port or protocol of a route. */
   previousTargets: PreviousTarget[];
+  /** The tasks that receive no requests although their endpoint is ready, because they listen on no route's port. */
+  notListening?: TaskIds | undefined;
 }
 
 /** The port and protocol with which outdated tasks serve a route. */
@@ -178,6 +180,10 @@ export interface RouteSample {
   latencyCounts: number[];
 }
 
+export interface TaskIds {
+  taskIds: string[];
+}
+
 function createBaseHttpIngressSettings(): HttpIngressSettings {
   return {
     constraints: [],
@@ -314,7 +320,15 @@ export const HttpIngressSettings: MessageFns<HttpIngressSettings> = {
 };
 
 function createBaseServiceRoutes(): ServiceRoutes {
-  return { serviceId: "", serviceName: "", routes: [], hold: false, canary: undefined, previousTargets: [] };
+  return {
+    serviceId: "",
+    serviceName: "",
+    routes: [],
+    hold: false,
+    canary: undefined,
+    previousTargets: [],
+    notListening: undefined,
+  };
 }
 
 export const ServiceRoutes: MessageFns<ServiceRoutes> = {
@@ -336,6 +350,9 @@ export const ServiceRoutes: MessageFns<ServiceRoutes> = {
     }
     for (const v of message.previousTargets) {
       PreviousTarget.encode(v!, writer.uint32(50).fork()).join();
+    }
+    if (message.notListening !== undefined) {
+      TaskIds.encode(message.notListening, writer.uint32(162).fork()).join();
     }
     return writer;
   },
@@ -401,6 +418,14 @@ export const ServiceRoutes: MessageFns<ServiceRoutes> = {
             message.previousTargets.push(PreviousTarget.decode(reader, reader.uint32()));
             continue;
           }
+          case 20: {
+            if (tag !== 162) {
+              break;
+            }
+
+            message.notListening = TaskIds.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -426,6 +451,9 @@ export const ServiceRoutes: MessageFns<ServiceRoutes> = {
       ? CanarySplit.fromPartial(object.canary)
       : undefined;
     message.previousTargets = object.previousTargets?.map((e) => PreviousTarget.fromPartial(e)) || [];
+    message.notListening = (object.notListening !== undefined && object.notListening !== null)
+      ? TaskIds.fromPartial(object.notListening)
+      : undefined;
     return message;
   },
 };
@@ -1671,6 +1699,61 @@ export const RouteSample: MessageFns<RouteSample> = {
     message.errors = object.errors ?? 0;
     message.concurrent = object.concurrent ?? 0;
     message.latencyCounts = object.latencyCounts?.map((e) => e) || [];
+    return message;
+  },
+};
+
+function createBaseTaskIds(): TaskIds {
+  return { taskIds: [] };
+}
+
+export const TaskIds: MessageFns<TaskIds> = {
+  encode(message: TaskIds, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.taskIds) {
+      writer.uint32(10).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): TaskIds {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseTaskIds();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.taskIds.push(reader.string());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<TaskIds>): TaskIds {
+    return TaskIds.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<TaskIds>): TaskIds {
+    const message = createBaseTaskIds();
+    message.taskIds = object.taskIds?.map((e) => e) || [];
     return message;
   },
 };

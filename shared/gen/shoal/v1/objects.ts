@@ -153,7 +153,17 @@ export interface TaskStatus {
    * True if the task became healthy by timeout without listening on any port. Stopping it breaks no connections, so
    * updates do not wait for such tasks to listen.
    */
-  silent?: boolean | undefined;
+  silent?:
+    | boolean
+    | undefined;
+  /** Set while the task does not listen on the port of one of its HTTP routes. A task that exits keeps the last value. */
+  closedPorts?: ClosedPorts | undefined;
+}
+
+export interface ClosedPorts {
+  ports: number[];
+  /** True if the task listens on another TCP port or only on a loopback address, which suggests a mistake. */
+  listensElsewhere: boolean;
 }
 
 export interface NetworkAttachment {
@@ -521,7 +531,7 @@ export interface UpdateConfig {
   failureAction: string;
   monitorNs?: number | undefined;
   maxFailureRatio: number;
-  /** stop-first (the default) or start-first. */
+  /** stop-first, start-first, or empty for the default (see `Service.automatic_order`). */
   order: string;
   largeIntegers?: LargeIntegers | undefined;
 }
@@ -619,6 +629,11 @@ export interface Service {
     | undefined;
   /** Tasks that automatic rebalancing, configured by labels, has moved within the last hour. */
   rebalanced: RebalancedTasks[];
+  /**
+   * True if an empty update order can mean start-first (shared/model/http/update-order.ts). It is set when the
+   * service gets its first HTTP route. Services that already had a route in an earlier version lack it.
+   */
+  automaticOrder?: boolean | undefined;
 }
 
 export interface RebalancedTasks {
@@ -1628,6 +1643,7 @@ function createBaseTaskStatus(): TaskStatus {
     ports: [],
     healthy: false,
     silent: undefined,
+    closedPorts: undefined,
   };
 }
 
@@ -1656,6 +1672,9 @@ export const TaskStatus: MessageFns<TaskStatus> = {
     }
     if (message.silent !== undefined) {
       writer.uint32(64).bool(message.silent);
+    }
+    if (message.closedPorts !== undefined) {
+      ClosedPorts.encode(message.closedPorts, writer.uint32(74).fork()).join();
     }
     return writer;
   },
@@ -1737,6 +1756,14 @@ export const TaskStatus: MessageFns<TaskStatus> = {
             message.silent = reader.bool();
             continue;
           }
+          case 9: {
+            if (tag !== 74) {
+              break;
+            }
+
+            message.closedPorts = ClosedPorts.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1764,6 +1791,90 @@ export const TaskStatus: MessageFns<TaskStatus> = {
     message.ports = object.ports?.map((e) => PortConfig.fromPartial(e)) || [];
     message.healthy = object.healthy ?? false;
     message.silent = object.silent ?? undefined;
+    message.closedPorts = (object.closedPorts !== undefined && object.closedPorts !== null)
+      ? ClosedPorts.fromPartial(object.closedPorts)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseClosedPorts(): ClosedPorts {
+  return { ports: [], listensElsewhere: false };
+}
+
+export const ClosedPorts: MessageFns<ClosedPorts> = {
+  encode(message: ClosedPorts, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.ports.length !== 0) {
+      writer.uint32(10).fork();
+      for (const v of message.ports) {
+        writer.uint32(v);
+      }
+      writer.join();
+    }
+    if (message.listensElsewhere !== false) {
+      writer.uint32(16).bool(message.listensElsewhere);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ClosedPorts {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseClosedPorts();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag === 8) {
+              message.ports.push(reader.uint32());
+
+              continue;
+            }
+
+            if (tag === 10) {
+              const end2 = reader.uint32() + reader.pos;
+              while (reader.pos < end2) {
+                message.ports.push(reader.uint32());
+              }
+
+              continue;
+            }
+
+            break;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.listensElsewhere = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<ClosedPorts>): ClosedPorts {
+    return ClosedPorts.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<ClosedPorts>): ClosedPorts {
+    const message = createBaseClosedPorts();
+    message.ports = object.ports?.map((e) => e) || [];
+    message.listensElsewhere = object.listensElsewhere ?? false;
     return message;
   },
 };
@@ -6614,6 +6725,7 @@ function createBaseService(): Service {
     moves: undefined,
     volumeMove: undefined,
     rebalanced: [],
+    automaticOrder: undefined,
   };
 }
 
@@ -6660,6 +6772,9 @@ export const Service: MessageFns<Service> = {
     }
     for (const v of message.rebalanced) {
       RebalancedTasks.encode(v!, writer.uint32(114).fork()).join();
+    }
+    if (message.automaticOrder !== undefined) {
+      writer.uint32(120).bool(message.automaticOrder);
     }
     return writer;
   },
@@ -6789,6 +6904,14 @@ export const Service: MessageFns<Service> = {
             message.rebalanced.push(RebalancedTasks.decode(reader, reader.uint32()));
             continue;
           }
+          case 15: {
+            if (tag !== 120) {
+              break;
+            }
+
+            message.automaticOrder = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -6834,6 +6957,7 @@ export const Service: MessageFns<Service> = {
       ? VolumeMove.fromPartial(object.volumeMove)
       : undefined;
     message.rebalanced = object.rebalanced?.map((e) => RebalancedTasks.fromPartial(e)) || [];
+    message.automaticOrder = object.automaticOrder ?? undefined;
     return message;
   },
 };

@@ -30,7 +30,11 @@ export interface RouteStatus {
     | RouteTraffic
     | undefined;
   /** Set while canary tasks receive a fixed share of the requests. */
-  canary?: RouteCanary | undefined;
+  canary?:
+    | RouteCanary
+    | undefined;
+  /** Explains why a task does not listen on the route's port. */
+  portProblem?: string | undefined;
 }
 
 /** A host name of a route, with its certificate. See CertificateStatus in manager/model/certificates.ts. */
@@ -199,6 +203,7 @@ function createBaseRouteStatus(): RouteStatus {
     desiredBackends: 0,
     traffic: undefined,
     canary: undefined,
+    portProblem: undefined,
   };
 }
 
@@ -233,6 +238,9 @@ export const RouteStatus: MessageFns<RouteStatus> = {
     }
     if (message.canary !== undefined) {
       RouteCanary.encode(message.canary, writer.uint32(82).fork()).join();
+    }
+    if (message.portProblem !== undefined) {
+      writer.uint32(162).string(message.portProblem);
     }
     return writer;
   },
@@ -330,6 +338,14 @@ export const RouteStatus: MessageFns<RouteStatus> = {
             message.canary = RouteCanary.decode(reader, reader.uint32());
             continue;
           }
+          case 20: {
+            if (tag !== 162) {
+              break;
+            }
+
+            message.portProblem = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -361,6 +377,7 @@ export const RouteStatus: MessageFns<RouteStatus> = {
     message.canary = (object.canary !== undefined && object.canary !== null)
       ? RouteCanary.fromPartial(object.canary)
       : undefined;
+    message.portProblem = object.portProblem ?? undefined;
     return message;
   },
 };

@@ -58,6 +58,18 @@ test('only ready endpoints of routed services on the ingress network cause an up
   t.is(kernelRevision, 2, 'the kernel has routed the task since its endpoint appeared');
 });
 
+test('a ready task is no backend while it listens on no route', (t) => {
+  const table = new RouteTable('in', settingsOf());
+  const change = structuredClone(routes('a'));
+  const item = change.item?.item;
+  if (item?.$case === 'routes') item.value.notListening = { taskIds: ['a1'] };
+  const backends = () => [...(table.take(false).update.services.get('a')?.backends.keys() ?? [])];
+  table.apply([change, endpoint('a1'), endpoint('a2')], 1);
+  t.deepEqual(backends(), ['a2']);
+  table.apply([routes('a')], 2);
+  t.deepEqual(backends(), ['a1', 'a2']);
+});
+
 test("the proxy's items are never saved to disk", (t) => {
   const set = new AssignmentSet();
   const changes = [settings(), routes('a'), certificate('x'), challenge('t')];

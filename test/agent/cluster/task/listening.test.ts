@@ -2,11 +2,11 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createServer } from 'node:net';
 import test, { type ExecutionContext } from 'ava';
-import { hasUnread, portReader } from '../../../../agent/cluster/task/io/listening.ts';
+import { pendingInput, portReader } from '../../../../agent/cluster/task/io/listening.ts';
 import {
   expectedPorts,
-  hasUnreadInput,
   openPorts,
+  pendingInputOf,
   readinessDelayMs,
   untilReady,
 } from '../../../../agent/cluster/task/listening.ts';
@@ -179,12 +179,16 @@ test('slow polls take half of the time while clients are waiting', async (t) => 
 for (const [remote, state, isPending] of [
   ['0340FEA9', '01', true],
   [`${'0'.repeat(16)}FFFF00000340FEA9`, '01', true],
+  ['0340FEA9', '04', true],
   ['0340FEA9', '08', false],
   ['0140FEA9', '01', false],
 ] as const) {
   test(`a connection from ${remote} in state ${state} delays a stop: ${isPending}`, (t) => {
     const connection = line('0B01500A:0050', state).replace('00000000:0000', `${remote}:8000`);
-    t.is(hasUnreadInput(HEAD + line('00000000:0050', '0A') + connection), isPending);
+    t.is(
+      pendingInputOf(HEAD + line('00000000:0050', '0A') + connection),
+      isPending ? 'proxied' : 'none',
+    );
   });
 }
 
@@ -267,7 +271,7 @@ test('a process has unread input while a connection is unaccepted or has unread 
   t.teardown(() => child.kill('SIGKILL'));
   const port = String(await new Promise((resolve) => child.stdout.once('data', resolve)));
   const pid = child.pid ?? 0;
-  t.false(await hasUnread(pid));
+  t.is(await pendingInput(pid), 'none');
   child.kill('SIGSTOP');
   const client = spawn('nsenter', [
     ...['--target', String(pid), '--net', process.execPath, '-e'],
@@ -275,9 +279,9 @@ test('a process has unread input while a connection is unaccepted or has unread 
   ]);
   t.teardown(() => client.kill('SIGKILL'));
   await new Promise((resolve) => client.stdout.once('data', resolve));
-  t.true(await hasUnread(pid));
+  t.is(await pendingInput(pid), 'unread');
   child.kill('SIGCONT');
   await new Promise((resolve) => client.once('exit', resolve));
-  t.false(await hasUnread(pid));
-  t.false(await hasUnread(0x7fffffff));
+  t.is(await pendingInput(pid), 'none');
+  t.is(await pendingInput(0x7fffffff), 'none');
 });

@@ -44,7 +44,7 @@ function manager(
     },
     volumeClaims: new VolumeClaims(),
     portReader: () => async () => new Set<string>(),
-    hasUnread: async () => false,
+    pendingInput: async () => 'none',
     health: new HealthStore(),
     hostNames: async () => ({ resolvConf: '', hosts: '' }),
     host: {

@@ -64,10 +64,11 @@ function setUp() {
     registryAuth: () => undefined,
     report: (_id, status) => reports.push(status),
     health,
-    hasUnread: async () => false,
+    pendingInput: async () => 'none',
     driverSecrets: { get: () => Promise.reject(new Error('no secret here has a driver')) },
     loadBalancerSync: { caughtUp: async () => false },
-    portReader: (pid) => async () => new Set(pid === 42 ? listening : []),
+    portReader: (pid) => async (scope) =>
+      new Set(pid === 42 && scope !== 'loopback' ? listening : []),
     clock,
     log: silentLog,
   };
@@ -441,7 +442,11 @@ test('a drained process is signaled once it has read its pending input, or after
     let isUnread = true;
     const { deps, runtime, clock } = setUp();
     const task = wanted();
-    const runner = new TaskRunner({ ...deps, hasUnread: async () => isUnread }, task, undefined);
+    const runner = new TaskRunner(
+      { ...deps, pendingInput: async () => (isUnread ? 'unread' : 'none') },
+      task,
+      undefined,
+    );
     await settle();
     runner.update(stopped(task), '');
     await settle();
@@ -452,6 +457,113 @@ test('a drained process is signaled once it has read its pending input, or after
     await clock.advance(takesIt ? 50 : 150);
     t.true(runtime.log.includes('kill 15'));
   }
+});
+
+const ROUTE = { 'shoal.http.host': 'shop.test', 'shoal.http.port': '8080' };
+
+for (const [name, requestMs, isAnnounced, hasBackend, signalMs, killMs] of [
+  ['a request finishes before the stop signal', 6_000, true, true, 6_000, 40_000],
+  ['a request also finishes if the drain was not announced', 6_000, false, true, 6_000, 40_000],
+  ['a stream leaves the process time to shut down', 99_000, true, true, 40_000, 50_000],
+  ['a stream does not make held requests time out', 99_000, true, false, 30_000, 40_000],
+] as const) {
+  test(name, async (t) => {
+    const { deps, runtime, clock, listening } = setUp();
+    listening.add('8080/tcp');
+    const signals: number[] = [];
+    const startMs = clock.now();
+    const { kill } = runtime;
+    runtime.kill = async (id, signal) => {
+      signals.push(Math.round((clock.now() - startMs) / 1000) * 1000);
+      if (signal === 9) await kill.call(runtime, id, signal);
+    };
+    const container = { image: 'web:1', stopGracePeriodNs: 40e9 };
+    const task = wanted({ serviceLabels: ROUTE, spec: { container } });
+    const pendingInput = async () => (clock.now() - startMs < requestMs ? 'proxied' : 'none');
+    const runner = new TaskRunner(
+      { ...deps, pendingInput, hasBackend: () => hasBackend },
+      task,
+      undefined,
+    );
+    await settle();
+    if (isAnnounced) runner.update(stopped(task), '');
+    await settle();
+    runner.update(stopped(task));
+    await clock.advance(60_000);
+    t.deepEqual(signals, [signalMs, killMs]);
+  });
+}
+
+test('a task reports the closed port of its route until it listens, however late', async (t) => {
+  const { deps, clock, listening, reports } = setUp();
+  new TaskRunner(deps, wanted({ serviceLabels: ROUTE }), undefined);
+  await clock.advance(29_000);
+  t.like(reports.at(-1), { healthy: false, err: '', closedPorts: { ports: [8080] } });
+  await clock.advance(11_000);
+  t.true(reports.at(-1)?.healthy);
+  t.regex(
+    reports.at(-1)?.err ?? '',
+    /uses port 8080, but the container does not listen on any port/,
+  );
+  listening.add('8080/tcp');
+  await clock.advance(1_000);
+  t.like(reports.at(-1), { healthy: true, err: '', closedPorts: undefined });
+});
+
+test("a task checks its ports again when its route's port changes", async (t) => {
+  const { deps, clock, listening, reports } = setUp();
+  listening.add('8080/tcp');
+  const runner = new TaskRunner(deps, wanted({ serviceLabels: ROUTE }), undefined);
+  await clock.advance(6_000);
+  runner.update(wanted({ serviceLabels: { ...ROUTE, 'shoal.http.port': '80' } }));
+  await settle();
+  t.regex(reports.at(-1)?.err ?? '', /uses port 80, but the container listens on port 8080/);
+  runner.update(wanted({ serviceLabels: ROUTE }));
+  await settle();
+  t.like(reports.at(-1), { err: '', closedPorts: undefined });
+});
+
+const withCheck = (healthcheck: object, serviceLabels = {}) =>
+  wanted({
+    serviceLabels,
+    spec: {
+      container: { image: 'web:1', healthcheck: { test: ['CMD', 'check'], ...healthcheck } },
+    },
+  });
+
+test('a starting task is probed as soon as it listens, and those failures do not count', async (t) => {
+  const { deps, runtime, clock, listening, reports, health } = setUp();
+  runtime.execs = [1, 1, 1];
+  new TaskRunner(deps, withCheck({ retries: 1 }, ROUTE), undefined);
+  await clock.advance(4_000);
+  t.is(runtime.execs.length, 3);
+  listening.add('8080/tcp');
+  await clock.advance(800);
+  t.like(health.get(runtime.onlyId), { status: 'starting', failingStreak: 0 });
+  await clock.advance(500);
+  t.like(reports.at(-1), { state: TaskState.RUNNING, healthy: true });
+  runtime.execs = [0];
+  await clock.advance(24_000);
+  t.is(runtime.execs.length, 1, 'the early probes have ended');
+});
+
+test('early probes do not change when a task becomes unhealthy', async (t) => {
+  const { deps, runtime, clock, states } = setUp();
+  runtime.execs = new Array(100).fill(1);
+  new TaskRunner(deps, withCheck({}), undefined);
+  await clock.advance(89_900);
+  t.is(states().at(-1), 'starting');
+  await clock.advance(200);
+  t.is(states().at(-1), 'failed');
+});
+
+test('a check with a start interval is not probed early', async (t) => {
+  const { deps, clock, states } = setUp();
+  new TaskRunner(deps, withCheck({ startPeriodNs: 60e9, startIntervalNs: 8e9 }), undefined);
+  await clock.advance(7_900);
+  t.is(states().at(-1), 'starting');
+  await clock.advance(200);
+  t.is(states().at(-1), 'running');
 });
 
 test('a process that exits while draining is not signaled', async (t) => {
