@@ -21,7 +21,13 @@ import {
   until,
 } from './support/cluster.ts';
 import { type AppAnswer, createApp } from './support/http-service.ts';
-import { openWebSocket, post, type Site, startLoad } from './support/https-clients.ts';
+import {
+  openWebSocket,
+  post,
+  type Site,
+  startLoad,
+  startSteadyLoad,
+} from './support/https-clients.ts';
 
 const SHOP = 'shop.example.com';
 const STACK = `services:
@@ -29,6 +35,14 @@ const STACK = `services:
     image: shop:1
     x-http: {host: ${SHOP}, port: 8080}
     x-autoscale: {min: 0, max: 20, latency: 200ms}
+`;
+/** The shop has a health check with the default interval, and drops its requests on the stop signal. */
+const DOCKERFILE = String.raw`FROM ${IMAGE}
+RUN printf '#!/bin/sh\nsleep 6\nexec /www${PAGE}\n' > /www/cgi-bin/slow && chmod +x /www/cgi-bin/slow
+HEALTHCHECK CMD true
+ARG START
+ENV START=$START
+CMD trap 'exit 0' TERM; $START || exit 1; httpd -f -p 8080 -h /www & wait
 `;
 
 const cluster = new TestCluster('e2e-web', {
@@ -46,15 +60,30 @@ test.before(async () => {
   pebble = await startPebble({ httpPort: 80, address: machine, resolvesTo: address });
   await writeFile(join(directory, 'acme.pem'), pebble.caPem);
   await writeFile(join(directory, 'issuer.pem'), pebble.issuerRootPem);
-  await writeFile(join(directory, 'compose.yaml'), STACK);
-  await writeFile(join(directory, 'Dockerfile'), `FROM ${IMAGE}\nENV PORT=8080\n`);
-  await cluster.ok(cluster.host(1), 'build -q -t shop:1', directory);
+  await writeFile(join(directory, 'Dockerfile'), DOCKERFILE);
+  await buildShop('shop:1', 'true');
 });
 test.after.always(async () => {
   await pebble?.stop();
   await cluster.down();
   await rm(directory, { recursive: true, force: true });
 });
+
+/** Builds a version of the shop that listens once the command `start` has succeeded. */
+function buildShop(image: string, start: string): Promise<string> {
+  return cluster.ok(
+    cluster.host(1),
+    `build -q -t ${image} --build-arg`,
+    `START=${start}`,
+    directory,
+  );
+}
+
+async function deployShop(stack: string): Promise<string> {
+  const file = join(directory, 'compose.yaml');
+  await writeFile(file, stack);
+  return cluster.shoal(cluster.host(1), 'stack', 'deploy', '-c', file, 'shop');
+}
 
 function siteOn({ address }: Host, hostName: string): Site {
   return { address, hostName, ca: pebble.issuerRootPem };
@@ -129,7 +158,7 @@ test.serial('without routes, no proxy runs and ports 80 and 443 are free', async
 
 test.serial('every host serves a stack over HTTPS, to curl and Chromium', async (t) => {
   const manager = cluster.host(1);
-  await cluster.shoal(manager, 'stack', 'deploy', '-c', join(directory, 'compose.yaml'), 'shop');
+  await deployShop(STACK);
   for (const host of cluster.hosts) {
     const output = await until(`the shop on ${host.name}`, () => curlShop(host));
     t.regex(output, /^Hello from .*\nhttps:\/\/shop\.example\.com\/\S+ HTTP\/2$/);
@@ -164,10 +193,56 @@ test.serial('a request to a service at zero is held until a task is ready', asyn
   t.regex(await curlShop(cluster.host(3)), /^Hello from /);
 });
 
+test.serial('with the defaults, an update and a broken version lose no request', async (t) => {
+  await buildShop('shop:2', 'sleep 1');
+  await buildShop('shop:3', 'false');
+  const sites = cluster.hosts.map((host) => siteOn(host, SHOP));
+  // With more slow requests, the latency target would add replicas.
+  const stopLoad = startSteadyLoad(sites, 50, (count) => (count % 50 ? PAGE : '/cgi-bin/slow'));
+  t.teardown(stopLoad);
+  const [old] = await cluster.running(cluster.host(1), 'shop_web', 1);
+  await deployShop(STACK.replace('shop:1', 'shop:2'));
+  await until('the old task to stop', async () => {
+    const tasks = await cluster.tasks(cluster.host(1), 'shop_web', []);
+    return !tasks.some(({ ID, Status }) => ID === old?.ID && Status.State === 'running');
+  });
+  await t.throwsAsync(deployShop(STACK.replace('shop:1', 'shop:3')), {
+    message: /the update is paused/,
+  });
+  await deployShop(STACK.replace('shop:1', 'shop:2'));
+  const { sent, failures } = await stopLoad();
+  t.log(`${sent} requests`);
+  t.deepEqual(failures, []);
+});
+
+test.serial('a wrong port is explained, and a correction needs no new task', async (t) => {
+  const manager = cluster.host(1);
+  const setPort = (port: number) =>
+    cluster.okOnceLet(
+      manager,
+      [OVERTAKEN],
+      `service update -d --label-add shoal.http.port=${port} shop_web`,
+    );
+  const problem = /uses port 80, but the container listens on port 8080/;
+  await setPort(80);
+  await until('the explanation', async () =>
+    problem.test(await cluster.shoal(manager, 'service', 'explain', 'shop_web')),
+  );
+  t.regex(await cluster.shoal(manager, 'route', 'ls', '--format', 'json'), problem);
+  await setPort(8080);
+  t.regex(await until('the shop', () => curlShop(manager)), /^Hello from /);
+});
+
 test.serial('no request is lost and no WebSocket is closed by any change', async (t) => {
   const manager = cluster.host(1);
   const [api, chat] = ['api.example.com', 'chat.example.com'];
-  await createApp(cluster, manager, 'api', api, '--replicas 3 --update-monitor 500ms');
+  await createApp(
+    cluster,
+    manager,
+    'api',
+    api,
+    '--replicas 3 --update-order stop-first --update-monitor 500ms',
+  );
   await createApp(cluster, manager, 'chat', chat);
   await cluster.running(manager, 'api', 3);
   await untilServed(api);
@@ -214,7 +289,6 @@ test.serial('no request is lost and no WebSocket is closed by any change', async
   });
   await step('scale down', () => scale(1));
   await step('stop-first update of the only task', () => update(3));
-  await step('start-first update', () => update(4, '--update-order start-first'));
   await step('renew', () => Promise.all([api, chat].map((name) => renew(name, cluster.hosts))));
   await step('remove a route', () => cluster.ok(manager, 'service rm blog'));
   await step('restart shoald', async () => {
@@ -227,13 +301,13 @@ test.serial('no request is lost and no WebSocket is closed by any change', async
     await cluster.ready(manager, 3);
   });
   await step('scale after the restart', () => scale(3));
-  await step('last update', () => update(5, '--update-parallelism 3'));
+  await step('last update', () => update(4, '--update-order start-first --update-parallelism 3'));
 
   const { sent, failures } = await stopLoad();
   t.log(`${sent} requests`);
   t.deepEqual(failures, []);
   t.deepEqual(await Promise.all(sockets.map((stillEchoes) => stillEchoes())), [true, true, true]);
-  t.like(JSON.parse((await post(siteOn(cluster.host(2), api))).body), { version: '5' });
+  t.like(JSON.parse((await post(siteOn(cluster.host(2), api))).body), { version: '4' });
 });
 
 test.serial('the site survives the loss of the leader, and renews its certificate', async (t) => {

@@ -61,6 +61,34 @@ export function startLoad(
   };
 }
 
+/** Like `startLoad`, but sends requests at a fixed rate, whether or not earlier ones have been answered. */
+export function startSteadyLoad(
+  sites: readonly Site[],
+  perSecond: number,
+  pathOf: (count: number) => string,
+): () => Promise<{ sent: number; failures: string[] }> {
+  const agent = new Agent({ keepAlive: true });
+  const failures: string[] = [];
+  const requests: Promise<void>[] = [];
+  const send = async (site: Site, path: string) => {
+    const { status, body } = await post(site, path, agent).catch((error) => ({
+      status: 0,
+      body: String(error),
+    }));
+    if (status !== 200) failures.push(`${new Date().toISOString()} ${path}: ${status} ${body}`);
+  };
+  const timer = setInterval(() => {
+    const site = sites[requests.length % sites.length];
+    if (site !== undefined) requests.push(send(site, pathOf(requests.length)));
+  }, 1000 / perSecond);
+  return async () => {
+    clearInterval(timer);
+    await Promise.all(requests);
+    agent.destroy();
+    return { sent: requests.length, failures };
+  };
+}
+
 function clientsOf(site: Site, path: string): Client[] {
   const agent = new Agent({ keepAlive: true, maxSockets: 1 });
   return [
