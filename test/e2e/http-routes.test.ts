@@ -181,6 +181,48 @@ test.serial('every host serves a stack over HTTPS, to curl and Chromium', async 
   t.regex((await response?.securityDetails())?.issuer ?? '', /^Pebble/);
 });
 
+test.serial(
+  'a deployment adds a redirect with its certificate, and headers, to the same tasks',
+  async (t) => {
+    const manager = cluster.host(1);
+    const { address } = cluster.host(2);
+    const www = `www.${SHOP}`;
+    const policy = `default-src 'self'; report-uri /r?a=%20,"b"`;
+    const routes = [
+      {
+        host: SHOP,
+        port: 8080,
+        hsts: true,
+        compress: true,
+        rate_limit: '1000/s',
+        response_headers: { 'Content-Security-Policy': policy },
+      },
+      { host: www, redirect_to: `https://${SHOP}` },
+    ];
+    const file = join(directory, 'options.yaml');
+    await writeFile(file, STACK.replace(/x-http: .*/, `x-http: ${JSON.stringify(routes)}`));
+    const taskIds = async () => (await cluster.tasks(manager, 'shop_web', [])).map(({ ID }) => ID);
+    const before = await taskIds();
+    await cluster.shoal(manager, 'stack', 'deploy', '-c', file, 'shop');
+    const { stdout } = await until(`a certificate for ${www}`, () =>
+      promisify(execFile)('curl', [
+        ...['-fsSLi', '--compressed', '--noproxy', '*', '--cacert', join(directory, 'issuer.pem')],
+        ...[www, SHOP].flatMap((name) => ['--resolve', `${name}:443:${address}`]),
+        `https://${www}${PAGE}`,
+      ]),
+    );
+    for (const line of [
+      `location: https://${SHOP}${PAGE}`,
+      `content-security-policy: ${policy}`,
+      'strict-transport-security: max-age=31536000',
+    ]) {
+      t.true(stdout.includes(`\n${line}\r\n`), stdout);
+    }
+    t.regex(stdout, /\nHello from /);
+    t.true((await taskIds()).includes(before[0] ?? ''));
+  },
+);
+
 test.serial('a request to a service at zero is held until a task is ready', async (t) => {
   const manager = cluster.host(1);
   const setLabels = (change: string) =>

@@ -1,5 +1,6 @@
 import { once } from 'node:events';
 import { createServer, type IncomingMessage, type RequestListener, request } from 'node:http';
+import { connect as connectHttp2, createServer as createHttp2Server } from 'node:http2';
 import { connect } from 'node:net';
 import { buffer } from 'node:stream/consumers';
 import { gunzipSync } from 'node:zlib';
@@ -9,7 +10,7 @@ import { routeErrors, routesOf } from '../../../../../shared/model/http/routes.t
 import { freePort } from '../../../../support/ports.ts';
 import fc from '../../../../support/properties.ts';
 import { until } from '../../../../support/until.ts';
-import { echoOf, fixture, issue, SECRET_HASH } from './fixture.ts';
+import { echoes, echoOf, fixture, issue, openWebSocket, SECRET_HASH } from './fixture.ts';
 import type { RealProxy, Reply } from './real-proxy.ts';
 import { serviceOf, updateOf } from './updates.ts';
 
@@ -450,6 +451,60 @@ test('compresses text but no stream, and only on the routes that ask for it', as
   await apply('false');
   t.is(await encodingOf('a.test', '/text/html'), undefined);
   t.is((await real.processes()).reloads, 0);
+});
+
+test('a WebSocket and a gRPC stream pass a route with all options that change messages', async (t) => {
+  const { real, port } = await fixture(t);
+  const rpcPort = await freePort();
+  const server = createHttp2Server().on('stream', (stream, headers) => {
+    stream.respond(
+      { 'content-type': 'application/grpc', 'x-path': headers[':path'] },
+      { waitForTrailers: true },
+    );
+    stream.on('wantTrailers', () => stream.sendTrailers({ 'grpc-status': '0' })).pipe(stream);
+  });
+  await once(server.listen(rpcPort, '127.0.0.1'), 'listening');
+  t.teardown(() => server.close());
+  const options = {
+    compress: 'true',
+    'request-headers': 'X-A: 1',
+    'response-headers': 'X-B: 2',
+    'cors-origins': '*',
+    'rate-limit': '10/s',
+  };
+  const rpc = {
+    host: 'rpc.test',
+    port: `${rpcPort}`,
+    protocol: 'grpc',
+    path: '/v1',
+    'strip-prefix': '/v1',
+  };
+  const { ca, certificates } = issue('rpc.test');
+  await real.proxy.apply(
+    updateOf({ a: service(port, options, { ...options, ...rpc }) }, { certificates }),
+  );
+  const socket = await openWebSocket(real, 'a.test');
+  t.true(await echoes(socket));
+  socket.terminate();
+
+  const client = connectHttp2(`https://127.0.0.1:${real.httpsPort}`, {
+    ca,
+    servername: 'rpc.test',
+  });
+  t.teardown(() => client.destroy());
+  const call = client.request({
+    ':method': 'POST',
+    ':authority': 'rpc.test',
+    ':path': '/v1/Echo',
+    'accept-encoding': 'gzip',
+    'content-type': 'application/grpc',
+    te: 'trailers',
+  });
+  call.write('message');
+  const [[headers], [data]] = await Promise.all([once(call, 'response'), once(call, 'data')]);
+  t.like(headers, { 'x-path': '/Echo', 'x-b': '2', 'content-encoding': undefined });
+  t.is(`${data}`, 'message');
+  t.like((await once(call.end(), 'trailers'))[0], { 'grpc-status': '0' });
 });
 
 test('limits the rate of each client on each route', async (t) => {
