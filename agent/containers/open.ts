@@ -244,6 +244,12 @@ async function startRuntime(context: Context, ports: ContainersPorts): Promise<R
     // Plugins stop last, because containers can use their volumes until they exit.
     await plugins.close(isSystemShutdown);
   });
+  if (flags.containerd === '') {
+    lifetime.background(
+      containerd.followUpdates(resolve(CONTAINERD), lifetime.signal),
+      'cannot follow updates of containerd',
+    );
+  }
   return { containerdVersion, isColdStart: !isRunning };
 }
 

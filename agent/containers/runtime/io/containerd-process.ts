@@ -1,12 +1,16 @@
-import type { Clock } from '../../../../shared/clock.ts';
+import { execFile } from 'node:child_process';
+import { promisify } from 'node:util';
+import { type Clock, sleepOrAbort } from '../../../../shared/clock.ts';
+import { messageOf } from '../../../../shared/errors.ts';
 import { acceptsConnections } from '../../../../shared/io/unix-socket.ts';
 import type { Log } from '../../../../shared/log.ts';
+import type { ContainerdClient } from '../../../host/containerd/io/containerd.ts';
 import { cpuDemandMs } from '../../../host/process/io/cpu-demand.ts';
-import { textOf } from '../../../host/process/io/processes.ts';
+import { linkOf, textOf } from '../../../host/process/io/processes.ts';
 import { Supervisor } from '../../../host/process/io/supervisor.ts';
 import { containersParent, inContainersScope } from '../containers-scope.ts';
 import { cgroupMounts } from './cgroup-files.ts';
-import { containerdCommand } from './containerd-daemon.ts';
+import { containerdCommand, waitReady } from './containerd-daemon.ts';
 import { hasSystemd } from './systemd.ts';
 import { checkTakeover } from './takeover.ts';
 
@@ -26,6 +30,10 @@ type Options = Readonly<{
   log: Log;
 }>;
 
+const UPDATE_CHECK_MS = 10_000;
+const STOP_MS = 10_000;
+const START_MS = 60_000;
+
 type Argv = readonly [string, ...string[]];
 
 /**
@@ -36,6 +44,7 @@ export class ContainerdProcess {
   readonly #options: Options;
   readonly #usesScope: boolean;
   #supervisor: Supervisor | undefined;
+  #searchPath = '';
 
   constructor(options: Options) {
     this.#options = options;
@@ -53,6 +62,7 @@ export class ContainerdProcess {
       { root: paths.containerdRoot, state: paths.containerdRun, address: paths.containerdSocket },
       paths.logger,
     );
+    this.#searchPath = env.PATH;
     const check = () => checkTakeover(paths.containerdRun, env.PATH);
     // The supervisor runs this check before each start of containerd. Run it here too, so that shoald fails immediately
     // with the reason.
@@ -70,6 +80,47 @@ export class ContainerdProcess {
       log,
     );
     this.#supervisor.start();
+  }
+
+  /**
+   * Restarts containerd after a package update has replaced its binary, at a moment when the client has no call in
+   * progress. Containers keep running. The old process stays if the new binary cannot take them over.
+   */
+  async followUpdates(
+    client: Pick<ContainerdClient, 'whileIdle'>,
+    signal: AbortSignal,
+  ): Promise<void> {
+    const { paths, clock, log } = this.#options;
+    let wasReplaced = false;
+    let lastError = '';
+    for (;;) {
+      await sleepOrAbort(clock, UPDATE_CHECK_MS, signal);
+      if (signal.aborted) return;
+      const isReplaced = linkOf(`/proc/${this.#pid}/exe`).endsWith(' (deleted)');
+      // The second check gives the package manager time to replace the shim too.
+      const isDue = isReplaced && wasReplaced;
+      wasReplaced = isReplaced;
+      if (!isDue) continue;
+      try {
+        await promisify(execFile)('containerd', ['--version'], {
+          env: { PATH: this.#searchPath },
+          signal,
+        });
+        await checkTakeover(paths.containerdRun, this.#searchPath);
+        await client.whileIdle(async () => {
+          log.info('restarting containerd, because its binary was updated');
+          await this.#supervisor?.restart(STOP_MS);
+          await waitReady(
+            paths.containerdSocket,
+            AbortSignal.any([signal, AbortSignal.timeout(START_MS)]),
+          );
+        });
+      } catch (error) {
+        if (signal.aborted || messageOf(error) === lastError) continue;
+        lastError = messageOf(error);
+        log.warn('cannot switch to the updated containerd', { error: lastError });
+      }
+    }
   }
 
   /** Stops supervising. containerd keeps running, because containers must outlive shoald. */

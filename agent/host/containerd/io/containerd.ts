@@ -46,6 +46,9 @@ export class ContainerdClient {
   readonly address: string;
   readonly namespace: string;
   readonly #client: Client;
+  /** The number of calls in progress that a restart of containerd would fail. */
+  #activeCalls = 0;
+  #pause: Promise<void> | undefined;
 
   /** `address` is the socket path. All calls use the containerd namespace `namespace`. */
   constructor(options: Readonly<{ address: string; namespace: string }>) {
@@ -61,10 +64,38 @@ export class ContainerdClient {
     });
   }
 
-  call<Request, Response>(
+  /** Runs `restart` if no call is in progress, and makes new calls wait until containerd is back. Reports whether it ran. */
+  async whileIdle(restart: () => Promise<void>): Promise<boolean> {
+    if (this.#activeCalls > 0 || this.#pause !== undefined) return false;
+    const pause = Promise.withResolvers<void>();
+    this.#pause = pause.promise;
+    try {
+      await restart();
+      // If the connection does not return in time, the waiting calls fail and report that.
+      await new Promise((resolve) =>
+        this.#client.waitForReady(Date.now() + DEFAULT_DEADLINE_MS, resolve),
+      );
+      return true;
+    } finally {
+      this.#pause = undefined;
+      pause.resolve();
+    }
+  }
+
+  async call<Request, Response>(
     method: Unary<Request, Response>,
     request: Request,
     call: ContainerdCall = {},
+  ): Promise<Response> {
+    if (this.#pause !== undefined) await this.#pause;
+    const finish = this.#begin(method.path);
+    return this.#unary(method, request, call).finally(finish);
+  }
+
+  #unary<Request, Response>(
+    method: Unary<Request, Response>,
+    request: Request,
+    call: ContainerdCall,
   ): Promise<Response> {
     return new Promise((resolve, reject) => {
       const { signal } = call;
@@ -97,6 +128,7 @@ export class ContainerdClient {
     request: Request,
     call: ContainerdCall = {},
   ): AsyncGenerator<Response, void, void> {
+    if (this.#pause !== undefined) await this.#pause;
     const stream = this.#client.makeServerStreamRequest(
       method.path,
       method.requestSerialize,
@@ -108,6 +140,7 @@ export class ContainerdClient {
     const onAbort = () => stream.cancel();
     if (call.signal?.aborted) stream.cancel();
     call.signal?.addEventListener('abort', onAbort, { once: true });
+    const finish = this.#begin(method.path);
     try {
       for await (const message of stream) yield message as Response;
     } catch (error) {
@@ -116,6 +149,7 @@ export class ContainerdClient {
     } finally {
       call.signal?.removeEventListener('abort', onAbort);
       stream.cancel();
+      finish();
     }
   }
 
@@ -123,21 +157,31 @@ export class ContainerdClient {
     method: Duplex<Request, Response>,
     call: ContainerdCall = {},
   ): ClientDuplexStream<Request, Response> {
-    return this.#client.makeBidiStreamRequest(
+    const stream = this.#client.makeBidiStreamRequest(
       method.path,
       method.requestSerialize,
       method.responseDeserialize,
       this.#metadata(call.lease),
       deadline(call.deadlineMs ?? 0),
     );
+    return stream.once('status', this.#begin(method.path));
   }
 
   close(): void {
     this.#client.close();
   }
 
+  /** Counts a call until the returned function is called. Callers of `Wait` and `Subscribe` repeat them after a restart. */
+  #begin(path: string): () => void {
+    const weight = /\/(Wait|Subscribe)$/.test(path) ? 0 : 1;
+    this.#activeCalls += weight;
+    return () => {
+      this.#activeCalls -= weight;
+    };
+  }
+
   #metadata(lease: string | undefined): Metadata {
-    const metadata = new Metadata();
+    const metadata = new Metadata({ waitForReady: this.#pause !== undefined });
     metadata.set('containerd-namespace', this.namespace);
     if (lease !== undefined) metadata.set('containerd-lease', lease);
     return metadata;

@@ -77,18 +77,28 @@ export class Supervisor {
     await this.release();
     const pid = this.#pid || readPid(this.#spec.pidFile);
     if (pid === 0 || !isAlive(pid)) return;
+    if (await this.#terminate(pid, graceMs)) rmSync(this.#spec.pidFile, { force: true });
+  }
+
+  /** Stops the daemon as `stop` does. The supervision continues, and starts it again. */
+  async restart(graceMs: number): Promise<void> {
+    if (this.#pid !== 0) await this.#terminate(this.#pid, graceMs);
+  }
+
+  /** Reports whether the process has exited. */
+  async #terminate(pid: number, graceMs: number): Promise<boolean> {
     signal(pid, 'SIGTERM');
     const deadline = this.#clock.monotonicMs() + graceMs;
     while (isAlive(pid)) {
       const lateMs = this.#clock.monotonicMs() - deadline;
       if (lateMs > KILL_WAIT_MS) {
         this.#log.error('process did not exit after SIGKILL: it is stuck in the kernel', { pid });
-        return;
+        return false;
       }
       if (lateMs > 0) signal(pid, 'SIGKILL');
       await sleep(this.#clock, 20);
     }
-    rmSync(this.#spec.pidFile, { force: true });
+    return true;
   }
 
   async #run(): Promise<void> {
