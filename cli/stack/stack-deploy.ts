@@ -73,9 +73,9 @@ export async function deploy(
     printLine(`${STEP_LABELS[step.kind][1]} ${step.name}`);
     try {
       const response = await applyStep(engine, step, false);
-      // Print only image warnings. Warnings about the Compose file were printed before the deployment.
+      // Print only the warnings about images and proxies. Warnings about the Compose file were printed before the deployment.
       for (const warning of response?.Warnings ?? [])
-        if (warning.startsWith('image ')) warn(warning);
+        if (/^(image|proxy on) /.test(warning)) warn(warning);
     } catch (error) {
       throw new Error(`cannot ${STEP_LABELS[step.kind][0]} ${step.name}: ${messageOf(error)}`, {
         cause: error,

@@ -19,6 +19,7 @@ import {
 import { routesOfSpec, unroutableReason } from '../../shared/model/http/service-routes.ts';
 import { FIRST_DYNAMIC_PORT, LAST_DYNAMIC_PORT } from '../allocator/ports.ts';
 import { invalid, precondition } from '../model/errors.ts';
+import { displayName } from '../model/find.ts';
 import { proxyNodeFilter, usersLoadMs } from '../model/routes.ts';
 import { secretData } from '../model/secret-data.ts';
 import { publishedPorts } from '../store/indexes.ts';
@@ -30,7 +31,7 @@ import { checkDefaultHosts, checkNotDefault } from './default-hosts.ts';
 export type InScope = ((spec: ServiceSpec | undefined) => boolean) | undefined;
 
 const MAX_LISTED_ERRORS = 5;
-/** Maximum time in which a proxy loads all htpasswd files. Changes of all routes wait for that at each reload. */
+/** Maximum time in which a proxy loads all htpasswd files. Routes that need a reload wait that long. */
 const MAX_USERS_LOAD_MS = 10_000;
 
 /** Validates the routes of a new or updated service, and its published ports against the proxies' ports. */
@@ -51,6 +52,7 @@ export function checkRoutes(
   }
   const claimed = new Set(routeAddresses(stored === undefined ? [] : claimedRoutes(stored)));
   if (claimed.size === 0) checkUnpublished(view, proxyPorts(view.cluster()?.spec), stored, inScope);
+  if (claimed.size === 0) checkHaproxy(view);
   for (const { hosts, path } of routes) {
     for (const host of hosts) {
       if (claimed.has(host + path)) continue;
@@ -63,6 +65,19 @@ export function checkRoutes(
   }
   for (const route of routes) checkSecrets(view, route);
   checkUsersLoad(view, routes, stored);
+}
+
+/** Throws if every node that would run a proxy lacks a supported HAProxy. */
+function checkHaproxy(view: ReadView): void {
+  const isProxyNode = proxyNodeFilter(view);
+  let example: string | undefined;
+  for (const node of view.all('node')) {
+    if (!isProxyNode(node)) continue;
+    const problem = node.description?.haproxyProblem;
+    if (!problem) return;
+    example ??= `on ${displayName('node', node)}, ${problem}`;
+  }
+  if (example !== undefined) throw precondition(`no node can serve HTTP routes: ${example}`);
 }
 
 /** Reports whether a cluster spec moves the proxies to other ports. */

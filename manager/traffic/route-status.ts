@@ -94,7 +94,7 @@ function summaryOf(window: TrafficWindow | undefined): RouteTraffic | undefined 
 function problemsOf(node: Node, traffic: Traffic): ProxyProblem[] {
   const silence = traffic.isSilent(node.id) ? 'the proxy has not reported in the last 10 s' : '';
   const message = takesTraffic(node)
-    ? node.description?.proxyProblem || silence
+    ? node.description?.proxyProblem || node.description?.haproxyProblem || silence
     : 'the node is down';
   return message === '' ? [] : [{ nodeId: node.id, hostname: displayName('node', node), message }];
 }

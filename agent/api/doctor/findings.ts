@@ -18,6 +18,7 @@ export function findings(check: HostCheck, others: readonly Finding[] = []): Fin
     ...disk(check),
     clock(check),
     ...check.warnings.map(hostWarning),
+    ...haproxyFindings('this host', check.haproxyProblem, check.warnings),
     ...(check.cluster === undefined ? [] : clusterFindings(check.cluster)),
     ...(check.network === undefined ? [] : networkFindings(check.network)),
     ...others,
@@ -36,6 +37,18 @@ function proxyProblem(host: string, text: string): Finding {
     ? 'stop the process or container that uses the port, or choose other ports or nodes with "shoal ingress update"'
     : 'fix the cause on that host; Shoal retries automatically';
   return problem('proxy', `${host} ${text}`, remedy);
+}
+
+/** Warns before the first route exists. Afterwards, the proxy's own problem is among the `reported` ones. */
+function haproxyFindings(
+  host: string,
+  text: string | undefined,
+  reported: readonly string[],
+): Finding[] {
+  if (text === undefined || reported.some((each) => each.includes(text))) return [];
+  const remedy =
+    'fix the cause on that host, or exclude it with "shoal ingress update --constraint"';
+  return [warning('proxy', `${host} ${PROXY_PROBLEM_PREFIX}${text}`, remedy)];
 }
 
 function kernel({ kernelVersion }: HostCheck): Finding {
@@ -117,8 +130,10 @@ function overlay({ host, isOpen, isEncrypted }: OverlayPath): Finding {
 }
 
 function nodeFindings(nodes: readonly ClusterNode[]): Finding[] {
-  const found = nodes.flatMap(({ hostname, proxyProblem: text }) =>
-    text === undefined ? [] : proxyProblem(hostname, text),
+  const found = nodes.flatMap(({ hostname, proxyProblem: text, haproxyProblem }) =>
+    text === undefined
+      ? haproxyFindings(hostname, haproxyProblem, [])
+      : proxyProblem(hostname, text),
   );
   const managers = nodes.filter(({ isManager }) => isManager);
   const unreachable = managers.filter(({ isReachable }) => !isReachable);

@@ -50,12 +50,16 @@ export type ClusterNode = Readonly<{
   version: string;
   /** Why the node does not serve HTTP routes. Omitted for this host, whose warnings include it. */
   proxyProblem?: string | undefined;
+  /** Why the node's HAProxy is unusable. Omitted for this host. */
+  haproxyProblem?: string | undefined;
   overlayMtu: number;
 }>;
 
 export type HostCheck = Readonly<{
   /** Kernel release, such as `6.1.0-42-amd64`. */
   kernelVersion: string;
+  /** Why this host's HAProxy is unusable. */
+  haproxyProblem?: string | undefined;
   disk: Readonly<{ path: string; freeBytes: number; totalBytes: number; freeFilesRatio: number }>;
   /** The NTP status from `timedatectl`, or undefined if it is not available. */
   isClockSynchronized: boolean | undefined;

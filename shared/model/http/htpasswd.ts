@@ -6,7 +6,7 @@ const USER_NAME = /^[a-zA-Z0-9][\w.@+-]{0,63}$/;
 /** A proxy's thread serves no other request while it verifies a password. */
 const MAX_BCRYPT_COST = 10;
 const MAX_SHA_ROUNDS = 50_000;
-/** HAProxy computes every hash once when it loads its configuration, and applies no other change in that time. */
+/** HAProxy computes every hash once when it loads its configuration. */
 const MAX_LOAD_MS = 5000;
 const ADVICE = 'create the entry with "htpasswd -B"';
 

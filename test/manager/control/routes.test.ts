@@ -6,6 +6,7 @@ import { CreateRequest } from '../../../shared/gen/shoal/v1/control.ts';
 import type { HttpIngressSettings } from '../../../shared/gen/shoal/v1/ingress.ts';
 import { NodeRole } from '../../../shared/gen/shoal/v1/objects.ts';
 import { silentLog } from '../../../shared/log.ts';
+import { FEATURES } from '../../../shared/version-gates/table.ts';
 import { controlFixture } from '../../support/control.ts';
 import { memoryAudit } from '../../support/memory-audit.ts';
 import { nodeFixture, serviceFixture, storeObject, taskOf } from '../../support/objects.ts';
@@ -327,4 +328,17 @@ test('constraints that would stop all proxies are rejected', async (t) => {
     message: /no node meets/,
   });
   await t.notThrowsAsync(configure({ constraints: ['node.labels.edge==true'] }));
+});
+
+test('a new route is rejected only if no proxy node has a supported HAProxy', async (t) => {
+  const node = (hostname: string, haproxyProblem?: string) =>
+    nodeFixture({
+      description: { hostname, features: [...FEATURES], ...(haproxyProblem && { haproxyProblem }) },
+    });
+  const old = node('h1', 'HAProxy 2.4.24 is too old');
+  const spec = { name: 'a', labels: route('x.test') };
+  await t.throwsAsync((await setUp({ node: [old] })).createService(spec), {
+    message: /no node can serve HTTP routes: on h1, HAProxy 2\.4\.24 is too old/,
+  });
+  await t.notThrowsAsync((await setUp({ node: [old, node('h2')] })).createService(spec));
 });

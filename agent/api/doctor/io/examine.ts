@@ -13,6 +13,7 @@ import type { NamedHostRoutes } from '../../../../shared/model/network/host-rout
 import type { TlsIdentity } from '../../../../shared/pki/identity.ts';
 import { shoalVersionOf } from '../../../../shared/version-gates/support.ts';
 import type { ForwardingSettings } from '../../../network/kernel/forwarding.ts';
+import { InstalledHaproxy } from '../../../network/proxy/io/installed-haproxy.ts';
 import type { ClusterNode, HostCheck, NetworkCheck } from '../types.ts';
 import { diskOf, isClockSynchronized } from './host-check.ts';
 import { reachManagers } from './managers.ts';
@@ -73,6 +74,7 @@ export async function examineHost(deps: ExamineDeps, signal: AbortSignal): Promi
   const warnings = ofMembership.filter((text) => text !== inboundProblem);
   return {
     kernelVersion: release(),
+    haproxyProblem: await new InstalledHaproxy().problem(),
     disk,
     isClockSynchronized: isSynchronized,
     warnings: [...warnings, ...deps.networks.warnings, ...failures],
@@ -172,5 +174,6 @@ function clusterNodes(nodes: readonly Node[], ownId: string): readonly ClusterNo
     overlayMtu: description?.overlayMtu ?? 0,
     proxyProblem:
       id === ownId || status?.state === NodeState.DOWN ? undefined : description?.proxyProblem,
+    haproxyProblem: id === ownId ? undefined : description?.haproxyProblem,
   }));
 }

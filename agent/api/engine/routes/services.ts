@@ -42,6 +42,7 @@ import { asRequested, comparesImages } from '../requested-image.ts';
 import { rollbackWarnings } from '../rollback-warnings.ts';
 import { checkVersionGates } from '../version-gates.ts';
 import { versionOf, withDeadline } from './common.ts';
+import { proxyWarnings } from './proxy-warnings.ts';
 
 type Deps = Pick<EngineDeps, 'access' | 'clock' | 'images' | 'log' | 'membership'>;
 
@@ -169,7 +170,14 @@ async function create(deps: Deps, call: Call): Promise<Reply> {
   const created = await control.create(object);
   if (created.kind?.$case !== 'service') return json({ ID: '', Warnings: null }, 201);
   const service = created.kind.value;
-  return json({ ID: service.id, Warnings: warningsOf(given, undefined, service, warnings) }, 201);
+  const ofProxies = await proxyWarnings(deps, given, call);
+  return json(
+    {
+      ID: service.id,
+      Warnings: warningsOf(given, undefined, service, [...warnings, ...ofProxies]),
+    },
+    201,
+  );
 }
 
 /** Decodes and checks a spec as a create or an update does, but without registry credentials or a registry lookup. */
@@ -196,17 +204,18 @@ async function update(deps: Deps, call: Call): Promise<Reply> {
   const after = updated.kind?.$case === 'service' ? updated.kind.value : undefined;
   if (after === undefined) return json({ Warnings: null });
   if (request.rollback) return json({ Warnings: orNull(rollbackWarnings(before, after)) });
-  return json({ Warnings: warningsOf(given, before, after, warnings) });
+  const ofProxies = await proxyWarnings(deps, given, call);
+  return json({ Warnings: warningsOf(given, before, after, [...warnings, ...ofProxies]) });
 }
 
 function warningsOf(
   spec: ServiceSpec,
   before: Service | undefined,
   after: Service,
-  imageWarnings: readonly string[],
+  others: readonly string[],
 ): string[] | null {
   const all = [
-    ...imageWarnings,
+    ...others,
     ...(autoscaleWarnings(spec, before, after) ?? []),
     ...ignoredSettingWarnings(spec),
     ...labelWarnings(spec.labels, spec.task?.container?.labels),

@@ -19,6 +19,7 @@ import { BlobStore } from '../../../containers/shipped/io/blob-store.ts';
 import type { PeerSignature } from '../../../image/peers/types.ts';
 import type { ImageTrust } from '../../../image/trust/image-trust.ts';
 import { hostRoutes } from '../../../network/host-routes/io/host-routes.ts';
+import { InstalledHaproxy } from '../../../network/proxy/io/installed-haproxy.ts';
 import { LogPublisher } from '../../logs/publisher.ts';
 import { managerLink } from '../../session/io/manager-link.ts';
 import { ManagerDirectory } from '../../session/managers.ts';
@@ -168,6 +169,8 @@ export async function startMember(
   let plugins = host.plugins;
   let listeners: string[] = [];
   let routes = await hostRoutes();
+  const haproxy = new InstalledHaproxy();
+  let haproxyProblem = await haproxy.problem();
   let inventory = readInventory(log);
   const inbound = new InboundMonitor({
     own: sharing.port === undefined ? undefined : { address: advertised.host, port: sharing.port },
@@ -198,6 +201,7 @@ export async function startMember(
       listeningPorts: listeners,
       inboundProblem: inbound.problem,
       proxyProblem: proxy.problem,
+      haproxyProblem,
       storage: { csi: csi.drivers.describe(), replication: replication.support },
       tls: tlsFacts(identity.current()),
       imagePort: sharing.port,
@@ -219,7 +223,12 @@ export async function startMember(
       const routesNow = await hostRoutes();
       // Problems with CDI files were logged at startup, and are logged again when a container uses the files.
       const inventoryNow = readInventory(silentLog);
-      if (!sameValue([now, routesNow, inventoryNow], [plugins, routes, inventory])) {
+      const problemNow = await haproxy.problem();
+      if (
+        problemNow !== haproxyProblem ||
+        !sameValue([now, routesNow, inventoryNow], [plugins, routes, inventory])
+      ) {
+        haproxyProblem = problemNow;
         inventory = inventoryNow;
         plugins = now;
         routes = routesNow;

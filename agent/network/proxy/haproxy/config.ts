@@ -9,6 +9,7 @@ import {
 import { COMPRESSION_DIRECTIVES } from './compression-rules.ts';
 import type { Layout } from './layout.ts';
 import { ERROR_PAGES, frontendRules, luaScript } from './rules.ts';
+import { MAX_FILES, shareRule } from './share-rules.ts';
 import { MAPS, type Tables } from './tables.ts';
 import type { ProxyProcess } from './types.ts';
 import type { HaproxyVersion } from './version.ts';
@@ -17,6 +18,8 @@ export type ProcessOptions = Readonly<{
   layout: Layout;
   listeners: ProxyProcess['listeners'];
   threads: number;
+  /** Set if the host allows fewer than `MAX_FILES` descriptors. */
+  maxFiles?: number | undefined;
   /** The version that loads the configuration. */
   haproxy: HaproxyVersion;
 }>;
@@ -26,7 +29,7 @@ export const ACTIVITY_EXPIRY_MS = 15_000;
 
 /** Returns the part of the configuration that does not depend on the routes. */
 export function baseConfig(
-  { layout, listeners, threads }: ProcessOptions,
+  { layout, listeners, threads, maxFiles = MAX_FILES }: ProcessOptions,
   hasDefaultCertificate = false,
 ): string {
   const tls = `ssl ${certificateOptions(layout, hasDefaultCertificate)} alpn h2,http/1.1`;
@@ -34,7 +37,7 @@ export function baseConfig(
   return [
     section('global', [
       `nbthread ${threads}`,
-      'fd-hard-limit 131072',
+      `fd-hard-limit ${maxFiles}`,
       // The patterns are short or in trees, so a cache of results costs more than it saves.
       'tune.pattern.cache-size 0',
       // Each buffer reserves `maxrewrite` for the headers that rules add. Without the space, they would be dropped.
@@ -106,6 +109,7 @@ export function baseConfig(
       'srvtcpka-intvl 1s',
       'srvtcpka-cnt 4',
       ...ERROR_PAGES,
+      shareRule(maxFiles),
       ...backendRules(layout),
     ]),
   ].join('');

@@ -1,8 +1,8 @@
 import { existsSync, statSync } from 'node:fs';
-import { ShoalError } from '../../../../shared/errors.ts';
+import { messageOf, ShoalError } from '../../../../shared/errors.ts';
 import { run } from '../../kernel/io/run.ts';
 import type { HaproxyBinary } from '../haproxy/types.ts';
-import { parseVersion } from '../haproxy/version.ts';
+import { parseVersion, requireSupported } from '../haproxy/version.ts';
 
 /** The directories that are searched for the binary. Each is visible in the proxy's sandbox. */
 const SEARCH_PATH = ['/usr/local/sbin', '/usr/sbin', '/usr/bin', '/sbin'];
@@ -25,6 +25,16 @@ export class InstalledHaproxy {
       'failed-precondition',
       'haproxy is not installed: run "shoal setup" on this host',
     );
+  }
+
+  /** Returns the reason why this host could not serve routes with its HAProxy, if there is one. */
+  async problem(): Promise<string | undefined> {
+    try {
+      requireSupported((await this.describe()).version);
+      return undefined;
+    } catch (error) {
+      return messageOf(error);
+    }
   }
 
   /** Describes the file at `path`. Throws if it does not run. */

@@ -761,6 +761,10 @@ export interface NodeDescription {
   proxyProblem?:
     | string
     | undefined;
+  /** Set if the node's HAProxy is missing or unsupported, even while no route exists. The value is a message for the administrator. */
+  haproxyProblem?:
+    | string
+    | undefined;
   /** Why a state disk of the node is under pressure. While it is set, the node receives no new tasks. */
   diskPressure?:
     | string
@@ -7711,6 +7715,7 @@ function createBaseNodeDescription(): NodeDescription {
     dnsServers: [],
     inboundProblem: undefined,
     proxyProblem: undefined,
+    haproxyProblem: undefined,
     diskPressure: undefined,
     listeningPorts: [],
     storage: undefined,
@@ -7776,6 +7781,9 @@ export const NodeDescription: MessageFns<NodeDescription> = {
     }
     if (message.proxyProblem !== undefined) {
       writer.uint32(146).string(message.proxyProblem);
+    }
+    if (message.haproxyProblem !== undefined) {
+      writer.uint32(154).string(message.haproxyProblem);
     }
     if (message.diskPressure !== undefined) {
       writer.uint32(162).string(message.diskPressure);
@@ -7960,6 +7968,14 @@ export const NodeDescription: MessageFns<NodeDescription> = {
             message.proxyProblem = reader.string();
             continue;
           }
+          case 19: {
+            if (tag !== 154) {
+              break;
+            }
+
+            message.haproxyProblem = reader.string();
+            continue;
+          }
           case 20: {
             if (tag !== 162) {
               break;
@@ -8042,6 +8058,7 @@ export const NodeDescription: MessageFns<NodeDescription> = {
     message.dnsServers = object.dnsServers?.map((e) => e) || [];
     message.inboundProblem = object.inboundProblem ?? undefined;
     message.proxyProblem = object.proxyProblem ?? undefined;
+    message.haproxyProblem = object.haproxyProblem ?? undefined;
     message.diskPressure = object.diskPressure ?? undefined;
     message.listeningPorts = object.listeningPorts?.map((e) => e) || [];
     message.storage = (object.storage !== undefined && object.storage !== null)

@@ -58,6 +58,18 @@ const CASES: readonly [
     /^h1 cannot serve HTTP routes: no haproxy/,
     /retries/,
   ],
+  [
+    { haproxyProblem: 'HAProxy 2.4.24 is too old' },
+    'warning',
+    /^this host .*HAProxy 2\.4\.24 is too old/,
+    /--constraint/,
+  ],
+  [
+    cluster({ nodes: [node('h1', { haproxyProblem: 'too old' })] }),
+    'warning',
+    /^h1 cannot serve HTTP routes: too old/,
+    /--constraint/,
+  ],
   [cluster({ isLocked: true }), 'problem', /locked/, /docker swarm unlock/],
   [
     cluster({ managers: [{ address: 'b:2377', error: 'ECONNREFUSED' }] }),

@@ -4,8 +4,10 @@ import { availableParallelism } from 'node:os';
 import { dirname } from 'node:path';
 import type { Clock } from '../../../../../shared/clock.ts';
 import type { Log } from '../../../../../shared/log.ts';
+import { textOf } from '../../../../host/process/io/processes.ts';
 import { HaproxyController } from '../controller.ts';
 import { layoutOf } from '../layout.ts';
+import { MAX_FILES } from '../share-rules.ts';
 import type { Files, Haproxy, ProxyProcess } from '../types.ts';
 import { unixSockets } from './sockets.ts';
 
@@ -17,6 +19,8 @@ type Options = Readonly<{
   onHeld: () => void;
   /** Called when the reason changes for which the proxy cannot apply some changes. */
   onProblem: (problem: string | undefined) => void;
+  /** Overrides the limit on file descriptors, which the proxy inherits from this process. */
+  maxFiles?: number | undefined;
   clock: Clock;
   log: Log;
 }>;
@@ -28,10 +32,15 @@ export function openHaproxy(options: Options): Haproxy {
     layout: layoutOf(options.process),
     listeners: options.process.listeners,
     threads: Math.min(availableParallelism(), MAX_THREADS),
+    maxFiles: options.maxFiles ?? Math.min(fileLimit(), MAX_FILES),
     sockets: unixSockets,
     files,
     digest: (text) => hash('sha256', text).slice(0, 24),
   });
+}
+
+function fileLimit(): number {
+  return Number(/^Max open files +\S+ +(\d+)/m.exec(textOf('/proc/self/limits'))?.[1] ?? MAX_FILES);
 }
 
 /** The proxy's user can write to the directory, so these functions never follow a symbolic link in it. */

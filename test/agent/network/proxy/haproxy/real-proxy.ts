@@ -13,7 +13,6 @@ import { parseProcesses } from '../../../../../agent/network/proxy/haproxy/runti
 import type { Haproxy, ProxyProcess } from '../../../../../agent/network/proxy/haproxy/types.ts';
 import { InstalledHaproxy } from '../../../../../agent/network/proxy/io/installed-haproxy.ts';
 import { activityOf } from '../../../../../agent/network/proxy/io/process-tree.ts';
-import type { Clock } from '../../../../../shared/clock.ts';
 import { systemClock } from '../../../../../shared/io/system.ts';
 import { silentLog } from '../../../../../shared/log.ts';
 import { DEFAULT_HAPROXY } from '../../../../support/haproxy.ts';
@@ -39,8 +38,8 @@ export class RealProxy implements ProxyProcess {
   readonly warnings: string[] = [];
   heldSignals = 0;
   problem: string | undefined;
-  /** The clock of the controller that `reopen` creates. */
-  clock: Clock = systemClock;
+  /** Takes effect with `reopen`. */
+  maxFiles: number | undefined;
   args: readonly string[] = [];
   proxy: Haproxy = this.#open();
   #child: ChildProcess | undefined;
@@ -155,7 +154,8 @@ export class RealProxy implements ProxyProcess {
       onProblem: (problem) => {
         this.problem = problem;
       },
-      clock: this.clock,
+      maxFiles: this.maxFiles,
+      clock: systemClock,
       log: { ...silentLog, warn: (message) => this.warnings.push(message) },
     });
   }

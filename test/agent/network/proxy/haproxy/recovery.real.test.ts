@@ -1,7 +1,13 @@
+import { setMaxListeners } from 'node:events';
 import { existsSync, mkdtempSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import test, { type ExecutionContext } from 'ava';
+import { unixSockets } from '../../../../../agent/network/proxy/haproxy/io/sockets.ts';
+import { layoutOf } from '../../../../../agent/network/proxy/haproxy/layout.ts';
+import { Master } from '../../../../../agent/network/proxy/haproxy/master.ts';
 import { childrenOf } from '../../../../../agent/network/proxy/io/process-tree.ts';
+import { systemClock } from '../../../../../shared/io/system.ts';
+import { silentLog } from '../../../../../shared/log.ts';
 import { HAPROXY_VERSIONS, haproxyBinary } from '../../../../support/haproxy.ts';
 import { until } from '../../../../support/until.ts';
 import { echoes, echoOf, fixture, issue, openWebSocket, SECRET_HASH } from './fixture.ts';
@@ -135,17 +141,60 @@ test.serial(
   },
 );
 
-test.serial('a worker that hangs is replaced', async (t) => {
+test.serial(
+  'only a worker that accepts connections and does not respond counts as silent',
+  async (t) => {
+    const { real } = await fixture(t);
+    const master = new Master({
+      process: real,
+      layout: layoutOf(real),
+      sockets: unixSockets,
+      clock: systemClock,
+      log: silentLog,
+    });
+    t.false(await master.isSilent());
+    await real.proxy.apply(updateOf({}, { complete: true }));
+    await until('a response', async () => !(await master.isSilent()));
+    const [worker = Number.NaN] = childrenOf(real.activity()?.pid ?? 0);
+    process.kill(worker, 'SIGSTOP');
+    t.true(await master.isSilent());
+    real.kill();
+  },
+);
+
+test.serial('a slow route gets only a share of the connections', async (t) => {
   const { real, port } = await fixture(t);
-  await real.proxy.apply(
-    updateOf({ site: serviceOf([routeOf('a.test', port)]) }, { complete: true }),
+  // The proxy has about 200 connections. A route gets 100, or 3 while more than 150 are in use.
+  real.maxFiles = 400;
+  await real.reopen();
+  const services = ['a', 'b', 'c'].map((name) => [
+    name,
+    serviceOf([routeOf(`${name}.test`, port)]),
+  ]);
+  await real.proxy.apply(updateOf(Object.fromEntries(services), { complete: true }));
+  const leaving = new AbortController();
+  setMaxListeners(0, leaving.signal);
+  t.teardown(() => leaving.abort());
+  const hang = (host: string, count: number) => {
+    for (let i = 0; i < count; i++)
+      real.send(host, '/hang', { signal: leaving.signal }).catch(String);
+  };
+  hang('a.test', 100);
+  await real.settle(100);
+  t.like(await real.send('a.test'), {
+    status: 503,
+    body: 'The service has too many requests in progress.\n',
+  });
+  t.is((await real.send('b.test')).status, 200);
+  await real.settle(100);
+  hang('b.test', 60);
+  await until(
+    'the limit of a crowded proxy',
+    async () => (await real.send('b.test')).status === 503,
   );
-  const [worker = Number.NaN] = childrenOf(real.activity()?.pid ?? 0);
-  process.kill(worker, 'SIGSTOP');
-  await until('the restart', async () =>
-    real.warnings.some((each) => each.includes('does not respond')),
-  );
-  t.is(await until('a reply', () => taskOf(real)), 1);
+  t.is((await real.send('c.test')).status, 200);
+  const { routes } = await real.proxy.sample();
+  t.is(routes.find(({ serviceId }) => serviceId === 'a')?.errors, 1);
 });
 
 test.serial('allow lists and certificates do not delay tasks or a newer certificate', async (t) => {
