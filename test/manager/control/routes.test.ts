@@ -2,7 +2,7 @@ import test from 'ava';
 import { AuditLog } from '../../../manager/audit/audit-log.ts';
 import { AuthorizedControl } from '../../../manager/control/authorized-control.ts';
 import { type Caller, SOCKET_CALLER } from '../../../shared/access/caller.ts';
-import { CreateRequest } from '../../../shared/gen/shoal/v1/control.ts';
+import { CreateRequest, UpdateClusterRequest } from '../../../shared/gen/shoal/v1/control.ts';
 import type { HttpIngressSettings } from '../../../shared/gen/shoal/v1/ingress.ts';
 import { NodeRole } from '../../../shared/gen/shoal/v1/objects.ts';
 import { silentLog } from '../../../shared/log.ts';
@@ -136,6 +136,26 @@ for (const setting of ['defaultRoute', 'defaultCertificate'] as const) {
     await createService({ labels: route('x.test') });
   });
 }
+
+test('only an administrator chooses the default route', async (t) => {
+  const { control, store, consensus, clock, createService } = await setUp();
+  await createService({ labels: route('x.test') });
+  const audit = new AuditLog(memoryAudit(), clock, silentLog).by('h1');
+  const chooseAs = async (role: Caller['role']) => {
+    const { meta, spec } = store.cluster() ?? {};
+    const request = {
+      version: meta?.version ?? 0,
+      spec: { ...spec, httpIngress: { defaultRoute: 'x.test' } },
+    };
+    const caller: Caller = { ...SOCKET_CALLER, role, way: 'token' };
+    await new AuthorizedControl({ control, store, consensus, audit }, caller).updateCluster(
+      UpdateClusterRequest.fromPartial(request),
+    );
+  };
+  await t.throwsAsync(chooseAs('operator'), { code: 'permission-denied' });
+  await chooseAs('admin');
+  t.is(store.cluster()?.spec?.httpIngress?.defaultRoute, 'x.test');
+});
 
 test('only the first route replaces tasks', async (t) => {
   const { createService, update } = await setUp();

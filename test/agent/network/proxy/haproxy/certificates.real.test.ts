@@ -86,6 +86,26 @@ test.serial('an exact name keeps its RSA certificate under an ECDSA wildcard', a
   t.deepEqual(real.warnings, []);
 });
 
+test.serial(
+  'a wildcard stays in use if more names have RSA keys than its line can exclude',
+  async (t) => {
+    const { real } = await fixture(t);
+    const domain = `${`${'d'.repeat(60)}.`.repeat(3)}test`;
+    const wildcard = withEcdsa(`*.${domain}`);
+    const own = Array.from({ length: 80 }, (_, at) => withRsa(`h${at + 10}.${domain}`));
+    await real.proxy.apply(
+      updateOf({}, { complete: true, certificates: byHost(wildcard, ...own) }),
+    );
+    t.deepEqual(
+      await Promise.all(
+        ['h10', 'h80', 'h89', 'other'].map((name) => served(real, `${name}.${domain}`)),
+      ),
+      [withRsa(''), withRsa(''), wildcard, wildcard].map(serialOf),
+    );
+    t.regex(real.warnings.join(), /^too many names under a wildcard have RSA keys[^,]*,[^,]*$/);
+  },
+);
+
 test('the exclusions of a wildcard fit into one line and one command', (t) => {
   const names = (length: number) => Array.from({ length: 3_000 }, () => 'a'.repeat(length));
   t.is(filtersOf('*.a.test', names(5)).length, 1_001);
