@@ -28,7 +28,7 @@ function rowOf(route: RouteJson, nowMs: number) {
   const { Canary } = route;
   const canary = trafficTexts(Canary?.Traffic);
   const notes = [
-    `${ServiceName}:${Port}`,
+    route.RedirectTo ? `redirects to ${route.RedirectTo}` : `${ServiceName}:${Port}`,
     problem,
     Canary &&
       `canary gets ${percentText(Canary.Share)}, errors ${canary.errors}, p95 ${canary.p95}`,
@@ -56,7 +56,7 @@ function levelOf({ ReadyBackends, DesiredBackends, Canary }: RouteJson): Level {
 function problemOf(route: RouteJson, nowMs: number): string {
   const { Hosts, ReadyBackends, DesiredBackends, Traffic } = route;
   if (route.PortProblem) return route.PortProblem;
-  if (ReadyBackends === 0 && DesiredBackends > 0) return 'no task is ready';
+  if (ReadyBackends === 0 && DesiredBackends > 0 && !route.RedirectTo) return 'no task is ready';
   if (errorRate(Traffic) > MAX_ERROR_RATE)
     return `${percentText(errorRate(Traffic))} of the requests fail`;
   for (const host of Hosts) {

@@ -16,6 +16,8 @@ export function routeRows(routes: readonly RouteJson[], nowMs: number): Listing 
       const rows = route.Hosts.map((host, index) => {
         const [address, certificate] = [addressText(host, route), certificateText(host, nowMs)];
         if (index > 0) return [` \\_ ${address}`, '', '', certificate];
+        if (route.RedirectTo)
+          return [address, `${ServiceName} -> ${route.RedirectTo}`, '', certificate];
         const ready = `${ReadyBackends}/${DesiredBackends}`;
         return [address, `${ServiceName}:${Port}`, ready, certificate, ...trafficCells(Traffic)];
       });

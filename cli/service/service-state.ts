@@ -1,7 +1,7 @@
 import type { Wait } from '../../shared/compose/stack.ts';
 import type { ServiceJson, TaskJson } from '../../shared/docker/api/swarm.ts';
 import { CRON_SCHEDULE_LABEL } from '../../shared/labels/names.ts';
-import { routesOf } from '../../shared/model/http/routes.ts';
+import { routePorts, routesOf } from '../../shared/model/http/routes.ts';
 import { completions } from '../jobs/job-progress.ts';
 
 /** The progress of a service in converging to its spec. */
@@ -41,7 +41,7 @@ export function serviceState(service: ServiceJson, tasks: readonly TaskJson[]): 
     ({ Status, DesiredState }) => Status.State === 'running' && DesiredState === 'running',
   );
   const running = started.length;
-  const ports = routesOf(Spec.Labels ?? {}).map(({ port }) => port);
+  const ports = routePorts(routesOf(Spec.Labels ?? {}));
   const notListening = started.filter(({ Status }) =>
     Status.ClosedPorts?.Ports.some((port) => ports.includes(port)),
   );

@@ -5214,6 +5214,9 @@ components:
         PortProblem:
           description: Present if a task does not listen on the port. Names the ports that it listens on.
           type: string
+        RedirectTo:
+          description: The URL that the route redirects to. Such a route does not use the port or the tasks.
+          type: string
         Traffic:
           description: Absent while no proxy reports to the leader.
           $ref: '#/components/schemas/RouteTraffic'

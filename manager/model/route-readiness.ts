@@ -2,6 +2,7 @@
 // check does not test that port, or because the agent has stopped waiting for it.
 
 import { type Task, TaskState } from '../../shared/gen/shoal/v1/objects.ts';
+import { routePorts } from '../../shared/model/http/routes.ts';
 import { routesOfTask } from '../../shared/model/http/service-routes.ts';
 import { isWanted } from '../../shared/model/service/task-state.ts';
 
@@ -11,7 +12,7 @@ export function closedPortsOf({ status }: Task): readonly number[] {
 
 export function listensOnNoRoute(task: Task): boolean {
   const closed = closedPortsOf(task);
-  return closed.length > 0 && routesOfTask(task).every(({ port }) => closed.includes(port));
+  return closed.length > 0 && routePorts(routesOfTask(task)).every((port) => closed.includes(port));
 }
 
 /** Reports whether the proxies send requests to the task. */

@@ -51,8 +51,15 @@ function differencesOf(routes: HttpRoute[], task: Task): [HttpRoute, HttpRoute |
   if (routes.length === 0) return [];
   const own = routesOfTask(task);
   if (own === routes || own.length === 0) return [];
-  return routes
-    .map((route): [HttpRoute, HttpRoute | undefined] => [route, counterpartOf(route, routes, own)])
+  // A route that redirects has no target.
+  const [current = [], earlier = []] = [routes, own].map((all) =>
+    all.filter(({ redirectTo }) => !redirectTo),
+  );
+  return current
+    .map((route): [HttpRoute, HttpRoute | undefined] => [
+      route,
+      counterpartOf(route, current, earlier),
+    ])
     .filter(([route, other]) => route.port !== other?.port || route.protocol !== other.protocol);
 }
 

@@ -1,4 +1,5 @@
 import type { Service } from '../../shared/gen/shoal/v1/objects.ts';
+import { routePorts } from '../../shared/model/http/routes.ts';
 import { routesOfSpec, routesOfTask } from '../../shared/model/http/service-routes.ts';
 import { closedPortsOf } from '../model/route-readiness.ts';
 import { hasOtherTargets, withRouteLabels } from '../model/route-targets.ts';
@@ -10,8 +11,9 @@ import type { ServiceDraft } from './draft.ts';
  * proxies reach those tasks as their labels specify.
  */
 export function recordRouteTargets(draft: ServiceDraft, service: Service): void {
-  const ports = routesOfSpec(service.spec).map(({ port }) => port);
-  if (ports.length === 0) return;
+  const routes = routesOfSpec(service.spec);
+  if (routes.length === 0) return;
+  const ports = routePorts(routes);
   for (const slot of draft.slots.values()) {
     for (const entry of slot.wanted) {
       const { task } = entry;

@@ -10,15 +10,19 @@ import type {
   RouteStatus,
   RouteTraffic,
 } from '../../shared/gen/shoal/v1/route_status.ts';
+import { ingressSettingsOf } from '../../shared/model/http/ingress-settings.ts';
 import { routesOfSpec } from '../../shared/model/http/service-routes.ts';
+import { meetsConstraints, parseConstraints } from '../../shared/model/service/constraint.ts';
 import { slotName } from '../../shared/model/service/task-name.ts';
 import { isWanted } from '../../shared/model/service/task-state.ts';
+import { supports } from '../../shared/version-gates/support.ts';
+import { VERSION_GATES } from '../../shared/version-gates/table.ts';
 import { canarySplitOf } from '../model/canary.ts';
 import { certificateStatus } from '../model/certificates.ts';
 import { displayName } from '../model/find.ts';
 import { takesTraffic } from '../model/items.ts';
 import { closedPortsOf, listensOnNoRoute, portProblemOf } from '../model/route-readiness.ts';
-import { proxyNodeFilter } from '../model/routes.ts';
+import { proxyGates, proxyNodeFilter } from '../model/routes.ts';
 import { ANY_ROUTE } from '../store/route-keys.ts';
 import type { ReadView } from '../store/types.ts';
 import { latencyQuantileMs } from './counts.ts';
@@ -38,9 +42,10 @@ export function listRoutes(view: ReadView, traffic: Traffic): ListRoutesResponse
     .sort((a, b) => (address(a) < address(b) ? -1 : 1));
   if (routes.length === 0) return { routes, proxies: 0, problems: [] };
   const nodes = [...view.all('node')].filter(proxyNodeFilter(view));
-  const problems = nodes
-    .flatMap((node) => problemsOf(node, traffic))
-    .sort((a, b) => (a.hostname < b.hostname ? -1 : 1));
+  const problems = [
+    ...nodes.flatMap((node) => problemsOf(node, traffic)),
+    ...outdatedProxies(view),
+  ].sort((a, b) => (a.hostname < b.hostname ? -1 : 1));
   return { routes, proxies: nodes.length, problems };
 }
 
@@ -55,7 +60,7 @@ function statusesOf(view: ReadView, traffic: Traffic, service: Service): RouteSt
   const split = canarySplitOf(view, service);
   // Earlier samples of the canary group belong to the canary of another update.
   const startedAtMs = service.updateStatus?.startedAtMs ?? 0;
-  return routesOfSpec(service.spec).map(({ name, hosts, path, port }) => ({
+  return routesOfSpec(service.spec).map(({ name, hosts, path, port, redirectTo }) => ({
     serviceId: service.id,
     serviceName: service.spec?.name ?? '',
     name,
@@ -63,7 +68,7 @@ function statusesOf(view: ReadView, traffic: Traffic, service: Service): RouteSt
     path,
     port,
     readyBackends: ready.filter((task) => isOpen(task, port)).length,
-    ...portProblem(wanted, port),
+    ...(redirectTo ? { redirectTo: redirectTo.url } : portProblem(wanted, port)),
     desiredBackends: wanted.length,
     traffic: summaryOf(traffic.recent(service.id, WINDOW_MS, { route: name })),
     canary: split && {
@@ -89,6 +94,20 @@ function summaryOf(window: TrafficWindow | undefined): RouteTraffic | undefined 
   const { counts, ...rates } = window;
   const [p50Ms, p95Ms, p99Ms] = [0.5, 0.95, 0.99].map((each) => latencyQuantileMs(counts, each));
   return { ...rates, p50Ms, p95Ms, p99Ms };
+}
+
+/** Returns a problem for each node that would run a proxy if it supported the options of all routes. */
+function outdatedProxies(view: ReadView): ProxyProblem[] {
+  const constraints = parseConstraints(ingressSettingsOf(view.cluster()?.spec).constraints);
+  const gates = proxyGates(view);
+  return [...view.all('node')].flatMap((node) => {
+    const features = node.description?.features;
+    const missing = gates.find((gate) => !supports(features, gate));
+    if (!missing || !supports(features, 'http-routes') || !meetsConstraints(constraints, node))
+      return [];
+    const message = `the node serves no routes, because a route has an option that requires Shoal ${VERSION_GATES[missing].since}: upgrade the node`;
+    return { nodeId: node.id, hostname: displayName('node', node), message };
+  });
 }
 
 function problemsOf(node: Node, traffic: Traffic): ProxyProblem[] {

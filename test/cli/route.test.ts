@@ -31,6 +31,10 @@ test.before(async (t) => {
     });
   await create('plain', {});
   await create('api', { 'shoal.http.host': '*.api.test', 'shoal.http.path': '/v1' });
+  await create('old', {
+    'shoal.http.host': 'zoo.test',
+    'shoal.http.redirect-to': 'https://shop.test',
+  });
   const { ID: serviceId } = await create('web', { 'shoal.http.host': 'shop.test,www.shop.test' });
   const acme = { source: 'acme', notAfterMs: Date.now() + 60.5 * 86_400_000 };
   const records = [
@@ -57,6 +61,7 @@ test('route ls prints a table, and the problems as warnings', async (t) => {
       '*.api.test/v1|api:80|0/0|none|0|-|-|-',
       'shop.test|web:80|0/0|acme, 60 days left|120|2.5%|1.5 ms|1.9 ms',
       ' \\_ www.shop.test|none, error',
+      'zoo.test|old -> https://shop.test|none',
     ],
   );
   t.regex(stderr, /certificate of www\.shop\.test: no such .*\n.*proxy on \S+: the proxy has not/);

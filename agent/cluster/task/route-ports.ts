@@ -1,6 +1,7 @@
 import { type Clock, sleepOrAbort } from '../../../shared/clock.ts';
 import type { ClosedPorts, Task } from '../../../shared/gen/shoal/v1/objects.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
+import { routePorts } from '../../../shared/model/http/routes.ts';
 import { routesOfTask } from '../../../shared/model/http/service-routes.ts';
 import { OTHER_PORT_MS, PUBLISHED_MS, type ReadPorts } from './listening.ts';
 
@@ -108,7 +109,7 @@ function portsText(ports: readonly number[]): string {
 }
 
 function portsOf(task: Task): number[] {
-  return [...new Set(routesOfTask(task).map(({ port }) => port))].sort((a, b) => a - b);
+  return routePorts(routesOfTask(task));
 }
 
 function tcpPorts(ports: ReadonlySet<string>): number[] {

@@ -28,6 +28,9 @@ export const HTTP_ROUTES: Section = {
       'PortProblem?': string(
         'Present if a task does not listen on the port. Names the ports that it listens on.',
       ),
+      'RedirectTo?': string(
+        'The URL that the route redirects to. Such a route does not use the port or the tasks.',
+      ),
       'Traffic?': ref('RouteTraffic', 'Absent while no proxy reports to the leader.'),
       'Canary?': object(
         {

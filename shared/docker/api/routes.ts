@@ -19,6 +19,8 @@ export type RouteJson = Readonly<{
   DesiredBackends: number;
   /** Explains why a task does not listen on `Port`. */
   PortProblem?: string;
+  /** The URL that the route redirects to. Such a route does not use `Port` or the tasks. */
+  RedirectTo?: string;
   /** Absent while no proxy reports. */
   Traffic?: RouteTrafficJson;
   Canary?: Readonly<{ Share: number; Traffic?: RouteTrafficJson }>;

@@ -1,15 +1,19 @@
 import test from 'ava';
 import { AuditLog } from '../../../manager/audit/audit-log.ts';
 import { AuthorizedControl } from '../../../manager/control/authorized-control.ts';
+import { listensOnNoRoute } from '../../../manager/model/route-readiness.ts';
+import { createAction } from '../../../manager/store/tables.ts';
+import { listRoutes } from '../../../manager/traffic/route-status.ts';
 import { type Caller, SOCKET_CALLER } from '../../../shared/access/caller.ts';
 import { CreateRequest, UpdateClusterRequest } from '../../../shared/gen/shoal/v1/control.ts';
 import type { HttpIngressSettings } from '../../../shared/gen/shoal/v1/ingress.ts';
-import { NodeRole } from '../../../shared/gen/shoal/v1/objects.ts';
+import { NodeRole, Task } from '../../../shared/gen/shoal/v1/objects.ts';
 import { silentLog } from '../../../shared/log.ts';
 import { FEATURES } from '../../../shared/version-gates/table.ts';
 import { controlFixture } from '../../support/control.ts';
 import { memoryAudit } from '../../support/memory-audit.ts';
 import { nodeFixture, serviceFixture, storeObject, taskOf } from '../../support/objects.ts';
+import { applyDirect } from '../../support/store.ts';
 
 const USERS = `ann:$2y$05$${'a'.repeat(53)}\n`;
 const TASK = { container: { image: 'web:1' } };
@@ -91,6 +95,34 @@ test('a new option waits for all nodes, because an older proxy would ignore it',
   await t.throwsAsync(createService({ name: 'b', labels: route('y.test', { hsts: 'true' }) }), {
     message: /options of HTTP routes: node old runs Shoal 0\.2\.0/,
   });
+});
+
+test('an older node that joins later is reported instead of counted as a proxy', async (t) => {
+  const { createService, store } = await setUp();
+  await createService({ name: 'a', labels: route('x.test', { hsts: 'true' }) });
+  const traffic = { recent: () => undefined, recentSince: () => undefined, isSilent: () => false };
+  const { proxies } = listRoutes(store, traffic);
+  const description = { hostname: 'old', features: ['http-routes'] };
+  applyDirect(store, [createAction('node', nodeFixture({ id: 'w', description }))]);
+  const listed = listRoutes(store, traffic);
+  t.is(listed.proxies, proxies);
+  t.regex(
+    listed.problems.find(({ nodeId }) => nodeId === 'w')?.message ?? '',
+    /requires Shoal 0\.3\.0/,
+  );
+});
+
+test('a task that does not listen is detected despite a route that redirects', (t) => {
+  const serviceLabels = {
+    ...route('x.test', { port: '3000' }),
+    'shoal.http.www.host': 'www.x.test',
+    'shoal.http.www.redirect-to': 'https://x.test',
+  };
+  t.true(
+    listensOnNoRoute(
+      Task.fromPartial({ serviceLabels, status: { closedPorts: { ports: [3000] } } }),
+    ),
+  );
 });
 
 test('the previous routes stay reserved while an update can roll back', async (t) => {

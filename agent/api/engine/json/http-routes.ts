@@ -39,6 +39,7 @@ function routeJson({ traffic, canary, ...route }: RouteStatus): RouteJson {
     ReadyBackends: route.readyBackends,
     DesiredBackends: route.desiredBackends,
     ...(route.portProblem && { PortProblem: route.portProblem }),
+    ...(route.redirectTo && { RedirectTo: route.redirectTo }),
     ...(traffic && { Traffic: trafficJson(traffic) }),
     ...(canary && {
       Canary: {

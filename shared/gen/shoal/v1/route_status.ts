@@ -34,7 +34,11 @@ export interface RouteStatus {
     | RouteCanary
     | undefined;
   /** Explains why a task does not listen on the route's port. */
-  portProblem?: string | undefined;
+  portProblem?:
+    | string
+    | undefined;
+  /** The URL that the route redirects to. Such a route does not use its port or the tasks. */
+  redirectTo?: string | undefined;
 }
 
 /** A host name of a route, with its certificate. See CertificateStatus in manager/model/certificates.ts. */
@@ -204,6 +208,7 @@ function createBaseRouteStatus(): RouteStatus {
     traffic: undefined,
     canary: undefined,
     portProblem: undefined,
+    redirectTo: undefined,
   };
 }
 
@@ -241,6 +246,9 @@ export const RouteStatus: MessageFns<RouteStatus> = {
     }
     if (message.portProblem !== undefined) {
       writer.uint32(162).string(message.portProblem);
+    }
+    if (message.redirectTo !== undefined) {
+      writer.uint32(170).string(message.redirectTo);
     }
     return writer;
   },
@@ -346,6 +354,14 @@ export const RouteStatus: MessageFns<RouteStatus> = {
             message.portProblem = reader.string();
             continue;
           }
+          case 21: {
+            if (tag !== 170) {
+              break;
+            }
+
+            message.redirectTo = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -378,6 +394,7 @@ export const RouteStatus: MessageFns<RouteStatus> = {
       ? RouteCanary.fromPartial(object.canary)
       : undefined;
     message.portProblem = object.portProblem ?? undefined;
+    message.redirectTo = object.redirectTo ?? undefined;
     return message;
   },
 };
