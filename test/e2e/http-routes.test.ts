@@ -38,7 +38,7 @@ const STACK = `services:
 `;
 /** The shop has a health check with the default interval, and drops its requests on the stop signal. */
 const DOCKERFILE = String.raw`FROM ${IMAGE}
-RUN printf '#!/bin/sh\nsleep 6\nexec /www${PAGE}\n' > /www/cgi-bin/slow && chmod +x /www/cgi-bin/slow
+RUN printf '#!/bin/sh\nsleep 6\nexec /www${PAGE}\n' > /www/cgi-bin/slow && chmod +x /www/cgi-bin/slow && echo shop > /www/index.html
 HEALTHCHECK CMD true
 ARG START
 ENV START=$START
@@ -240,13 +240,15 @@ test.serial('with the defaults, an update and a broken version lose no request',
   await buildShop('shop:3', 'false');
   const sites = cluster.hosts.map((host) => siteOn(host, SHOP));
   // With more slow requests, the latency target would add replicas.
-  const stopLoad = startSteadyLoad(sites, 50, (count) => (count % 50 ? PAGE : '/cgi-bin/slow'));
+  const stopLoad = startSteadyLoad(sites, 50, (count) =>
+    count % 50 ? ['GET', '/index.html'] : ['POST', '/cgi-bin/slow'],
+  );
   t.teardown(stopLoad);
-  const [old] = await cluster.running(cluster.host(1), 'shop_web', 1);
   await deployShop(STACK.replace('shop:1', 'shop:2'));
-  await until('the old task to stop', async () => {
+  await until('the old version to stop', async () => {
     const tasks = await cluster.tasks(cluster.host(1), 'shop_web', []);
-    return !tasks.some(({ ID, Status }) => ID === old?.ID && Status.State === 'running');
+    const running = tasks.filter(({ Status }) => Status.State === 'running');
+    return running.every(({ Spec }) => Spec.ContainerSpec.Image.startsWith('shop:2'));
   });
   await t.throwsAsync(deployShop(STACK.replace('shop:1', 'shop:3')), {
     message: /the update is paused/,

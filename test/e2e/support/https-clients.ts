@@ -14,18 +14,19 @@ export type Site = Readonly<{ address: string; hostName: string; ca: string }>;
 export type Response = Readonly<{ status: number; body: string }>;
 type Client = Readonly<{ name: string; send(): Promise<Response>; close(): void }>;
 
-/** Sends one POST request, which a proxy cannot safely repeat. Without `agent`, it uses a new connection. */
+/** Sends one request, by default a POST, which a proxy cannot safely repeat. Without `agent`, it uses a new connection. */
 export async function post(
   { address, hostName, ca }: Site,
   path = '/',
   agent: Agent | false = false,
+  method = 'POST',
 ): Promise<Response> {
   const sent = request({
-    ...{ host: address, servername: hostName, ca, agent, path, method: 'POST' },
+    ...{ host: address, servername: hostName, ca, agent, path, method },
     headers: { host: hostName },
     signal: AbortSignal.timeout(TIMEOUT_MS),
   });
-  const [response] = await once(sent.end('order'), 'response');
+  const [response] = await once(sent.end(method === 'POST' ? 'order' : ''), 'response');
   return { status: response.statusCode, body: await text(response) };
 }
 
@@ -65,13 +66,13 @@ export function startLoad(
 export function startSteadyLoad(
   sites: readonly Site[],
   perSecond: number,
-  pathOf: (count: number) => string,
+  requestOf: (count: number) => readonly [method: string, path: string],
 ): () => Promise<{ sent: number; failures: string[] }> {
   const agent = new Agent({ keepAlive: true });
   const failures: string[] = [];
   const requests: Promise<void>[] = [];
-  const send = async (site: Site, path: string) => {
-    const { status, body } = await post(site, path, agent).catch((error) => ({
+  const send = async (site: Site, method: string, path: string) => {
+    const { status, body } = await post(site, path, agent, method).catch((error) => ({
       status: 0,
       body: String(error),
     }));
@@ -79,7 +80,7 @@ export function startSteadyLoad(
   };
   const timer = setInterval(() => {
     const site = sites[requests.length % sites.length];
-    if (site !== undefined) requests.push(send(site, pathOf(requests.length)));
+    if (site !== undefined) requests.push(send(site, ...requestOf(requests.length)));
   }, 1000 / perSecond);
   return async () => {
     clearInterval(timer);

@@ -3,6 +3,7 @@
 import test, { type ExecutionContext } from 'ava';
 import { servesRoutes } from '../../../manager/model/route-readiness.ts';
 import { serviceRoutesOf } from '../../../manager/model/routes.ts';
+import { updateAction } from '../../../manager/store/tables.ts';
 import { ServiceSpec, type Task, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
 import { type Behaviour, SimulatedCluster } from '../../support/leader.ts';
 import { nodeFixture, serviceFixture } from '../../support/objects.ts';
@@ -149,13 +150,26 @@ for (const [order, expected] of [
   ['stop-first', STOP_FIRST],
 ] as const) {
   test(`a rollback follows the update order "${order}"`, async (t) => {
-    const fields = { update: { failureAction: 'rollback', order } };
-    const { cluster, id, seen, update, until } = await start(t, fields);
-    await update(fields, { end: { state: TaskState.FAILED, afterMs: 1_000 } });
-    await until('rollback_started');
-    await cluster.until(() => cluster.service(id).spec?.task?.container?.image === 'web:1');
+    const { cluster, id, seen, until } = await start(t, { update: { order } });
+    const service = cluster.service(id);
+    const updateStatus = {
+      state: 'rollback_started',
+      startedAtMs: cluster.nowMs,
+      completedAtMs: 0,
+      message: '',
+    };
+    const spec = specOf('web:0');
+    await cluster.fixture.writer.write([
+      updateAction('service', {
+        ...service,
+        spec,
+        previousSpec: service.spec,
+        specVersion: 2,
+        updateStatus,
+      }),
+    ]);
     await until('rollback_completed');
-    t.is(seen.most, expected.most);
+    t.deepEqual(seen, expected);
   });
 }
 
