@@ -73,7 +73,10 @@ export async function composeAutoscale(file: string): Promise<Output> {
   const labels = labelsOfCompose(tree);
   const root = new Entry(tree, '');
   for (const [name, service] of root.at('services').isGiven ? root.at('services').entries : []) {
-    const routes = httpLabels(service, (key) => fixedSecretName(root, key));
+    const routes = httpLabels(service, {
+      secret: (key) => fixedSecretName(root, key),
+      service: (key, place) => fixedServiceName(root, key, place),
+    });
     const added = { ...routes, ...canaryLabels(service.value) };
     if (Object.keys(added).length > 0) labels[name] = { ...labels[name], ...added };
   }
@@ -96,5 +99,13 @@ function fixedSecretName(root: Entry, key: Entry): string {
   throw new PlaceError(
     key.path,
     `the name of secret ${key.text} depends on the stack: declare it with "name" or "external: true"`,
+  );
+}
+
+function fixedServiceName(root: Entry, name: string, place: Entry): string {
+  if (!root.at('services').entries.some(([key]) => key === name)) return name;
+  throw new PlaceError(
+    place.path,
+    `the name of service ${name} depends on the stack: use its full name, such as shop_${name}`,
   );
 }

@@ -36,6 +36,8 @@ export const EXAMPLE_OPTIONS: Readonly<Record<RouteOption, string>> = {
   'strip-prefix': '/v1',
   compress: 'true',
   'rate-limit': '10/s',
+  'forward-auth': 'http://sso_auth:4180/check',
+  'forward-auth-headers': 'Remote-User,X-Team',
 };
 
 const LABELS = Object.fromEntries([

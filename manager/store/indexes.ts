@@ -45,6 +45,8 @@ export const INDEXES: {
       ),
     route: routeKeys,
     routeDomain: routeDomainKeys,
+    authTarget: (service) =>
+      claimedRoutes(service).flatMap(({ forwardAuth }) => forwardAuth?.service ?? []),
     routeSecret: (service) => routeSecrets(claimedRoutes(service)),
     volume: ({ spec }) => clusterMounts(spec?.task).map(({ source }) => source),
   },

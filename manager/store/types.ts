@@ -55,6 +55,7 @@ export interface IndexNames extends Record<TableName, string> {
    * has each host name with and without its path, and `ANY_ROUTE`. `routeDomain` has the wildcard that matches each
    * host name, and `routeSecret` has the names of the routes' secrets. `volume` has the sources of the cluster mounts.
    * `image` has the image keys, and `config` has the config ids, of both the current and the previous spec.
+   * `authTarget` has the names of the services that authenticate the routes' requests.
    */
   service:
     | 'name'
@@ -67,6 +68,7 @@ export interface IndexNames extends Record<TableName, string> {
     | 'route'
     | 'routeDomain'
     | 'routeSecret'
+    | 'authTarget'
     | 'volume';
   /** The only key of `role` is `ingress`. */
   network: 'name' | 'label' | 'role';

@@ -53,7 +53,10 @@ export function readService(name: string, service: Entry, around: StackContext):
       ...preStopLabels(service, meaning),
       ...(deploy.at('labels').isGiven && deploy.at('labels').words),
       ...own,
-      ...httpLabels(service, (secret) => around.nameOf('secrets', secret)),
+      ...httpLabels(service, {
+        secret: (key) => around.nameOf('secrets', key),
+        service: (key) => (stack !== '' && around.hasService(key) ? `${stack}_${key}` : key),
+      }),
       ...ofStack,
       ...(stack !== '' && { [STACK_IMAGE_LABEL]: image.text }),
     },

@@ -7,15 +7,19 @@ import { type Entry, invalidValue, isTree, PlaceError } from './reader.ts';
 const KEY = 'x-http';
 const ROUTE_KEYS = ['name', ...Object.keys(ROUTE_OPTIONS)];
 
-/** Returns the cluster-wide name for the key of one of the file's secrets. */
-type SecretName = (key: Entry) => string;
+/** Converts names in the file to cluster-wide names. */
+type ClusterNames = Readonly<{
+  secret(key: Entry): string;
+  /** Returns a name unchanged if the file has no such service. `place` is the value that contains the name. */
+  service(name: string, place: Entry): string;
+}>;
 
 /**
  * Converts the `x-http` key of a service or its `deploy` section to labels. It is a host name, a mapping of route options,
  * or a list of these. A route without a name is the default route if it is the first one, and is otherwise named after
  * its position. Throws PlaceError.
  */
-export function httpLabels(service: Entry, secretName: SecretName): Record<string, string> {
+export function httpLabels(service: Entry, cluster: ClusterNames): Record<string, string> {
   const [given, second] = [service.at(KEY), service.at('deploy').at(KEY)].filter(
     (each) => each.isGiven,
   );
@@ -29,7 +33,7 @@ export function httpLabels(service: Entry, secretName: SecretName): Record<strin
     if (names.has(name)) throw new PlaceError(route.path, `another route is also named ${name}`);
     names.add(name);
     for (const [option, value] of optionsOf(route)) {
-      labels[routeLabel(name, option)] = labelValue(option, value, secretName);
+      labels[routeLabel(name, option)] = labelValue(option, value, cluster);
     }
   }
   return labels;
@@ -65,14 +69,18 @@ function optionsOf(route: Entry): Map<RouteOption, Entry> {
   return options;
 }
 
-function labelValue(option: RouteOption, value: Entry, secretName: SecretName): string {
+function labelValue(option: RouteOption, value: Entry, cluster: ClusterNames): string {
   switch (ROUTE_OPTIONS[option].form) {
     case 'list':
       return value.texts.join(',');
     case 'flag':
       return String(value.flag);
     case 'secret':
-      return secretName(value);
+      return cluster.secret(value);
+    case 'service-url':
+      return value.text
+        .trim()
+        .replace(/(?<=^http:\/\/)[\w.-]+/, (name) => cluster.service(name, value));
     case 'duration':
       return typeof value.value === 'number' ? `${value.value}s` : value.text;
     case 'headers':

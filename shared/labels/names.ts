@@ -43,6 +43,8 @@ export const HTTP_REDIRECT_TO_LABEL = 'shoal.http.redirect-to';
 export const HTTP_STRIP_PREFIX_LABEL = 'shoal.http.strip-prefix';
 export const HTTP_COMPRESS_LABEL = 'shoal.http.compress';
 export const HTTP_RATE_LIMIT_LABEL = 'shoal.http.rate-limit';
+export const HTTP_FORWARD_AUTH_LABEL = 'shoal.http.forward-auth';
+export const HTTP_FORWARD_AUTH_HEADERS_LABEL = 'shoal.http.forward-auth-headers';
 
 export const UPDATE_PREFIX = 'shoal.update-';
 export const UPDATE_DEADLINE_LABEL = 'shoal.update-deadline';

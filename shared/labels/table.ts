@@ -252,6 +252,16 @@ export const LABELS: Readonly<Record<LabelName, LabelInfo>> = {
     default: 'no limit',
     description: 'Limits the requests of each client on each node.',
   },
+  [names.HTTP_FORWARD_AUTH_LABEL]: {
+    ...setting('http', 'service'),
+    format: "A URL with a service's full name, such as `http://sso_auth:4180/`",
+    description: 'Asks this service whether to admit each request.',
+  },
+  [names.HTTP_FORWARD_AUTH_HEADERS_LABEL]: {
+    ...setting('http', 'service'),
+    format: 'Header names',
+    description: "Copies these headers from that service's response to the request.",
+  },
 
   [names.UPDATE_DEADLINE_LABEL]: {
     ...setting('updates', 'service'),

@@ -223,6 +223,38 @@ test.serial(
   },
 );
 
+test.serial('every host asks the target of forward-auth, and denies without it', async (t) => {
+  const manager = cluster.host(1);
+  const route = { host: SHOP, path: '/admin', port: 8080, 'forward-auth': 'http://sso:8080/' };
+  const labels = Object.entries(route).map(([key, value]) => `shoal.http.admin.${key}=${value}`);
+  const update = (flags: string) =>
+    cluster.okOnceLet(manager, [OVERTAKEN], `service update -d ${flags} shop_web`);
+  const untilStatus = async (status: number) => {
+    for (const { name, address } of cluster.hosts) {
+      await until(`status ${status} on ${name}`, async () => {
+        const { stdout } = await promisify(execFile)('curl', [
+          ...['-s', '--noproxy', '*', '--cacert', join(directory, 'issuer.pem'), '-o', '/dev/null'],
+          ...['--resolve', `${SHOP}:443:${address}`, '-w', '%{http_code}', `https://${SHOP}/admin`],
+        ]);
+        return Number(stdout) === status;
+      });
+    }
+  };
+  await update(labels.map((label) => `--label-add ${label}`).join(' '));
+  await untilStatus(503);
+  // The target's own route has the same host name, so that it needs no certificate.
+  await createApp(cluster, manager, 'sso', SHOP, '--label shoal.http.path=/sso --env STATUS=401');
+  await untilStatus(401);
+  await cluster.ok(manager, 'service rm sso');
+  await untilStatus(503);
+  await update(
+    Object.keys(route)
+      .map((key) => `--label-rm shoal.http.admin.${key}`)
+      .join(' '),
+  );
+  t.regex(await curlShop(manager), /^Hello from /);
+});
+
 test.serial('a request to a service at zero is held until a task is ready', async (t) => {
   const manager = cluster.host(1);
   const setLabels = (change: string) =>

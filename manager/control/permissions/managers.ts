@@ -34,11 +34,7 @@ type ServiceContext = Context<ServiceSpec>;
  * as soon as they cannot reach a service of that name.
  */
 export function metricSource(_: string, context: ServiceContext, source: Source): Restriction[] {
-  const { view, spec } = context;
-  const isOwnService = ({ host }: Address) =>
-    isStackServiceName(host) &&
-    (host === spec.name ||
-      ownsService(context, view.byName('service', host)?.spec ?? { name: host, labels: {} }));
+  const isOwnService = ({ host }: Address) => isOwnServiceName(host, context);
   const addresses = addressesOf(source);
   // A Sentinel can name any address as its master.
   const isDirect = !('sentinel' in source) || source.sentinel === '';
@@ -47,6 +43,16 @@ export function metricSource(_: string, context: ServiceContext, source: Source)
     addresses.map(({ host, port }) => `${host}:${port}`).join(', ') || 'an invalid address';
   const reason = `a connection from the managers to ${where}, which is not the full name of a service in the scope, such as shop_redis`;
   return [setting('hosts', reason, requestOf(source, context))];
+}
+
+/** Reports whether a host name is the full name of a service in the caller's scope. The service need not exist yet. */
+export function isOwnServiceName(host: string, context: ServiceContext): boolean {
+  const { view, spec } = context;
+  return (
+    isStackServiceName(host) &&
+    (host === spec.name ||
+      ownsService(context, view.byName('service', host)?.spec ?? { name: host, labels: {} }))
+  );
 }
 
 /**

@@ -4,6 +4,7 @@ import type { ServiceSpec } from '../../../shared/gen/shoal/v1/objects.ts';
 import { HTTP_PREFIX } from '../../../shared/labels/names.ts';
 import { isRouteOption, type RouteOption } from '../../../shared/model/http/route-options.ts';
 import { splitRouteLabel } from '../../../shared/model/http/routes.ts';
+import { authTarget } from './forward-auth.ts';
 import { secretRestrictions } from './managers.ts';
 import { type Context, type Finding, own } from './rules.ts';
 
@@ -34,6 +35,8 @@ const OPTIONS: Readonly<Record<RouteOption, RouteRule>> = {
   'strip-prefix': own,
   compress: own,
   'rate-limit': own,
+  'forward-auth': authTarget,
+  'forward-auth-headers': own,
 };
 
 export function isRouteLabel(label: string): boolean {

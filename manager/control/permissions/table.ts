@@ -98,6 +98,7 @@ import type { RolloutLabel } from '../../../shared/model/service/rollout-labels.
 import { REPLICATED_DRIVER } from '../../../shared/model/volume/cluster-mounts.ts';
 import type { PlacementRules } from '../../model/placement-labels.ts';
 import type { RebalanceLabel } from '../../model/rebalance-labels.ts';
+import { capturedAuthentication } from './forward-auth.ts';
 import { logDriver, logOptions, subnet, sysctls, ulimit } from './hosts.ts';
 import { capturedConnections, clusterSecret, metricSource, sourceSecret } from './managers.ts';
 import { aliases, hostname, serviceName } from './network-names.ts';
@@ -448,6 +449,7 @@ export const SERVICE: OfService<ServiceSpec> = {
     ...objectName(name, context),
     ...serviceName(name, context),
     ...capturedConnections(context),
+    ...capturedAuthentication(context),
   ],
   labels: serviceLabels,
   task: TASK,

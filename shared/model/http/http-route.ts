@@ -28,9 +28,13 @@ export type HttpRoute = {
   stripPrefix: string;
   compress: boolean;
   rateLimit?: { requests: number; periodMs: number; burst: number } | undefined;
+  forwardAuth?: ForwardAuth | undefined;
+  forwardAuthHeaders: string[];
 };
 
 export type HeaderChange = { name: string; value: string };
+
+export type ForwardAuth = { service: string; port: number; path: string };
 
 /** The fields that options set. */
 export type OptionField = Exclude<keyof HttpRoute, 'name'>;
@@ -60,4 +64,5 @@ export const ROUTE_DEFAULTS: Omit<HttpRoute, 'name'> = {
   corsMaxAgeMs: 0,
   stripPrefix: '',
   compress: false,
+  forwardAuthHeaders: [],
 };

@@ -1,6 +1,7 @@
 // The table of route options. The compiler requires an entry for each field of `HttpRoute`, and for each entry an effect
 // in the proxy (`EFFECTS` in the agent) and a permission rule. CONTRIBUTING.md has the steps to add an option.
 
+import { parseForwardAuth, parseForwardAuthHeaders } from './forward-auth.ts';
 import {
   parseCorsMaxAge,
   parseHeaderChanges,
@@ -35,7 +36,7 @@ type Option<F extends OptionField> = Readonly<{
   /** Parses the value of the option's label. */
   parse(text: string): Parsed<F>;
   /** The type of the value in `x-http`. */
-  form: 'text' | 'list' | 'flag' | 'duration' | 'secret' | 'headers';
+  form: 'text' | 'list' | 'flag' | 'duration' | 'secret' | 'headers' | 'service-url';
   gate: RouteGate;
   /** Set if the option restricts access, so that no request may reach the route's paths through another route. */
   isGuard?: true;
@@ -149,6 +150,19 @@ export const ROUTE_OPTIONS = {
     form: 'text',
     gate: 'route-options',
     isGuard: true,
+  },
+  'forward-auth': {
+    field: 'forwardAuth',
+    parse: parseForwardAuth,
+    form: 'service-url',
+    gate: 'route-options',
+    isGuard: true,
+  },
+  'forward-auth-headers': {
+    field: 'forwardAuthHeaders',
+    parse: parseForwardAuthHeaders,
+    form: 'list',
+    gate: 'route-options',
   },
 } as const satisfies Record<string, { [F in OptionField]: Option<F> }[OptionField]>;
 

@@ -3,6 +3,7 @@
 
 import { HTTP_PREFIX } from '../../labels/names.ts';
 import { nearest } from '../../nearest.ts';
+import { forwardAuthConflicts } from './forward-auth.ts';
 import { type HttpRoute, ROUTE_DEFAULTS } from './http-route.ts';
 import { optionConflicts } from './option-conflicts.ts';
 import { isRouteOption, ROUTE_OPTIONS, type RouteGate, type RouteOption } from './route-options.ts';
@@ -122,7 +123,7 @@ function parse(labels: Labels, keys: readonly string[]): Parsed {
     }
   }
   const routes = [...byName.values()].sort((a, b) => (a.name < b.name ? -1 : 1));
-  if (errors.length === 0) errors.push(...conflictsOf(routes));
+  if (errors.length === 0) errors.push(...conflictsOf(routes), ...forwardAuthConflicts(routes));
   return { routes: errors.length === 0 ? routes : [], errors };
 }
 

@@ -353,6 +353,21 @@ test("a team cannot use another team's host names or secrets", async (t) => {
   t.deepEqual(outcomes.map(({ status }) => status).sort(), ['fulfilled', 'rejected']);
 });
 
+test("a team can neither use nor replace another team's authentication service", async (t) => {
+  const { createAsTeam, createService } = await setUp();
+  const guarded = (host: string, target: string) =>
+    route(host, { 'forward-auth': `http://${target}:4180/` });
+  const denied = { code: 'permission-denied', message: /forward authentication/ };
+  await createAsTeam('shop_web', guarded('shop.test', 'shop_auth'));
+  for (const target of ['shop_auth', 'auth']) {
+    await t.throwsAsync(createAsTeam('blog_web', guarded('blog.test', target)), denied);
+  }
+  await createService({ name: 'wiki', labels: guarded('wiki.test', 'login') });
+  await createService({ name: 'docs', labels: guarded('docs.test', 'shop_auth') });
+  await t.throwsAsync(createAsTeam('login', {}), denied);
+  await createAsTeam('shop_auth', {});
+});
+
 test('labels that an earlier version stored do not prevent updates', async (t) => {
   const labels = { 'shoal.http.router': 'x' };
   const old = nodeFixture({ spec: { role: NodeRole.MANAGER } });

@@ -7,6 +7,7 @@ import {
   defaultCertificateOf,
 } from './certificate-list.ts';
 import { COMPRESSION_DIRECTIVES } from './compression-rules.ts';
+import { authFrontendRules } from './forward-auth-rules.ts';
 import type { Layout } from './layout.ts';
 import { ERROR_PAGES, frontendRules, luaScript } from './rules.ts';
 import { MAX_FILES, shareRule } from './share-rules.ts';
@@ -73,6 +74,10 @@ export function baseConfig(
     section('frontend relay', [
       `bind unix@${layout.relaySocket} mode 600`,
       ...frontendRules('relay', layout),
+    ]),
+    section('frontend auth', [
+      `bind unix@${layout.authSocket} mode 600`,
+      ...authFrontendRules(layout),
     ]),
     section('defaults internal', ['mode http', 'timeout connect 10s', 'timeout server 24h']),
     section('backend relay-h1', [relay]),

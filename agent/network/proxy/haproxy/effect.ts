@@ -17,8 +17,12 @@ export type Digest = (text: string) => string;
  */
 export type Stage = 'prepare' | 'redirect' | 'guard' | 'task' | 'request' | 'response';
 
-/** `owner` identifies the route in the cluster. */
-export type EncodeContext = Readonly<{ owner: string; digest: Digest }>;
+/** `owner` identifies the route in the cluster, and `routes` are all routes of its service. */
+export type EncodeContext = Readonly<{
+  owner: string;
+  routes: readonly HttpRoute[];
+  digest: Digest;
+}>;
 
 export type Encoded = Readonly<{
   /** The option's field in the `routes` map. */

@@ -11,6 +11,7 @@ import {
   CORS_ORIGINS,
 } from './cors-rules.ts';
 import type { Effect, Stage } from './effect.ts';
+import { FORWARD_AUTH, FORWARD_AUTH_HEADERS } from './forward-auth-rules.ts';
 import { HSTS, REQUEST_HEADERS, RESPONSE_HEADERS } from './header-rules.ts';
 import type { Layout } from './layout.ts';
 import { BASIC_AUTH } from './login-rules.ts';
@@ -38,6 +39,8 @@ export const EFFECTS: Readonly<Record<RouteOption, Effect>> = {
   'cors-credentials': CORS_CREDENTIALS,
   'cors-max-age': CORS_MAX_AGE,
   'basic-auth': BASIC_AUTH,
+  'forward-auth-headers': FORWARD_AUTH_HEADERS,
+  'forward-auth': FORWARD_AUTH,
   'redirect-to': REDIRECT_TO,
   'max-body': MAX_BODY,
   sticky: STICKY,

@@ -30,6 +30,7 @@ export function layoutOf({
     map: (name: MapName) => `${directory}/${name}.map`,
     masterSocket: `${socketDirectory}/master`,
     workerSocket: `${socketDirectory}/worker`,
+    authSocket: `${socketDirectory}/auth`,
     relaySocket: `${socketDirectory}/relay`,
   };
 }

@@ -7,6 +7,7 @@ import type { ProxiedService } from '../types.ts';
 import { BY_PATH } from './client-rules.ts';
 import type { Digest, EncodeContext, RuleEffect } from './effect.ts';
 import { EFFECTS } from './effects.ts';
+import { authTargetEntries } from './forward-auth-rules.ts';
 import { FIELDS, type Field, type Flag, flagList } from './rule-syntax.ts';
 import type { Entry } from './tables.ts';
 import { SHARE_SCALE } from './task-rules.ts';
@@ -42,7 +43,7 @@ export type RoutePlan = Readonly<{
 
 export function planRoute(
   serviceId: string,
-  { routes: { canary, hold, previousTargets }, backends }: ProxiedService,
+  { routes: { serviceName, routes, canary, hold, previousTargets }, backends }: ProxiedService,
   route: HttpRoute,
   acquire: (owner: string) => string,
   digest: Digest,
@@ -74,7 +75,7 @@ export function planRoute(
     if (isSplit && isCanary && route.sticky) entries.push(['canaries', key, '1']);
   }
 
-  const options = encodeOptions(route, { owner, digest });
+  const options = encodeOptions(route, { owner, routes, digest });
   const states: Flag[] = [];
   if (isHolding) states.push('hold');
   if (isSplit) states.push('canary');
@@ -95,9 +96,19 @@ export function planRoute(
       ? Math.round(Math.min(Math.max(canary?.share || 0, 0), 1) * SHARE_SCALE)
       : 0,
   };
+  if (routes.find(({ port }) => port === route.port) === route) {
+    // The route's options do not apply to authentication requests.
+    const target = {
+      backend,
+      flags: flagList(states),
+      'canary-backend': canaryBackend,
+      'canary-share': fields['canary-share'],
+    };
+    entries.push(...authTargetEntries(serviceName, route.port, encodeFields(target)));
+  }
   return {
     route,
-    value: FIELDS.map((name) => fields[name] ?? '').join('|'),
+    value: encodeFields(fields),
     direct,
     isGuarded: GUARD_OPTIONS.some((option) => options.flags.includes(option)),
     isHolding,
@@ -109,6 +120,8 @@ export function planRoute(
 }
 
 type Fields = { [F in Field]?: string | number | undefined };
+
+const encodeFields = (fields: Fields) => FIELDS.map((name) => fields[name] ?? '').join('|');
 
 /** Returns the fields of all options, and the flags, effects and entries of the options with rules that the route uses. */
 function encodeOptions(route: HttpRoute, context: EncodeContext) {

@@ -13,6 +13,7 @@ export const MAPS = [
   'texts',
   'origins',
   'canaries',
+  'auth-targets',
   'guards',
   'routes',
   'hosts',

@@ -12,6 +12,7 @@ import { isBelow } from '../../../../shared/model/http/option-conflicts.ts';
 import { isRateLimit, parseRedirectTo } from '../../../../shared/model/http/option-parsers.ts';
 import { ROUTE_OPTIONS } from '../../../../shared/model/http/route-options.ts';
 import { ROUTE_NAME } from '../../../../shared/model/http/routes.ts';
+import { isUsableForwardAuth } from './forward-auth-rules.ts';
 
 const HOST = /^(\*\.)?[a-z0-9][a-z0-9.-]{0,252}$/;
 const TOKEN = /^[\w-]{1,256}$/;
@@ -50,6 +51,7 @@ export function isUsableRoute(serviceId: string, route: HttpRoute): boolean {
     typeof parsed !== 'string' &&
     parsed.path === route.path &&
     isPort(route.port) &&
+    isUsableForwardAuth(route) &&
     TOKEN.test(route.protocol) &&
     isBetween(route.timeoutMs, 1, MAX_TIMEOUT_MS) &&
     isBetween(route.maxBodyBytes, 0, Number.MAX_SAFE_INTEGER) &&

@@ -98,7 +98,15 @@ export interface HttpRoute {
   stripPrefix: string;
   /** If true, the proxy compresses text responses. */
   compress: boolean;
-  rateLimit?: RateLimit | undefined;
+  rateLimit?:
+    | RateLimit
+    | undefined;
+  /** If set, this service must admit each request. */
+  forwardAuth?:
+    | ForwardAuth
+    | undefined;
+  /** Lowercase names of the headers that are copied from the response of `forward_auth` to the request. */
+  forwardAuthHeaders: string[];
 }
 
 export interface HeaderChange {
@@ -121,6 +129,14 @@ export interface RateLimit {
   periodMs: number;
   /** The number of requests that a client can send at once. */
   burst: number;
+}
+
+export interface ForwardAuth {
+  /** The full name of a service that has a route with `port`. */
+  service: string;
+  port: number;
+  /** Starts with a slash, and can include a query. */
+  path: string;
 }
 
 export interface BasicAuth {
@@ -576,6 +592,8 @@ function createBaseHttpRoute(): HttpRoute {
     stripPrefix: "",
     compress: false,
     rateLimit: undefined,
+    forwardAuth: undefined,
+    forwardAuthHeaders: [],
   };
 }
 
@@ -655,6 +673,12 @@ export const HttpRoute: MessageFns<HttpRoute> = {
     }
     if (message.rateLimit !== undefined) {
       RateLimit.encode(message.rateLimit, writer.uint32(258).fork()).join();
+    }
+    if (message.forwardAuth !== undefined) {
+      ForwardAuth.encode(message.forwardAuth, writer.uint32(322).fork()).join();
+    }
+    for (const v of message.forwardAuthHeaders) {
+      writer.uint32(330).string(v!);
     }
     return writer;
   },
@@ -872,6 +896,22 @@ export const HttpRoute: MessageFns<HttpRoute> = {
             message.rateLimit = RateLimit.decode(reader, reader.uint32());
             continue;
           }
+          case 40: {
+            if (tag !== 322) {
+              break;
+            }
+
+            message.forwardAuth = ForwardAuth.decode(reader, reader.uint32());
+            continue;
+          }
+          case 41: {
+            if (tag !== 330) {
+              break;
+            }
+
+            message.forwardAuthHeaders.push(reader.string());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -920,6 +960,10 @@ export const HttpRoute: MessageFns<HttpRoute> = {
     message.rateLimit = (object.rateLimit !== undefined && object.rateLimit !== null)
       ? RateLimit.fromPartial(object.rateLimit)
       : undefined;
+    message.forwardAuth = (object.forwardAuth !== undefined && object.forwardAuth !== null)
+      ? ForwardAuth.fromPartial(object.forwardAuth)
+      : undefined;
+    message.forwardAuthHeaders = object.forwardAuthHeaders?.map((e) => e) || [];
     return message;
   },
 };
@@ -1133,6 +1177,85 @@ export const RateLimit: MessageFns<RateLimit> = {
     message.requests = object.requests ?? 0;
     message.periodMs = object.periodMs ?? 0;
     message.burst = object.burst ?? 0;
+    return message;
+  },
+};
+
+function createBaseForwardAuth(): ForwardAuth {
+  return { service: "", port: 0, path: "" };
+}
+
+export const ForwardAuth: MessageFns<ForwardAuth> = {
+  encode(message: ForwardAuth, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.service !== "") {
+      writer.uint32(10).string(message.service);
+    }
+    if (message.port !== 0) {
+      writer.uint32(16).uint32(message.port);
+    }
+    if (message.path !== "") {
+      writer.uint32(26).string(message.path);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ForwardAuth {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseForwardAuth();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.service = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.port = reader.uint32();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.path = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<ForwardAuth>): ForwardAuth {
+    return ForwardAuth.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<ForwardAuth>): ForwardAuth {
+    const message = createBaseForwardAuth();
+    message.service = object.service ?? "";
+    message.port = object.port ?? 0;
+    message.path = object.path ?? "";
     return message;
   },
 };
