@@ -4,6 +4,7 @@ import { planText, rollbackText } from '../migrate/plan-text.ts';
 import { itemsOf } from '../migrate/plan-types.ts';
 import { printOutput } from '../output/io/output.ts';
 import { confirm } from '../terminal/io/confirm.ts';
+import { traefikText } from '../traefik/text.ts';
 
 export const migrate = command({
   name: 'migrate',
@@ -64,7 +65,8 @@ export const migrate = command({
       live: flags.live === true,
       volumesCopied: flags['volumes-copied'] === true,
     });
-    printOutput(flags, { json: plan, text: planText(plan) });
+    const traefik = migration.traefik(only);
+    printOutput(flags, { json: { ...plan, traefik }, text: planText(plan) + traefikText(traefik) });
     const hasJobs = itemsOf(plan).some(({ job }) => job !== undefined);
     if (hasJobs && (await agreed('Start the migration?'))) await migration.run(plan);
   },

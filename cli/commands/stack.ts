@@ -16,7 +16,9 @@ import { type ChangeOptions, type StackChange, stackChange } from '../stack/stac
 import { changeText } from '../stack/stack-change-text.ts';
 import { deploy as deployChange, refusalsOf } from '../stack/stack-deploy.ts';
 import { defaultStack } from '../stack/stack-name.ts';
+import { traefikRoutes } from '../stack/traefik-routes.ts';
 import { nodesOfTasks } from '../task/io/task-nodes.ts';
+import { traefikText } from '../traefik/text.ts';
 import { DETACH } from './service.ts';
 
 const FILES = {
@@ -115,6 +117,7 @@ const diff = command({
     const refusals = await refusalsOf(engine, change);
     for (const refusal of refusals) warn(`the deployment would fail: ${refusal}`);
     const steps = change.steps.map(({ kind, name }) => ({ kind, name }));
+    const traefik = await traefikRoutes(engine, change.specs);
     const json = {
       steps,
       difference: change.difference,
@@ -123,8 +126,9 @@ const diff = command({
       storage: change.storage.summary,
       held: change.held,
       refusals,
+      traefik,
     };
-    printOutput(flags, { json, text: changeText(change) });
+    printOutput(flags, { json, text: changeText(change) + traefikText(traefik) });
   },
 });
 

@@ -51,6 +51,8 @@ export type StackChange = Readonly<{
   notes: readonly string[];
   /** Names of all services in the Compose file. */
   services: readonly string[];
+  /** The specs that those services have after the deployment. */
+  specs: readonly ServiceSpecJson[];
   /** Names of the services that belong to the stack but are not in the Compose file. */
   others: readonly string[];
   held: readonly HeldChange[];
@@ -174,6 +176,7 @@ export async function stackChange(
         : []),
     ],
     services: [...inFile],
+    specs: after.services,
     others,
     held,
     storage,

@@ -293,3 +293,33 @@ test.serial('the ingress settings survive docker swarm update', async (t) => {
     ProxyProtocol: false,
   });
 });
+
+test.serial(
+  'stack diff translates Traefik labels with the middlewares of other stacks',
+  async (t) => {
+    const middleware = 'traefik.http.middlewares.sso.forwardauth.address=http://auth:4180/';
+    await writeFile(
+      join(folder, 'sso.yaml'),
+      `services:\n  auth: {image: auth, deploy: {labels: ["${middleware}"]}}\n`,
+    );
+    await shoal('stack', 'deploy', '--resolve-image', 'never', '-c', 'sso.yaml', 'sso');
+    await writeFile(
+      join(folder, 'wiki.yaml'),
+      `services:
+  web:
+    image: web:1
+    labels:
+      traefik.http.routers.wiki.rule: Host(\`wiki.test\`)
+      traefik.http.routers.wiki.middlewares: sso@swarm
+`,
+    );
+    const options = ['--resolve-image', 'never', '-c', 'wiki.yaml'];
+    const text = await shoal('stack', 'diff', ...options, 'wiki');
+    const routes = text.slice(text.indexOf('# These routes'));
+    t.regex(routes, /- host: wiki.test\n +forward-auth: "http:\/\/sso_auth:4180\/"\n$/);
+    await writeFile(join(folder, 'routes.yaml'), routes);
+    const merged = await shoal('stack', 'diff', ...options, '-c', 'routes.yaml', 'wiki');
+    t.regex(merged, /shoal.http.forward-auth: "?http:\/\/sso_auth:4180/);
+    t.notRegex(merged, /These routes/);
+  },
+);

@@ -5,6 +5,7 @@ import { untilStopped } from '../../output/io/until-stopped.ts';
 import { plan } from '../plan.ts';
 import type { Options, Plan } from '../plan-types.ts';
 import { type RollbackItem, rollback } from '../rollback.ts';
+import { traefikRoutes } from '../traefik-routes.ts';
 import { Migration } from './run.ts';
 import { runRollback } from './run-rollback.ts';
 import { readDockerSnapshot } from './source.ts';
@@ -39,6 +40,7 @@ export async function openMigration(engine: Engine, address: string) {
   return {
     plan: (options: Omit<Options, 'digest'>): Plan =>
       plan(old, now, { ...options, digest, features }),
+    traefik: (only: readonly string[]) => traefikRoutes(old, only),
     run: (migrationPlan: Plan) =>
       untilStopped(STOPPING, async (signal) => {
         const failures = await new Migration(engines, old, signal).run(migrationPlan);

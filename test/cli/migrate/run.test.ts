@@ -178,3 +178,24 @@ test('a Shoal socket is rejected as the migration source', async (t) => {
     message: /is a Shoal daemon/,
   });
 });
+
+test('the Traefik labels of the chosen services are translated', async (t) => {
+  const { docker, open } = await setUp(t);
+  const TaskTemplate = { ContainerSpec: { Image: IMAGE } };
+  docker.addService('proxy', {
+    TaskTemplate,
+    Labels: { 'traefik.http.middlewares.zip.compress': 'true' },
+  });
+  docker.addService('web', {
+    TaskTemplate,
+    Labels: {
+      'traefik.http.routers.web.rule': 'Host(`a.test`)',
+      'traefik.http.routers.web.middlewares': 'zip',
+    },
+  });
+  const migration = await open();
+  t.like(migration.traefik(['web']), [
+    { name: 'web', routes: [{ host: 'a.test', compress: true }] },
+  ]);
+  t.deepEqual(migration.traefik(['db']), []);
+});
