@@ -13,7 +13,7 @@ import { ERROR_PAGES, frontendRules, luaScript } from './rules.ts';
 import { MAX_FILES, shareRule } from './share-rules.ts';
 import { MAPS, type Tables } from './tables.ts';
 import type { ProxyProcess } from './types.ts';
-import type { HaproxyVersion } from './version.ts';
+import { type HaproxyVersion, isAtLeast } from './version.ts';
 
 export type ProcessOptions = Readonly<{
   layout: Layout;
@@ -30,7 +30,7 @@ export const ACTIVITY_EXPIRY_MS = 15_000;
 
 /** Returns the part of the configuration that does not depend on the routes. */
 export function baseConfig(
-  { layout, listeners, threads, maxFiles = MAX_FILES }: ProcessOptions,
+  { layout, listeners, threads, haproxy, maxFiles = MAX_FILES }: ProcessOptions,
   hasDefaultCertificate = false,
 ): string {
   const tls = `ssl ${certificateOptions(layout, hasDefaultCertificate)} alpn h2,http/1.1`;
@@ -44,6 +44,8 @@ export function baseConfig(
       // Each buffer reserves `maxrewrite` for the headers that rules add. Without the space, they would be dropped.
       'tune.bufsize 24576',
       'tune.maxrewrite 8192',
+      // HAProxy 3.2 pauses a request after 50 rules. If a Lua action has slept before, the worker then loops forever.
+      ...(isAtLeast(haproxy, '3.2') ? ['tune.max-rules-at-once 10000'] : []),
       `stats socket ${layout.workerSocket} mode 600 level admin`,
       'stats timeout 24d',
       'log ring@holds format raw daemon debug debug',

@@ -7,6 +7,7 @@ import { gunzipSync } from 'node:zlib';
 import test, { type ExecutionContext } from 'ava';
 import { HttpIngressSettings } from '../../../../../shared/gen/shoal/v1/ingress.ts';
 import { routeErrors, routesOf } from '../../../../../shared/model/http/routes.ts';
+import { HAPROXY_VERSIONS, haproxyBinary } from '../../../../support/haproxy.ts';
 import { freePort } from '../../../../support/ports.ts';
 import fc from '../../../../support/properties.ts';
 import { until } from '../../../../support/until.ts';
@@ -391,19 +392,23 @@ test('strips a prefix, without opening a way around a guard', async (t) => {
   }
 });
 
-test('a held request that a reload relays is changed only once', async (t) => {
-  const { real, port } = await fixture(t);
-  const ready = service(port, { path: '/api', 'strip-prefix': '/api', 'cors-origins': '*' });
-  await real.proxy.apply(updateOf({ a: serviceOf(ready.routes.routes, [], { hold: true }) }));
-  const pending = real.send('a.test', '/api/api/a');
-  await until('a held request', async () => real.heldSignals > 0);
-  await real.proxy.apply(updateOf({ b: service(port, { host: 'b.test', 'basic-auth': 'users' }) }));
-  t.is((await real.processes()).reloads, 1);
-  await real.proxy.apply(updateOf({ a: ready }));
-  const reply = await pending;
-  t.like(echoOf(reply), { url: '/api/a', headers: { 'x-forwarded-prefix': '/api' } });
-  t.is(reply.headers.vary, 'Origin');
-});
+for (const version of HAPROXY_VERSIONS) {
+  test(`${version}: a held request that a reload relays is changed only once`, async (t) => {
+    const { real, port } = await fixture(t, haproxyBinary(version));
+    const ready = service(port, { path: '/api', 'strip-prefix': '/api', 'cors-origins': '*' });
+    await real.proxy.apply(updateOf({ a: serviceOf(ready.routes.routes, [], { hold: true }) }));
+    const pending = real.send('a.test', '/api/api/a');
+    await until('a held request', async () => real.heldSignals > 0);
+    await real.proxy.apply(
+      updateOf({ b: service(port, { host: 'b.test', 'basic-auth': 'users' }) }),
+    );
+    t.is((await real.processes()).reloads, 1);
+    await real.proxy.apply(updateOf({ a: ready }));
+    const reply = await pending;
+    t.like(echoOf(reply), { url: '/api/a', headers: { 'x-forwarded-prefix': '/api' } });
+    t.is(reply.headers.vary, 'Origin');
+  });
+}
 
 test('compresses text but no stream, and only on the routes that ask for it', async (t) => {
   const { real } = await fixture(t);
