@@ -16,6 +16,7 @@ import {
   FILES,
   HEALTH,
   LIFECYCLE,
+  LOG_FORWARDERS,
   PLUGINS,
   RUNTIME,
   type RuntimeStart,
@@ -41,6 +42,9 @@ import type { DaemonContext } from '../settings/open.ts';
 import { plainHostWarnings } from '../settings/tcp-host.ts';
 import { requestAuthenticator } from './access/identify.ts';
 import { ManagerAccess } from './access/io/manager-access.ts';
+import { AccessLog } from './access-log/io/access-log.ts';
+import { nodeAccessLogRoutes } from './access-log/node-route.ts';
+import { accessLogRoutes } from './access-log/routes.ts';
 import { BlobReplicas } from './binds/blob-replicas.ts';
 import { blobRoutes } from './binds/blob-routes.ts';
 import { SourceProbe } from './binds/io/source-probe.ts';
@@ -78,6 +82,7 @@ import { nodeVolumeRoutes } from './volumes/node-routes.ts';
 import { readVolumeOverview } from './volumes/overview.ts';
 import { volumeRestoreRoutes } from './volumes/restore-route.ts';
 
+export const ACCESS_LOG = token<AccessLog>('AccessLog');
 export const VOLUME_SENDER = token<VolumeSender>('VolumeSender');
 export const TASK_SERVER = token<TaskServer>('TaskServer');
 const CONTEXT_CACHE = token<ContextCache>('KeptContexts');
@@ -106,6 +111,19 @@ type ServeOptions = Readonly<{
 export function openApi(context: DaemonContext) {
   const { flags, paths, lifetime, log } = context;
   provide(TASK_SERVER, () => new TaskServer(log.with({ part: 'relay' })));
+  provide(
+    ACCESS_LOG,
+    () =>
+      new AccessLog({
+        directory: paths.accessLog,
+        proxyLog: paths.proxyLog,
+        hostname: flags.hostname,
+        forwarders: resolve(LOG_FORWARDERS),
+        defaults: flags.taskDefaults,
+        clock,
+        log: log.with({ part: 'access log' }),
+      }),
+  );
   provide(
     VOLUME_SENDER,
     () =>
@@ -202,6 +220,7 @@ async function serve(context: DaemonContext, options: ServeOptions): Promise<voi
       ...taskRoutes(routes, runtime),
       ...volumeRoutes(routes),
       ...usageRoutes(usage),
+      ...nodeAccessLogRoutes(resolve(ACCESS_LOG)),
       ...nodeBindSourceRoutes(probe),
       ...replicas.nodeRoutes(),
       ...nodeVolumeRoutes({ ...deps, pausedUsers }),
@@ -228,6 +247,7 @@ async function serve(context: DaemonContext, options: ServeOptions): Promise<voi
     ...bindSourceRoutes({ ...relay, access, probe, clock }),
     ...blobRoutes({ access, blobs, replicas }),
     ...recommendationRoutes({ ...relay, access, usage, clock }),
+    ...accessLogRoutes({ ...relay, access, accessLog: resolve(ACCESS_LOG), clock }),
   ]);
   const server = new EngineServer(api, {
     socketPath: paths.apiSocket,

@@ -6,7 +6,7 @@ import { DamagedFileError, ifDamaged } from '../../shared/io/state-file.ts';
 import { systemClock as clock, systemRandom as random } from '../../shared/io/system.ts';
 import { TASKS_PROTOCOL } from '../../shared/rpc/tasks-protocol.ts';
 import { VOLUME_COPY_PROTOCOL } from '../../shared/volumes/copy-protocol.ts';
-import { type NodePorts, TASK_SERVER, VOLUME_SENDER } from '../api/open.ts';
+import { ACCESS_LOG, type NodePorts, TASK_SERVER, VOLUME_SENDER } from '../api/open.ts';
 import {
   CONTAINERD_PROCESS,
   DISK,
@@ -106,6 +106,7 @@ function createMembership(context: DaemonContext): NodeMembership {
     paths,
     runtime: resolve(RUNTIME),
     detachedCommand: (argv) => resolve(CONTAINERD_PROCESS).detachedCommand(argv),
+    accessLog: resolve(ACCESS_LOG),
     images: resolve(IMAGES),
     gate: trust,
     plugins: resolve(PLUGINS),

@@ -75,7 +75,7 @@ export const VOLUME_ARCHIVES = token<VolumeArchives>('VolumeArchives');
 export const VOLUME_CLAIMS = token<VolumeClaims>('VolumeClaims');
 export const VOLUME_COPIES = token<VolumeCopies>('VolumeCopies');
 const CONNECTIONS = token<HostConnections>('Connections');
-const LOG_FORWARDERS = token<LogForwarders>('LogForwarders');
+export const LOG_FORWARDERS = token<LogForwarders>('LogForwarders');
 const MOUNTED_VOLUMES = token<MountedVolumes>('MountedVolumes');
 const PENDING_OPERATIONS = token<PendingOperationFiles>('PendingOperations');
 

@@ -16,6 +16,7 @@ export function hostPaths(
   return {
     // The state directory survives a reboot.
     stateDir: flags.stateDir,
+    accessLog: state('access-log'),
     buildContexts: state('build', 'contexts'),
     buildHistory: state('build', 'history'),
     buildState: state('build'),
@@ -50,6 +51,7 @@ export function hostPaths(
     packageMounts: run('packages'),
     pluginRun: run('plugins'),
     pluginVolumeMounts: run('plugin-volumes'),
+    proxyLog: run('proxy/proxy.log'),
     proxyRun: run('proxy'),
     replicatedRun: run('replicated'),
     runcRoot: run('runc'),

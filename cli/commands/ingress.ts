@@ -14,6 +14,10 @@ type Settings = Readonly<{
   ProxyProtocol: boolean;
   DefaultRoute?: string;
   DefaultCertificate?: string;
+  /** Absent if the daemon has no access log. */
+  AccessLog?: boolean;
+  AccessLogDriver?: string;
+  AccessLogOptions?: Readonly<Record<string, string>>;
 }>;
 
 const inspect = command({
@@ -55,6 +59,16 @@ const UPDATE_FLAGS = {
     about:
       'Present the certificate of this host name to clients that send no known name. An empty value rejects them',
   },
+  'access-log': {
+    value: 'yes|no',
+    about: 'Record every request for "shoal route logs" (default: no)',
+  },
+  'access-log-driver': {
+    value: 'DRIVER',
+    about:
+      'Also send the access log to this log driver, and replace its options. An empty value selects none',
+  },
+  'access-log-opt': { value: 'KEY=VALUE', many: true, about: 'Options of that log driver' },
 } as const satisfies Flags;
 
 const update = command({
@@ -66,6 +80,7 @@ const update = command({
     'shoal ingress update --trusted-proxy 10.0.8.0/24 --proxy-protocol yes',
     'shoal ingress update --http-port 8080 --https-port 8443',
     'shoal ingress update --default-route shop.example.com --default-certificate shop.example.com',
+    'shoal ingress update --access-log yes',
     'shoal ingress update --constraint ""',
   ],
   async run({ engine, flags }) {
@@ -79,20 +94,32 @@ function changedSettings(flags: Values<typeof UPDATE_FLAGS>): Partial<Settings> 
   const { constraint, 'trusted-proxy': trusted, 'proxy-protocol': protocol } = flags;
   const { 'http-port': http, 'https-port': https } = flags;
   const { 'default-route': route, 'default-certificate': certificate } = flags;
-  if (protocol !== undefined && protocol !== 'yes' && protocol !== 'no') {
-    throw new UsageError(`invalid value "${protocol}" for --proxy-protocol: use yes or no`);
-  }
+  const { 'access-log': log, 'access-log-driver': driver, 'access-log-opt': options } = flags;
   const changed = {
     ...(constraint && { Constraints: filled(constraint) }),
     ...(http !== undefined && { HTTPPort: portOf('http-port', http) }),
     ...(https !== undefined && { HTTPSPort: portOf('https-port', https) }),
     ...(trusted && { TrustedProxies: filled(trusted.flatMap((each) => each.split(','))) }),
-    ...(protocol !== undefined && { ProxyProtocol: protocol === 'yes' }),
     ...(route !== undefined && { DefaultRoute: route }),
     ...(certificate !== undefined && { DefaultCertificate: certificate }),
+    ...(protocol !== undefined && { ProxyProtocol: isYes('proxy-protocol', protocol) }),
+    ...(log !== undefined && { AccessLog: isYes('access-log', log) }),
+    ...(driver !== undefined && { AccessLogDriver: driver, AccessLogOptions: {} }),
+    ...(options && { AccessLogOptions: Object.fromEntries(filled(options).map(logOptionOf)) }),
   };
   if (Object.keys(changed).length > 0) return changed;
   throw new UsageError('no setting to change: use at least one flag');
+}
+
+function isYes(flag: string, text: string): boolean {
+  if (text === 'yes' || text === 'no') return text === 'yes';
+  throw new UsageError(`invalid value "${text}" for --${flag}: use yes or no`);
+}
+
+function logOptionOf(pair: string): [string, string] {
+  const at = pair.indexOf('=');
+  if (at > 0) return [pair.slice(0, at), pair.slice(at + 1)];
+  throw new UsageError(`invalid value "${pair}" for --access-log-opt: expected KEY=VALUE`);
 }
 
 function filled(values: readonly string[]): string[] {
@@ -105,6 +132,9 @@ function portOf(flag: string, text: string): number {
 }
 
 function settingsText(settings: Settings): string {
+  const driver = settings.AccessLogDriver
+    ? `, with the log driver ${settings.AccessLogDriver}`
+    : '';
   return [
     `Proxy nodes:     ${settings.Constraints.join(', ') || 'all'}`,
     `HTTP port:       ${settings.HTTPPort}`,
@@ -113,6 +143,7 @@ function settingsText(settings: Settings): string {
     `PROXY protocol:  ${settings.ProxyProtocol ? 'yes' : 'no'}`,
     `Default route:   ${settings.DefaultRoute || 'none'}`,
     `Default cert:    ${settings.DefaultCertificate || 'none'}`,
+    `Access log:      ${settings.AccessLog ? `yes${driver}` : 'no'}`,
     '',
   ].join('\n');
 }

@@ -1,8 +1,12 @@
 import { addressText } from '../../shared/dashboard/route-text.ts';
+import { type AccessLogLineJson, MAX_ACCESS_LOG_TAIL } from '../../shared/docker/api/access-log.ts';
 import type { RoutesJson } from '../../shared/docker/api/routes.ts';
+import { printable } from '../../shared/text.ts';
 import { UsageError } from '../command-line/arguments.ts';
 import { command, type Group } from '../command-line/command.ts';
-import { printLine, printList, warn } from '../output/io/output.ts';
+import { EngineError } from '../engine/io/engine.ts';
+import { accessLine } from '../output/access-lines.ts';
+import { exitWith, printBatch, printLine, printList, warn } from '../output/io/output.ts';
 import { routeRows, routeWarnings } from '../output/route-rows.ts';
 
 const ls = command({
@@ -18,7 +22,9 @@ const ls = command({
   },
   examples: ['shoal route ls', 'shoal route ls --filter host=shop.example.com --format json'],
   async run({ engine, flags }) {
-    const listed = await engine.get<RoutesJson>(`/routes?filters=${filtersOf(flags.filter ?? [])}`);
+    const listed = await engine.get<RoutesJson>(
+      `/routes?filters=${filtersOf(flags.filter ?? [], 'service=NAME or host=NAME')}`,
+    );
     if (flags.quiet) {
       for (const route of listed.Routes) {
         for (const host of route.Hosts) printLine(addressText(host, route));
@@ -30,16 +36,92 @@ const ls = command({
   },
 });
 
-function filtersOf(pairs: readonly string[]): string {
+const logs = command({
+  name: 'logs',
+  about: 'Show the requests to HTTP routes from all nodes, in the order of their times',
+  flags: {
+    filter: {
+      value: 'KEY=VALUE',
+      many: true,
+      about:
+        'Show only the requests that match host=NAME, service=NAME, status=404 or 5xx, method=POST, path=PREFIX, client=CIDR or node=NAME',
+    },
+    follow: { short: 'f', about: 'Keep printing new requests' },
+    tail: {
+      short: 'n',
+      value: 'COUNT',
+      about: `Show only the last matching requests, at most ${MAX_ACCESS_LOG_TAIL} (default: all)`,
+    },
+    since: {
+      value: 'TIME',
+      about: 'Show requests since a timestamp or a relative time, for example 10m',
+    },
+    until: { value: 'TIME', about: 'Show requests until a timestamp or a relative time' },
+  },
+  examples: [
+    'shoal route logs --follow --tail 20',
+    'shoal route logs --since 1h --filter host=shop.example.com --filter status=5xx',
+    'shoal route logs --filter service=shop_web --format json',
+  ],
+  async run({ engine, flags }) {
+    const { filter = [], follow, tail = 'all', since = '', until = '', format = 'table' } = flags;
+    if (format !== 'table' && format !== 'json') {
+      throw new UsageError(`invalid --format "${format}": expected table or json`);
+    }
+    const query = new URLSearchParams({ follow: follow ? '1' : '0', tail, since, until });
+    const filters = filtersOf(filter, 'KEY=VALUE, such as status=5xx');
+    const response = await engine.stream(`/routes/logs?${query}&filters=${filters}`).catch(ifOld);
+    let isComplete = true;
+    for await (const texts of linesOf(response)) {
+      const output: string[] = [];
+      for (const text of texts) {
+        const line = JSON.parse(text) as AccessLogLineJson;
+        if ('Warning' in line) {
+          await printBatch(output.splice(0));
+          warn(printable(line.Warning));
+          isComplete &&= line.Incomplete !== true;
+        } else output.push(format === 'json' ? printable(text) : accessLine(line));
+      }
+      await printBatch(output);
+    }
+    if (!isComplete) exitWith(1);
+  },
+});
+
+function ifOld(error: unknown): never {
+  const isOld = error instanceof EngineError && error.message.includes('page not found');
+  throw isOld ? new Error('this daemon has no access log: upgrade it') : error;
+}
+
+/** Yields the complete lines of each chunk. */
+async function* linesOf(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<string[]> {
+  const decoder = new TextDecoder();
+  let rest = '';
+  try {
+    for await (const chunk of chunks) {
+      const lines = (rest + decoder.decode(chunk, { stream: true })).split('\n');
+      rest = lines.pop() ?? '';
+      yield lines;
+    }
+  } catch (cause) {
+    throw new Error('the daemon closed the connection before the end of the log', { cause });
+  }
+}
+
+function filtersOf(pairs: readonly string[], expected: string): string {
   const filters = new Map<string, string[]>();
   for (const pair of pairs) {
     const [, key, value] = /^([^=]+)=(.+)$/.exec(pair) ?? [];
     if (key === undefined || value === undefined) {
-      throw new UsageError(`invalid --filter "${pair}": expected service=NAME or host=NAME`);
+      throw new UsageError(`invalid --filter "${pair}": expected ${expected}`);
     }
     filters.set(key, [...(filters.get(key) ?? []), value]);
   }
   return encodeURIComponent(JSON.stringify(Object.fromEntries(filters)));
 }
 
-export const route: Group = { name: 'route', about: 'Show HTTP routes', commands: [ls] };
+export const route: Group = {
+  name: 'route',
+  about: 'Show HTTP routes and their requests',
+  commands: [ls, logs],
+};

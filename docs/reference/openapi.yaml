@@ -585,6 +585,56 @@ paths:
                   $ref: '#/components/schemas/Recommendation'
         default:
           $ref: '#/components/responses/Error'
+  /routes/logs:
+    get:
+      operationId: RouteLogs
+      tags:
+        - HTTP routes
+      summary: Read the access log of all nodes
+      x-shoal-permission:
+        role: viewer
+        scoped: true
+        hosts: false
+      parameters:
+        - name: filters
+          in: query
+          description: JSON filters, as in `{"status":["5xx"]}`. The names are `host`, `service`, `status`, `method`, `path`, `client` and `node`.
+          required: false
+          schema:
+            type: string
+        - name: since
+          in: query
+          description: A Unix time, an RFC 3339 time, or a duration before now.
+          required: false
+          schema:
+            type: string
+        - name: until
+          in: query
+          description: Like `since`. It cannot be combined with `follow`.
+          required: false
+          schema:
+            type: string
+        - name: tail
+          in: query
+          description: Number of matching requests to return from the end, or `all`.
+          required: false
+          schema:
+            type: string
+        - name: follow
+          in: query
+          description: Whether to keep sending new requests.
+          required: false
+          schema:
+            type: boolean
+      responses:
+        '200':
+          description: One JSON object per line, for the services in the caller's scope.
+          content:
+            application/x-ndjson:
+              schema:
+                $ref: '#/components/schemas/AccessLogLine'
+        default:
+          $ref: '#/components/responses/Error'
   /routes:
     get:
       operationId: RouteList
@@ -5241,6 +5291,83 @@ components:
         - Port
         - ReadyBackends
         - DesiredBackends
+    AccessLogLine:
+      description: A request or a warning.
+      type: object
+      properties:
+        Time:
+          description: When the request ended.
+          type: string
+          format: date-time
+        Node:
+          description: The host name of the proxy node.
+          type: string
+        Client:
+          description: The client's address.
+          type: string
+        Scheme:
+          type: string
+          enum:
+            - http
+            - https
+        Protocol:
+          description: The HTTP version, such as `HTTP/1.1`.
+          type: string
+        Method:
+          type: string
+        Host:
+          type: string
+        Path:
+          type: string
+        Query:
+          description: The query string, with `***` in place of each value.
+          type: string
+        Status:
+          description: Absent if no response was sent.
+          type: integer
+          format: int64
+        Error:
+          description: Why the request failed, or why the proxy rejected it.
+          type: string
+        ReceivedBytes:
+          description: Size of the request with its headers.
+          type: integer
+          format: int64
+        SentBytes:
+          description: Size of the response with its headers.
+          type: integer
+          format: int64
+        DurationMs:
+          description: Time from the start of the request to the end of the response.
+          type: integer
+          format: int64
+        ResponseMs:
+          description: Time that the task needed for the response headers.
+          type: integer
+          format: int64
+        Retries:
+          description: Number of further attempts to reach a task.
+          type: integer
+          format: int64
+        ServiceID:
+          type: string
+        Service:
+          type: string
+        Route:
+          type: string
+        TaskID:
+          type: string
+        UserAgent:
+          type: string
+        Referer:
+          description: The referring URL without user information and query.
+          type: string
+        Warning:
+          description: Set instead of the fields above, for example if lines were dropped.
+          type: string
+        Incomplete:
+          description: Set in a warning if the log of a node could not be read.
+          type: boolean
     RouteTraffic:
       type: object
       properties:
@@ -5312,6 +5439,17 @@ components:
         DefaultCertificate:
           description: The host name whose certificate is served to clients that send no known server name. If empty, their TLS handshake fails.
           type: string
+        AccessLog:
+          description: Whether the proxies record their requests for `GET /routes/logs`.
+          type: boolean
+        AccessLogDriver:
+          description: A forwarding log driver that also receives the access log.
+          type: string
+        AccessLogOptions:
+          description: The options of that log driver.
+          type: object
+          additionalProperties:
+            type: string
       additionalProperties: false
     ImagePolicy:
       type: object

@@ -63,6 +63,7 @@ export const ACCESS: Readonly<Record<MethodPath, readonly CallerKind[]>> = {
   '/shoal.v1.Control/ServiceLogs': ADMINISTRATORS,
   '/shoal.v1.Control/ExplainService': ADMINISTRATORS,
   '/shoal.v1.Control/GetServiceFailures': ADMINISTRATORS,
+  '/shoal.v1.Control/FindAccessLogs': THIS_HOST,
   '/shoal.v1.Control/FindUsageNodes': THIS_HOST,
   '/shoal.v1.Control/PlanService': ADMINISTRATORS,
   '/shoal.v1.Control/CheckChanges': ADMINISTRATORS,

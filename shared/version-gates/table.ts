@@ -362,6 +362,15 @@ const TABLE = {
     detect: {},
     requiredInLog: false,
   },
+  'access-log': {
+    title: 'the access log',
+    usage: '`shoal ingress update --access-log yes`. Older nodes record no requests.',
+    since: '0.3.0',
+    detect: {
+      cluster: ({ httpIngress }) => httpIngress?.accessLog || httpIngress?.accessLogDriver,
+    },
+    requiredInLog: true,
+  },
   'stack-binds': {
     title: 'shipped files and lists of nodes',
     usage:

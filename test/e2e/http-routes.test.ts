@@ -311,6 +311,7 @@ test.serial('a wrong port is explained, and a correction needs no new task', asy
 
 test.serial('no request is lost and no WebSocket is closed by any change', async (t) => {
   const manager = cluster.host(1);
+  await cluster.shoal(manager, 'ingress', 'update', '--access-log', 'yes');
   const [api, chat] = ['api.example.com', 'chat.example.com'];
   await createApp(
     cluster,
@@ -382,6 +383,10 @@ test.serial('no request is lost and no WebSocket is closed by any change', async
   const { sent, failures } = await stopLoad();
   t.log(`${sent} requests`);
   t.deepEqual(failures, []);
+  const filters = ['--filter', 'service=api', '--filter', 'status=200', '--format', 'json'];
+  const logged = await cluster.shoal(manager, 'route', 'logs', ...filters);
+  t.is(logged.match(/"Query":"wait=\*\*\*"/g)?.length, sent);
+  t.is(new Set(logged.match(/"Node":"\w+"/g)).size, 3);
   t.deepEqual(await Promise.all(sockets.map((stillEchoes) => stillEchoes())), [true, true, true]);
   t.like(JSON.parse((await post(siteOn(cluster.host(2), api))).body), { version: '4' });
 });

@@ -7,6 +7,8 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import type { UserAdministration } from '../../agent/api/access/user-administration.ts';
+import { type NodeLog, nodeAccessLogRoutes } from '../../agent/api/access-log/node-route.ts';
+import { accessLogRoutes } from '../../agent/api/access-log/routes.ts';
 import { blobRoutes } from '../../agent/api/binds/blob-routes.ts';
 import { bindSourceRoutes, nodeBindSourceRoutes } from '../../agent/api/binds/source-routes.ts';
 import { ContextCache } from '../../agent/api/buildkit/io/context-cache.ts';
@@ -69,6 +71,7 @@ import { plainHostWarnings, type TcpHost } from '../../agent/settings/tcp-host.t
 import { runAllocator } from '../../manager/allocator/runner.ts';
 import type { AuditTrail } from '../../manager/audit/audit-log.ts';
 import { localRoots } from '../../manager/ca/io/roots.ts';
+import { accessLogSources } from '../../manager/control/access-log-sources.ts';
 import { checkChanges } from '../../manager/control/check-changes.ts';
 import { Control } from '../../manager/control/control.ts';
 import { readableService } from '../../manager/control/readable-service.ts';
@@ -163,6 +166,13 @@ const FACTS: HostFacts = {
 
 export type Docker = Readonly<{ code: number; stdout: string; stderr: string }>;
 
+const EMPTY_ACCESS_LOG: NodeLog = {
+  async *read() {
+    yield [];
+    return '';
+  },
+};
+
 export class EngineHost {
   readonly folder: string;
   readonly socketPath: string;
@@ -220,6 +230,10 @@ export class EngineHost {
   readonly dispatch: Dispatch;
   /** The patterns of all registered routes. */
   readonly routePatterns: readonly string[];
+  /** The user for whom the manager authorizes the access log. */
+  accessLogReader = SOCKET_CALLER;
+  /** The access logs of this host and of the other hosts. */
+  readonly accessLogs = { own: EMPTY_ACCESS_LOG, far: EMPTY_ACCESS_LOG };
   /** The paths and volumes of this host and of the other hosts. All others are missing. */
   readonly bindSources: Record<'own' | 'far', Record<string, SourceState>> = { own: {}, far: {} };
   /** The usage profiles of this host and of the other hosts. */
@@ -416,12 +430,16 @@ export class EngineHost {
       states: async (sources: readonly string[]) =>
         Object.fromEntries(sources.map((it) => [it, this.bindSources[host][it] ?? 'missing'])),
     });
+    const accessLog = (host: 'own' | 'far'): NodeLog => ({
+      read: (query, signal) => this.accessLogs[host].read(query, signal),
+    });
     const farRoutes = engineRoutes(farDeps);
     const far = engineDispatch([
       ...nodeVolumeRoutes({ ...farDeps, pausedUsers: pausedUsers(this.farRuntime) }),
       ...taskRoutes(farRoutes, this.farRuntime),
       ...volumeRoutes(farRoutes),
       ...usageRoutes({ profiles: () => this.usage.far }),
+      ...nodeAccessLogRoutes(accessLog('far')),
       ...nodeBindSourceRoutes(probe('far')),
     ]);
     const { runtime, access } = deps;
@@ -442,6 +460,7 @@ export class EngineHost {
         replicas: { replicate: async () => [] },
       }),
       ...recommendationRoutes({ ...relay, ...deps, usage: { profiles: () => this.usage.own } }),
+      ...accessLogRoutes({ ...relay, ...deps, accessLog: accessLog('own') }),
     ];
     this.routePatterns = served.map(([pattern]) => pattern);
     this.dispatch = engineDispatch(served);
@@ -634,6 +653,7 @@ export class EngineHost {
           readableService(this.store, SOCKET_CALLER, service),
           Date.now(),
         ),
+      findAccessLogs: async () => accessLogSources(this.store, this.accessLogReader),
       findUsageNodes: async (services) => {
         const found = services.map((id) => readableService(this.store, SOCKET_CALLER, id));
         return usageNodes(this.store, found, Date.now());

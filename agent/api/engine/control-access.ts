@@ -125,6 +125,7 @@ function withRpcErrors(client: ControlClient, by: Reads | undefined): ControlCli
     autoscaling: (request, signal) => client.autoscaling(request, signal).catch(raise),
     explainService: (service, signal) => client.explainService(service, signal).catch(raise),
     serviceFailures: (service, signal) => client.serviceFailures(service, signal).catch(raise),
+    findAccessLogs: (signal) => client.findAccessLogs(signal).catch(raise),
     findUsageNodes: (services, signal) => client.findUsageNodes(services, signal).catch(raise),
     checkChanges: (changes, signal) => client.checkChanges(changes, signal).catch(raise),
     planService: (change, signal) => client.planService(change, signal).catch(raise),

@@ -68,6 +68,7 @@ export const UNRESTRICTED_ROUTES: ReadonlySet<string> = new Set([
   'POST /services/{id}/autoscale',
   'GET /autoscale',
   'GET /routes',
+  'GET /routes/logs',
   'GET /tasks',
   'GET /tasks/{id}',
   'GET /tasks/{id}/logs',

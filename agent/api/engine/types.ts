@@ -46,7 +46,10 @@ import type {
   NodeDescription,
   StoreObject,
 } from '../../../shared/gen/shoal/v1/objects.ts';
-import type { ListRoutesResponse } from '../../../shared/gen/shoal/v1/route_status.ts';
+import type {
+  FindAccessLogsResponse,
+  ListRoutesResponse,
+} from '../../../shared/gen/shoal/v1/route_status.ts';
 import type { ProxySettings } from '../../../shared/model/network/http-proxy.ts';
 import type { CgroupLimits } from '../../containers/runtime/cgroup-limits.ts';
 import type { FoundImage } from '../../image/found-image.ts';
@@ -223,6 +226,8 @@ export interface ControlClient {
   explainService(service: string, signal?: AbortSignal): Promise<ExplainServiceResponse>;
   /** Returns the recent failures of a service's tasks. */
   serviceFailures(service: string, signal?: AbortSignal): Promise<GetServiceFailuresResponse>;
+  /** Returns the nodes with an access log, and the services that the caller is allowed to read. */
+  findAccessLogs(signal?: AbortSignal): Promise<FindAccessLogsResponse>;
   /** Returns the nodes to query for the resource usage of services. */
   findUsageNodes(services: string[], signal?: AbortSignal): Promise<FindUsageNodesResponse>;
   /** Dry run that returns the errors that a list of changes would cause. */

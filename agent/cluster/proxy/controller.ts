@@ -101,6 +101,7 @@ export class ProxyController implements AppliedRevisions {
   async remove(): Promise<void> {
     await this.close();
     await this.#instance.remove();
+    await this.#deps.accessLog.remove();
   }
 
   /** Leaves the proxy running. */
@@ -109,6 +110,7 @@ export class ProxyController implements AppliedRevisions {
     this.#retry?.cancel();
     await this.#loop;
     await this.#instance.release();
+    await this.#deps.accessLog.close();
   }
 
   /** Reports whether the proxy must change. */

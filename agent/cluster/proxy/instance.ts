@@ -27,6 +27,13 @@ export type ProxyInstanceDeps = Readonly<{
     onProblem: (problem: string | undefined) => void,
   ): Promise<Haproxy>;
   dataPlane: Pick<DataPlane, 'attach' | 'detach' | 'expect'>;
+  /** Collects the proxy's lines. `stop` leaves the stored log readable, and `remove` deletes it. */
+  accessLog: Readonly<{
+    update(update: ProxyUpdate): void;
+    stop(): void;
+    close(): Promise<void>;
+    remove(): Promise<void>;
+  }>;
   send(samples: TaskSamples): void;
   clock: Clock;
   log: Log;
@@ -82,6 +89,7 @@ export class ProxyInstance {
   async apply(binding: ProxyBinding, update: ProxyUpdate, signal: AbortSignal): Promise<void> {
     if (this.exists && !sameValue(binding, this.#binding)) await this.remove();
     if (this.#isBroken && update.complete) await this.release();
+    this.#deps.accessLog.update(update);
     const isStarting = this.#proxy === undefined && !this.isRunning;
     try {
       const proxy = this.#proxy ?? (await this.#open(binding, signal));
@@ -100,6 +108,7 @@ export class ProxyInstance {
   async remove(): Promise<void> {
     await this.release();
     await this.#deps.launcher.remove();
+    this.#deps.accessLog.stop();
     await this.#deps.dataPlane.detach(PROXY_TASK_ID);
     this.#binding = undefined;
   }

@@ -5,14 +5,14 @@ import type { Log } from '../../../shared/log.ts';
 import { isCachedLog, logBufferBytes } from '../../../shared/model/logging/log-driver.ts';
 import type { Random } from '../../../shared/random.ts';
 import { BLOCK_BYTES } from '../runtime/io/log-file.ts';
-import type { ContainerConfig, LogLine } from '../runtime/types.ts';
+import type { LogLine, LogSource } from '../runtime/types.ts';
 import type { Destination } from './io/destination.ts';
 import { type LogPosition, LogTail } from './io/log-tail.ts';
 import { readPosition, writePosition } from './io/position-file.ts';
 import { LineParts } from './line-parts.ts';
 
 export type ForwarderOptions = Readonly<{
-  destination: (config: ContainerConfig) => Destination | Promise<Destination>;
+  destination: (config: LogSource) => Destination | Promise<Destination>;
   clock: Clock;
   random: Random;
   log: Log;
@@ -46,7 +46,7 @@ export class LogForwarders {
    * Starts forwarding a container's log. `directory` is the container's directory, which contains `logs`. Does nothing
    * if the log driver is local or the log is already being forwarded.
    */
-  follow(config: ContainerConfig, directory: string): void {
+  follow(config: LogSource, directory: string): void {
     if (!isCachedLog(config.logDriver ?? '') || this.#all.has(config.id)) return;
     const { log } = this.#options;
     const logFields = { container: config.id, driver: config.logDriver };
@@ -82,7 +82,7 @@ export class LogForwarders {
 }
 
 class Forwarder {
-  readonly #config: ContainerConfig;
+  readonly #config: LogSource;
   readonly #directory: string;
   readonly #options: ForwarderOptions;
   readonly #tail: LogTail;
@@ -100,7 +100,7 @@ class Forwarder {
   #isFinished = false;
   #wake = new AbortController();
 
-  constructor(config: ContainerConfig, directory: string, options: ForwarderOptions) {
+  constructor(config: LogSource, directory: string, options: ForwarderOptions) {
     this.#config = config;
     this.#directory = directory;
     this.#options = options;

@@ -3,7 +3,7 @@ import { isForwarding } from '../../../shared/model/logging/log-driver.ts';
 import { keyPattern } from '../../../shared/model/logging/log-patterns.ts';
 import { expand } from '../../../shared/template/expand.ts';
 import { Fields, LenientMap } from '../../../shared/template/values.ts';
-import type { ContainerConfig } from '../runtime/types.ts';
+import type { LogSource } from '../runtime/types.ts';
 import { TAG_FUNCTIONS } from './tag-functions.ts';
 
 /** The container metadata that is attached to each log line. */
@@ -24,7 +24,7 @@ export type Origin = Readonly<{
 const DEFAULT_TAG = '{{.ID}}';
 
 /** Returns the metadata for a container's log. Throws a template error if the `tag` option is invalid. */
-export function originOf(config: ContainerConfig, hostname: string): Origin {
+export function originOf(config: LogSource, hostname: string): Origin {
   const { id, name, image, imageId, entrypoint, cmd, createdAtMs, logOptions = {} } = config;
   return {
     containerId: id,
@@ -43,7 +43,7 @@ export function originOf(config: ContainerConfig, hostname: string): Origin {
 }
 
 /** Throws ShoalError `invalid-argument` if the container's log could not be forwarded because of its tag. */
-export function checkLogTag(config: ContainerConfig, hostname: string): void {
+export function checkLogTag(config: LogSource, hostname: string): void {
   if (!isForwarding(config.logDriver ?? '')) return;
   try {
     originOf(config, hostname);
@@ -54,7 +54,7 @@ export function checkLogTag(config: ContainerConfig, hostname: string): void {
 }
 
 /** Returns the prefix that `docker logs --details` shows before each line, such as `env=prod,tag=web`. */
-export function detailsOf(config: ContainerConfig, hostname: string): string {
+export function detailsOf(config: LogSource, hostname: string): string {
   const { logOptions = {} } = config;
   const { extra, tag } = originOf(config, hostname);
   const shown = { ...extra, ...(logOptions.tag ? { tag } : {}) };
@@ -65,7 +65,7 @@ export function detailsOf(config: ContainerConfig, hostname: string): string {
 }
 
 /** Returns the fields available to a `tag` template, under Docker's names. */
-function tagData(config: ContainerConfig, hostname: string): Fields {
+function tagData(config: LogSource, hostname: string): Fields {
   const { id, name, image, imageId, labels, env, logOptions = {} } = config;
   const command = [...config.entrypoint, ...config.cmd];
   return new Fields({
@@ -100,7 +100,7 @@ function goTime(atMs: number): string {
     .replace(/\.?0*Z$/, ' +0000 UTC');
 }
 
-function chosenEnv({ env }: ContainerConfig, options: Readonly<Record<string, string>>) {
+function chosenEnv({ env }: LogSource, options: Readonly<Record<string, string>>) {
   const variables = env.map((entry) => {
     const at = entry.indexOf('=');
     return at < 0 ? [entry, ''] : [entry.slice(0, at), entry.slice(at + 1)];

@@ -129,6 +129,22 @@ export type ContainerPort = Readonly<{
   hostAddress?: string;
 }>;
 
+/** The part of a container's configuration that a log driver needs. */
+export type LogSource = Pick<
+  ContainerConfig,
+  | 'id'
+  | 'name'
+  | 'image'
+  | 'imageId'
+  | 'entrypoint'
+  | 'cmd'
+  | 'createdAtMs'
+  | 'labels'
+  | 'env'
+  | 'logDriver'
+  | 'logOptions'
+>;
+
 /**
  * The complete configuration of a container, so that a restarted daemon needs no other input. It is stored in
  * containerd's container record.

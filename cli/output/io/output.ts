@@ -22,6 +22,12 @@ export function printLine(line: string): void {
   console.log(line);
 }
 
+/** Prints lines, and waits while the reader of stdout is behind. */
+export async function printBatch(lines: readonly string[]): Promise<void> {
+  if (lines.length === 0 || process.stdout.write(`${lines.join('\n')}\n`)) return;
+  await new Promise((resolve) => process.stdout.once('drain', resolve));
+}
+
 export function warn(text: string): void {
   process.stderr.write(`shoal: ${text.split('\n').map(printable).join('\n')}\n`);
 }

@@ -82,6 +82,9 @@ export const CLUSTER: Section = {
         'The host name whose routes also serve requests for unknown host names. If empty, those get status 404.',
       DefaultCertificate:
         'The host name whose certificate is served to clients that send no known server name. If empty, their TLS handshake fails.',
+      AccessLog: 'Whether the proxies record their requests for `GET /routes/logs`.',
+      AccessLogDriver: 'A forwarding log driver that also receives the access log.',
+      AccessLogOptions: 'The options of that log driver.',
     }),
     ImagePolicy: fromCodec(policyJson, {
       Keys: 'Public keys in PEM format. An image must be signed by one of them. If empty, no signature is required.',

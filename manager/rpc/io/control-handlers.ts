@@ -6,6 +6,7 @@ import type { AuditLog } from '../../audit/audit-log.ts';
 import type { Autoscaler } from '../../autoscaler/autoscaler.ts';
 import type { CertificateAuthority } from '../../ca/authority.ts';
 import { readDirectory } from '../../certificates/io/directory.ts';
+import { accessLogSources } from '../../control/access-log-sources.ts';
 import type { AuthorizedControl } from '../../control/authorized-control.ts';
 import { type BackupDeps, backup } from '../../control/backup.ts';
 import type { Control } from '../../control/control.ts';
@@ -186,6 +187,12 @@ export function controlHandlers(methods: Methods, deps: ControlHandlerDeps) {
         await deps.consensus.readBarrier(signal);
         const found = readableService(deps.store, caller.user, service);
         return serviceFailures(deps.store, found, deps.clock.now());
+      }),
+    ),
+    findAccessLogs: handleUnary(
+      methods.here(ControlService.findAccessLogs.path, async (_request, signal, caller) => {
+        await deps.consensus.readBarrier(signal);
+        return accessLogSources(deps.store, caller.user);
       }),
     ),
     findUsageNodes: handleUnary(

@@ -2,12 +2,17 @@ import { messageOf, ShoalError } from '../../errors.ts';
 import type { HttpIngressSettings } from '../../gen/shoal/v1/ingress.ts';
 import type { ClusterSpec } from '../../gen/shoal/v1/objects.ts';
 import { sameValue } from '../equal.ts';
+import { isHttpLogDriver, missingHttpLogOption } from '../logging/http-log-options.ts';
+import { isForwarding } from '../logging/log-driver.ts';
+import { FORWARDING_DRIVERS, logModeError, logOptionError } from '../logging/log-options.ts';
 import { parseConstraints } from '../service/constraint.ts';
 import { isWildcard, normalizeHost } from './host-name.ts';
 import { MAX_ADDRESS_RANGES, normalizeRange } from './option-parsers.ts';
 
 const MAX_CONSTRAINTS = 32;
 const MAX_CONSTRAINT_LENGTH = 512;
+const MAX_LOG_OPTIONS_LENGTH = 8192;
+const SPLUNK_TOKEN = 'splunk-token';
 
 const DEFAULT_SETTINGS: HttpIngressSettings = {
   constraints: [],
@@ -17,6 +22,9 @@ const DEFAULT_SETTINGS: HttpIngressSettings = {
   proxyProtocol: false,
   defaultRoute: '',
   defaultCertificate: '',
+  accessLog: false,
+  accessLogDriver: '',
+  accessLogOptions: {},
 };
 
 /** Returns the cluster's proxy settings with the defaults filled in, and with address ranges in CIDR notation. */
@@ -72,6 +80,28 @@ export function checkIngressSettings(spec: Pick<ClusterSpec, 'httpIngress'>): vo
       'the PROXY protocol is accepted only from trusted proxies: add the addresses of your load balancers',
     );
   }
+  const problem = accessLogProblem(ingressSettingsOf(spec));
+  if (problem !== undefined) throw invalid(`access log: ${problem}`);
+}
+
+function accessLogProblem(settings: HttpIngressSettings): string | undefined {
+  const { accessLogDriver: driver, accessLogOptions: options } = settings;
+  if (driver === '') {
+    return Object.keys(options).length === 0 ? undefined : 'log options need a log driver';
+  }
+  if (!isForwarding(driver)) {
+    return `log driver ${JSON.stringify(driver)} is not supported: use one of ${FORWARDING_DRIVERS.join(', ')}`;
+  }
+  if (JSON.stringify(options).length > MAX_LOG_OPTIONS_LENGTH) {
+    return `the log options are longer than ${MAX_LOG_OPTIONS_LENGTH} characters`;
+  }
+  if (SPLUNK_TOKEN in options) {
+    return `every user can read these settings: set ${SPLUNK_TOKEN} in "log-opts" on the hosts`;
+  }
+  const missing = isHttpLogDriver(driver)
+    ? missingHttpLogOption(driver, { ...options, [SPLUNK_TOKEN]: 'on the hosts' })
+    : undefined;
+  return missing ?? logOptionError(driver, options) ?? logModeError(options);
 }
 
 function checkDefaults({ defaultRoute, defaultCertificate }: HttpIngressSettings): void {

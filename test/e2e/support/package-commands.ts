@@ -81,6 +81,7 @@ export const COMMAND_RUNS: readonly (readonly [line: string, output: RegExp, out
     ['attach missing', /missing/, 'is rejected'],
 
     ['route ls', /HOST|ROUTE/],
+    ['route logs', /^/],
     ['ingress update --https-port 8443', /^/],
     ['ingress inspect', /8443/],
     [

@@ -53,6 +53,7 @@ const EXPECTED: Readonly<Record<string, string>> = {
   'Control/ServiceLogs': '                            no  no  yes yes',
   'Control/ExplainService': '                         no  no  yes yes',
   'Control/GetServiceFailures': '                     no  no  yes yes',
+  'Control/FindAccessLogs': '                         no  no  no  yes',
   'Control/FindUsageNodes': '                         no  no  no  yes',
   'Control/CheckChanges': '                           no  no  yes yes',
   'Control/PlanService': '                            no  no  yes yes',

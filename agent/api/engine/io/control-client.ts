@@ -135,6 +135,7 @@ function controlClient(
       link.unary(ControlService.explainService, { service }, read(signal)),
     serviceFailures: (service, signal) =>
       link.unary(ControlService.getServiceFailures, { service }, read(signal)),
+    findAccessLogs: (signal) => link.unary(ControlService.findAccessLogs, {}, read(signal)),
     findUsageNodes: (services, signal) =>
       link.unary(ControlService.findUsageNodes, { services }, read(signal)),
     checkChanges: (changes, signal) =>

@@ -1,4 +1,4 @@
-import { exact, flag, isObject, text, texts, whole } from '../../../../shared/codec.ts';
+import { exact, flag, isObject, text, textMap, texts, whole } from '../../../../shared/codec.ts';
 import type { HttpIngressSettings } from '../../../../shared/gen/shoal/v1/ingress.ts';
 
 const port = whole(0, 65_535);
@@ -11,6 +11,9 @@ export const ingressJson = exact<HttpIngressSettings>({
   proxyProtocol: ['ProxyProtocol', flag],
   defaultRoute: ['DefaultRoute', text],
   defaultCertificate: ['DefaultCertificate', text],
+  accessLog: ['AccessLog', flag],
+  accessLogDriver: ['AccessLogDriver', text],
+  accessLogOptions: ['AccessLogOptions', textMap],
 });
 
 /** Applies the fields of a request to the settings. Omitted fields keep their values. */

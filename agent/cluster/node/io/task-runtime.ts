@@ -35,7 +35,7 @@ import { LinuxDataPlane } from '../../../network/overlay/io/linux-data-plane.ts'
 import { ProxyLauncher, type ProxyLauncherOptions } from '../../../network/proxy/io/launcher.ts';
 import type { AgentFlags } from '../../../settings/flags.ts';
 import type { HostPaths } from '../../../settings/paths.ts';
-import { ProxyController } from '../../proxy/controller.ts';
+import { ProxyController, type ProxyControllerDeps } from '../../proxy/controller.ts';
 import type { FetchSecret } from '../../task/driver-secrets.ts';
 import { assignmentFile } from '../../task/io/assignment-file.ts';
 import { pendingInput, portReader } from '../../task/io/listening.ts';
@@ -67,6 +67,7 @@ export type HostParts = Readonly<{
   >;
   runtime: ContainerdRuntime;
   detachedCommand: ProxyLauncherOptions['place'];
+  accessLog: ProxyControllerDeps['accessLog'];
   images: ContainerdImages;
   gate: ImageGate;
   plugins: ManagedPlugins;
@@ -121,6 +122,7 @@ export function createTaskRuntime(
   const proxy = new ProxyController({
     ...proxyDeps,
     dataPlane,
+    accessLog: parts.accessLog,
     launcher: new ProxyLauncher({ ...proxyDeps, program, directory, place: parts.detachedCommand }),
     open: async (process, onHeld, onProblem) => {
       const { openHaproxy } = await import('../../../network/proxy/haproxy/io/open-haproxy.ts');

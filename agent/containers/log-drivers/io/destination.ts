@@ -3,7 +3,7 @@ import { ShoalError } from '../../../../shared/errors.ts';
 import { isForwarding } from '../../../../shared/model/logging/log-driver.ts';
 import { type LogAddress, logAddress } from '../../../../shared/model/logging/log-options.ts';
 import type { Random } from '../../../../shared/random.ts';
-import type { ContainerConfig } from '../../runtime/types.ts';
+import type { LogSource } from '../../runtime/types.ts';
 import type { Encoder } from '../encoder.ts';
 import { chunkOf, fluentdEncoder } from '../fluentd.ts';
 import { gelfEncoder } from '../gelf.ts';
@@ -49,7 +49,7 @@ type Options = Readonly<Record<string, string>>;
  * Returns the destination for a container's log. Can throw for invalid daemon-wide default options, which were not
  * validated earlier.
  */
-export function destinationOf(config: ContainerConfig, host: DestinationHost): Destination {
+export function destinationOf(config: LogSource, host: DestinationHost): Destination {
   const { logDriver = 'json-file', logOptions = {} } = config;
   const origin = originOf(config, host.hostname);
   if (!isForwarding(logDriver))

@@ -4,7 +4,7 @@ import type { Log } from '../../../../shared/log.ts';
 import { isHttpLogDriver } from '../../../../shared/model/logging/http-log-options.ts';
 import { isLogPlugin } from '../../../../shared/model/logging/log-driver.ts';
 import type { ProxySettings } from '../../../../shared/model/network/http-proxy.ts';
-import type { ContainerConfig } from '../../runtime/types.ts';
+import type { LogSource } from '../../runtime/types.ts';
 import { LogForwarders } from '../forwarders.ts';
 import { cloudAddresses } from '../http/addresses.ts';
 import type { HttpDestinations } from '../http/io/http-destinations.ts';
@@ -14,7 +14,7 @@ type Options = Readonly<{
   hostname: string;
   datagramProgram: string;
   proxies: ProxySettings;
-  pluginDestination: (config: ContainerConfig) => Promise<Destination>;
+  pluginDestination: (config: LogSource) => Promise<Destination>;
   log: Log;
 }>;
 

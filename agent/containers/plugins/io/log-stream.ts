@@ -11,7 +11,7 @@ import { Limiter } from '../../../../shared/limiter.ts';
 import type { Log } from '../../../../shared/log.ts';
 import { callPlugin } from '../../../../shared/plugins/io/plugin-client.ts';
 import type { Random } from '../../../../shared/random.ts';
-import type { ContainerConfig } from '../../runtime/types.ts';
+import type { LogSource } from '../../runtime/types.ts';
 import { LOGGING_DIRECTORY } from '../container-config.ts';
 import type { PluginFiles } from './plugin-files.ts';
 import type { PluginProcess } from './plugin-process.ts';
@@ -49,7 +49,7 @@ const run = promisify(execFile);
  * left in the old FIFO are sent again through a new one.
  */
 export class PluginLogStream {
-  readonly #config: ContainerConfig;
+  readonly #config: LogSource;
   readonly #deps: Deps;
   readonly #serial = new Limiter(1);
   readonly #unsubscribe: () => void;
@@ -61,7 +61,7 @@ export class PluginLogStream {
   #accepted: readonly Uint8Array[] | undefined;
   #isClosed = false;
 
-  constructor(config: ContainerConfig, deps: Deps) {
+  constructor(config: LogSource, deps: Deps) {
     this.#config = config;
     this.#deps = deps;
     this.#unsubscribe = deps.onChange(() => {
@@ -191,7 +191,7 @@ function call({ plugin, socket }: PluginProcess, method: string, body: Record<st
   return callPlugin(target, `LogDriver.${method}`, body, CALL_TIMEOUT_MS);
 }
 
-function infoOf(config: ContainerConfig) {
+function infoOf(config: LogSource) {
   const [program = '', ...args] = [...config.entrypoint, ...config.cmd];
   return {
     Config: config.logOptions ?? {},

@@ -11,7 +11,7 @@ import type { ImageTrust } from '../../../image/trust/image-trust.ts';
 import type { EventBus } from '../../events/events.ts';
 import type { Destination } from '../../log-drivers/io/destination.ts';
 import type { ContainerdRuntime } from '../../runtime/runtime.ts';
-import type { ContainerConfig } from '../../runtime/types.ts';
+import type { LogSource } from '../../runtime/types.ts';
 import { pluginName } from '../names.ts';
 import { checkPrivileges, privilegesOf } from '../privileges.ts';
 import { effectiveConfig, stillSettable, withAssignments } from '../settings.ts';
@@ -235,7 +235,7 @@ export class PluginManager {
     return callVolumePlugin(this.driver(name, VOLUME_DRIVER), this.#files, request);
   }
 
-  logDestination(config: ContainerConfig): Destination {
+  logDestination(config: LogSource): Destination {
     const transport = new PluginLogStream(config, {
       ...this.#deps,
       process: () => this.driver(config.logDriver ?? '', LOG_DRIVER),

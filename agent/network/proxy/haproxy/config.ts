@@ -1,3 +1,9 @@
+import {
+  ACCESS_LOG_GLOBALS,
+  ACCESS_LOG_KEY,
+  accessLogBackendRules,
+  accessLogRules,
+} from './access-log.ts';
 import { backendNames, isCompressing } from './backend-pool.ts';
 import { BUCKET_MAP, backendRules, DEFAULT_TIMEOUT_MS, SERVER_OPTIONS } from './backend-rules.ts';
 import {
@@ -32,7 +38,9 @@ export const ACTIVITY_EXPIRY_MS = 15_000;
 export function baseConfig(
   { layout, listeners, threads, haproxy, maxFiles = MAX_FILES }: ProcessOptions,
   hasDefaultCertificate = false,
+  hasAccessLog = false,
 ): string {
+  const logging = (directives: readonly string[]) => (hasAccessLog ? directives : []);
   const tls = `ssl ${certificateOptions(layout, hasDefaultCertificate)} alpn h2,http/1.1`;
   const relay = `server successor unix@${layout.relaySocket} pool-max-conn 0`;
   return [
@@ -49,6 +57,7 @@ export function baseConfig(
       `stats socket ${layout.workerSocket} mode 600 level admin`,
       'stats timeout 24d',
       'log ring@holds format raw daemon debug debug',
+      ...logging(ACCESS_LOG_GLOBALS),
       `lua-load ${layout.script}`,
       'ssl-default-bind-options ssl-min-ver TLSv1.2',
       'ssl-default-bind-ciphers ECDHE+AESGCM:ECDHE+CHACHA20',
@@ -67,14 +76,17 @@ export function baseConfig(
     ]),
     section('frontend http', [
       ...listeners.http.map((fd) => `bind fd@${fd}`),
+      ...logging(accessLogRules('http', layout)),
       ...frontendRules('http', layout),
     ]),
     section('frontend https', [
       ...listeners.https.map((fd) => `bind fd@${fd} ${tls}`),
+      ...logging(accessLogRules('https', layout)),
       ...frontendRules('https', layout),
     ]),
     section('frontend relay', [
       `bind unix@${layout.relaySocket} mode 600`,
+      ...logging(accessLogRules('relay', layout)),
       ...frontendRules('relay', layout),
     ]),
     section('frontend auth', [
@@ -116,6 +128,7 @@ export function baseConfig(
       'srvtcpka-intvl 1s',
       'srvtcpka-cnt 4',
       ...ERROR_PAGES,
+      ...logging(accessLogBackendRules(layout)),
       shareRule(maxFiles),
       ...backendRules(layout),
     ]),
@@ -132,19 +145,21 @@ export function renderFiles(
   const { layout } = options;
   const files = new Map(MAPS.map((name) => [layout.map(name), lines(tables.of(name))]));
   const realms = [...tables.of('users').keys()].map((realm) => [`realm/${realm}`, '1'] as const);
+  const hasAccessLog = tables.of('settings').has(ACCESS_LOG_KEY);
+  const logs = hasAccessLog ? [[ACCESS_LOG_KEY, '1'] as const] : [];
   const fallback = defaultCertificateOf(tables);
   const defaults = fallback === undefined ? [] : [[DEFAULT_CERTIFICATE, fallback] as const];
   for (const [path, content] of certificateLists(layout, tables)) files.set(path, content);
   return files
     .set(
       layout.loaded,
-      lines([['version', version], ['backends', `${backends}`], ...realms, ...defaults]),
+      lines([['version', version], ['backends', `${backends}`], ...realms, ...defaults, ...logs]),
     )
     .set(layout.buckets, BUCKET_MAP)
     .set(layout.script, luaScript(layout))
     .set(
       layout.config,
-      baseConfig(options, fallback !== undefined) +
+      baseConfig(options, fallback !== undefined, hasAccessLog) +
         backendSections(tables, backends) +
         userList(tables),
     );

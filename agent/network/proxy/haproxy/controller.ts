@@ -6,6 +6,7 @@ import { Limiter } from '../../../../shared/limiter.ts';
 import type { Log } from '../../../../shared/log.ts';
 import type { HeldConnections } from '../../model/types.ts';
 import type { ProxyUpdate } from '../types.ts';
+import { ACCESS_LOG_KEY } from './access-log.ts';
 import { BackendPool } from './backend-pool.ts';
 import { DEFAULT_CERTIFICATE, defaultCertificateOf } from './certificate-list.ts';
 import { Certificates } from './certificates.ts';
@@ -174,7 +175,7 @@ export class HaproxyController implements Haproxy {
     const binary = digest(id);
     if (binary === this.#target?.binary) return this.#target;
     const config = { ...this.#options, haproxy: version };
-    return { config, binary, version: digest(baseConfig(config) + luaScript(layout)) };
+    return { config, binary, version: digest(baseConfig(config, false, true) + luaScript(layout)) };
   }
 
   /** Applies the desired tables. */
@@ -299,6 +300,7 @@ export class HaproxyController implements Haproxy {
     return (
       loaded.get('binary') !== target.binary ||
       loaded.get(DEFAULT_CERTIFICATE) !== defaultCertificateOf(tables) ||
+      loaded.has(ACCESS_LOG_KEY) !== tables.of('settings').has(ACCESS_LOG_KEY) ||
       demand.backends > backends ||
       demand.users.some(([, realm]) => !hasRealm(realm)) ||
       worker.tables.of('allowed').size > 2 * tables.of('allowed').size + MAX_UNUSED_ENTRIES

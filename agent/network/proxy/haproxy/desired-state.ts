@@ -2,6 +2,7 @@ import type { HttpIngressSettings } from '../../../../shared/gen/shoal/v1/ingres
 import type { Log } from '../../../../shared/log.ts';
 import { normalizeRange } from '../../../../shared/model/http/option-parsers.ts';
 import type { ProxiedService, ProxyUpdate } from '../types.ts';
+import { ACCESS_LOG_KEY } from './access-log.ts';
 import type { BackendPool } from './backend-pool.ts';
 import { DEFAULT_CERTIFICATE } from './certificate-list.ts';
 import type { Digest } from './effect.ts';
@@ -155,6 +156,7 @@ function settingsEntries(settings: HttpIngressSettings): Entry[] {
   const entries = settings.trustedProxies
     .flatMap((range) => normalizeRange(range) ?? [])
     .map((range): Entry => [peers, range, '1']);
+  if (settings.accessLog) entries.push(['settings', ACCESS_LOG_KEY, '1']);
   if (settings.httpsPort !== 0 && settings.httpsPort !== 443) {
     entries.push(['settings', 'https-port', `:${settings.httpsPort}`]);
   }

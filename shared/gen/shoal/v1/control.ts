@@ -42,7 +42,12 @@ import {
 } from "./locations.ts";
 import { LogMessage, LogSubscription } from "./logs.ts";
 import { Cluster, ClusterSpec, NodeRole, StoreObject, Task, TaskState, VolumeMove } from "./objects.ts";
-import { ListRoutesRequest, ListRoutesResponse } from "./route_status.ts";
+import {
+  FindAccessLogsRequest,
+  FindAccessLogsResponse,
+  ListRoutesRequest,
+  ListRoutesResponse,
+} from "./route_status.ts";
 
 export interface ExplainServiceRequest {
   /** Id or name. */
@@ -5529,6 +5534,18 @@ export const ControlService = {
     responseSerialize: (value: ListRoutesResponse): Buffer => Buffer.from(ListRoutesResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): ListRoutesResponse => ListRoutesResponse.decode(value),
   },
+  /** Authorizes reading the access log, and returns the nodes to read it from. */
+  findAccessLogs: {
+    path: "/shoal.v1.Control/FindAccessLogs" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: FindAccessLogsRequest): Buffer =>
+      Buffer.from(FindAccessLogsRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): FindAccessLogsRequest => FindAccessLogsRequest.decode(value),
+    responseSerialize: (value: FindAccessLogsResponse): Buffer =>
+      Buffer.from(FindAccessLogsResponse.encode(value).finish()),
+    responseDeserialize: (value: Buffer): FindAccessLogsResponse => FindAccessLogsResponse.decode(value),
+  },
   serviceLogs: {
     path: "/shoal.v1.Control/ServiceLogs" as const,
     requestStream: false as const,
@@ -5770,6 +5787,8 @@ export interface ControlServer extends UntypedServiceImplementation {
   getAutoscaling: handleUnaryCall<GetAutoscalingRequest, GetAutoscalingResponse>;
   /** Returns the HTTP routes with the traffic that the leader has measured. */
   listRoutes: handleUnaryCall<ListRoutesRequest, ListRoutesResponse>;
+  /** Authorizes reading the access log, and returns the nodes to read it from. */
+  findAccessLogs: handleUnaryCall<FindAccessLogsRequest, FindAccessLogsResponse>;
   serviceLogs: handleServerStreamingCall<LogSubscription, LogMessage>;
   /** Streams a header and then a consistent snapshot of the state. Includes the CA's signing key. */
   backup: handleServerStreamingCall<BackupRequest, BackupMessage>;
@@ -5965,6 +5984,22 @@ export interface ControlClient extends Client {
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: ListRoutesResponse) => void,
+  ): ClientUnaryCall;
+  /** Authorizes reading the access log, and returns the nodes to read it from. */
+  findAccessLogs(
+    request: FindAccessLogsRequest,
+    callback: (error: ServiceError | null, response: FindAccessLogsResponse) => void,
+  ): ClientUnaryCall;
+  findAccessLogs(
+    request: FindAccessLogsRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: FindAccessLogsResponse) => void,
+  ): ClientUnaryCall;
+  findAccessLogs(
+    request: FindAccessLogsRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: FindAccessLogsResponse) => void,
   ): ClientUnaryCall;
   serviceLogs(request: LogSubscription, options?: Partial<CallOptions>): ClientReadableStream<LogMessage>;
   serviceLogs(

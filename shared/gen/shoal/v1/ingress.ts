@@ -19,6 +19,16 @@ export interface HttpIngressSettings {
   defaultRoute: string;
   /** The host name whose certificate is served if a client names no known host. If empty, the TLS handshake fails. */
   defaultCertificate: string;
+  /** If true, each proxy node records its requests. */
+  accessLog: boolean;
+  /** The log driver that also receives the access log, and its options. If empty, the log is only stored on the nodes. */
+  accessLogDriver: string;
+  accessLogOptions: { [key: string]: string };
+}
+
+export interface HttpIngressSettings_AccessLogOptionsEntry {
+  key: string;
+  value: string;
 }
 
 /** The routes of one service. Its backends are its ready endpoints on the ingress network. */
@@ -209,6 +219,9 @@ function createBaseHttpIngressSettings(): HttpIngressSettings {
     proxyProtocol: false,
     defaultRoute: "",
     defaultCertificate: "",
+    accessLog: false,
+    accessLogDriver: "",
+    accessLogOptions: {},
   };
 }
 
@@ -235,6 +248,15 @@ export const HttpIngressSettings: MessageFns<HttpIngressSettings> = {
     if (message.defaultCertificate !== "") {
       writer.uint32(170).string(message.defaultCertificate);
     }
+    if (message.accessLog !== false) {
+      writer.uint32(80).bool(message.accessLog);
+    }
+    if (message.accessLogDriver !== "") {
+      writer.uint32(90).string(message.accessLogDriver);
+    }
+    globalThis.Object.entries(message.accessLogOptions).forEach(([key, value]: [string, string]) => {
+      HttpIngressSettings_AccessLogOptionsEntry.encode({ key: key as any, value }, writer.uint32(98).fork()).join();
+    });
     return writer;
   },
 
@@ -307,6 +329,33 @@ export const HttpIngressSettings: MessageFns<HttpIngressSettings> = {
             message.defaultCertificate = reader.string();
             continue;
           }
+          case 10: {
+            if (tag !== 80) {
+              break;
+            }
+
+            message.accessLog = reader.bool();
+            continue;
+          }
+          case 11: {
+            if (tag !== 90) {
+              break;
+            }
+
+            message.accessLogDriver = reader.string();
+            continue;
+          }
+          case 12: {
+            if (tag !== 98) {
+              break;
+            }
+
+            const entry12 = HttpIngressSettings_AccessLogOptionsEntry.decode(reader, reader.uint32());
+            if (entry12.value !== undefined) {
+              message.accessLogOptions[entry12.key] = entry12.value;
+            }
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -331,6 +380,86 @@ export const HttpIngressSettings: MessageFns<HttpIngressSettings> = {
     message.proxyProtocol = object.proxyProtocol ?? false;
     message.defaultRoute = object.defaultRoute ?? "";
     message.defaultCertificate = object.defaultCertificate ?? "";
+    message.accessLog = object.accessLog ?? false;
+    message.accessLogDriver = object.accessLogDriver ?? "";
+    message.accessLogOptions = (globalThis.Object.entries(object.accessLogOptions ?? {}) as [string, string][]).reduce(
+      (acc: { [key: string]: string }, [key, value]: [string, string]) => {
+        if (value !== undefined) {
+          acc[key] = globalThis.String(value);
+        }
+        return acc;
+      },
+      {},
+    );
+    return message;
+  },
+};
+
+function createBaseHttpIngressSettings_AccessLogOptionsEntry(): HttpIngressSettings_AccessLogOptionsEntry {
+  return { key: "", value: "" };
+}
+
+export const HttpIngressSettings_AccessLogOptionsEntry: MessageFns<HttpIngressSettings_AccessLogOptionsEntry> = {
+  encode(message: HttpIngressSettings_AccessLogOptionsEntry, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.key !== "") {
+      writer.uint32(10).string(message.key);
+    }
+    if (message.value !== "") {
+      writer.uint32(18).string(message.value);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): HttpIngressSettings_AccessLogOptionsEntry {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseHttpIngressSettings_AccessLogOptionsEntry();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.key = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.value = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<HttpIngressSettings_AccessLogOptionsEntry>): HttpIngressSettings_AccessLogOptionsEntry {
+    return HttpIngressSettings_AccessLogOptionsEntry.fromPartial(base ?? {});
+  },
+  fromPartial(
+    object: DeepPartial<HttpIngressSettings_AccessLogOptionsEntry>,
+  ): HttpIngressSettings_AccessLogOptionsEntry {
+    const message = createBaseHttpIngressSettings_AccessLogOptionsEntry();
+    message.key = object.key ?? "";
+    message.value = object.value ?? "";
     return message;
   },
 };

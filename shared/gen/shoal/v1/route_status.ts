@@ -73,6 +73,27 @@ export interface ProxyProblem {
   message: string;
 }
 
+export interface FindAccessLogsRequest {
+}
+
+export interface FindAccessLogsResponse {
+  /** Whether the proxies record new requests. */
+  enabled: boolean;
+  nodes: AccessLogNode[];
+  /** If true, the caller can read all requests. Otherwise it can read only those of `service_ids`. */
+  isUnscoped: boolean;
+  serviceIds: string[];
+}
+
+export interface AccessLogNode {
+  nodeId: string;
+  nodeName: string;
+  /** The host:port at which managers reach the node. Empty if the node is down or is not listening. */
+  address: string;
+  /** Whether the node should run a proxy now. */
+  isProxy: boolean;
+}
+
 function createBaseListRoutesRequest(): ListRoutesRequest {
   return {};
 }
@@ -793,6 +814,231 @@ export const ProxyProblem: MessageFns<ProxyProblem> = {
     message.nodeId = object.nodeId ?? "";
     message.hostname = object.hostname ?? "";
     message.message = object.message ?? "";
+    return message;
+  },
+};
+
+function createBaseFindAccessLogsRequest(): FindAccessLogsRequest {
+  return {};
+}
+
+export const FindAccessLogsRequest: MessageFns<FindAccessLogsRequest> = {
+  encode(_: FindAccessLogsRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): FindAccessLogsRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseFindAccessLogsRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<FindAccessLogsRequest>): FindAccessLogsRequest {
+    return FindAccessLogsRequest.fromPartial(base ?? {});
+  },
+  fromPartial(_: DeepPartial<FindAccessLogsRequest>): FindAccessLogsRequest {
+    const message = createBaseFindAccessLogsRequest();
+    return message;
+  },
+};
+
+function createBaseFindAccessLogsResponse(): FindAccessLogsResponse {
+  return { enabled: false, nodes: [], isUnscoped: false, serviceIds: [] };
+}
+
+export const FindAccessLogsResponse: MessageFns<FindAccessLogsResponse> = {
+  encode(message: FindAccessLogsResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.enabled !== false) {
+      writer.uint32(8).bool(message.enabled);
+    }
+    for (const v of message.nodes) {
+      AccessLogNode.encode(v!, writer.uint32(18).fork()).join();
+    }
+    if (message.isUnscoped !== false) {
+      writer.uint32(24).bool(message.isUnscoped);
+    }
+    for (const v of message.serviceIds) {
+      writer.uint32(34).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): FindAccessLogsResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseFindAccessLogsResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.enabled = reader.bool();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.nodes.push(AccessLogNode.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.isUnscoped = reader.bool();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.serviceIds.push(reader.string());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<FindAccessLogsResponse>): FindAccessLogsResponse {
+    return FindAccessLogsResponse.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<FindAccessLogsResponse>): FindAccessLogsResponse {
+    const message = createBaseFindAccessLogsResponse();
+    message.enabled = object.enabled ?? false;
+    message.nodes = object.nodes?.map((e) => AccessLogNode.fromPartial(e)) || [];
+    message.isUnscoped = object.isUnscoped ?? false;
+    message.serviceIds = object.serviceIds?.map((e) => e) || [];
+    return message;
+  },
+};
+
+function createBaseAccessLogNode(): AccessLogNode {
+  return { nodeId: "", nodeName: "", address: "", isProxy: false };
+}
+
+export const AccessLogNode: MessageFns<AccessLogNode> = {
+  encode(message: AccessLogNode, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.nodeId !== "") {
+      writer.uint32(10).string(message.nodeId);
+    }
+    if (message.nodeName !== "") {
+      writer.uint32(18).string(message.nodeName);
+    }
+    if (message.address !== "") {
+      writer.uint32(26).string(message.address);
+    }
+    if (message.isProxy !== false) {
+      writer.uint32(32).bool(message.isProxy);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): AccessLogNode {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseAccessLogNode();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.nodeId = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.nodeName = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.address = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.isProxy = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<AccessLogNode>): AccessLogNode {
+    return AccessLogNode.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<AccessLogNode>): AccessLogNode {
+    const message = createBaseAccessLogNode();
+    message.nodeId = object.nodeId ?? "";
+    message.nodeName = object.nodeName ?? "";
+    message.address = object.address ?? "";
+    message.isProxy = object.isProxy ?? false;
     return message;
   },
 };

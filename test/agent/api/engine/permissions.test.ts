@@ -1,4 +1,5 @@
 import test from 'ava';
+import { accessLogRoutes } from '../../../../agent/api/access-log/routes.ts';
 import { blobRoutes } from '../../../../agent/api/binds/blob-routes.ts';
 import { bindSourceRoutes } from '../../../../agent/api/binds/source-routes.ts';
 import type { EngineDeps } from '../../../../agent/api/engine/deps.ts';
@@ -14,6 +15,7 @@ const ROUTES = [
   ...engineRoutes({} as EngineDeps),
   ...recommendationRoutes({} as never),
   ...bindSourceRoutes({} as never),
+  ...accessLogRoutes({} as never),
   ...blobRoutes({} as never),
 ].map(([pattern]) => pattern);
 const caller = (rest: Partial<Caller>): Caller => ({

@@ -85,6 +85,12 @@ async function createHost(running?: ProxyBinding) {
         host.isAttached = false;
       },
     },
+    accessLog: {
+      update: () => undefined,
+      stop: () => undefined,
+      close: async () => undefined,
+      remove: async () => undefined,
+    },
     send: (samples) => host.sent.push(samples),
     clock,
     log: silentLog,

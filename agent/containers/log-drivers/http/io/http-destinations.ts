@@ -1,5 +1,5 @@
 import type { HttpLogDriver } from '../../../../../shared/model/logging/http-log-options.ts';
-import type { ContainerConfig } from '../../../runtime/types.ts';
+import type { LogSource } from '../../../runtime/types.ts';
 import type { Destination } from '../../io/destination.ts';
 import { originOf } from '../../origin.ts';
 import { awsAccount } from './aws-account.ts';
@@ -10,7 +10,7 @@ import { gcplogs } from './gcplogs.ts';
 import { googleAccount } from './google-account.ts';
 import { splunk } from './splunk.ts';
 
-export type HttpDestinations = (driver: HttpLogDriver, config: ContainerConfig) => Destination;
+export type HttpDestinations = (driver: HttpLogDriver, config: LogSource) => Destination;
 
 /** Timeout for metadata requests. It is short because the service does not exist outside a cloud. */
 const METADATA_MS = 5_000;

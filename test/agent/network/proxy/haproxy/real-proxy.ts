@@ -1,6 +1,6 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { closeSync, mkdtempSync, openSync, rmSync } from 'node:fs';
 import { type IncomingHttpHeaders, type RequestOptions, request } from 'node:http';
 import { request as secureRequest } from 'node:https';
 import { createServer } from 'node:net';
@@ -30,6 +30,8 @@ export type Request = RequestOptions & {
 export class RealProxy implements ProxyProcess {
   readonly directory = mkdtempSync(`${tmpdir()}/shoal-proxy-`);
   readonly socketDirectory = this.directory;
+  /** Receives the lines of the access log. */
+  readonly requestsFile = `${this.directory}/proxy.log.requests`;
   readonly listeners = { http: [3], https: [4] };
   readonly httpPort: number;
   readonly httpsPort: number;
@@ -80,11 +82,13 @@ export class RealProxy implements ProxyProcess {
     const fds = servers.map((server): number => Reflect.get(server, '_handle').fd);
     const errors = process.env.SHOAL_TEST_HAPROXY_LOG ? 'inherit' : 'ignore';
     this.args = args;
+    const output = openSync(this.requestsFile, 'a');
     this.#child = spawn('/usr/bin/setpriv', ['--pdeathsig', 'TERM', this.binaryPath, ...args], {
-      stdio: ['ignore', 'ignore', errors, ...fds],
+      stdio: ['ignore', output, errors, ...fds],
     }).on('exit', () => {
       this.#child = undefined;
     });
+    closeSync(output);
     for (const server of servers) server.close();
   }
 

@@ -1,0 +1,71 @@
+import type { RequestLine } from '../../network/proxy/haproxy/access-log.ts';
+
+/** By HAProxy's termination state, whose letters name the side that failed and the stage of the request. */
+const STATES: Readonly<Record<string, string>> = {
+  CR: 'the client disconnected before its request was complete',
+  cR: 'the client did not send its request in time',
+  CQ: 'the client disconnected before a task received the request',
+  CC: 'the client disconnected before a task received the request',
+  CH: 'the client disconnected before the task responded',
+  cH: 'the client stopped sending the request body',
+  CD: 'the client disconnected during the transfer',
+  CL: 'the client disconnected during the transfer',
+  cD: 'the client stalled during the transfer',
+  cL: 'the client stalled during the transfer',
+  SC: 'the task refused the connection or is unreachable',
+  sC: 'the task did not accept the connection in time',
+  sQ: 'the request waited too long for a connection to a task',
+  SH: 'the task closed the connection without a complete response',
+  sH: "the task did not respond within the route's timeout",
+  SD: 'the task closed the connection during the transfer',
+  SL: 'the task closed the connection during the transfer',
+  sD: 'the task stalled during the transfer',
+  sL: 'the task stalled during the transfer',
+  PH: 'the task sent an invalid response',
+  PD: 'the body of the request or the response is malformed',
+};
+
+/** By the first letter of the other termination states. */
+const CAUSES: Readonly<Record<string, string>> = {
+  R: 'the proxy ran out of memory, sockets or ports',
+  I: 'the proxy had an internal error',
+  K: 'the proxy closed the connection',
+  D: 'the task was removed',
+};
+
+/** By the status of the proxy's own response. */
+const REJECTIONS: Readonly<Record<string, string>> = {
+  400: 'the request is malformed, or its path is ambiguous',
+  401: 'the credentials are missing or wrong',
+  403: 'the route does not allow this client',
+  404: 'no route matches this host name and path',
+  408: 'the client did not send its request in time',
+  411: 'the route limits request bodies, and the request has no Content-Length',
+  413: 'the request body is too large',
+  414: 'the URL is too long',
+  429: 'the client sent too many requests or failed logins',
+  431: 'the request headers are too large',
+  503: 'the route has too many requests in progress, or its authentication service is unavailable',
+};
+
+/** Returns why a request failed or was rejected. Returns an empty string for a complete response of a task, and for a redirect. */
+export function failureOf(line: RequestLine): string {
+  const { state, status, server, method, connectionError, path } = line;
+  if (method === '' && /SSL|PROXY/.test(connectionError)) {
+    const isTls = connectionError.includes('SSL');
+    return isTls
+      ? 'the TLS handshake failed: the host name has no certificate, or the client rejected the certificate or the protocol'
+      : 'the load balancer sent no valid PROXY protocol header';
+  }
+  if (state === '--') return '';
+  if (line.backend.startsWith('relay')) return 'the proxy could not reach its new worker';
+  if (state === 'SC' && server === '') return 'the service has no task that is ready';
+  const known = STATES[state] ?? CAUSES[state.charAt(0)];
+  if (known !== undefined) return known;
+  if (/^[23]/.test(status) && /^[LP]/.test(state)) return '';
+  if (status === '404' && path.startsWith('/.well-known/acme-challenge/')) {
+    return 'no such ACME challenge is pending';
+  }
+  if (/^[LP]/.test(state)) return REJECTIONS[status] ?? 'the proxy rejected the request';
+  return `the request ended abnormally (HAProxy's termination state ${state})`;
+}

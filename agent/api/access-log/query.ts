@@ -1,0 +1,119 @@
+import { flag, mapOf, maybe, struct, text, texts, whole } from '../../../shared/codec.ts';
+import {
+  ACCESS_LOG_FILTERS,
+  type AccessEntryJson,
+  MAX_ACCESS_LOG_TAIL,
+} from '../../../shared/docker/api/access-log.ts';
+import { cidrContains, parseCidr, parseIp } from '../../../shared/model/network/cidr.ts';
+import { parseFilters } from '../engine/filters.ts';
+import { timeRange } from '../engine/times.ts';
+import { HttpError, isTrue } from '../http/http.ts';
+import { timeText } from './records.ts';
+
+/** Selects entries of a node's access log. */
+export type AccessQuery = {
+  filters: Record<string, string[]>;
+  /** The services that the user is allowed to read. If undefined, the user can read all requests. */
+  serviceIds: string[] | undefined;
+  /** Selects the entries later than `after` and no later than `until`. An empty time is no bound. */
+  after: string;
+  until: string;
+  tail: number | undefined;
+  follow: boolean;
+};
+
+export const accessQueryJson = struct<AccessQuery>({
+  filters: ['Filters', mapOf(texts)],
+  serviceIds: ['ServiceIDs', maybe(texts)],
+  after: ['After', text],
+  until: ['Until', text],
+  tail: ['Tail', maybe(whole(0, MAX_ACCESS_LOG_TAIL))],
+  follow: ['Follow', flag],
+});
+
+const MAX_FILTER_VALUES = 64;
+
+/** Parses the parameters of `GET /routes/logs`. Throws HttpError 400. */
+export function parseAccessQuery(parameters: URLSearchParams, nowMs: number): AccessQuery {
+  const filters = Object.fromEntries(
+    Array.from(parseFilters(parameters, ACCESS_LOG_FILTERS), ([name, all]) => [name, [...all]]),
+  );
+  if (Object.values(filters).flat().length > MAX_FILTER_VALUES) {
+    throw new HttpError(400, `invalid filter: at most ${MAX_FILTER_VALUES} values are allowed`);
+  }
+  const { sinceNs, untilNs } = timeRange(parameters, nowMs);
+  const follow = isTrue(parameters.get('follow'));
+  if (follow && untilNs !== undefined) {
+    throw new HttpError(400, '"until" cannot be combined with "follow"');
+  }
+  const query = {
+    filters,
+    serviceIds: undefined,
+    after: sinceNs === undefined ? '' : timeText(sinceNs - 1n),
+    until: untilNs === undefined ? '' : timeText(untilNs),
+    tail: tailOf(parameters.get('tail') || 'all'),
+    follow,
+  };
+  entryFilter(query);
+  return query;
+}
+
+function tailOf(value: string): number | undefined {
+  if (value === 'all') return undefined;
+  if (/^\d+$/.test(value) && Number(value) <= MAX_ACCESS_LOG_TAIL) return Number(value);
+  throw invalid('tail', value, `"all" or a number up to ${MAX_ACCESS_LOG_TAIL}`);
+}
+
+type Test = (entry: AccessEntryJson) => boolean;
+
+/** Creates the test for one value of each filter. The filter `node` selects the nodes to read instead. */
+const TESTS: Readonly<
+  Record<Exclude<(typeof ACCESS_LOG_FILTERS)[number], 'node'>, (value: string) => Test>
+> = {
+  host(value) {
+    const name = value.toLowerCase();
+    return ({ Host = '' }) => Host === name || Host.replace(/^[^.]+/, '*') === name;
+  },
+  service: (value) => (entry) => entry.Service === value || entry.ServiceID === value,
+  status(value) {
+    const [, prefix] = /^([1-5]\d\d|[1-5](?=xx$))(xx)?$/i.exec(value) ?? [];
+    if (prefix === undefined || value.length !== 3) {
+      throw invalid('status', value, 'a status such as 404, or a class such as 5xx');
+    }
+    return ({ Status = '' }) => `${Status}`.startsWith(prefix);
+  },
+  method: (value) => (entry) => entry.Method === value.toUpperCase(),
+  path(value) {
+    if (!value.startsWith('/')) throw invalid('path', value, 'a prefix that starts with a slash');
+    return ({ Path = '' }) => Path.startsWith(value);
+  },
+  client(value) {
+    const range = parseCidr(value) ?? parseCidr(`${value}/${value.includes(':') ? 128 : 32}`);
+    if (range === undefined) {
+      throw invalid('client', value, 'an address, or a range such as 192.0.2.0/24');
+    }
+    return ({ Client = '' }) => {
+      const address = parseIp(Client);
+      return address !== undefined && cidrContains(range, address);
+    };
+  },
+};
+
+/** Returns the test of a query's scope and filters. Throws HttpError 400 for an invalid filter. */
+export function entryFilter(query: Pick<AccessQuery, 'filters' | 'serviceIds'>): Test {
+  const allowed = query.serviceIds && new Set(query.serviceIds);
+  const groups = Object.entries(TESTS).flatMap(([name, testOf]) => {
+    const values = query.filters[name] ?? [];
+    return values.length === 0 ? [] : [values.map(testOf)];
+  });
+  return (entry) =>
+    (allowed?.has(entry.ServiceID ?? '') ?? true) &&
+    groups.every((tests) => tests.some((matches) => matches(entry)));
+}
+
+function invalid(name: string, value: string, expected: string): HttpError {
+  return new HttpError(
+    400,
+    `invalid value for "${name}": ${JSON.stringify(value)}: use ${expected}`,
+  );
+}

@@ -1,0 +1,45 @@
+/** A request in the response of `GET /routes/logs`, which Docker does not have. Unknown values are omitted. */
+export type AccessEntryJson = Readonly<{
+  /** When the request ended. The format has a fixed length, so times can be compared as strings. */
+  Time: string;
+  Node: string;
+  Client?: string;
+  Scheme?: string;
+  Protocol?: string;
+  Method?: string;
+  Host?: string;
+  Path?: string;
+  /** The names of the parameters, without their values. */
+  Query?: string;
+  Status?: number;
+  /** Why the request failed, or why the proxy rejected it. */
+  Error?: string;
+  ReceivedBytes?: number;
+  SentBytes?: number;
+  DurationMs?: number;
+  ResponseMs?: number;
+  Retries?: number;
+  ServiceID?: string;
+  Service?: string;
+  Route?: string;
+  TaskID?: string;
+  UserAgent?: string;
+  Referer?: string;
+}>;
+
+/** A notice between the requests. `Incomplete` means that the log of a node could not be read. */
+export type AccessWarningJson = Readonly<{ Warning: string; Incomplete?: true }>;
+
+export type AccessLogLineJson = AccessEntryJson | AccessWarningJson;
+
+export const ACCESS_LOG_FILTERS = [
+  'host',
+  'service',
+  'status',
+  'method',
+  'path',
+  'client',
+  'node',
+] as const;
+
+export const MAX_ACCESS_LOG_TAIL = 10_000;
