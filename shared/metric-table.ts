@@ -365,7 +365,7 @@ export const METRICS = {
     topic: 'routes',
     type: 'counter',
     labels: ['service', 'service_id', 'route'],
-    help: 'Number of responses with a 5xx status.',
+    help: 'Number of responses that had a 5xx status or that a task broke off.',
   },
   shoal_http_in_progress_seconds_total: {
     topic: 'routes',

@@ -5378,7 +5378,7 @@ components:
         RequestsPerSecond:
           type: number
         ErrorsPerSecond:
-          description: Responses with a 5xx status.
+          description: Responses with a 5xx status, and responses that a task broke off.
           type: number
         Concurrent:
           description: Mean number of requests in progress, including open WebSockets.

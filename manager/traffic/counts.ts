@@ -4,7 +4,7 @@ import { LATENCY_BOUNDS_MS } from '../../shared/model/http/latency.ts';
 /** Sums over a period. The values can be fractions, because a sample is split between the seconds that it covers. */
 export type Counts = {
   requests: number;
-  /** Requests with a 5xx status. */
+  /** Requests with a 5xx status or a broken response. */
   errors: number;
   /** The integral of the number of requests in progress over time. */
   busyMs: number;

@@ -1,17 +1,24 @@
 // Measures the HTTP proxy without a cluster: its requests per CPU second against a minimal handwritten configuration,
-// and the time that changes take with 1,000 routes. Needs haproxy and wrk.
+// the speed of uploads, and the time that changes take with 1,000 routes. Needs haproxy and wrk.
+// Usage: http-proxy.ts [--ratios] [ROUNDS]. --ratios omits the changes. SHOAL_TEST_HAPROXY selects the binary.
 
 import { execFile, spawn } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { setTimeout } from 'node:timers/promises';
-import { promisify } from 'node:util';
+import { parseArgs, promisify } from 'node:util';
+import type { ProxyUpdate } from '../../agent/network/proxy/types.ts';
 import { issue } from '../agent/network/proxy/haproxy/fixture.ts';
 import { RealProxy } from '../agent/network/proxy/haproxy/real-proxy.ts';
 import { routeOf, serviceOf, updateOf } from '../agent/network/proxy/haproxy/updates.ts';
 import { freePort } from '../support/ports.ts';
 import { until } from '../support/until.ts';
+import { compareUploads } from './http/upload.ts';
 
-const ROUNDS = Number(process.argv[2] ?? 5);
+const { values: options, positionals } = parseArgs({
+  options: { ratios: { type: 'boolean' } },
+  allowPositionals: true,
+});
+const ROUNDS = Number(positionals[0] ?? 5);
 const real = await RealProxy.create();
 const [port, plainPort, securePort] = [await freePort(), await freePort(), await freePort()];
 const { certificate, certificates } = issue('localhost');
@@ -21,7 +28,7 @@ function haproxy(name: string, config: string) {
   const path = `${real.directory}/${name}.cfg`;
   const defaults = 'defaults\nmode http\ntimeout client 1m\ntimeout server 1m\ntimeout connect 1s';
   writeFileSync(path, `global\nmaxconn 1000\n${defaults}\n${config}\n`);
-  return spawn('/usr/sbin/haproxy', ['-f', path], { stdio: 'inherit' });
+  return spawn(real.binaryPath, ['-f', path], { stdio: 'inherit' });
 }
 
 const origin = haproxy(
@@ -37,7 +44,8 @@ const manual = haproxy(
 bind 127.0.0.1:${plainPort}
 bind 127.0.0.1:${securePort} ssl crt ${real.directory}/manual.pem alpn h2,http/1.1
 http-request del-header forwarded
-http-request del-header x-real-ip
+http-request set-header x-real-ip %[src]
+http-request set-header x-forwarded-port %[dst_port]
 http-request set-header x-forwarded-for %[src]
 http-request set-header x-forwarded-proto %[ssl_fc,iif(https,http)]
 http-request set-header x-forwarded-host %[req.hdr(host)]
@@ -80,18 +88,10 @@ async function time(title: string, count: number, work: (index: number) => Promi
   );
 }
 
-try {
-  const service = (host: string, tasks = [1]) =>
-    serviceOf([routeOf(host, port)], tasks, { hold: true });
-  const services = Object.fromEntries(
-    Array.from({ length: 1000 }, (_, i) => [`s${i}`, service(`s${i}.test`)]),
-  );
-  const paths = serviceOf([routeOf('paths.test', port, { path: '/api' })]);
-  const everything = updateOf(
-    { ...services, site: service('localhost'), paths },
-    { complete: true, certificates },
-  );
-  await time('start with 1,000 routes', 1, () => real.proxy.apply(everything));
+const service = (host: string, tasks = [1]) =>
+  serviceOf([routeOf(host, port)], tasks, { hold: true });
+
+async function measureChanges(everything: ProxyUpdate): Promise<void> {
   await time('unchanged complete update', 5, () => real.proxy.apply(everything));
   await time('backend change and first request', 100, async (i) => {
     await real.proxy.apply(updateOf({ [`s${i}`]: service(`s${i}.test`, [2]) }));
@@ -109,6 +109,19 @@ try {
     await real.proxy.apply(updateOf({ [`s${i}`]: service(`s${i}.test`) }));
     await held[i];
   });
+}
+
+try {
+  const services = Object.fromEntries(
+    Array.from({ length: 1000 }, (_, i) => [`s${i}`, service(`s${i}.test`)]),
+  );
+  const paths = serviceOf([routeOf('paths.test', port, { path: '/api' })]);
+  const everything = updateOf(
+    { ...services, site: service('localhost'), paths },
+    { complete: true, certificates },
+  );
+  await time('start with 1,000 routes', 1, () => real.proxy.apply(everything));
+  if (!options.ratios) await measureChanges(everything);
   // Most servers of a cluster are added at run time, where HAProxy has other defaults than in a file.
   const moved = serviceOf(paths.routes.routes, [2]);
   await real.proxy.apply(updateOf({ site: service('localhost', [2]), paths: moved }));
@@ -136,6 +149,7 @@ try {
       `${scheme}://${host}: ${shoal.toFixed(0)} against ${byHand.toFixed(0)} requests per CPU second, ratio ${ratio}`,
     );
   }
+  await compareUploads(real, ROUNDS);
 } finally {
   origin.kill();
   manual.kill();

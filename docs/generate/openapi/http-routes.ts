@@ -72,7 +72,7 @@ export const HTTP_ROUTES: Section = {
     RouteTraffic: object({
       Window: integer('The measured period in nanoseconds, which is at most 30 s.'),
       RequestsPerSecond: number(),
-      ErrorsPerSecond: number('Responses with a 5xx status.'),
+      ErrorsPerSecond: number('Responses with a 5xx status, and responses that a task broke off.'),
       Concurrent: number('Mean number of requests in progress, including open WebSockets.'),
       'Latency?': object(
         { P50: integer(), P95: integer(), P99: integer() },

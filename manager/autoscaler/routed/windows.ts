@@ -3,7 +3,7 @@ export type RouteWindow = Readonly<{
   lengthMs: number;
   /** Responses per second. */
   rate: number;
-  /** Responses per second without a 5xx status. */
+  /** Responses per second without an error. */
   served: number;
   /** Mean number of requests in progress. */
   concurrent: number;

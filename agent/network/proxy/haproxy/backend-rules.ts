@@ -1,15 +1,13 @@
 import { LATENCY_BOUNDS_MS } from '../../../../shared/model/http/latency.ts';
 import type { RuleEffect } from './effect.ts';
 import type { Layout } from './layout.ts';
-import { field, found } from './rule-syntax.ts';
+import { DEFAULT_TIMEOUT_MS, responseRules } from './response-rules.ts';
+import { found } from './rule-syntax.ts';
 import { COOKIE } from './task-rules.ts';
+import type { HaproxyVersion } from './version.ts';
 
-/** The response timeout of routes that take the direct path. */
-export const DEFAULT_TIMEOUT_MS = 60_000;
 /** Maximum number of latencies that are recorded per second and backend. Above this rate, requests are chosen at random. */
 const TIMED_PER_SECOND = 200;
-/** Up to this request rate per backend, HAProxy keeps a copy of each safe request to resend it. That costs 15% more CPU. */
-const MAX_REPLAY_RATE = 1000;
 
 /**
  * A server that is added at run time has no defaults, and reuses no connection without `pool-max-conn`. The short delay
@@ -25,14 +23,13 @@ export const TIMEOUT: RuleEffect = {
 };
 
 /** The rules of every route's backend. The table `activity` lists the backends in use and counts their latencies. */
-export const backendRules = (layout: Layout) => [
-  'http-request set-var(req.rate) be_sess_rate',
-  `http-request disable-l7-retry if { var(req.rate) -m int gt ${MAX_REPLAY_RATE} } || !{ method GET HEAD OPTIONS }`,
+export const backendRules = (layout: Layout, haproxy: HaproxyVersion) => [
+  'http-request set-var(txn.rate) be_sess_rate',
+  `http-request track-sc0 be_name table activity if { rand(1000),mul(txn.rate) lt ${1000 * TIMED_PER_SECOND} }`,
+  ...responseRules(haproxy),
   // An HTTP/2 client can end its stream short of its Content-Length after an early response. HAProxy would then reuse
   // the task's connection, and the task would read the next client's request as the rest of the body.
   'http-request set-header connection close if { fc_http_major eq 2 } { req.hdr_val(content-length) gt 0 }',
-  `http-request set-timeout server ${field('timeout')}`,
-  `http-request track-sc0 be_name table activity if { rand(1000),mul(req.rate) lt ${1000 * TIMED_PER_SECOND} }`,
   `http-response add-header set-cookie "${COOKIE}=%s; Path=%[var(txn.cookie)]; HttpOnly; SameSite=Lax" if ${found('var(txn.cookie)')} !{ srv_name,strcmp(txn.task) eq 0 }`,
   'http-response allow unless { sc0_tracked }',
   'http-response set-var-fmt(txn.latency) %Tr',

@@ -1,4 +1,4 @@
-// The lines of HAProxy's certificate lists, which follow from the tables `certificates` and `settings`.
+// The lines of HAProxy's certificate lists, which follow from the tables `certificates`, `http2` and `settings`.
 
 import { wildcardOf } from '../../../../shared/model/http/host-name.ts';
 import type { Layout } from './layout.ts';
@@ -42,11 +42,25 @@ export function filtersOf(host: string, rsaNames: readonly string[] = []): strin
   return filters;
 }
 
+/** Returns the host names of the certificates that serve an `h2c` route. */
+export function http2CertificatesOf(tables: Tables): Set<string> {
+  const certificates = tables.of('certificates');
+  const hosts = [...tables.of('http2').keys()];
+  return new Set(hosts.map((host) => (certificates.has(host) ? host : (wildcardOf(host) ?? host))));
+}
+
+/** Returns the words of a line after the path. The option offers HTTP/2 also where the listener does not. */
+export function wordsOf(filters: readonly string[], offersHttp2: boolean): string[] {
+  return [...(offersHttp2 ? ['[alpn h2,http/1.1]'] : []), ...filters];
+}
+
 /** Returns the contents of both lists, by path. */
 export function certificateLists(layout: Layout, tables: Tables): [string, string][] {
   const rsaNames = rsaNamesByWildcard(tables);
+  const http2 = http2CertificatesOf(tables);
   const lines = [...tables.of('certificates').keys()].map(
-    (host) => `${layout.certificate(host)} ${filtersOf(host, rsaNames.get(host)).join(' ')}\n`,
+    (host) =>
+      `${layout.certificate(host)} ${wordsOf(filtersOf(host, rsaNames.get(host)), http2.has(host)).join(' ')}\n`,
   );
   const fallback = defaultCertificateOf(tables);
   return [

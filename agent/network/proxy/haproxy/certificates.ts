@@ -6,9 +6,11 @@ import type { ProxyUpdate } from '../types.ts';
 import {
   addLine,
   filtersOf,
+  http2CertificatesOf,
   RSA_PREFIX,
   readLines,
   rsaNamesByWildcard,
+  wordsOf,
 } from './certificate-list.ts';
 import type { Digest } from './effect.ts';
 import type { Layout } from './layout.ts';
@@ -34,8 +36,10 @@ export class Certificates {
   /** The host names that wait for a batch. The newest comes first, so that it does not wait for another team's backlog. */
   readonly #backlog = { changed: [] as string[], removed: [] as string[] };
   readonly #pending = new Set<string>();
-  /** The wildcards whose line in the worker's list can exclude the wrong names. */
-  readonly #staleWildcards = new Set<string>();
+  /** The host names whose line in the worker's list can have the wrong exclusions or protocols. */
+  readonly #staleLines = new Set<string>();
+  /** The host names whose line offers HTTP/2, unless the line is stale. */
+  #http2 = new Set<string>();
 
   /** `installed` lists the hashes of a running worker's certificates, by host name. */
   constructor(options: Options, tables: DesiredTables, installed: ReadonlyMap<string, string>) {
@@ -45,12 +49,13 @@ export class Certificates {
       if (!isHost(host)) continue;
       this.#record(host, hash);
       this.#backlog.removed.push(host);
+      this.#staleLines.add(host);
     }
   }
 
   get hasPending(): boolean {
     if (this.#backlog.changed.length + this.#backlog.removed.length > 0) return true;
-    return this.#pending.size + this.#staleWildcards.size > 0;
+    return this.#pending.size + this.#staleLines.size > 0;
   }
 
   update({ complete, certificates }: ProxyUpdate): void {
@@ -64,6 +69,7 @@ export class Certificates {
       else this.#desired.set(host, pemBundleOf(certificate));
       this.#backlog[certificate ? 'changed' : 'removed'].push(host);
     }
+    this.#findChangedProtocols();
   }
 
   /** Chooses the certificates for the next `sync`. Removals come last, because a new certificate can take over their names. */
@@ -102,7 +108,8 @@ export class Certificates {
       this.#pending.delete(host);
     }
     // A wildcard must match a name again before the name's own certificate is removed.
-    await this.#updateWildcards(run);
+    this.#findChangedProtocols();
+    await this.#updateLines(run);
     for (const host of removed) {
       await this.#remove(run, worker, host);
       this.#pending.delete(host);
@@ -127,7 +134,9 @@ export class Certificates {
     let isAccepted = outputs.at(-1)?.includes('Success!');
     if (isAccepted && !isListed) {
       const rsaNames = isWildcard(host) ? rsaNamesByWildcard(this.#tables).get(host) : [];
-      outputs.push(await addLine(run, layout, host, filtersOf(host, rsaNames)));
+      outputs.push(
+        await addLine(run, layout, host, wordsOf(filtersOf(host, rsaNames), this.#http2.has(host))),
+      );
       isAccepted = outputs.at(-1)?.includes('Success!');
     }
     if (!isAccepted) {
@@ -150,12 +159,18 @@ export class Certificates {
     files.remove(path);
   }
 
-  /** Replaces the lines of the wildcards whose exclusions have changed. The new line is added first, so no handshake fails. */
-  async #updateWildcards(run: Run): Promise<void> {
+  #findChangedProtocols(): void {
+    const http2 = http2CertificatesOf(this.#tables);
+    for (const host of [...http2, ...this.#http2]) {
+      if (http2.has(host) !== this.#http2.has(host)) this.#staleLines.add(host);
+    }
+    this.#http2 = http2;
+  }
+
+  /** Replaces the lines whose exclusions or protocols have changed. The new line is added first, so no handshake fails. */
+  async #updateLines(run: Run): Promise<void> {
     const { layout, log } = this.#options;
-    const stale = [...this.#staleWildcards].filter((host) =>
-      this.#tables.of('certificates').has(host),
-    );
+    const stale = [...this.#staleLines].filter((host) => this.#tables.of('certificates').has(host));
     if (stale.length > 0) {
       const listed = await readLines(run, layout);
       const rsaNames = rsaNamesByWildcard(this.#tables);
@@ -169,8 +184,9 @@ export class Certificates {
           );
         }
         const lines = listed.get(layout.certificate(host)) ?? [];
-        const current = lines.find((line) => line.filters === filters.join(' '));
-        const output = current ? 'Success!' : await addLine(run, layout, host, filters);
+        const words = wordsOf(filters, this.#http2.has(host));
+        const current = lines.find((line) => line.filters === words.join(' '));
+        const output = current ? 'Success!' : await addLine(run, layout, host, words);
         if (!output.includes('Success!')) {
           log.warn('the HTTP proxy cannot use a certificate', { host, error: output });
           continue;
@@ -179,7 +195,7 @@ export class Certificates {
         await run(outdated.map(({ id }) => `del ssl crt-list ${layout.certificateList} ${id}`));
       }
     }
-    this.#staleWildcards.clear();
+    this.#staleLines.clear();
   }
 
   #hashOf(bundle: string): string {
@@ -191,7 +207,7 @@ export class Certificates {
   #record(host: string, hash?: string): void {
     const hashes = [hash, this.#tables.of('certificates').get(host)];
     if (isWildcard(host) || hashes.some((each) => each?.startsWith(RSA_PREFIX))) {
-      this.#staleWildcards.add(isWildcard(host) ? host : (wildcardOf(host) ?? host));
+      this.#staleLines.add(isWildcard(host) ? host : (wildcardOf(host) ?? host));
     }
     this.#tables.replace(`certificate ${host}`, hash ? [['certificates', host, hash]] : []);
   }

@@ -5,7 +5,7 @@ import {
   accessLogRules,
 } from './access-log.ts';
 import { backendNames, isCompressing } from './backend-pool.ts';
-import { BUCKET_MAP, backendRules, DEFAULT_TIMEOUT_MS, SERVER_OPTIONS } from './backend-rules.ts';
+import { BUCKET_MAP, backendRules, SERVER_OPTIONS } from './backend-rules.ts';
 import {
   certificateLists,
   certificateOptions,
@@ -15,6 +15,7 @@ import {
 import { COMPRESSION_DIRECTIVES } from './compression-rules.ts';
 import { authFrontendRules } from './forward-auth-rules.ts';
 import type { Layout } from './layout.ts';
+import { DEFAULT_TIMEOUT_MS, NO_RESPONSE_RULE, responseOptions } from './response-rules.ts';
 import { ERROR_PAGES, frontendRules, luaScript } from './rules.ts';
 import { MAX_FILES, shareRule } from './share-rules.ts';
 import { MAPS, type Tables } from './tables.ts';
@@ -31,6 +32,8 @@ export type ProcessOptions = Readonly<{
   haproxy: HaproxyVersion;
 }>;
 
+const UPLOAD_WINDOW_BYTES = 4 * 2 ** 20;
+
 /** Entries of the table `activity` expire after this time without a request. */
 export const ACTIVITY_EXPIRY_MS = 15_000;
 
@@ -41,7 +44,9 @@ export function baseConfig(
   hasAccessLog = false,
 ): string {
   const logging = (directives: readonly string[]) => (hasAccessLog ? directives : []);
-  const tls = `ssl ${certificateOptions(layout, hasDefaultCertificate)} alpn h2,http/1.1`;
+  // Older versions can present a truncated response as complete over HTTP/2. Host names with h2c routes offer it anyway.
+  const protocols = isAtLeast(haproxy, '3.0') ? 'h2,http/1.1' : 'http/1.1';
+  const tls = `ssl ${certificateOptions(layout, hasDefaultCertificate)} alpn ${protocols}`;
   const relay = `server successor unix@${layout.relaySocket} pool-max-conn 0`;
   return [
     section('global', [
@@ -50,10 +55,15 @@ export function baseConfig(
       // The patterns are short or in trees, so a cache of results costs more than it saves.
       'tune.pattern.cache-size 0',
       // Each buffer reserves `maxrewrite` for the headers that rules add. Without the space, they would be dropped.
-      'tune.bufsize 24576',
+      'tune.bufsize 32768',
       'tune.maxrewrite 8192',
       // HAProxy 3.2 pauses a request after 50 rules. If a Lua action has slept before, the worker then loops forever.
       ...(isAtLeast(haproxy, '3.2') ? ['tune.max-rules-at-once 10000'] : []),
+      'tune.http.maxhdr 256',
+      // The default cache of a thread holds too few buffers of this size.
+      ...(isAtLeast(haproxy, '2.8') ? ['tune.memory.hot-size 4194304'] : []),
+      // An upload over HTTP/2 sends at most one window per round trip.
+      `tune.h2${isAtLeast(haproxy, '2.8') ? '.fe' : ''}.initial-window-size ${UPLOAD_WINDOW_BYTES}`,
       `stats socket ${layout.workerSocket} mode 600 level admin`,
       'stats timeout 24d',
       'log ring@holds format raw daemon debug debug',
@@ -72,6 +82,7 @@ export function baseConfig(
       'timeout client-fin 30s',
       'option clitcpka',
       'option idle-close-on-response',
+      ...responseOptions(haproxy),
       ...ERROR_PAGES,
     ]),
     section('frontend http', [
@@ -93,14 +104,23 @@ export function baseConfig(
       `bind unix@${layout.authSocket} mode 600`,
       ...authFrontendRules(layout),
     ]),
-    section('defaults internal', ['mode http', 'timeout connect 10s', 'timeout server 24h']),
+    section('defaults internal', [
+      'mode http',
+      'timeout connect 10s',
+      'timeout server 24h',
+      'option abortonclose',
+    ]),
     section('backend relay-h1', [relay]),
     section('backend relay-h2', [`${relay} proto h2`]),
     section('backend activity', [
-      `stick-table type string len 16 size 256k expire ${ACTIVITY_EXPIRY_MS}ms store conn_cnt`,
+      `stick-table type string len 16 size 256k expire ${ACTIVITY_EXPIRY_MS}ms store conn_cnt,http_fail_cnt`,
     ]),
     section('backend held', [
       'stick-table type string len 16 size 64k expire 1m store conn_cnt,conn_cur',
+    ]),
+    // Within the rate's long period, the rate is the number of bytes that a request has sent.
+    section('backend streams', [
+      'stick-table type string len 36 size 64k expire 1s store bytes_in_rate(24h)',
     ]),
     section('backend logins', ['stick-table type binary len 32 size 16k expire 10m']),
     section('backend failed-logins', [
@@ -109,7 +129,7 @@ export function baseConfig(
     // HAProxy loads only the maps that a rule refers to.
     section(
       'backend state',
-      [layout.map('certificates'), layout.loaded].map(
+      [layout.map('certificates'), layout.map('http2'), layout.loaded].map(
         (path) => `http-request set-var(txn.unused) str(),map(${path})`,
       ),
     ),
@@ -119,6 +139,8 @@ export function baseConfig(
       'timeout connect 500ms',
       `timeout server ${DEFAULT_TIMEOUT_MS}ms`,
       'timeout tunnel 24h',
+      // Closes the task's connection when the client leaves.
+      'option abortonclose',
       'retries 6',
       'option redispatch 1',
       'retry-on conn-failure empty-response',
@@ -130,7 +152,7 @@ export function baseConfig(
       ...ERROR_PAGES,
       ...logging(accessLogBackendRules(layout)),
       shareRule(maxFiles),
-      ...backendRules(layout),
+      ...backendRules(layout, haproxy),
     ]),
   ].join('');
 }
@@ -170,6 +192,7 @@ function backendSections(tables: Tables, count: number): string {
   return backendNames(count)
     .map((name) => {
       return section(`backend ${name}`, [
+        NO_RESPONSE_RULE,
         'use-server %[var(txn.task)] if { var(txn.task) -m found }',
         ...(isCompressing(name) ? COMPRESSION_DIRECTIVES : []),
         ...(servers.get(name) ?? []).map(

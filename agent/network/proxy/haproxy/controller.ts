@@ -95,7 +95,11 @@ export class HaproxyController implements Haproxy {
   constructor(options: Options) {
     this.#options = options;
     this.#master = new Master(options);
-    this.#meter = new Meter(options.clock, (backend) => this.#desired?.state.useOf(backend));
+    this.#meter = new Meter(
+      options.clock,
+      (backend) => this.#desired?.state.useOf(backend),
+      () => this.#target?.config.haproxy,
+    );
     this.#run = async (commands) => {
       if (commands.length === 0) return [];
       return (

@@ -1,5 +1,5 @@
-import { DEFAULT_TIMEOUT_MS } from './backend-rules.ts';
 import type { Layout } from './layout.ts';
+import { DEFAULT_TIMEOUT_MS } from './response-rules.ts';
 import { field, has } from './rule-syntax.ts';
 
 const MAX_HELD_PER_ROUTE = 1000;

@@ -99,8 +99,7 @@ export class Master {
         // After a crash, the new master counts from zero.
         return this.#options.process.activity()?.pid === pid ? undefined : false;
       }
-      if (after.worker === before.worker)
-        return after.failures > 0 ? false : undefined;
+      if (after.worker === before.worker) return after.failures > 0 ? false : undefined;
       if (!after.oldWorkers.includes(before.worker)) return true;
       return (await this.#ask(`@!${before.worker} show info`)).includes('Stopping: 1') || undefined;
     });

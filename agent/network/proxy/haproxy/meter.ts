@@ -4,6 +4,7 @@ import { LATENCY_BOUNDS_MS } from '../../../../shared/model/http/latency.ts';
 import type { HeldConnections } from '../../model/types.ts';
 import { ACTIVITY_EXPIRY_MS } from './config.ts';
 import type { BackendUse } from './desired-state.ts';
+import { increase, NONE_TIMED, outcomesOf, type TimedResponses } from './outcomes.ts';
 import {
   type BackendCounters,
   parseStats,
@@ -11,6 +12,7 @@ import {
   type Run,
   type TableRow,
 } from './runtime-api.ts';
+import type { HaproxyVersion } from './version.ts';
 
 const ALL_BACKENDS = 'show stat -1 2 -1';
 /** From this number of active backends, one command for all backends is cheaper than one for each. */
@@ -21,15 +23,22 @@ const REMINDER_MS = 1000;
 export class Meter {
   readonly #clock: Clock;
   readonly #useOf: (backend: string) => BackendUse | undefined;
+  readonly #version: () => HaproxyVersion | undefined;
   #counters = new Map<string, BackendCounters>();
   #activity = new Map<string, TableRow>();
   /** The backends that had requests in progress at the previous reading, and the numbers of these requests. */
   #inProgress = new Map<string, number>();
+  readonly #spareFaults = new Map<string, number>();
   #unreported = new Map<string, RouteSample>();
   #held = new Map<string, { seen: number; total: number; atMs: number }>();
   #sampledAtMs: number;
 
-  constructor(clock: Clock, useOf: (backend: string) => BackendUse | undefined) {
+  constructor(
+    clock: Clock,
+    useOf: (backend: string) => BackendUse | undefined,
+    version: () => HaproxyVersion | undefined,
+  ) {
+    this.#version = version;
     this.#clock = clock;
     this.#useOf = useOf;
     this.#sampledAtMs = clock.monotonicMs();
@@ -39,6 +48,7 @@ export class Meter {
   reset(): void {
     this.#counters.clear();
     this.#activity.clear();
+    this.#spareFaults.clear();
     for (const held of this.#held.values()) held.seen = 0;
   }
 
@@ -72,6 +82,7 @@ export class Meter {
         : Array.from(active, (backend) => `show stat ${backend} 2 -1`),
     );
 
+    const timed = this.#readLatencies(activity);
     const inProgress = new Map<string, number>();
     for (const [backend, now] of parseStats(outputs.join('\n'))) {
       const before = this.#counters.get(backend);
@@ -79,25 +90,46 @@ export class Meter {
       const waiting = this.#useOf(backend)?.isHolding ? (held.get(backend)?.current ?? 0) : 0;
       const current = now.current + waiting;
       if (current > 0) inProgress.set(backend, current);
-      const requests = increase(before?.requests, now.requests);
+      const { requests, errors, spareFaults } = outcomesOf(
+        this.#version(),
+        before,
+        now,
+        timed.get(backend),
+        this.#spareFaults.get(backend),
+      );
+      if (spareFaults > 0) this.#spareFaults.set(backend, spareFaults);
+      else this.#spareFaults.delete(backend);
       const concurrent = (current + (this.#inProgress.get(backend) ?? 0)) / 2;
       const sample = requests > 0 || concurrent > 0 ? this.#sampleOf(backend) : undefined;
       if (sample === undefined) continue;
       sample.requests += requests;
-      sample.errors += increase(before?.errors, now.errors);
+      sample.errors += errors;
       sample.concurrent = concurrent;
     }
-    for (const [key, { total }] of activity) {
+    this.#inProgress = inProgress;
+  }
+
+  /** Adds the latencies to the samples, and returns the timed responses of each backend. */
+  #readLatencies(activity: Map<string, TableRow>): Map<string, TimedResponses> {
+    const timed = new Map<string, TimedResponses>();
+    for (const [key, { total, failures }] of activity) {
       const [backend = '', bucket] = key.split('/');
-      const count = increase(this.#activity.get(key)?.total, total);
       const index = Number(bucket);
-      if (count === 0 || !(index < LATENCY_BOUNDS_MS.length)) continue;
+      if (!(index < LATENCY_BOUNDS_MS.length)) continue;
+      const before = this.#activity.get(key);
+      const count = increase(before?.total, total);
+      const sum = timed.get(backend) ?? NONE_TIMED;
+      timed.set(backend, {
+        count: sum.count + count,
+        broken: sum.broken + increase(before?.failures, failures),
+      });
+      if (count === 0) continue;
       const counts = this.#sampleOf(backend)?.latencyCounts ?? [];
       while (counts.length <= index) counts.push(0);
       counts[index] = (counts[index] ?? 0) + count;
     }
     this.#activity = activity;
-    this.#inProgress = inProgress;
+    return timed;
   }
 
   takeSample(): ProxySample {
@@ -150,9 +182,4 @@ export class Meter {
     this.#unreported.set(key, sample);
     return sample;
   }
-}
-
-/** Returns the growth of a counter that can restart at zero. */
-function increase(before: number | undefined, now: number): number {
-  return before === undefined || now < before ? now : now - before;
 }

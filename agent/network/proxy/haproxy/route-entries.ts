@@ -150,6 +150,7 @@ export function hostEntries(host: string, plans: readonly RoutePlan[]): Entry[] 
   const byPath = new Map(plans.map((plan) => [plan.route.path.replace(/\/?$/, '/'), plan]));
   if (byPath.size === 0) return [];
   const entries: Entry[] = [['hosts', host, host]];
+  if (plans.some(({ route }) => route.protocol === 'h2c')) entries.push(['http2', host, '1']);
   for (const [path, { value }] of byPath) entries.push(['routes', host + path, value]);
 
   const only = byPath.size === 1 ? byPath.get('/') : undefined;

@@ -6,6 +6,7 @@ import { optionRules, optionScripts } from './effects.ts';
 import { GATE_RULE, gateScript } from './gate-rules.ts';
 import { holdRules, holdScript } from './hold-rules.ts';
 import type { Layout } from './layout.ts';
+import { BAD_GATEWAY, GATEWAY_TIMEOUT, RESPONSE_SCRIPT } from './response-rules.ts';
 import { routingRules } from './routing-rules.ts';
 import { flagList, found, reply } from './rule-syntax.ts';
 import { canaryRules } from './task-rules.ts';
@@ -14,9 +15,9 @@ export type Frontend = 'http' | 'https' | 'relay';
 
 /** Replaces HAProxy's HTML pages. */
 export const ERROR_PAGES = [
-  `http-error ${reply(502, 'The service closed the connection or sent an invalid response.')}`,
+  `http-error ${reply(502, BAD_GATEWAY)}`,
   `http-error ${reply(503, 'The service has no task that is ready.')}`,
-  `http-error ${reply(504, 'The service did not respond in time.')}`,
+  `http-error ${reply(504, GATEWAY_TIMEOUT)}`,
 ];
 
 export function frontendRules(frontend: Frontend, layout: Layout): string[] {
@@ -56,4 +57,4 @@ export function frontendRules(frontend: Frontend, layout: Layout): string[] {
 
 /** Returns the Lua file with the actions that the rules call. */
 export const luaScript = (layout: Layout) =>
-  gateScript(layout) + holdScript(layout) + optionScripts(layout);
+  gateScript(layout) + holdScript(layout) + RESPONSE_SCRIPT + optionScripts(layout);

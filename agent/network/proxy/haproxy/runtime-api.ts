@@ -126,32 +126,47 @@ function parseMap(output: string): Map<string, string> {
   return new Map(rows.map(([, key = '', value = '']) => [key, value]));
 }
 
-export type TableRow = Readonly<{ total: number; current: number }>;
+export type TableRow = Readonly<{ total: number; current: number; failures: number }>;
 
 /** Parses the output of `show table`. */
 export function parseStickTable(output: string): Map<string, TableRow> {
-  const rows = output.matchAll(/ key=(\S+) .*? conn_cnt=(\d+)(?: conn_cur=(\d+))?/g);
+  const rows = output.matchAll(
+    / key=(\S+) .*? conn_cnt=(\d+)(?: conn_cur=(\d+))?(?: http_fail_cnt=(\d+))?/g,
+  );
   return new Map(
-    Array.from(rows, ([, key = '', total, current = 0]) => [
+    Array.from(rows, ([, key = '', total, current = 0, failures = 0]) => [
       key,
-      { total: Number(total), current: Number(current) },
+      { total: Number(total), current: Number(current), failures: Number(failures) },
     ]),
   );
 }
 
-export type BackendCounters = Readonly<{ requests: number; errors: number; current: number }>;
+export type BackendCounters = Readonly<{
+  current: number;
+  /** Finished requests with a status, and those with a 5xx status. */
+  responses: number;
+  serverErrors: number;
+  /** Requests that ended without a status, because either side closed its connection. */
+  unanswered: number;
+  /** Both count connections that a task broke, also after a complete response, and some of them twice. */
+  taskAborts: number;
+  responseErrors: number;
+}>;
 
 /** Parses the output of `show stat`. The positions of its columns are the same in all versions. */
 export function parseStats(output: string): Map<string, BackendCounters> {
   const counters = new Map<string, BackendCounters>();
   for (const line of output.split('\n')) {
     if (!/^b\d+,BACKEND,/.test(line)) continue;
-    const columns = line.split(',', 45);
+    const columns = line.split(',', 51);
     // The responses of the classes 1xx to 5xx.
     const responses = columns.slice(39, 44).map(Number);
     counters.set(columns[0] ?? '', {
-      requests: responses.reduce((sum, count) => sum + count, 0),
-      errors: responses[4] ?? 0,
+      responses: responses.reduce((sum, count) => sum + count, 0),
+      serverErrors: responses[4] ?? 0,
+      unanswered: Number(columns[44]),
+      taskAborts: Number(columns[50]),
+      responseErrors: Number(columns[14]),
       current: Number(columns[4]),
     });
   }

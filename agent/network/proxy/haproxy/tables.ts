@@ -8,6 +8,7 @@ export const MAPS = [
   'protocol-peers',
   'challenges',
   'certificates',
+  'http2',
   'owners',
   'allowed',
   'texts',

@@ -195,7 +195,7 @@ export interface RouteSample {
   canary: boolean;
   /** Requests that were answered in the window. */
   requests: number;
-  /** The requests among them that had a 5xx status. */
+  /** The requests among them that had a 5xx status or a broken response. */
   errors: number;
   /** Mean number of requests in progress, including held requests and open WebSockets. */
   concurrent: number;

@@ -188,10 +188,11 @@ test.serial('a slow route gets only a share of the connections', async (t) => {
   t.is((await real.send('b.test')).status, 200);
   await real.settle(100);
   hang('b.test', 60);
-  await until(
-    'the limit of a crowded proxy',
-    async () => (await real.send('b.test')).status === 503,
-  );
+  await until('the limit of a crowded proxy', async () => {
+    // The probe's own connection can have displaced one of the waiting requests.
+    hang('b.test', 1);
+    return (await real.send('b.test')).status === 503;
+  });
   t.is((await real.send('c.test')).status, 200);
   const { routes } = await real.proxy.sample();
   t.is(routes.find(({ serviceId }) => serviceId === 'a')?.errors, 1);

@@ -1,5 +1,5 @@
 import { once } from 'node:events';
-import { Agent, createServer } from 'node:http';
+import { Agent } from 'node:http';
 import { connect as connectHttp2, createServer as createHttp2Server } from 'node:http2';
 import { connect } from 'node:net';
 import { text } from 'node:stream/consumers';
@@ -401,42 +401,6 @@ test.serial(
     t.like((await once(call.end(), 'trailers'))[0], { 'grpc-status': '0' });
   },
 );
-
-test.serial('a request never becomes the rest of an upload that the task rejected', async (t) => {
-  const { real } = await fixture(t);
-  const port = await freePort();
-  const uploads: string[] = [];
-  // Like nginx, the task rejects an upload at once, and keeps reading its body.
-  const server = createServer((request, response) => {
-    request.on('data', (chunk) => {
-      uploads.push(String(chunk));
-      if (chunk.includes('GET')) request.socket.destroy();
-    });
-    response.writeHead(request.method === 'PUT' ? 401 : 200, { 'content-length': 2 }).end('no');
-  });
-  await once(server.listen(port, '127.0.0.1'), 'listening');
-  t.teardown(() => server.close().closeAllConnections());
-  const { ca, certificates } = issue('up.test');
-  const up = serviceOf([routeOf('up.test', port)]);
-  await real.proxy.apply(updateOf({ up }, { complete: true, certificates }));
-  const open = () =>
-    connectHttp2(`https://127.0.0.1:${real.httpsPort}`, { ca, servername: 'up.test' });
-  for (const length of [{ 'content-length': 2_000_000 }, {}]) {
-    for (let round = 0; round < 5; round++) {
-      const [first, second] = [open(), open()];
-      const upload = first.request({ ':method': 'PUT', ':authority': 'up.test', ...length });
-      upload.on('error', () => first.destroy()).write(Buffer.alloc(10_000));
-      t.like((await once(upload.resume(), 'response'))[0], { ':status': 401 });
-      // Like curl, the client ends its stream early after an error status.
-      await new Promise((resolve) => upload.end(resolve));
-      await new Promise((resolve) => first.ping(resolve));
-      const next = second.request({ ':authority': 'up.test', cookie: 'login=second' });
-      t.like((await once(next.resume(), 'response'))[0], { ':status': 200 });
-      for (const session of [first, second]) session.destroy();
-    }
-  }
-  t.false(uploads.join().includes('login=second'));
-});
 
 test.serial(
   'retries on another task, prefers idle tasks, and follows sticky cookies',

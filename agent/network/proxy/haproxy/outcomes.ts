@@ -1,0 +1,47 @@
+// Derives requests and errors from HAProxy's counters, none of which has all failures of a task.
+
+import type { BackendCounters } from './runtime-api.ts';
+import { type HaproxyVersion, isAtLeast } from './version.ts';
+
+/** The responses whose latency was recorded, and those of them whose body did not arrive completely. */
+export type TimedResponses = Readonly<{ count: number; broken: number }>;
+export const NONE_TIMED: TimedResponses = { count: 0, broken: 0 };
+
+/**
+ * Returns the requests and errors between two readings. The timed responses are read before the counters, so a fault can
+ * appear one reading before its broken body. Pass `spareFaults` to the next call as `earlierFaults`.
+ */
+export function outcomesOf(
+  version: HaproxyVersion | undefined,
+  before: BackendCounters | undefined,
+  now: BackendCounters,
+  timed: TimedResponses = NONE_TIMED,
+  earlierFaults = 0,
+): { requests: number; errors: number; spareFaults: number } {
+  const added = (counter: keyof BackendCounters) => increase(before?.[counter], now[counter]);
+  const faults = Math.max(added('taskAborts'), added('responseErrors'));
+  const dropped = Math.min(added('unanswered'), faults);
+  // At high rates, only a random share of the responses is timed.
+  const broken = Math.round(
+    timed.broken * Math.max(1, added('responses') / Math.max(timed.count, 1)),
+  );
+  // HAProxy 3.0 also marks a response as broken if the client leaves. The faults exclude that case.
+  const truncated = Math.min(broken, faults);
+  // Older versions mark few bodies as broken. Their aborts also include resets that follow a complete response.
+  const aborts = version && isAtLeast(version, '3.0') ? 0 : added('taskAborts');
+  const failed = Math.max(dropped + truncated, aborts);
+  const requests = added('responses') + dropped;
+  const errors =
+    Math.min(requests, added('serverErrors') + failed) +
+    Math.min(broken - truncated, earlierFaults);
+  return {
+    requests: Math.max(requests, errors),
+    errors,
+    spareFaults: Math.max(faults - failed, 0),
+  };
+}
+
+/** Returns the growth of a counter that can restart at zero. */
+export function increase(before: number | undefined, now: number): number {
+  return before === undefined || now < before ? now : now - before;
+}

@@ -1,0 +1,32 @@
+import test from 'ava';
+import { outcomesOf } from '../../../../../agent/network/proxy/haproxy/outcomes.ts';
+
+const VERSION = { text: '3.0.11', major: 3, minor: 0 };
+const ZERO = {
+  current: 0,
+  responses: 0,
+  serverErrors: 0,
+  unanswered: 0,
+  taskAborts: 0,
+  responseErrors: 0,
+};
+
+test('outcomesOf() counts a body that breaks between the two parts of a reading once', (t) => {
+  const now = { ...ZERO, responses: 1, taskAborts: 1, responseErrors: 1 };
+  const first = outcomesOf(VERSION, ZERO, now, { count: 1, broken: 0 });
+  t.is(first.errors, 0);
+  t.deepEqual(outcomesOf(VERSION, now, now, { count: 0, broken: 1 }, first.spareFaults), {
+    requests: 1,
+    errors: 1,
+    spareFaults: 0,
+  });
+});
+
+test('outcomesOf() estimates broken bodies at high rates, up to the number of faults', (t) => {
+  const now = { ...ZERO, responses: 10_000, taskAborts: 520 };
+  t.like(outcomesOf(VERSION, ZERO, now, { count: 200, broken: 10 }), {
+    requests: 10_000,
+    errors: 500,
+  });
+  t.like(outcomesOf(VERSION, ZERO, now, { count: 200, broken: 20 }), { errors: 520 });
+});
