@@ -5262,7 +5262,7 @@ components:
           type: integer
           format: int64
         PortProblem:
-          description: Present if a task does not listen on the port. Names the ports that it listens on.
+          description: Present if a task does not listen on the port. Names the ports that it listens on. Also reports a target of forward-auth that has no route with its port.
           type: string
         RedirectTo:
           description: The URL that the route redirects to. Such a route does not use the port or the tasks.

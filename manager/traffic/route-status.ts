@@ -1,3 +1,4 @@
+import type { ForwardAuth } from '../../shared/gen/shoal/v1/ingress.ts';
 import {
   type Node,
   type Service,
@@ -60,7 +61,7 @@ function statusesOf(view: ReadView, traffic: Traffic, service: Service): RouteSt
   const split = canarySplitOf(view, service);
   // Earlier samples of the canary group belong to the canary of another update.
   const startedAtMs = service.updateStatus?.startedAtMs ?? 0;
-  return routesOfSpec(service.spec).map(({ name, hosts, path, port, redirectTo }) => ({
+  return routesOfSpec(service.spec).map(({ name, hosts, path, port, redirectTo, forwardAuth }) => ({
     serviceId: service.id,
     serviceName: service.spec?.name ?? '',
     name,
@@ -69,6 +70,7 @@ function statusesOf(view: ReadView, traffic: Traffic, service: Service): RouteSt
     port,
     readyBackends: ready.filter((task) => isOpen(task, port)).length,
     ...(redirectTo ? { redirectTo: redirectTo.url } : portProblem(wanted, port)),
+    ...(forwardAuth && authProblem(view, service, forwardAuth)),
     desiredBackends: wanted.length,
     traffic: summaryOf(traffic.recent(service.id, WINDOW_MS, { route: name })),
     canary: split && {
@@ -87,6 +89,20 @@ function isOpen(task: Task, port: number): boolean {
 function portProblem(tasks: readonly Task[], port: number): Pick<RouteStatus, 'portProblem'> {
   const task = tasks.find((each) => portProblemOf(each, port));
   return task ? { portProblem: `task ${slotName(task)}: ${portProblemOf(task, port)}` } : {};
+}
+
+/** Deployments accept a missing target, because the services of a stack are created one at a time. */
+function authProblem(
+  view: ReadView,
+  { spec }: Service,
+  { service, port }: ForwardAuth,
+): Pick<RouteStatus, 'portProblem'> {
+  const target = view.byName('service', service)?.spec;
+  if (target?.name === service && routesOfSpec(target).some((route) => route.port === port))
+    return {};
+  return {
+    portProblem: `service ${spec?.name} denies requests, because its forward-auth target ${service} does not exist or has no route with port ${port}`,
+  };
 }
 
 function summaryOf(window: TrafficWindow | undefined): RouteTraffic | undefined {

@@ -26,7 +26,7 @@ export const HTTP_ROUTES: Section = {
       ReadyBackends: integer('Number of tasks that receive requests.'),
       DesiredBackends: integer('Number of tasks that should run.'),
       'PortProblem?': string(
-        'Present if a task does not listen on the port. Names the ports that it listens on.',
+        'Present if a task does not listen on the port. Names the ports that it listens on. Also reports a target of forward-auth that has no route with its port.',
       ),
       'RedirectTo?': string(
         'The URL that the route redirects to. Such a route does not use the port or the tasks.',

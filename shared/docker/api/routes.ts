@@ -17,7 +17,7 @@ export type RouteJson = Readonly<{
   Port: number;
   ReadyBackends: number;
   DesiredBackends: number;
-  /** Explains why a task does not listen on `Port`. */
+  /** Explains why a task does not listen on `Port`, or that the target of `forward-auth` is missing. */
   PortProblem?: string;
   /** The URL that the route redirects to. Such a route does not use `Port` or the tasks. */
   RedirectTo?: string;

@@ -368,6 +368,18 @@ test("a team can neither use nor replace another team's authentication service",
   await createAsTeam('shop_auth', {});
 });
 
+test('the list of routes explains an unreachable target of forward-auth', async (t) => {
+  const { createService, update, store } = await setUp();
+  const traffic = { recent: () => undefined, recentSince: () => undefined, isSilent: () => false };
+  const problem = () => listRoutes(store, traffic).routes[0]?.portProblem ?? '';
+  await createService({ labels: route('a.test', { 'forward-auth': 'http://auth:4180/' }) });
+  t.regex(problem(), /target auth does not exist/);
+  await createService({ name: 'auth', labels: route('b.test') });
+  t.regex(problem(), /no route with port 4180/);
+  await update('auth', { labels: route('b.test', { port: '4180' }) });
+  t.is(problem(), '');
+});
+
 test('labels that an earlier version stored do not prevent updates', async (t) => {
   const labels = { 'shoal.http.router': 'x' };
   const old = nodeFixture({ spec: { role: NodeRole.MANAGER } });
