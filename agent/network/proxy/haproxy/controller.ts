@@ -85,6 +85,7 @@ export class HaproxyController implements Haproxy {
   /** After a failed reload, the time of the next attempt. */
   #reloadAtMs = 0;
   #slowWork: Promise<unknown> | undefined;
+  #watchdog: Promise<void> | undefined;
   #unfollow: (() => void) | undefined;
   /** Set while the files are outdated. */
   #saveTimer: Timer | undefined;
@@ -147,13 +148,17 @@ export class HaproxyController implements Haproxy {
       this.#disconnect();
       if (this.#saveTimer !== undefined) this.#trySave();
     });
-    await this.#slowWork;
+    await Promise.all([this.#slowWork, this.#watchdog]);
   }
 
   /** Takes over the backend assignments and the certificates of a running process, if there is one. */
   async #adopt(): Promise<Desired> {
     const { layout, digest, log } = this.#options;
     this.#target = await this.#installedTarget();
+    const isSilent = () => this.#master.isSilent();
+    // The slow work also notices a new binary, and repeats a failed reload.
+    const onPassed = () => void this.#startSlowWork();
+    this.#watchdog ??= watchWorker({ ...this.#options, isSilent, onPassed }, this.#closing.signal);
     const worker = (await this.#master.hasWorker())
       ? await readWorker(this.#run, layout)
       : undefined;
@@ -165,10 +170,6 @@ export class HaproxyController implements Haproxy {
         worker?.certificates.has(layout.certificate(host)),
       ),
     );
-    const isSilent = () => this.#master.isSilent();
-    // The slow work also notices a new binary, and repeats a failed reload.
-    const onPassed = () => void this.#startSlowWork();
-    void watchWorker({ ...this.#options, isSilent, onPassed }, this.#closing.signal);
     return { state, certificates: new Certificates(this.#options, state.tables, installed) };
   }
 

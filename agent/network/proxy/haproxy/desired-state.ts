@@ -43,6 +43,7 @@ export class DesiredState {
 
   /** Applies everything except the certificates. With the worker's capacity, routes that need slow work are postponed. */
   update({ complete, settings, services, challenges }: ProxyUpdate, capacity?: Capacity): void {
+    this.staging.beginStep();
     this.tables.replace('settings', settingsEntries(settings));
     if (complete) {
       for (const id of this.staging.ids()) if (!services.has(id)) this.#admit(id);

@@ -11,6 +11,8 @@ export type Capacity = Readonly<{ backends: number; hasRealm(realm: string): boo
 
 /** Maximum number of a service's address ranges that one step adds to the tables. A longer list is a step of its own. */
 const RANGES_PER_STEP = 256;
+/** Number of host names of new services after which a step admits no further new service. */
+const HOSTS_PER_STEP = 500;
 
 /**
  * Postpones a service's new routes until the worker has the users, backends and allow lists that they need. Until then,
@@ -27,6 +29,7 @@ export class Staging {
   /** The allow lists in the tables, by service ID, and the number of services that use each list. */
   readonly #listsOf = new Map<string, Set<string>>();
   readonly #listUsers = new Map<string, number>();
+  #newHosts = 0;
 
   constructor(tables: DesiredTables, pool: BackendPool, digest: Digest) {
     this.#tables = tables;
@@ -37,6 +40,11 @@ export class Staging {
   /** Returns the IDs of the services that are in effect or wait. */
   ids(): Set<string> {
     return new Set([...this.#admitted.keys(), ...this.#waiting.keys()]);
+  }
+
+  /** Renews the budget for new services. Call it before the services of an update are admitted. */
+  beginStep(): void {
+    this.#newHosts = 0;
   }
 
   /** Returns the form of the service that can take effect now. Without a capacity, nothing is postponed. */
@@ -57,6 +65,7 @@ export class Staging {
       this.#retainLists(id, [...routes, ...(this.#admitted.get(id) ?? [])]);
       return this.#interim(id, service, capacity);
     }
+    if (!this.#admitted.has(id)) for (const { hosts } of routes) this.#newHosts += hosts.length;
     if (service === undefined) this.#admitted.delete(id);
     else this.#admitted.set(id, routes);
     this.#retainLists(id, routes);
@@ -69,6 +78,7 @@ export class Staging {
    */
   step(capacity: Capacity, onReady: (id: string, service: ProxiedService) => void): boolean {
     let hasChanged = false;
+    this.beginStep();
     for (const [id, service] of [...this.#waiting]) {
       if (!this.#addLists(id, service.routes.routes, 0)) {
         this.#addLists(id, service.routes.routes, RANGES_PER_STEP);
@@ -98,6 +108,7 @@ export class Staging {
 
   #fits(id: string, service: ProxiedService, capacity: Capacity): boolean {
     return (
+      (this.#admitted.has(id) || this.#newHosts < HOSTS_PER_STEP) &&
       this.#pool.sizeFor(backendsOf(id, service)) <= capacity.backends &&
       this.#usersOf(service).every(([, realm]) => capacity.hasRealm(realm))
     );

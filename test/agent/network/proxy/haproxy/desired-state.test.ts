@@ -291,3 +291,67 @@ test('the parsers of the runtime API accept any output', async (t) => {
     }),
   );
 });
+
+test('routes wait for slow work in steps, and keep leading to the current tasks meanwhile', (t) => {
+  const { state } = model();
+  const capacity = { backends: 128, hasRealm: () => false };
+  const site = (task: number, fields = {}) => serviceOf([routeOf('a.test', 80 + task, fields)], [task]);
+  state.update(updateOf({ site: site(1) }), capacity);
+  const large = (name: string) =>
+    serviceOf([routeOf('', 80, { hosts: Array.from({ length: 500 }, (_, i) => `h${i}.${name}.test`) })], []);
+  const guarded = site(2, { basicAuth: { secret: 'users', hashes: { ann: HASH } } });
+  state.update(updateOf({ x: large('x'), y: large('y'), z: large('z'), site: guarded }), capacity);
+  t.deepEqual([...state.tables.of('servers').values()], ['127.0.0.2:82']);
+  const sizes = [state.tables.of('hosts').size];
+  while (state.advance(capacity)) sizes.push(state.tables.of('hosts').size);
+  t.deepEqual(sizes, [501, 1001, 1501]);
+  t.deepEqual([state.tables.of('users').size, state.staging.demand().users.length], [0, 1]);
+  t.true(state.advance({ ...capacity, hasRealm: () => true }));
+  t.deepEqual([state.tables.of('users').size, state.staging.demand().users.length], [1, 0]);
+});
+
+test('postponed routes never exceed the worker’s capacity, and end in the same tables', (t) => {
+  const route = fc.record({
+    allow: fc.constantFrom([], ...[1, 2].map((net) => Array.from({ length: 256 }, (_, i) => `${net}.${i}.0.0/16`))),
+    user: fc.constantFrom('', 'ann', 'bob'),
+    count: fc.constantFrom(1, 100),
+    canary: fc.boolean(),
+  });
+  const step = fc.tuple(fc.constantFrom('a', 'b', 'c'), fc.option(route, { nil: undefined }), fc.nat(2));
+  fc.assert(
+    fc.property(fc.array(step, { maxLength: 6 }), (steps) => {
+      const [{ state }, direct] = [model(), model().state];
+      const realms = new Set<string>();
+      const capacity = { backends: 128, hasRealm: (realm: string) => realms.has(realm) };
+      const reload = () => {
+        const { users, backends } = state.staging.demand();
+        for (const [, realm] of users) realms.add(realm);
+        capacity.backends = Math.max(capacity.backends, backends);
+      };
+      for (const [id, spec, work] of steps) {
+        const routes = Array.from({ length: spec?.count ?? 0 }, (_, i) =>
+          routeOf(`${id}${i}.test`, 80, {
+            name: `r${i}`,
+            allow: i === 0 ? [...(spec?.allow ?? [])] : [],
+            ...(spec?.user && { basicAuth: { secret: 'users', hashes: { [spec.user]: HASH } } }),
+          }),
+        );
+        const canary = spec?.canary ? { canary: { taskIds: ['t2'], share: 0.5 } } : {};
+        const update = updateOf({ [id]: spec && serviceOf(routes, [1, 2], canary) });
+        state.update(update, capacity);
+        direct.update(update);
+        if (work === 2) reload();
+        if (work > 0) state.advance(capacity);
+        t.true(state.pool.size <= capacity.backends);
+        t.true(state.tables.of('users').keys().every(capacity.hasRealm));
+      }
+      do reload();
+      while (state.advance(capacity));
+      for (const table of ['hosts', 'allowed', 'users'] as const) {
+        t.deepEqual([...state.tables.of(table).keys()].sort(), [...direct.tables.of(table).keys()].sort());
+      }
+      t.is(state.tables.of('servers').size, direct.tables.of('servers').size);
+    }),
+    { numRuns: 30 },
+  );
+});
