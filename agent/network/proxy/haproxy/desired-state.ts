@@ -46,7 +46,8 @@ export class DesiredState {
     this.staging.beginStep();
     this.tables.replace('settings', settingsEntries(settings));
     if (complete) {
-      for (const id of this.staging.ids()) if (!services.has(id)) this.#admit(id);
+      for (const id of this.staging.ids())
+        if (!services.has(id)) this.#admit(id, undefined, capacity);
       for (const token of [...this.tables.of('challenges').keys()]) this.#setChallenge(token);
     }
     for (const [id, service] of services) this.#admit(id, service, capacity);

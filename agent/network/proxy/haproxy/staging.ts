@@ -29,6 +29,8 @@ export class Staging {
   /** The allow lists in the tables, by service ID, and the number of services that use each list. */
   readonly #listsOf = new Map<string, Set<string>>();
   readonly #listUsers = new Map<string, number>();
+  /** Lists that no service uses. Each step removes one from the tables. */
+  readonly #unusedLists = new Set<string>();
   #newHosts = 0;
 
   constructor(tables: DesiredTables, pool: BackendPool, digest: Digest) {
@@ -69,6 +71,7 @@ export class Staging {
     if (service === undefined) this.#admitted.delete(id);
     else this.#admitted.set(id, routes);
     this.#retainLists(id, routes);
+    if (capacity === undefined) while (this.#removeUnusedList());
     return service;
   }
 
@@ -77,7 +80,7 @@ export class Staging {
    * effect to `onReady`. Reports whether anything has changed.
    */
   step(capacity: Capacity, onReady: (id: string, service: ProxiedService) => void): boolean {
-    let hasChanged = false;
+    let hasChanged = this.#removeUnusedList();
     this.beginStep();
     for (const [id, service] of [...this.#waiting]) {
       if (!this.#addLists(id, service.routes.routes, 0)) {
@@ -139,7 +142,7 @@ export class Staging {
       const lists = this.#listsOf.get(id) ?? new Set<string>();
       if (lists.has(list)) continue;
       const users = this.#listUsers.get(list) ?? 0;
-      if (users === 0) {
+      if (users === 0 && !this.#unusedLists.delete(list)) {
         if (added >= budget) return false;
         this.#tables.replace(`list ${list}`, allowListEntries(list, allow));
         added += allow.length;
@@ -148,6 +151,13 @@ export class Staging {
       this.#listsOf.set(id, lists.add(list));
     }
     return true;
+  }
+
+  #removeUnusedList(): boolean {
+    const [list] = this.#unusedLists;
+    if (list === undefined) return false;
+    this.#tables.replace(`list ${list}`, []);
+    return this.#unusedLists.delete(list);
   }
 
   #retainLists(id: string, routes: readonly HttpRoute[]): void {
@@ -161,7 +171,7 @@ export class Staging {
       if (users > 0) this.#listUsers.set(list, users);
       else {
         this.#listUsers.delete(list);
-        this.#tables.replace(`list ${list}`, []);
+        this.#unusedLists.add(list);
       }
     }
     if (lists.size === 0) this.#listsOf.delete(id);

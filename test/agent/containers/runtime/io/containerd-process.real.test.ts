@@ -31,8 +31,16 @@ test('an updated containerd takes over without failing a call', async (t) => {
     containerdSocket: `${directory}/c.sock`,
     logger: `${directory}/no-logger`,
   };
-  const clock = { ...systemClock, after: (delayMs: number, run: () => void) => systemClock.after(Math.min(delayMs, 100), run) };
-  const containerd = new ContainerdProcess({ paths, cgroupParent: '/unused', clock, log: silentLog });
+  const clock = {
+    ...systemClock,
+    after: (delayMs: number, run: () => void) => systemClock.after(Math.min(delayMs, 100), run),
+  };
+  const containerd = new ContainerdProcess({
+    paths,
+    cgroupParent: '/unused',
+    clock,
+    log: silentLog,
+  });
   const client = new ContainerdClient({ address: paths.containerdSocket, namespace: 'test' });
   const stop = new AbortController();
   await containerd.supervise(false);
@@ -50,7 +58,9 @@ test('an updated containerd takes over without failing a call', async (t) => {
   install('2');
   const failures: unknown[] = [];
   await until('the new version', async () => {
-    const reply = await client.call(VersionService.version, {}).catch((error) => void failures.push(error));
+    const reply = await client
+      .call(VersionService.version, {})
+      .catch((error) => void failures.push(error));
     return /^v?2/.test(reply?.version ?? '');
   });
   t.deepEqual(failures, []);

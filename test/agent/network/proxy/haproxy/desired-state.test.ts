@@ -295,10 +295,14 @@ test('the parsers of the runtime API accept any output', async (t) => {
 test('routes wait for slow work in steps, and keep leading to the current tasks meanwhile', (t) => {
   const { state } = model();
   const capacity = { backends: 128, hasRealm: () => false };
-  const site = (task: number, fields = {}) => serviceOf([routeOf('a.test', 80 + task, fields)], [task]);
+  const site = (task: number, fields = {}) =>
+    serviceOf([routeOf('a.test', 80 + task, fields)], [task]);
   state.update(updateOf({ site: site(1) }), capacity);
   const large = (name: string) =>
-    serviceOf([routeOf('', 80, { hosts: Array.from({ length: 500 }, (_, i) => `h${i}.${name}.test`) })], []);
+    serviceOf(
+      [routeOf('', 80, { hosts: Array.from({ length: 500 }, (_, i) => `h${i}.${name}.test`) })],
+      [],
+    );
   const guarded = site(2, { basicAuth: { secret: 'users', hashes: { ann: HASH } } });
   state.update(updateOf({ x: large('x'), y: large('y'), z: large('z'), site: guarded }), capacity);
   t.deepEqual([...state.tables.of('servers').values()], ['127.0.0.2:82']);
@@ -312,12 +316,19 @@ test('routes wait for slow work in steps, and keep leading to the current tasks 
 
 test('postponed routes never exceed the worker’s capacity, and end in the same tables', (t) => {
   const route = fc.record({
-    allow: fc.constantFrom([], ...[1, 2].map((net) => Array.from({ length: 256 }, (_, i) => `${net}.${i}.0.0/16`))),
+    allow: fc.constantFrom(
+      [],
+      ...[1, 2].map((net) => Array.from({ length: 256 }, (_, i) => `${net}.${i}.0.0/16`)),
+    ),
     user: fc.constantFrom('', 'ann', 'bob'),
     count: fc.constantFrom(1, 100),
     canary: fc.boolean(),
   });
-  const step = fc.tuple(fc.constantFrom('a', 'b', 'c'), fc.option(route, { nil: undefined }), fc.nat(2));
+  const step = fc.tuple(
+    fc.constantFrom('a', 'b', 'c'),
+    fc.option(route, { nil: undefined }),
+    fc.nat(2),
+  );
   fc.assert(
     fc.property(fc.array(step, { maxLength: 6 }), (steps) => {
       const [{ state }, direct] = [model(), model().state];
@@ -348,7 +359,10 @@ test('postponed routes never exceed the worker’s capacity, and end in the same
       do reload();
       while (state.advance(capacity));
       for (const table of ['hosts', 'allowed', 'users'] as const) {
-        t.deepEqual([...state.tables.of(table).keys()].sort(), [...direct.tables.of(table).keys()].sort());
+        t.deepEqual(
+          [...state.tables.of(table).keys()].sort(),
+          [...direct.tables.of(table).keys()].sort(),
+        );
       }
       t.is(state.tables.of('servers').size, direct.tables.of('servers').size);
     }),
