@@ -291,6 +291,8 @@ test.serial('the ingress settings survive docker swarm update', async (t) => {
     HTTPSPort: 8443,
     TrustedProxies: ['10.0.0.7/32'],
     ProxyProtocol: false,
+    DefaultRoute: '',
+    DefaultCertificate: '',
     AccessLog: false,
     AccessLogDriver: '',
     AccessLogOptions: {},
