@@ -25,6 +25,8 @@ const STATES: Readonly<Record<string, string>> = {
   PD: 'the body of the request or the response is malformed',
 };
 
+const NO_RESPONSE: Readonly<Record<string, string>> = { 502: 'SH', 504: 'sH' };
+
 /** By the first letter of the other termination states. */
 const CAUSES: Readonly<Record<string, string>> = {
   R: 'the proxy ran out of memory, sockets or ports',
@@ -60,7 +62,9 @@ export function failureOf(line: RequestLine): string {
   if (state === '--') return '';
   if (line.backend.startsWith('relay')) return 'the proxy could not reach its new worker';
   if (state === 'SC' && server === '') return 'the service has no task that is ready';
-  const known = STATES[state] ?? CAUSES[state.charAt(0)];
+  // A Lua action responds if a task sends no response, so HAProxy reports a local response.
+  const cause = state === 'LH' ? (NO_RESPONSE[status] ?? state) : state;
+  const known = STATES[cause] ?? CAUSES[state.charAt(0)];
   if (known !== undefined) return known;
   if (/^[23]/.test(status) && /^[LP]/.test(state)) return '';
   if (status === '404' && path.startsWith('/.well-known/acme-challenge/')) {
