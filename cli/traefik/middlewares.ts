@@ -23,6 +23,8 @@ export type Chain = {
   /** The `redirectregex` middlewares. Whether they apply depends on the route's address. */
   redirects: Section[];
   redirectsToHttps: boolean;
+  /** Whether an `errors` middleware replaces the error responses of the following ones. */
+  replacesErrors: boolean;
 };
 
 /** `owner` is the workload that receives the route. */
@@ -127,6 +129,7 @@ function emptyChain(): Chain {
     prefixes: [],
     redirects: [],
     redirectsToHttps: false,
+    replacesErrors: false,
   };
 }
 
@@ -135,6 +138,7 @@ function apply(middleware: Section, context: Context): string | undefined {
   const { chain } = context;
   const [type = '', other] = new Set(middleware.keys.map((key) => key.split('.')[0]));
   if (other !== undefined) return 'has several types';
+  if (type === 'errors') chain.replacesErrors = true;
   if (HARMLESS.includes(type)) return undefined;
   const translation = Object.hasOwn(TRANSLATIONS, type) ? TRANSLATIONS[type] : undefined;
   if (translation === undefined) return `has the type ${type}, which has no equivalent`;
@@ -177,6 +181,9 @@ function forwardAuth(middleware: Section, { sections, owner, chain }: Context): 
   const [, host, rest = ''] = /^http:\/\/(?:tasks\.)?([\w-]+)((?:[:/?].*)?)$/.exec(address) ?? [];
   if (host === undefined) return 'needs an address of the form http://SERVICE:PORT/PATH';
   if (chain.prefixes.length > 0) return 'sees the path without its prefix';
+  const headers = middleware.list('forwardauth.authresponseheaders');
+  const changed = takeEarlierHeaders(chain, headers);
+  if (changed !== undefined) return `sees the header ${changed} after another middleware has changed it`;
   const named = sections.workloads.filter(({ name, key, aliases }) =>
     [name, key, ...aliases].includes(host),
   );
@@ -197,11 +204,25 @@ function forwardAuth(middleware: Section, { sections, owner, chain }: Context): 
   ]) {
     middleware.text(`forwardauth.${key}`);
   }
-  const headers = middleware.list('forwardauth.authresponseheaders');
+  if (chain.replacesErrors) {
+    chain.notes.push('Routes have no error pages, so the target of forward-auth must redirect to its sign-in page.');
+  }
   return {
     'forward-auth': `http://${service}${rest}`,
     ...(headers.length > 0 && { 'forward-auth-headers': headers }),
   };
+}
+
+/**
+ * A route changes request headers after the authentication. Removes the earlier changes that clear an identity header,
+ * which would now clear the target's value. Returns a changed header on which the target's decision can depend.
+ */
+function takeEarlierHeaders({ options }: Chain, identity: readonly string[]): string | undefined {
+  const isIdentity = (name: string) => identity.some((each) => each.toLowerCase() === name.toLowerCase());
+  const kept = Object.entries(options['request-headers'] ?? {}).filter(([name, value]) => value !== '' || !isIdentity(name));
+  if (kept.length > 0) options['request-headers'] = Object.fromEntries(kept);
+  else delete options['request-headers'];
+  return kept.find(([name]) => !/^x-forwarded-(proto|port|ssl)$/i.test(name))?.[0];
 }
 
 /** Traefik's defaults are no limit, a period of one second and a burst of one request. */

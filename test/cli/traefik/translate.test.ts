@@ -281,3 +281,18 @@ secrets:
   );
   t.is(traefikText(translateTraefik([web('shoal.http.host=a.test'), workload('shop_db', '')])), '');
 });
+
+test('middlewares before forwardauth keep their effect or are reported', (t) => {
+  const chained = (order: string, setting: string) => [
+    web(`r.web.middlewares=${order}
+      m.auth.forwardauth.address=http://sso:4180/auth
+      m.auth.forwardauth.authresponseheaders=X-User
+      m.x.${setting}`),
+  ];
+  const header = (change: string) => `headers.customrequestheaders.${change}`;
+  t.deepEqual(deployed(chained('x,auth', header('X-Required-Group=admins'))), []);
+  t.is(deployed(chained('auth,x', header('X-Required-Group=admins'))).length, 1);
+  t.is(deployed(chained('x,auth', header('X-Forwarded-Proto=https'))).length, 1);
+  t.deepEqual(deployed(chained('x,auth', header('x-user=')))[0]?.requestHeaders, []);
+  t.regex(traefikText(translateTraefik(chained('x,auth', 'errors.status=401'))), /sign-in page/);
+});
