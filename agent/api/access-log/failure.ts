@@ -47,12 +47,12 @@ const REJECTIONS: Readonly<Record<string, string>> = {
   414: 'the URL is too long',
   429: 'the client sent too many requests or failed logins',
   431: 'the request headers are too large',
-  503: 'the route has too many requests in progress, or its authentication service is unavailable',
+  503: 'the route has too many requests in progress',
 };
 
-/** Returns why a request failed or was rejected. Returns an empty string for a complete response of a task, and for a redirect. */
+/** Returns why a request failed or was rejected. Returns an empty string for a complete response of a task, and for a route's redirect. */
 export function failureOf(line: RequestLine): string {
-  const { state, status, server, method, connectionError, path } = line;
+  const { state, status, server, method, connectionError, authError, path } = line;
   if (method === '' && /SSL|PROXY/.test(connectionError)) {
     const isTls = connectionError.includes('SSL');
     return isTls
@@ -61,6 +61,8 @@ export function failureOf(line: RequestLine): string {
   }
   if (state === '--') return '';
   if (line.backend.startsWith('relay')) return 'the proxy could not reach its new worker';
+  if (authError === 'unavailable') return 'the authentication service is unavailable';
+  if (authError === 'denied') return 'the authentication service did not admit the request';
   if (state === 'SC' && server === '') return 'the service has no task that is ready';
   // A Lua action responds if a task sends no response, so HAProxy reports a local response.
   const cause = state === 'LH' ? (NO_RESPONSE[status] ?? state) : state;

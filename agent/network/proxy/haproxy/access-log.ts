@@ -43,6 +43,7 @@ const FIELDS = {
   retries: '%rc',
   receivedBytes: '%U',
   sentBytes: '%B',
+  authError: '%[var(txn.auth_error)]',
   connectionError: '%[fc_err_str,base64]',
   serverName: '%[ssl_fc_sni,bytes(0,100),base64]',
   text: '%[var(txn.logged)]',

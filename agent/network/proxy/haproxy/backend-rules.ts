@@ -1,5 +1,6 @@
 import { LATENCY_BOUNDS_MS } from '../../../../shared/model/http/latency.ts';
 import type { RuleEffect } from './effect.ts';
+import { AUTH_FAILURE_RULE } from './forward-auth-rules.ts';
 import type { Layout } from './layout.ts';
 import { DEFAULT_TIMEOUT_MS, responseRules } from './response-rules.ts';
 import { found } from './rule-syntax.ts';
@@ -26,6 +27,7 @@ export const TIMEOUT: RuleEffect = {
 export const backendRules = (layout: Layout, haproxy: HaproxyVersion) => [
   'http-request set-var(txn.rate) be_sess_rate',
   `http-request track-sc0 be_name table activity if { rand(1000),mul(txn.rate) lt ${1000 * TIMED_PER_SECOND} }`,
+  AUTH_FAILURE_RULE,
   ...responseRules(haproxy),
   // An HTTP/2 client can end its stream short of its Content-Length after an early response. HAProxy would then reuse
   // the task's connection, and the task would read the next client's request as the rest of the body.

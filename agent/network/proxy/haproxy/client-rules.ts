@@ -34,12 +34,16 @@ export function clientRules(scheme: Scheme, layout: Layout): string[] {
     `http-request add-header x-forwarded-proto ${scheme} if ${direct}`,
     `http-request add-header x-forwarded-host %[req.fhdr(host)] if ${direct}`,
     `http-request add-header x-forwarded-port %[req.fhdr(host),concat(:${DEFAULT_PORTS[scheme]}),word(2,:)] if ${direct}`,
+    // A proxy in the task would remove the headers that `Connection` names, including those that these rules set.
+    `http-request del-header connection if ${direct}`,
     `http-request allow if ${direct}`,
 
     ...addressRules(layout),
     ...forwardingRules(scheme),
     // After an upgrade to HTTP/2, the client could send the task requests that no rule checks.
     'http-request del-header upgrade if { req.fhdr(upgrade) -i -m sub h2 }',
+    `http-request del-header connection unless ${found('req.hdr(upgrade)')} { req.hdr(connection) -i -m str upgrade }`,
+    `http-request set-header connection upgrade if ${found('req.hdr(connection)')}`,
   ];
 }
 

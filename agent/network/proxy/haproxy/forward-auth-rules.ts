@@ -9,7 +9,7 @@ import {
   parseForwardAuthHeaders,
 } from '../../../../shared/model/http/forward-auth.ts';
 import type { RuleEffect } from './effect.ts';
-import { forwardAuthScript, TARGET_HEADER } from './forward-auth-script.ts';
+import { AUTH_COOKIE_VARIABLES, forwardAuthScript, TARGET_HEADER } from './forward-auth-script.ts';
 import { holdRules } from './hold-rules.ts';
 import type { Layout } from './layout.ts';
 import { field, found, has, reject } from './rule-syntax.ts';
@@ -19,6 +19,18 @@ import { canaryRules } from './task-rules.ts';
 /** Maximum time for a target's response, unless the route's timeout is shorter. */
 const MAX_WAIT_MS = 30_000;
 const UNAVAILABLE = reject(503, 'The authentication service is unavailable.');
+const HAS_FAILED = found('var(txn.auth_error)');
+
+/** The rule of every route's backend that rejects the requests of `failRules`. */
+export const AUTH_FAILURE_RULE = `${UNAVAILABLE} if ${HAS_FAILED}`;
+
+/** Passes the request to the route's backend for rejection, because only a backend's responses count as the route's errors. */
+const failRules = (condition: string) => [
+  `http-request set-var(txn.auth_error) str(unavailable) if ${condition}`,
+  `http-request allow if ${HAS_FAILED}`,
+  // If the variable could not be set, the request is still rejected.
+  `${UNAVAILABLE} if ${condition}`,
+];
 
 /** All routes of the service remove the headers, because a task cannot tell through which route a request came. */
 export const FORWARD_AUTH_HEADERS: RuleEffect = {
@@ -33,7 +45,7 @@ export const FORWARD_AUTH_HEADERS: RuleEffect = {
     guard: () => [
       `http-request set-var(txn.identity_headers) ${field('forward-auth-headers')} if ${has('forward-auth-headers')}`,
       `http-request lua.remove-identity if ${has('forward-auth-headers')}`,
-      `${UNAVAILABLE} if ${has('forward-auth-headers')} !${found('var(txn.anonymous)')}`,
+      ...failRules(`${has('forward-auth-headers')} !${found('var(txn.anonymous)')}`),
     ],
   },
 };
@@ -51,14 +63,21 @@ export const FORWARD_AUTH: RuleEffect = {
       `http-request set-var(txn.auth) ${field('forward-auth')} if ${has('forward-auth')}`,
       `http-request lua.authenticate if ${has('forward-auth')}`,
       // After a reload, the request is relayed to the next worker, which authenticates it again.
-      `${UNAVAILABLE} if ${has('forward-auth')} !${found('var(txn.authenticated)')} !{ stopping }`,
+      ...failRules(`${has('forward-auth')} !${found('var(txn.authenticated)')} !{ stopping }`),
     ],
     request: () => [
       `http-request lua.add-identity if ${found('var(txn.authenticated)')}`,
-      `${UNAVAILABLE} if ${has('forward-auth')} !${found('var(txn.identified)')}`,
+      ...failRules(`${has('forward-auth')} !${found('var(txn.identified)')}`),
     ],
-    // With these cookies, a target renews a session.
-    response: () => [`http-response lua.add-auth-cookies if ${found('var(txn.auth_cookies)')}`],
+    // With these cookies, a target renews a session. The previous session can be invalid, so the proxy's own responses need them too.
+    response: () => [
+      'http-after-response strict-mode off',
+      ...AUTH_COOKIE_VARIABLES.map(
+        (name) =>
+          `http-after-response add-header set-cookie %[var(${name})] if ${found(`var(${name})`)}`,
+      ),
+      'http-after-response strict-mode on',
+    ],
   },
   script: forwardAuthScript,
 };

@@ -6,6 +6,12 @@ import type { Layout } from './layout.ts';
 export const TARGET_HEADER = 'shoal-auth-target';
 /** Maximum size of a relayed denial with its headers. HAProxy builds such a response in one buffer. */
 const MAX_DENIAL_BYTES = 14_336;
+const COOKIE_VARIABLE = 'txn.auth_cookie';
+/** Each variable holds one cookie of an admitting response. HAProxy 2.6 runs no Lua action on its own responses. */
+export const AUTH_COOKIE_VARIABLES = Array.from(
+  { length: 10 },
+  (_, index) => `${COOKIE_VARIABLE}${index + 1}`,
+);
 
 /** Identity headers of Authelia, Authentik, oauth2-proxy and Grafana, which are removed even if no route lists them. */
 const IDENTITY_HEADERS = [
@@ -87,7 +93,7 @@ local function describes_request(key)
 end
 
 local function request_of(txn, target, path)
-  local host = txn:get_var("txn.host") .. (txn.f:req_fhdr("host"):match(":%d+$") or "")
+  local host = txn:get_var("txn.host") .. ((txn.f:req_fhdr("host") or ""):match(":%d+$") or "")
   local scheme = txn.f:req_hdr("x-forwarded-proto")
   local client, method, uri = txn:get_var("txn.client"), txn.f:method(), txn.f:pathq()
   local lines = {
@@ -180,6 +186,7 @@ local function deny(txn, response)
     if response.body or not header[1]:find("^content%-") then reply:add_header(header[1], header[2]) end
   end
   if txn.f:method() ~= "HEAD" then reply:set_body(response.body or "") end
+  txn:set_var("txn.auth_error", "denied")
   txn:done(reply)
 end
 
@@ -188,6 +195,13 @@ core.register_action("authenticate", { "http-req" }, function(txn)
   local response = ask(txn, request_of(txn, target, txn.c:b64dec(path)), tonumber(wait_ms))
   if not response then return end
   if response.status >= 300 then return deny(txn, response) end
+  local cookies = 0
+  for _, header in ipairs(response.headers) do
+    if header[1] == "set-cookie" and cookies < ${AUTH_COOKIE_VARIABLES.length} then
+      cookies = cookies + 1
+      txn:set_var("${COOKIE_VARIABLE}" .. cookies, header[2])
+    end
+  end
   txn:set_priv({ headers = response.headers, passed = names_of(listed) })
   txn:set_var("txn.authenticated", true)
 end)
@@ -197,7 +211,6 @@ core.register_action("add-identity", { "http-req" }, function(txn)
   for name in pairs(decision.passed) do txn.http:req_del_header(name) end
   for _, header in ipairs(decision.headers) do
     local name, value = header[1], header[2]
-    if name == "set-cookie" then txn:set_var("txn.auth_cookies", true) end
     if decision.passed[name] then
       txn.http:req_add_header(name, value)
       counts[name] = (counts[name] or 0) + 1
@@ -206,11 +219,5 @@ core.register_action("add-identity", { "http-req" }, function(txn)
     end
   end
   txn:set_var("txn.identified", true)
-end)
-
-core.register_action("add-auth-cookies", { "http-res" }, function(txn)
-  for _, header in ipairs(txn:get_priv().headers) do
-    if header[1] == "set-cookie" then txn.http:res_add_header(header[1], header[2]) end
-  end
 end)
 `;

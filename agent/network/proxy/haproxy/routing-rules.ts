@@ -10,11 +10,14 @@ export function routingRules(layout: Layout): string[] {
   const hosts = `map(${layout.map('hosts')})`;
   const guards = `map_beg(${layout.map('guards')})`;
   const ambiguous = reject(400, 'The path is ambiguous.');
+  const noRoute = reject(404, 'No route matches this host name and path.');
   const suspect = found('var(txn.suspect)');
   return [
     `http-request set-var(txn.host) req.fhdr(host),lower,field(1,:),rtrim(.) if { req.fhdr(host) -m reg '^[\\w.-]+(:\\d*)?$' }`,
     `http-request set-var(txn.site) var(txn.host),${hosts}`,
     `http-request set-var(txn.site) var(txn.host),regsub(^[^.]+,*),${hosts} unless ${found('var(txn.site)')}`,
+    // The default route does not receive a malformed host name, which a task could read as that of a guarded route.
+    `${noRoute} if !${found('var(txn.host)')} ${found('req.fhdr(host)')} !{ req.fhdr(host) -m reg '^(\\[[\\da-fA-F:.]+\\](:\\d*)?)?$' }`,
     // A task that answers a challenge can obtain a certificate for the whole host name. Therefore, a challenge never
     // reaches the default route, and it reaches only the route for the path `/`.
     `http-request set-var(txn.host) str(${DEFAULT_ROUTE}),map(${layout.map('settings')}) unless ${found('var(txn.site)')} || ${IS_CHALLENGE}`,
@@ -22,7 +25,7 @@ export function routingRules(layout: Layout): string[] {
     'http-request set-var(txn.path) path',
     `http-request set-var(txn.path) str(/) if ${IS_CHALLENGE}`,
     `http-request set-var(txn.route) var(txn.site),concat(,txn.path,/),map_beg(${layout.map('routes')}) if ${found('var(txn.path)')}`,
-    `${reject(404, 'No route matches this host name and path.')} unless ${found('var(txn.route)')}`,
+    `${noRoute} unless ${found('var(txn.route)')}`,
 
     // If a host name has several routes, a task could interpret an unusual path as belonging to another route.
     `http-request set-var(txn.suspect) var(txn.site),concat(/),${guards} if { path -m reg '[^a-z0-9/_.-]|/[/.]' } || { var(txn.site),concat(,txn.path,/),${guards} -m reg [A-Z] }`,

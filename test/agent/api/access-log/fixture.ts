@@ -74,7 +74,7 @@ export function requestLine(sequence: number, path: string, sent: Sent = {}): st
   const text = ['GET', 'a.test', path, query, userAgent, referer, '1.1'].map(btoa).join(',');
   const owner = service === undefined ? '-' : `${service}/default`;
   const time = atMs * 1000;
-  return `request1 7 http ${sequence} ${time} ${owner} b0 10.0.0.2 192.0.2.7 - - ${status} -- 3 2 0 80 120 - - ${text} ${time}\n`;
+  return `request1 7 http ${sequence} ${time} ${owner} b0 10.0.0.2 192.0.2.7 - - ${status} -- 3 2 0 80 120 - - - ${text} ${time}\n`;
 }
 
 /** A node with a running access log. `request` adds a line as its proxy would. */

@@ -185,6 +185,8 @@ test.serial(
     for (const [host, path, expected] of [
       ['127.0.0.1', '/', 1],
       ['[::1]:80', '/', 1],
+      ['closed.test:x', '/', 404],
+      ['closed.test:80:80', '/', 404],
       ['unknown.test', '/.well-known/x', 2],
       ['x.w.test', '/', 3],
       ['b.test', '/', 404],

@@ -1,9 +1,17 @@
 import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
 import { Agent, createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import { connect as connectHttp2 } from 'node:http2';
+import { connect } from 'node:net';
 import { text } from 'node:stream/consumers';
 import test, { type ExecutionContext } from 'ava';
-import type { HttpRoute, ServiceRoutes } from '../../../../../shared/gen/shoal/v1/ingress.ts';
+import { failureOf } from '../../../../../agent/api/access-log/failure.ts';
+import { parseRequestLine } from '../../../../../agent/network/proxy/haproxy/access-log.ts';
+import {
+  HttpIngressSettings,
+  type HttpRoute,
+  type ServiceRoutes,
+} from '../../../../../shared/gen/shoal/v1/ingress.ts';
 import { freePort } from '../../../../support/ports.ts';
 import { until } from '../../../../support/until.ts';
 import { echoes, echoOf, fixture, issue, openWebSocket, SECRET_HASH } from './fixture.ts';
@@ -15,10 +23,14 @@ const UNAVAILABLE = 'The authentication service is unavailable.\n';
 const admit: Handler = (response) => response.writeHead(200, { 'remote-user': 'ann' }).end();
 
 /** Starts the service `sso_auth`, which guards `app.test` and the path `/admin` of `mixed.test`. */
-async function setUp(t: ExecutionContext, fields: Partial<HttpRoute> = {}) {
+async function setUp(
+  t: ExecutionContext,
+  fields: Partial<HttpRoute> = {},
+  settings = HttpIngressSettings.create(),
+) {
   const { real, port } = await fixture(t);
   const authPort = await freePort();
-  const target = { handler: admit, requests: [] as IncomingMessage[] };
+  const target = { port: authPort, handler: admit, requests: [] as IncomingMessage[] };
   const server = createServer((request, response) => {
     target.requests.push(request);
     target.handler(response, request);
@@ -41,7 +53,9 @@ async function setUp(t: ExecutionContext, fields: Partial<HttpRoute> = {}) {
     routeOf('mixed.test', port, { name: 'public' }),
   ]);
   const { ca, certificates } = issue('app.test');
-  await real.proxy.apply(updateOf({ app, auth: auth() }, { complete: true, certificates }));
+  await real.proxy.apply(
+    updateOf({ app, auth: auth() }, { complete: true, certificates, settings }),
+  );
   return { real, port, target, auth, ca };
 }
 
@@ -174,6 +188,59 @@ test.serial('every failure of the target denies the request', async (t) => {
   })) {
     await real.proxy.apply(updateOf({ auth: service }));
     await isRefused(name);
+  }
+});
+
+test.serial(
+  'a failure of the target is an error of the route, and the log names the cause',
+  async (t) => {
+    const { real, target } = await setUp(t, {}, HttpIngressSettings.create({ accessLog: true }));
+    for (const status of [500, 403, 404, 200]) {
+      target.handler = (response) => response.writeHead(status).end();
+      await real.send('app.test');
+    }
+    await real.settle();
+    const { routes } = await real.proxy.sample();
+    t.like(
+      routes.find(({ serviceId }) => serviceId === 'app'),
+      { requests: 2, errors: 1 },
+    );
+    const lines = readFileSync(real.requestsFile, 'latin1').split('\n');
+    t.deepEqual(lines.flatMap((line) => parseRequestLine(line) ?? []).map(failureOf), [
+      'the authentication service is unavailable',
+      'the authentication service did not admit the request',
+      'the authentication service did not admit the request',
+      '',
+    ]);
+  },
+);
+
+test.serial('a renewed session reaches the client if the proxy responds itself', async (t) => {
+  const { real, port, target } = await setUp(t);
+  const headers = { 'set-cookie': ['a=1; Path=/', 'b=2'] };
+  target.handler = (response) => response.writeHead(200, headers).end();
+  const forwardAuth = { service: 'sso_auth', port: target.port, path: '/' };
+  const route = routeOf('app.test', port, { forwardAuth, maxBodyBytes: 1 });
+  await real.proxy.apply(updateOf({ app: serviceOf([route], []) }));
+  t.like(await real.send('app.test'), { status: 503, headers });
+  t.like(await real.send('app.test', '/', { method: 'PUT', body: 'xx' }), { status: 413, headers });
+});
+
+test.serial('the default route authenticates a request without a Host header', async (t) => {
+  const settings = HttpIngressSettings.create({ defaultRoute: 'app.test' });
+  const { real, target } = await setUp(t, {}, settings);
+  const socket = connect(real.httpPort, '127.0.0.1');
+  socket.write('GET /x HTTP/1.0\r\n\r\n');
+  t.regex(await text(socket), /"remote-user":"ann"/);
+  t.is(target.requests[0]?.headers['x-original-url'], 'http://app.test/x');
+});
+
+test.serial("a client cannot mark the proxy's headers as hop-by-hop", async (t) => {
+  const { real, port } = await setUp(t);
+  await real.proxy.apply(updateOf({ plain: serviceOf([routeOf('plain.test', port)]) }));
+  for (const host of ['app.test', 'plain.test']) {
+    const headers = { connection: 'close, remote-user, x-real-ip' };
+    t.is(echoOf(await real.send(host, '/', { headers })).headers.connection, undefined, host);
   }
 });
 
