@@ -183,7 +183,8 @@ function forwardAuth(middleware: Section, { sections, owner, chain }: Context): 
   if (chain.prefixes.length > 0) return 'sees the path without its prefix';
   const headers = middleware.list('forwardauth.authresponseheaders');
   const changed = takeEarlierHeaders(chain, headers);
-  if (changed !== undefined) return `sees the header ${changed} after another middleware has changed it`;
+  if (changed !== undefined)
+    return `sees the header ${changed} after another middleware has changed it`;
   const named = sections.workloads.filter(({ name, key, aliases }) =>
     [name, key, ...aliases].includes(host),
   );
@@ -205,7 +206,9 @@ function forwardAuth(middleware: Section, { sections, owner, chain }: Context): 
     middleware.text(`forwardauth.${key}`);
   }
   if (chain.replacesErrors) {
-    chain.notes.push('Routes have no error pages, so the target of forward-auth must redirect to its sign-in page.');
+    chain.notes.push(
+      'Routes have no error pages, so the target of forward-auth must redirect to its sign-in page.',
+    );
   }
   return {
     'forward-auth': `http://${service}${rest}`,
@@ -218,8 +221,11 @@ function forwardAuth(middleware: Section, { sections, owner, chain }: Context): 
  * which would now clear the target's value. Returns a changed header on which the target's decision can depend.
  */
 function takeEarlierHeaders({ options }: Chain, identity: readonly string[]): string | undefined {
-  const isIdentity = (name: string) => identity.some((each) => each.toLowerCase() === name.toLowerCase());
-  const kept = Object.entries(options['request-headers'] ?? {}).filter(([name, value]) => value !== '' || !isIdentity(name));
+  const isIdentity = (name: string) =>
+    identity.some((each) => each.toLowerCase() === name.toLowerCase());
+  const kept = Object.entries(options['request-headers'] ?? {}).filter(
+    ([name, value]) => value !== '' || !isIdentity(name),
+  );
   if (kept.length > 0) options['request-headers'] = Object.fromEntries(kept);
   else delete options['request-headers'];
   return kept.find(([name]) => !/^x-forwarded-(proto|port|ssl)$/i.test(name))?.[0];
