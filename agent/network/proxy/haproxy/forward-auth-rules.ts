@@ -71,6 +71,7 @@ export const FORWARD_AUTH: RuleEffect = {
     ],
     // With these cookies, a target renews a session. The previous session can be invalid, so the proxy's own responses need them too.
     response: () => [
+      // A cookie that does not fit is omitted, instead of failing the response.
       'http-after-response strict-mode off',
       ...AUTH_COOKIE_VARIABLES.map(
         (name) =>
