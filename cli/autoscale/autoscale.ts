@@ -88,7 +88,9 @@ export async function composeAutoscale(file: string): Promise<Output> {
       { deploy: { labels: serviceLabels } },
     ]),
   );
-  return { json: { services }, text: await yamlText({ services }) };
+  // `docker stack deploy` rejects files with different versions, and treats a missing version as the latest one.
+  const override = { ...root.at('version').as('version', ({ text }) => text), services };
+  return { json: override, text: await yamlText(override) };
 }
 
 /** Returns the name of a secret in the cluster. An override file cannot depend on the name of the stack. */

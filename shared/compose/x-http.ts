@@ -74,7 +74,8 @@ function labelValue(option: RouteOption, value: Entry, cluster: ClusterNames): s
     case 'list':
       return value.texts.join(',');
     case 'flag':
-      return String(value.flag);
+      // In an override file for the docker client, that client expands the variables.
+      return String(value.value).includes('$') ? value.text : String(value.flag);
     case 'secret':
       return cluster.secret(value);
     case 'service-url':

@@ -109,3 +109,24 @@ test.serial(
     await t.throwsAsync(composeAutoscale(file), { message: /compose\.yaml:2: not valid YAML/ });
   },
 );
+
+test.serial("an override file keeps the version, variables and the headers' text", async (t) => {
+  const file = join(t.context.folder, 'compose.yaml');
+  const lines = [
+    'version: "3.8"',
+    'x-headers: &headers {X-Version: 1.10, X-Id: 010, X-Zero: 0, X-Cost: 5$$}',
+    'services:',
+    '  web: {x-http: [{host: a.test, compress: $GZIP, response_headers: *headers}]}',
+    '  api: {deploy: {x-http: {host: b.test, request-headers: {X-Key: 12e3}}}}',
+  ];
+  await writeFile(file, lines.join('\r\n'));
+  const web = {
+    'shoal.http.compress': '$GZIP',
+    'shoal.http.response-headers': 'X-Version: 1.10\nX-Id: 010\nX-Zero: 0\nX-Cost: 5$$',
+  };
+  const api = { 'shoal.http.request-headers': 'X-Key: 12e3' };
+  t.like((await composeAutoscale(file)).json, {
+    version: '3.8',
+    services: { web: { deploy: { labels: web } }, api: { deploy: { labels: api } } },
+  });
+});

@@ -8,6 +8,7 @@ import {
   YAMLException,
 } from 'js-yaml';
 import { type YamlEvents, yamlEvents } from '../../io/yaml-events.ts';
+import { withHeadersAsWritten } from '../header-texts.ts';
 import { errorAt, type Mapping, type Node, type Place, type Scalar } from '../node.ts';
 import { scalarOf } from '../scalar.ts';
 
@@ -30,7 +31,7 @@ export function parseYaml(given: string, file = '', directory = ''): Node {
     const after = starts.findLastIndex((start) => start <= position);
     return { file, line: Math.max(after, 0) + 1, directory };
   };
-  return new Builder(text, events, placeAt).document();
+  return withHeadersAsWritten(new Builder(text, events, placeAt).document());
 }
 
 function parsed(input: string, file: string, directory: string): YamlEvents {
