@@ -1,7 +1,8 @@
 import { type Service, type Task, TaskState } from '../../shared/gen/shoal/v1/objects.ts';
+import { routesOfTask } from '../../shared/model/http/service-routes.ts';
 import { toleratesOverlap, type UpdateOrder } from '../../shared/model/http/update-order.ts';
 import { isWanted } from '../../shared/model/service/task-state.ts';
-import { servesMoreRoutes } from '../model/route-readiness.ts';
+import { listensOnNoRoute, servesMoreRoutes, servesRoutes } from '../model/route-readiness.ts';
 import { isDirty, nodeOf, type ServiceContext } from './context.ts';
 import {
   type Entry,
@@ -29,6 +30,18 @@ export function startsFirst(order: UpdateOrder, old: Task, context: ServiceConte
 /** Reports whether an old task has to keep running, because its replacement cannot serve its routes yet. */
 export function isNeededForRoutes(old: Task, next: Task, context: ServiceContext): boolean {
   return servesMoreRoutes(old, next) && !sharesNetwork(old, context);
+}
+
+/** Reports whether a new task serves none of its routes yet, although a task that was stopped in its slot did. */
+export function awaitsListener(slot: Slot, next: Task, context: ServiceContext): boolean {
+  if (routesOfTask(next).length === 0 || servesRoutes(next) || sharesNetwork(next, context))
+    return false;
+  return slot.entries.some(
+    (entry) =>
+      observed(entry) === TaskState.SHUTDOWN &&
+      routesOfTask(entry.task).length > 0 &&
+      !listensOnNoRoute(entry.task),
+  );
 }
 
 /** A service that joins a task's network may be the one that listens, and it moves only after that task has stopped. */

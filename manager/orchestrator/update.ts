@@ -15,11 +15,11 @@ import {
   pendingCanaryOf,
   withCanaryResult,
 } from '../model/canary.ts';
-import { listensOnNoRoute } from '../model/route-readiness.ts';
+import { closedPortsOf, listensOnNoRoute, servesRoutes } from '../model/route-readiness.ts';
 import { isDirty, type ServiceContext } from './context.ts';
 import { diskPressureCheck } from './disk-pressure.ts';
 import { type Entry, isRunning, observed, type ServiceDraft, type Slot } from './draft.ts';
-import { isNeededForRoutes, startsFirst, stopBlockingTasks } from './order.ts';
+import { awaitsListener, isNeededForRoutes, startsFirst, stopBlockingTasks } from './order.ts';
 import { mayStillRun } from './partition.ts';
 import { type UpdatePolicy, updatePolicyOf } from './policy.ts';
 import { exitedOnItsOwn, isPaused } from './restart.ts';
@@ -199,9 +199,19 @@ function hasClients(draft: ServiceDraft, context: ServiceContext): boolean {
   return !running.some((entry) => isSilent(entry) && !isDirty(context, entry.task));
 }
 
+/** Returns the task that has advanced furthest. A running task can still be unready, or lack the ports of its routes. */
 function furthest(entries: readonly Entry[]): Entry | undefined {
   const rank = (entry: Entry) => (isTerminal(observed(entry)) ? -1 : observed(entry));
-  return [...entries].sort((a, b) => rank(b) - rank(a) || (a.task.id < b.task.id ? -1 : 1))[0];
+  const readiness = ({ task }: Entry) =>
+    Number(task.status?.healthy === true) + Number(servesRoutes(task));
+  const closed = ({ task }: Entry) => closedPortsOf(task).length;
+  return [...entries].sort(
+    (a, b) =>
+      rank(b) - rank(a) ||
+      readiness(b) - readiness(a) ||
+      closed(a) - closed(b) ||
+      (a.task.id < b.task.id ? -1 : 1),
+  )[0];
 }
 
 /** Reports whether the slot has no up-to-date task, either running or starting. */
@@ -263,6 +273,7 @@ function measure(
     // A task that cannot serve the routes of the old tasks yet counts as starting, however long that takes.
     if (
       isRunning(current) &&
+      !awaitsListener(slot, current.task, context) &&
       !old.some(({ task }) => isNeededForRoutes(task, current.task, context))
     ) {
       if (runningSinceMs === undefined) continue;

@@ -173,16 +173,52 @@ for (const [order, expected] of [
   });
 }
 
-test('the proxies hold requests until the only task listens, even after the update', async (t) => {
+test('further updates keep the task that serves, not a newer one that only runs', async (t) => {
+  const { cluster, id, seen } = await start(t);
+  cluster.behaviour = (task) => (imageOf(task) === 'web:1' ? {} : { listensMs: NEVER });
+  for (let version = 2; version < 20; version++) {
+    await cluster.update(id, () => specOf(`web:${version}`));
+    await cluster.run(1_000);
+  }
+  t.is(seen.fewest, 1);
+});
+
+for (const [name, labels, end] of [
+  ['exits after the monitor period', {}, { state: TaskState.FAILED, afterMs: 9_000 }],
+  ['misses the deadline', { 'shoal.update-deadline': '9s' }, undefined],
+] as const) {
+  test(`stop-first rolls back a version that never listens and ${name}`, async (t) => {
+    const fields = { ...WRITES, labels, update: { failureAction: 'rollback' } };
+    const { cluster, id, update, until } = await start(t, fields);
+    await update(fields, { listensMs: NEVER, end });
+    await until('rollback_completed');
+    t.deepEqual(cluster.serving(id).map(imageOf), ['web:1']);
+  });
+}
+
+test('an update does not wait for a port that the old task never opened', async (t) => {
+  const cluster = await SimulatedCluster.start({
+    nodes: 1,
+    behaviour: () => ({ listensMs: NEVER }),
+  });
+  t.teardown(() => cluster.stopLeading());
+  const id = await cluster.create(serviceFixture({ spec: specOf('web:1', WRITES) }));
+  await cluster.until(() => cluster.serving(id).length > 0);
+  await cluster.update(id, () => specOf('web:2', WRITES));
+  await cluster.until(() => cluster.service(id).updateStatus?.state === 'completed');
+  t.deepEqual(cluster.running(id).map(imageOf), ['web:2']);
+});
+
+test('the proxies hold requests until the only task listens', async (t) => {
   const { cluster, id, update, until } = await start(t, WRITES);
   const item = () => serviceRoutesOf(cluster.fixture.store, cluster.service(id));
   await update(WRITES, { listensMs: 10_000 });
-  await until('completed');
+  await cluster.until(() => cluster.serving(id).some((task) => imageOf(task) === 'web:2'));
   t.like(item(), {
     hold: true,
     notListening: { taskIds: cluster.serving(id).map((task) => task.id) },
   });
-  await cluster.until(() => cluster.tasks(id).some(servesRoutes));
+  await until('completed');
   t.like(item(), { hold: false, notListening: undefined });
 });
 
