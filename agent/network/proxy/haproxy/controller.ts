@@ -392,7 +392,8 @@ export class HaproxyController implements Haproxy {
     state.tables.touchAll(worker.tables);
     this.#worker = worker;
     this.#isGateClosed = worker.loaded.has(GATE_KEY);
-    this.#unfollow = sockets.follow(layout.workerSocket, 'show events holds -w -n', onHeld, () => {
+    // The ring's earlier lines count too, because the worker can hold a request before it has read this command.
+    this.#unfollow = sockets.follow(layout.workerSocket, 'show events holds -w', onHeld, () => {
       // The end of a reload connects again. A worker with other rules can lack the ring, and is about to be replaced.
       if (this.#reload !== undefined || worker.loaded.get('version') !== this.#target?.version)
         return;
