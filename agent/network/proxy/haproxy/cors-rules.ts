@@ -31,12 +31,14 @@ export const CORS_METHODS = headerOption(
   'access-control-allow-methods',
   isPreflight,
   (route) => route.corsMethods.join(', '),
+  'var(txn.requested_method)',
 );
 export const CORS_HEADERS = headerOption(
   'cors-headers',
   'access-control-allow-headers',
   isPreflight,
   (route) => route.corsHeaders.join(', '),
+  'var(txn.requested_headers)',
 );
 export const CORS_MAX_AGE = headerOption(
   'cors-max-age',
@@ -49,6 +51,7 @@ export const CORS_EXPOSE_HEADERS = headerOption(
   'access-control-expose-headers',
   `!${isPreflight}`,
   (route) => route.corsExposeHeaders.join(', '),
+  'res.hdr_names',
 );
 export const CORS_CREDENTIALS = headerOption(
   'cors-credentials',
@@ -74,6 +77,7 @@ function preflightRules(): string[] {
   return [
     `http-request set-var(txn.preflight) bool(1) if ${has('cors-origins')} { method OPTIONS } ${found('req.hdr(origin)')} ${found('req.hdr(access-control-request-method)')}`,
     `http-request set-var(txn.requested_headers) req.fhdr(access-control-request-headers) if ${isPreflight}`,
+    `http-request set-var(txn.requested_method) req.fhdr(access-control-request-method) if ${isPreflight}`,
     `http-request return status 204 if ${isPreflight}`,
   ];
 }
@@ -90,19 +94,29 @@ function responseRules(): string[] {
   ];
 }
 
-/** Returns the effect of an option that sets one header in the responses to allowed origins. */
+/**
+ * Returns the effect of an option that sets one header in the responses to allowed origins. The sample expression `all`
+ * replaces the value `*`, which browsers apply neither to requests with credentials nor to the Authorization header.
+ */
 function headerOption(
   option: RouteOption,
   header: string,
   condition: string,
   valueIn: (route: HttpRoute) => string,
+  all?: string,
 ): RuleEffect {
+  const applies = `${isAllowed} ${has(option)} ${condition}`.trimEnd();
   return {
     kind: 'rules',
     encode: (route, context) => encodeText(option, valueIn(route), context),
     rules: {
       response: (layout) => [
-        `http-after-response set-header ${header} %[${textOf(option, layout)}] if ${isAllowed} ${has(option)} ${condition}`.trimEnd(),
+        `http-after-response set-header ${header} %[${textOf(option, layout)}] if ${applies}`,
+        ...(all
+          ? [
+              `http-after-response set-header ${header} %[${all}] if ${applies} { res.hdr(${header}) -m str * }`,
+            ]
+          : []),
       ],
     },
   };

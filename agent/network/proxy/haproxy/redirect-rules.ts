@@ -1,7 +1,7 @@
 import type { RuleEffect } from './effect.ts';
 import type { Layout } from './layout.ts';
 import { restRules } from './prefix-rules.ts';
-import { field, has } from './rule-syntax.ts';
+import { field, has, reject } from './rule-syntax.ts';
 
 export const REDIRECT: RuleEffect = {
   kind: 'rules',
@@ -26,7 +26,10 @@ function httpsRules(layout: Layout): string[] {
 /** The rest of the path is empty or starts with a slash, so a request cannot change the target's host name. */
 function targetRules(): string[] {
   const redirects = has('redirect-to');
+  const isBelowTarget = `{ '${field('redirect-to')},field(3,/,0),concat(/|,txn.host),concat(,txn.path,/)' -m reg '^(?<target>[^|]*)[|]\\k<target>' }`;
   return [
+    // Only the proxy can detect this loop, because a route of another service can serve the target.
+    `${reject(508, 'The route redirects to itself. Add a route for the target of its redirect.')} if ${redirects} ${isBelowTarget}`,
     ...restRules(field('path'), redirects),
     ...[307, 308].map(
       (status) =>

@@ -327,12 +327,51 @@ test('answers preflights before authentication, and allows only the listed origi
   t.is((await real.send('open.test', '/', { method: 'OPTIONS' })).body, 'task');
 });
 
+test('expands * in the CORS lists, and does not count preflights toward a rate limit', async (t) => {
+  const { real, port } = await fixture(t);
+  const origin = 'https://app.test';
+  const lists = { 'cors-methods': '*', 'cors-headers': 'X-A, *', 'cors-expose-headers': '*' };
+  await real.proxy.apply(
+    updateOf({
+      a: service(port, {
+        ...lists,
+        'cors-origins': origin,
+        'cors-credentials': 'true',
+        'rate-limit': '1/h',
+      }),
+    }),
+  );
+  const headers = {
+    origin,
+    'access-control-request-method': 'PATCH',
+    'access-control-request-headers': 'authorization,x-b',
+  };
+  for (const status of [200, 429]) {
+    const preflight = await real.send('a.test', '/', { method: 'OPTIONS', headers });
+    t.is(preflight.status, 204);
+    t.like(corsOf(preflight), { 'allow-methods': 'PATCH', 'allow-headers': 'authorization,x-b' });
+    const reply = await real.send('a.test', '/', { method: 'PATCH', headers: { origin } });
+    t.is(reply.status, status);
+    t.regex(`${corsOf(reply)['expose-headers']}`, status === 200 ? /\bdate\b/ : /\bretry-after\b/);
+  }
+});
+
+test('a client cannot mark the headers of the proxy as hop-by-hop', async (t) => {
+  const { real, port } = await fixture(t);
+  await real.proxy.apply(updateOf({ a: service(port, {}) }));
+  for (const connection of ['close, X-Real-IP', 'x-real-ip, Upgrade']) {
+    const { headers } = echoOf(await real.send('a.test', '/', { headers: { connection } }));
+    t.notRegex(headers.connection ?? '', /real-ip/i, connection);
+  }
+});
+
 test('redirects with the rest of the path and the query, also without a task', async (t) => {
   const { real, port } = await fixture(t);
   const { routes } = service(
     port,
     { host: 'www.a.test', 'redirect-to': 'https://a.test' },
     { path: '/old', 'redirect-to': 'http://b.test:8080/new/ temporary' },
+    { host: '*.c.test', 'redirect-to': 'https://www.c.test/app' },
     { path: '/in', 'redirect-to': 'https://b.test', allow: '10.0.0.1' },
   ).routes;
   await real.proxy.apply(updateOf({ a: serviceOf(routes, [], { hold: true }) }));
@@ -345,6 +384,10 @@ test('redirects with the rest of the path and the query, also without a task', a
     ['a.test', '/old/old/', 307, 'http://b.test:8080/new/old/'],
     ['a.test', '/old.evil.test', 404, undefined],
     ['a.test', '/in', 403, undefined],
+    ['x.c.test', '/app', 308, 'https://www.c.test/app/app'],
+    ['www.c.test', '/apple', 308, 'https://www.c.test/app/apple'],
+    ['www.c.test', '/app', 508, undefined],
+    ['WWW.c.test', '/app/a?b', 508, undefined],
   ] as const) {
     const reply = await real.send(host, path);
     t.deepEqual([reply.status, reply.headers.location], [status, location], path);
@@ -390,6 +433,22 @@ test('strips a prefix, without opening a way around a guard', async (t) => {
   ]) {
     t.is((await real.send('a.test', path)).status, 400, path);
   }
+});
+
+test('signals a request that was held before shoald connected to the worker', async (t) => {
+  const { real, port } = await fixture(t);
+  const ready = service(port, {});
+  const idle = updateOf({ a: serviceOf(ready.routes.routes, [], { hold: true }) });
+  await real.proxy.apply(idle);
+  await real.reopen();
+  const pending = real.send('a.test');
+  await until('a held request', async () =>
+    (await real.command('show table held')).includes('conn_cur=1'),
+  );
+  await real.proxy.apply(idle);
+  await until('the signal', async () => real.heldSignals > 0);
+  await real.proxy.apply(updateOf({ a: ready }));
+  t.is((await pending).status, 200);
 });
 
 for (const version of HAPROXY_VERSIONS) {
