@@ -159,9 +159,12 @@ test.serial('without routes, no proxy runs and ports 80 and 443 are free', async
 test.serial('every host serves a stack over HTTPS, to curl and Chromium', async (t) => {
   const manager = cluster.host(1);
   await deployShop(STACK);
+  const version = (await cluster.exec(manager, 'haproxy', '-v')).stdout;
+  const protocol = /^HAProxy version 2\./.test(version) ? 'HTTP/1.1' : 'HTTP/2';
   for (const host of cluster.hosts) {
     const output = await until(`the shop on ${host.name}`, () => curlShop(host));
-    t.regex(output, /^Hello from .*\nhttps:\/\/shop\.example\.com\/\S+ HTTP\/2$/);
+    t.regex(output, /^Hello from /);
+    t.is(output.split('\n')[1], `https://${SHOP}${PAGE} ${protocol}`);
   }
   t.deepEqual(pebble.counts(), { orders: 1, certificates: 1 });
   t.regex(await cluster.shoal(manager, 'route', 'ls'), /shop\.example\.com.* shop_web:8080 /);
