@@ -84,7 +84,12 @@ export async function rotate(
       (states) => states.get(Spec.Name)?.reached.healthy === true,
     );
   }
-  for (const why of await removeUnused(engine, kind, earlier, name)) {
+  let inUse = await removeUnused(engine, kind, earlier, name);
+  if (inUse.some((why) => why.includes('by the backup schedule'))) {
+    await updateBackupSchedule(engine, earlier, own);
+    inUse = await removeUnused(engine, kind, earlier, name);
+  }
+  for (const why of inUse) {
     warn(`cannot remove the previous version: ${why}`);
   }
   const left = await engine.get<FileJson[]>(`/${kind}s`);
@@ -104,6 +109,20 @@ export async function rotate(
       ? `No service was using a previous version of ${kind} ${name}`
       : `${kind} ${name} is now ${own} in ${names}`,
   );
+}
+
+async function updateBackupSchedule(
+  engine: Engine,
+  earlier: readonly FileJson[],
+  name: string,
+): Promise<void> {
+  const path = '/cluster/backup-schedule';
+  const schedule = await engine.get<Readonly<Record<string, unknown>>>(path);
+  const changes = ['PassphraseSecret', 'CredentialsSecret', 'CASecret']
+    .filter((field) => earlier.some(({ Spec }) => Spec.Name === schedule[field]))
+    .map((field) => [field, name]);
+  printLine('Updating the backup schedule');
+  await engine.post(path, { ...schedule, ...Object.fromEntries(changes) });
 }
 
 /** Returns the IDs of the secrets or configs that a service mounts, or that its HTTP routes use. */

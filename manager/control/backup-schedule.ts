@@ -48,6 +48,12 @@ export function backupStatusOf(
   };
 }
 
+/** Reports whether an enabled schedule needs the secret with this name. */
+export function isBackupSecret(schedule: BackupSchedule | undefined, name: string): boolean {
+  if (schedule === undefined || schedule.target === '') return false;
+  return [schedule.passphraseSecret, schedule.credentialsSecret, schedule.caSecret].includes(name);
+}
+
 function check(schedule: BackupSchedule, store: Pick<ReadView, 'byName'>): void {
   if (schedule.volumes !== undefined) checkVolumes(schedule.volumes, schedule.target);
   if (schedule.target === '') return;

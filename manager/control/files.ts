@@ -14,6 +14,7 @@ import { checkVersionGates } from '../model/version-gates.ts';
 import { createAction, removeAction, updateAction } from '../store/tables.ts';
 import { nameConflict } from '../store/transaction.ts';
 import type { ReadView } from '../store/types.ts';
+import { isBackupSecret } from './backup-schedule.ts';
 import type { ControlDeps } from './deps.ts';
 import { sourceSecrets } from './references.ts';
 import { checkFileName } from './validation/names.ts';
@@ -90,6 +91,14 @@ export async function removeFile(
     const names = volumes.map((volume) => volume.spec?.name).sort();
     throw invalid(
       `secret '${spec?.name}' is in use by the following ${names.length === 1 ? 'volume' : 'volumes'}: ${names.join(', ')}`,
+    );
+  }
+  if (
+    kind === 'secret' &&
+    isBackupSecret(store.cluster()?.spec?.backupSchedule, spec?.name ?? '')
+  ) {
+    throw invalid(
+      `secret '${spec?.name}' is in use by the backup schedule: give the schedule another secret, or run "shoal backup off"`,
     );
   }
   await writer.write([removeAction(kind, id)], signal);

@@ -151,8 +151,8 @@ export function ofStack(stack: string): string {
 
 /**
  * Removes a stack's services, then its secrets, configs and networks. `report` receives the kind and name of each
- * object. Volumes are kept, and `keep` receives the reason for each secret that stays with them. Returns false if the
- * stack does not exist.
+ * object. Volumes are kept, and `keep` receives the reason for each secret that stays with them or with the backup
+ * schedule. Returns false if the stack does not exist.
  */
 export async function removeStack(
   api: ClusterApi,
@@ -169,7 +169,9 @@ export async function removeStack(
       report(`${kind} ${Spec?.Name ?? Name}`);
       await api.remove(`/${kind}s/${ID ?? Id}`).catch((error: unknown) => {
         const [reason] =
-          /secret '.*' is in use by the following volume.*/.exec(messageOf(error)) ?? [];
+          /secret '.*' is in use by the (following volume|backup schedule).*/.exec(
+            messageOf(error),
+          ) ?? [];
         if (reason === undefined) throw error;
         keep(reason);
       });

@@ -264,7 +264,7 @@ const MOUNT: OfService<Mount> = {
   },
   volume: {
     noCopy: workload,
-    labels: labels(INERT_LABELS),
+    labels: labels<ServiceSpec>({ ...INERT_LABELS, [VOLUME_BACKUP_LABEL]: own }),
     // Volume drivers other than `local` and `replicated` are plugins that run on the host.
     driver: (driver) =>
       driver === 'local' || driver === REPLICATED_DRIVER

@@ -565,3 +565,14 @@ test("an operator can neither reserve a GPU nor join another service's network n
     });
   }
 });
+
+test("a scoped operator can opt its service's volume in to backups", async (t) => {
+  const the = await setUp();
+  const create = (source: string) => {
+    const volume = { labels: { 'shoal.backup': 'pause' } };
+    const mounts = [{ type: 'volume', source, target: '/data', volume }];
+    return the.by(operator).create({ object: service({ container: { mounts } }) });
+  };
+  await t.throwsAsync(create('blog_data'), DENIED);
+  await t.notThrowsAsync(create('shop_data'));
+});
