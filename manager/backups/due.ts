@@ -13,9 +13,12 @@ export type NextBackup =
 
 /** Delay before retrying a failed backup. */
 export const RETRY_MS = 10 * 60_000;
+/** A stored time that is further ahead than this shows that the clock was set back, and not that two leaders differ. */
+export const MAX_SKEW_MS = 60_000;
 
 /**
  * Returns when the next backup is due. If several scheduled times were missed without a leader, only the last counts.
+ * A backup is also due after the clock was set back, which returns the stored progress to the present.
  */
 export function nextBackup(
   schedule: BackupSchedule | undefined,
@@ -28,12 +31,17 @@ export function nextBackup(
   const cron = schedule.schedule === '' ? undefined : parseCron(schedule.schedule);
   if (cron === undefined) return { kind: 'wait', untilMs: undefined };
   const zoned = { cron, timezone: timeZone };
-  const forMs = lastTime(zoned, status?.doneUntilMs ?? nowMs, nowMs);
-  if (forMs === undefined) return { kind: 'wait', untilMs: nextTime(zoned, nowMs) };
-  const recheckAtMs = status?.error ? status.failedAtMs + RETRY_MS : 0;
-  // Ignore a retry time too far in the future, which means that the clock was set back.
-  const isWaiting = recheckAtMs > nowMs && recheckAtMs <= nowMs + RETRY_MS;
-  return isWaiting
-    ? { kind: 'wait', untilMs: recheckAtMs }
+  const doneUntilMs = status?.doneUntilMs ?? nowMs;
+  const wasSetBack = doneUntilMs > nowMs + MAX_SKEW_MS;
+  const scheduledMs = lastTime(zoned, doneUntilMs, nowMs);
+  const forMs = wasSetBack ? nowMs : scheduledMs;
+  const nextMs = nextTime(zoned, nowMs);
+  if (forMs === undefined) return { kind: 'wait', untilMs: nextMs };
+  // The delay applies only to the backup that failed, and not to a later scheduled time.
+  const failedAtMs = status?.error ? status.failedAtMs : Number.NEGATIVE_INFINITY;
+  const isRetry = wasSetBack || forMs <= failedAtMs;
+  const retryAtMs = failedAtMs + RETRY_MS;
+  return isRetry && failedAtMs <= nowMs + MAX_SKEW_MS && nowMs < retryAtMs
+    ? { kind: 'wait', untilMs: Math.min(retryAtMs, nextMs ?? retryAtMs) }
     : { kind: 'now', due: { forMs, requests } };
 }

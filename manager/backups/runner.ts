@@ -26,7 +26,7 @@ export type BackupsDeps = LeaderDeps &
 /**
  * Maximum sleep time. Timers do not follow wall clock changes, so this limits how long a clock change goes unnoticed.
  */
-const MAX_SLEEP_MS = 3600_000;
+const MAX_SLEEP_MS = 60_000;
 const MAX_WRITE_ATTEMPTS = 10;
 const WRITE_RETRY_MS = 100;
 const MAX_ERROR = 500;
@@ -56,12 +56,12 @@ export async function runBackups(deps: BackupsDeps, signal: AbortSignal): Promis
       }
       const untilMs = next.kind === 'wait' ? next.untilMs : undefined;
       const woken = new AbortController();
-      const timer = sleepOrAbort(
-        clock,
-        Math.min(MAX_SLEEP_MS, untilMs === undefined ? MAX_SLEEP_MS : untilMs - nowMs),
-        AbortSignal.any([signal, woken.signal]),
-      );
-      await Promise.race([timer, wakeup.wait(AbortSignal.any([signal, woken.signal]))]);
+      const within = AbortSignal.any([signal, woken.signal]);
+      const timers =
+        untilMs === undefined
+          ? []
+          : [sleepOrAbort(clock, Math.min(MAX_SLEEP_MS, untilMs - nowMs), within)];
+      await Promise.race([...timers, wakeup.wait(within)]);
       woken.abort();
     }
   } finally {

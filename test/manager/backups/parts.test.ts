@@ -72,6 +72,41 @@ const dueRows: [
     '04T03:11',
     { kind: 'now', due: { forMs: at('04T03:00'), requests: 0 } },
   ],
+  [
+    'a scheduled time follows a failure',
+    {},
+    { doneUntilMs: at('04T02:58'), failedAtMs: at('04T02:57'), error: 'full' },
+    '04T03:00',
+    { kind: 'now', due: { forMs: at('04T03:00'), requests: 0 } },
+  ],
+  [
+    'the next scheduled time is earlier than the retry',
+    { schedule: '*/5 * * * *' },
+    { doneUntilMs: at('04T02:55'), failedAtMs: at('04T03:01'), error: 'full' },
+    '04T03:02',
+    { kind: 'wait', untilMs: at('04T03:05') },
+  ],
+  [
+    'the clock was set back',
+    {},
+    { doneUntilMs: at('30T03:00') },
+    '04T10:00',
+    { kind: 'now', due: { forMs: at('04T10:00'), requests: 0 } },
+  ],
+  [
+    'the backup after a clock correction just failed',
+    {},
+    { doneUntilMs: at('30T03:00'), failedAtMs: at('04T10:00'), error: 'full' },
+    '04T10:01',
+    { kind: 'wait', untilMs: at('04T10:10') },
+  ],
+  [
+    "a new leader's clock is slightly behind",
+    {},
+    { doneUntilMs: at('04T03:00') },
+    '04T02:59:50',
+    { kind: 'wait', untilMs: at('04T03:00') },
+  ],
 ];
 for (const [when, schedule, status, now, expected] of dueRows) {
   test(`nextBackup() when ${when}`, (t) => {
