@@ -441,6 +441,12 @@ export const METRICS = {
     labels: [],
     help: 'Whether the last backup failed: 1 or 0.',
   },
+  shoal_backup_suspended: {
+    topic: 'backups',
+    type: 'gauge',
+    labels: [],
+    help: 'Whether a restore of the cluster has suspended the backup schedule: 1 or 0.',
+  },
   shoal_backup_last_made_timestamp_seconds: {
     topic: 'backups',
     type: 'gauge',

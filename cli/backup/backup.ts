@@ -1,3 +1,4 @@
+import { SUSPENDED_TEXT } from '../../shared/backups/messages.ts';
 import { printable } from '../../shared/text.ts';
 import { ageText } from '../terminal/table.ts';
 
@@ -12,6 +13,7 @@ export type BackupJson = Readonly<{
   Volumes?: Readonly<{ Selected: readonly string[]; Labeled: boolean }>;
   KeepCount: number;
   KeepForMs: number;
+  Suspended?: boolean;
   Status: Readonly<{
     Requests: number;
     MadeAtMs: number;
@@ -35,6 +37,7 @@ export function backupText(backup: BackupJson, nowMs: number): string {
   ];
   const ago = (atMs: number) => `${ageText(Math.max(0, nowMs - atMs))} ago`;
   const lines = [
+    ...(backup.Suspended ? [['SUSPENDED', SUSPENDED_TEXT]] : []),
     ['schedule', `${Schedule} ${TimeZone || 'UTC'}`],
     ['target', Endpoint === '' ? Target : `${Target} at ${Endpoint}`],
     ['retention', limits.join(', within ') || 'all'],

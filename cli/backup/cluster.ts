@@ -1,6 +1,9 @@
 import { BACKUP_CONTENT_TYPE, backupFrame, backupFrames } from '../../shared/backup.ts';
+import { SUSPENDED_TEXT } from '../../shared/backups/messages.ts';
+import { messageOf } from '../../shared/errors.ts';
 import { BackupMessage } from '../../shared/gen/shoal/v1/control.ts';
 import type { Engine } from '../engine/io/engine.ts';
+import type { BackupJson } from './backup.ts';
 import { openBackup, type Progress, writeBackup } from './io/backup-file.ts';
 import type { Passphrase } from './passphrase-variants.ts';
 
@@ -46,9 +49,27 @@ export async function clusterRestore(
     const query = new URLSearchParams({ advertiseAddr: options.advertiseAddress });
     const answer = await engine.send(`/cluster/restore?${query}`, body(), BACKUP_CONTENT_TYPE);
     const { NodeID } = JSON.parse(answer) as { NodeID: string };
-    return `restored cluster ${clusterId} as of ${createdAt} (${objects} objects). This node (${NodeID}) is its only manager. To add nodes, use "shoal swarm join-token". To remove nodes that no longer exist, use "docker node rm".`;
+    const restored = `restored cluster ${clusterId} as of ${createdAt} (${objects} objects). This node (${NodeID}) is its only manager. To add nodes, use "shoal swarm join-token". To remove nodes that no longer exist, use "docker node rm".`;
+    return [restored, ...(await scheduleWarning(engine))].join('\n');
   } finally {
     await backup.close();
+  }
+}
+
+/** The restore has succeeded at this point, so a schedule that cannot be read causes only a warning. */
+async function scheduleWarning(engine: Engine): Promise<string[]> {
+  try {
+    const { Target, Suspended } = await engine.get<BackupJson>('/cluster/backup-schedule');
+    if (Target === '') return [];
+    return Suspended
+      ? [`Warning: ${SUSPENDED_TEXT}`]
+      : [
+          `Warning: this daemon is too old to suspend the backups to ${Target}. Run "shoal backup off" until the volumes are restored.`,
+        ];
+  } catch (error) {
+    return [
+      `Warning: cannot check whether scheduled backups are suspended (${messageOf(error)}): see "shoal backup status"`,
+    ];
   }
 }
 

@@ -1,3 +1,4 @@
+import { SUSPENDED_TEXT } from '../../shared/backups/messages.ts';
 import { parseDuration } from '../../shared/docker/duration.ts';
 import { type BackupJson, backupText } from '../backup/backup.ts';
 import { runBackup } from '../backup/io/run-backup.ts';
@@ -82,13 +83,18 @@ const schedule = command({
       KeepCount: positiveInteger('--keep', flags.keep),
       KeepForMs: positiveInteger('--keep-days', flags['keep-days']) * DAY_MS,
     });
+    const stored = await engine.get<BackupJson>(PATH);
     // An older daemon ignores the field.
-    if (Volumes !== undefined && !(await engine.get<BackupJson>(PATH)).Volumes) {
+    if (Volumes !== undefined && !stored.Volumes) {
       throw new Error(
         'only the cluster state is scheduled, because this manager cannot back up volumes: upgrade it',
       );
     }
-    printLine('backups are scheduled: to test the settings, run "shoal backup now"');
+    printLine(
+      stored.Suspended
+        ? SUSPENDED_TEXT
+        : 'backups are scheduled: to test the settings, run "shoal backup now"',
+    );
   },
 });
 
@@ -131,6 +137,16 @@ const status = command({
   },
 });
 
+const resume = command({
+  name: 'resume',
+  about: 'Resume the backup schedule of a restored cluster. Restore its volumes first',
+  examples: ['shoal backup resume'],
+  async run({ engine }) {
+    await engine.post(`${PATH}/resume`);
+    printLine('backups continue at the next scheduled time');
+  },
+});
+
 const off = command({
   name: 'off',
   about: 'Disable scheduled backups. Existing backups are kept',
@@ -143,5 +159,5 @@ const off = command({
 export const backup: Group = {
   name: 'backup',
   about: 'Manage scheduled backups (for a single backup to a file, see "shoal cluster backup")',
-  commands: [schedule, now, status, ls, restore, off],
+  commands: [schedule, now, status, ls, restore, resume, off],
 };

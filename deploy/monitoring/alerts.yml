@@ -51,6 +51,11 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: 'The last backup of the cluster failed: see shoal backup status'
+      - alert: ShoalBackupSuspended
+        expr: max(shoal_backup_suspended) == 1
+        labels: {severity: warning}
+        annotations:
+          summary: 'The restored cluster takes no backups: see shoal backup status'
       - alert: ShoalVolumeDegraded
         expr: max by (volume) (shoal_volume_health{health="degraded"}) == 1
         for: 5m

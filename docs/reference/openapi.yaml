@@ -1011,6 +1011,9 @@ paths:
                         description: Maximum time for which containers are paused. 0 means ten minutes.
                         type: integer
                         format: int64
+                  Suspended:
+                    description: Whether a restore of the cluster has suspended the schedule.
+                    type: boolean
                   Status:
                     type: object
                     properties:
@@ -1064,6 +1067,7 @@ paths:
                             items:
                               type: string
                 required:
+                  - Suspended
                   - Status
         default:
           $ref: '#/components/responses/Error'
@@ -1168,6 +1172,21 @@ paths:
                     format: int64
                 required:
                   - Requests
+        default:
+          $ref: '#/components/responses/Error'
+  /cluster/backup-schedule/resume:
+    post:
+      operationId: BackupScheduleResume
+      tags:
+        - Cluster
+      summary: Resume the backup schedule of a restored cluster
+      x-shoal-permission:
+        role: admin
+        scoped: false
+        hosts: true
+      responses:
+        '200':
+          description: The request succeeded.
         default:
           $ref: '#/components/responses/Error'
   /cluster/image-policy:

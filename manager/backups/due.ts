@@ -25,7 +25,8 @@ export function nextBackup(
   status: BackupStatus | undefined,
   nowMs: number,
 ): NextBackup {
-  if (schedule === undefined || schedule.target === '') return { kind: 'wait', untilMs: undefined };
+  if (schedule === undefined || schedule.target === '' || schedule.suspended)
+    return { kind: 'wait', untilMs: undefined };
   const { requests, timeZone } = schedule;
   if (requests !== (status?.requests ?? 0)) return { kind: 'now', due: { forMs: nowMs, requests } };
   const cron = schedule.schedule === '' ? undefined : parseCron(schedule.schedule);

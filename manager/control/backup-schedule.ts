@@ -1,4 +1,5 @@
 import { backupPassphrase, backupTarget } from '../../shared/backups/backup-target.ts';
+import { SUSPENDED_TEXT } from '../../shared/backups/messages.ts';
 import { checkS3Keys } from '../../shared/backups/s3-keys.ts';
 import {
   LONGEST_PAUSE_MS,
@@ -15,7 +16,7 @@ import {
 import { sameValue } from '../../shared/model/equal.ts';
 import { nextTime, parseCron } from '../../shared/model/jobs/cron.ts';
 import { isTimeZone } from '../../shared/model/jobs/time-zone.ts';
-import { invalid, notFound } from '../model/errors.ts';
+import { invalid, notFound, precondition } from '../model/errors.ts';
 import { secretData } from '../model/secret-data.ts';
 import type { ReadView } from '../store/types.ts';
 
@@ -30,6 +31,8 @@ export function backupStatusOf(
   nowMs: number,
 ): BackupStatus | undefined {
   if (backupSchedule === undefined) return backupStatus;
+  if (backupSchedule.suspended && backupSchedule.requests !== before?.backupSchedule?.requests)
+    throw precondition(SUSPENDED_TEXT);
   const settings = (schedule: BackupSchedule | undefined) => ({ ...schedule, requests: 0 });
   if (sameValue(settings(backupSchedule), settings(before?.backupSchedule))) {
     if (

@@ -70,6 +70,7 @@ function backupMetrics(view: ReadView): Metric[] {
   const { madeAtMs = 0, error = '', volumes } = cluster?.backupStatus ?? {};
   return [
     metric('shoal_backup_failed', Number(error !== '')),
+    metric('shoal_backup_suspended', Number(cluster?.spec?.backupSchedule?.suspended)),
     metric('shoal_backup_last_made_timestamp_seconds', madeAtMs / 1000),
     ...(volumes ? [metric('shoal_backup_volumes_failed', volumes.failed)] : []),
   ];

@@ -1,3 +1,4 @@
+import { SUSPENDED_TEXT } from '../../shared/backups/messages.ts';
 import type { VolumeRowJson } from '../../shared/docker/api/volume-overview.ts';
 import {
   type Alert,
@@ -31,6 +32,7 @@ export type AlertKind =
   | 'certificate-failed'
   | 'certificate-expiring'
   | 'quorum-at-risk'
+  | 'backup-suspended'
   | 'volume-degraded'
   | 'volume-waiting'
   | 'volume-nearly-full'
@@ -213,4 +215,8 @@ export function volumeBackupFailed(cluster: Cluster | undefined): Finding {
   if (cluster?.spec?.backupSchedule?.volumes === undefined || error === '') return {};
   if (volumes === undefined) return { message: error };
   return volumes.failed > 0 ? { message: volumes.errors.join('; ') } : {};
+}
+
+export function backupSuspended(cluster: Cluster | undefined): Finding {
+  return cluster?.spec?.backupSchedule?.suspended ? { message: SUSPENDED_TEXT } : {};
 }

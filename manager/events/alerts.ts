@@ -7,6 +7,7 @@ import {
   type AlertKind,
   alertId,
   alertOf,
+  backupSuspended,
   certificateExpiring,
   certificateFailed,
   crashLoop,
@@ -83,7 +84,8 @@ class Alerts implements LoopBody {
     }
     if (this.#pendingMs !== undefined) {
       for (const change of changes) this.#trackChange(change);
-      if (this.#services.size + this.#nodes.size + this.#hosts.size > 0) this.#plan();
+      const ofCluster = changes.some(({ table }) => table === 'cluster');
+      if (ofCluster || this.#services.size + this.#nodes.size + this.#hosts.size > 0) this.#plan();
     }
     return false;
   }
@@ -105,7 +107,7 @@ class Alerts implements LoopBody {
     const nowMs = clock.now();
     for (const [id, recheckAtMs] of this.#recheckAtMs)
       if (recheckAtMs <= nowMs) this.#services.add(id);
-    const actions = this.#ofCertificates(nowMs);
+    const actions = [...this.#ofCertificates(nowMs), ...this.#ofBackups()];
     for (const id of this.#services) actions.push(...this.#ofService(id, nowMs, this.#pendingMs));
     for (const id of this.#nodes) {
       const node = store.get('node', id);
@@ -175,6 +177,12 @@ class Alerts implements LoopBody {
     });
     this.#hosts.clear();
     return actions;
+  }
+
+  #ofBackups(): StoreAction[] {
+    const cluster = this.#deps.store.cluster();
+    const subject = { id: cluster?.id ?? '', name: cluster?.spec?.name ?? '' };
+    return this.#change('backup-suspended', subject, backupSuspended(cluster));
   }
 
   #ofManagers(): StoreAction[] {

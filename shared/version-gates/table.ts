@@ -174,6 +174,13 @@ const TABLE = {
     detect: { cluster: ({ backupSchedule }) => backupSchedule?.volumes },
     requiredInLog: true,
   },
+  'backup-guards': {
+    title: 'a suspended backup schedule',
+    usage: 'A restored cluster until `shoal backup resume`',
+    since: '0.3.0',
+    detect: { cluster: ({ backupSchedule }) => backupSchedule?.suspended },
+    requiredInLog: true,
+  },
   'secret-drivers': {
     title: 'secret drivers',
     usage: '`docker secret create --driver`',

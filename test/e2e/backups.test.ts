@@ -133,13 +133,23 @@ test.serial('a scheduled backup restores the cluster on a new host', async (t) =
 
   await cluster.local('remove', '--host', first.name);
   const second = await cluster.add('h3');
-  await cluster.shoal(
+  const restored = await cluster.shoal(
     second,
     ...['backup', 'restore', name ?? '', '--from', target, '--advertise-addr', second.address],
     ...['--passphrase-file', passphrase],
   );
   t.is(await cluster.ok(second, 'service ls --format', '{{.Name}}'), 'web');
   t.is(await cluster.ok(second, 'secret ls --format', '{{.Name}}'), 'backup-key');
+
+  t.regex(restored, /backups are suspended/);
+  t.regex(await cluster.shoal(second, 'backup', 'status'), /^SUSPENDED/);
+  const again = ['@daily', '--to', target, '--passphrase-secret', 'backup-key'];
+  t.regex(await cluster.shoal(second, 'backup', 'schedule', ...again), /suspended/);
+  await t.throwsAsync(cluster.shoal(second, 'backup', 'now'), { message: /backup resume/ });
+  t.deepEqual(await readdir(target), [name]);
+  await cluster.shoal(second, 'backup', 'resume');
+  await cluster.shoal(second, 'backup', 'now');
+  t.is((await readdir(target)).length, 2);
 });
 
 test.serial('a volume can be transferred to another host as an archive', async (t) => {

@@ -7,6 +7,7 @@ import { POOL_HOST_STATES } from '../../../shared/model/cluster/host-pool.ts';
 import { DONE, returns, type Section } from './operation.ts';
 import {
   array,
+  boolean,
   fromCodec,
   integer,
   number,
@@ -189,7 +190,13 @@ export const CLUSTER: Section = {
     'GET /cluster/backup-schedule': {
       id: 'BackupScheduleInspect',
       summary: 'Get the backup schedule and the result of the last backup',
-      responses: returns('The schedule.', withFields(SCHEDULE, { Status: STATUS })),
+      responses: returns(
+        'The schedule.',
+        withFields(SCHEDULE, {
+          Suspended: boolean('Whether a restore of the cluster has suspended the schedule.'),
+          Status: STATUS,
+        }),
+      ),
     },
     'POST /cluster/backup-schedule': {
       id: 'BackupScheduleUpdate',
@@ -210,6 +217,12 @@ export const CLUSTER: Section = {
           ),
         }),
       ),
+    },
+    'POST /cluster/backup-schedule/resume': {
+      id: 'BackupScheduleResume',
+      summary: 'Resume the backup schedule of a restored cluster',
+      role: 'admin',
+      responses: DONE,
     },
     'GET /cluster/image-policy': {
       id: 'ImagePolicyInspect',

@@ -39,7 +39,7 @@ export const policyJson = struct<ImagePolicy>({
   leastSeverity: ['LeastSeverity', sparse(text)],
 });
 
-export const scheduleJson = struct<Omit<BackupSchedule, 'requests'>>({
+export const scheduleJson = struct<Omit<BackupSchedule, 'requests' | 'suspended'>>({
   schedule: ['Schedule', text],
   timeZone: ['TimeZone', text],
   target: ['Target', text],
@@ -98,6 +98,7 @@ export function clusterRoutes(deps: Deps): Route[] {
     ['GET /cluster/backup-schedule', (call) => backupSchedule(deps, call)],
     ['POST /cluster/backup-schedule', (call) => setBackupSchedule(deps, call)],
     ['POST /cluster/backup-schedule/run', (call) => runBackup(deps, call)],
+    ['POST /cluster/backup-schedule/resume', (call) => resumeBackups(deps, call)],
     ['GET /cluster/hosts', async (call) => json(hostPoolJson(await readCluster(deps, call)))],
     ['POST /cluster/hosts', (call) => setHostPool(deps, call)],
     ['GET /cluster/ingress', (call) => ingress(deps, call)],
@@ -161,15 +162,32 @@ async function backupSchedule(deps: Deps, call: Call): Promise<Reply> {
   const { cluster } = await deps.access.control(call.caller).getCluster(call.signal);
   const schedule = cluster?.spec?.backupSchedule ?? BackupSchedule.fromPartial({});
   const status = cluster?.backupStatus ?? BackupStatus.fromPartial({});
-  return json({ ...(scheduleJson.encode(schedule) as object), Status: statusJson.encode(status) });
+  return json({
+    ...(scheduleJson.encode(schedule) as object),
+    Suspended: schedule.suspended,
+    Status: statusJson.encode(status),
+  });
 }
 
-/** Sets the backup schedule. An empty target disables scheduled backups. */
+/** Sets the backup schedule. An empty target disables scheduled backups. Any other change keeps a suspension. */
 async function setBackupSchedule(deps: Deps, call: Call): Promise<Reply> {
   const given = scheduleJson.decode(await call.json(), '');
   await changeCluster(deps, call, ({ backupSchedule: before }) => ({
-    backupSchedule: { ...given, requests: before?.requests ?? 0 },
+    backupSchedule: {
+      ...given,
+      requests: before?.requests ?? 0,
+      suspended: given.target !== '' && before?.suspended === true,
+    },
   }));
+  return empty();
+}
+
+async function resumeBackups(deps: Deps, call: Call): Promise<Reply> {
+  await changeCluster(deps, call, ({ backupSchedule: before }) => {
+    if (!before?.target)
+      throw new HttpError(400, 'no backups are scheduled: use shoal backup schedule');
+    return { backupSchedule: { ...before, suspended: false } };
+  });
   return empty();
 }
 

@@ -1162,7 +1162,11 @@ export interface BackupSchedule {
   /** Puts the bucket name in the host name of S3 requests instead of in their path. */
   virtualHosted: boolean;
   /** Absent if no volumes are backed up. */
-  volumes?: VolumeBackupSettings | undefined;
+  volumes?:
+    | VolumeBackupSettings
+    | undefined;
+  /** Set by a restore of the cluster. Nothing is written to or deleted from the target until an administrator clears it. */
+  suspended: boolean;
 }
 
 export interface VolumeBackupSettings {
@@ -11589,6 +11593,7 @@ function createBaseBackupSchedule(): BackupSchedule {
     credentialsProfile: "",
     virtualHosted: false,
     volumes: undefined,
+    suspended: false,
   };
 }
 
@@ -11635,6 +11640,9 @@ export const BackupSchedule: MessageFns<BackupSchedule> = {
     }
     if (message.volumes !== undefined) {
       VolumeBackupSettings.encode(message.volumes, writer.uint32(114).fork()).join();
+    }
+    if (message.suspended !== false) {
+      writer.uint32(120).bool(message.suspended);
     }
     return writer;
   },
@@ -11764,6 +11772,14 @@ export const BackupSchedule: MessageFns<BackupSchedule> = {
             message.volumes = VolumeBackupSettings.decode(reader, reader.uint32());
             continue;
           }
+          case 15: {
+            if (tag !== 120) {
+              break;
+            }
+
+            message.suspended = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -11797,6 +11813,7 @@ export const BackupSchedule: MessageFns<BackupSchedule> = {
     message.volumes = (object.volumes !== undefined && object.volumes !== null)
       ? VolumeBackupSettings.fromPartial(object.volumes)
       : undefined;
+    message.suspended = object.suspended ?? false;
     return message;
   },
 };
