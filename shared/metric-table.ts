@@ -441,6 +441,12 @@ export const METRICS = {
     labels: [],
     help: 'Whether the last backup failed: 1 or 0.',
   },
+  shoal_backup_shrunk: {
+    topic: 'backups',
+    type: 'gauge',
+    labels: [],
+    help: 'Number of backups of the last run that are empty or much smaller than earlier ones.',
+  },
   shoal_backup_suspended: {
     topic: 'backups',
     type: 'gauge',

@@ -1,4 +1,4 @@
-import { SUSPENDED_TEXT } from '../../shared/backups/messages.ts';
+import { SUSPENDED_TEXT, shrunkText } from '../../shared/backups/messages.ts';
 import { printable } from '../../shared/text.ts';
 import { ageText } from '../terminal/table.ts';
 
@@ -21,6 +21,7 @@ export type BackupJson = Readonly<{
     Bytes: number;
     FailedAtMs: number;
     Error: string;
+    Shrunk?: readonly string[];
     Volumes?: Readonly<{ Stored: number; Failed: number; Errors: readonly string[] }>;
   }>;
 }>;
@@ -49,6 +50,7 @@ export function backupText(backup: BackupJson, nowMs: number): string {
     ],
     ...(Status.Error === '' ? [] : [['FAILED', `${ago(Status.FailedAtMs)}: ${Status.Error}`]]),
     ...volumeLines(backup),
+    ...(Status.Shrunk ?? []).map((name) => ['SHRUNK', shrunkText(name)]),
   ];
   return lines.map(([name = '', text]) => `${name.padEnd(13)}${text}\n`).join('');
 }

@@ -1,10 +1,10 @@
-import { SUSPENDED_TEXT } from '../../shared/backups/messages.ts';
+import { SUSPENDED_TEXT, shrunkText } from '../../shared/backups/messages.ts';
 import { parseDuration } from '../../shared/docker/duration.ts';
 import { type BackupJson, backupText } from '../backup/backup.ts';
 import { runBackup } from '../backup/io/run-backup.ts';
 import { oneArgument, positiveInteger, UsageError } from '../command-line/arguments.ts';
 import { command, type Group } from '../command-line/command.ts';
-import { printLine, printOutput } from '../output/io/output.ts';
+import { printLine, printOutput, warn } from '../output/io/output.ts';
 import { ls, restore } from './stored-backups.ts';
 
 const PATH = '/cluster/backup-schedule';
@@ -124,6 +124,7 @@ const now = command({
     const { Target, Status } = await runBackup(engine, PATH);
     printLine(`wrote backup ${Status.Name} (${Status.Bytes} bytes) to ${Target}`);
     if (Status.Volumes) printLine(`volumes backed up: ${Status.Volumes.Stored}`);
+    for (const name of Status.Shrunk ?? []) warn(shrunkText(name));
   },
 });
 
@@ -134,6 +135,19 @@ const status = command({
   async run({ engine, flags }) {
     const found = await engine.get<BackupJson>(PATH);
     printOutput(flags, { json: found, text: backupText(found, Date.now()) });
+  },
+});
+
+const accept = command({
+  name: 'accept',
+  about:
+    'Confirm that the data of a suspiciously small backup has really shrunk, so that the earlier backups expire',
+  takes: 'BACKUP',
+  examples: ['shoal backup accept shoal-volume-k3x9-pgdata-20260105T030000Z.backup'],
+  async run({ engine, rest }) {
+    const name = oneArgument(rest, 'the name of a backup');
+    await engine.post(`${PATH}/accept?${new URLSearchParams({ name })}`);
+    printLine(`accepted ${name}: retention applies to the earlier backups again`);
   },
 });
 
@@ -159,5 +173,5 @@ const off = command({
 export const backup: Group = {
   name: 'backup',
   about: 'Manage scheduled backups (for a single backup to a file, see "shoal cluster backup")',
-  commands: [schedule, now, status, ls, restore, resume, off],
+  commands: [schedule, now, status, ls, restore, accept, resume, off],
 };

@@ -51,6 +51,11 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: 'The last backup of the cluster failed: see shoal backup status'
+      - alert: ShoalBackupShrunk
+        expr: max(shoal_backup_shrunk) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: 'A backup is empty or much smaller than earlier ones: see shoal backup status'
       - alert: ShoalBackupSuspended
         expr: max(shoal_backup_suspended) == 1
         labels: {severity: warning}

@@ -1038,6 +1038,11 @@ paths:
                         description: Size of the last successful backup.
                         type: integer
                         format: int64
+                      Shrunk:
+                        description: Names of the first 100 suspiciously small backups of the last run.
+                        type: array
+                        items:
+                          type: string
                       FailedAtMs:
                         description: Unix time of the last failure, in milliseconds.
                         type: integer
@@ -1184,6 +1189,28 @@ paths:
         role: admin
         scoped: false
         hosts: true
+      responses:
+        '200':
+          description: The request succeeded.
+        default:
+          $ref: '#/components/responses/Error'
+  /cluster/backup-schedule/accept:
+    post:
+      operationId: BackupScheduleAccept
+      tags:
+        - Cluster
+      summary: Accept a suspiciously small backup, so that the earlier ones expire
+      x-shoal-permission:
+        role: admin
+        scoped: false
+        hosts: true
+      parameters:
+        - name: name
+          in: query
+          description: An entry of `Status.Shrunk`.
+          required: true
+          schema:
+            type: string
       responses:
         '200':
           description: The request succeeded.

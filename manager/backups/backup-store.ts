@@ -1,13 +1,15 @@
 import type { BackupTarget } from '../../shared/backups/backup-target.ts';
+import type { StoredFile } from '../../shared/backups/names.ts';
+import { ShoalError } from '../../shared/errors.ts';
 
 /** A storage location for backup files. */
 export interface BackupStore {
-  /** Writes a file, atomically replacing any file with the same name. Resolves with its size. */
+  /** Creates a file atomically, and resolves with its size. Throws `alreadyStored()` instead of replacing a file. */
   put(name: string, parts: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<number>;
   /** Like `put`, for a file of any size. It is never held whole in memory or in a temporary copy. */
   putStream(name: string, parts: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<number>;
-  /** Returns the file names that have the prefix `start`. */
-  list(start: string, signal: AbortSignal): Promise<string[]>;
+  /** Returns the files whose names have the prefix `start`. */
+  list(start: string, signal: AbortSignal): Promise<StoredFile[]>;
   /** Deletes a file. Resolves with `locked` if the store's retention lock still protects it. */
   remove(name: string, signal: AbortSignal): Promise<'removed' | 'locked'>;
 }
@@ -20,3 +22,10 @@ export type StoreSecrets = Readonly<{
 }>;
 
 export type OpenBackupStore = (target: BackupTarget, secrets: StoreSecrets) => BackupStore;
+
+export function alreadyStored(name: string): ShoalError {
+  return new ShoalError(
+    'already-exists',
+    `backup ${name} already exists and was kept: check whether another cluster writes to the same target`,
+  );
+}

@@ -1,5 +1,4 @@
 import { backupPassphrase, backupTarget } from '../../shared/backups/backup-target.ts';
-import { backupName } from '../../shared/backups/names.ts';
 import { sleep, sleepOrAbort } from '../../shared/clock.ts';
 import { isShoalError, messageOf, ShoalError } from '../../shared/errors.ts';
 import { BackupMessage } from '../../shared/gen/shoal/v1/control.ts';
@@ -8,14 +7,16 @@ import {
   BackupStatus,
   type Cluster,
 } from '../../shared/gen/shoal/v1/objects.ts';
+import { blockingNode } from '../../shared/version-gates/support.ts';
 import { type BackupDeps, backup } from '../control/backup.ts';
 import type { LeaderDeps } from '../model/loop.ts';
 import { secretData } from '../model/secret-data.ts';
 import { WakeSignal } from '../model/wake-signal.ts';
 import { updateAction } from '../store/tables.ts';
+import { type Attempt, nextAttempt } from './attempt.ts';
 import type { OpenBackupStore } from './backup-store.ts';
 import { type Due, nextBackup } from './due.ts';
-import { applyRetention } from './retention.ts';
+import { addBackup, readSeries, type Series } from './series.ts';
 import { backUpVolumes, type VolumeBackupDeps } from './volumes.ts';
 
 export type BackupsDeps = LeaderDeps &
@@ -30,6 +31,7 @@ const MAX_SLEEP_MS = 60_000;
 const MAX_WRITE_ATTEMPTS = 10;
 const WRITE_RETRY_MS = 100;
 const MAX_ERROR = 500;
+const MAX_SHRUNK = 100;
 
 /** Runs the leader loop for scheduled backups. Each result is stored, so the next leader continues from there. */
 export async function runBackups(deps: BackupsDeps, signal: AbortSignal): Promise<void> {
@@ -51,7 +53,7 @@ export async function runBackups(deps: BackupsDeps, signal: AbortSignal): Promis
           next.due,
           signal,
         );
-        if (!signal.aborted) await recordOutcome(deps, outcome, signal);
+        if (!signal.aborted) await updateStatus(deps, outcome, signal);
         continue;
       }
       const untilMs = next.kind === 'wait' ? next.untilMs : undefined;
@@ -69,7 +71,7 @@ export async function runBackups(deps: BackupsDeps, signal: AbortSignal): Promis
   }
 }
 
-/** Updates the backup status with a success or failure. */
+/** Returns the new backup status. */
 type Outcome = (before: BackupStatus) => BackupStatus;
 
 async function createBackup(
@@ -80,46 +82,78 @@ async function createBackup(
   signal: AbortSignal,
 ): Promise<Outcome> {
   const { clock, log } = deps;
-  const name = backupName(id, forMs);
   const failed = (error: unknown) => {
     const message = messageOf(error).slice(0, MAX_ERROR);
-    if (!signal.aborted) log.warn('failed to create backup', { name, error: message });
+    if (!signal.aborted) log.warn('failed to create backup', { error: message });
     return { failedAtMs: clock.now(), error: message };
   };
   try {
     const files = deps.openStore(backupTarget(schedule), schedule);
     const passphrase = passphraseOf(deps, schedule.passphraseSecret);
-    const bytes = await files.put(name, fileOf(deps, passphrase, signal), signal);
-    const madeAtMs = clock.now();
-    log.info('backup created', { name, bytes });
+    const series = await readSeries(files, id, signal);
     const isScheduled = requests === (backupStatus?.requests ?? 0);
-    const volumeRun = { clusterId: id, schedule, files, passphrase, forMs, isScheduled };
-    const volumes =
+    const attempt = await startAttempt(deps, series, { forMs, isScheduled }, signal);
+    const run = { clusterId: id, schedule, files, passphrase, attempt };
+    const write = async (name: string) => ({
+      bytes: await files.put(name, fileOf(deps, passphrase, signal), signal),
+      isEmpty: false,
+    });
+    const { name, bytes, hasShrunk, prune } = await addBackup(run, series, write, log, signal);
+    const madeAtMs = clock.now();
+    const ofVolumes =
       schedule.volumes &&
-      (await backUpVolumes(deps, { ...volumeRun, settings: schedule.volumes }, signal));
-    const completed = { doneUntilMs: forMs, requests, madeAtMs, name, bytes, volumes };
+      (await backUpVolumes(deps, { ...run, settings: schedule.volumes }, signal));
+    const volumes = ofVolumes?.status;
+    const shrunk = [...(hasShrunk ? [name] : []), ...(ofVolumes?.shrunk ?? [])].slice(
+      0,
+      MAX_SHRUNK,
+    );
+    const completed = { doneUntilMs: forMs, requests, madeAtMs, name, bytes, volumes, shrunk };
     try {
-      const run = { clusterId: id, limits: schedule, writtenForMs: forMs, nowMs: clock.now() };
-      const locked = await applyRetention(files, run, signal);
-      if (locked.length > 0)
-        log.info('cannot remove expired backups yet: the backup store has locked them', {
-          count: locked.length,
-        });
+      await prune();
+      // Users with a scope receive these messages in an event, so they name no volume.
+      if (volumes !== undefined && volumes.failed > 0)
+        throw new Error(
+          `backup ${name} was created, but the backup of volumes had failures (${volumes.failed}): see "shoal backup status"`,
+        );
+      if (shrunk.length > 0 && !storesGuards(deps))
+        throw new Error(
+          `backup ${name} was created, but some backups are suspiciously small (${shrunk.length}): see the leader's log, and upgrade all managers`,
+        );
     } catch (error) {
-      const message = `backup ${name} was created, but older backups cannot be removed: ${messageOf(error)}`;
-      return () => ({ ...completed, ...failed(new Error(message)) });
+      const facts = failed(error);
+      return (before) => ({ ...before, ...completed, ...facts });
     }
-    if (volumes !== undefined && volumes.failed > 0) {
-      // Users with a scope receive this message in an event, so it names no volume.
-      const message = `backup ${name} was created, but the backup of volumes had failures (${volumes.failed}): see "shoal backup status"`;
-      return () => ({ ...completed, ...failed(new Error(message)) });
-    }
-    return () => ({ ...completed, failedAtMs: 0, error: '' });
+    return (before) => ({ ...before, ...completed, failedAtMs: 0, error: '' });
   } catch (error) {
     const facts = failed(error);
     // A manual request counts as handled even if it fails. A scheduled backup is retried.
     return (before) => ({ ...before, requests, ...facts, volumes: undefined });
   }
+}
+
+/** Reports whether all managers keep the status fields `attempt` and `shrunk`. */
+function storesGuards({ store }: BackupsDeps): boolean {
+  return blockingNode(store.all('node'), 'backup-guards') === undefined;
+}
+
+/**
+ * Reserves the file names of an attempt in the Raft log. A deposed leader cannot reserve any, and a new leader sees all
+ * earlier reservations, so two leaders never write the same file.
+ */
+async function startAttempt(
+  deps: BackupsDeps,
+  series: Series,
+  due: Readonly<{ forMs: number; isScheduled: boolean }>,
+  signal: AbortSignal,
+): Promise<Attempt> {
+  const names = series.files.map(({ name }) => name);
+  const attempt = nextAttempt(series.id, due, deps.store.cluster()?.backupStatus?.attempt, names);
+  // Without reservations, a stored backup of this time is the only sign of an earlier attempt.
+  if (!storesGuards(deps)) return { ...attempt, continues: due.isScheduled };
+  const { forMs, nameMs } = attempt;
+  await updateStatus(deps, (before) => ({ ...before, attempt: { forMs, nameMs } }), signal);
+  return attempt;
 }
 
 async function* fileOf(
@@ -140,18 +174,24 @@ function passphraseOf({ store }: BackupsDeps, name: string): string {
   return backupPassphrase(data);
 }
 
-/** Stores a backup's success or failure in the cluster object, and retries if that object is updated concurrently. */
-async function recordOutcome(
-  { store, writer, clock }: BackupsDeps,
+/** Changes the backup status in the cluster object, and retries if that object is updated concurrently. */
+async function updateStatus(
+  deps: BackupsDeps,
   outcome: Outcome,
   signal: AbortSignal,
 ): Promise<void> {
+  const { store, writer, clock } = deps;
   for (let tries = 1; ; tries++) {
     const cluster = store.cluster();
     if (cluster === undefined) return;
     const { volumes, ...status } = outcome(cluster.backupStatus ?? BackupStatus.fromPartial({}));
     // Older managers can rejoin once the schedule has no volumes, and would drop the field.
-    const backupStatus = { ...status, volumes: cluster.spec?.backupSchedule?.volumes && volumes };
+    const schedule = cluster.spec?.backupSchedule;
+    const backupStatus = {
+      ...status,
+      volumes: schedule?.volumes && volumes,
+      shrunk: schedule?.target && storesGuards(deps) ? status.shrunk : [],
+    };
     try {
       await writer.write([updateAction('cluster', { ...cluster, backupStatus })], signal);
       return;

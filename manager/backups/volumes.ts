@@ -1,5 +1,5 @@
 import type { FileHeader } from '../../shared/backup-format.ts';
-import { backupName, backupsOf, volumeSeries } from '../../shared/backups/names.ts';
+import { volumeSeries } from '../../shared/backups/names.ts';
 import {
   type Consistency,
   DEFAULT_MAX_PAUSE_MS,
@@ -10,7 +10,6 @@ import type { Clock } from '../../shared/clock.ts';
 import type { VolumeRowJson } from '../../shared/docker/api/volume-overview.ts';
 import { messageOf } from '../../shared/errors.ts';
 import type {
-  BackupSchedule,
   Node,
   VolumeBackupSettings,
   VolumeBackupStatus,
@@ -30,8 +29,8 @@ import {
 import { volumeOverview } from '../../shared/volumes/overview.ts';
 import { volumeObjects } from '../model/volume-objects.ts';
 import type { ReadView } from '../store/types.ts';
-import type { BackupStore } from './backup-store.ts';
-import { applyRetention } from './retention.ts';
+import { EmptyArchiveCheck } from './empty-archive.ts';
+import { type AddedBackup, addBackup, readSeries, type SeriesRun } from './series.ts';
 
 export type VolumeBackupDeps = Readonly<{
   store: ReadView;
@@ -46,27 +45,19 @@ export type VolumeBackupDeps = Readonly<{
   ): AsyncIterable<Readonly<{ bytes: Uint8Array }>>;
 }>;
 
-export type VolumeRun = Readonly<{
-  clusterId: string;
-  schedule: BackupSchedule;
-  settings: VolumeBackupSettings;
-  files: BackupStore;
-  passphrase: string;
-  forMs: number;
-  /** A scheduled run has the same file names under every leader, so it skips the backups that are already stored. */
-  isScheduled: boolean;
-}>;
+export type VolumeRun = SeriesRun &
+  Readonly<{ clusterId: string; settings: VolumeBackupSettings; passphrase: string }>;
 
 const REPORT_TIMEOUT_MS = 30_000;
 const MAX_ERRORS = 20;
 const MAX_ERROR = 400;
 
-/** Backs up the selected volumes one at a time. A failure does not stop the others. */
+/** Backs up the selected volumes one at a time. A failure does not stop the others. `shrunk` names the suspiciously small backups. */
 export async function backUpVolumes(
   deps: VolumeBackupDeps,
   run: VolumeRun,
   signal: AbortSignal,
-): Promise<VolumeBackupStatus> {
+): Promise<Readonly<{ status: VolumeBackupStatus; shrunk: string[] }>> {
   const { store, clock, log } = deps;
   const selected = selectedVolumes(run.settings.selected);
   const objects = volumeObjects(store);
@@ -86,6 +77,7 @@ export async function backUpVolumes(
   const errors = [...selected.keys()]
     .filter((name) => !found.has(name))
     .map((name) => `volume ${name}: not found on any reachable node`);
+  const shrunk: string[] = [];
   let stored = 0;
   for (const row of Volumes) {
     if (row.Health === 'removing') continue;
@@ -96,7 +88,9 @@ export async function backUpVolumes(
         selected.get(row.Name) ??
         (run.settings.labeled ? labeledConsistency(row.Labels) : undefined);
       if (consistency === undefined) continue;
-      await backUpVolume(deps, run, row, consistency, signal);
+      const added = await backUpVolume(deps, run, row, consistency, signal);
+      if (added.hasShrunk) shrunk.push(added.name);
+      await added.prune();
       stored++;
     } catch (error) {
       signal.throwIfAborted();
@@ -106,11 +100,12 @@ export async function backUpVolumes(
   }
   errors.push(...Warnings);
   for (const error of errors) log.warn('failed to back up volumes', { error });
-  return {
+  const status = {
     stored,
     failed: errors.length,
     errors: errors.slice(0, MAX_ERRORS).map((error) => error.slice(0, MAX_ERROR)),
   };
+  return { status, shrunk };
 }
 
 /** The backup of an outdated copy would be the newest of its name, and a restore could take it for the current data. */
@@ -126,37 +121,27 @@ async function backUpVolume(
   row: VolumeRowJson,
   consistency: Consistency,
   signal: AbortSignal,
-): Promise<void> {
-  const { clusterId, files, forMs } = run;
+): Promise<AddedBackup> {
+  const { clusterId, files } = run;
   // The name comes from a node or a plugin, and becomes part of a path.
   if (!isVolumeName(row.Name)) throw new Error('the name cannot be used in a file name');
   const series = volumeSeries(clusterId, row.Name, row.ID === '' ? row.Nodes[0] : undefined);
-  const name = backupName(series, forMs);
-  if (!run.isScheduled || !(await files.list(backupsOf(series), signal)).includes(name)) {
+  const write = async (name: string) => {
     const done = new AbortController();
     const within = AbortSignal.any([signal, done.signal]);
+    const check = new EmptyArchiveCheck();
     try {
       const bytes = await files.putStream(
         name,
-        fileOf(deps, run, row, consistency, within),
+        fileOf(deps, run, row, consistency, check, within),
         within,
       );
-      deps.log.info('backup created', { name, bytes });
+      return { bytes, isEmpty: await check.isEmpty() };
     } finally {
       done.abort(); // Closing the connection resumes the volume's containers.
     }
-  }
-  const retention = {
-    clusterId: series,
-    limits: run.schedule,
-    writtenForMs: forMs,
-    nowMs: deps.clock.now(),
   };
-  await applyRetention(files, retention, signal).catch((error: unknown) => {
-    throw new Error(
-      `the backup was created, but older backups cannot be removed: ${messageOf(error)}`,
-    );
-  });
+  return await addBackup(run, await readSeries(files, series, signal), write, deps.log, signal);
 }
 
 async function* fileOf(
@@ -164,6 +149,7 @@ async function* fileOf(
   { clusterId, passphrase, settings }: VolumeRun,
   row: VolumeRowJson,
   consistency: Consistency,
+  check: EmptyArchiveCheck,
   signal: AbortSignal,
 ): AsyncGenerator<Uint8Array> {
   async function* messages(): AsyncGenerator<Uint8Array> {
@@ -174,7 +160,10 @@ async function* fileOf(
     const node = sourceNode(store, row, consistency);
     const response = await getFromNode(locationOf(node), `${VOLUME_BACKUP_PATH}?${query}`, signal);
     await checkResponse(response);
-    yield* unframedArchive(response.chunks as AsyncIterable<Uint8Array>);
+    for await (const chunk of unframedArchive(response.chunks as AsyncIterable<Uint8Array>)) {
+      check.add(chunk);
+      yield chunk;
+    }
     sourceNode(store, row, consistency); // Another node can have attached the volume meanwhile.
   }
   const createdAt = new Date(clock.now()).toISOString();

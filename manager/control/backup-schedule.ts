@@ -33,7 +33,21 @@ export function backupStatusOf(
   if (backupSchedule === undefined) return backupStatus;
   if (backupSchedule.suspended && backupSchedule.requests !== before?.backupSchedule?.requests)
     throw precondition(SUSPENDED_TEXT);
-  const settings = (schedule: BackupSchedule | undefined) => ({ ...schedule, requests: 0 });
+  const reported = backupStatus?.shrunk ?? [];
+  const known = new Set([...reported, ...(before?.backupSchedule?.accepted ?? [])]);
+  const unknown = backupSchedule.accepted.find((name) => !known.has(name));
+  if (unknown !== undefined)
+    throw invalid(
+      `backups: ${JSON.stringify(unknown.slice(0, 400))} is not reported as suspiciously small: see "shoal backup status"`,
+    );
+  const shrunk = reported.filter(
+    (name) => backupSchedule.target !== '' && !backupSchedule.accepted.includes(name),
+  );
+  const settings = (schedule: BackupSchedule | undefined) => ({
+    ...schedule,
+    requests: 0,
+    accepted: [],
+  });
   if (sameValue(settings(backupSchedule), settings(before?.backupSchedule))) {
     if (
       backupSchedule.target === '' &&
@@ -41,12 +55,13 @@ export function backupStatusOf(
     ) {
       throw invalid('backups: no backup target is configured: use shoal backup schedule');
     }
-    return backupStatus;
+    return backupStatus && { ...backupStatus, shrunk };
   }
   check(backupSchedule, store);
   return {
     ...(backupStatus ?? BackupStatus.fromPartial({})),
     doneUntilMs: nowMs,
+    shrunk,
     volumes: backupSchedule.volumes && backupStatus?.volumes,
   };
 }

@@ -67,9 +67,10 @@ function backupMetrics(view: ReadView): Metric[] {
   const cluster = view.cluster();
   const target = cluster?.spec?.backupSchedule?.target ?? '';
   if (target === '') return [];
-  const { madeAtMs = 0, error = '', volumes } = cluster?.backupStatus ?? {};
+  const { madeAtMs = 0, error = '', volumes, shrunk = [] } = cluster?.backupStatus ?? {};
   return [
     metric('shoal_backup_failed', Number(error !== '')),
+    metric('shoal_backup_shrunk', shrunk.length),
     metric('shoal_backup_suspended', Number(cluster?.spec?.backupSchedule?.suspended)),
     metric('shoal_backup_last_made_timestamp_seconds', madeAtMs / 1000),
     ...(volumes ? [metric('shoal_backup_volumes_failed', volumes.failed)] : []),

@@ -1,4 +1,4 @@
-import { SUSPENDED_TEXT } from '../../shared/backups/messages.ts';
+import { SUSPENDED_TEXT, shrunkText } from '../../shared/backups/messages.ts';
 import type { VolumeRowJson } from '../../shared/docker/api/volume-overview.ts';
 import {
   type Alert,
@@ -33,6 +33,7 @@ export type AlertKind =
   | 'certificate-expiring'
   | 'quorum-at-risk'
   | 'backup-suspended'
+  | 'backup-shrunk'
   | 'volume-degraded'
   | 'volume-waiting'
   | 'volume-nearly-full'
@@ -219,4 +220,10 @@ export function volumeBackupFailed(cluster: Cluster | undefined): Finding {
 
 export function backupSuspended(cluster: Cluster | undefined): Finding {
   return cluster?.spec?.backupSchedule?.suspended ? { message: SUSPENDED_TEXT } : {};
+}
+
+export function backupShrunk(cluster: Cluster | undefined): Finding {
+  const [first, ...more] = cluster?.backupStatus?.shrunk ?? [];
+  if (first === undefined) return {};
+  return { message: `${shrunkText(first)}${more.length > 0 ? ` (and ${more.length} more)` : ''}` };
 }

@@ -7,6 +7,7 @@ import {
   type AlertKind,
   alertId,
   alertOf,
+  backupShrunk,
   backupSuspended,
   certificateExpiring,
   certificateFailed,
@@ -182,7 +183,10 @@ class Alerts implements LoopBody {
   #ofBackups(): StoreAction[] {
     const cluster = this.#deps.store.cluster();
     const subject = { id: cluster?.id ?? '', name: cluster?.spec?.name ?? '' };
-    return this.#change('backup-suspended', subject, backupSuspended(cluster));
+    return [
+      ...this.#change('backup-suspended', subject, backupSuspended(cluster)),
+      ...this.#change('backup-shrunk', subject, backupShrunk(cluster)),
+    ];
   }
 
   #ofManagers(): StoreAction[] {

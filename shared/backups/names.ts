@@ -1,6 +1,9 @@
+/** A file in a backup store. `bytes` is undefined if the store does not report it. */
+export type StoredFile = Readonly<{ name: string; bytes: number | undefined }>;
+
 const SUFFIX = '.backup';
 
-/** Returns the backup name for a time, to the second. A retry gets the same name and replaces the earlier file. */
+/** Returns the backup name for a time, to the second. */
 export function backupName(clusterId: string, forMs: number): string {
   const time = new Date(forMs)
     .toISOString()
@@ -15,7 +18,7 @@ export function backupsOf(clusterId: string): string {
 }
 
 /** Returns the time in a backup's name, or undefined if it is not a scheduled backup of this cluster. */
-function timeOf(name: string, clusterId: string): number | undefined {
+export function timeOf(name: string, clusterId: string): number | undefined {
   const start = backupsOf(clusterId);
   if (!name.startsWith(start) || !name.endsWith(SUFFIX)) return undefined;
   const [, year, month, day, hour, minute, second] =
@@ -24,35 +27,6 @@ function timeOf(name: string, clusterId: string): number | undefined {
   const atMs = Date.parse(`${year}-${month}-${day}T${hour}:${minute}:${second}Z`);
   // Date.parse() accepts February 30 and 24:00, which would give one time several names.
   return !Number.isNaN(atMs) && backupName(clusterId, atMs) === name ? atMs : undefined;
-}
-
-/** Retention limits. 0 means no limit. */
-export type Limits = Readonly<{ keepCount: number; keepForMs: number }>;
-
-/**
- * Returns the backups of a cluster that exceed the limits, oldest first. `names` can have any order, duplicates and
- * unrelated files. The newest backup up to `latestMs` is always kept. Later backups are kept and not counted, so a
- * backup with a future date cannot displace a real one.
- */
-export function expired(
-  names: readonly string[],
-  clusterId: string,
-  { keepCount, keepForMs }: Limits,
-  nowMs: number,
-  latestMs = nowMs,
-): string[] {
-  return [...new Set(names)]
-    .flatMap((name) => {
-      const atMs = timeOf(name, clusterId);
-      return atMs === undefined || atMs > latestMs ? [] : [{ name, atMs }];
-    })
-    .sort((a, b) => b.atMs - a.atMs)
-    .filter(({ atMs }, place) => {
-      const isTooMany = keepCount > 0 && place >= keepCount;
-      return place > 0 && (isTooMany || (keepForMs > 0 && nowMs - atMs > keepForMs));
-    })
-    .map(({ name }) => name)
-    .reverse();
 }
 
 /**
@@ -80,10 +54,28 @@ export type NamedBackup = Readonly<{
 
 /** Returns undefined if the file is not a scheduled backup. */
 export function parseBackupName(name: string): NamedBackup | undefined {
-  const [, series = ''] = /^shoal-(.+)-\d{8}T\d{6}Z\.backup$/.exec(name) ?? [];
+  const series = seriesOf(name) ?? '';
   const atMs = timeOf(name, series);
   if (atMs === undefined) return undefined;
   const [, clusterId = series, volume = '', node = ''] =
     /^volume-([^-]+)-([^@]+)(?:@(.*)\.[^.]+)?$/.exec(series) ?? [];
   return { name, clusterId, volume, node, atMs };
+}
+
+/** Reports whether `name` is `other`, or an earlier backup of the same series. */
+export function isSameOrEarlierBackup(name: string, other: string): boolean {
+  const series = seriesOf(name);
+  return name === other || (series !== undefined && series === seriesOf(other) && name < other);
+}
+
+/** Returns the cluster id or the `volumeSeries()` in the name of a backup. */
+export function seriesOf(name: string): string | undefined {
+  return /^shoal-(.+)-\d{8}T\d{6}Z\.backup$/.exec(name)?.[1];
+}
+
+const MAX_ACCEPTED = 200;
+
+/** Adds a name to `BackupSchedule.accepted`, which holds one backup for each of the most recently accepted series. */
+export function withAccepted(accepted: readonly string[], name: string): string[] {
+  return [...accepted.filter((one) => seriesOf(one) !== seriesOf(name)), name].slice(-MAX_ACCEPTED);
 }

@@ -1,4 +1,5 @@
 import { ShoalError } from '../errors.ts';
+import type { StoredFile } from './names.ts';
 
 export type S3Response = Readonly<{ status: number; text: string }>;
 export type S3Query = Readonly<Record<string, string>>;
@@ -14,25 +15,26 @@ const ENTITIES: Readonly<Record<string, string>> = {
 };
 
 /**
- * Returns the distinct keys that start with `prefix`, from the pages of ListObjectsV2. Throws ShoalError `unavailable`
+ * Returns the distinct objects whose keys start with `prefix`, from the pages of ListObjectsV2. Throws ShoalError `unavailable`
  * if the listing loops or does not end.
  */
-export async function listKeys(
+export async function listObjects(
   prefix: string,
   fetchPage: (query: S3Query) => Promise<string>,
-): Promise<string[]> {
-  const keys = new Set<string>();
+): Promise<StoredFile[]> {
+  const objects = new Map<string, StoredFile>();
   const requested = new Set<string>();
   let position: S3Query = {};
   while (requested.size < MAX_PAGES && !requested.has(JSON.stringify(position))) {
     requested.add(JSON.stringify(position));
     const xml = await fetchPage({ 'list-type': '2', prefix, ...position });
-    const page = elementsOf(xml, 'Key');
-    for (const key of page) if (key.startsWith(prefix)) keys.add(key);
+    const page = xml.split('</Contents>').flatMap(objectsOf);
+    for (const object of page) if (object.name.startsWith(prefix)) objects.set(object.name, object);
     const token = elementsOf(xml, 'NextContinuationToken')[0]?.trim() ?? '';
     const truncated = elementsOf(xml, 'IsTruncated')[0]?.trim().toLowerCase();
-    if (truncated === 'false' || (token === '' && truncated !== 'true')) return [...keys];
-    const lastKey = page.at(-1);
+    if (truncated === 'false' || (token === '' && truncated !== 'true'))
+      return [...objects.values()];
+    const lastKey = page.at(-1)?.name;
     if (token !== '') position = { 'continuation-token': token };
     else if (lastKey !== undefined) position = { 'start-after': lastKey };
   }
@@ -40,6 +42,12 @@ export async function listKeys(
     'unavailable',
     `the S3 store's listing repeats a page or has more than ${MAX_PAGES} pages`,
   );
+}
+
+function objectsOf(entry: string): StoredFile[] {
+  const size = elementsOf(entry, 'Size')[0]?.trim() ?? '';
+  const bytes = /^\d+$/.test(size) ? Number(size) : undefined;
+  return elementsOf(entry, 'Key').map((name) => ({ name, bytes }));
 }
 
 /** Returns the code and message of an error response, or the empty string. */

@@ -175,10 +175,12 @@ const TABLE = {
     requiredInLog: true,
   },
   'backup-guards': {
-    title: 'a suspended backup schedule',
-    usage: 'A restored cluster until `shoal backup resume`',
+    title: 'a suspended backup schedule, or accepted backups',
+    usage: 'A restored cluster until `shoal backup resume`, or `shoal backup accept`',
     since: '0.3.0',
-    detect: { cluster: ({ backupSchedule }) => backupSchedule?.suspended },
+    detect: {
+      cluster: ({ backupSchedule }) => backupSchedule?.suspended || backupSchedule?.accepted.length,
+    },
     requiredInLog: true,
   },
   'secret-drivers': {

@@ -93,6 +93,15 @@ test.serial('scheduled backups copy the volumes of all nodes at one point in tim
   await truncate(join(target, name), (await stat(join(target, name))).size - 1);
   await t.throwsAsync(restore('--volume', 'partial'), { message: /truncated/ });
   t.is(await cluster.ok(worker, 'volume ls -q'), 'ledger\nrestored');
+
+  await cluster.ok(worker, `run --rm --pull never -v ledger:/data -w /data ${IMAGE} rm a m z`);
+  await schedule();
+  await cluster.shoal(manager, 'backup', 'now');
+  t.true((await readdir(target)).includes(name));
+  const small = /accept (\S+)"/.exec(await cluster.shoal(manager, 'backup', 'status'))?.[1] ?? '';
+  await cluster.shoal(manager, 'backup', 'accept', small);
+  await cluster.shoal(manager, 'backup', 'now');
+  t.false((await readdir(target)).includes(name));
   await cluster.shoal(manager, 'backup', 'off');
   await cluster.ok(manager, 'secret rm volume-key');
   await cluster.local('remove', '--host', worker.name);
@@ -125,6 +134,7 @@ test.serial('a scheduled backup restores the cluster on a new host', async (t) =
     { message: /kept/ },
     'no such folder',
   );
+  await t.throwsAsync(cluster.ok(first, 'secret rm backup-key'), { message: /backup schedule/ });
   await cluster.exec(first, 'mkdir', target);
   await cluster.shoal(first, 'backup', 'now');
   t.regex(await cluster.shoal(first, 'backup', 'status'), /0 3 \* \* \*/);
@@ -150,6 +160,13 @@ test.serial('a scheduled backup restores the cluster on a new host', async (t) =
   await cluster.shoal(second, 'backup', 'resume');
   await cluster.shoal(second, 'backup', 'now');
   t.is((await readdir(target)).length, 2);
+
+  await writeFile(passphrase, 'another passphrase\n');
+  t.regex(
+    await cluster.shoal(second, 'secret', 'rotate', 'backup-key', passphrase),
+    /backup schedule/,
+  );
+  t.regex(await cluster.shoal(second, 'backup', 'status', '--format', 'json'), /"backup-key\.\w+"/);
 });
 
 test.serial('a volume can be transferred to another host as an archive', async (t) => {

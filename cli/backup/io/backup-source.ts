@@ -7,7 +7,7 @@ import {
   s3Location,
 } from '../../../shared/backups/backup-target.ts';
 import { checkS3Keys, s3Keys } from '../../../shared/backups/s3-keys.ts';
-import { errorText, listKeys, type S3Query } from '../../../shared/backups/s3-responses.ts';
+import { errorText, listObjects, type S3Query } from '../../../shared/backups/s3-responses.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import { BackupSchedule } from '../../../shared/gen/shoal/v1/objects.ts';
 import { type AwsKeys, EMPTY_HASH, signed } from '../../../shared/io/aws-signature.ts';
@@ -102,8 +102,8 @@ function s3Source(
     (await readLimited(await get(undefined, query), MAX_RESPONSE_BYTES)).toString();
   return {
     list: async () =>
-      (await listKeys(`${target.prefix}${PREFIX}`, page)).map((key) =>
-        key.slice(target.prefix.length),
+      (await listObjects(`${target.prefix}${PREFIX}`, page)).map(({ name }) =>
+        name.slice(target.prefix.length),
       ),
     read: (name) => get(`${target.prefix}${name}`, {}),
   };

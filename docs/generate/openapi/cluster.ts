@@ -50,6 +50,7 @@ const STATUS = fromCodec(statusJson, {
   Stored: 'Number of volumes that were backed up.',
   Failed: 'Number of failures.',
   Errors: 'The first 20 failures.',
+  Shrunk: 'Names of the first 100 suspiciously small backups of the last run.',
   FailedAtMs: 'Unix time of the last failure, in milliseconds.',
   Error: 'The last failure. The next successful backup clears it.',
 });
@@ -222,6 +223,13 @@ export const CLUSTER: Section = {
       id: 'BackupScheduleResume',
       summary: 'Resume the backup schedule of a restored cluster',
       role: 'admin',
+      responses: DONE,
+    },
+    'POST /cluster/backup-schedule/accept': {
+      id: 'BackupScheduleAccept',
+      summary: 'Accept a suspiciously small backup, so that the earlier ones expire',
+      role: 'admin',
+      query: { name: string('An entry of `Status.Shrunk`.') },
       responses: DONE,
     },
     'GET /cluster/image-policy': {

@@ -1,9 +1,10 @@
 import { readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { messageOf, ShoalError } from '../../../shared/errors.ts';
+import { isSameOrEarlierBackup, type StoredFile } from '../../../shared/backups/names.ts';
+import { isShoalError, messageOf, ShoalError } from '../../../shared/errors.ts';
 import { removeDurably } from '../../../shared/io/disk-sync.ts';
-import { replaceFile } from '../../../shared/io/replace-file.ts';
-import type { BackupStore } from '../backup-store.ts';
+import { createFile, isTemporaryFile } from '../../../shared/io/replace-file.ts';
+import { alreadyStored, type BackupStore } from '../backup-store.ts';
 
 /**
  * Stores backups in a directory on the leader's host. The directory is never created, because a missing one suggests an
@@ -20,14 +21,18 @@ export class DirectoryStore implements BackupStore {
     return await this.#withPathInError(async () => {
       if (!(await stat(this.#path)).isDirectory()) throw new Error('not a directory');
       // Remove temporary files left by an earlier attempt that crashed.
-      for (const left of await this.list(`${name}.`)) await this.remove(left);
+      for (const left of (await readdir(this.#path)).filter(isTemporaryFile)) {
+        if (isSameOrEarlierBackup(left.slice(0, name.length), name)) await this.remove(left);
+      }
       let length = 0;
-      await replaceFile(join(this.#path, name), async (file) => {
+      await createFile(join(this.#path, name), async (file) => {
         for await (const part of parts) {
           signal.throwIfAborted();
           await file.writeFile(part);
           length += part.length;
         }
+      }).catch((error: NodeJS.ErrnoException) => {
+        throw error.code === 'EEXIST' ? alreadyStored(name) : error;
       });
       return length;
     });
@@ -53,10 +58,17 @@ export class DirectoryStore implements BackupStore {
     });
   }
 
-  async list(start: string): Promise<string[]> {
-    return await this.#withPathInError(async () =>
-      (await readdir(this.#path)).filter((name) => name.startsWith(start)),
-    );
+  async list(start: string): Promise<StoredFile[]> {
+    return await this.#withPathInError(async () => {
+      const files: StoredFile[] = [];
+      for (const name of (await readdir(this.#path)).filter((one) => one.startsWith(start))) {
+        const found = await stat(join(this.#path, name)).catch((error: NodeJS.ErrnoException) => {
+          if (error.code !== 'ENOENT') throw error;
+        });
+        if (found !== undefined) files.push({ name, bytes: found.size });
+      }
+      return files;
+    });
   }
 
   async remove(name: string): Promise<'removed'> {
@@ -68,6 +80,7 @@ export class DirectoryStore implements BackupStore {
     try {
       return await work();
     } catch (error) {
+      if (isShoalError(error, 'already-exists')) throw error;
       const code = error instanceof Error && 'code' in error ? error.code : undefined;
       const why =
         code === 'ENOENT' ? 'does not exist: create or mount it on each manager' : messageOf(error);

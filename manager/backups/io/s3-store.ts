@@ -5,12 +5,13 @@ import { Readable } from 'node:stream';
 import { setImmediate } from 'node:timers/promises';
 import { addressOf } from '../../../shared/address.ts';
 import { type BackupTarget, s3Location } from '../../../shared/backups/backup-target.ts';
+import type { StoredFile } from '../../../shared/backups/names.ts';
 import { s3Keys } from '../../../shared/backups/s3-keys.ts';
 import {
   elementsOf,
   errorText,
   isLocked,
-  listKeys,
+  listObjects,
   type S3Query,
   type S3Response,
 } from '../../../shared/backups/s3-responses.ts';
@@ -22,7 +23,7 @@ import { readLimited, sendRequest } from '../../../shared/io/http-request.ts';
 import type { Credentials } from '../../outbound/credentials.ts';
 import type { Dialer } from '../../outbound/io/dialer.ts';
 import { httpRoute, statusError } from '../../outbound/io/http.ts';
-import type { BackupStore, StoreSecrets } from '../backup-store.ts';
+import { alreadyStored, type BackupStore, type StoreSecrets } from '../backup-store.ts';
 import { completionXml, uploadParts } from '../multipart.ts';
 
 export type S3Deps = Readonly<{
@@ -46,6 +47,7 @@ type S3Request = Readonly<{
   key?: string;
   query?: S3Query;
   body?: Body;
+  headers?: Readonly<Record<string, string>>;
   /** Selects the error responses that are returned instead of thrown. */
   tolerates?(response: S3Response): boolean;
 }>;
@@ -95,7 +97,7 @@ export class S3Store implements BackupStore {
         hash: hash.digest('hex'),
         md5: md5.digest('base64'),
       };
-      await this.#request({ method: 'PUT', key: `${this.#target.prefix}${name}`, body }, signal);
+      await this.#create(name, { method: 'PUT', body }, signal);
       return length;
     } finally {
       await rm(path, { force: true });
@@ -124,8 +126,9 @@ export class S3Store implements BackupStore {
         length += part.length;
       }
       const body = await bodyOf(Buffer.from(completionXml(etags)));
-      const completed = await this.#request(
-        { method: 'POST', key, query: { uploadId }, body },
+      const completed = await this.#create(
+        name,
+        { method: 'POST', query: { uploadId }, body },
         signal,
       );
       // S3 sends the status 200 before it knows the result, so only the body shows a failure.
@@ -146,6 +149,30 @@ export class S3Store implements BackupStore {
     }
   }
 
+  /**
+   * Sends the request that makes an object visible, unless the object exists. Some stores ignore `If-None-Match` and
+   * others reject it, so the listing is checked first. Credentials that can only write skip that check.
+   */
+  async #create(name: string, request: S3Request, signal: AbortSignal): Promise<S3Response> {
+    const key = `${this.#target.prefix}${name}`;
+    const listed = await this.#request(
+      {
+        method: 'GET',
+        query: { 'list-type': '2', prefix: key },
+        tolerates: hasStatus(401, 403, 501),
+      },
+      signal,
+    );
+    if (listed.status === 200 && elementsOf(listed.text, 'Key').includes(key))
+      throw alreadyStored(name);
+    const response = await this.#request(
+      { ...request, key, headers: { 'if-none-match': '*' }, tolerates: hasStatus(400, 412, 501) },
+      signal,
+    );
+    if (response.status === 412) throw alreadyStored(name);
+    return response.status < 400 ? response : await this.#request({ ...request, key }, signal);
+  }
+
   /** Retries a part, because one failed request among thousands would otherwise fail a large backup. */
   async #sendPart(request: S3Request, signal: AbortSignal) {
     for (let attempt = 1; ; attempt++) {
@@ -158,13 +185,13 @@ export class S3Store implements BackupStore {
     }
   }
 
-  async list(start: string, signal: AbortSignal): Promise<string[]> {
+  async list(start: string, signal: AbortSignal): Promise<StoredFile[]> {
     const { prefix } = this.#target;
-    const keys = await listKeys(
+    const objects = await listObjects(
       `${prefix}${start}`,
       async (query) => (await this.#request({ method: 'GET', query }, signal)).text,
     );
-    return keys.map((key) => key.slice(prefix.length));
+    return objects.map(({ name, bytes }) => ({ name: name.slice(prefix.length), bytes }));
   }
 
   async remove(name: string, signal: AbortSignal): Promise<'removed' | 'locked'> {
@@ -176,7 +203,7 @@ export class S3Store implements BackupStore {
   }
 
   async #request(
-    { method, key, query = {}, body, tolerates }: S3Request,
+    { method, key, query = {}, body, headers: own, tolerates }: S3Request,
     signal: AbortSignal,
   ): Promise<S3Response & Readonly<{ etag: string }>> {
     const { dialer, clock } = this.#deps;
@@ -198,7 +225,7 @@ export class S3Store implements BackupStore {
         host: url.host,
         path,
         query,
-        headers: body === undefined ? {} : { 'content-md5': body.md5 },
+        headers: { ...own, ...(body && { 'content-md5': body.md5 }) },
         bodyHash: body?.hash ?? EMPTY_HASH,
         atMs: clock.now(),
       };
@@ -228,6 +255,10 @@ export class S3Store implements BackupStore {
     if (data === undefined) throw new ShoalError('not-found', `secret ${name} not found`);
     return data;
   }
+}
+
+function hasStatus(...statuses: number[]): (response: S3Response) => boolean {
+  return ({ status }) => statuses.includes(status);
 }
 
 function responseError(response: S3Response): ShoalError {

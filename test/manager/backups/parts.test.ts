@@ -1,7 +1,6 @@
 import test from 'ava';
 import { nextBackup, RETRY_MS } from '../../../manager/backups/due.ts';
 import { backupPassphrase, backupTarget } from '../../../shared/backups/backup-target.ts';
-import { backupName, expired } from '../../../shared/backups/names.ts';
 import { s3Keys } from '../../../shared/backups/s3-keys.ts';
 import { BackupSchedule, BackupStatus } from '../../../shared/gen/shoal/v1/objects.ts';
 
@@ -114,22 +113,6 @@ for (const [when, schedule, status, now, expected] of dueRows) {
     t.deepEqual(found, expected);
   });
 }
-
-test('backups expire by count and age, except for the newest backup and unrelated files', (t) => {
-  const names = ['01', '02', '03', '04'].map((day) => backupName('c1', at(`${day}T03:00`)));
-  t.is(names[0], 'shoal-c1-20260501T030000Z.backup');
-  const others = ['shoal-c2-20200101T030000Z.backup', 'shoal-c1-notes.backup', 'photo.jpg'];
-  const all = [...others, ...names];
-  const now = at('04T10:00');
-  const keptBy = (keepCount: number, keepDays: number) => {
-    const gone = expired(all, 'c1', { keepCount, keepForMs: keepDays * 24 * 3600_000 }, now);
-    return all.filter((name) => !gone.includes(name));
-  };
-  t.deepEqual(keptBy(0, 0), all);
-  t.deepEqual(keptBy(2, 0), [...others, ...names.slice(2)]);
-  t.deepEqual(keptBy(0, 3), [...others, ...names.slice(1)]);
-  t.deepEqual(expired(names, 'c1', { keepCount: 0, keepForMs: 1 }, now + 1e10).length, 3);
-});
 
 const s3 = { target: 's3://my-bucket/a/b/', endpoint: 'https://s3.example:9000' };
 test('backupTarget() parses directories and buckets', (t) => {

@@ -1,18 +1,111 @@
 import test from 'ava';
-import { applyRetention } from '../../../manager/backups/retention.ts';
+import { expiryOf } from '../../../manager/backups/expiry.ts';
+import { removeExpired } from '../../../manager/backups/retention.ts';
 import { backupName } from '../../../shared/backups/names.ts';
-import { listKeys, type S3Query } from '../../../shared/backups/s3-responses.ts';
+import { listObjects, type S3Query } from '../../../shared/backups/s3-responses.ts';
+import { BackupSchedule } from '../../../shared/gen/shoal/v1/objects.ts';
 import fc from '../../support/properties.ts';
 
 const never = new AbortController().signal;
 const HOUR_MS = 3600_000;
 const NOW_MS = Date.UTC(2026, 2, 3);
 const aged = (hours: number) => backupName('c1', NOW_MS - hours * HOUR_MS);
-const run = (keepCount: number, keepHours = 0) => ({
-  clusterId: 'c1',
-  limits: { keepCount, keepForMs: keepHours * HOUR_MS },
-  writtenForMs: NOW_MS,
-  nowMs: NOW_MS + 5_000,
+const DAY_MS = 24 * HOUR_MS;
+
+/** Applies retention to backups that are given as `[age in hours, bytes]`, the written one first. */
+function expiry(
+  backups: readonly (readonly [number, number])[],
+  settings: Partial<BackupSchedule>,
+  isEmpty = false,
+) {
+  const [[age, bytes] = [0, 0]] = backups;
+  const { expired, hasShrunk } = expiryOf(
+    backups.map(([hours, bytes]) => ({ name: aged(hours), bytes })),
+    { series: 'c1', atMs: NOW_MS - age * HOUR_MS, bytes, isEmpty },
+    BackupSchedule.fromPartial({ schedule: '@hourly', ...settings }),
+  );
+  return {
+    kept: backups.map(([hours]) => hours).filter((hours) => !expired.includes(aged(hours))),
+    hasShrunk,
+  };
+}
+const sized = (...sizes: number[]) => sizes.map((bytes, age) => [age, bytes] as const);
+const dated = (...ages: number[]) => ages.map((age) => [age, 1000] as const);
+
+const ROWS: readonly [string, Parameters<typeof expiry>, number[], boolean][] = [
+  ['no limits', [dated(0, 1, 2), {}], [0, 1, 2], false],
+  ['a count', [dated(0, 1, 2), { keepCount: 2 }], [0, 1], false],
+  ['an age', [dated(0, 1, 2, 3, 4), { keepForMs: 3 * HOUR_MS }], [0, 1, 2], false],
+  [
+    'a jump of the clock',
+    [dated(0, 9000, 9001, 9002, 9003), { keepForMs: 5 * HOUR_MS }],
+    [0, 9000, 9001, 9002],
+    false,
+  ],
+  [
+    'a jump between manual backups',
+    [dated(0, 9000, 9024), { schedule: '', keepForMs: 7 * DAY_MS }],
+    [0, 9000, 9024],
+    false,
+  ],
+  [
+    'a corrected clock',
+    [dated(0, -9001, -9000, 1, 2), { keepCount: 2 }],
+    [0, -9001, -9000, 1],
+    false,
+  ],
+  ['a moderate shrink', [sized(500, 2000, 2000), { keepCount: 2 }], [0, 1], false],
+  ['small backups', [sized(500, 500, 500, 9000, 9000), { keepCount: 2 }], [0, 1, 3, 4], true],
+  ['a small backup without limits', [sized(500, 9000), {}], [0, 1], true],
+  [
+    'an empty volume that had one small file',
+    [sized(502, 500, 560), { keepCount: 1 }, true],
+    [0, 2],
+    true,
+  ],
+  ['a volume that was always empty', [sized(500, 503, 498), { keepCount: 1 }, true], [0], false],
+  ['recovered data', [sized(9000, 500, 500, 9000, 9000), { keepCount: 2 }], [0, 1, 3], false],
+  [
+    'an accepted backup',
+    [sized(500, 500, 9000), { keepCount: 2, accepted: [aged(1)] }],
+    [0, 1],
+    false,
+  ],
+  [
+    'a loss after an accepted backup',
+    [sized(500, 3000, 90_000), { keepCount: 1, accepted: [aged(1)] }],
+    [0, 1, 2],
+    true,
+  ],
+  [
+    'an accepted backup with a future date',
+    [sized(500, 9000), { keepCount: 1, accepted: [aged(-9)] }],
+    [0, 1],
+    true,
+  ],
+];
+for (const [what, input, kept, hasShrunk] of ROWS) {
+  test(`retention with ${what}`, (t) => t.deepEqual(expiry(...input), { kept, hasShrunk }));
+}
+
+test('any run of small backups leaves the good ones that the limit allows', (t) => {
+  const runs = fc.array(fc.boolean(), { maxLength: 30 });
+  fc.assert(
+    fc.property(runs, fc.integer({ min: 1, max: 5 }), (areGood, keepCount) => {
+      let stored: (readonly [number, number])[] = [];
+      const good: number[] = [];
+      for (const [run, isGood] of [true, ...areGood].entries()) {
+        if (isGood) good.push(-run);
+        stored.unshift([-run, isGood ? 9000 : 500]);
+        const { kept, hasShrunk } = expiry(stored, { keepCount });
+        stored = stored.filter(([age]) => kept.includes(age));
+        const hasGood = good.slice(-keepCount).every((age) => kept.includes(age));
+        if (!hasGood || hasShrunk === isGood || kept.length > 2 * keepCount) return false;
+      }
+      return true;
+    }),
+  );
+  t.pass();
 });
 
 type Page = Readonly<{
@@ -66,20 +159,17 @@ test('retention keeps the newest backups regardless of the listing', async (t) =
           return place > 0 && (isTooOld || (keepCount > 0 && place >= keepCount));
         })
         .map(aged);
-      const removed: string[] = [];
       let requests = 0;
       const nextPage = async () => pageXml(pages[requests++ % pages.length] ?? { keys: [] });
-      const store = {
-        list: async (start: string) =>
-          (await listKeys(`a/${start}`, nextPage)).map((key) => key.slice(2)),
-        async remove(name: string) {
-          removed.push(name);
-          return 'removed' as const;
-        },
-      };
-      await applyRetention(store, run(keepCount, keepHours), never).catch((error: Error) => {
+      const listed = await listObjects('a/shoal-c1-', nextPage).catch((error: Error) => {
         t.regex(error.message, /repeats a page/);
+        return [];
       });
+      const { expired: removed } = expiryOf(
+        listed.map(({ name, bytes }) => ({ name: name.slice(2), bytes })),
+        { series: 'c1', atMs: NOW_MS, bytes: 1, isEmpty: false },
+        BackupSchedule.fromPartial({ keepCount, keepForMs: keepHours * HOUR_MS }),
+      );
       removals += removed.length;
       return removed.every((name) => removable.includes(name));
     }),
@@ -92,35 +182,34 @@ test('retention continues after a locked backup and after a failed deletion', as
   const attempted: string[] = [];
   let isDenied = false;
   const store = {
-    list: async () => [2, 1, 4, 3, 2].map(aged),
     async remove(name: string) {
       attempted.push(name);
       if (isDenied && name === aged(3)) throw new Error('AccessDenied');
       return name === aged(4) ? ('locked' as const) : ('removed' as const);
     },
   };
-  t.deepEqual(await applyRetention(store, run(2), never), [aged(4)]);
+  t.deepEqual(await removeExpired(store, [4, 3, 2].map(aged), never), [aged(4)]);
   isDenied = true;
-  await t.throwsAsync(applyRetention(store, run(2), never), { message: 'AccessDenied' });
+  await t.throwsAsync(removeExpired(store, [4, 3, 2].map(aged), never), {
+    message: 'AccessDenied',
+  });
   t.deepEqual(attempted, [4, 3, 2, 4, 3, 2].map(aged));
 });
 
-test('retention without limits needs no permission to list', async (t) => {
-  const deny = () => Promise.reject(new Error('AccessDenied'));
-  t.deepEqual(await applyRetention({ list: deny, remove: deny }, run(0), never), []);
-});
-
-test('listKeys() continues by token, or after the last key, until the listing ends', async (t) => {
+test('listObjects() continues by token, or after the last key, until the listing ends', async (t) => {
   const pages: Page[] = [
     { keys: ['k&amp;lt;', 'k&#x31;'], token: 'a&amp;b' },
     { keys: ['k1', 'k&#50;'], truncated: 'true', token: '' },
     { keys: ['k3', 'other'], truncated: 'false', token: 'stale' },
   ];
   const queries: S3Query[] = [];
-  const keys = await listKeys('k', async (query) =>
+  const keys = await listObjects('k', async (query) =>
     pageXml(pages[queries.push(query) - 1] ?? { keys: [] }),
   );
-  t.deepEqual(keys, ['k&lt;', 'k1', 'k2', 'k3']);
+  t.deepEqual(
+    keys.map(({ name }) => name),
+    ['k&lt;', 'k1', 'k2', 'k3'],
+  );
   const base = { 'list-type': '2', prefix: 'k' };
   t.deepEqual(queries, [
     base,
@@ -129,11 +218,11 @@ test('listKeys() continues by token, or after the last key, until the listing en
   ]);
 });
 
-test('listKeys() rejects a listing that never ends', async (t) => {
+test('listObjects() rejects a listing that never ends', async (t) => {
   let page = 0;
   for (const token of [() => 'same', () => String(page++)]) {
     await t.throwsAsync(
-      listKeys('', async () => pageXml({ keys: ['k'], token: token() })),
+      listObjects('', async () => pageXml({ keys: ['k'], token: token() })),
       { message: /repeats a page or has more than 100 pages/ },
     );
   }

@@ -75,7 +75,7 @@ test('the leader backs up on schedule, reports failures and removes old backups'
   await mkdir(target);
   await clock.advance(600_000); // The failed backup is retried.
   await soon(() => told.length === 2, 90_000);
-  t.regex(told[1] ?? '', /shoal\.cluster\.backup shoal-.*T010000Z\.backup/);
+  t.regex(told[1] ?? '', /shoal\.cluster\.backup shoal-.*T010001Z\.backup/);
   t.is(metric('shoal_backup_failed'), 0);
   for (const count of [3, 4]) {
     await clock.advance(3600_000);

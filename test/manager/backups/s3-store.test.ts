@@ -47,11 +47,16 @@ async function s3Server(t: ExecutionContext) {
   const hostedRequests: string[] = [];
   /** The parts of the unfinished multipart uploads, by key. */
   const uploads = new Map<string, Buffer[]>();
+  const behavior = {
+    conditions: 'supported' as 'supported' | 'ignored' | 'rejected',
+    canList: true,
+  };
   const server = createServer(async (request, response) => {
     const body = await buffer(request);
     const url = new URL(request.url ?? '', 'http://s3');
     const time = String(request.headers['x-amz-date']);
     const md5 = createHash('md5').update(body).digest('base64');
+    const condition = request.headers['if-none-match'];
     const expected = signed(
       {
         service: 's3',
@@ -59,7 +64,10 @@ async function s3Server(t: ExecutionContext) {
         host: request.headers.host ?? '',
         path: decodeURIComponent(url.pathname),
         query: Object.fromEntries(url.searchParams),
-        headers: request.method === 'PUT' || body.length > 0 ? { 'content-md5': md5 } : {},
+        headers: {
+          ...((request.method === 'PUT' || body.length > 0) && { 'content-md5': md5 }),
+          ...(condition && { 'if-none-match': condition }),
+        },
         bodyHash: createHash('sha256').update(body).digest('hex'),
         atMs: Date.parse(time.replace(/^(....)(..)(..T..)(..)/, '$1-$2-$3:$4:')),
       },
@@ -79,6 +87,11 @@ async function s3Server(t: ExecutionContext) {
     if (hosted.length > 0) hostedRequests.push(`${request.method} ${url.pathname}`);
     const key = rest.join('/');
     if (bucket !== 'shoal') refuse(404, 'NoSuchBucket', 'The bucket &quot;x&quot; does not exist');
+    else if (condition && behavior.conditions === 'rejected') refuse(501, 'NotImplemented', '');
+    else if (condition && behavior.conditions === 'supported' && objects.has(key))
+      refuse(412, 'PreconditionFailed', '');
+    else if (url.searchParams.has('list-type') && !behavior.canList)
+      refuse(403, 'AccessDenied', '');
     else if (url.searchParams.has('uploads'))
       response.end(uploads.set(key, []) && '<R><UploadId>a+b</UploadId></R>');
     else if (url.searchParams.get('uploadId') === 'a+b') {
@@ -110,13 +123,14 @@ async function s3Server(t: ExecutionContext) {
         page + 1 < found.length ? `<NextContinuationToken>${page + 1}</NextContinuationToken>` : '';
       const name = found[page]?.replaceAll('&', '&amp;');
       response.end(
-        `<ListBucketResult>${name ? `<Contents><Key>${name}</Key></Contents>` : ''}${next}</ListBucketResult>`,
+        `<ListBucketResult>${name ? `<Contents><Key>${name}</Key><Size>${objects.get(found[page] ?? '')?.length}</Size></Contents>` : ''}${next}</ListBucketResult>`,
       );
     }
   });
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   t.teardown(() => server.close());
   return {
+    behavior,
     objects,
     uploads,
     hostedRequests,
@@ -160,9 +174,9 @@ test('an S3 store addresses its bucket by host name, with the keys of a profile'
     credentialsProfile: 'work',
   });
   await files.put('one', parts('x'), never);
-  t.deepEqual(await files.list('', never), ['one']);
+  t.deepEqual(await files.list('', never), [{ name: 'one', bytes: 1 }]);
   t.is(await files.remove('one', never), 'removed');
-  t.deepEqual(hostedRequests, ['PUT /dir/one', 'GET /', 'DELETE /dir/one']);
+  t.deepEqual(hostedRequests, ['GET /', 'PUT /dir/one', 'GET /', 'DELETE /dir/one']);
 });
 
 test('an S3 store distinguishes a locked backup from a denied deletion', async (t) => {
@@ -179,9 +193,15 @@ test('an S3 store uploads, lists and removes backups, and reports the reason for
   await files.put('two', parts(), never);
   await files.put('other', parts('x'), never);
   t.is(objects.get("of a&b's/one")?.toString(), 'first part');
-  t.deepEqual(await files.list('o', never), ['one', 'other']);
+  t.deepEqual(await files.list('o', never), [
+    { name: 'one', bytes: 10 },
+    { name: 'other', bytes: 1 },
+  ]);
   await files.remove('one', never);
-  t.deepEqual(await files.list('', never), ['other', 'two']);
+  t.deepEqual(
+    (await files.list('', never)).map(({ name }) => name),
+    ['other', 'two'],
+  );
 
   const wrong = await t.throwsAsync(open('s3://shoal', 'wrong').put('x', parts('x'), never));
   t.regex(wrong?.message ?? '', /status 403 \(SignatureDoesNotMatch/);
@@ -239,3 +259,23 @@ test('a failed multipart upload is aborted and leaves no object', async (t) => {
   });
   t.deepEqual([objects.size, uploads.size], [0, 0]);
 });
+
+for (const behavior of [
+  { conditions: 'supported', canList: false },
+  { conditions: 'ignored', canList: true },
+  { conditions: 'rejected', canList: true },
+] as const) {
+  test(`an S3 store never replaces a backup if conditional writes are ${behavior.conditions}`, async (t) => {
+    const the = await setUp(t);
+    Object.assign(the.behavior, behavior);
+    const files = the.open('s3://shoal');
+    for (const method of ['putStream', 'put'] as const) {
+      await files[method](method, parts('first'), never);
+      await t.throwsAsync(files[method](method, parts('second'), never), {
+        code: 'already-exists',
+      });
+      t.is(the.objects.get(method)?.toString(), 'first');
+    }
+    t.is(the.uploads.size, 0);
+  });
+}

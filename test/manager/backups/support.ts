@@ -6,6 +6,7 @@ import { BackupSchedule } from '../../../shared/gen/shoal/v1/objects.ts';
 import { silentLog } from '../../../shared/log.ts';
 import { controlFixture } from '../../support/control.ts';
 import { secretFixture } from '../../support/objects.ts';
+import { soon } from '../autoscaler/sources/support/servers.ts';
 
 export const HOUR_MS = 3600_000;
 
@@ -26,7 +27,10 @@ export async function scheduledCluster(
   const target: BackupStore = {
     put,
     putStream: put,
-    list: async (start) => [...files.keys()].filter((name) => name.startsWith(start)),
+    list: async (start) =>
+      [...files].flatMap(([name, data]) =>
+        name.startsWith(start) ? [{ name, bytes: data.length }] : [],
+      ),
     async remove(name) {
       files.delete(name);
       return 'removed';
@@ -65,5 +69,7 @@ export async function scheduledCluster(
     }
     for (let turn = 0; turn < 50; turn++) await the.clock.advance(0);
   };
-  return { ...the, files, target, change, lead, pass };
+  /** Waits without advancing the clock. */
+  const until = (condition: () => boolean) => soon(condition, 90_000);
+  return { ...the, files, target, change, lead, pass, until };
 }

@@ -21,7 +21,7 @@ test('scheduled backups skip the outdated copies of a volume', async (t) => {
     ),
   });
   const written: string[] = [];
-  const status = await backUpVolumes(
+  const { status } = await backUpVolumes(
     {
       store,
       clock,
@@ -39,8 +39,7 @@ test('scheduled backups skip the outdated copies of a volume', async (t) => {
       schedule,
       settings,
       passphrase: '',
-      forMs: 0,
-      isScheduled: false,
+      attempt: { forMs: 0, nameMs: 0, continues: false },
       files: partialFake({ list: async () => [], putStream: async (name) => written.push(name) }),
     },
     new AbortController().signal,

@@ -1,4 +1,5 @@
 import { BACKUP_CONTENT_TYPE, backupFrame, backupFrames } from '../../../../shared/backup.ts';
+import { withAccepted } from '../../../../shared/backups/names.ts';
 import {
   flag,
   int64,
@@ -39,7 +40,7 @@ export const policyJson = struct<ImagePolicy>({
   leastSeverity: ['LeastSeverity', sparse(text)],
 });
 
-export const scheduleJson = struct<Omit<BackupSchedule, 'requests' | 'suspended'>>({
+export const scheduleJson = struct<Omit<BackupSchedule, 'requests' | 'suspended' | 'accepted'>>({
   schedule: ['Schedule', text],
   timeZone: ['TimeZone', text],
   target: ['Target', text],
@@ -64,12 +65,13 @@ export const scheduleJson = struct<Omit<BackupSchedule, 'requests' | 'suspended'
   ],
 });
 
-export const statusJson = struct<BackupStatus>({
+export const statusJson = struct<Omit<BackupStatus, 'attempt'>>({
   doneUntilMs: ['DoneUntilMs', int64],
   requests: ['Requests', uint32],
   madeAtMs: ['MadeAtMs', int64],
   name: ['Name', text],
   bytes: ['Bytes', int64],
+  shrunk: ['Shrunk', texts],
   failedAtMs: ['FailedAtMs', int64],
   error: ['Error', text],
   volumes: [
@@ -99,6 +101,7 @@ export function clusterRoutes(deps: Deps): Route[] {
     ['POST /cluster/backup-schedule', (call) => setBackupSchedule(deps, call)],
     ['POST /cluster/backup-schedule/run', (call) => runBackup(deps, call)],
     ['POST /cluster/backup-schedule/resume', (call) => resumeBackups(deps, call)],
+    ['POST /cluster/backup-schedule/accept', (call) => acceptBackup(deps, call)],
     ['GET /cluster/hosts', async (call) => json(hostPoolJson(await readCluster(deps, call)))],
     ['POST /cluster/hosts', (call) => setHostPool(deps, call)],
     ['GET /cluster/ingress', (call) => ingress(deps, call)],
@@ -177,8 +180,21 @@ async function setBackupSchedule(deps: Deps, call: Call): Promise<Reply> {
       ...given,
       requests: before?.requests ?? 0,
       suspended: given.target !== '' && before?.suspended === true,
+      accepted: given.target === '' ? [] : (before?.accepted ?? []),
     },
   }));
+  return empty();
+}
+
+async function acceptBackup(deps: Deps, call: Call): Promise<Reply> {
+  const name = call.query.get('name') ?? '';
+  await changeCluster(
+    deps,
+    call,
+    ({ backupSchedule: before = BackupSchedule.fromPartial({}) }) => ({
+      backupSchedule: { ...before, accepted: withAccepted(before.accepted, name) },
+    }),
+  );
   return empty();
 }
 

@@ -1167,6 +1167,8 @@ export interface BackupSchedule {
     | undefined;
   /** Set by a restore of the cluster. Nothing is written to or deleted from the target until an administrator clears it. */
   suspended: boolean;
+  /** Names of small backups that an administrator has accepted. Later backups of the same series are not compared with earlier ones. */
+  accepted: string[];
 }
 
 export interface VolumeBackupSettings {
@@ -1198,7 +1200,23 @@ export interface BackupStatus {
   /** The last failure. It is cleared by the next successful backup. */
   failedAtMs: number;
   error: string;
-  volumes?: VolumeBackupStatus | undefined;
+  volumes?:
+    | VolumeBackupStatus
+    | undefined;
+  /** The last attempt that a leader has started. Absent until all managers support it. */
+  attempt?:
+    | BackupAttempt
+    | undefined;
+  /** Names of the suspiciously small backups of the last run. Retention keeps the earlier backups of their series. */
+  shrunk: string[];
+}
+
+/** Reserves the file names of one attempt, so that no two leaders write the same file. */
+export interface BackupAttempt {
+  /** The scheduled or requested time. */
+  forMs: number;
+  /** The time in the file names. */
+  nameMs: number;
 }
 
 /** Settings for node autoscaling. A program that the operator supplies provisions and removes the hosts. */
@@ -11594,6 +11612,7 @@ function createBaseBackupSchedule(): BackupSchedule {
     virtualHosted: false,
     volumes: undefined,
     suspended: false,
+    accepted: [],
   };
 }
 
@@ -11643,6 +11662,9 @@ export const BackupSchedule: MessageFns<BackupSchedule> = {
     }
     if (message.suspended !== false) {
       writer.uint32(120).bool(message.suspended);
+    }
+    for (const v of message.accepted) {
+      writer.uint32(130).string(v!);
     }
     return writer;
   },
@@ -11780,6 +11802,14 @@ export const BackupSchedule: MessageFns<BackupSchedule> = {
             message.suspended = reader.bool();
             continue;
           }
+          case 16: {
+            if (tag !== 130) {
+              break;
+            }
+
+            message.accepted.push(reader.string());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -11814,6 +11844,7 @@ export const BackupSchedule: MessageFns<BackupSchedule> = {
       ? VolumeBackupSettings.fromPartial(object.volumes)
       : undefined;
     message.suspended = object.suspended ?? false;
+    message.accepted = object.accepted?.map((e) => e) || [];
     return message;
   },
 };
@@ -11977,7 +12008,18 @@ export const VolumeBackupStatus: MessageFns<VolumeBackupStatus> = {
 };
 
 function createBaseBackupStatus(): BackupStatus {
-  return { doneUntilMs: 0, requests: 0, madeAtMs: 0, name: "", bytes: 0, failedAtMs: 0, error: "", volumes: undefined };
+  return {
+    doneUntilMs: 0,
+    requests: 0,
+    madeAtMs: 0,
+    name: "",
+    bytes: 0,
+    failedAtMs: 0,
+    error: "",
+    volumes: undefined,
+    attempt: undefined,
+    shrunk: [],
+  };
 }
 
 export const BackupStatus: MessageFns<BackupStatus> = {
@@ -12005,6 +12047,12 @@ export const BackupStatus: MessageFns<BackupStatus> = {
     }
     if (message.volumes !== undefined) {
       VolumeBackupStatus.encode(message.volumes, writer.uint32(66).fork()).join();
+    }
+    if (message.attempt !== undefined) {
+      BackupAttempt.encode(message.attempt, writer.uint32(74).fork()).join();
+    }
+    for (const v of message.shrunk) {
+      writer.uint32(82).string(v!);
     }
     return writer;
   },
@@ -12086,6 +12134,22 @@ export const BackupStatus: MessageFns<BackupStatus> = {
             message.volumes = VolumeBackupStatus.decode(reader, reader.uint32());
             continue;
           }
+          case 9: {
+            if (tag !== 74) {
+              break;
+            }
+
+            message.attempt = BackupAttempt.decode(reader, reader.uint32());
+            continue;
+          }
+          case 10: {
+            if (tag !== 82) {
+              break;
+            }
+
+            message.shrunk.push(reader.string());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -12113,6 +12177,77 @@ export const BackupStatus: MessageFns<BackupStatus> = {
     message.volumes = (object.volumes !== undefined && object.volumes !== null)
       ? VolumeBackupStatus.fromPartial(object.volumes)
       : undefined;
+    message.attempt = (object.attempt !== undefined && object.attempt !== null)
+      ? BackupAttempt.fromPartial(object.attempt)
+      : undefined;
+    message.shrunk = object.shrunk?.map((e) => e) || [];
+    return message;
+  },
+};
+
+function createBaseBackupAttempt(): BackupAttempt {
+  return { forMs: 0, nameMs: 0 };
+}
+
+export const BackupAttempt: MessageFns<BackupAttempt> = {
+  encode(message: BackupAttempt, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.forMs !== 0) {
+      writer.uint32(8).int64(message.forMs);
+    }
+    if (message.nameMs !== 0) {
+      writer.uint32(16).int64(message.nameMs);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): BackupAttempt {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseBackupAttempt();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.forMs = longToNumber(reader.int64());
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.nameMs = longToNumber(reader.int64());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<BackupAttempt>): BackupAttempt {
+    return BackupAttempt.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<BackupAttempt>): BackupAttempt {
+    const message = createBaseBackupAttempt();
+    message.forMs = object.forMs ?? 0;
+    message.nameMs = object.nameMs ?? 0;
     return message;
   },
 };
