@@ -11,6 +11,7 @@ import { isLocked } from '../shared/io/directory-lock.ts';
 import { trimWhenIdle } from '../shared/io/idle-trim.ts';
 import { sealBackup } from '../shared/io/sealed-backup.ts';
 import { systemClock, systemRandom } from '../shared/io/system.ts';
+import { verifyBackup } from '../shared/io/verify-backup.ts';
 import type { Log } from '../shared/log.ts';
 import type { ManagerStart } from '../shared/manager-start.ts';
 import { IdentityHolder } from '../shared/pki/identity.ts';
@@ -23,6 +24,7 @@ import { AuditLog } from './audit/audit-log.ts';
 import { auditFile } from './audit/io/audit-file.ts';
 import { backupStoreOpener } from './backups/io/open-store.ts';
 import { runBackups } from './backups/runner.ts';
+import { runBackupVerification } from './backups/verification.ts';
 import { localRoots } from './ca/io/roots.ts';
 import { runRootRotation } from './ca/rotation.ts';
 import { certificateLoop } from './certificates/io/loop.ts';
@@ -219,6 +221,7 @@ async function main(): Promise<void> {
     start.hostProgram === undefined
       ? undefined
       : operatorProgram('host provisioning program', start.hostProgram, log);
+  const openStore = backupStoreOpener(store, systemClock, join(start.stateDir, 'backup.partial'));
   const getFromNode = nodeClient(identity);
   const copier = openVolumeCopier({ store, getFromNode });
   const leading = superviseLeadership(
@@ -251,14 +254,16 @@ async function main(): Promise<void> {
       },
       {
         name: 'backups',
-        run: (signal) => {
-          const partial = join(start.stateDir, 'backup.partial');
-          const openStore = backupStoreOpener(store, systemClock, partial);
-          return runBackups(
+        run: (signal) =>
+          runBackups(
             { ...deps, store, consensus, openStore, getFromNode, seal: sealBackup },
             signal,
-          );
-        },
+          ),
+      },
+      {
+        name: 'backup-verification',
+        run: (signal) =>
+          runBackupVerification({ ...deps, openStore, verify: verifyBackup }, signal),
       },
       { name: 'certificates', run: certificateLoop(deps, start, services.liveness) },
       { name: 'volume-alerts', run: (signal) => runVolumeAlerts({ ...deps, getFromNode }, signal) },

@@ -447,6 +447,12 @@ export const METRICS = {
     labels: [],
     help: 'Number of backups of the last run that are empty or much smaller than earlier ones.',
   },
+  shoal_backup_unreadable: {
+    topic: 'backups',
+    type: 'gauge',
+    labels: [],
+    help: 'Number of failures in the last scheduled verification of the stored backups.',
+  },
   shoal_backup_suspended: {
     topic: 'backups',
     type: 'gauge',

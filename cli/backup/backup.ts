@@ -14,6 +14,7 @@ export type BackupJson = Readonly<{
   KeepCount: number;
   KeepForMs: number;
   Suspended?: boolean;
+  VerifySchedule?: string;
   Status: Readonly<{
     Requests: number;
     MadeAtMs: number;
@@ -21,6 +22,12 @@ export type BackupJson = Readonly<{
     Bytes: number;
     FailedAtMs: number;
     Error: string;
+    Verification?: Readonly<{
+      CheckedAtMs: number;
+      Passed: number;
+      Failed: number;
+      Errors: readonly string[];
+    }>;
     Shrunk?: readonly string[];
     Volumes?: Readonly<{ Stored: number; Failed: number; Errors: readonly string[] }>;
   }>;
@@ -50,6 +57,7 @@ export function backupText(backup: BackupJson, nowMs: number): string {
     ],
     ...(Status.Error === '' ? [] : [['FAILED', `${ago(Status.FailedAtMs)}: ${Status.Error}`]]),
     ...volumeLines(backup),
+    ...verificationLines(backup, ago),
     ...(Status.Shrunk ?? []).map((name) => ['SHRUNK', shrunkText(name)]),
   ];
   return lines.map(([name = '', text]) => `${name.padEnd(13)}${text}\n`).join('');
@@ -65,6 +73,20 @@ function volumeLines({ Volumes: settings, Status: { Volumes: last } }: BackupJso
       'volumes',
       last ? `${selection} (last run: ${last.Stored} stored, ${last.Failed} failed)` : selection,
     ],
+    ...(last?.Errors ?? []).map((error) => ['FAILED', printable(error)]),
+  ];
+}
+
+function verificationLines(
+  { VerifySchedule, Status: { Verification: last } }: BackupJson,
+  ago: (atMs: number) => string,
+): string[][] {
+  if (!VerifySchedule) return [];
+  const result = last?.CheckedAtMs
+    ? `${ago(last.CheckedAtMs)}: ${last.Passed} passed, ${last.Failed} failed`
+    : 'not run yet';
+  return [
+    ['verification', `${VerifySchedule} (${result})`],
     ...(last?.Errors ?? []).map((error) => ['FAILED', printable(error)]),
   ];
 }

@@ -5,7 +5,7 @@ import { runBackup } from '../backup/io/run-backup.ts';
 import { oneArgument, positiveInteger, UsageError } from '../command-line/arguments.ts';
 import { command, type Group } from '../command-line/command.ts';
 import { printLine, printOutput, warn } from '../output/io/output.ts';
-import { ls, restore } from './stored-backups.ts';
+import { ls, restore, verify } from './stored-backups.ts';
 
 const PATH = '/cluster/backup-schedule';
 const DAY_MS = 24 * 3600_000;
@@ -51,6 +51,10 @@ const schedule = command({
     'labeled-volumes': {
       about: 'Also back up the volumes with the label shoal.backup=pause or shoal.backup=live',
     },
+    verify: {
+      value: 'SCHEDULE',
+      about: 'Read and check the newest backups on this cron schedule, for example @weekly',
+    },
     'max-pause': {
       value: 'DURATION',
       about: "Fail a volume's backup instead of pausing its containers for longer (default: 10m)",
@@ -79,6 +83,7 @@ const schedule = command({
       CredentialsProfile: flags.profile ?? '',
       VirtualHosted: flags['virtual-hosted'] ?? false,
       CASecret: flags['ca-secret'] ?? '',
+      VerifySchedule: flags.verify ?? '',
       TimeZone: flags['time-zone'] ?? '',
       KeepCount: positiveInteger('--keep', flags.keep),
       KeepForMs: positiveInteger('--keep-days', flags['keep-days']) * DAY_MS,
@@ -90,6 +95,8 @@ const schedule = command({
         'only the cluster state is scheduled, because this manager cannot back up volumes: upgrade it',
       );
     }
+    if (flags.verify && !stored.VerifySchedule)
+      throw new Error('backups are scheduled, but this manager cannot verify them: upgrade it');
     printLine(
       stored.Suspended
         ? SUSPENDED_TEXT
@@ -173,5 +180,5 @@ const off = command({
 export const backup: Group = {
   name: 'backup',
   about: 'Manage scheduled backups (for a single backup to a file, see "shoal cluster backup")',
-  commands: [schedule, now, status, ls, restore, accept, resume, off],
+  commands: [schedule, now, status, ls, verify, restore, accept, resume, off],
 };

@@ -1,5 +1,6 @@
-import { parseBackupName } from '../../shared/backups/names.ts';
+import { type NamedBackup, newestBackups, parseBackupName } from '../../shared/backups/names.ts';
 import { messageOf } from '../../shared/errors.ts';
+import { printable } from '../../shared/text.ts';
 import type { BackupJson } from '../backup/backup.ts';
 import { passphrase } from '../backup/io/passphrase.ts';
 import { oneArgument, UsageError } from '../command-line/arguments.ts';
@@ -29,6 +30,14 @@ const SOURCE = {
   profile: { value: 'NAME', about: 'Profile to use in the credentials file (default: default)' },
   'virtual-hosted': { about: 'Address the bucket as BUCKET.ENDPOINT instead of ENDPOINT/BUCKET' },
   'ca-file': { value: 'FILE', about: 'CA certificates of the S3 endpoint, in PEM format' },
+} as const satisfies Flags;
+
+const PASSPHRASE = {
+  'passphrase-file': {
+    value: 'FILE',
+    about:
+      'Read the passphrase from the first line of a file (default: $SHOAL_PASSPHRASE, or prompt)',
+  },
 } as const satisfies Flags;
 
 type SourceFlags = Readonly<
@@ -65,6 +74,13 @@ async function scheduleOf(engine: Engine): Promise<BackupJson> {
   return schedule;
 }
 
+function namedBackup(name: string): NamedBackup {
+  const backup = name.includes('/') ? undefined : parseBackupName(name);
+  if (backup === undefined)
+    throw new UsageError(`"${name}" is not the name of a backup: see "shoal backup ls"`);
+  return backup;
+}
+
 export const ls = command({
   name: 'ls',
   about: 'List the backups in a directory or S3 bucket. With --from, no cluster is needed',
@@ -97,6 +113,39 @@ export const ls = command({
   },
 });
 
+export const verify = command({
+  name: 'verify',
+  about:
+    'Read and check stored backups. By default, checks the newest backup of the cluster and of each volume',
+  takes: '[BACKUP...]',
+  flags: { ...SOURCE, ...PASSPHRASE, all: { about: 'Check all backups in the target' } },
+  examples: ['shoal backup verify', 'shoal backup verify --all --from /mnt/backups'],
+  async run({ engine, flags, rest }) {
+    if (flags.all && rest.length > 0)
+      throw new UsageError('--all cannot be combined with the names of backups');
+    let backups = rest.map(namedBackup);
+    const source = await sourceOf(engine, flags);
+    if (rest.length === 0) {
+      const stored = (await source.list()).sort().flatMap((name) => parseBackupName(name) ?? []);
+      backups = flags.all ? stored : newestBackups(stored);
+    }
+    if (backups.length === 0) throw new Error('the target contains no backups');
+    const { value } = await passphrase(flags['passphrase-file'], false);
+    const { verifyBackup } = await import('../../shared/io/verify-backup.ts');
+    let failed = 0;
+    for (const backup of backups) {
+      try {
+        await verifyBackup(backup, await source.read(backup.name), value);
+        printLine(printable(`ok      ${backup.name}`));
+      } catch (error) {
+        failed++;
+        printLine(printable(`FAILED  ${backup.name}: ${messageOf(error)}`));
+      }
+    }
+    if (failed > 0) throw new Error(`${failed} of ${backups.length} backups failed the check`);
+  },
+});
+
 export const restore = command({
   name: 'restore',
   about:
@@ -104,11 +153,7 @@ export const restore = command({
   takes: 'BACKUP',
   flags: {
     ...SOURCE,
-    'passphrase-file': {
-      value: 'FILE',
-      about:
-        'Read the passphrase from the first line of a file (default: $SHOAL_PASSPHRASE, or prompt)',
-    },
+    ...PASSPHRASE,
     volume: {
       value: 'VOLUME',
       about: 'New or empty volume to restore into (default: the original name)',
@@ -130,9 +175,7 @@ export const restore = command({
   ],
   async run({ engine, flags, rest }) {
     const name = oneArgument(rest, 'the name of a backup');
-    const backup = name.includes('/') ? undefined : parseBackupName(name);
-    if (backup === undefined)
-      throw new UsageError(`"${name}" is not the name of a backup: see "shoal backup ls"`);
+    const backup = namedBackup(name);
     const { volume, node, output, 'advertise-addr': address, 'ca-key': caKey } = flags;
     if (backup.volume === '' ? (volume ?? node ?? output) : (address ?? caKey)) {
       throw new UsageError(

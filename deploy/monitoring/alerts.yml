@@ -56,6 +56,11 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: 'A backup is empty or much smaller than earlier ones: see shoal backup status'
+      - alert: ShoalBackupUnreadable
+        expr: max(shoal_backup_unreadable) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: 'A stored backup failed its verification: see shoal backup status'
       - alert: ShoalBackupSuspended
         expr: max(shoal_backup_suspended) == 1
         labels: {severity: warning}

@@ -958,6 +958,9 @@ paths:
                   Schedule:
                     description: Cron expression. If empty, backups are created only on request.
                     type: string
+                  VerifySchedule:
+                    description: Cron expression for checking the newest backups. If empty, they are not checked.
+                    type: string
                   TimeZone:
                     description: IANA time zone. The default is UTC.
                     type: string
@@ -1043,6 +1046,35 @@ paths:
                         type: array
                         items:
                           type: string
+                      Verification:
+                        description: The last scheduled check of the stored backups.
+                        type: object
+                        properties:
+                          DoneUntilMs:
+                            description: All scheduled times up to this Unix time in milliseconds have been handled.
+                            type: integer
+                            format: int64
+                          CheckedAtMs:
+                            description: Unix time of the check in milliseconds, or 0 before the first one.
+                            type: integer
+                            format: int64
+                          Passed:
+                            description: Number of backups that passed the check.
+                            type: integer
+                            format: int64
+                            minimum: 0
+                            maximum: 4294967295
+                          Failed:
+                            description: Number of failures.
+                            type: integer
+                            format: int64
+                            minimum: 0
+                            maximum: 4294967295
+                          Errors:
+                            description: The first 20 failures.
+                            type: array
+                            items:
+                              type: string
                       FailedAtMs:
                         description: Unix time of the last failure, in milliseconds.
                         type: integer
@@ -1094,6 +1126,9 @@ paths:
               properties:
                 Schedule:
                   description: Cron expression. If empty, backups are created only on request.
+                  type: string
+                VerifySchedule:
+                  description: Cron expression for checking the newest backups. If empty, they are not checked.
                   type: string
                 TimeZone:
                   description: IANA time zone. The default is UTC.

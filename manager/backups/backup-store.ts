@@ -10,6 +10,8 @@ export interface BackupStore {
   putStream(name: string, parts: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<number>;
   /** Returns the files whose names have the prefix `start`. */
   list(start: string, signal: AbortSignal): Promise<StoredFile[]>;
+  /** Streams a file. Ending the iteration early closes it. */
+  read(name: string, signal: AbortSignal): Promise<AsyncIterable<Uint8Array>>;
   /** Deletes a file. Resolves with `locked` if the store's retention lock still protects it. */
   remove(name: string, signal: AbortSignal): Promise<'removed' | 'locked'>;
 }

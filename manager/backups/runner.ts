@@ -1,21 +1,13 @@
-import { backupPassphrase, backupTarget } from '../../shared/backups/backup-target.ts';
-import { sleep, sleepOrAbort } from '../../shared/clock.ts';
-import { isShoalError, messageOf, ShoalError } from '../../shared/errors.ts';
+import { backupTarget } from '../../shared/backups/backup-target.ts';
+import { messageOf } from '../../shared/errors.ts';
 import { BackupMessage } from '../../shared/gen/shoal/v1/control.ts';
-import {
-  type BackupSchedule,
-  BackupStatus,
-  type Cluster,
-} from '../../shared/gen/shoal/v1/objects.ts';
-import { blockingNode } from '../../shared/version-gates/support.ts';
+import type { BackupSchedule, Cluster } from '../../shared/gen/shoal/v1/objects.ts';
 import { type BackupDeps, backup } from '../control/backup.ts';
 import type { LeaderDeps } from '../model/loop.ts';
-import { secretData } from '../model/secret-data.ts';
-import { WakeSignal } from '../model/wake-signal.ts';
-import { updateAction } from '../store/tables.ts';
 import { type Attempt, nextAttempt } from './attempt.ts';
 import type { OpenBackupStore } from './backup-store.ts';
 import { type Due, nextBackup } from './due.ts';
+import { type Outcome, passphraseOf, runWhenDue, storesGuards, updateStatus } from './loop.ts';
 import { addBackup, readSeries, type Series } from './series.ts';
 import { backUpVolumes, type VolumeBackupDeps } from './volumes.ts';
 
@@ -24,55 +16,20 @@ export type BackupsDeps = LeaderDeps &
   VolumeBackupDeps &
   Readonly<{ openStore: OpenBackupStore }>;
 
-/**
- * Maximum sleep time. Timers do not follow wall clock changes, so this limits how long a clock change goes unnoticed.
- */
-const MAX_SLEEP_MS = 60_000;
-const MAX_WRITE_ATTEMPTS = 10;
-const WRITE_RETRY_MS = 100;
 const MAX_ERROR = 500;
 const MAX_SHRUNK = 100;
 
-/** Runs the leader loop for scheduled backups. Each result is stored, so the next leader continues from there. */
-export async function runBackups(deps: BackupsDeps, signal: AbortSignal): Promise<void> {
-  const { store, clock } = deps;
-  const wakeup = new WakeSignal();
-  const unsubscribe = store.onCommit(({ changes }) => {
-    if (changes.some(({ table }) => table === 'cluster')) wakeup.notify();
-  });
-  try {
-    while (!signal.aborted) {
-      const cluster = store.cluster();
-      const nowMs = clock.now();
-      const next = nextBackup(cluster?.spec?.backupSchedule, cluster?.backupStatus, nowMs);
-      if (next.kind === 'now' && cluster?.spec?.backupSchedule !== undefined) {
-        const outcome = await createBackup(
-          deps,
-          cluster,
-          cluster.spec.backupSchedule,
-          next.due,
-          signal,
-        );
-        if (!signal.aborted) await updateStatus(deps, outcome, signal);
-        continue;
-      }
-      const untilMs = next.kind === 'wait' ? next.untilMs : undefined;
-      const woken = new AbortController();
-      const within = AbortSignal.any([signal, woken.signal]);
-      const timers =
-        untilMs === undefined
-          ? []
-          : [sleepOrAbort(clock, Math.min(MAX_SLEEP_MS, untilMs - nowMs), within)];
-      await Promise.race([...timers, wakeup.wait(within)]);
-      woken.abort();
-    }
-  } finally {
-    unsubscribe();
-  }
+/** Runs the leader loop for scheduled backups. */
+export function runBackups(deps: BackupsDeps, signal: AbortSignal): Promise<void> {
+  return runWhenDue(
+    deps,
+    {
+      next: nextBackup,
+      run: (cluster, schedule, due) => createBackup(deps, cluster, schedule, due, signal),
+    },
+    signal,
+  );
 }
-
-/** Returns the new backup status. */
-type Outcome = (before: BackupStatus) => BackupStatus;
 
 async function createBackup(
   deps: BackupsDeps,
@@ -132,11 +89,6 @@ async function createBackup(
   }
 }
 
-/** Reports whether all managers keep the status fields `attempt` and `shrunk`. */
-function storesGuards({ store }: BackupsDeps): boolean {
-  return blockingNode(store.all('node'), 'backup-guards') === undefined;
-}
-
 /**
  * Reserves the file names of an attempt in the Raft log. A deposed leader cannot reserve any, and a new leader sees all
  * earlier reservations, so two leaders never write the same file.
@@ -166,38 +118,4 @@ async function* fileOf(
 
 async function* messagesOf(deps: BackupDeps, signal: AbortSignal): AsyncGenerator<Uint8Array> {
   for await (const message of backup(deps, signal)) yield BackupMessage.encode(message).finish();
-}
-
-function passphraseOf({ store }: BackupsDeps, name: string): string {
-  const data = secretData(store, name);
-  if (data === undefined) throw new ShoalError('not-found', `secret ${name} not found`);
-  return backupPassphrase(data);
-}
-
-/** Changes the backup status in the cluster object, and retries if that object is updated concurrently. */
-async function updateStatus(
-  deps: BackupsDeps,
-  outcome: Outcome,
-  signal: AbortSignal,
-): Promise<void> {
-  const { store, writer, clock } = deps;
-  for (let tries = 1; ; tries++) {
-    const cluster = store.cluster();
-    if (cluster === undefined) return;
-    const { volumes, ...status } = outcome(cluster.backupStatus ?? BackupStatus.fromPartial({}));
-    // Older managers can rejoin once the schedule has no volumes, and would drop the field.
-    const schedule = cluster.spec?.backupSchedule;
-    const backupStatus = {
-      ...status,
-      volumes: schedule?.volumes && volumes,
-      shrunk: schedule?.target && storesGuards(deps) ? status.shrunk : [],
-    };
-    try {
-      await writer.write([updateAction('cluster', { ...cluster, backupStatus })], signal);
-      return;
-    } catch (error) {
-      if (!isShoalError(error, 'out-of-sequence') || tries === MAX_WRITE_ATTEMPTS) throw error;
-      await sleep(clock, WRITE_RETRY_MS, signal);
-    }
-  }
 }

@@ -9,6 +9,7 @@ import {
 import {
   type BackupSchedule,
   BackupStatus,
+  BackupVerification,
   type Cluster,
   type ClusterSpec,
   type VolumeBackupSettings,
@@ -62,6 +63,10 @@ export function backupStatusOf(
     ...(backupStatus ?? BackupStatus.fromPartial({})),
     doneUntilMs: nowMs,
     shrunk,
+    verification:
+      backupSchedule.verifySchedule === ''
+        ? undefined
+        : BackupVerification.fromPartial({ ...backupStatus?.verification, doneUntilMs: nowMs }),
     volumes: backupSchedule.volumes && backupStatus?.volumes,
   };
 }
@@ -74,13 +79,17 @@ export function isBackupSecret(schedule: BackupSchedule | undefined, name: strin
 
 function check(schedule: BackupSchedule, store: Pick<ReadView, 'byName'>): void {
   if (schedule.volumes !== undefined) checkVolumes(schedule.volumes, schedule.target);
-  if (schedule.target === '') return;
+  if (schedule.target === '') {
+    if (schedule.verifySchedule !== '')
+      throw invalid('backups: verification requires a backup target');
+    return;
+  }
   const target = backupTarget(schedule);
-  if (schedule.schedule !== '') {
-    const cron = parseCron(schedule.schedule);
+  for (const expression of [schedule.schedule, schedule.verifySchedule].filter(Boolean)) {
+    const cron = parseCron(expression);
     if (cron === undefined || nextTime({ cron, timezone: '' }, 0) === undefined) {
       throw invalid(
-        `backups: "${schedule.schedule}" is not a valid schedule: use a five-field cron expression, for example "0 3 * * *", or @daily`,
+        `backups: "${expression}" is not a valid schedule: use a five-field cron expression, for example "0 3 * * *", or @daily`,
       );
     }
   }

@@ -67,9 +67,16 @@ function backupMetrics(view: ReadView): Metric[] {
   const cluster = view.cluster();
   const target = cluster?.spec?.backupSchedule?.target ?? '';
   if (target === '') return [];
-  const { madeAtMs = 0, error = '', volumes, shrunk = [] } = cluster?.backupStatus ?? {};
+  const {
+    madeAtMs = 0,
+    error = '',
+    volumes,
+    shrunk = [],
+    verification,
+  } = cluster?.backupStatus ?? {};
   return [
     metric('shoal_backup_failed', Number(error !== '')),
+    ...(verification ? [metric('shoal_backup_unreadable', verification.failed)] : []),
     metric('shoal_backup_shrunk', shrunk.length),
     metric('shoal_backup_suspended', Number(cluster?.spec?.backupSchedule?.suspended)),
     metric('shoal_backup_last_made_timestamp_seconds', madeAtMs / 1000),

@@ -34,6 +34,7 @@ export type AlertKind =
   | 'quorum-at-risk'
   | 'backup-suspended'
   | 'backup-shrunk'
+  | 'backup-unreadable'
   | 'volume-degraded'
   | 'volume-waiting'
   | 'volume-nearly-full'
@@ -226,4 +227,9 @@ export function backupShrunk(cluster: Cluster | undefined): Finding {
   const [first, ...more] = cluster?.backupStatus?.shrunk ?? [];
   if (first === undefined) return {};
   return { message: `${shrunkText(first)}${more.length > 0 ? ` (and ${more.length} more)` : ''}` };
+}
+
+export function backupUnreadable(cluster: Cluster | undefined): Finding {
+  const errors = cluster?.backupStatus?.verification?.errors ?? [];
+  return errors.length > 0 ? { message: errors.join('; ') } : {};
 }

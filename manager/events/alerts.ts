@@ -9,6 +9,7 @@ import {
   alertOf,
   backupShrunk,
   backupSuspended,
+  backupUnreadable,
   certificateExpiring,
   certificateFailed,
   crashLoop,
@@ -186,6 +187,7 @@ class Alerts implements LoopBody {
     return [
       ...this.#change('backup-suspended', subject, backupSuspended(cluster)),
       ...this.#change('backup-shrunk', subject, backupShrunk(cluster)),
+      ...this.#change('backup-unreadable', subject, backupUnreadable(cluster)),
     ];
   }
 

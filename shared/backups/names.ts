@@ -79,3 +79,9 @@ const MAX_ACCEPTED = 200;
 export function withAccepted(accepted: readonly string[], name: string): string[] {
   return [...accepted.filter((one) => seriesOf(one) !== seriesOf(name)), name].slice(-MAX_ACCEPTED);
 }
+
+/** Returns the newest backup of each series. */
+export function newestBackups(backups: readonly NamedBackup[]): NamedBackup[] {
+  const oldestFirst = backups.toSorted((a, b) => a.atMs - b.atMs);
+  return [...new Map(oldestFirst.map((one) => [seriesOf(one.name), one])).values()];
+}

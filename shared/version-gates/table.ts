@@ -183,6 +183,13 @@ const TABLE = {
     },
     requiredInLog: true,
   },
+  'backup-verification': {
+    title: 'scheduled verification of backups',
+    usage: '`shoal backup schedule` with `--verify`',
+    since: '0.3.0',
+    detect: { cluster: ({ backupSchedule }) => backupSchedule?.verifySchedule },
+    requiredInLog: true,
+  },
   'secret-drivers': {
     title: 'secret drivers',
     usage: '`docker secret create --driver`',

@@ -90,8 +90,11 @@ test.serial('scheduled backups copy the volumes of all nodes at one point in tim
     ),
     /^[01] 12000000$/,
   );
+  const verify = () => cluster.shoal(manager, 'backup', 'verify', '--passphrase-file', key);
+  t.regex(await verify(), /^ok +shoal-volume-\S+ledger/m);
   await truncate(join(target, name), (await stat(join(target, name))).size - 1);
   await t.throwsAsync(restore('--volume', 'partial'), { message: /truncated/ });
+  await t.throwsAsync(verify(), { message: /1 of 2 backups failed/ });
   t.is(await cluster.ok(worker, 'volume ls -q'), 'ledger\nrestored');
 
   await cluster.ok(worker, `run --rm --pull never -v ledger:/data -w /data ${IMAGE} rm a m z`);

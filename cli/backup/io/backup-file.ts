@@ -1,19 +1,18 @@
-import { createDecipheriv, createHash, type Hash } from 'node:crypto';
+import { createHash, type Hash } from 'node:crypto';
 import { type FileHandle, open } from 'node:fs/promises';
 import {
-  associatedData,
   BackupFileError,
   CHECKSUM_BYTES,
   damaged,
   decodeHeader,
   type FileHeader,
   headerLength,
-  nonceOf,
   PREAMBLE_BYTES,
   SEGMENT_HEAD_BYTES,
   TAG_BYTES,
 } from '../../../shared/backup-format.ts';
-import { BACKUP_CIPHER, keyOf, sealBackup } from '../../../shared/io/sealed-backup.ts';
+import { openSegment } from '../../../shared/io/open-sealed-backup.ts';
+import { keyOf, sealBackup } from '../../../shared/io/sealed-backup.ts';
 import { createFileAtomically } from '../../files/io/atomic-file.ts';
 
 const READ_BYTES = 1 << 20;
@@ -133,23 +132,4 @@ async function readAt(file: FileHandle, at: number, length: number): Promise<Buf
     done += bytesRead;
   }
   return buffer;
-}
-
-/** Decrypts a segment. Returns undefined if the key is wrong or the segment was modified. */
-export function openSegment(
-  preamble: Uint8Array,
-  key: Uint8Array,
-  segment: number,
-  isLast: boolean,
-  sealed: Buffer,
-): Buffer | undefined {
-  const decipher = createDecipheriv(BACKUP_CIPHER, key, nonceOf(segment));
-  decipher.setAAD(associatedData(preamble, isLast));
-  decipher.setAuthTag(sealed.subarray(-TAG_BYTES));
-  const content = decipher.update(sealed.subarray(0, -TAG_BYTES));
-  try {
-    return Buffer.concat([content, decipher.final()]);
-  } catch {
-    return undefined;
-  }
 }

@@ -22,6 +22,8 @@ import {
 
 const SCHEDULE = fromCodec(scheduleJson, {
   Schedule: 'Cron expression. If empty, backups are created only on request.',
+  VerifySchedule:
+    'Cron expression for checking the newest backups. If empty, they are not checked.',
   TimeZone: 'IANA time zone. The default is UTC.',
   Target:
     'An absolute path on the managers, or `s3://bucket/prefix`. If empty, backups are disabled.',
@@ -50,6 +52,9 @@ const STATUS = fromCodec(statusJson, {
   Stored: 'Number of volumes that were backed up.',
   Failed: 'Number of failures.',
   Errors: 'The first 20 failures.',
+  Verification: 'The last scheduled check of the stored backups.',
+  CheckedAtMs: 'Unix time of the check in milliseconds, or 0 before the first one.',
+  Passed: 'Number of backups that passed the check.',
   Shrunk: 'Names of the first 100 suspiciously small backups of the last run.',
   FailedAtMs: 'Unix time of the last failure, in milliseconds.',
   Error: 'The last failure. The next successful backup clears it.',

@@ -1,3 +1,4 @@
+import { createReadStream } from 'node:fs';
 import { readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { isSameOrEarlierBackup, type StoredFile } from '../../../shared/backups/names.ts';
@@ -5,6 +6,8 @@ import { isShoalError, messageOf, ShoalError } from '../../../shared/errors.ts';
 import { removeDurably } from '../../../shared/io/disk-sync.ts';
 import { createFile, isTemporaryFile } from '../../../shared/io/replace-file.ts';
 import { alreadyStored, type BackupStore } from '../backup-store.ts';
+
+const READ_BYTES = 1 << 20;
 
 /**
  * Stores backups in a directory on the leader's host. The directory is never created, because a missing one suggests an
@@ -69,6 +72,10 @@ export class DirectoryStore implements BackupStore {
       }
       return files;
     });
+  }
+
+  async read(name: string, signal: AbortSignal): Promise<AsyncIterable<Uint8Array>> {
+    return createReadStream(join(this.#path, name), { signal, highWaterMark: READ_BYTES });
   }
 
   async remove(name: string): Promise<'removed'> {

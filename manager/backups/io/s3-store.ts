@@ -42,6 +42,7 @@ type Body = Readonly<{
   hash: string;
   md5: string;
 }>;
+type Reply = Awaited<ReturnType<typeof sendRequest>>;
 type S3Request = Readonly<{
   method: string;
   key?: string;
@@ -194,6 +195,17 @@ export class S3Store implements BackupStore {
     return objects.map(({ name, bytes }) => ({ name: name.slice(prefix.length), bytes }));
   }
 
+  read(name: string, signal: AbortSignal): Promise<AsyncIterable<Uint8Array>> {
+    return this.#send(
+      { method: 'GET', key: `${this.#target.prefix}${name}` },
+      signal,
+      async (reply) => {
+        if (reply.status !== 200) throw responseError(await responseOf(reply));
+        return reply.body;
+      },
+    );
+  }
+
   async remove(name: string, signal: AbortSignal): Promise<'removed' | 'locked'> {
     const key = `${this.#target.prefix}${name}`;
     const tolerates = (response: S3Response) =>
@@ -202,10 +214,24 @@ export class S3Store implements BackupStore {
     return isLocked(response) ? 'locked' : 'removed';
   }
 
-  async #request(
-    { method, key, query = {}, body, headers: own, tolerates }: S3Request,
+  #request(
+    request: S3Request,
     signal: AbortSignal,
   ): Promise<S3Response & Readonly<{ etag: string }>> {
+    return this.#send(request, signal, async (reply) => {
+      const response = await responseOf(reply);
+      const isOk = response.status >= 200 && response.status <= 299;
+      if (isOk || request.tolerates?.(response)) return response;
+      throw responseError(response);
+    });
+  }
+
+  /** The errors of `receive` are redacted like those of the request. */
+  async #send<T>(
+    { method, key, query = {}, body, headers: own }: S3Request,
+    signal: AbortSignal,
+    receive: (reply: Reply) => Promise<T>,
+  ): Promise<T> {
     const { dialer, clock } = this.#deps;
     const { endpoint, region } = this.#target;
     const { url, address, path } = s3Location(this.#target, key);
@@ -240,11 +266,7 @@ export class S3Store implements BackupStore {
         signal,
         timeouts: TIMEOUTS,
       });
-      const text = (await readLimited(reply.body, MAX_RESPONSE_BYTES)).toString();
-      const response = { status: reply.status, text, etag: reply.headers.etag ?? '' };
-      const isOk = response.status >= 200 && response.status <= 299;
-      if (isOk || tolerates?.(response)) return response;
-      throw responseError(response);
+      return await receive(reply);
     } catch (error) {
       throw dialer.errorFor(error, address, known);
     }
@@ -255,6 +277,11 @@ export class S3Store implements BackupStore {
     if (data === undefined) throw new ShoalError('not-found', `secret ${name} not found`);
     return data;
   }
+}
+
+async function responseOf({ status, headers, body }: Reply) {
+  const text = (await readLimited(body, MAX_RESPONSE_BYTES)).toString();
+  return { status, text, etag: headers.etag ?? '' };
 }
 
 function hasStatus(...statuses: number[]): (response: S3Response) => boolean {

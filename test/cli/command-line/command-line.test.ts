@@ -71,6 +71,7 @@ backup schedule --time-zone=Z --keep=1 --keep-days=1 | @daily
 backup now
 backup status
 backup accept | name
+backup verify --all --passphrase-file=F
 backup resume
 backup off
 cluster hosts --max=1 --min=1 --adding=1 --pending=1s --join-within=1m --idle=1m --cool-down=1m --pack=yes

@@ -122,6 +122,7 @@ export const COMMAND_RUNS: readonly (readonly [line: string, output: RegExp, out
       /not the name of a backup/,
       'reports',
     ],
+    ['backup verify missing.backup', /not the name of a backup/, 'reports'],
     ['backup accept missing.backup', /not reported/, 'is rejected'],
     ['backup resume', /next scheduled time/],
     ['backup off', /^$/],

@@ -225,6 +225,9 @@ test('a stream is uploaded in parts, and the CLI lists and reads it', async (t) 
   const texts = ['a'.repeat(5 << 20), 'b'.repeat(5 << 20), 'c'];
   t.is(await open('s3://shoal/dir').putStream('shoal-v@h', parts(...texts), never), (10 << 20) + 1);
   t.deepEqual([await readdir(folder), uploads.size], [[], 0]);
+  const stored = await open('s3://shoal/dir').read('shoal-v@h', never);
+  t.true((await buffer(stored)).toString() === texts.join(''));
+  await t.throwsAsync(open('s3://shoal').read('missing', never), { message: /NoSuchKey/ });
   const credentialsFile = join(folder, 'keys');
   await writeFile(credentialsFile, `${KEYS.id}:${KEYS.secret}`);
   const options = {

@@ -31,6 +31,7 @@ export async function scheduledCluster(
       [...files].flatMap(([name, data]) =>
         name.startsWith(start) ? [{ name, bytes: data.length }] : [],
       ),
+    read: async (name) => Readable.from([files.get(name)]),
     async remove(name) {
       files.delete(name);
       return 'removed';

@@ -15,6 +15,7 @@ import { UpdateClusterRequest } from '../../../../shared/gen/shoal/v1/control.ts
 import {
   BackupSchedule,
   BackupStatus,
+  type BackupVerification,
   type Cluster,
   type ClusterSpec,
   ImagePolicy,
@@ -42,6 +43,7 @@ export const policyJson = struct<ImagePolicy>({
 
 export const scheduleJson = struct<Omit<BackupSchedule, 'requests' | 'suspended' | 'accepted'>>({
   schedule: ['Schedule', text],
+  verifySchedule: ['VerifySchedule', text],
   timeZone: ['TimeZone', text],
   target: ['Target', text],
   endpoint: ['Endpoint', text],
@@ -72,6 +74,18 @@ export const statusJson = struct<Omit<BackupStatus, 'attempt'>>({
   name: ['Name', text],
   bytes: ['Bytes', int64],
   shrunk: ['Shrunk', texts],
+  verification: [
+    'Verification',
+    maybe(
+      struct<BackupVerification>({
+        doneUntilMs: ['DoneUntilMs', int64],
+        checkedAtMs: ['CheckedAtMs', int64],
+        passed: ['Passed', uint32],
+        failed: ['Failed', uint32],
+        errors: ['Errors', texts],
+      }),
+    ),
+  ],
   failedAtMs: ['FailedAtMs', int64],
   error: ['Error', text],
   volumes: [

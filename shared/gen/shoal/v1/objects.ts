@@ -1169,6 +1169,8 @@ export interface BackupSchedule {
   suspended: boolean;
   /** Names of small backups that an administrator has accepted. Later backups of the same series are not compared with earlier ones. */
   accepted: string[];
+  /** Cron expression for reading and checking the newest backups. If empty, they are not checked. */
+  verifySchedule: string;
 }
 
 export interface VolumeBackupSettings {
@@ -1209,6 +1211,20 @@ export interface BackupStatus {
     | undefined;
   /** Names of the suspiciously small backups of the last run. Retention keeps the earlier backups of their series. */
   shrunk: string[];
+  /** Absent unless the schedule has `verify_schedule`. */
+  verification?: BackupVerification | undefined;
+}
+
+/** The last scheduled check of the stored backups. */
+export interface BackupVerification {
+  /** All scheduled times up to this one have been handled. */
+  doneUntilMs: number;
+  /** 0 before the first check. */
+  checkedAtMs: number;
+  passed: number;
+  failed: number;
+  /** The first failures. */
+  errors: string[];
 }
 
 /** Reserves the file names of one attempt, so that no two leaders write the same file. */
@@ -11613,6 +11629,7 @@ function createBaseBackupSchedule(): BackupSchedule {
     volumes: undefined,
     suspended: false,
     accepted: [],
+    verifySchedule: "",
   };
 }
 
@@ -11665,6 +11682,9 @@ export const BackupSchedule: MessageFns<BackupSchedule> = {
     }
     for (const v of message.accepted) {
       writer.uint32(130).string(v!);
+    }
+    if (message.verifySchedule !== "") {
+      writer.uint32(138).string(message.verifySchedule);
     }
     return writer;
   },
@@ -11810,6 +11830,14 @@ export const BackupSchedule: MessageFns<BackupSchedule> = {
             message.accepted.push(reader.string());
             continue;
           }
+          case 17: {
+            if (tag !== 138) {
+              break;
+            }
+
+            message.verifySchedule = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -11845,6 +11873,7 @@ export const BackupSchedule: MessageFns<BackupSchedule> = {
       : undefined;
     message.suspended = object.suspended ?? false;
     message.accepted = object.accepted?.map((e) => e) || [];
+    message.verifySchedule = object.verifySchedule ?? "";
     return message;
   },
 };
@@ -12019,6 +12048,7 @@ function createBaseBackupStatus(): BackupStatus {
     volumes: undefined,
     attempt: undefined,
     shrunk: [],
+    verification: undefined,
   };
 }
 
@@ -12053,6 +12083,9 @@ export const BackupStatus: MessageFns<BackupStatus> = {
     }
     for (const v of message.shrunk) {
       writer.uint32(82).string(v!);
+    }
+    if (message.verification !== undefined) {
+      BackupVerification.encode(message.verification, writer.uint32(90).fork()).join();
     }
     return writer;
   },
@@ -12150,6 +12183,14 @@ export const BackupStatus: MessageFns<BackupStatus> = {
             message.shrunk.push(reader.string());
             continue;
           }
+          case 11: {
+            if (tag !== 90) {
+              break;
+            }
+
+            message.verification = BackupVerification.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -12181,6 +12222,112 @@ export const BackupStatus: MessageFns<BackupStatus> = {
       ? BackupAttempt.fromPartial(object.attempt)
       : undefined;
     message.shrunk = object.shrunk?.map((e) => e) || [];
+    message.verification = (object.verification !== undefined && object.verification !== null)
+      ? BackupVerification.fromPartial(object.verification)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseBackupVerification(): BackupVerification {
+  return { doneUntilMs: 0, checkedAtMs: 0, passed: 0, failed: 0, errors: [] };
+}
+
+export const BackupVerification: MessageFns<BackupVerification> = {
+  encode(message: BackupVerification, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.doneUntilMs !== 0) {
+      writer.uint32(8).int64(message.doneUntilMs);
+    }
+    if (message.checkedAtMs !== 0) {
+      writer.uint32(16).int64(message.checkedAtMs);
+    }
+    if (message.passed !== 0) {
+      writer.uint32(24).uint32(message.passed);
+    }
+    if (message.failed !== 0) {
+      writer.uint32(32).uint32(message.failed);
+    }
+    for (const v of message.errors) {
+      writer.uint32(42).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): BackupVerification {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseBackupVerification();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.doneUntilMs = longToNumber(reader.int64());
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.checkedAtMs = longToNumber(reader.int64());
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.passed = reader.uint32();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.failed = reader.uint32();
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.errors.push(reader.string());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<BackupVerification>): BackupVerification {
+    return BackupVerification.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<BackupVerification>): BackupVerification {
+    const message = createBaseBackupVerification();
+    message.doneUntilMs = object.doneUntilMs ?? 0;
+    message.checkedAtMs = object.checkedAtMs ?? 0;
+    message.passed = object.passed ?? 0;
+    message.failed = object.failed ?? 0;
+    message.errors = object.errors?.map((e) => e) || [];
     return message;
   },
 };

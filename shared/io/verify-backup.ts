@@ -1,0 +1,51 @@
+import { Writable } from 'node:stream';
+import { pipeline } from 'node:stream/promises';
+import { createGunzip } from 'node:zlib';
+import { BackupFileError, damaged } from '../backup-format.ts';
+import { BackupMessage } from '../gen/shoal/v1/control.ts';
+import { openSealedBackup } from './open-sealed-backup.ts';
+
+/**
+ * Reads a whole backup, and throws unless it can be decrypted, is complete and is what its name states. The archive of
+ * a volume is also decompressed. Nothing is written to disk.
+ */
+export async function verifyBackup(
+  { clusterId, volume }: Readonly<{ clusterId: string; volume: string }>,
+  file: AsyncIterable<Uint8Array>,
+  passphrase: string,
+): Promise<void> {
+  const chunks = file[Symbol.asyncIterator]();
+  try {
+    const { header, messages } = await openSealedBackup(chunks, passphrase);
+    const first = await messages.next();
+    if (header.clusterId !== clusterId || (header.volume?.name ?? '') !== volume)
+      throw new BackupFileError(
+        'the file was renamed: it is the backup of another cluster or volume',
+      );
+    if (volume === '') await checkState(first.value, messages);
+    else await checkArchive(messages);
+  } finally {
+    await chunks.return?.();
+  }
+}
+
+async function checkState(first: Uint8Array, rest: AsyncIterable<Uint8Array>): Promise<void> {
+  const kindOf = (encoded: Uint8Array) => BackupMessage.decode(encoded).message?.$case;
+  let chunks = 0;
+  for await (const message of rest) {
+    if (kindOf(message) !== 'chunk') throw damaged('it contains an unknown message');
+    chunks++;
+  }
+  if (kindOf(first) !== 'header' || chunks === 0) throw damaged('it contains no cluster state');
+}
+
+async function checkArchive(archive: AsyncIterable<Uint8Array>): Promise<void> {
+  const discard = new Writable({ write: (_chunk, _encoding, done) => done() });
+  await pipeline(archive, createGunzip({ chunkSize: 256 << 10 }), discard).catch(
+    (error: NodeJS.ErrnoException) => {
+      throw error.code?.startsWith('Z_')
+        ? damaged('the archive cannot be decompressed', error)
+        : error;
+    },
+  );
+}

@@ -1,0 +1,81 @@
+import { readFile } from 'node:fs/promises';
+import { Readable } from 'node:stream';
+import { gzipSync } from 'node:zlib';
+import test from 'ava';
+import { runBackupVerification } from '../../../manager/backups/verification.ts';
+import { backupUnreadable } from '../../../manager/events/alert-rules.ts';
+import { sealBackup } from '../../../shared/io/sealed-backup.ts';
+import { verifyBackup } from '../../../shared/io/verify-backup.ts';
+import { silentLog } from '../../../shared/log.ts';
+import { HOUR_MS, scheduledCluster } from './support.ts';
+
+const NAMED = { name: '', clusterId: 'c1', volume: 'data', node: '', atMs: 0 };
+
+async function volumeBackup(archive: Buffer): Promise<Buffer> {
+  const header = {
+    clusterId: 'c1',
+    createdAt: '',
+    index: 0,
+    objects: 0,
+    volume: { name: 'data', consistency: 'live' },
+  };
+  const parts = await Array.fromAsync(
+    sealBackup('pass', Readable.from([Buffer.from('{}'), archive]), header),
+  );
+  return Buffer.concat(parts.map(({ bytes }) => bytes));
+}
+
+test('verification rejects a damaged, renamed or undecryptable backup of a volume', async (t) => {
+  const archive = gzipSync(Buffer.alloc(1 << 20));
+  const good = await volumeBackup(archive);
+  const verify = (file: Buffer, named = NAMED, passphrase = 'pass') =>
+    verifyBackup(named, Readable.from([file]), passphrase);
+  await verify(good);
+  await t.throwsAsync(verify(good.subarray(0, -1)), { message: /truncated/ });
+  await t.throwsAsync(verify(good, NAMED, 'other'), { message: /passphrase is wrong/ });
+  await t.throwsAsync(verify(good, { ...NAMED, volume: 'other' }), { message: /renamed/ });
+  await t.throwsAsync(verify(await volumeBackup(archive.subarray(0, -9))), {
+    message: /cannot be decompressed/,
+  });
+});
+
+test('a backup from commit faa161a passes the verification', async (t) => {
+  const file = await readFile(new URL('../../support/released/faa161a.backup', import.meta.url));
+  const clusterId = /"clusterId":"(\w+)"/.exec(file.toString('latin1'))?.[1] ?? '';
+  await t.notThrowsAsync(
+    verifyBackup({ ...NAMED, clusterId, volume: '' }, Readable.from([file]), 'correct horse'),
+  );
+});
+
+test('the leader verifies the newest backup on a schedule, and alerts until a check passes', async (t) => {
+  const the = await scheduledCluster({ schedule: '0 1,4 * * *', verifySchedule: '30 * * * *' });
+  const { store, clock, files } = the;
+  await t.throwsAsync(the.change({ verifySchedule: 'often' }), { message: /not a valid schedule/ });
+  const stop = new AbortController();
+  const deps = { ...the, log: silentLog, openStore: () => the.target, verify: verifyBackup };
+  const ended = runBackupVerification(deps, stop.signal);
+  t.teardown(the.lead({ seal: sealBackup }));
+  const status = () => store.cluster()?.backupStatus;
+  const check = async (afterMs: number) => {
+    await clock.advance(afterMs);
+    await the.until(() => status()?.verification?.doneUntilMs === clock.now());
+    return backupUnreadable(store.cluster()).message ?? `${status()?.verification?.passed} passed`;
+  };
+  const backUp = async () => {
+    await clock.advance(HOUR_MS / 2);
+    await the.until(() => status()?.doneUntilMs === clock.now());
+  };
+  t.is(await check(HOUR_MS / 2), '0 passed');
+  await backUp();
+  t.is(await check(HOUR_MS / 2), '1 passed');
+  for (const data of files.values()) data.fill(0, data.length - 100, data.length - 50);
+  t.regex(await check(HOUR_MS), /T010000Z\.backup: the backup is damaged/);
+  files.clear();
+  t.regex(await check(HOUR_MS), /no backup of the cluster's state/);
+  await backUp();
+  t.is(await check(HOUR_MS / 2), '1 passed');
+  await the.change({ verifySchedule: '' });
+  t.is(status()?.verification, undefined);
+  stop.abort();
+  await ended;
+});
