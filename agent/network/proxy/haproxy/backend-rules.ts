@@ -8,7 +8,7 @@ import { COOKIE } from './task-rules.ts';
 import type { HaproxyVersion } from './version.ts';
 
 /** Maximum number of latencies that are recorded per second and backend. Above this rate, requests are chosen at random. */
-const TIMED_PER_SECOND = 200;
+export const TIMED_PER_SECOND = 200;
 
 /**
  * A server that is added at run time has no defaults, and reuses no connection without `pool-max-conn`. The short delay

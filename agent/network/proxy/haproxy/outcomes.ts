@@ -1,5 +1,6 @@
 // Derives requests and errors from HAProxy's counters, none of which has all failures of a task.
 
+import { TIMED_PER_SECOND } from './backend-rules.ts';
 import type { BackendCounters } from './runtime-api.ts';
 import { type HaproxyVersion, isAtLeast } from './version.ts';
 
@@ -21,10 +22,11 @@ export function outcomesOf(
   const added = (counter: keyof BackendCounters) => increase(before?.[counter], now[counter]);
   const faults = Math.max(added('taskAborts'), added('responseErrors'));
   const dropped = Math.min(added('unanswered'), faults);
-  // At high rates, only a random share of the responses is timed.
-  const broken = Math.round(
-    timed.broken * Math.max(1, added('responses') / Math.max(timed.count, 1)),
-  );
+  // At high rates, only a random share of the responses is timed. At low rates, the two counts differ only by the
+  // responses that ended during the reading.
+  const isSampled = added('responses') > TIMED_PER_SECOND;
+  const scale = isSampled ? Math.max(1, added('responses') / Math.max(timed.count, 1)) : 1;
+  const broken = Math.round(timed.broken * scale);
   // HAProxy 3.0 also marks a response as broken if the client leaves. The faults exclude that case.
   const truncated = Math.min(broken, faults);
   // Older versions mark few bodies as broken. Their aborts also include resets that follow a complete response.

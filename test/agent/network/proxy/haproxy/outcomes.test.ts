@@ -30,3 +30,9 @@ test('outcomesOf() estimates broken bodies at high rates, up to the number of fa
   });
   t.like(outcomesOf(VERSION, ZERO, now, { count: 200, broken: 20 }), { errors: 520 });
 });
+
+test('outcomesOf() does not estimate from responses that end during a reading', (t) => {
+  // HAProxy 3.2 counts two response errors for one malformed HTTP/2 body.
+  const now = { ...ZERO, responses: 3, responseErrors: 2 };
+  t.like(outcomesOf(VERSION, ZERO, now, { count: 1, broken: 1 }), { requests: 3, errors: 1 });
+});
