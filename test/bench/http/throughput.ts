@@ -9,8 +9,8 @@ import { IMAGE, TestCluster, until } from '../../e2e/support/cluster.ts';
 import { machineMounts } from '../../e2e/support/machine-mounts.ts';
 import { cpuSeconds, descendantsOf, median } from '../scale/measure.ts';
 
-const ROUNDS = 5;
-const ROUND_SECONDS = 4;
+const ROUNDS = 15;
+const ROUND_SECONDS = 2;
 const HOST_NAME = 'bench.example.com';
 const TIMEOUTS = 'timeout connect 5s\n  timeout client 60s\n  timeout server 60s';
 
@@ -76,6 +76,7 @@ frontend app\n  bind :8080\n  http-request return status 200 content-type text/p
   return { name: 'Shoal route', http: 80, https: 443, pids };
 }
 
+/** Sets the same forwarding headers as a route. */
 async function startHandWritten(): Promise<Proxy> {
   const network = await cluster.ok(cluster.host(1), 'network inspect -f {{.Id}} bench');
   const servers = (await cluster.running(cluster.host(1), 'app', 2)).map((task) => {
@@ -84,11 +85,15 @@ async function startHandWritten(): Promise<Proxy> {
   });
   const config = await file(
     'by-hand.cfg',
-    `global\n  maxconn 1000\ndefaults\n  mode http\n  option forwardfor\n  ${TIMEOUTS}
+    `global\n  maxconn 1000\ndefaults\n  mode http\n  ${TIMEOUTS}
 frontend web
   bind :80
   bind :443 ssl crt ${directory}/site.pem alpn h2,http/1.1
+  http-request set-header X-Forwarded-For %[src]
+  http-request set-header X-Real-IP %[src]
   http-request set-header X-Forwarded-Proto %[ssl_fc,iif(https,http)]
+  http-request set-header X-Forwarded-Host %[req.hdr(host)]
+  http-request set-header X-Forwarded-Port %[dst_port]
   use_backend app if { hdr(host) -i ${HOST_NAME} }
 backend app\n  balance leastconn\n${servers.join('\n')}\n`,
   );
