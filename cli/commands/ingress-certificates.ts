@@ -6,6 +6,7 @@ import { printable } from '../../shared/text.ts';
 import { UsageError } from '../command-line/arguments.ts';
 import { type Call, command, type Flags } from '../command-line/command.ts';
 import type { Engine } from '../engine/io/engine.ts';
+import { requireSettings } from '../engine/known-settings.ts';
 import { printLine, printList, printOutput } from '../output/io/output.ts';
 import { bytesIn } from '../stack/io/compose-files.ts';
 
@@ -94,6 +95,7 @@ async function enable({ engine, flags }: Call<typeof ENABLE_FLAGS>): Promise<voi
       `read the certificate authority's terms of service ${where}, and add --accept-terms`,
     );
   }
+  if (flags.profile) await requireSettings(engine, ACME_PATH, ['Profile']);
   const enabled = await engine.post<{ Directory: string; TermsOfService: string }>(ACME_PATH, {
     Directory: directory,
     Email: email,

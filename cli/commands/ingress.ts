@@ -1,5 +1,6 @@
 import { UsageError } from '../command-line/arguments.ts';
 import { command, type Flags, type Group, type Values } from '../command-line/command.ts';
+import { requireSettings } from '../engine/known-settings.ts';
 import { printOutput } from '../output/io/output.ts';
 import { acme, certificate } from './ingress-certificates.ts';
 
@@ -84,7 +85,9 @@ const update = command({
     'shoal ingress update --constraint ""',
   ],
   async run({ engine, flags }) {
-    await engine.post(PATH, changedSettings(flags));
+    const changed = changedSettings(flags);
+    await requireSettings(engine, PATH, Object.keys(changed));
+    await engine.post(PATH, changed);
     const settings = await engine.get<Settings>(PATH);
     printOutput(flags, { json: settings, text: settingsText(settings) });
   },
