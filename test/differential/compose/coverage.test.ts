@@ -11,6 +11,7 @@ import { matches } from '../support/differences.ts';
 /** The keys that Shoal does not ignore but that cannot be compared, by reason. They are only in not-compared.yaml. */
 const NOT_COMPARED = {
   'Compose does not have the feature': [
+    'services.*.x-*',
     'services.*.deploy.x-*',
     'services.*.deploy.resources.reservations.generic_resources',
     'volumes.*.x-cluster-spec',

@@ -67,6 +67,13 @@ services:
       x-cron: "0 3 * * *"
       x-http: {host: shop.example.test, port: 80}
 
+  extensions-of-service:
+    image: example.test/app:1
+    x-autoscale: {max: 3, cpu: 60%}
+    x-canary: {replicas: 1}
+    x-cron: "0 3 * * *"
+    x-http: {host: shop.example.test, port: 80}
+
   hooked:
     image: example.test/app:1
     pre_stop: [{command: flush, working_dir: /tmp, environment: {MODE: fast}}]

@@ -57,7 +57,7 @@ export const CLUSTER_MUTANTS: readonly ClusterMutant[] = [
     name: 'start-first stops the old task at once',
     room: 'orchestrator',
     file: 'update.ts',
-    find: "policy.order === 'start-first' &&",
+    find: 'startsFirst(policy.order, task, context) &&',
     replace: 'false &&',
   },
   {
