@@ -6,10 +6,13 @@
  */
 export const LONG = [
   'test/{e2e,differential}/*.test.ts',
-  '!test/e2e/{jobs,stack,tasks,tutorial}.test.ts',
+  '!test/e2e/{stack,tasks,tutorial}.test.ts',
   '!test/differential/{container,images}.test.ts',
   'test/sim/{managers,mutants}.sim.test.ts',
   'test/sim/{autoscale/routed,cluster,moves,replication,volumes}/*.sim.test.ts',
+  'test/manager/orchestrator/chaos.sim.test.ts',
+  'test/cli/stack-command.test.ts',
+  'test/agent/builder/solver/builder.real.test.ts',
   'test/agent/api/volumes/copy.real.test.ts',
   'test/agent/containers/runtime/{io/container-root,recovery,versions}.real.test.ts',
   'test/agent/image/{images,push}.real.test.ts',
