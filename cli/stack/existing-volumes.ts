@@ -25,6 +25,9 @@ function isPlainVolume({ Type, Source = '', VolumeOptions }: MountJson): boolean
   return Type === 'volume' && Source !== '' && !Source.includes('{{') && isLocal;
 }
 
+const mountSourcesOf = (services: readonly ServiceSpecJson[]) =>
+  new Set(services.flatMap(mountsOf).map(({ Source }) => Source));
+
 const staysWithVolume = (spec: ServiceSpecJson) =>
   hasOneTask(spec) && spec.Labels?.[PLACE_VOLUME_LABEL] !== 'ignore';
 
@@ -38,7 +41,7 @@ export async function findExistingVolumes(
   live: readonly ServiceSpecJson[],
   lookUp: (names: readonly string[]) => Promise<BindSourcesJson>,
 ): Promise<ExistingVolumes> {
-  const deployed = new Set(live.flatMap(mountsOf).map(({ Source }) => Source));
+  const deployed = mountSourcesOf(live);
   const uses = services.flatMap((spec) =>
     mountsOf(spec)
       .filter((mount) => isPlainVolume(mount) && !deployed.has(mount.Source))
@@ -86,9 +89,10 @@ export async function withGroupVolumes(
   services: readonly ServiceSpecJson[],
   live: readonly ServiceSpecJson[],
 ): Promise<Adoption[]> {
-  const deployed = new Set(live.flatMap(mountsOf).map(({ Source }) => Source));
+  const deployed = mountSourcesOf(live);
   const all = new Map(adoptions.map((adoption) => [adoption.volume, adoption]));
   for (const [group, members] of Map.groupBy(services, (one) => one.Labels?.[PLACE_GROUP_LABEL])) {
+    if (group === undefined) continue;
     const volumes = members
       .flatMap(mountsOf)
       .filter(({ Source }) => !deployed.has(Source))
@@ -96,7 +100,7 @@ export async function withGroupVolumes(
       .filter(isPlainVolume)
       .map(({ Source }) => Source);
     const nodeId = adoptions.find(({ volume }) => volumes.includes(volume))?.nodeId;
-    if (group === undefined || nodeId === undefined) continue;
+    if (nodeId === undefined) continue;
     for (const volume of volumes) {
       if (all.has(volume) || (await readLocations(engine, { volume })).length > 0) continue;
       all.set(volume, { volume, nodeId });
