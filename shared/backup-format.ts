@@ -13,7 +13,8 @@ export const SEGMENT_HEAD_BYTES = 5;
 export const TAG_BYTES = 16;
 export const CHECKSUM_BYTES = 32;
 const NONCE_BYTES = 12;
-const MAX_HEADER_BYTES = 64 << 10;
+/** The header of an image list takes 35 bytes for each blob. */
+const MAX_HEADER_BYTES = 4 << 20;
 
 /**
  * Parameters for deriving the key from the passphrase. Derivation takes 128 * N * r bytes and a few tenths of a second.
@@ -39,6 +40,8 @@ export type FileHeader = Readonly<{
    * JSON, and the other segments hold a compressed tar archive.
    */
   volume?: Readonly<{ name: string; consistency: string }>;
+  /** Set in an image list (see backups/image-list.ts). The ids of the blobs that the list refers to. */
+  blobs?: readonly string[];
 }>;
 
 /** A backup file cannot be used. The message gives the reason. */

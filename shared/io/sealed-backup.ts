@@ -25,6 +25,7 @@ export async function* sealBackup(
   passphrase: string,
   messages: AsyncIterable<Uint8Array>,
   described?: Omit<FileHeader, 'kdf'>,
+  cost: Omit<KeyDerivation, 'salt'> = SCRYPT,
 ): AsyncGenerator<SealedPart, FileHeader> {
   const hash = createHash('sha256');
   let started: { header: FileHeader; preamble: Uint8Array; key: Uint8Array } | undefined;
@@ -46,7 +47,7 @@ export async function* sealBackup(
   let waiting: Uint8Array | undefined;
   for await (const message of messages) {
     if (started === undefined) {
-      const kdf = { ...SCRYPT, salt: randomBytes(SALT_BYTES).toString('hex') };
+      const kdf = { ...cost, salt: randomBytes(SALT_BYTES).toString('hex') };
       const header = described ? { ...described, kdf } : headerFrom(message, kdf);
       const preamble = encodePreamble(header);
       started = { header, preamble, key: await keyOf(passphrase, kdf) };

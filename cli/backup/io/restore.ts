@@ -51,7 +51,7 @@ export async function restoreVolumeBackup(
 }
 
 /** Reports a damaged backup as such, and not as the broken connection that it causes. */
-async function upload(
+export async function upload(
   engine: Engine,
   path: string,
   archive: AsyncIterable<Uint8Array>,

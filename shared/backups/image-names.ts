@@ -1,0 +1,58 @@
+// The names of the files that hold a backup's images. They do not end with `.backup`, so earlier versions ignore them.
+import { backupName, type NamedBackup, parseBackupName } from './names.ts';
+
+/** `blobSet` is a hash of the ids of the blobs that the list refers to. */
+export type NamedImageList = Readonly<{
+  name: string;
+  clusterId: string;
+  atMs: number;
+  blobSet: string;
+}>;
+
+/** Returns the name of the image list that belongs to the cluster's backup of this time. */
+export function imageListName(clusterId: string, atMs: number, blobSet: string): string {
+  return backupName(clusterId, atMs).replace(/backup$/, `${blobSet}.images`);
+}
+
+/** Returns undefined if the file is not an image list. */
+export function parseImageListName(name: string): NamedImageList | undefined {
+  const [, start, blobSet = ''] = /^([^/]+)\.([0-9a-f]{16})\.images$/.exec(name) ?? [];
+  const backup = start === undefined ? undefined : parseBackupName(`${start}.backup`);
+  if (backup?.volume !== '') return undefined;
+  return { name, clusterId: backup.clusterId, atMs: backup.atMs, blobSet };
+}
+
+/** Returns the image lists of a cluster, oldest first. */
+export function imageListsOf(names: readonly string[], clusterId: string): NamedImageList[] {
+  return names
+    .toSorted()
+    .flatMap((name) => parseImageListName(name) ?? [])
+    .filter((list) => list.clusterId === clusterId);
+}
+
+/**
+ * Returns the image list of a cluster's backup. If the backup has none, because it was interrupted or its services
+ * needed no images, returns the newest earlier list.
+ */
+export function imageListFor(
+  names: readonly string[],
+  { clusterId, atMs }: Pick<NamedBackup, 'clusterId' | 'atMs'>,
+): NamedImageList | undefined {
+  return imageListsOf(names, clusterId).findLast((list) => list.atMs <= atMs);
+}
+
+/** Returns the name prefix of a cluster's blobs. */
+export function blobsOf(clusterId: string): string {
+  return `shoal-blob-${clusterId}-`;
+}
+
+export function blobName(clusterId: string, id: string): string {
+  return `${blobsOf(clusterId)}${id}.blob`;
+}
+
+/** Returns the id in the name of a cluster's blob, or of the temporary file that a crash has left of a blob. */
+export function blobIdOf(name: string, clusterId: string): string | undefined {
+  const start = blobsOf(clusterId);
+  if (!name.startsWith(start)) return undefined;
+  return /^([0-9a-f]{32})\.blob(\.[\w-]+\.tmp)?$/.exec(name.slice(start.length))?.[1];
+}
