@@ -1,6 +1,6 @@
-import { spawn } from 'node:child_process';
 import { homedir } from 'node:os';
 import { messageOf, ShoalError } from '../../../shared/errors.ts';
+import { exitReason, runProgram } from '../../../shared/io/run-program.ts';
 import { type CredentialHelper, credentialsFrom, helperCall, helperFor } from '../credentials.ts';
 import type { RegistryAuth } from '../types.ts';
 
@@ -30,36 +30,17 @@ export async function hostCredentials(
   }
 }
 
-function run([program = '', ...args]: readonly string[], input: string): Promise<string> {
-  return new Promise((resolve, reject) => {
+async function run([program = '', ...args]: readonly string[], input: string): Promise<string> {
+  const result = await runProgram(program, args, {
     // An init system may not set HOME, which cloud tools need to find their settings.
-    const env = { HOME: homedir(), ...process.env };
-    const child = spawn(program, args, { env });
-    // Do not use spawn's `timeout` option, because Node leaks its timer if the binary is missing.
-    const late = setTimeout(() => child.kill('SIGKILL'), HELPER_TIMEOUT_MS);
-    const output: Buffer[] = [];
-    const stderrChunks: Buffer[] = [];
-    const keep = (chunks: Buffer[]) => {
-      let length = 0;
-      return (chunk: Buffer) => {
-        length += chunk.length;
-        if (length <= MAX_OUTPUT_BYTES) chunks.push(chunk);
-      };
-    };
-    child.stdout.on('data', keep(output));
-    child.stderr.on('data', keep(stderrChunks));
-    child.on('error', reject);
-    // A credential helper that needs no input may close stdin or exit early.
-    child.stdin.on('error', () => undefined);
-    child.stdin.end(input);
-    child.on('close', (code, signal) => {
-      clearTimeout(late);
-      const text = Buffer.concat(output).toString();
-      if (code === 0) resolve(text);
-      else if (signal !== null) reject(new Error(`timed out after ${HELPER_TIMEOUT_MS / 1000} s`));
-      // Credential helpers print errors to stdout or stderr. Quoting stdout is safe, because they only print a secret
-      // when they exit with 0.
-      else reject(new Error(`${Buffer.concat(stderrChunks)}${text}`.trim() || `exit code ${code}`));
-    });
+    env: { HOME: homedir(), ...process.env },
+    input,
+    isUserProgram: true,
+    timeoutMs: HELPER_TIMEOUT_MS,
+    keepBytes: MAX_OUTPUT_BYTES,
   });
+  if (result.status === 0) return result.stdout;
+  // Credential helpers print errors to stdout or stderr. The stdout of a helper that was killed can contain a secret.
+  const printed = result.killedBy === undefined ? `${result.stderr}${result.stdout}`.trim() : '';
+  throw new Error(printed || exitReason(result));
 }

@@ -1,8 +1,8 @@
-import { spawn } from 'node:child_process';
 import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { createGunzip, createZstdDecompress } from 'node:zlib';
 import { messageOf, ShoalError } from '../../../shared/errors.ts';
+import { startProcess } from '../../../shared/io/run-program.ts';
 import { watchedFor } from '../../host/file-tool/watched-source.ts';
 
 export type Compression = 'none' | 'gzip' | 'zstd' | 'xz' | 'bzip2';
@@ -101,7 +101,7 @@ async function* decompressWithTool(
   tool: 'xz' | 'bzip2',
   source: AsyncIterable<Uint8Array>,
 ): AsyncGenerator<Uint8Array, void, void> {
-  const child = spawn(tool, ['-d', '-c'], { env: { PATH: process.env.PATH, LC_ALL: 'C' } });
+  const child = startProcess(tool, ['-d', '-c'], { env: { PATH: process.env.PATH, LC_ALL: 'C' } });
   let stderr = '';
   child.stderr.on('data', (chunk) => {
     if (stderr.length < 1_000) stderr += chunk;

@@ -1,8 +1,7 @@
-import { execFile } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { createReadStream, type Stats } from 'node:fs';
 import { lstat, mkdir, readdir, rename, rm, utimes } from 'node:fs/promises';
-import { promisify } from 'node:util';
+import { runChecked } from '../../../shared/io/run-program.ts';
 
 const DU_TIMEOUT_MS = 600_000;
 const SLASH = Buffer.from('/');
@@ -14,8 +13,8 @@ const SLASH = Buffer.from('/');
  */
 export async function hasShrunk(directory: string, committedBytes: number): Promise<boolean> {
   if ((await mkdir(directory, { recursive: true, mode: 0o755 })) !== undefined) return true;
-  const { stdout } = await promisify(execFile)('du', ['-sk', directory], {
-    timeout: DU_TIMEOUT_MS,
+  const stdout = await runChecked('du', ['-sk', directory], {
+    timeoutMs: DU_TIMEOUT_MS,
   });
   return Number.parseInt(stdout, 10) * 1024 < committedBytes;
 }

@@ -1,7 +1,7 @@
-import { execFile } from 'node:child_process';
 import type { Clock } from '../../../../shared/clock.ts';
 import type { SourceState, SourceStatesJson } from '../../../../shared/docker/api/bind-sources.ts';
 import { isShoalError } from '../../../../shared/errors.ts';
+import { runProgram } from '../../../../shared/io/run-program.ts';
 import { within } from '../../../../shared/within.ts';
 import { isWritten } from '../../../containers/shipped/io/seeded-volume.ts';
 import type { Volumes } from '../../../containers/volume/types.ts';
@@ -51,12 +51,10 @@ export class SourceProbe {
 }
 
 /** Uses a child process, because a hung file system would block one of Node's few I/O threads. */
-function pathState(path: string): Promise<SourceState> {
+async function pathState(path: string): Promise<SourceState> {
   const env = { PATH: process.env.PATH, LC_ALL: 'C' };
-  return new Promise((resolve) => {
-    execFile('stat', ['--dereference', '--format=', '--', path], { env }, (error, _, stderr) => {
-      const isMissing = /: (No such file or directory|Not a directory)\n$/.test(stderr);
-      resolve(error === null ? 'present' : isMissing ? 'missing' : 'unknown');
-    });
-  });
+  const args = ['--dereference', '--format=', '--', path];
+  const result = await runProgram('stat', args, { env }).catch(() => undefined);
+  const isMissing = /: (No such file or directory|Not a directory)\n$/.test(result?.stderr ?? '');
+  return result?.status === 0 ? 'present' : isMissing ? 'missing' : 'unknown';
 }

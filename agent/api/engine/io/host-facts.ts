@@ -1,10 +1,9 @@
-import { execFile } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { arch, cpus, machine, release, totalmem } from 'node:os';
 import { join } from 'node:path';
-import { promisify } from 'node:util';
 import { replaceFile } from '../../../../shared/io/replace-file.ts';
+import { runChecked } from '../../../../shared/io/run-program.ts';
 import type { HostFacts } from '../types.ts';
 
 const ARCHITECTURES: Readonly<Record<string, string>> = { x64: 'amd64', ia32: '386' };
@@ -69,8 +68,6 @@ async function engineId(stateDirectory: string): Promise<string> {
 }
 
 async function versionOf(program: string): Promise<string> {
-  const found = await promisify(execFile)(program, ['--version'], { timeout: 5000 }).catch(() => ({
-    stdout: '',
-  }));
-  return / version (\S+)/.exec(found.stdout)?.[1] ?? '';
+  const found = await runChecked(program, ['--version'], { timeoutMs: 5000 }).catch(() => '');
+  return / version (\S+)/.exec(found)?.[1] ?? '';
 }

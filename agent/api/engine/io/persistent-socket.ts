@@ -1,8 +1,8 @@
-import { spawn } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
 import { rename, writeFile } from 'node:fs/promises';
 import { createServer, type Server } from 'node:net';
 import { loadOptionalAddon } from '../../../../shared/io/addon.ts';
+import { startProcess } from '../../../../shared/io/run-program.ts';
 import { grantSocket } from './socket-access.ts';
 
 // A container that bind-mounts the engine's socket is tied to that socket's inode, so a socket that shoald recreated on
@@ -53,7 +53,7 @@ export async function openPersistentSocket(
     // Rename the socket file before starting the keeper process, which exits if the file is missing. Closing the server
     // then unlinks only the temporary name.
     await rename(temporaryPath, path);
-    const keeper = spawn(program, args, {
+    const keeper = startProcess(program, args, {
       detached: true,
       cwd: '/',
       stdio: ['ignore', 'ignore', 'ignore', descriptorOf(server)],

@@ -1,7 +1,6 @@
-import { execFile } from 'node:child_process';
 import { readFile } from 'node:fs/promises';
-import { promisify } from 'node:util';
 import { messageOf, ShoalError } from '../../../../shared/errors.ts';
+import { ProgramError, runChecked } from '../../../../shared/io/run-program.ts';
 import type { ProcessRow, ProcessTable } from '../types.ts';
 
 /** USER_HZ. On x86 and ARM, the kernel reports times in this unit regardless of its internal tick rate. */
@@ -9,7 +8,6 @@ const TICKS_PER_SECOND = 100;
 
 const PS_ENV = { PATH: '/usr/sbin:/usr/bin:/sbin:/bin', LC_ALL: 'C', COLUMNS: '4096' };
 const PS_MS = 10_000;
-const PS_BYTES = 16 * 1024 * 1024;
 
 /** Returns a process table that reads /proc. */
 export function processTable(): ProcessTable {
@@ -31,19 +29,19 @@ export function processTable(): ProcessTable {
     },
     async print(psArgs, pids) {
       const ps = (args: readonly string[]) =>
-        promisify(execFile)('ps', args, { env: PS_ENV, timeout: PS_MS, maxBuffer: PS_BYTES });
+        runChecked('ps', args, { env: PS_ENV, timeoutMs: PS_MS });
       // Some options, such as f, cannot be combined with a list of pids. In that case, list all processes.
-      const { stdout } = await ps([...psArgs, `-q${pids.join(',')}`])
+      return await ps([...psArgs, `-q${pids.join(',')}`])
         .catch(() => ps(psArgs))
-        .catch((error: Error & { code?: unknown; stderr?: string }) => {
-          const [errorLine] = (error.stderr ?? '').trim().split('\n');
+        .catch((error: NodeJS.ErrnoException) => {
+          const result = error instanceof ProgramError ? error.result : undefined;
+          const [errorLine] = (result?.stderr ?? '').trim().split('\n');
           const reason =
             error.code === 'ENOENT' ? 'not found on this host: install procps' : errorLine;
           // ps exits with 1 for options that it does not accept.
-          const code = error.code === 1 ? 'invalid-argument' : 'internal';
+          const code = result?.status === 1 ? 'invalid-argument' : 'internal';
           throw new ShoalError(code, `ps: ${reason || messageOf(error)}`, { cause: error });
         });
-      return stdout;
     },
   };
 }

@@ -1,13 +1,15 @@
-import { spawn } from 'node:child_process';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { ShoalError } from '../../../../shared/errors.ts';
+import { runProgram } from '../../../../shared/io/run-program.ts';
 import type { ProxySettings } from '../../../../shared/model/network/http-proxy.ts';
 import type { ClientSecrets } from '../../types.ts';
 import { type GitAccess, gitAccess } from '../git-access.ts';
 import type { GitSource } from '../git-url.ts';
 
-const MAX_TEXT_CHARS = 4_000;
+const MAX_TEXT_BYTES = 4_000;
+/** Allows for fetching a large repository over a slow link. */
+const TIMEOUT_MS = 6 * 3_600_000;
 
 /** Disables hooks, helpers and prompts that the repository or the host's Git configuration could trigger. */
 const SETTINGS = [
@@ -65,73 +67,49 @@ async function fetchCommit(
   }
 }
 
-function run(
+async function run(
   args: readonly string[],
   { url, folder, agent, header }: GitAccess & Readonly<{ url: string; folder: string }>,
   { proxies, signal }: GitOptions,
 ): Promise<string> {
-  signal.throwIfAborted();
-  return new Promise((resolve, reject) => {
-    const child = spawn('git', [...SETTINGS, ...args], {
-      cwd: folder,
-      stdio: ['ignore', 'pipe', 'pipe'],
-      detached: true, // Git fetches through subprocesses, so it needs its own process group.
-      env: {
-        PATH: process.env.PATH,
-        HOME: process.env.HOME,
-        LC_ALL: 'C',
-        GIT_CONFIG_NOSYSTEM: '1',
-        GIT_CONFIG_GLOBAL: '/dev/null',
-        GIT_CEILING_DIRECTORIES: join(folder, '..'),
-        GIT_TERMINAL_PROMPT: '0',
-        GIT_ASKPASS: '/bin/false',
-        GIT_ALLOW_PROTOCOL: 'https:http:ssh:git',
-        GIT_SSH_COMMAND: 'ssh -o BatchMode=yes',
-        SSH_AUTH_SOCK: agent,
-        // The URL can contain a password, so it must not appear on the command line.
-        GIT_CONFIG_COUNT: header === undefined ? '1' : '3',
-        GIT_CONFIG_KEY_0: 'remote.origin.url',
-        GIT_CONFIG_VALUE_0: url,
-        ...(header && {
-          GIT_CONFIG_KEY_1: `http.${header.origin}/.extraHeader`,
-          GIT_CONFIG_VALUE_1: `Authorization: ${header.value}`,
-          // Disable redirects, because Git would forward the Authorization header to the redirect's target.
-          GIT_CONFIG_KEY_2: `http.${header.origin}/.followRedirects`,
-          GIT_CONFIG_VALUE_2: 'false',
-        }),
-        http_proxy: proxies.http,
-        https_proxy: proxies.https,
-        no_proxy: proxies.except,
-      },
-    });
-    const stop = () => {
-      if (child.pid === undefined || child.exitCode !== null) return;
-      try {
-        process.kill(-child.pid, 'SIGKILL');
-      } catch (error) {
-        if ((error as NodeJS.ErrnoException).code !== 'ESRCH') throw error;
-      }
-    };
-    signal.addEventListener('abort', stop, { once: true });
-    let output = '';
-    let stderr = '';
-    child.stdout.on('data', (chunk) => {
-      if (output.length < MAX_TEXT_CHARS) output += chunk;
-    });
-    child.stderr.on('data', (chunk) => {
-      if (stderr.length < MAX_TEXT_CHARS) stderr += chunk;
-    });
-    child.once('error', (error: NodeJS.ErrnoException) => {
-      signal.removeEventListener('abort', stop);
-      reject(error.code === 'ENOENT' ? gitNotInstalled() : error);
-    });
-    child.once('close', (code) => {
-      signal.removeEventListener('abort', stop);
-      if (signal.aborted) reject(signal.reason);
-      else if (code === 0) resolve(output);
-      else reject(failure(args[0] ?? '', stderr, code));
-    });
+  const { status, stdout, stderr } = await runProgram('git', [...SETTINGS, ...args], {
+    cwd: folder,
+    killsGroup: true, // Git fetches through subprocesses.
+    timeoutMs: TIMEOUT_MS,
+    keepBytes: MAX_TEXT_BYTES,
+    signal,
+    env: {
+      PATH: process.env.PATH,
+      HOME: process.env.HOME,
+      LC_ALL: 'C',
+      GIT_CONFIG_NOSYSTEM: '1',
+      GIT_CONFIG_GLOBAL: '/dev/null',
+      GIT_CEILING_DIRECTORIES: join(folder, '..'),
+      GIT_TERMINAL_PROMPT: '0',
+      GIT_ASKPASS: '/bin/false',
+      GIT_ALLOW_PROTOCOL: 'https:http:ssh:git',
+      GIT_SSH_COMMAND: 'ssh -o BatchMode=yes',
+      SSH_AUTH_SOCK: agent,
+      // The URL can contain a password, so it must not appear on the command line.
+      GIT_CONFIG_COUNT: header === undefined ? '1' : '3',
+      GIT_CONFIG_KEY_0: 'remote.origin.url',
+      GIT_CONFIG_VALUE_0: url,
+      ...(header && {
+        GIT_CONFIG_KEY_1: `http.${header.origin}/.extraHeader`,
+        GIT_CONFIG_VALUE_1: `Authorization: ${header.value}`,
+        // Disable redirects, because Git would forward the Authorization header to the redirect's target.
+        GIT_CONFIG_KEY_2: `http.${header.origin}/.followRedirects`,
+        GIT_CONFIG_VALUE_2: 'false',
+      }),
+      http_proxy: proxies.http,
+      https_proxy: proxies.https,
+      no_proxy: proxies.except,
+    },
+  }).catch((error: NodeJS.ErrnoException) => {
+    throw error.code === 'ENOENT' ? gitNotInstalled() : error;
   });
+  if (status !== 0) throw failure(args[0] ?? '', stderr, status);
+  return stdout;
 }
 
 function failure(verb: string, stderr: string, code: number | null): ShoalError {

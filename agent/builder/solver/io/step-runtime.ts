@@ -1,4 +1,3 @@
-import { type ChildProcess, spawn } from 'node:child_process';
 import {
   lstatSync,
   mkdirSync,
@@ -12,6 +11,7 @@ import {
 import { join } from 'node:path';
 import { ShoalError } from '../../../../shared/errors.ts';
 import { newHexId } from '../../../../shared/ids.ts';
+import { type ChildProcess, startProcess } from '../../../../shared/io/run-program.ts';
 import type { Log } from '../../../../shared/log.ts';
 import type { Random } from '../../../../shared/random.ts';
 import { hostNameFiles } from '../../../containers/common/io/name-files.ts';
@@ -170,7 +170,7 @@ export class StepRuntime {
         id,
       ];
       signal.throwIfAborted();
-      const child = spawn(this.#options.toolPath, args, {
+      const child = startProcess(this.#options.toolPath, args, {
         stdio: ['ignore', 'pipe', 'pipe'],
         env: { PATH },
       });

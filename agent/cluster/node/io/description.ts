@@ -1,7 +1,7 @@
-import { execFileSync } from 'node:child_process';
 import { cpus, networkInterfaces, totalmem } from 'node:os';
 import { NANO_CPUS_PER_CPU } from '../../../../shared/docker/units.ts';
 import { type GenericResource, NodeDescription } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { runCheckedSync } from '../../../../shared/io/run-program.ts';
 import { LOG_DRIVERS } from '../../../../shared/model/logging/log-driver.ts';
 import { SHOAL_VERSION } from '../../../../shared/version.ts';
 import { FEATURES } from '../../../../shared/version-gates/table.ts';
@@ -71,6 +71,6 @@ function underlayMtu(address: string): number {
 
 /** Returns the first item that an `ip` command lists. */
 function firstOf<Item>(...args: string[]): Item | undefined {
-  const items: unknown = JSON.parse(execFileSync('ip', ['-j', ...args], { encoding: 'utf8' }));
+  const items: unknown = JSON.parse(runCheckedSync('ip', ['-j', ...args]));
   return Array.isArray(items) ? items[0] : undefined;
 }

@@ -1,9 +1,9 @@
-import { spawn } from 'node:child_process';
 import { createSocket } from 'node:dgram';
 import { readFileSync } from 'node:fs';
 import { connect as connectTcp, isIP, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import { ShoalError } from '../../../../shared/errors.ts';
+import { startProcess } from '../../../../shared/io/run-program.ts';
 
 /** A connection to a log receiver. After a failure, the next `send` reconnects. */
 export interface Transport {
@@ -175,7 +175,7 @@ export function datagramTransport(program: string, path: string): Transport {
 }
 
 function startSender(program: string, path: string) {
-  const child = spawn(program, [path], { stdio: ['pipe', 'pipe', 'pipe'], env: {} });
+  const child = startProcess(program, [path], { stdio: ['pipe', 'pipe', 'pipe'], env: {} });
   let stderr = '';
   let waiting = 0;
   let finish = Promise.withResolvers<void>();

@@ -1,12 +1,11 @@
-import { execFile } from 'node:child_process';
 import { closeSync, constants, openSync, readSync, writeSync } from 'node:fs';
 import { lchown, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { promisify } from 'node:util';
 import { Backoff } from '../../../../shared/backoff.ts';
 import { type Clock, sleep } from '../../../../shared/clock.ts';
 import { messageOf, ShoalError } from '../../../../shared/errors.ts';
 import { newId } from '../../../../shared/ids.ts';
+import { runChecked } from '../../../../shared/io/run-program.ts';
 import { Limiter } from '../../../../shared/limiter.ts';
 import type { Log } from '../../../../shared/log.ts';
 import { callPlugin } from '../../../../shared/plugins/io/plugin-client.ts';
@@ -42,7 +41,6 @@ const STALL_MS = 5_000;
 const DRAIN_MS = 1_000;
 const PIPE_BYTES = 65_536;
 const POLL = { firstMs: 1, lastMs: 200 };
-const run = promisify(execFile);
 
 /**
  * Writes the log of one container to a log plugin. Writes never block. When the plugin restarts, the frames that it
@@ -151,7 +149,7 @@ export class PluginLogStream {
     const { instance, plugin } = process;
     const name = newId(random);
     const path = join(files.paths(plugin).logging, name);
-    await run('mkfifo', ['--mode=600', path]);
+    await runChecked('mkfifo', ['--mode=600', path]);
     await lchown(path, plugin.config.User.UID ?? 0, plugin.config.User.GID ?? 0);
     const fd = openSync(path, constants.O_RDWR | constants.O_NONBLOCK | constants.O_NOFOLLOW);
     try {

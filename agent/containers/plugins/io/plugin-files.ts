@@ -1,10 +1,9 @@
-import { execFile } from 'node:child_process';
 import { chown, mkdir, readdir, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { promisify } from 'node:util';
 import { messageOf, ShoalError } from '../../../../shared/errors.ts';
 import { createDirectory, removeDurably } from '../../../../shared/io/disk-sync.ts';
 import { replaceFile } from '../../../../shared/io/replace-file.ts';
+import { runChecked } from '../../../../shared/io/run-program.ts';
 import { readStateFile } from '../../../../shared/io/state-file.ts';
 import { isBoolean, isString, objectWith, recordOf } from '../../../../shared/json-shape.ts';
 import type { Log } from '../../../../shared/log.ts';
@@ -24,8 +23,7 @@ const RECORD = objectWith({
 });
 const RECORD_FILE = 'plugin.json';
 const PROPAGATED = 'propagated-mount';
-const COMMAND = { timeout: 10_000, killSignal: 'SIGKILL' } as const;
-const run = promisify(execFile);
+const COMMAND = { timeoutMs: 10_000 };
 
 /**
  * Stores each plugin in `<directory>/<id>/`. plugin.json is written last and removed first, so a directory without it
@@ -98,8 +96,9 @@ export class PluginFiles {
     }
     if (PropagatedMount === '') return;
     const real = await realPath(propagated);
-    if (!(await mountsIn(real)).includes(real)) await run('mount', ['--bind', real, real], COMMAND);
-    await run('mount', ['--make-rshared', real], COMMAND);
+    if (!(await mountsIn(real)).includes(real))
+      await runChecked('mount', ['--bind', real, real], COMMAND);
+    await runChecked('mount', ['--make-rshared', real], COMMAND);
   }
 
   /** Reports whether the plugin has mounted anything below its propagated mount. */
@@ -130,7 +129,7 @@ export class PluginFiles {
 
 /** Resolves the symbolic links in a path, whose last components need not exist. */
 export async function realPath(path: string): Promise<string> {
-  return (await run('realpath', ['--canonicalize-missing', '--', path], COMMAND)).stdout.slice(
+  return (await runChecked('realpath', ['--canonicalize-missing', '--', path], COMMAND)).slice(
     0,
     -1,
   );
@@ -147,9 +146,11 @@ async function removeUnmounted(directory: string): Promise<void> {
   let failure = '';
   for (const path of (await mountsIn(real)).reverse()) {
     // One unmount can propagate to other entries of the list, so only the final check decides.
-    await run('umount', ['--lazy', '--no-canonicalize', path], COMMAND).catch((error: unknown) => {
-      failure = messageOf(error);
-    });
+    await runChecked('umount', ['--lazy', '--no-canonicalize', path], COMMAND).catch(
+      (error: unknown) => {
+        failure = messageOf(error);
+      },
+    );
   }
   const [left] = await mountsIn(real);
   if (left !== undefined) {

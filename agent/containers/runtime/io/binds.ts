@@ -1,14 +1,12 @@
-import { execFile } from 'node:child_process';
 import { existsSync, mkdirSync, readFileSync, realpathSync, statSync } from 'node:fs';
-import { promisify } from 'node:util';
 import { ShoalError } from '../../../../shared/errors.ts';
+import { runChecked } from '../../../../shared/io/run-program.ts';
 import { isAtLeast } from '../kernel-version.ts';
 import { propagationProblem, restrictionsOf } from '../propagation.ts';
 import { isSystemPath, type SelinuxContexts } from '../selinux.ts';
 import type { ContainerMount } from '../types.ts';
 import { dockerDataRootHint } from './docker-data-root.ts';
 
-const run = promisify(execFile);
 /** Timeout for relabeling, which allows for trees with millions of files. */
 const RELABEL_MS = 300_000;
 /** The Linux release that added mount_setattr(2). */
@@ -69,7 +67,7 @@ async function prepareBind(mount: Bind, selinux: Contexts | undefined): Promise<
       );
     }
     const { files } = relabel === 'private' ? selinux.own : selinux.ofAll;
-    await run('chcon', ['--recursive', '--', files, source], { timeout: RELABEL_MS });
+    await runChecked('chcon', ['--recursive', '--', files, source], { timeoutMs: RELABEL_MS });
   }
   const restrictions = mount.readOnly ? restrictionsOf(real, mountinfo) : [];
   const prepared = restrictions.length > 0 ? { ...mount, restrictions } : mount;

@@ -1,13 +1,12 @@
-import { execFileSync } from 'node:child_process';
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { messageOf } from '../../../../shared/errors.ts';
+import { runCheckedSync } from '../../../../shared/io/run-program.ts';
 import type { Log } from '../../../../shared/log.ts';
 import { APPARMOR_PROFILE, apparmorProfile } from '../apparmor.ts';
 import { type SelinuxContexts, selinuxContexts } from '../selinux.ts';
 
 const LOADED_PROFILES = '/sys/kernel/security/apparmor/profiles';
 const PATH = `${process.env.PATH}:/usr/sbin:/sbin`;
-const TIMEOUT_MS = 30_000;
 
 /** Reports whether AppArmor is enabled and whether SELinux is enforcing. */
 export function hostConfinement(): { apparmor: boolean; selinux: boolean } {
@@ -66,11 +65,9 @@ function loadProfile(): void {
     base: existsSync('/etc/apparmor.d/abstractions/base'),
   });
   // Skip the parser's cache, because /etc may be read-only.
-  execFileSync('apparmor_parser', ['--skip-cache', '--replace'], {
+  runCheckedSync('apparmor_parser', ['--skip-cache', '--replace'], {
     input: text,
     env: { ...process.env, PATH },
-    timeout: TIMEOUT_MS,
-    stdio: ['pipe', 'ignore', 'pipe'],
   });
 }
 
@@ -107,10 +104,7 @@ export function labelForContainers(
 ): void {
   try {
     for (const directory of directories) mkdirSync(directory, { recursive: true });
-    execFileSync('chcon', [files, ...directories], {
-      timeout: TIMEOUT_MS,
-      stdio: ['ignore', 'ignore', 'pipe'],
-    });
+    runCheckedSync('chcon', [files, ...directories]);
   } catch (error) {
     log.warn('failed to set SELinux contexts, containers may be denied access to their files', {
       error: messageOf(error),

@@ -1,7 +1,7 @@
-import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { closeSync, constants, openSync } from 'node:fs';
 import { ShoalError } from '../../../../shared/errors.ts';
+import { startProcess } from '../../../../shared/io/run-program.ts';
 import { commandLine } from '../../../host/process/io/processes.ts';
 import type { LogHelperProcess } from './log-helper-watch.ts';
 
@@ -46,7 +46,7 @@ export class ContainerPipes {
     const [stdout, stderr, ...stdin] = this.#fds;
     // The log helper closes descriptor 5 to report that it is ready, and does not use it otherwise. It only has to be
     // open, so stdout is passed a second time.
-    const child = spawn(program, [...this.#args, ...stdin.map(() => 'stdin')], {
+    const child = startProcess(program, [...this.#args, ...stdin.map(() => 'stdin')], {
       detached: true,
       stdio: ['ignore', 'ignore', 'ignore', stdout, stderr, stdout, ...stdin],
     });

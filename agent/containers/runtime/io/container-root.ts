@@ -1,14 +1,12 @@
-import { execFile, execFileSync } from 'node:child_process';
 import { closeSync, mkdirSync, openSync, readdirSync, readFileSync, rmdirSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
-import { promisify } from 'node:util';
 import type { Mount } from '../../../../shared/gen/containerd/types.ts';
+import { runChecked, runCheckedSync } from '../../../../shared/io/run-program.ts';
 import { hasMountAt } from '../../../host/disk/mountinfo.ts';
 import type { FileTool } from '../../../host/file-tool/io/file-tool.ts';
 import type { OciMount } from '../oci.ts';
 import type { ContainerMount } from '../types.ts';
 
-const run = promisify(execFile);
 /** Timeout for one mount. The server of a network volume may not respond. */
 export const MOUNT_MS = 60_000;
 
@@ -38,7 +36,7 @@ export class StoppedRoots {
     mkdirSync(directory, { recursive: true, mode: 0o700 });
     for (const name of readdirSync(directory)) {
       const left = join(directory, name);
-      if (isMounted(left)) execFileSync('umount', ['--lazy', left]);
+      if (isMounted(left)) runCheckedSync('umount', ['--lazy', left]);
       rmdirSync(left);
     }
   }
@@ -63,12 +61,12 @@ export class StoppedRoots {
           AbortSignal.timeout(MOUNT_MS),
         );
       }
-      if (options.readOnly) await run('mount', ['-o', 'remount,bind,ro', directory]);
+      if (options.readOnly) await runChecked('mount', ['-o', 'remount,bind,ro', directory]);
       return await use(directory);
     } finally {
       // A lazy unmount also detaches all submounts. `--recursive` would resolve each by its path, which may now contain
       // a symlink.
-      if (isMounted(directory)) await run('umount', ['--lazy', directory]);
+      if (isMounted(directory)) await runChecked('umount', ['--lazy', directory]);
       rmdirSync(directory);
     }
   }
@@ -80,7 +78,7 @@ export async function mountLayers(
   directory: string,
 ): Promise<void> {
   if (type === 'bind') {
-    await run('mount', ['--bind', source, directory]);
+    await runChecked('mount', ['--bind', source, directory]);
     return;
   }
   const upper = options.find((option) => option.startsWith('upperdir='))?.slice('upperdir='.length);
@@ -93,7 +91,7 @@ export async function mountLayers(
       .map((path) => relative(base, path))
       .join(':')}`;
   });
-  await run('mount', ['-t', type, source, '-o', short.join(','), directory], { cwd: base });
+  await runChecked('mount', ['-t', type, source, '-o', short.join(','), directory], { cwd: base });
 }
 
 /** Reports whether a mount is a volume with its own file system at `root`, which can stop responding. */

@@ -1,7 +1,6 @@
-import { execFile } from 'node:child_process';
-import { promisify } from 'node:util';
 import { type Clock, sleepOrAbort } from '../../../../shared/clock.ts';
 import { messageOf } from '../../../../shared/errors.ts';
+import { runChecked } from '../../../../shared/io/run-program.ts';
 import { acceptsConnections } from '../../../../shared/io/unix-socket.ts';
 import type { Log } from '../../../../shared/log.ts';
 import type { ContainerdClient } from '../../../host/containerd/io/containerd.ts';
@@ -102,7 +101,7 @@ export class ContainerdProcess {
       wasReplaced = isReplaced;
       if (!isDue) continue;
       try {
-        await promisify(execFile)('containerd', ['--version'], {
+        await runChecked('containerd', ['--version'], {
           env: { PATH: this.#searchPath },
           signal,
         });

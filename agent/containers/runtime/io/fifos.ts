@@ -1,12 +1,11 @@
-import { execFile } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { closeSync, constants, mkdirSync, openSync, rmSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { Socket } from 'node:net';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { promisify } from 'node:util';
 import { messageOf, ShoalError } from '../../../../shared/errors.ts';
+import { runChecked } from '../../../../shared/io/run-program.ts';
 
 /** Number of FIFOs per mkfifo invocation. Node has no mkfifo API, and spawning a process costs a millisecond. */
 const BATCH = 24;
@@ -48,7 +47,7 @@ export class Fifos {
   async #createBatch(): Promise<void> {
     const paths = Array.from({ length: BATCH }, () => join(this.#directory, randomUUID()));
     try {
-      await promisify(execFile)('mkfifo', ['-m', '600', ...paths]);
+      await runChecked('mkfifo', ['-m', '600', ...paths]);
     } catch (error) {
       throw new ShoalError('internal', `cannot create named pipes: ${messageOf(error)}`, {
         cause: error,

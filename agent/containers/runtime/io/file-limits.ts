@@ -1,9 +1,7 @@
-import { execFile } from 'node:child_process';
-import { promisify } from 'node:util';
+import { runChecked } from '../../../../shared/io/run-program.ts';
 import { isAlive, textOf } from '../../../host/process/io/processes.ts';
 import type { OciProcess } from '../oci.ts';
 
-const run = promisify(execFile);
 const TIMEOUT_MS = 5_000;
 const TYPE = 'RLIMIT_NOFILE';
 
@@ -29,7 +27,7 @@ export function withSoftLimit(process: OciProcess, { soft }: FileLimits): OciPro
 export async function restoreHardLimit(pid: number, { soft, hard }: FileLimits): Promise<void> {
   if (soft === hard) return;
   const args = ['--pid', String(pid), `--nofile=${soft}:${hard}`];
-  await run('prlimit', args, { timeout: TIMEOUT_MS }).catch((error) => {
+  await runChecked('prlimit', args, { timeoutMs: TIMEOUT_MS }).catch((error) => {
     if (isAlive(pid)) throw error;
   });
 }
@@ -40,5 +38,5 @@ export async function limitFileSize(pid: number, { soft, hard }: FileLimits): Pr
   // Changing the limits of another user's process requires CAP_SYS_RESOURCE, which root lacks on some hosts.
   const [, uid, gid] = /^Uid:\s+(\d+).*\nGid:\s+(\d+)/m.exec(textOf(`/proc/${pid}/status`)) ?? [];
   const user = { uid: Number(uid ?? 0), gid: Number(gid ?? 0), env: { PATH: process.env.PATH } };
-  await run('prlimit', args, { ...user, timeout: TIMEOUT_MS });
+  await runChecked('prlimit', args, { ...user, timeoutMs: TIMEOUT_MS });
 }

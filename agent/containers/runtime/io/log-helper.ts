@@ -1,4 +1,3 @@
-import { execFileSync } from 'node:child_process';
 import {
   closeSync,
   lstatSync,
@@ -9,6 +8,7 @@ import {
   symlinkSync,
 } from 'node:fs';
 import { join } from 'node:path';
+import { runCheckedSync } from '../../../../shared/io/run-program.ts';
 
 /**
  * Names of symlinks in a container's directory. The log helper binary in `logger/` uses them to select its mode, and to
@@ -97,7 +97,7 @@ function isCapable(path: string, what: string): boolean {
     readSync(file, start);
     closeSync(file);
     if (start.toString('latin1') !== '\x7fELF') return false;
-    execFileSync(path, [what], { stdio: 'ignore' });
+    runCheckedSync(path, [what]);
     return true;
   } catch {
     return false; // A missing log helper is reported at the first container start.

@@ -1,6 +1,6 @@
-import { execFileSync } from 'node:child_process';
 import { mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { runCheckedSync } from '../../../../shared/io/run-program.ts';
 import type { CgroupMounts } from '../cgroup.ts';
 import { type LogHelper, link } from './log-helper.ts';
 
@@ -31,7 +31,7 @@ export function chooseOciRuntime(
 /** Returns crun's major and minor version, or an empty array if crun is not installed. */
 function crunVersion(): number[] {
   try {
-    const text = execFileSync('crun', ['--version'], { env: { PATH }, stdio: 'pipe' }).toString();
+    const text = runCheckedSync('crun', ['--version'], { env: { PATH } });
     return (/version (\d+)\.(\d+)/.exec(text) ?? []).slice(1).map(Number);
   } catch {
     return [];

@@ -1,9 +1,8 @@
-import { execFile } from 'node:child_process';
 import { rm } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { promisify } from 'node:util';
 import { isShoalError, ShoalError } from '../../../../shared/errors.ts';
+import { runChecked } from '../../../../shared/io/run-program.ts';
 import { SIGKILL } from '../../../../shared/model/container/signal.ts';
 import {
   commandLine,
@@ -34,7 +33,6 @@ export type TaskOwner = Readonly<{
 
 export type Shim = Readonly<{ pid: number; id: string; ageMs: number; sockets: readonly string[] }>;
 
-const run = promisify(execFile);
 const TIMEOUT_MS = 10_000;
 const SHIM_TIMEOUT_MS = 5_000;
 
@@ -98,13 +96,13 @@ export async function cleanUpTask(bundle: Bundle, owner: TaskOwner): Promise<voi
     const own = shimProcesses(owner).filter((shim) => shim.id === id);
     await killTree(own.map(({ pid }) => pid));
   } else await withShim(optionsOf(shim, owner), (client) => killViaShim(client, id));
-  const options = { timeout: TIMEOUT_MS, env: { PATH: `${process.env.PATH}:/usr/sbin:/sbin` } };
+  const options = { timeoutMs: TIMEOUT_MS, env: { PATH: `${process.env.PATH}:/usr/sbin:/sbin` } };
   // Errors from the following `delete` and `umount` commands are ignored, because there may be nothing to clean up.
   const remove = ['--root', owner.root, 'delete', '--force', id];
   // Use the OCI runtime that containerd recorded, because containers from an earlier version may use a different one.
   const command = textOf(join(path, 'runtime')).trim() || owner.command;
-  await run(command, remove, options).catch(() => undefined);
-  await run('umount', ['-l', join(path, 'rootfs')], options).catch(() => undefined);
+  await runChecked(command, remove, options).catch(() => undefined);
+  await runChecked('umount', ['-l', join(path, 'rootfs')], options).catch(() => undefined);
   const work = linkOf(join(path, 'work'));
   await rm(path, { recursive: true, force: true });
   if (basename(work) === id) await rm(work, { recursive: true, force: true });

@@ -1,5 +1,5 @@
-import { spawn } from 'node:child_process';
 import { ShoalError } from '../../../../shared/errors.ts';
+import { startProcess } from '../../../../shared/io/run-program.ts';
 import type { PortLink } from '../types.ts';
 import { waitForDrain } from './writable.ts';
 
@@ -12,7 +12,7 @@ const CONNECT_TIMEOUT_MS = 10_000;
  */
 export async function linkToPort(program: string, pid: number, port: number): Promise<PortLink> {
   const argv = [`/proc/${pid}/ns/net`, String(port)];
-  const child = spawn(program, argv, { stdio: ['pipe', 'pipe', 'pipe'], env: {} });
+  const child = startProcess(program, argv, { stdio: ['pipe', 'pipe', 'pipe'], env: {} });
   const { stdin, stdout, stderr } = child;
   const errorOutput = { text: '' };
   stderr.on('data', (part) => {

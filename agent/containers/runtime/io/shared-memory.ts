@@ -1,11 +1,9 @@
-import { execFile } from 'node:child_process';
 import { existsSync, mkdirSync, rmdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { promisify } from 'node:util';
+import { runChecked } from '../../../../shared/io/run-program.ts';
 import type { ContainerConfig } from '../types.ts';
 import { isMounted } from './container-root.ts';
 
-const run = promisify(execFile);
 const HOST_SHM = '/dev/shm';
 const DEFAULT_BYTES = 64 * 1024 * 1024;
 
@@ -37,7 +35,7 @@ export class SharedMemory {
     const mountPoint = join(this.#directory, id);
     mkdirSync(mountPoint, { recursive: true, mode: 0o700 });
     const options = `noexec,nosuid,nodev,mode=1777,size=${shmBytes ?? defaultBytes}`;
-    await run('mount', ['-t', 'tmpfs', 'shm', mountPoint, '-o', options]);
+    await runChecked('mount', ['-t', 'tmpfs', 'shm', mountPoint, '-o', options]);
   }
 
   /** Unmounts a container's tmpfs from the host. Containers that share it keep their mounts. */
@@ -45,7 +43,7 @@ export class SharedMemory {
     const mountPoint = join(this.#directory, id);
     if (!existsSync(mountPoint)) return;
     if (isMounted(mountPoint)) {
-      await run('umount', ['--lazy', mountPoint]);
+      await runChecked('umount', ['--lazy', mountPoint]);
     }
     rmdirSync(mountPoint);
   }

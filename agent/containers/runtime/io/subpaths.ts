@@ -1,4 +1,3 @@
-import { execFile, execFileSync } from 'node:child_process';
 import {
   closeSync,
   fstatSync,
@@ -11,14 +10,13 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { join } from 'node:path';
-import { promisify } from 'node:util';
 import { isShoalError, messageOf, ShoalError } from '../../../../shared/errors.ts';
+import { runChecked, runCheckedSync } from '../../../../shared/io/run-program.ts';
 import type { FileTool } from '../../../host/file-tool/io/file-tool.ts';
 import type { ContainerConfig, ContainerMount } from '../types.ts';
 import { canFreeze, isMounted } from './container-root.ts';
 import { openBeneath } from './open-beneath.ts';
 
-const run = promisify(execFile);
 /** With these options, umount does not access the mounted file system, which can be frozen. */
 const DETACH = ['--lazy', '--no-canonicalize'];
 
@@ -38,7 +36,7 @@ export class Subpaths {
     this.#tool = tool;
     for (const name of readdirSync(directory)) {
       const mountPoint = join(this.#directory, name);
-      if (isMounted(mountPoint)) execFileSync('umount', [...DETACH, mountPoint]);
+      if (isMounted(mountPoint)) runCheckedSync('umount', [...DETACH, mountPoint]);
       removeMountPoint(mountPoint);
     }
   }
@@ -121,15 +119,15 @@ async function bindMount(part: Part, mountPoint: string): Promise<void> {
     if (fstatSync(file).isDirectory()) mkdirSync(mountPoint);
     else writeFileSync(mountPoint, '', { flag: 'wx' });
     const opened = `/proc/${process.pid}/fd/${file}`;
-    await run('mount', ['--no-canonicalize', '--rbind', opened, mountPoint]);
-    await run('mount', ['--make-rprivate', mountPoint]);
+    await runChecked('mount', ['--no-canonicalize', '--rbind', opened, mountPoint]);
+    await runChecked('mount', ['--make-rprivate', mountPoint]);
   } finally {
     closeSync(file);
   }
 }
 
 async function unmount(mountPoint: string): Promise<void> {
-  if (isMounted(mountPoint)) await run('umount', [...DETACH, mountPoint]);
+  if (isMounted(mountPoint)) await runChecked('umount', [...DETACH, mountPoint]);
   removeMountPoint(mountPoint);
 }
 

@@ -1,6 +1,5 @@
-import { execFile } from 'node:child_process';
 import { existsSync } from 'node:fs';
-import { promisify } from 'node:util';
+import { runProgram } from '../../../../shared/io/run-program.ts';
 
 const TIMEOUT_MS = 10_000;
 
@@ -12,8 +11,9 @@ export function hasSystemd(): boolean {
 export async function isShuttingDown(): Promise<boolean> {
   if (!hasSystemd()) return false;
   // The command fails in every state except "running", but it always prints the state.
-  const { stdout = '' } = await promisify(execFile)('systemctl', ['is-system-running'], {
-    timeout: TIMEOUT_MS,
-  }).catch((error: { stdout?: string }) => error);
-  return stdout.trim() === 'stopping';
+  const options = { timeoutMs: TIMEOUT_MS };
+  const result = await runProgram('systemctl', ['is-system-running'], options).catch(
+    () => undefined,
+  );
+  return result?.stdout.trim() === 'stopping';
 }

@@ -1,8 +1,7 @@
-import { execFile } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { promisify } from 'node:util';
 import { ShoalError } from '../../../../shared/errors.ts';
+import { runChecked } from '../../../../shared/io/run-program.ts';
 import { acceptsConnections } from '../../../../shared/io/unix-socket.ts';
 import { shimIncompatibility } from '../shim-endpoint.ts';
 import { allBundles } from './bundles.ts';
@@ -21,7 +20,7 @@ export async function checkTakeover(state: string, path: string): Promise<void> 
   }
   if (alive.length === 0) return;
   const options = { env: { PATH: path } };
-  const { stdout } = await promisify(execFile)('containerd', ['--version'], options);
+  const stdout = await runChecked('containerd', ['--version'], options);
   const refusal = shimIncompatibility(stdout, alive);
   if (refusal !== undefined) throw new ShoalError('failed-precondition', refusal);
   if (path.split(':').some((directory) => existsSync(join(directory, SHIM)))) return;

@@ -1,10 +1,9 @@
-import { execFile } from 'node:child_process';
 import { mkdirSync } from 'node:fs';
 import { readdir } from 'node:fs/promises';
 import { dirname, join, relative } from 'node:path';
-import { promisify } from 'node:util';
 import { messageOf, ShoalError } from '../../../../shared/errors.ts';
 import type { Mount } from '../../../../shared/gen/containerd/types.ts';
+import { runChecked } from '../../../../shared/io/run-program.ts';
 import { Limiter } from '../../../../shared/limiter.ts';
 import { layerDirectories } from '../../../host/containerd/io/snapshot-files.ts';
 import type { ContainerMount } from '../types.ts';
@@ -13,12 +12,13 @@ import { resolveDirectoryIn } from './user-files.ts';
 
 type VolumeMount = Extract<ContainerMount, { type: 'volume' }>;
 
-const run = promisify(execFile);
 /**
  * Staging directory next to a volume's data, used while an image's files are copied into the volume. A leftover one
  * means that the copy was interrupted.
  */
 const COPYING = '.copying';
+/** Allows for copying a large image to a slow server. */
+const COPY_TIMEOUT_MS = 3_600_000;
 
 /**
  * Script that copies an image directory into a volume. It runs in its own mount namespace, so no mounts can leak. Layer
@@ -107,7 +107,11 @@ export class VolumeContents {
     const paths = [base, below, this.#view, directory, source, copying, this.#tool];
     try {
       // Unmounts propagate into the namespace, so a copy that blocks keeps no other volume mounted.
-      await run('unshare', ['--mount', '--propagation=slave', 'sh', '-c', COPY, 'sh', ...paths]);
+      await runChecked(
+        'unshare',
+        ['--mount', '--propagation=slave', 'sh', '-c', COPY, 'sh', ...paths],
+        { timeoutMs: COPY_TIMEOUT_MS, killsGroup: true },
+      );
     } catch (error) {
       throw new ShoalError(
         'unavailable',
@@ -129,7 +133,7 @@ async function canPopulate(mount: VolumeMount, signal: AbortSignal): Promise<boo
   // A frozen volume would block one of Node's few I/O threads.
   if (canFreeze(mount, source)) {
     const staging = join(dirname(source), stagingName(mount));
-    return (await run('sh', ['-c', PROBE, 'sh', source, staging], { signal })).stdout === '';
+    return (await runChecked('sh', ['-c', PROBE, 'sh', source, staging], { signal })) === '';
   }
   if ((await readdir(source)).length === 0) return true;
   return (await readdir(dirname(source))).includes(stagingName(mount));

@@ -1,14 +1,11 @@
-import { execFile } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { mkdir, realpath, rename, rmdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { promisify } from 'node:util';
+import { runChecked } from '../../../../shared/io/run-program.ts';
 import { CONTENT_PATH, type ShippedEntry } from '../../../../shared/shipped/archive.ts';
 import { namesIn } from '../../../host/process/io/processes.ts';
 import { isMounted } from '../../runtime/io/container-root.ts';
 import { writeEntries } from './write-entries.ts';
-
-const run = promisify(execFile);
 
 /**
  * Holds the shipped files that containers only read. Each secret has its own tmpfs, which the containers of this node
@@ -30,7 +27,7 @@ export class MemoryCopies {
     await this.#remove(secretId);
     const mountPoint = join(this.#directory, secretId);
     await mkdir(mountPoint, { recursive: true, mode: 0o700 });
-    await run('mount', ['-t', 'tmpfs', '-o', 'nosuid,nodev,mode=700', 'tmpfs', mountPoint]);
+    await runChecked('mount', ['-t', 'tmpfs', '-o', 'nosuid,nodev,mode=700', 'tmpfs', mountPoint]);
     const partial = join(mountPoint, 'partial');
     await writeEntries(partial, entries);
     await rename(partial, content);
@@ -55,7 +52,7 @@ export class MemoryCopies {
   async #remove(secretId: string): Promise<void> {
     const mountPoint = join(this.#directory, secretId);
     if (!existsSync(mountPoint)) return;
-    if (isMounted(await realpath(mountPoint))) await run('umount', ['--lazy', mountPoint]);
+    if (isMounted(await realpath(mountPoint))) await runChecked('umount', ['--lazy', mountPoint]);
     await rmdir(mountPoint);
   }
 }

@@ -1,8 +1,8 @@
-import { spawn } from 'node:child_process';
 import { lookup } from 'node:dns/promises';
 import { mkdir, open, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { messageOf, ShoalError } from '../../../../shared/errors.ts';
+import { isShoalError, messageOf, ShoalError } from '../../../../shared/errors.ts';
+import { runProgram } from '../../../../shared/io/run-program.ts';
 import { hasMountAt } from '../../../host/disk/mountinfo.ts';
 import {
   type MountRequest,
@@ -69,7 +69,7 @@ export function kernelMounter(directory: string, run: Run = runCommand): Mounter
     async unmount(target) {
       // Mounts can be stacked if a `mount` command outlived a killed daemon and completed later.
       while (await isMounted(target)) {
-        const { status, printed } = await run('umount', ['--lazy', target]);
+        const { status, printed } = await run('umount', ['--lazy', '--no-canonicalize', target]);
         if (status === 0 || !(await isMounted(target))) continue;
         throw new ShoalError('failed-precondition', `cannot unmount ${target}: ${printed.trim()}`);
       }
@@ -77,22 +77,17 @@ export function kernelMounter(directory: string, run: Run = runCommand): Mounter
   };
 }
 
-function runCommand(...[command, args, extra]: Parameters<Run>): ReturnType<Run> {
-  return new Promise((resolve, reject) => {
-    const child = spawn(command, args, {
-      env: { PATH: '/usr/sbin:/usr/bin:/sbin:/bin', LC_ALL: 'C' },
-      stdio: ['ignore', 'ignore', 'pipe', extra ?? 'ignore'],
-      timeout: TIMEOUT_MS,
-      killSignal: 'SIGKILL',
+async function runCommand(...[command, args, extraFd]: Parameters<Run>): ReturnType<Run> {
+  const env = { PATH: '/usr/sbin:/usr/bin:/sbin:/bin', LC_ALL: 'C' };
+  try {
+    const { status, stderr } = await runProgram(command, args, {
+      env,
+      extraFd,
+      timeoutMs: TIMEOUT_MS,
     });
-    let printed = '';
-    child.stderr?.setEncoding('utf8').on('data', (part: string) => {
-      printed += part;
-    });
-    child.on('error', reject);
-    child.on('close', (code, signal) => {
-      const late = signal === null ? '' : `timed out after ${TIMEOUT_MS / 1000} s`;
-      resolve({ status: code ?? -1, printed: printed || late });
-    });
-  });
+    return { status, printed: stderr };
+  } catch (error) {
+    if (!isShoalError(error, 'deadline-exceeded')) throw error;
+    return { status: -1, printed: `timed out after ${TIMEOUT_MS / 1000} s` };
+  }
 }

@@ -1,6 +1,5 @@
-import { execFile } from 'node:child_process';
-import { promisify } from 'node:util';
 import type { Clock } from '../../../../shared/clock.ts';
+import { runChecked } from '../../../../shared/io/run-program.ts';
 import type {
   MountedVolume,
   ReportDetail,
@@ -87,7 +86,7 @@ export class VolumeUsage {
 
 /** Runs in a child process, because a frozen file system would block one of Node's few I/O threads. */
 async function statfs(path: string): Promise<VolumeSpace> {
-  const { stdout } = await promisify(execFile)('stat', ['-f', '-c', '%S %b %f %a', path]);
+  const stdout = await runChecked('stat', ['-f', '-c', '%S %b %f %a', path]);
   const [blockBytes = 0, blocks = 0, free = 0, available = 0] = stdout.split(' ').map(Number);
   return {
     sizeBytes: blocks * blockBytes,

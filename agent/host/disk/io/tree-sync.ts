@@ -1,9 +1,8 @@
-import { execFile } from 'node:child_process';
 import { constants } from 'node:fs';
 import { open, opendir, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { promisify } from 'node:util';
 import { messageOf, ShoalError } from '../../../../shared/errors.ts';
+import { runChecked } from '../../../../shared/io/run-program.ts';
 import { SyncBatches } from '../../../../shared/sync-batches.ts';
 
 /**
@@ -40,7 +39,7 @@ export async function syncFileSystemAs(key: string, directory: string): Promise<
   await fileSystems.run(key, async () => {
     try {
       // Node has no binding for syncfs.
-      await promisify(execFile)('sync', ['-f', directory], { timeout: SYNC_TIMEOUT_MS });
+      await runChecked('sync', ['-f', directory], { timeoutMs: SYNC_TIMEOUT_MS });
     } catch (error) {
       const message = `cannot write ${directory} to disk: ${messageOf(error)}`;
       throw new ShoalError('internal', message, { cause: error });

@@ -1,8 +1,8 @@
-import { type ChildProcess, spawn } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { type ErrorCode, ShoalError } from '../../../../shared/errors.ts';
+import { type ChildProcess, startProcess } from '../../../../shared/io/run-program.ts';
 import { watchedFor } from '../watched-source.ts';
 
 /** Maps the helper binary's exit codes, which `../tool.h` defines, to ShoalError codes. */
@@ -48,7 +48,7 @@ export class FileTool {
   start(args: readonly string[], signal: AbortSignal, input?: string | Readable): ToolRun {
     signal.throwIfAborted();
     const stdin = input === undefined ? 'ignore' : 'pipe';
-    const child = spawn(this.#path, args, { stdio: [stdin, 'pipe', 'pipe'], env: {} });
+    const child = startProcess(this.#path, args, { stdio: [stdin, 'pipe', 'pipe'], env: {} });
     const broken = new AbortController();
     const isStream = typeof input === 'object';
     const ended = waitForExit(child, isStream ? AbortSignal.any([signal, broken.signal]) : signal);
@@ -76,7 +76,7 @@ export class FileTool {
     signal: AbortSignal,
   ): Promise<void> {
     signal.throwIfAborted();
-    const child = spawn(this.#path, args, { stdio: ['pipe', 'ignore', 'pipe'], env: {} });
+    const child = startProcess(this.#path, args, { stdio: ['pipe', 'ignore', 'pipe'], env: {} });
     const ended = waitForExit(child, signal);
     let broken: unknown;
     const onBroken = (error: unknown) => {

@@ -1,4 +1,3 @@
-import { type ChildProcess, spawn } from 'node:child_process';
 import { closeSync, mkdirSync, openSync, readFileSync, rmSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { Backoff } from '../../../../shared/backoff.ts';
@@ -6,6 +5,7 @@ import { type Clock, sleep, sleepOrAbort } from '../../../../shared/clock.ts';
 import { isDiskFault } from '../../../../shared/disk-errors.ts';
 import { messageOf } from '../../../../shared/errors.ts';
 import { replaceFileSync } from '../../../../shared/io/replace-file.ts';
+import { type ChildProcess, startProcess } from '../../../../shared/io/run-program.ts';
 import type { Log } from '../../../../shared/log.ts';
 import { trimLog } from './trim-log.ts';
 
@@ -154,7 +154,7 @@ export class Supervisor {
     const output = logFile === undefined ? 'inherit' : openOutput(logFile);
     let child: ChildProcess;
     try {
-      child = spawn(argv[0], argv.slice(1), {
+      child = startProcess(argv[0], argv.slice(1), {
         detached: true,
         stdio: [input === undefined ? 'ignore' : 'pipe', output, output],
         env: { ...process.env, ...env },

@@ -1,7 +1,7 @@
-import { type ChildProcess, spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
 import { doubledMs } from '../../../../shared/backoff.ts';
 import type { Clock, Timer } from '../../../../shared/clock.ts';
+import { type ChildProcess, startProcess } from '../../../../shared/io/run-program.ts';
 import type { Log } from '../../../../shared/log.ts';
 import { BRIDGE_TABLE, HOST_TABLE } from '../../model/names.ts';
 import { RuleChanges } from '../rule-changes.ts';
@@ -37,7 +37,7 @@ export class RuleWatch extends RuleChanges {
   }
 
   #start(): void {
-    const child = spawn(this.#program, [HOST_TABLE, BRIDGE_TABLE], {
+    const child = startProcess(this.#program, [HOST_TABLE, BRIDGE_TABLE], {
       env: {},
       stdio: ['ignore', 'pipe', 'pipe'],
     });

@@ -1,8 +1,12 @@
-import { type ChildProcess, spawn } from 'node:child_process';
 import type { Clock, Timer } from '../../../../shared/clock.ts';
 import { messageOf, ShoalError } from '../../../../shared/errors.ts';
+import {
+  type ChildProcess,
+  type ProgramResult,
+  startProcess,
+} from '../../../../shared/io/run-program.ts';
 import type { Namespace } from '../kernel.ts';
-import { type CommandResult, run, TOOL_ENV } from './run.ts';
+import { run, TOOL_ENV } from './run.ts';
 
 /** Idle time after which a long-running `nft` or `ip` process is stopped. Each uses about 6 MiB (nft) or 1 MiB (ip). */
 const IDLE_MS = 5_000;
@@ -132,7 +136,10 @@ abstract class Shell {
     if (this.#child !== undefined) return this.#child;
     const [command = '', ...args] = this.#command;
     const stdoutMode = this.#capturesStdout ? 'pipe' : 'ignore';
-    const child = spawn(command, args, { env: TOOL_ENV, stdio: ['pipe', stdoutMode, 'pipe'] });
+    const child = startProcess(command, args, {
+      env: TOOL_ENV,
+      stdio: ['pipe', stdoutMode, 'pipe'],
+    });
     this.#child = child;
     this.#linesWritten = 0;
     this.#bytesWritten = 0;
@@ -300,7 +307,7 @@ function runOnce(
   namespace: Namespace,
   tool: readonly string[],
   input?: string,
-): Promise<CommandResult> {
+): Promise<ProgramResult> {
   const [command = '', ...args] = inNamespace(namespace, tool);
   return run(command, args, input);
 }

@@ -1,9 +1,9 @@
-import { execFileSync } from 'node:child_process';
 import { generateKeyPairSync } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { type Clock, sleep, type Timer } from '../../../../shared/clock.ts';
 import { ShoalError } from '../../../../shared/errors.ts';
+import { runCheckedSync } from '../../../../shared/io/run-program.ts';
 import type { Log } from '../../../../shared/log.ts';
 import { isNamespace } from '../../kernel/io/linux-kernel.ts';
 import { run, TOOL_ENV } from '../../kernel/io/run.ts';
@@ -211,11 +211,9 @@ function newKey(): KeyPair {
 function keyInUse(): KeyPair | undefined {
   if (!existsSync(NETNS)) return undefined;
   const query = (what: string) =>
-    execFileSync('nsenter', [`--net=${NETNS}`, 'wg', 'show', DEVICE, what], {
-      encoding: 'utf8',
+    runCheckedSync('nsenter', [`--net=${NETNS}`, 'wg', 'show', DEVICE, what], {
       env: TOOL_ENV,
-      stdio: ['ignore', 'pipe', 'ignore'],
-      timeout: KEY_TIMEOUT_MS,
+      timeoutMs: KEY_TIMEOUT_MS,
     }).trim();
   try {
     const [privateKey, publicKey] = [query('private-key'), query('public-key')];

@@ -1,4 +1,3 @@
-import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { chmod, chown, mkdir, readFile, rm } from 'node:fs/promises';
@@ -7,6 +6,7 @@ import { text } from 'node:stream/consumers';
 import type { Clock } from '../../../../shared/clock.ts';
 import { ShoalError } from '../../../../shared/errors.ts';
 import { replaceFileSync } from '../../../../shared/io/replace-file.ts';
+import { startProcess } from '../../../../shared/io/run-program.ts';
 import type { Log } from '../../../../shared/log.ts';
 import { commandLine, isAlive, killProcess } from '../../../host/process/io/processes.ts';
 import { readPid, Supervisor, writePid } from '../../../host/process/io/supervisor.ts';
@@ -141,7 +141,7 @@ export class ProxyLauncher {
     const listen = [hasIpv6 ? 'dual' : 'ipv4', binding.httpPort, binding.httpsPort];
     const launcherArgs = [...sandbox, log, ...listen, binary, ...args].map(String);
     const [command, ...commandArgs] = this.#options.place([...REDIRECT, program, ...launcherArgs]);
-    const child = spawn(command, commandArgs, {
+    const child = startProcess(command, commandArgs, {
       detached: true,
       stdio: ['ignore', 'pipe', 'inherit'],
       env: TOOL_ENV,

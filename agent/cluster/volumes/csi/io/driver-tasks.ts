@@ -1,11 +1,10 @@
-import { execFile } from 'node:child_process';
 import { chmod, mkdir, readFile, realpath, rm } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
-import { promisify } from 'node:util';
 import { driverServiceOf } from '../../../../../shared/csi/driver-labels.ts';
 import { ShoalError } from '../../../../../shared/errors.ts';
 import type { Task } from '../../../../../shared/gen/shoal/v1/objects.ts';
 import { replaceFile } from '../../../../../shared/io/replace-file.ts';
+import { runChecked } from '../../../../../shared/io/run-program.ts';
 import { Limiter } from '../../../../../shared/limiter.ts';
 import { propagationProblem } from '../../../../containers/runtime/propagation.ts';
 import type { ContainerConfig } from '../../../../containers/runtime/types.ts';
@@ -14,7 +13,6 @@ import { asDriverContainer } from '../driver-container.ts';
 import type { CsiDrivers } from '../drivers.ts';
 import type { DriverEndpoint } from '../types.ts';
 
-const run = promisify(execFile);
 const MOUNT_TIMEOUT_MS = 30_000;
 const MAX_SOCKET_PATH_BYTES = 107;
 
@@ -86,5 +84,7 @@ async function createSharedDirectory(path: string): Promise<void> {
   await mkdir(path, { recursive: true });
   const mountinfo = await readFile('/proc/self/mountinfo', 'utf8');
   if (propagationProblem(path, 'rshared', mountinfo) === undefined) return;
-  await run('mount', ['--rbind', '--make-rshared', path, path], { timeout: MOUNT_TIMEOUT_MS });
+  await runChecked('mount', ['--rbind', '--make-rshared', path, path], {
+    timeoutMs: MOUNT_TIMEOUT_MS,
+  });
 }

@@ -1,17 +1,15 @@
-import { execFile } from 'node:child_process';
 import { mkdir, readFile, rmdir } from 'node:fs/promises';
 import { dirname, join, relative } from 'node:path';
-import { promisify } from 'node:util';
 import { capabilityOf } from '../../../../../shared/csi/requests.ts';
 import { NodeService } from '../../../../../shared/gen/csi/csi.ts';
 import type { AssignedVolume } from '../../../../../shared/gen/shoal/v1/dispatcher.ts';
+import { runChecked } from '../../../../../shared/io/run-program.ts';
 import type { VolumeSpace } from '../../../../containers/volume/cluster-mounts.ts';
 import { mountPoints } from '../../../../host/disk/mountinfo.ts';
 import type { CsiDrivers } from '../drivers.ts';
 import type { Mounter, MountPaths, MountRecord } from '../types.ts';
 import { callDriver } from './driver-client.ts';
 
-const run = promisify(execFile);
 /** Staging can include formatting or checking a file system. */
 const CALL_TIMEOUT_MS = 120_000;
 const USAGE_TIMEOUT_MS = 10_000;
@@ -117,7 +115,7 @@ export class DriverMounter implements Mounter {
   async unmountWithoutDriver({ target, staging }: MountRecord): Promise<void> {
     for (const path of [target, staging]) {
       for (const point of (await mountsBelow(path)).reverse())
-        await run('umount', ['--no-canonicalize', point], { timeout: UNMOUNT_TIMEOUT_MS });
+        await runChecked('umount', ['--no-canonicalize', point], { timeoutMs: UNMOUNT_TIMEOUT_MS });
       await removeMountPoint(path);
     }
   }

@@ -1,9 +1,9 @@
-import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { chmodSync, existsSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { createServer, type Server, type Socket } from 'node:net';
 import { createInterface } from 'node:readline';
 import { messageOf, ShoalError } from '../../../../../shared/errors.ts';
+import { type ChildProcess, startProcess } from '../../../../../shared/io/run-program.ts';
 import type { Log } from '../../../../../shared/log.ts';
 import { TOOL_ENV } from '../../../../network/kernel/io/run.ts';
 import { resourceOfEvent } from '../kernel-state.ts';
@@ -101,7 +101,10 @@ export class DrbdKernel {
   #followEvents(): ChildProcess {
     // setpriv makes the kernel end the process if shoald is killed.
     const args = ['--pdeathsig', 'KILL', 'drbdsetup', 'events2', 'all'];
-    const child = spawn('setpriv', args, { env: TOOL_ENV, stdio: ['ignore', 'pipe', 'ignore'] });
+    const child = startProcess('setpriv', args, {
+      env: TOOL_ENV,
+      stdio: ['ignore', 'pipe', 'ignore'],
+    });
     child.on('error', (error) =>
       this.#log.warn('cannot follow DRBD events', { error: messageOf(error) }),
     );
