@@ -25,11 +25,17 @@ export type BackupJson = Readonly<{
     Verification?: Readonly<{
       CheckedAtMs: number;
       Passed: number;
+      Damaged?: readonly string[];
       Failed: number;
       Errors: readonly string[];
     }>;
     Shrunk?: readonly string[];
-    Volumes?: Readonly<{ Stored: number; Failed: number; Errors: readonly string[] }>;
+    Volumes?: Readonly<{
+      Stored: number;
+      Failed: number;
+      Errors: readonly string[];
+      Warnings?: readonly string[];
+    }>;
   }>;
 }>;
 
@@ -74,6 +80,7 @@ function volumeLines({ Volumes: settings, Status: { Volumes: last } }: BackupJso
       last ? `${selection} (last run: ${last.Stored} stored, ${last.Failed} failed)` : selection,
     ],
     ...(last?.Errors ?? []).map((error) => ['FAILED', printable(error)]),
+    ...(last?.Warnings ?? []).map((warning) => ['WARNING', printable(warning)]),
   ];
 }
 
@@ -88,5 +95,6 @@ function verificationLines(
   return [
     ['verification', `${VerifySchedule} (${result})`],
     ...(last?.Errors ?? []).map((error) => ['FAILED', printable(error)]),
+    ...(last?.Damaged ?? []).map((name) => ['DAMAGED', printable(name)]),
   ];
 }

@@ -1,9 +1,11 @@
 import { SUSPENDED_TEXT, shrunkText } from '../../shared/backups/messages.ts';
 import { parseDuration } from '../../shared/docker/duration.ts';
+import { printable } from '../../shared/text.ts';
 import { type BackupJson, backupText } from '../backup/backup.ts';
 import { runBackup } from '../backup/io/run-backup.ts';
 import { oneArgument, positiveInteger, UsageError } from '../command-line/arguments.ts';
 import { command, type Group } from '../command-line/command.ts';
+import { requireSettings } from '../engine/known-settings.ts';
 import { printLine, printOutput, warn } from '../output/io/output.ts';
 import { ls, restore, verify } from './stored-backups.ts';
 
@@ -46,7 +48,7 @@ const schedule = command({
       value: 'VOLUME[:live]',
       many: true,
       about:
-        'Also back up the volumes with this name. Their containers are paused meanwhile, unless you add :live',
+        'Also back up the volumes with this name. Their containers are paused while the files are copied, unless you add :live',
     },
     'labeled-volumes': {
       about: 'Also back up the volumes with the label shoal.backup=pause or shoal.backup=live',
@@ -72,9 +74,18 @@ const schedule = command({
       flags['labeled-volumes'] === true,
       flags['max-pause'],
     );
+    const Schedule = oneArgument(rest, 'a cron schedule, for example "0 3 * * *"');
+    const settings = [
+      ...(Volumes ? ['Volumes'] : []),
+      ...(flags.verify ? ['VerifySchedule'] : []),
+      ...(flags.profile ? ['CredentialsProfile'] : []),
+      ...(flags['virtual-hosted'] ? ['VirtualHosted'] : []),
+    ];
+    // A response has `Volumes` only if it is set. Version 0.2.0 added it together with `VirtualHosted`.
+    await requireSettings(engine, PATH, settings, { Volumes: 'VirtualHosted' });
     await engine.post(PATH, {
       Volumes,
-      Schedule: oneArgument(rest, 'a cron schedule, for example "0 3 * * *"'),
+      Schedule,
       Target: flags.to,
       PassphraseSecret: flags['passphrase-secret'] ?? '',
       Endpoint: flags.endpoint ?? '',
@@ -89,14 +100,6 @@ const schedule = command({
       KeepForMs: positiveInteger('--keep-days', flags['keep-days']) * DAY_MS,
     });
     const stored = await engine.get<BackupJson>(PATH);
-    // An older daemon ignores the field.
-    if (Volumes !== undefined && !stored.Volumes) {
-      throw new Error(
-        'only the cluster state is scheduled, because this manager cannot back up volumes: upgrade it',
-      );
-    }
-    if (flags.verify && !stored.VerifySchedule)
-      throw new Error('backups are scheduled, but this manager cannot verify them: upgrade it');
     printLine(
       stored.Suspended
         ? SUSPENDED_TEXT
@@ -131,6 +134,7 @@ const now = command({
     const { Target, Status } = await runBackup(engine, PATH);
     printLine(`wrote backup ${Status.Name} (${Status.Bytes} bytes) to ${Target}`);
     if (Status.Volumes) printLine(`volumes backed up: ${Status.Volumes.Stored}`);
+    for (const warning of Status.Volumes?.Warnings ?? []) warn(printable(warning));
     for (const name of Status.Shrunk ?? []) warn(shrunkText(name));
   },
 });

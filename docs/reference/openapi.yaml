@@ -1064,6 +1064,11 @@ paths:
                             format: int64
                             minimum: 0
                             maximum: 4294967295
+                          Damaged:
+                            description: Names of the stored backups that a check found damaged.
+                            type: array
+                            items:
+                              type: string
                           Failed:
                             description: Number of failures.
                             type: integer
@@ -1100,6 +1105,11 @@ paths:
                             maximum: 4294967295
                           Errors:
                             description: The first 20 failures.
+                            type: array
+                            items:
+                              type: string
+                          Warnings:
+                            description: The first 20 warnings, such as files that changed while they were read.
                             type: array
                             items:
                               type: string

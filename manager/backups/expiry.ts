@@ -31,11 +31,13 @@ const EMPTY_VARIANCE_BYTES = 16;
  * - The written backup is always kept. Later ones are kept and not counted, so a future date displaces nothing.
  * - A suspiciously small backup does not count against the others, and none of those expires while it is the newest.
  *   Small backups still expire, which bounds their number.
+ * - A backup in `damaged` does not count against the others either, and expires like a small one.
  */
 export function expiryOf(
   files: readonly StoredFile[],
   written: Written,
   policy: RetentionPolicy,
+  damaged: readonly string[] = [],
 ): Expiry {
   const { series, atMs: latestMs } = written;
   const name = backupName(series, latestMs);
@@ -51,9 +53,10 @@ export function expiryOf(
     .sort((a, b) => a.atMs - b.atMs);
   const small = suspiciouslySmall(backups, written, policy.accepted);
   const hasShrunk = small.has(name);
-  const others = backups.filter((backup) => !small.has(backup.name));
+  const uncounted = new Set([...small, ...damaged]);
+  const others = backups.filter((backup) => !uncounted.has(backup.name));
   const expired = [
-    ...beyondLimits(backups, policy).filter((one) => small.has(one)),
+    ...beyondLimits(backups, policy).filter((one) => uncounted.has(one)),
     ...(hasShrunk ? [] : beyondLimits(others, policy)),
   ];
   return { expired: expired.sort(), hasShrunk };

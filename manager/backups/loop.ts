@@ -71,7 +71,7 @@ export async function runWhenDue(
   }
 }
 
-/** Reports whether all managers keep the status fields `attempt` and `shrunk`. */
+/** Reports whether all managers keep the status fields `attempt`, `shrunk` and `volumes.warnings`. */
 export function storesGuards({ store }: Deps): boolean {
   return blockingNode(store.all('node'), 'backup-guards') === undefined;
 }
@@ -97,7 +97,8 @@ export async function updateStatus(
     const schedule = cluster.spec?.backupSchedule;
     const backupStatus = {
       ...status,
-      volumes: schedule?.volumes && volumes,
+      volumes: schedule?.volumes &&
+        volumes && { ...volumes, warnings: storesGuards(deps) ? volumes.warnings : [] },
       verification: schedule?.verifySchedule ? status.verification : undefined,
       shrunk: schedule?.target && storesGuards(deps) ? status.shrunk : [],
     };

@@ -50,7 +50,8 @@ async function createBackup(
     const series = await readSeries(files, id, signal);
     const isScheduled = requests === (backupStatus?.requests ?? 0);
     const attempt = await startAttempt(deps, series, { forMs, isScheduled }, signal);
-    const run = { clusterId: id, schedule, files, passphrase, attempt };
+    const damaged = backupStatus?.verification?.damaged;
+    const run = { clusterId: id, schedule, files, passphrase, attempt, damaged };
     const write = async (name: string) => ({
       bytes: await files.put(name, fileOf(deps, passphrase, signal), signal),
       isEmpty: false,

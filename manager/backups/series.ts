@@ -13,6 +13,8 @@ export type SeriesRun = Readonly<{
   files: BackupStore;
   attempt: Attempt;
   schedule: RetentionPolicy;
+  /** Names of the backups that the verification found damaged. */
+  damaged?: readonly string[] | undefined;
 }>;
 
 export type AddedBackup = Readonly<{
@@ -33,7 +35,7 @@ export function readSeries(store: BackupStore, id: string, signal: AbortSignal):
 
 /** Stores the attempt's backup of a series with `write`, unless an earlier attempt has stored it. */
 export async function addBackup(
-  { files, attempt, schedule }: SeriesRun,
+  { files, attempt, schedule, damaged }: SeriesRun,
   series: Series,
   write: (name: string) => Promise<Readonly<{ bytes: number; isEmpty: boolean }>>,
   log: Log,
@@ -55,6 +57,7 @@ export async function addBackup(
     series.files,
     { series: series.id, atMs, bytes, isEmpty },
     schedule,
+    damaged,
   );
   if (hasShrunk) log.warn('backup is suspiciously small, so the earlier ones are kept', { name });
   const prune = async () => {

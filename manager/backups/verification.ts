@@ -1,3 +1,4 @@
+import { BackupFileError } from '../../shared/backup-format.ts';
 import { backupTarget } from '../../shared/backups/backup-target.ts';
 import {
   backupsOf,
@@ -21,12 +22,14 @@ export type VerificationDeps = LeaderDeps &
 
 const MAX_ERRORS = 20;
 const MAX_ERROR = 500;
+const MAX_DAMAGED = 100;
 
 /** Runs the leader loop that checks stored backups. It is separate, so that a long check delays no backup. */
 export function runBackupVerification(deps: VerificationDeps, signal: AbortSignal): Promise<void> {
-  const run: ScheduledWork['run'] = async ({ id }, schedule, { forMs }) => {
-    const { passed, errors } = await verifyNewest(deps, id, schedule, signal).catch(
-      (error: unknown) => ({ passed: 0, errors: [messageOf(error)] }),
+  const run: ScheduledWork['run'] = async ({ id, backupStatus }, schedule, { forMs }) => {
+    const known = backupStatus?.verification?.damaged ?? [];
+    const { passed, errors, damaged } = await verifyNewest(deps, id, schedule, known, signal).catch(
+      (error: unknown) => ({ passed: 0, errors: [messageOf(error)], damaged: known }),
     );
     if (!signal.aborted)
       for (const error of errors) deps.log.warn('failed to verify backup', { error });
@@ -35,6 +38,7 @@ export function runBackupVerification(deps: VerificationDeps, signal: AbortSigna
       checkedAtMs: deps.clock.now(),
       passed,
       failed: errors.length,
+      damaged: damaged.slice(-MAX_DAMAGED),
       errors: errors.slice(0, MAX_ERRORS).map((error) => error.slice(0, MAX_ERROR)),
     };
     return (before) => ({ ...before, verification });
@@ -60,6 +64,7 @@ async function verifyNewest(
   deps: VerificationDeps,
   clusterId: string,
   schedule: BackupSchedule,
+  knownDamaged: readonly string[],
   signal: AbortSignal,
 ) {
   const files = deps.openStore(backupTarget(schedule), schedule);
@@ -74,16 +79,21 @@ async function verifyNewest(
   const hasMadeOne = Boolean(deps.store.cluster()?.backupStatus?.madeAtMs);
   const errors =
     hasMadeOne && states.length === 0 ? ["the target has no backup of the cluster's state"] : [];
+  const stored = new Set([...states, ...volumes].map(({ name }) => name));
+  const damaged = new Set(knownDamaged.filter((name) => stored.has(name)));
   let passed = 0;
   for (const backup of newestBackups([...states, ...volumes]).filter(isCurrent)) {
     try {
       await deps.verify(backup, await files.read(backup.name, signal), passphrase);
+      damaged.delete(backup.name);
       passed++;
     } catch (error) {
       signal.throwIfAborted();
+      // Other errors, such as an unreachable store, do not show that the file is damaged.
+      if (error instanceof BackupFileError) damaged.add(backup.name);
       // Retention can have removed the backup meanwhile.
       if ((await list(backup.name)).length > 0) errors.push(`${backup.name}: ${messageOf(error)}`);
     }
   }
-  return { passed, errors };
+  return { passed, errors, damaged: [...damaged] };
 }

@@ -24,12 +24,12 @@ import {
   collectReports,
   locationOf,
   type NodeGet,
-  type NodeReport,
 } from '../../shared/volumes/node-report.ts';
 import { volumeOverview } from '../../shared/volumes/overview.ts';
 import { volumeObjects } from '../model/volume-objects.ts';
 import type { ReadView } from '../store/types.ts';
 import { EmptyArchiveCheck } from './empty-archive.ts';
+import { renewLease } from './lease.ts';
 import { type AddedBackup, addBackup, readSeries, type SeriesRun } from './series.ts';
 
 export type VolumeBackupDeps = Readonly<{
@@ -48,9 +48,12 @@ export type VolumeBackupDeps = Readonly<{
 export type VolumeRun = SeriesRun &
   Readonly<{ clusterId: string; settings: VolumeBackupSettings; passphrase: string }>;
 
+type Source = Readonly<{ row: VolumeRowJson; consistency: Consistency; warn(text: string): void }>;
+
 const REPORT_TIMEOUT_MS = 30_000;
 const MAX_ERRORS = 20;
 const MAX_ERROR = 400;
+const MAX_WARNING = 700;
 
 /** Backs up the selected volumes one at a time. A failure does not stop the others. `shrunk` names the suspiciously small backups. */
 export async function backUpVolumes(
@@ -72,56 +75,62 @@ export async function backUpVolumes(
     signal,
     REPORT_TIMEOUT_MS,
   );
-  const { Volumes, Warnings } = volumeOverview(objects, reports.map(withoutOutdated));
+  const overview = volumeOverview(objects, reports, [...store.all('location')]);
+  const Volumes = overview.Volumes.filter(isEligible);
   const found = new Set(Volumes.map(({ Name }) => Name));
   const errors = [...selected.keys()]
     .filter((name) => !found.has(name))
     .map((name) => `volume ${name}: not found on any reachable node`);
   const shrunk: string[] = [];
+  const warnings: string[] = [];
   let stored = 0;
   for (const row of Volumes) {
     if (row.Health === 'removing') continue;
     // "shoal backup off" ends the run, so that no more containers are paused.
     if (store.cluster()?.spec?.backupSchedule?.volumes === undefined) break;
+    const subject = `volume ${row.Name}${row.ID === '' ? ` on ${row.Nodes[0]?.Hostname}` : ''}`;
+    const warn = (text: string) => warnings.push(`${subject}: ${text}`);
     try {
       const consistency =
         selected.get(row.Name) ??
         (run.settings.labeled ? labeledConsistency(row.Labels) : undefined);
       if (consistency === undefined) continue;
-      const added = await backUpVolume(deps, run, row, consistency, signal);
+      const added = await backUpVolume(deps, run, { row, consistency, warn }, signal);
       if (added.hasShrunk) shrunk.push(added.name);
       await added.prune();
       stored++;
     } catch (error) {
       signal.throwIfAborted();
-      const place = row.ID === '' ? ` on ${row.Nodes[0]?.Hostname}` : '';
-      errors.push(`volume ${row.Name}${place}: ${messageOf(error)}`);
+      errors.push(`${subject}: ${messageOf(error)}`);
     }
   }
-  errors.push(...Warnings);
+  errors.push(...overview.Warnings);
   for (const error of errors) log.warn('failed to back up volumes', { error });
+  for (const warning of warnings) log.warn('the backup of a volume has a warning', { warning });
   const status = {
     stored,
     failed: errors.length,
     errors: errors.slice(0, MAX_ERRORS).map((error) => error.slice(0, MAX_ERROR)),
+    warnings: warnings.slice(0, MAX_ERRORS).map((warning) => warning.slice(0, MAX_WARNING)),
   };
   return { status, shrunk };
 }
 
-/** The backup of an outdated copy would be the newest of its name, and a restore could take it for the current data. */
-function withoutOutdated(node: NodeReport): NodeReport {
-  const { report } = node;
-  if (report === undefined) return node;
-  return { ...node, report: { ...report, own: report.own.filter((one) => !one.isOutdated) } };
+/**
+ * Excludes old copies, because their backup would be the newest of its name and a restore could take it for the current
+ * data. A local volume is `waiting` if its node did not respond, which is already a failure.
+ */
+function isEligible({ ID, Copy, Health }: VolumeRowJson): boolean {
+  return ID !== '' || (Copy !== 'outdated' && Copy !== 'left behind' && Health !== 'waiting');
 }
 
 async function backUpVolume(
   deps: VolumeBackupDeps,
   run: VolumeRun,
-  row: VolumeRowJson,
-  consistency: Consistency,
+  source: Source,
   signal: AbortSignal,
 ): Promise<AddedBackup> {
+  const { row } = source;
   const { clusterId, files } = run;
   // The name comes from a node or a plugin, and becomes part of a path.
   if (!isVolumeName(row.Name)) throw new Error('the name cannot be used in a file name');
@@ -133,7 +142,7 @@ async function backUpVolume(
     try {
       const bytes = await files.putStream(
         name,
-        fileOf(deps, run, row, consistency, check, within),
+        fileOf(deps, run, source, name, check, within),
         within,
       );
       return { bytes, isEmpty: await check.isEmpty() };
@@ -145,22 +154,27 @@ async function backUpVolume(
 }
 
 async function* fileOf(
-  { store, clock, seal, getFromNode }: VolumeBackupDeps,
+  deps: VolumeBackupDeps,
   { clusterId, passphrase, settings }: VolumeRun,
-  row: VolumeRowJson,
-  consistency: Consistency,
+  { row, consistency, warn }: Source,
+  fileName: string,
   check: EmptyArchiveCheck,
   signal: AbortSignal,
 ): AsyncGenerator<Uint8Array> {
+  const { store, clock, seal, getFromNode } = deps;
   async function* messages(): AsyncGenerator<Uint8Array> {
     yield Buffer.from(JSON.stringify(row.Labels));
     const query = new URLSearchParams(row.ID === '' ? { name: row.Name } : { id: row.ID });
-    if (consistency === 'pause')
+    if (consistency === 'pause') {
       query.set('maxPauseMs', String(settings.maxPauseMs || DEFAULT_MAX_PAUSE_MS));
-    const node = sourceNode(store, row, consistency);
-    const response = await getFromNode(locationOf(node), `${VOLUME_BACKUP_PATH}?${query}`, signal);
+      query.set('lease', fileName);
+    }
+    const node = locationOf(sourceNode(store, row, consistency));
+    const response = await getFromNode(node, `${VOLUME_BACKUP_PATH}?${query}`, signal);
     await checkResponse(response);
-    for await (const chunk of unframedArchive(response.chunks as AsyncIterable<Uint8Array>)) {
+    if (consistency === 'pause') void renewLease(deps, node, fileName, signal);
+    for await (const chunk of unframedArchive(response.chunks as AsyncIterable<Uint8Array>, warn)) {
+      if (chunk.length === 0) continue; // The node sends empty chunks while it copies the volume.
       check.add(chunk);
       yield chunk;
     }

@@ -1,13 +1,13 @@
-import { Writable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { createGunzip } from 'node:zlib';
 import { BackupFileError, damaged } from '../backup-format.ts';
+import { TarStructureCheck } from '../backups/tar-structure.ts';
 import { BackupMessage } from '../gen/shoal/v1/control.ts';
 import { openSealedBackup } from './open-sealed-backup.ts';
 
 /**
  * Reads a whole backup, and throws unless it can be decrypted, is complete and is what its name states. The archive of
- * a volume is also decompressed. Nothing is written to disk.
+ * a volume is also decompressed and parsed. Nothing is written to disk.
  */
 export async function verifyBackup(
   { clusterId, volume }: Readonly<{ clusterId: string; volume: string }>,
@@ -40,8 +40,12 @@ async function checkState(first: Uint8Array, rest: AsyncIterable<Uint8Array>): P
 }
 
 async function checkArchive(archive: AsyncIterable<Uint8Array>): Promise<void> {
-  const discard = new Writable({ write: (_chunk, _encoding, done) => done() });
-  await pipeline(archive, createGunzip({ chunkSize: 256 << 10 }), discard).catch(
+  const parse = async (tar: AsyncIterable<Uint8Array>) => {
+    const check = new TarStructureCheck();
+    for await (const chunk of tar) check.add(chunk);
+    check.end();
+  };
+  await pipeline(archive, createGunzip({ chunkSize: 256 << 10 }), parse).catch(
     (error: NodeJS.ErrnoException) => {
       throw error.code?.startsWith('Z_')
         ? damaged('the archive cannot be decompressed', error)

@@ -1,10 +1,15 @@
 // The archive of a volume travels from its node to the leader in frames (see ../backup.ts). The first byte of each
-// frame gives its kind. The last frame reports either success or the node's error.
+// frame gives its kind. The last frame reports either success, with the warnings as JSON, or the node's error.
 import { backupFrame, backupFrames } from '../backup.ts';
+import { texts } from '../codec.ts';
 import { messageOf } from '../errors.ts';
 
 /** The route on which a node sends a volume to the leader. */
 export const VOLUME_BACKUP_PATH = '/volume-backup';
+/** The route on which the leader shows that it still receives a backup. */
+export const BACKUP_LEASE_PATH = '/volume-backup-lease';
+/** A node resumes the containers of a backup whose leader has neither read data nor renewed the lease for this long. */
+export const BACKUP_LEASE_MS = 10_000;
 
 const DATA = 0;
 const END = 1;
@@ -13,12 +18,14 @@ const FAILURE = 2;
 const frame = (kind: number, data: Uint8Array = new Uint8Array()) =>
   backupFrame(Buffer.concat([Uint8Array.of(kind), data]));
 
+/** `warnings` is read after the archive has ended. */
 export async function* framedArchive(
   archive: AsyncIterable<Uint8Array>,
+  warnings: readonly string[] = [],
 ): AsyncGenerator<Uint8Array> {
   try {
     for await (const chunk of archive) yield frame(DATA, chunk);
-    yield frame(END);
+    yield frame(END, warnings.length > 0 ? Buffer.from(JSON.stringify(warnings)) : undefined);
   } catch (error) {
     yield frame(FAILURE, Buffer.from(messageOf(error)));
   }
@@ -27,11 +34,17 @@ export async function* framedArchive(
 /** Yields the archive. Throws unless the node has confirmed that it is complete. */
 export async function* unframedArchive(
   chunks: AsyncIterable<Uint8Array>,
+  onWarning?: (warning: string) => void,
 ): AsyncGenerator<Uint8Array> {
   for await (const message of backupFrames(chunks)) {
-    if (message[0] === END) return;
-    if (message[0] !== DATA) throw new Error(Buffer.from(message.subarray(1)).toString());
-    yield message.subarray(1);
+    if (message[0] === DATA) {
+      yield message.subarray(1);
+      continue;
+    }
+    const text = Buffer.from(message.subarray(1)).toString();
+    if (message[0] !== END) throw new Error(text);
+    for (const warning of texts.decode(JSON.parse(text || '[]'), 'warnings')) onWarning?.(warning);
+    return;
   }
   throw new Error('the node closed the connection before the archive was complete');
 }

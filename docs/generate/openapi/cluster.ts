@@ -52,6 +52,8 @@ const STATUS = fromCodec(statusJson, {
   Stored: 'Number of volumes that were backed up.',
   Failed: 'Number of failures.',
   Errors: 'The first 20 failures.',
+  Warnings: 'The first 20 warnings, such as files that changed while they were read.',
+  Damaged: 'Names of the stored backups that a check found damaged.',
   Verification: 'The last scheduled check of the stored backups.',
   CheckedAtMs: 'Unix time of the check in milliseconds, or 0 before the first one.',
   Passed: 'Number of backups that passed the check.',

@@ -2,11 +2,16 @@ import { readFile } from 'node:fs/promises';
 import { Readable } from 'node:stream';
 import { gzipSync } from 'node:zlib';
 import test from 'ava';
-import { runBackupVerification } from '../../../manager/backups/verification.ts';
+import {
+  runBackupVerification,
+  type VerificationDeps,
+} from '../../../manager/backups/verification.ts';
 import { backupUnreadable } from '../../../manager/events/alert-rules.ts';
+import { damaged } from '../../../shared/backup-format.ts';
 import { sealBackup } from '../../../shared/io/sealed-backup.ts';
 import { verifyBackup } from '../../../shared/io/verify-backup.ts';
 import { silentLog } from '../../../shared/log.ts';
+import { tar } from '../../fuzz/tar.ts';
 import { HOUR_MS, scheduledCluster } from './support.ts';
 
 const NAMED = { name: '', clusterId: 'c1', volume: 'data', node: '', atMs: 0 };
@@ -26,7 +31,7 @@ async function volumeBackup(archive: Buffer): Promise<Buffer> {
 }
 
 test('verification rejects a damaged, renamed or undecryptable backup of a volume', async (t) => {
-  const archive = gzipSync(Buffer.alloc(1 << 20));
+  const archive = gzipSync(tar([{ name: 'data/', type: '5' }]));
   const good = await volumeBackup(archive);
   const verify = (file: Buffer, named = NAMED, passphrase = 'pass') =>
     verifyBackup(named, Readable.from([file]), passphrase);
@@ -36,6 +41,9 @@ test('verification rejects a damaged, renamed or undecryptable backup of a volum
   await t.throwsAsync(verify(good, { ...NAMED, volume: 'other' }), { message: /renamed/ });
   await t.throwsAsync(verify(await volumeBackup(archive.subarray(0, -9))), {
     message: /cannot be decompressed/,
+  });
+  await t.throwsAsync(verify(await volumeBackup(gzipSync(Buffer.alloc(1 << 20, 'x')))), {
+    message: /entry 1 of the archive has a wrong checksum/,
   });
 });
 
@@ -76,6 +84,33 @@ test('the leader verifies the newest backup on a schedule, and alerts until a ch
   t.is(await check(HOUR_MS / 2), '1 passed');
   await the.change({ verifySchedule: '' });
   t.is(status()?.verification, undefined);
+  stop.abort();
+  await ended;
+});
+
+test('retention keeps the last good backups while the newer ones are damaged', async (t) => {
+  const the = await scheduledCluster({ keepCount: 2, verifySchedule: '30 * * * *' });
+  const { store, clock, files } = the;
+  const stop = new AbortController();
+  const verify: VerificationDeps['verify'] = async ({ name }) => {
+    if (/T0[23]0000Z/.test(name)) throw damaged('the checksum does not match');
+    if (/T040000Z/.test(name)) throw new Error('the store is unreachable');
+  };
+  const deps = { ...the, log: silentLog, openStore: () => the.target, verify };
+  const ended = runBackupVerification(deps, stop.signal);
+  t.teardown(the.lead({}));
+  const status = () => store.cluster()?.backupStatus;
+  const hoursOf = (names: Iterable<string>) => [...names].map((name) => name.at(-13)).join('');
+  const seen: string[] = [];
+  await clock.advance(HOUR_MS / 2);
+  for (let hour = 1; hour <= 5; hour++) {
+    await clock.advance(HOUR_MS / 2);
+    await the.until(() => status()?.doneUntilMs === clock.now());
+    await clock.advance(HOUR_MS / 2);
+    await the.until(() => status()?.verification?.doneUntilMs === clock.now());
+    seen.push(`${hoursOf(files.keys())}/${hoursOf(status()?.verification?.damaged ?? [])}`);
+  }
+  t.deepEqual(seen, ['1/', '12/2', '123/23', '134/3', '45/']);
   stop.abort();
   await ended;
 });

@@ -1188,6 +1188,8 @@ export interface VolumeBackupStatus {
   failed: number;
   /** The first failures, each of which names its volume or node. */
   errors: string[];
+  /** The first warnings about stored backups, such as files that changed while they were read. Empty until all managers support it. */
+  warnings: string[];
 }
 
 /** The results of automatic backups. Written by the leader. */
@@ -1225,6 +1227,8 @@ export interface BackupVerification {
   failed: number;
   /** The first failures. */
   errors: string[];
+  /** Names of the stored backups that this or an earlier check found damaged. Retention does not count them. */
+  damaged: string[];
 }
 
 /** Reserves the file names of one attempt, so that no two leaders write the same file. */
@@ -11958,7 +11962,7 @@ export const VolumeBackupSettings: MessageFns<VolumeBackupSettings> = {
 };
 
 function createBaseVolumeBackupStatus(): VolumeBackupStatus {
-  return { stored: 0, failed: 0, errors: [] };
+  return { stored: 0, failed: 0, errors: [], warnings: [] };
 }
 
 export const VolumeBackupStatus: MessageFns<VolumeBackupStatus> = {
@@ -11971,6 +11975,9 @@ export const VolumeBackupStatus: MessageFns<VolumeBackupStatus> = {
     }
     for (const v of message.errors) {
       writer.uint32(26).string(v!);
+    }
+    for (const v of message.warnings) {
+      writer.uint32(34).string(v!);
     }
     return writer;
   },
@@ -12012,6 +12019,14 @@ export const VolumeBackupStatus: MessageFns<VolumeBackupStatus> = {
             message.errors.push(reader.string());
             continue;
           }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.warnings.push(reader.string());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -12032,6 +12047,7 @@ export const VolumeBackupStatus: MessageFns<VolumeBackupStatus> = {
     message.stored = object.stored ?? 0;
     message.failed = object.failed ?? 0;
     message.errors = object.errors?.map((e) => e) || [];
+    message.warnings = object.warnings?.map((e) => e) || [];
     return message;
   },
 };
@@ -12230,7 +12246,7 @@ export const BackupStatus: MessageFns<BackupStatus> = {
 };
 
 function createBaseBackupVerification(): BackupVerification {
-  return { doneUntilMs: 0, checkedAtMs: 0, passed: 0, failed: 0, errors: [] };
+  return { doneUntilMs: 0, checkedAtMs: 0, passed: 0, failed: 0, errors: [], damaged: [] };
 }
 
 export const BackupVerification: MessageFns<BackupVerification> = {
@@ -12249,6 +12265,9 @@ export const BackupVerification: MessageFns<BackupVerification> = {
     }
     for (const v of message.errors) {
       writer.uint32(42).string(v!);
+    }
+    for (const v of message.damaged) {
+      writer.uint32(50).string(v!);
     }
     return writer;
   },
@@ -12306,6 +12325,14 @@ export const BackupVerification: MessageFns<BackupVerification> = {
             message.errors.push(reader.string());
             continue;
           }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.damaged.push(reader.string());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -12328,6 +12355,7 @@ export const BackupVerification: MessageFns<BackupVerification> = {
     message.passed = object.passed ?? 0;
     message.failed = object.failed ?? 0;
     message.errors = object.errors?.map((e) => e) || [];
+    message.damaged = object.damaged?.map((e) => e) || [];
     return message;
   },
 };
