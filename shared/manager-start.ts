@@ -49,6 +49,8 @@ export type ClusterRestore = Readonly<{
   index: number;
   /** The chunks of the store snapshot, in base64. */
   chunks: readonly string[];
+  /** Set for a drill. The root's key is stored if the original cluster has an external CA. */
+  drill?: Readonly<{ rootKeyPem: string }> | undefined;
 }>;
 
 export type ClusterBootstrap = Readonly<{

@@ -1,8 +1,8 @@
 import { BACKUP_CONTENT_TYPE, backupFrame, backupFrames } from '../../shared/backup.ts';
-import { SUSPENDED_TEXT } from '../../shared/backups/messages.ts';
+import { DRILL_TEXT, SUSPENDED_TEXT } from '../../shared/backups/messages.ts';
 import { messageOf } from '../../shared/errors.ts';
 import { BackupMessage } from '../../shared/gen/shoal/v1/control.ts';
-import type { Engine } from '../engine/io/engine.ts';
+import { type Engine, EngineError } from '../engine/io/engine.ts';
 import type { BackupJson } from './backup.ts';
 import { openBackup, type Progress, writeBackup } from './io/backup-file.ts';
 import type { Passphrase } from './passphrase-variants.ts';
@@ -25,7 +25,11 @@ export async function clusterBackup(
 }
 
 /** `caKeyPem` is the root key of a cluster with an external CA. Backups of such a cluster do not contain the key. */
-export type RestoreOptions = Readonly<{ advertiseAddress: string; caKeyPem?: string }>;
+export type RestoreOptions = Readonly<{
+  advertiseAddress: string;
+  caKeyPem?: string;
+  drill?: boolean;
+}>;
 
 /** Restores a cluster from a backup file. The daemon's host becomes the first manager. */
 export async function clusterRestore(
@@ -47,10 +51,15 @@ export async function clusterRestore(
         yield backupFrame(next === first ? withRootKey(next.value, options.caKeyPem) : next.value);
     }
     const query = new URLSearchParams({ advertiseAddr: options.advertiseAddress });
-    const answer = await engine.send(`/cluster/restore?${query}`, body(), BACKUP_CONTENT_TYPE);
+    const path = `/cluster/${options.drill ? 'drill' : 'restore'}?${query}`;
+    const answer = await engine.send(path, body(), BACKUP_CONTENT_TYPE).catch((error: unknown) => {
+      const isUnknown = options.drill && error instanceof EngineError && error.status === 404;
+      throw isUnknown ? new Error('this daemon does not support drills: upgrade it') : error;
+    });
     const { NodeID } = JSON.parse(answer) as { NodeID: string };
     const restored = `restored cluster ${clusterId} as of ${createdAt} (${objects} objects). This node (${NodeID}) is its only manager. To add nodes, use "shoal swarm join-token". To remove nodes that no longer exist, use "docker node rm".`;
-    return [restored, ...(await scheduleWarning(engine))].join('\n');
+    const notes = options.drill ? [`Note: ${DRILL_TEXT}`] : await scheduleWarning(engine);
+    return [restored, ...notes].join('\n');
   } finally {
     await backup.close();
   }

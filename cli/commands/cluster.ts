@@ -40,6 +40,7 @@ const restore = command({
       value: 'ADDRESS',
       about: 'Address advertised to other nodes',
     },
+    drill: { about: 'Isolate the restored cluster from the systems that the original one uses' },
     'ca-key': {
       value: 'FILE',
       about: 'Private key of the root CA, for a cluster with an external CA. The key is not stored',
@@ -55,6 +56,7 @@ const restore = command({
         () => passphrase(flags['passphrase-file'], false),
         {
           advertiseAddress: flags['advertise-addr'] ?? '',
+          ...(flags.drill && { drill: true }),
           ...(flags['ca-key'] && { caKeyPem: (await inputFile(flags['ca-key'])).text }),
         },
         showProgress('read'),

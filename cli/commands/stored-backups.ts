@@ -164,6 +164,7 @@ export const restore = command({
       value: 'ADDRESS',
       about: 'Address that a restored cluster advertises to other nodes',
     },
+    drill: { about: 'Isolate the restored cluster from the systems that the original one uses' },
     'ca-key': {
       value: 'FILE',
       about: 'Private key of the root CA, for a cluster with an external CA',
@@ -176,10 +177,10 @@ export const restore = command({
   async run({ engine, flags, rest }) {
     const name = oneArgument(rest, 'the name of a backup');
     const backup = namedBackup(name);
-    const { volume, node, output, 'advertise-addr': address, 'ca-key': caKey } = flags;
-    if (backup.volume === '' ? (volume ?? node ?? output) : (address ?? caKey)) {
+    const { volume, node, output, 'advertise-addr': address, 'ca-key': caKey, drill } = flags;
+    if (backup.volume === '' ? (volume ?? node ?? output) : (address ?? caKey ?? drill)) {
       throw new UsageError(
-        '--volume, --node and --output apply only to the backup of a volume, and --advertise-addr and --ca-key only to that of a cluster',
+        '--volume, --node and --output apply only to the backup of a volume, and --advertise-addr, --ca-key and --drill only to that of a cluster',
       );
     }
     if (output && (volume ?? node))
@@ -191,6 +192,7 @@ export const restore = command({
       const { clusterRestore } = await import('../backup/cluster.ts');
       const options = {
         advertiseAddress: address ?? '',
+        ...(drill && { drill }),
         ...(caKey && { caKeyPem: (await inputFile(caKey)).text }),
       };
       return printLine(

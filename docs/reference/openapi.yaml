@@ -937,6 +937,54 @@ paths:
                   - NodeID
         default:
           $ref: '#/components/responses/Error'
+  /cluster/drill:
+    post:
+      operationId: ClusterDrill
+      tags:
+        - Cluster
+      summary: Create an isolated cluster on this host from a backup
+      description: As `POST /cluster/restore`, but the cluster contacts no other system, and its tasks have no outbound network.
+      x-shoal-permission:
+        role: viewer
+        scoped: false
+        hosts: true
+      parameters:
+        - name: listenAddr
+          in: query
+          description: As `ListenAddr` in `POST /swarm/init`.
+          required: false
+          schema:
+            type: string
+        - name: advertiseAddr
+          in: query
+          description: As `AdvertiseAddr` in `POST /swarm/init`.
+          required: false
+          schema:
+            type: string
+        - name: dataPathAddr
+          in: query
+          description: As `DataPathAddr` in `POST /swarm/init`.
+          required: false
+          schema:
+            type: string
+      requestBody:
+        required: true
+        content:
+          application/vnd.shoal.backup: {}
+      responses:
+        '200':
+          description: This host is a manager of the cluster.
+          content:
+            application/json:
+              schema:
+                type: object
+                properties:
+                  NodeID:
+                    type: string
+                required:
+                  - NodeID
+        default:
+          $ref: '#/components/responses/Error'
   /cluster/backup-schedule:
     get:
       operationId: BackupScheduleInspect

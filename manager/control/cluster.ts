@@ -14,6 +14,7 @@ import {
 import { formatJoinToken, newJoinSecret } from '../../shared/pki/join-token.ts';
 import { UNLOCK_KEY_BYTES } from '../../shared/pki/unlock-key.ts';
 import type { Random } from '../../shared/random.ts';
+import { checkDrillSpec } from '../model/drill.ts';
 import { outOfSequence } from '../model/errors.ts';
 import { signingRoot } from '../model/trust.ts';
 import { checkVersionGates } from '../model/version-gates.ts';
@@ -61,6 +62,7 @@ export async function updateCluster(
   if (stored.meta?.version !== request.version) throw outOfSequence();
   const before = stored.spec ?? DEFAULT_CLUSTER_SPEC;
   const spec = request.spec === undefined ? before : completeClusterSpec(request.spec, before);
+  checkDrillSpec(spec);
   checkClusterSpec(spec, before);
   checkProxySettings(store, spec);
   checkEabSecret(store, spec.acme);

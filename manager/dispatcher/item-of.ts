@@ -1,4 +1,5 @@
 import type { ParsedKey } from '../../shared/topics/keys.ts';
+import { drillTask, isDrill } from '../model/drill.ts';
 import { endpointOf, hostOf, type Item, isKnown, takesTraffic, vipOf } from '../model/items.ts';
 import { samplingOf } from '../model/scaling.ts';
 import type { ReadView } from '../store/types.ts';
@@ -12,7 +13,8 @@ export function itemOf(view: ReadView, { kind, first, second }: ParsedKey): Item
   switch (kind) {
     case 'task': {
       const value = view.get('task', first);
-      return value && isKnown(value) ? { $case: 'task', value } : undefined;
+      if (value === undefined || !isKnown(value)) return undefined;
+      return { $case: 'task', value: isDrill(view) ? drillTask(value) : value };
     }
     case 'secret': {
       const value = view.get('secret', first);

@@ -22,6 +22,7 @@ export type AgentClusterInfo = Readonly<{
   imagePolicy: ImagePolicy;
   hostUsers: HostUsers;
   hasClusterVolumes: boolean;
+  drill: boolean | undefined;
 }>;
 
 /** Returns the nodes that are members of the Raft group, sorted by id. */
@@ -53,6 +54,7 @@ export function agentClusterInfo(view: ReadView): AgentClusterInfo {
     imagePolicy: cluster?.spec?.imagePolicy ?? ImagePolicy.fromPartial({}),
     hostUsers: hostUsersOf(view),
     hasClusterVolumes: view.count('volume') > 0,
+    drill: cluster?.spec?.drill,
   };
 }
 
@@ -111,6 +113,7 @@ export function updateFor(node: Node, facts: AgentClusterInfo): SessionUpdate {
     imagePolicy: facts.imagePolicy,
     hostUsers: facts.hostUsers,
     hasClusterVolumes: facts.hasClusterVolumes,
+    drill: facts.drill,
   };
 }
 

@@ -43,6 +43,8 @@ export type FilterOptions = Readonly<{
   storage?: StorageView | undefined;
   /** The volumes that earlier placements have taken. By default, there are none. */
   ledger?: VolumeLedger | undefined;
+  /** What keeps the task from running in a drill. */
+  drillObstacle?: string | undefined;
   /** True if the task can start on its node although the node is drained. */
   ignoresDrain?: boolean;
   /** Returns the filters that follow from the task's local volumes and placement group. */
@@ -56,6 +58,7 @@ export function filtersOf(task: Task, options: FilterOptions = {}): Filter[] {
   const { constraints = [], platforms = [], maxReplicasPerNode = 0 } = task.spec?.placement ?? {};
   const { plugins = [], networkNeeds = [] } = options;
   const filters: Filter[] = options.ignoresDrain ? [upFilter] : [readyFilter, diskFilter];
+  if (options.drillObstacle !== undefined) filters.unshift(drillFilter(options.drillObstacle));
   if (claim.nanoCpus > 0 || claim.memoryBytes > 0) filters.push(resourceFilter(claim));
   for (const [kind, needed] of claim.generic) filters.push(genericFilter(kind, needed));
   for (const name of reservedNames(task)) filters.push(namedFilter(name));
@@ -76,6 +79,18 @@ export function filtersOf(task: Task, options: FilterOptions = {}): Filter[] {
   if (ledger !== undefined) filters.push(volumeFilter(task, ledger));
   if (options.setFilters !== undefined) filters.push(...options.setFilters(options));
   return filters;
+}
+
+function drillFilter(obstacle: string): Filter {
+  const reason = `a drill does not run a task with ${obstacle}`;
+  return {
+    key: `drill ${obstacle}`,
+    isStatic: true,
+    changes: false,
+    passes: () => false,
+    explain: () => reason,
+    detail: () => reason,
+  };
 }
 
 const readyFilter: Filter = {

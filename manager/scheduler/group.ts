@@ -2,6 +2,7 @@ import type { Service, Task } from '../../shared/gen/shoal/v1/objects.ts';
 import { isWanted } from '../../shared/model/service/task-state.ts';
 import { clusterMounts } from '../../shared/model/volume/cluster-mounts.ts';
 import { needsPlugin } from '../model/claims.ts';
+import { drillObstacle, drillTask, isDrill } from '../model/drill.ts';
 import { homeOf } from '../model/locations/home.ts';
 import { placementGroupOf } from '../model/locations/slot-volumes.ts';
 import { setOfTask } from '../model/locations/volume-set.ts';
@@ -55,7 +56,8 @@ export function separateGroupOf(
     key: groupKey(first),
     serviceId: first.serviceId,
     nodeId: first.nodeId || undefined,
-    plugins: pluginsOf(store, first),
+    plugins: pluginsOf(store, isDrill(store) ? drillTask(first) : first),
+    ...(isDrill(store) && { isDrill: true, drillObstacle: drillObstacle(store, first) }),
     networkNeeds: networkNeeds(store, first),
     hasDriverSecrets: (first.spec?.container?.secrets ?? []).some(
       ({ secretId }) => store.get('secret', secretId)?.spec?.driver,

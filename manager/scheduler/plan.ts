@@ -44,6 +44,8 @@ export type Group = Readonly<{
   storage?: StorageView | undefined;
   /** The volumes that earlier placements have taken. By default, the planner tracks them until the round ends. */
   ledger?: VolumeLedger | undefined;
+  /** What keeps the tasks from running in a drill. */
+  drillObstacle?: string | undefined;
   /** True if the service's tasks are being moved, so that they do not return to the nodes of their predecessors. */
   isMoving?: boolean;
   /** The recorded local volumes and the placement group of the tasks, and where they allow the tasks to start. */

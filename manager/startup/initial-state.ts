@@ -5,6 +5,7 @@ import { newId } from '../../shared/ids.ts';
 import type { ManagerStart } from '../../shared/manager-start.ts';
 import type { Random } from '../../shared/random.ts';
 import { bootstrapObjects } from '../control/bootstrap.ts';
+import { drillActions } from '../control/drill.ts';
 import { restoredObjects } from '../control/restored.ts';
 import type { ConsensusStart } from '../raft/io/start.ts';
 import type { Store } from '../store/store.ts';
@@ -35,7 +36,7 @@ export function bootstrapCluster(
 export function restoreCluster(
   deps: InitialStateDeps,
   start: ManagerStart,
-  { index, chunks, hostname }: Mode<'restore'>['restore'],
+  { index, chunks, hostname, drill }: Mode<'restore'>['restore'],
 ): ConsensusStart {
   const { store, random } = deps;
   store.restore(
@@ -47,7 +48,8 @@ export function restoreCluster(
     ...restoredObjects(store, start, raftId, hostname),
     ...distrustActions(store, deps.clock.now()),
   ]);
-  return { kind: 'bootstrap', member: memberOf(start, raftId), index: index + 1 };
+  if (drill) apply(deps, index + 2, drillActions(store, start.nodeId, drill.rootKeyPem));
+  return { kind: 'bootstrap', member: memberOf(start, raftId), index: store.index };
 }
 
 /** Returns this manager's entry in the Raft membership. */

@@ -1,6 +1,7 @@
 import { type Node, NodeState, type Volume } from '../../shared/gen/shoal/v1/objects.ts';
 import type { CsiDriver, Topology } from '../../shared/gen/shoal/v1/storage.ts';
 import { driverOn, isWithin } from '../model/claims.ts';
+import { isDrill } from '../model/drill.ts';
 import type { ReadView } from '../store/types.ts';
 
 export type Instance = Readonly<{ node: Node; driver: CsiDriver }>;
@@ -17,6 +18,8 @@ export function instancesOf(view: ReadView, volume: Volume): Instance[] {
 
 /** Returns the running controllers that can manage a volume, in order of preference. */
 export function controllersOf(view: ReadView, volume: Volume): Instance[] {
+  // The volumes of a drill belong to the original cluster.
+  if (isDrill(view)) return [];
   const instances = instancesOf(view, volume);
   const within = (list: readonly Instance[], allowed: readonly Topology[] = []) =>
     allowed.length === 0

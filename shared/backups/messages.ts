@@ -6,3 +6,6 @@ export const SUSPENDED_TEXT =
 export function shrunkText(name: string): string {
   return `a backup is empty or much smaller than earlier ones, so those are kept: restore the data, or run "shoal backup accept ${name}"`;
 }
+
+export const DRILL_TEXT =
+  'this cluster is a drill. It contacts no event sink, certificate authority or storage system, and its tasks have no outbound network';

@@ -58,6 +58,7 @@ export type Subjects = Readonly<{
 /** Facts about a task that are stored in other objects. */
 export type TaskContext = Readonly<{
   hasDriverSecrets?: boolean;
+  isDrill?: boolean;
   imagePolicy?: ImagePolicy | undefined;
 }>;
 
@@ -182,6 +183,15 @@ const TABLE = {
       cluster: ({ backupSchedule }) => backupSchedule?.suspended || backupSchedule?.accepted.length,
     },
     requiredInLog: true,
+  },
+  drills: {
+    title: 'recovery drills',
+    usage: 'A restore with `--drill`',
+    since: '0.3.0',
+    detect: { cluster: ({ drill }) => drill },
+    requiredInLog: true,
+    // An older node would let the task connect to other systems.
+    restrictsTask: (_task, { isDrill = false }) => isDrill,
   },
   'backup-verification': {
     title: 'scheduled verification of backups',

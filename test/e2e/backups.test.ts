@@ -3,10 +3,12 @@ import { mkdir, mkdtemp, readdir, rm, stat, truncate, writeFile } from 'node:fs/
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
-import { IMAGE, TestCluster } from './support/cluster.ts';
+import { type Host, IMAGE, TestCluster, until } from './support/cluster.ts';
 
 const cluster = new TestCluster('e2e-back');
 let folder = '';
+let restoredHost: Host | undefined;
+let drillHost: Host | undefined;
 
 test.before(async () => {
   folder = await mkdtemp(join(tmpdir(), 'shoal-backups-'));
@@ -146,6 +148,7 @@ test.serial('a scheduled backup restores the cluster on a new host', async (t) =
 
   await cluster.local('remove', '--host', first.name);
   const second = await cluster.add('h3');
+  restoredHost = second;
   const restored = await cluster.shoal(
     second,
     ...['backup', 'restore', name ?? '', '--from', target, '--advertise-addr', second.address],
@@ -172,8 +175,53 @@ test.serial('a scheduled backup restores the cluster on a new host', async (t) =
   t.regex(await cluster.shoal(second, 'backup', 'status', '--format', 'json'), /"backup-key\.\w+"/);
 });
 
+test.serial('a drill serves its ports, and its tasks reach nothing outside', async (t) => {
+  const original = restoredHost ?? cluster.host(1);
+  await cluster.create(original, 'site', '-q --no-resolve-image -p 8080:80');
+  const backup = [
+    join(folder, 'drill.backup'),
+    '--passphrase-file',
+    join(folder, 'passphrase.txt'),
+  ];
+  await cluster.shoal(original, 'cluster', 'backup', ...backup);
+  const drill = await cluster.add('h4');
+  drillHost = drill;
+  const flags = ['--drill', '--advertise-addr', drill.address];
+  t.regex(await cluster.shoal(drill, 'cluster', 'restore', ...backup, ...flags), /is a drill/);
+  t.regex(await cluster.ok(drill, 'info -f {{.Warnings}}'), /is a drill/);
+  await t.throwsAsync(cluster.shoal(drill, 'backup', 'resume'), { message: /is a drill/ });
+  await cluster.ok(drill, 'node rm --force h3');
+  await cluster.create(drill, 'on-host', '-d --no-resolve-image --network host');
+
+  const checkIsolation = async () => {
+    await until('the site', () => cluster.fetchFrom(original, `http://${drill.address}:8080`));
+    const outside = `http://${original.address}:8080`;
+    t.truthy(await cluster.fetchFrom(drill, outside));
+    // The tasks of `site` are on the ingress network, and those of `web` have no network.
+    for (const service of ['site', 'web']) {
+      const id = await until(`a task of ${service}`, () =>
+        cluster.ok(
+          drill,
+          `ps -qn1 -f status=running -f label=com.docker.swarm.service.name=${service}`,
+        ),
+      );
+      const { stderr } = await cluster.docker(drill, `exec ${id} wget -q -O- ${outside}`);
+      t.regex(stderr, /Connection refused/, service);
+    }
+  };
+  await checkIsolation();
+  await cluster.local('restart', '--host', drill.name);
+  await checkIsolation();
+  await until('the reason', async () =>
+    /a drill does not run a task with the host's network/.test(
+      await cluster.ok(drill, 'service ps --no-trunc on-host'),
+    ),
+  );
+  await cluster.ok(drill, 'swarm leave --force');
+});
+
 test.serial('a volume can be transferred to another host as an archive', async (t) => {
-  const host = await cluster.add('h4');
+  const host = drillHost ?? (await cluster.add('h4'));
   const inVolume = (volume: string, script: string) =>
     cluster.ok(host, `run --rm --pull never -v ${volume}:/data ${IMAGE} sh -c`, script);
   await inVolume('data', 'echo kept >/data/file; ln -s file /data/link; chmod 600 /data/file');

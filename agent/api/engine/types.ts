@@ -98,6 +98,7 @@ export type RestoreRequest = Readonly<{
   listenAddress: string;
   advertiseAddress: string;
   dataPathAddress: string;
+  isDrill?: boolean;
   /** Encoded BackupMessages. */
   messages: AsyncIterable<Uint8Array>;
 }>;

@@ -194,6 +194,7 @@ export class ClusterMember implements Member {
     }
     // With the default port, adoption would recreate the VXLAN devices of a cluster that uses another port.
     tasks.setDataPathPort(this.#record.dataPathPort);
+    if (this.#record.isDrill) tasks.blockEgress();
     await proxy.adopt();
     await tasks.adopt();
     proxy.onApplied((revision) => session.applied(revision));
@@ -405,6 +406,7 @@ export class ClusterMember implements Member {
     this.#roles.update(update);
     certificates.update(update);
     tasks.setDataPathPort(update.dataPathPort);
+    if (update.drill) tasks.blockEgress();
     const { imagePolicy, hostUsers } = update;
     const managers = update.managers.map(({ nodeId, address }) => ({ nodeId, address }));
     this.#remember({
@@ -412,6 +414,7 @@ export class ClusterMember implements Member {
       ...(imagePolicy && { imagePolicy }),
       ...(hostUsers && { hostUsers }),
       hasClusterVolumes: update.hasClusterVolumes,
+      ...(update.drill && { isDrill: true }),
       dataPathPort: update.dataPathPort || this.#record.dataPathPort,
     }).catch((error) =>
       log.warn('failed to save the cluster settings received from the managers', {

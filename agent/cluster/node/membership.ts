@@ -225,6 +225,7 @@ export class NodeMembership implements Membership {
           hostname: this.#deps.hostname,
           index,
           chunks: chunks.map((chunk) => Buffer.from(chunk).toString('base64')),
+          ...(request.isDrill && { drill: { rootKeyPem } }),
         },
       });
       return record.nodeId;

@@ -38,4 +38,6 @@ export type NodeRecord = Readonly<{
   hostUsers?: HostUsers;
   /** Whether the cluster had a cluster volume at the last contact. Undefined if that manager did not report it. */
   hasClusterVolumes?: boolean | undefined;
+  /** Whether the cluster is a drill, whose tasks have no outbound network. */
+  isDrill?: boolean | undefined;
 }>;

@@ -14,6 +14,7 @@ import {
   withTaskDefaults,
 } from '../../containers/common/task-defaults.ts';
 import type { Container } from '../../containers/runtime/types.ts';
+import type { NetworkView } from '../../network/model/types.ts';
 import type { MeasuredTask } from '../signals/types.ts';
 import { type AssignmentFile, AssignmentSaver } from './assignment-saver.ts';
 import { AssignmentSet, viewUpdateOf } from './assignment-set.ts';
@@ -63,6 +64,7 @@ export class TaskManager {
   /** Task containers that have not been matched to an assignment yet. */
   #orphans = new Map<string, Container>();
   #dataPathPort = 4789;
+  #blocksEgress = false;
   #synchronized = false;
   /**
    * The network attachment tasks of standalone containers. They have no `TaskRunner`, because the code that creates a
@@ -106,7 +108,7 @@ export class TaskManager {
       .filter((task) => this.#orphans.has(task.id))
       .map((task) => this.#withDefaults(task));
     const named = new Map(kept.map((task) => [task.id, task]));
-    dataPlane.setView(this.#set.view(host.nodeId, this.#dataPathPort));
+    dataPlane.setView(this.#view());
     const adopted = dataPlane.adopt(
       [...this.#orphans].flatMap(([id, container]) => {
         if (!isOnDataPlane(container)) return [];
@@ -135,8 +137,8 @@ export class TaskManager {
 
   assignments(message: Assignments): void {
     const diff = this.#set.apply(message);
-    const { dataPlane, host } = this.#deps;
-    if (message.complete) dataPlane.setView(this.#set.view(host.nodeId, this.#dataPathPort));
+    const { dataPlane } = this.#deps;
+    if (message.complete) dataPlane.setView(this.#view());
     else if (diff.networkChanged) dataPlane.updateView(viewUpdateOf(message, this.#dataPathPort));
     this.#deps.proxy?.assignments(message, this.#set);
     if (message.complete) {
@@ -189,6 +191,16 @@ export class TaskManager {
 
   setDataPathPort(port: number): void {
     if (port !== 0) this.#dataPathPort = port;
+  }
+
+  /** Rejects the outbound connections of all tasks. Call it before the first assignments. */
+  blockEgress(): void {
+    this.#blocksEgress = true;
+  }
+
+  #view(): NetworkView {
+    const view = this.#set.view(this.#deps.host.nodeId, this.#dataPathPort);
+    return this.#blocksEgress ? { ...view, blocksEgress: true } : view;
   }
 
   task(taskId: string): Task | undefined {

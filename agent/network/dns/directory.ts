@@ -42,6 +42,7 @@ export type LocalNames = (
  */
 export class Directory implements NameSource {
   #slices: ReadonlyMap<string, NetworkSlice> = new Map();
+  #blocksEgress = false;
   #usedNetworks: ReadonlySet<string> = new Set();
   #clients = new Map<string, AttachedTask>();
   readonly #zones = new Map<string, Zone>();
@@ -52,7 +53,12 @@ export class Directory implements NameSource {
   }
 
   /** Applies the changes of the view since the last call, and sets the local tasks. */
-  update({ slices }: ViewIndex, tasks: readonly AttachedTask[], diff = NO_CHANGES): void {
+  update(
+    { slices, blocksEgress }: ViewIndex,
+    tasks: readonly AttachedTask[],
+    diff = NO_CHANGES,
+  ): void {
+    this.#blocksEgress = blocksEgress;
     this.#slices = slices;
     for (const [id, zone] of this.#zones) {
       if (slices.get(id) === zone.slice) zone.update(diff.slices.get(zone.slice));
@@ -104,7 +110,7 @@ export class Directory implements NameSource {
       isBridged ||
       attachments.length === 0 ||
       attachments.some(({ networkId }) => !this.#slices.get(networkId)?.network.spec?.internal);
-    return externalAnswer(nameservers, !hasEgress);
+    return externalAnswer(nameservers, !hasEgress || this.#blocksEgress);
   }
 
   #setClients(tasks: readonly AttachedTask[]): void {

@@ -300,7 +300,11 @@ function peerZoneChain(): TableShape['chains'][number] {
  * networks, and masquerades egress. Only published ports and replies enter a network. Internal networks never leave the host.
  * VXLAN packets are accepted only from the cluster's hosts.
  */
-export function hostTable(kind: { dataPathPort: number; family?: Family }): TableShape {
+export function hostTable(kind: {
+  dataPathPort: number;
+  blocksEgress?: boolean;
+  family?: Family;
+}): TableShape {
   const { family = IPV4 } = kind;
   const { ip, addressType, protocol, hostInner, loopback } = family;
   // The underlay between hosts uses IPv4.
@@ -400,6 +404,9 @@ export function hostTable(kind: { dataPathPort: number; family?: Family }): Tabl
           `iifname ${ours} ct state invalid drop`,
           `oifname ${ours} ct state invalid,untracked drop`,
           `oifname ${ours} ct state new ct status ! dnat drop`,
+          ...(kind.blocksEgress
+            ? [`iifname ${ours} oifname != ${ours} ct direction original reject`]
+            : []),
           `iifname ${ours} oifname != ${ours} ${ip} saddr != @egress drop`,
         ],
       },

@@ -77,6 +77,8 @@ export type NetworkView = Readonly<{
   revision: number;
   nodeId: string;
   dataPathPort: number;
+  /** Whether no task can connect to the outside, as in a drill. Published ports still work. */
+  blocksEgress?: boolean;
   networks: ReadonlyMap<string, Network>;
   vips: ReadonlyMap<string, ServiceVip>; // Keyed by "NETWORK_ID/SERVICE_ID".
   endpoints: ReadonlyMap<string, Endpoint>; // Keyed by "NETWORK_ID/TASK_ID".

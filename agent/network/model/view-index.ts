@@ -53,7 +53,7 @@ export class ViewIndex {
   readonly #hosts = new Items<Host>();
   readonly #slices = new Map<string, NetworkSlice>();
   readonly #published = new MultiMap<ServiceVip>();
-  #pending = { revision: 0, dataPathPort: 0 };
+  #pending = { revision: 0, dataPathPort: 0, blocksEgress: false };
   #committed = this.#pending;
   #mtu = clusterMtu([]);
 
@@ -64,6 +64,10 @@ export class ViewIndex {
 
   get dataPathPort(): number {
     return this.#committed.dataPathPort;
+  }
+
+  get blocksEgress(): boolean {
+    return this.#committed.blocksEgress;
   }
 
   /** The smallest overlay MTU of all hosts. */
@@ -94,8 +98,9 @@ export class ViewIndex {
     return this.#vips.current.size + this.#endpoints.current.size > 0;
   }
 
-  replace({ revision, dataPathPort, networks, vips, endpoints, hosts }: NetworkView): void {
-    this.#pending = { revision, dataPathPort };
+  replace(view: NetworkView): void {
+    const { revision, dataPathPort, blocksEgress = false, networks, vips, endpoints, hosts } = view;
+    this.#pending = { revision, dataPathPort, blocksEgress };
     this.#networks.replace(networks);
     this.#vips.replace(vips);
     this.#endpoints.replace(endpoints);
@@ -103,7 +108,7 @@ export class ViewIndex {
   }
 
   update({ revision, dataPathPort, networks, vips, endpoints, hosts }: ViewUpdate): void {
-    this.#pending = { revision, dataPathPort };
+    this.#pending = { ...this.#pending, revision, dataPathPort };
     this.#networks.update(networks);
     this.#vips.update(vips);
     this.#endpoints.update(endpoints);

@@ -473,6 +473,7 @@ export class NetworkController implements DataPlane, TrafficMeter {
       hostAddress,
       isBehindNat: this.#isBehindNat,
       dataPathPort,
+      blocksEgress: view?.blocksEgress ?? false,
       mtu: this.#view.mtu,
     };
   }

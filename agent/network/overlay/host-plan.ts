@@ -120,9 +120,10 @@ export class HostPlan implements Plan<HostInputs> {
 }
 
 /** Returns the inputs whose change requires a new plan. */
-function basisOf({ mtu, dataPathPort }: HostSettings, inputs: HostInputs): unknown[] {
+function basisOf(settings: HostSettings, inputs: HostInputs): unknown[] {
+  const { mtu, dataPathPort, blocksEgress } = settings;
   const { networks, hosts, ingress, natIndexes, legacy } = inputs;
-  const basis: unknown[] = [mtu, dataPathPort, hosts, ingress];
+  const basis: unknown[] = [mtu, dataPathPort, blocksEgress, hosts, ingress];
   for (const network of networks) {
     basis.push(network, natIndexes.get(network.id), legacy?.has(network.id));
   }

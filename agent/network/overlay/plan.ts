@@ -20,6 +20,7 @@ export type HostSettings = Readonly<{
    */
   isBehindNat?: boolean;
   dataPathPort: number;
+  blocksEgress?: boolean;
   /** Largest inner packet that every host of the cluster can carry. */
   mtu: number;
 }>;
@@ -48,7 +49,7 @@ export function networkShapes({ network, isIngress, isGuarded }: NetworkSlice): 
 }
 
 export function hostTableOf(
-  settings: Pick<HostSettings, 'dataPathPort'>,
+  settings: Pick<HostSettings, 'dataPathPort' | 'blocksEgress'>,
   family = IPV4,
 ): TableShape {
   return hostTable({ ...settings, family });

@@ -42,6 +42,16 @@ const SCHEDULE = fromCodec(scheduleJson, {
   KeepForMs: 'Maximum age of a backup in milliseconds. 0 disables this limit.',
 });
 
+const RESTORE = {
+  query: {
+    'listenAddr?': string('As `ListenAddr` in `POST /swarm/init`.'),
+    'advertiseAddr?': string('As `AdvertiseAddr` in `POST /swarm/init`.'),
+    'dataPathAddr?': string('As `DataPathAddr` in `POST /swarm/init`.'),
+  },
+  body: { type: BACKUP_CONTENT_TYPE },
+  responses: returns('This host is a manager of the cluster.', object({ NodeID: string() })),
+};
+
 const STATUS = fromCodec(statusJson, {
   DoneUntilMs: 'All scheduled times up to this Unix time in milliseconds have been handled.',
   Requests: 'Number of requests for an immediate backup that have been handled.',
@@ -187,13 +197,14 @@ export const CLUSTER: Section = {
       summary: 'Create a cluster on this host from a backup',
       description:
         'The host must not be in a cluster. The body is a response of `GET /cluster/backup`.',
-      query: {
-        'listenAddr?': string('As `ListenAddr` in `POST /swarm/init`.'),
-        'advertiseAddr?': string('As `AdvertiseAddr` in `POST /swarm/init`.'),
-        'dataPathAddr?': string('As `DataPathAddr` in `POST /swarm/init`.'),
-      },
-      body: { type: BACKUP_CONTENT_TYPE },
-      responses: returns('This host is a manager of the cluster.', object({ NodeID: string() })),
+      ...RESTORE,
+    },
+    'POST /cluster/drill': {
+      id: 'ClusterDrill',
+      summary: 'Create an isolated cluster on this host from a backup',
+      description:
+        'As `POST /cluster/restore`, but the cluster contacts no other system, and its tasks have no outbound network.',
+      ...RESTORE,
     },
     'GET /cluster/backup-schedule': {
       id: 'BackupScheduleInspect',

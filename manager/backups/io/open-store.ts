@@ -7,7 +7,7 @@ import { S3Store } from './s3-store.ts';
 
 /** Returns a factory for backup stores. */
 export function backupStoreOpener(
-  store: Pick<ReadView, 'get' | 'all' | 'byName'>,
+  store: Pick<ReadView, 'get' | 'all' | 'byName' | 'cluster'>,
   clock: Clock,
   partial: string,
 ): OpenBackupStore {

@@ -10,7 +10,7 @@ import { WebhookSink } from './webhook.ts';
 
 /** Returns a factory for sinks. */
 export function sinkOpener(
-  store: Pick<ReadView, 'get' | 'all' | 'byName'>,
+  store: Pick<ReadView, 'get' | 'all' | 'byName' | 'cluster'>,
   clock: Clock,
 ): OpenSink {
   const dialer = new Dialer(dialerDeps(store, clock));

@@ -4,6 +4,7 @@ import { messageOf, ShoalError } from '../../../shared/errors.ts';
 import type { SourceAuth } from '../../../shared/gen/shoal/v1/autoscale.ts';
 import { joinHostPort } from '../../../shared/model/network/host-port.ts';
 import { redact } from '../../../shared/redact.ts';
+import { isDrill } from '../../model/drill.ts';
 import { secretData } from '../../model/secret-data.ts';
 import type { ReadView } from '../../store/types.ts';
 import {
@@ -20,11 +21,13 @@ export type DialerDeps = Readonly<{
   services: ServiceLookup;
   secret: SecretLookup;
   dns: DnsCache;
+  /** Whether the cluster is a drill, which connects only to its own services. */
+  isDrill?: () => boolean;
 }>;
 
 /** Returns lookups that read the current services and secrets from the store on each use. */
 export function dialerDeps(
-  store: Pick<ReadView, 'get' | 'all' | 'byName'>,
+  store: Pick<ReadView, 'get' | 'all' | 'byName' | 'cluster'>,
   clock: Clock,
 ): DialerDeps {
   return {
@@ -35,6 +38,7 @@ export function dialerDeps(
     },
     secret: (name) => secretData(store, name),
     dns: new DnsCache(clock),
+    isDrill: () => isDrill(store),
   };
 }
 
@@ -62,6 +66,9 @@ export class Dialer {
     const resolution = resolveAddress(this.#deps.services, this.#serviceId, address);
     if (resolution.kind === 'published') {
       return { host: '127.0.0.1', port: resolution.port, serverName: address.host };
+    }
+    if (this.#deps.isDrill?.()) {
+      throw new ShoalError('unavailable', 'not contacted, because this cluster is a drill');
     }
     const host = await this.#deps.dns.addressOf(address.host);
     return { host, port: address.port, serverName: address.host };

@@ -60,6 +60,7 @@ export function completeClusterSpec(given: ClusterSpec, before: ClusterSpec): Cl
     hostPool: given.hostPool ?? before.hostPool,
     httpIngress: given.httpIngress ?? before.httpIngress,
     acme: given.acme ?? before.acme,
+    drill: before.drill,
   };
 }
 

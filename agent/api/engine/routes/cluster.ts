@@ -110,7 +110,9 @@ export function clusterRoutes(deps: Deps): Route[] {
   return [
     ['GET /cluster/load', (call) => load(deps, call)],
     ['GET /cluster/backup', (call) => backup(deps, call)],
-    ['POST /cluster/restore', (call) => restore(deps, call)],
+    ['POST /cluster/restore', (call) => restore(deps, call, false)],
+    // An older daemon would ignore a parameter, and restore the cluster without isolating it.
+    ['POST /cluster/drill', (call) => restore(deps, call, true)],
     ['GET /cluster/image-policy', (call) => imagePolicy(deps, call)],
     ['POST /cluster/image-policy', (call) => setImagePolicy(deps, call)],
     ['GET /cluster/backup-schedule', (call) => backupSchedule(deps, call)],
@@ -148,7 +150,7 @@ async function backup(deps: Deps, call: Call): Promise<Reply> {
   return { kind: 'stream', status: 200, contentType: BACKUP_CONTENT_TYPE, chunks: chunks() };
 }
 
-async function restore(deps: Deps, call: Call): Promise<Reply> {
+async function restore(deps: Deps, call: Call, isDrill: boolean): Promise<Reply> {
   const { query, signal } = call;
   const nodeId = await deps.membership
     .restore(
@@ -156,6 +158,7 @@ async function restore(deps: Deps, call: Call): Promise<Reply> {
         listenAddress: query.get('listenAddr') ?? '',
         advertiseAddress: query.get('advertiseAddr') ?? '',
         dataPathAddress: query.get('dataPathAddr') ?? '',
+        isDrill,
         messages: backupFrames(call.body()),
       },
       signal,

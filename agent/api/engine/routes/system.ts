@@ -1,3 +1,4 @@
+import { DRILL_TEXT } from '../../../../shared/backups/messages.ts';
 import { messageOf } from '../../../../shared/errors.ts';
 import type { ClusterInfo } from '../../../../shared/gen/shoal/v1/control.ts';
 import { LOG_DRIVERS } from '../../../../shared/model/logging/log-driver.ts';
@@ -128,7 +129,12 @@ async function infoJson(deps: Deps, call: Call) {
   const [containers, allImages, swarm] = await Promise.all([
     runtime.list().catch(tolerate),
     images.list().catch(tolerate),
-    swarmInfoJson(deps, localStatus, call.signal),
+    swarmInfoJson(
+      deps,
+      localStatus,
+      (warning) => warnings.push(`WARNING: ${warning}`),
+      call.signal,
+    ),
   ]);
   const count = (status: Container['state']['status']) =>
     containers.filter(({ state }) => state.status === status).length;
@@ -235,7 +241,12 @@ function registryConfigJson({ insecure, mirrors }: HostFacts['registries'], call
   };
 }
 
-async function swarmInfoJson(deps: Deps, localStatus: LocalNodeStatus, signal: AbortSignal) {
+async function swarmInfoJson(
+  deps: Deps,
+  localStatus: LocalNodeStatus,
+  warn: (warning: string) => void,
+  signal: AbortSignal,
+) {
   let error = '';
   let info: ClusterInfo | undefined;
   if (localStatus.localState === 'active' && localStatus.isManager) {
@@ -248,6 +259,7 @@ async function swarmInfoJson(deps: Deps, localStatus: LocalNodeStatus, signal: A
     }
   }
   const cluster = info?.cluster;
+  if (cluster?.spec?.drill) warn(DRILL_TEXT);
   return {
     NodeID: localStatus.nodeId,
     NodeAddr: localStatus.nodeAddress,

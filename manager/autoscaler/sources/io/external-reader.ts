@@ -17,7 +17,7 @@ import { redisSource } from './redis.ts';
 
 export type ExternalReaderDeps = Readonly<{
   /** Used to look up the secrets, services and tasks that metrics refer to. */
-  store: Pick<ReadView, 'get' | 'all' | 'byName' | 'byKey' | 'tasksOfService'>;
+  store: Pick<ReadView, 'get' | 'all' | 'byName' | 'byKey' | 'tasksOfService' | 'cluster'>;
   openTaskPort: TaskPortClient;
   clock: Clock;
   random: Random;

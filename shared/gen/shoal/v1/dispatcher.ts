@@ -326,6 +326,10 @@ export interface SessionUpdate {
   hasClusterVolumes?:
     | boolean
     | undefined;
+  /** ClusterSpec.drill. The node then rejects the outbound connections of its tasks. */
+  drill?:
+    | boolean
+    | undefined;
   /**
    * After losing a session, agents spread their connection attempts randomly over this period, and extend their
    * timeouts in proportion to it. Absent in a small cluster.
@@ -3117,6 +3121,7 @@ function createBaseSessionUpdate(): SessionUpdate {
     imagePolicy: undefined,
     hostUsers: undefined,
     hasClusterVolumes: undefined,
+    drill: undefined,
     reconnectSpreadMs: undefined,
   };
 }
@@ -3155,6 +3160,9 @@ export const SessionUpdate: MessageFns<SessionUpdate> = {
     }
     if (message.hasClusterVolumes !== undefined) {
       writer.uint32(88).bool(message.hasClusterVolumes);
+    }
+    if (message.drill !== undefined) {
+      writer.uint32(160).bool(message.drill);
     }
     if (message.reconnectSpreadMs !== undefined) {
       writer.uint32(320).uint32(message.reconnectSpreadMs);
@@ -3263,6 +3271,14 @@ export const SessionUpdate: MessageFns<SessionUpdate> = {
             message.hasClusterVolumes = reader.bool();
             continue;
           }
+          case 20: {
+            if (tag !== 160) {
+              break;
+            }
+
+            message.drill = reader.bool();
+            continue;
+          }
           case 40: {
             if (tag !== 320) {
               break;
@@ -3303,6 +3319,7 @@ export const SessionUpdate: MessageFns<SessionUpdate> = {
       ? HostUsers.fromPartial(object.hostUsers)
       : undefined;
     message.hasClusterVolumes = object.hasClusterVolumes ?? undefined;
+    message.drill = object.drill ?? undefined;
     message.reconnectSpreadMs = object.reconnectSpreadMs ?? undefined;
     return message;
   },

@@ -1114,7 +1114,11 @@ export interface ClusterSpec {
     | number
     | undefined;
   /** If absent in a request, the stored value is kept. */
-  httpIngress?: HttpIngressSettings | undefined;
+  httpIngress?:
+    | HttpIngressSettings
+    | undefined;
+  /** Set by a restore in drill mode, and never changed. The cluster contacts no other system. */
+  drill?: boolean | undefined;
 }
 
 export interface ClusterSpec_LabelsEntry {
@@ -11074,6 +11078,7 @@ function createBaseClusterSpec(): ClusterSpec {
     externalCas: [],
     longCertExpiryMs: undefined,
     httpIngress: undefined,
+    drill: undefined,
   };
 }
 
@@ -11138,6 +11143,9 @@ export const ClusterSpec: MessageFns<ClusterSpec> = {
     }
     if (message.httpIngress !== undefined) {
       HttpIngressSettings.encode(message.httpIngress, writer.uint32(154).fork()).join();
+    }
+    if (message.drill !== undefined) {
+      writer.uint32(240).bool(message.drill);
     }
     return writer;
   },
@@ -11318,6 +11326,14 @@ export const ClusterSpec: MessageFns<ClusterSpec> = {
             message.httpIngress = HttpIngressSettings.decode(reader, reader.uint32());
             continue;
           }
+          case 30: {
+            if (tag !== 240) {
+              break;
+            }
+
+            message.drill = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -11375,6 +11391,7 @@ export const ClusterSpec: MessageFns<ClusterSpec> = {
     message.httpIngress = (object.httpIngress !== undefined && object.httpIngress !== null)
       ? HttpIngressSettings.fromPartial(object.httpIngress)
       : undefined;
+    message.drill = object.drill ?? undefined;
     return message;
   },
 };
