@@ -12,6 +12,7 @@ import { trimWhenIdle } from '../shared/io/idle-trim.ts';
 import { sealBackup } from '../shared/io/sealed-backup.ts';
 import { systemClock, systemRandom } from '../shared/io/system.ts';
 import { verifyBackup } from '../shared/io/verify-backup.ts';
+import { verifyImages } from '../shared/io/verify-images.ts';
 import type { Log } from '../shared/log.ts';
 import type { ManagerStart } from '../shared/manager-start.ts';
 import { IdentityHolder } from '../shared/pki/identity.ts';
@@ -22,6 +23,8 @@ import { RpcServer } from '../shared/rpc/io/server.ts';
 import { runAllocator } from './allocator/runner.ts';
 import { AuditLog } from './audit/audit-log.ts';
 import { auditFile } from './audit/io/audit-file.ts';
+import { imageBackups } from './backups/images/io/image-backups.ts';
+import { nodeImages } from './backups/images/io/node-images.ts';
 import { backupStoreOpener } from './backups/io/open-store.ts';
 import { runBackups } from './backups/runner.ts';
 import { runBackupVerification } from './backups/verification.ts';
@@ -223,6 +226,7 @@ async function main(): Promise<void> {
       : operatorProgram('host provisioning program', start.hostProgram, log);
   const openStore = backupStoreOpener(store, systemClock, join(start.stateDir, 'backup.partial'));
   const getFromNode = nodeClient(identity);
+  const backUpImages = imageBackups({ store, nodes: nodeImages(identity, systemClock), log });
   const copier = openVolumeCopier({ store, getFromNode });
   const leading = superviseLeadership(
     consensus,
@@ -256,14 +260,14 @@ async function main(): Promise<void> {
         name: 'backups',
         run: (signal) =>
           runBackups(
-            { ...deps, store, consensus, openStore, getFromNode, seal: sealBackup },
+            { ...deps, store, consensus, openStore, getFromNode, backUpImages, seal: sealBackup },
             signal,
           ),
       },
       {
         name: 'backup-verification',
         run: (signal) =>
-          runBackupVerification({ ...deps, openStore, verify: verifyBackup }, signal),
+          runBackupVerification({ ...deps, openStore, verify: verifyBackup, verifyImages }, signal),
       },
       { name: 'certificates', run: certificateLoop(deps, start, services.liveness) },
       { name: 'volume-alerts', run: (signal) => runVolumeAlerts({ ...deps, getFromNode }, signal) },

@@ -6,6 +6,7 @@ import {
   type Reference,
 } from '../../shared/docker/reference.ts';
 import { ShoalError } from '../../shared/errors.ts';
+import { HOLD } from '../../shared/rpc/image-protocol.ts';
 import type { ImageUser } from './types.ts';
 
 /** An image name in containerd and the image that it refers to. */
@@ -21,7 +22,6 @@ export type NamedImage = Readonly<{
 }>;
 
 const DANGLING = 'dangling@';
-const HOLD = 'service@';
 
 /** Returns the placeholder name that keeps an untagged image from being garbage collected until it is removed. */
 export function danglingName(targetDigest: string): string {

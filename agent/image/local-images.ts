@@ -2,6 +2,7 @@ import type { Clock } from '../../shared/clock.ts';
 import { digestOfName, normalizedName, parseReference } from '../../shared/docker/reference.ts';
 import {
   findImage,
+  holdKeyOf,
   holdName,
   isHeld,
   isLocallyCreated,
@@ -73,7 +74,8 @@ export class LocalImages {
 
   async named(name: string): Promise<FoundImage | undefined> {
     const { named, contents } = await this.#names.read();
-    const wanted = /^sha256:/.test(name) ? undefined : normalizedName(parseReference(name));
+    const isLiteral = /^sha256:/.test(name) || holdKeyOf(name) !== undefined;
+    const wanted = isLiteral ? name : normalizedName(parseReference(name));
     const found =
       named.find((each) => each.name === wanted) ??
       named.find(({ targetDigest }) => targetDigest === (digestOfName(name) ?? name));

@@ -29,6 +29,7 @@ export type BackupJson = Readonly<{
       Failed: number;
       Errors: readonly string[];
     }>;
+    Images?: Readonly<{ Stored: number; Failed: number; Errors: readonly string[] }>;
     Shrunk?: readonly string[];
     Volumes?: Readonly<{
       Stored: number;
@@ -63,6 +64,7 @@ export function backupText(backup: BackupJson, nowMs: number): string {
     ],
     ...(Status.Error === '' ? [] : [['FAILED', `${ago(Status.FailedAtMs)}: ${Status.Error}`]]),
     ...volumeLines(backup),
+    ...imageLines(backup),
     ...verificationLines(backup, ago),
     ...(Status.Shrunk ?? []).map((name) => ['SHRUNK', shrunkText(name)]),
   ];
@@ -81,6 +83,14 @@ function volumeLines({ Volumes: settings, Status: { Volumes: last } }: BackupJso
     ],
     ...(last?.Errors ?? []).map((error) => ['FAILED', printable(error)]),
     ...(last?.Warnings ?? []).map((warning) => ['WARNING', printable(warning)]),
+  ];
+}
+
+function imageLines({ Status: { Images: last } }: BackupJson): string[][] {
+  if (!last) return [];
+  return [
+    ['images', `last run: ${last.Stored} stored, ${last.Failed} failed`],
+    ...last.Errors.map((error) => ['FAILED', printable(error)]),
   ];
 }
 

@@ -9,7 +9,7 @@ import {
   storedEntries,
 } from '../../shared/backups/image-list.ts';
 import { blobName, imageListFor } from '../../shared/backups/image-names.ts';
-import type { NamedBackup } from '../../shared/backups/names.ts';
+import { backupName, type NamedBackup } from '../../shared/backups/names.ts';
 import { digestOfName } from '../../shared/docker/reference.ts';
 import { messageOf } from '../../shared/errors.ts';
 import { blobSetOf, openBlob, openImageList } from '../../shared/io/sealed-images.ts';
@@ -59,7 +59,7 @@ export async function imagesOfBackup(
   const warnings = all.flatMap((entry) => {
     if (entry.kind === 'missing') return `${entry.name} is not in the backup: ${entry.error}`;
     if (entry.kind === 'shipped' || digestOfName(entry.name) !== undefined) return [];
-    return `a service uses image ${entry.name} without a digest, so nodes cannot fetch it from each other: run "shoal backup restore ${list.name}" on each node that needs it`;
+    return `a service uses image ${entry.name} without a digest, so nodes cannot fetch it from each other: run "shoal backup restore ${backupName(clusterId, backup.atMs)} --images-only" on each node that needs it`;
   });
   if (!isOwn) warnings.unshift(`${fallback} is used instead: newer images can be missing`);
   const bytes = distinctBlobs(all).reduce((sum, { size }) => sum + size, 0);

@@ -134,6 +134,7 @@ const now = command({
     const { Target, Status } = await runBackup(engine, PATH);
     printLine(`wrote backup ${Status.Name} (${Status.Bytes} bytes) to ${Target}`);
     if (Status.Volumes) printLine(`volumes backed up: ${Status.Volumes.Stored}`);
+    if (Status.Images) printLine(`images and shipped files backed up: ${Status.Images.Stored}`);
     for (const warning of Status.Volumes?.Warnings ?? []) warn(printable(warning));
     for (const name of Status.Shrunk ?? []) warn(shrunkText(name));
   },

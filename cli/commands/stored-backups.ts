@@ -1,4 +1,10 @@
-import { type NamedBackup, newestBackups, parseBackupName } from '../../shared/backups/names.ts';
+import { imageListFor, parseImageListName } from '../../shared/backups/image-names.ts';
+import {
+  backupName,
+  type NamedBackup,
+  newestBackups,
+  parseBackupName,
+} from '../../shared/backups/names.ts';
 import { messageOf } from '../../shared/errors.ts';
 import { printable } from '../../shared/text.ts';
 import type { BackupJson } from '../backup/backup.ts';
@@ -90,8 +96,13 @@ export const ls = command({
     'shoal backup ls --from s3://backups/shoal --endpoint https://s3.example --credentials-file keys.txt',
   ],
   async run({ engine, flags }) {
-    const found = (await (await sourceOf(engine, flags)).list())
-      .sort()
+    const names = (await (await sourceOf(engine, flags)).list()).sort();
+    const imageLists = new Map(
+      names
+        .flatMap((name) => parseImageListName(name) ?? [])
+        .map(({ name, clusterId, atMs }) => [backupName(clusterId, atMs), name]),
+    );
+    const found = names
       .flatMap((name) => parseBackupName(name) ?? [])
       .filter(({ volume }) => flags.volume === undefined || volume === flags.volume)
       .map(({ name, clusterId, volume, node, atMs }) => ({
@@ -99,13 +110,14 @@ export const ls = command({
         ClusterID: clusterId,
         Volume: volume,
         Node: node,
+        Images: imageLists.get(name) ?? '',
         Time: new Date(atMs).toISOString().replace('.000', ''),
       }));
     printList(flags, found, {
       headings: ['TIME', 'CONTENT', 'NODE', 'NAME'],
-      rows: found.map(({ Time, Volume, Node, Name }) => [
+      rows: found.map(({ Time, Volume, Node, Name, Images }) => [
         Time,
-        Volume === '' ? 'cluster' : `volume ${Volume}`,
+        Volume === '' ? `cluster${Images && ' and images'}` : `volume ${Volume}`,
         Node || '-',
         Name,
       ]),
@@ -116,7 +128,7 @@ export const ls = command({
 export const verify = command({
   name: 'verify',
   about:
-    'Read and check stored backups. By default, checks the newest backup of the cluster and of each volume',
+    'Read and check stored backups. By default, checks the newest backup of the cluster with its images, and of each volume',
   takes: '[BACKUP...]',
   flags: { ...SOURCE, ...PASSPHRASE, all: { about: 'Check all backups in the target' } },
   examples: ['shoal backup verify', 'shoal backup verify --all --from /mnt/backups'],
@@ -125,31 +137,43 @@ export const verify = command({
       throw new UsageError('--all cannot be combined with the names of backups');
     let backups = rest.map(namedBackup);
     const source = await sourceOf(engine, flags);
+    const needsListing = rest.length === 0 || backups.some(({ volume }) => volume === '');
+    const names = needsListing ? (await source.list()).sort() : [];
     if (rest.length === 0) {
-      const stored = (await source.list()).sort().flatMap((name) => parseBackupName(name) ?? []);
+      const stored = names.flatMap((name) => parseBackupName(name) ?? []);
       backups = flags.all ? stored : newestBackups(stored);
     }
     if (backups.length === 0) throw new Error('the target contains no backups');
     const { value } = await passphrase(flags['passphrase-file'], false);
     const { verifyBackup } = await import('../../shared/io/verify-backup.ts');
-    let failed = 0;
+    const { verifyImages } = await import('../../shared/io/verify-images.ts');
+    const checks = new Map<string, () => Promise<void>>();
+    const intact = new Set<string>();
     for (const backup of backups) {
+      checks.set(backup.name, async () =>
+        verifyBackup(backup, await source.read(backup.name), value),
+      );
+      const images = backup.volume === '' ? imageListFor(names, backup) : undefined;
+      if (images) checks.set(images.name, () => verifyImages(images, source.read, value, intact));
+    }
+    let failed = 0;
+    for (const [name, check] of checks) {
       try {
-        await verifyBackup(backup, await source.read(backup.name), value);
-        printLine(printable(`ok      ${backup.name}`));
+        await check();
+        printLine(printable(`ok      ${name}`));
       } catch (error) {
         failed++;
-        printLine(printable(`FAILED  ${backup.name}: ${messageOf(error)}`));
+        printLine(printable(`FAILED  ${name}: ${messageOf(error)}`));
       }
     }
-    if (failed > 0) throw new Error(`${failed} of ${backups.length} backups failed the check`);
+    if (failed > 0) throw new Error(`${failed} of ${checks.size} backups failed the check`);
   },
 });
 
 export const restore = command({
   name: 'restore',
   about:
-    'Restore a cluster or a volume from a directory or S3 bucket. Existing data is never overwritten',
+    'Restore a cluster with its images, or a volume, from a directory or S3 bucket. Existing data is never overwritten',
   takes: 'BACKUP',
   flags: {
     ...SOURCE,
@@ -160,6 +184,9 @@ export const restore = command({
     },
     node: { value: 'NODE', about: 'Node on which to restore a local volume (default: this host)' },
     output: { value: 'FILE', about: "Write a volume's files to a new .tar.gz archive instead" },
+    'images-only': {
+      about: "Load only the images and shipped files of a cluster's backup into this host",
+    },
     'advertise-addr': {
       value: 'ADDRESS',
       about: 'Address that a restored cluster advertises to other nodes',
@@ -185,8 +212,14 @@ export const restore = command({
     }
     if (output && (volume ?? node))
       throw new UsageError('--output cannot be combined with --volume or --node');
+    if (flags['images-only'] && (backup.volume || address || caKey)) {
+      throw new UsageError(
+        '--images-only applies only to the backup of a cluster, and cannot be combined with --advertise-addr or --ca-key',
+      );
+    }
     const source = await sourceOf(engine, flags);
-    const secret = () => passphrase(flags['passphrase-file'], false);
+    const given = await passphrase(flags['passphrase-file'], false);
+    const secret = async () => given;
     const { restoreVolumeBackup, withDownload } = await import('../backup/io/restore.ts');
     if (backup.volume === '') {
       const { clusterRestore } = await import('../backup/cluster.ts');
@@ -195,13 +228,19 @@ export const restore = command({
         ...(drill && { drill }),
         ...(caKey && { caKeyPem: (await inputFile(caKey)).text }),
       };
-      return printLine(
-        await withDownload(source, name, (file) =>
-          clusterRestore(engine, file, secret, options, showProgress('read')),
-        ),
-      );
+      if (!flags['images-only']) {
+        printLine(
+          await withDownload(source, name, (file) =>
+            clusterRestore(engine, file, secret, options, showProgress('read')),
+          ),
+        );
+      }
+      const { loadBackupImages } = await import('../backup/io/load-images.ts');
+      const count = await loadBackupImages(engine, source, backup, given.value);
+      if (count === 0 && flags['images-only']) printLine(`${name} has no images`);
+      return;
     }
-    const from = { source, name, volume: backup.volume, passphrase: (await secret()).value };
+    const from = { source, name, volume: backup.volume, passphrase: given.value };
     const mustExist = backup.node === '' && volume === undefined;
     const to =
       output === undefined

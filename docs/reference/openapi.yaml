@@ -1128,6 +1128,27 @@ paths:
                             type: array
                             items:
                               type: string
+                      Images:
+                        description: The images and archives of shipped files in the last backup. Absent if it needs none.
+                        type: object
+                        properties:
+                          Stored:
+                            description: Number of volumes, or of images and archives, that were backed up.
+                            type: integer
+                            format: int64
+                            minimum: 0
+                            maximum: 4294967295
+                          Failed:
+                            description: Number of failures.
+                            type: integer
+                            format: int64
+                            minimum: 0
+                            maximum: 4294967295
+                          Errors:
+                            description: The first 20 failures.
+                            type: array
+                            items:
+                              type: string
                       FailedAtMs:
                         description: Unix time of the last failure, in milliseconds.
                         type: integer
@@ -1140,7 +1161,7 @@ paths:
                         type: object
                         properties:
                           Stored:
-                            description: Number of volumes that were backed up.
+                            description: Number of volumes, or of images and archives, that were backed up.
                             type: integer
                             format: int64
                             minimum: 0

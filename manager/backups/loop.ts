@@ -71,7 +71,7 @@ export async function runWhenDue(
   }
 }
 
-/** Reports whether all managers keep the status fields `attempt`, `shrunk` and `volumes.warnings`. */
+/** Reports whether all managers keep the status fields `attempt`, `shrunk`, `images` and `volumes.warnings`. */
 export function storesGuards({ store }: Deps): boolean {
   return blockingNode(store.all('node'), 'backup-guards') === undefined;
 }
@@ -100,6 +100,7 @@ export async function updateStatus(
       volumes: schedule?.volumes &&
         volumes && { ...volumes, warnings: storesGuards(deps) ? volumes.warnings : [] },
       verification: schedule?.verifySchedule ? status.verification : undefined,
+      images: schedule?.target && storesGuards(deps) ? status.images : undefined,
       shrunk: schedule?.target && storesGuards(deps) ? status.shrunk : [],
     };
     try {

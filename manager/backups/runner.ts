@@ -7,6 +7,8 @@ import type { LeaderDeps } from '../model/loop.ts';
 import { type Attempt, nextAttempt } from './attempt.ts';
 import type { OpenBackupStore } from './backup-store.ts';
 import { type Due, nextBackup } from './due.ts';
+import { needsOf } from './images/needs.ts';
+import type { BackUpImages } from './images/types.ts';
 import { type Outcome, passphraseOf, runWhenDue, storesGuards, updateStatus } from './loop.ts';
 import { addBackup, readSeries, type Series } from './series.ts';
 import { backUpVolumes, type VolumeBackupDeps } from './volumes.ts';
@@ -14,7 +16,7 @@ import { backUpVolumes, type VolumeBackupDeps } from './volumes.ts';
 export type BackupsDeps = LeaderDeps &
   BackupDeps &
   VolumeBackupDeps &
-  Readonly<{ openStore: OpenBackupStore }>;
+  Readonly<{ openStore: OpenBackupStore; backUpImages: BackUpImages }>;
 
 const MAX_ERROR = 500;
 const MAX_SHRUNK = 100;
@@ -38,7 +40,7 @@ async function createBackup(
   { forMs, requests }: Due,
   signal: AbortSignal,
 ): Promise<Outcome> {
-  const { clock, log } = deps;
+  const { store, clock, log } = deps;
   const failed = (error: unknown) => {
     const message = messageOf(error).slice(0, MAX_ERROR);
     if (!signal.aborted) log.warn('failed to create backup', { error: message });
@@ -56,23 +58,43 @@ async function createBackup(
       bytes: await files.put(name, fileOf(deps, passphrase, signal), signal),
       isEmpty: false,
     });
-    const { name, bytes, hasShrunk, prune } = await addBackup(run, series, write, log, signal);
+    const services = [...store.all('service')];
+    const added = await addBackup(run, series, write, log, signal);
+    const { name, atMs, bytes, hasShrunk, prune } = added;
+    // A service can change while the state is written, so both versions count.
+    const needs = needsOf(store, [...new Set([...services, ...store.all('service')])]);
     const madeAtMs = clock.now();
     const ofVolumes =
       schedule.volumes &&
       (await backUpVolumes(deps, { ...run, settings: schedule.volumes }, signal));
     const volumes = ofVolumes?.status;
+    const ofImages = await deps.backUpImages({ ...run, atMs, needs, series }, signal);
+    const images = ofImages.status;
     const shrunk = [...(hasShrunk ? [name] : []), ...(ofVolumes?.shrunk ?? [])].slice(
       0,
       MAX_SHRUNK,
     );
-    const completed = { doneUntilMs: forMs, requests, madeAtMs, name, bytes, volumes, shrunk };
+    const completed = {
+      doneUntilMs: forMs,
+      requests,
+      madeAtMs,
+      name,
+      bytes,
+      volumes,
+      images,
+      shrunk,
+    };
     try {
       await prune();
+      await ofImages.prune();
       // Users with a scope receive these messages in an event, so they name no volume.
       if (volumes !== undefined && volumes.failed > 0)
         throw new Error(
           `backup ${name} was created, but the backup of volumes had failures (${volumes.failed}): see "shoal backup status"`,
+        );
+      if (images !== undefined && images.failed > 0)
+        throw new Error(
+          `backup ${name} was created, but the backup of images had failures (${images.failed}): see ${storesGuards(deps) ? '"shoal backup status"' : "the leader's log"}`,
         );
       if (shrunk.length > 0 && !storesGuards(deps))
         throw new Error(
@@ -86,7 +108,7 @@ async function createBackup(
   } catch (error) {
     const facts = failed(error);
     // A manual request counts as handled even if it fails. A scheduled backup is retried.
-    return (before) => ({ ...before, requests, ...facts, volumes: undefined });
+    return (before) => ({ ...before, requests, ...facts, volumes: undefined, images: undefined });
   }
 }
 

@@ -19,6 +19,7 @@ export type SeriesRun = Readonly<{
 
 export type AddedBackup = Readonly<{
   name: string;
+  atMs: number;
   bytes: number;
   hasShrunk: boolean;
   /** Removes the expired backups of the series. */
@@ -74,5 +75,5 @@ export async function addBackup(
       );
     }
   };
-  return { name, bytes: bytes ?? 0, hasShrunk, prune };
+  return { name, atMs, bytes: bytes ?? 0, hasShrunk, prune };
 }

@@ -1,5 +1,6 @@
 import { BackupFileError } from '../../shared/backup-format.ts';
 import { backupTarget } from '../../shared/backups/backup-target.ts';
+import { imageListsOf, type NamedImageList } from '../../shared/backups/image-names.ts';
 import {
   backupsOf,
   type NamedBackup,
@@ -18,6 +19,12 @@ export type VerificationDeps = LeaderDeps &
     openStore: OpenBackupStore;
     /** Throws unless the file is intact (see `shared/io/verify-backup.ts`). */
     verify(backup: NamedBackup, file: AsyncIterable<Uint8Array>, passphrase: string): Promise<void>;
+    /** Throws unless the images of the list can be restored (see `shared/io/verify-images.ts`). */
+    verifyImages(
+      list: NamedImageList,
+      read: (name: string) => Promise<AsyncIterable<Uint8Array>>,
+      passphrase: string,
+    ): Promise<void>;
   }>;
 
 const MAX_ERRORS = 20;
@@ -59,7 +66,7 @@ function nextVerification(
   );
 }
 
-/** Checks the newest backup of the state and of each volume. */
+/** Checks the newest backup of the state and of each volume, and the newest images. */
 async function verifyNewest(
   deps: VerificationDeps,
   clusterId: string,
@@ -75,7 +82,7 @@ async function verifyNewest(
   const volumes = schedule.volumes ? await list(backupsOf(`volume-${clusterId}`)) : [];
   // Backups that are older than the secret can have another passphrase.
   const sinceMs = deps.store.byName('secret', schedule.passphraseSecret)?.meta?.createdAtMs ?? 0;
-  const isCurrent = ({ atMs }: NamedBackup) => atMs >= sinceMs - (sinceMs % 1_000);
+  const isCurrent = ({ atMs }: Pick<NamedBackup, 'atMs'>) => atMs >= sinceMs - (sinceMs % 1_000);
   const hasMadeOne = Boolean(deps.store.cluster()?.backupStatus?.madeAtMs);
   const errors =
     hasMadeOne && states.length === 0 ? ["the target has no backup of the cluster's state"] : [];
@@ -93,6 +100,21 @@ async function verifyNewest(
       if (error instanceof BackupFileError) damaged.add(backup.name);
       // Retention can have removed the backup meanwhile.
       if ((await list(backup.name)).length > 0) errors.push(`${backup.name}: ${messageOf(error)}`);
+    }
+  }
+  const imageLists = async () =>
+    imageListsOf(
+      (await files.list(backupsOf(clusterId), signal)).map(({ name }) => name),
+      clusterId,
+    );
+  for (const images of (await imageLists()).slice(-1).filter(isCurrent)) {
+    try {
+      await deps.verifyImages(images, (name) => files.read(name, signal), passphrase);
+      passed++;
+    } catch (error) {
+      signal.throwIfAborted();
+      if ((await imageLists()).some(({ name }) => name === images.name))
+        errors.push(`${images.name}: ${messageOf(error)}`);
     }
   }
   return { passed, errors, damaged: [...damaged] };

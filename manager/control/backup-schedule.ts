@@ -68,6 +68,7 @@ export function backupStatusOf(
         ? undefined
         : BackupVerification.fromPartial({ ...backupStatus?.verification, doneUntilMs: nowMs }),
     volumes: backupSchedule.volumes && backupStatus?.volumes,
+    images: backupSchedule.target === '' ? undefined : backupStatus?.images,
   };
 }
 

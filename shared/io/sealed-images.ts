@@ -53,7 +53,9 @@ export async function blobNamer(
 /** Yields the file of a blob. Throws before its last segment unless the content has the blob's digest. */
 export async function* sealBlob(blob: StoredBlob, content: Bytes): AsyncGenerator<Uint8Array> {
   const header = { clusterId: '', createdAt: '', index: 0, objects: 0 };
-  const compressed = Readable.from(checked(blob, content)).compose(createGzip(GZIP));
+  const compressed = Readable.from(checked({ ...blob, maxSize: blob.size }, content)).compose(
+    createGzip(GZIP),
+  );
   for await (const { bytes } of sealBackup(blob.key, compressed, header, BLOB_KDF)) yield bytes;
 }
 
@@ -63,7 +65,8 @@ export async function* openBlob(blob: StoredBlob, file: Bytes): AsyncGenerator<U
   try {
     const { messages } = await openSealedBackup(chunks, blob.key);
     const { chunkSize } = GZIP;
-    yield* checked(blob, Readable.from(messages).compose(createGunzip({ chunkSize })));
+    const content = Readable.from(messages).compose(createGunzip({ chunkSize }));
+    yield* checked({ ...blob, maxSize: blob.size }, content);
   } finally {
     await chunks.return?.();
   }
@@ -127,19 +130,19 @@ export function blobSetOf(ids: readonly string[]): string {
   return createHash('sha256').update(ids.toSorted().join()).digest('hex').slice(0, 16);
 }
 
-/** Passes the content through, and throws at its end unless it has the size and the digest. */
+/** Passes the content through, and throws at its end unless it has the digest. */
 export async function* checked(
-  { digest, size }: Content,
+  { digest, maxSize }: Readonly<{ digest: string; maxSize: number }>,
   content: Bytes,
 ): AsyncGenerator<Uint8Array> {
   const hash = createHash('sha256');
   let length = 0;
   for await (const chunk of content) {
     length += chunk.length;
-    if (length > size) break;
+    if (length > maxSize) break;
     hash.update(chunk);
     yield chunk;
   }
-  if (length !== size || `sha256:${hash.digest('hex')}` !== digest)
+  if (length > maxSize || `sha256:${hash.digest('hex')}` !== digest)
     throw new ShoalError('invalid-argument', `the content of ${digest} does not match its digest`);
 }

@@ -114,6 +114,7 @@ async function loadLayout(
     else {
       await finish(manifest, chosen.digest, store, options);
       if (isIndexDocument(document)) {
+        await keepOtherPlatforms(document, files, content);
         await content.label(descriptor.digest, indexLabels(document));
       }
     }
@@ -123,6 +124,20 @@ async function loadLayout(
     throw invalid('the archive contains none of the images listed in its index.json');
   }
   return loaded;
+}
+
+/** Protects the content of every complete platform from garbage collection, so that other nodes can fetch it. */
+async function keepOtherPlatforms(
+  { manifests }: Index,
+  files: ArchivedFiles,
+  content: BlobStore,
+): Promise<void> {
+  const isArchived = ({ digest }: Descriptor) => files.withDigest(digest) !== undefined;
+  for (const { digest } of manifests.filter(isArchived)) {
+    const manifest = parseManifest(await content.document(digest));
+    if (!isIndexDocument(manifest) && [manifest.config, ...manifest.layers].every(isArchived))
+      await content.label(digest, manifestLabels(manifest));
+  }
 }
 
 /** Returns the image name from a descriptor's annotations. Some tools write only a tag, which is ignored. */

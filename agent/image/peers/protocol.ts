@@ -2,7 +2,8 @@ import type { FoundImage } from '../found-image.ts';
 import { record, text } from '../manifest.ts';
 import type { PeerSignature } from './types.ts';
 
-// The image transfer protocol between nodes, which is HTTP/1.1 over mutual TLS.
+// The image transfer protocol between nodes, which is HTTP/1.1 over mutual TLS. The leader also uses it for backups, so
+// its paths are in `shared/rpc/image-protocol.ts`.
 //
 // `GET /v1/blobs/DIGEST` (with optional `Range`) and `GET /v1/documents/DIGEST` return one of these statuses:
 // - 200 or 206 with the content
@@ -15,12 +16,6 @@ import type { PeerSignature } from './types.ts';
 // `GET /v1/signatures/DIGEST` returns {"signatures": [...]}. A calling manager gets the host's own signatures. Other
 // callers need a ticket for the image, and a manager node answers them with the signatures of all nodes.
 
-export const BLOBS = '/v1/blobs/';
-export const DOCUMENTS = '/v1/documents/';
-export const NAMES = '/v1/names/';
-export const SIGNATURES = '/v1/signatures/';
-/** A base64-encoded ImageTicket, which a manager issues to authorize a node to read one image. */
-export const TICKET_HEADER = 'x-shoal-ticket';
 /** The port on which the calling host serves images. */
 export const PORT_HEADER = 'x-shoal-port';
 /** A comma-separated list of hosts that the caller has already tried without success. */
@@ -101,6 +96,3 @@ function parseBody(body: string): Readonly<Record<string, unknown>> {
     return {};
   }
 }
-
-/** The encrypted archive of shipped files. It needs no ticket, because only the nodes of its tasks receive the key. */
-export const SHIPPED = '/shipped/';

@@ -73,6 +73,6 @@ export interface SharedImages {
   sizeOf(image: string, digest: string): Promise<number | undefined>;
   read(digest: string, offset: number, signal: AbortSignal): AsyncIterable<Uint8Array>;
   transfer(image: string): Transfer | undefined;
-  /** Looks up an image by name or manifest digest, but not by image id. */
+  /** Looks up an image by name, hold or manifest digest, but not by image id. */
   named(name: string): Promise<FoundImage | undefined>;
 }

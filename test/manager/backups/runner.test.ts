@@ -16,6 +16,7 @@ import { controlFixture } from '../../support/control.ts';
 import { nodeFixture, secretFixture } from '../../support/objects.ts';
 import { B03E9246_FEATURES } from '../../support/released-features.ts';
 import { soon } from '../autoscaler/sources/support/servers.ts';
+import { noImages } from './support.ts';
 
 const KEY = secretFixture({ spec: { name: 'key', data: Buffer.from('correct horse\r\n') } });
 
@@ -58,6 +59,7 @@ test('the leader backs up on schedule, reports failures and removes old backups'
   const ended = runBackups(
     {
       ...fixture,
+      backUpImages: noImages,
       log: silentLog,
       openStore: backupStoreOpener(store, clock, join(folder, 'partial')),
       seal: sealBackup,

@@ -10,6 +10,11 @@ import { soon } from '../autoscaler/sources/support/servers.ts';
 
 export const HOUR_MS = 3600_000;
 
+export const noImages: BackupsDeps['backUpImages'] = async () => ({
+  status: undefined,
+  prune: async () => undefined,
+});
+
 /** Returns a cluster with an hourly schedule, whose leader stores unencrypted backups in memory. */
 export async function scheduledCluster(
   settings: Partial<BackupSchedule> = {},
@@ -54,6 +59,7 @@ export async function scheduledCluster(
         for await (const bytes of messages) yield { bytes };
       },
       getFromNode: () => Promise.reject(new Error('no volumes are selected')),
+      backUpImages: noImages,
       ...more,
     };
     const ended = runBackups(deps, stop.signal);

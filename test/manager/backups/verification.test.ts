@@ -10,6 +10,7 @@ import { backupUnreadable } from '../../../manager/events/alert-rules.ts';
 import { damaged } from '../../../shared/backup-format.ts';
 import { sealBackup } from '../../../shared/io/sealed-backup.ts';
 import { verifyBackup } from '../../../shared/io/verify-backup.ts';
+import { verifyImages } from '../../../shared/io/verify-images.ts';
 import { silentLog } from '../../../shared/log.ts';
 import { tar } from '../../fuzz/tar.ts';
 import { HOUR_MS, scheduledCluster } from './support.ts';
@@ -60,7 +61,13 @@ test('the leader verifies the newest backup on a schedule, and alerts until a ch
   const { store, clock, files } = the;
   await t.throwsAsync(the.change({ verifySchedule: 'often' }), { message: /not a valid schedule/ });
   const stop = new AbortController();
-  const deps = { ...the, log: silentLog, openStore: () => the.target, verify: verifyBackup };
+  const deps = {
+    ...the,
+    log: silentLog,
+    openStore: () => the.target,
+    verify: verifyBackup,
+    verifyImages,
+  };
   const ended = runBackupVerification(deps, stop.signal);
   t.teardown(the.lead({ seal: sealBackup }));
   const status = () => store.cluster()?.backupStatus;

@@ -18,6 +18,7 @@ import {
   type BackupVerification,
   type Cluster,
   type ClusterSpec,
+  type ImageBackupStatus,
   ImagePolicy,
   type VolumeBackupSettings,
   type VolumeBackupStatus,
@@ -82,6 +83,16 @@ export const statusJson = struct<Omit<BackupStatus, 'attempt'>>({
         checkedAtMs: ['CheckedAtMs', int64],
         passed: ['Passed', uint32],
         damaged: ['Damaged', texts],
+        failed: ['Failed', uint32],
+        errors: ['Errors', texts],
+      }),
+    ),
+  ],
+  images: [
+    'Images',
+    maybe(
+      struct<ImageBackupStatus>({
+        stored: ['Stored', uint32],
         failed: ['Failed', uint32],
         errors: ['Errors', texts],
       }),

@@ -2,6 +2,14 @@ import type { PeerCertificate } from 'node:tls';
 import { ShoalError } from '../../../../shared/errors.ts';
 import type { IdentitySource, TlsIdentity } from '../../../../shared/pki/identity.ts';
 import { holderOf } from '../../../../shared/pki/roles.ts';
+import {
+  BLOBS,
+  DOCUMENTS,
+  NAMES,
+  SHIPPED,
+  SIGNATURES,
+  TICKET_HEADER,
+} from '../../../../shared/rpc/image-protocol.ts';
 import { contextOptions } from '../../../../shared/rpc/io/credentials.ts';
 import {
   bodyOf,
@@ -12,22 +20,16 @@ import {
 } from '../../../host/http/io/http.ts';
 import type { FoundImage } from '../../found-image.ts';
 import {
-  BLOBS,
-  DOCUMENTS,
   FAILED_HEADER,
   foundImageIn,
   MAX_PEERS,
   MAX_RESPONSE_BYTES,
   MAX_SIGNATURES_BYTES,
-  NAMES,
   PORT_HEADER,
   peersIn,
   reachedIn,
   SEARCH_HEADER,
-  SHIPPED,
-  SIGNATURES,
   signaturesIn,
-  TICKET_HEADER,
   WAIT_HEADER,
 } from '../protocol.ts';
 import type { PeerRequest, PeerResponse, PeerSignature, Peers } from '../types.ts';

@@ -12,21 +12,23 @@ import { joinHostPort } from '../../../../shared/model/network/host-port.ts';
 import type { IdentitySource } from '../../../../shared/pki/identity.ts';
 import { readImageTicket } from '../../../../shared/pki/io/image-ticket.ts';
 import type { CertificateHolder } from '../../../../shared/pki/roles.ts';
-import { callerOf } from '../../../../shared/rpc/io/cluster-listener.ts';
-import { contextOptions } from '../../../../shared/rpc/io/credentials.ts';
 import {
   BLOBS,
   DOCUMENTS,
+  NAMES,
+  SHIPPED,
+  SIGNATURES,
+  TICKET_HEADER,
+} from '../../../../shared/rpc/image-protocol.ts';
+import { callerOf } from '../../../../shared/rpc/io/cluster-listener.ts';
+import { contextOptions } from '../../../../shared/rpc/io/credentials.ts';
+import {
   FAILED_HEADER,
   isPeerAddress,
   MAX_PEERS,
-  NAMES,
   PORT_HEADER,
   SEARCH_HEADER,
-  SHIPPED,
-  SIGNATURES,
   signaturesBody,
-  TICKET_HEADER,
   WAIT_HEADER,
 } from '../protocol.ts';
 import type { PeerRequestHandler } from '../request-handler.ts';

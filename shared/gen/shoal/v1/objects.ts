@@ -1196,6 +1196,14 @@ export interface VolumeBackupStatus {
   warnings: string[];
 }
 
+/** The images and archives of shipped files in the last backup. */
+export interface ImageBackupStatus {
+  stored: number;
+  failed: number;
+  /** The first failures. */
+  errors: string[];
+}
+
 /** The results of automatic backups. Written by the leader. */
 export interface BackupStatus {
   /** All scheduled times up to `done_until_ms`, and all requests up to `requests`, have been handled. */
@@ -1218,7 +1226,11 @@ export interface BackupStatus {
   /** Names of the suspiciously small backups of the last run. Retention keeps the earlier backups of their series. */
   shrunk: string[];
   /** Absent unless the schedule has `verify_schedule`. */
-  verification?: BackupVerification | undefined;
+  verification?:
+    | BackupVerification
+    | undefined;
+  /** Absent if the services need no image that is in no registry, and until all managers support it. */
+  images?: ImageBackupStatus | undefined;
 }
 
 /** The last scheduled check of the stored backups. */
@@ -12069,6 +12081,85 @@ export const VolumeBackupStatus: MessageFns<VolumeBackupStatus> = {
   },
 };
 
+function createBaseImageBackupStatus(): ImageBackupStatus {
+  return { stored: 0, failed: 0, errors: [] };
+}
+
+export const ImageBackupStatus: MessageFns<ImageBackupStatus> = {
+  encode(message: ImageBackupStatus, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.stored !== 0) {
+      writer.uint32(8).uint32(message.stored);
+    }
+    if (message.failed !== 0) {
+      writer.uint32(16).uint32(message.failed);
+    }
+    for (const v of message.errors) {
+      writer.uint32(26).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ImageBackupStatus {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseImageBackupStatus();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.stored = reader.uint32();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.failed = reader.uint32();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.errors.push(reader.string());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<ImageBackupStatus>): ImageBackupStatus {
+    return ImageBackupStatus.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<ImageBackupStatus>): ImageBackupStatus {
+    const message = createBaseImageBackupStatus();
+    message.stored = object.stored ?? 0;
+    message.failed = object.failed ?? 0;
+    message.errors = object.errors?.map((e) => e) || [];
+    return message;
+  },
+};
+
 function createBaseBackupStatus(): BackupStatus {
   return {
     doneUntilMs: 0,
@@ -12082,6 +12173,7 @@ function createBaseBackupStatus(): BackupStatus {
     attempt: undefined,
     shrunk: [],
     verification: undefined,
+    images: undefined,
   };
 }
 
@@ -12119,6 +12211,9 @@ export const BackupStatus: MessageFns<BackupStatus> = {
     }
     if (message.verification !== undefined) {
       BackupVerification.encode(message.verification, writer.uint32(90).fork()).join();
+    }
+    if (message.images !== undefined) {
+      ImageBackupStatus.encode(message.images, writer.uint32(122).fork()).join();
     }
     return writer;
   },
@@ -12224,6 +12319,14 @@ export const BackupStatus: MessageFns<BackupStatus> = {
             message.verification = BackupVerification.decode(reader, reader.uint32());
             continue;
           }
+          case 15: {
+            if (tag !== 122) {
+              break;
+            }
+
+            message.images = ImageBackupStatus.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -12257,6 +12360,9 @@ export const BackupStatus: MessageFns<BackupStatus> = {
     message.shrunk = object.shrunk?.map((e) => e) || [];
     message.verification = (object.verification !== undefined && object.verification !== null)
       ? BackupVerification.fromPartial(object.verification)
+      : undefined;
+    message.images = (object.images !== undefined && object.images !== null)
+      ? ImageBackupStatus.fromPartial(object.images)
       : undefined;
     return message;
   },
