@@ -1,8 +1,10 @@
 // Tests scheduled cluster backups and volume backups by restoring them on a new host.
+import { randomBytes } from 'node:crypto';
 import { mkdir, mkdtemp, readdir, rm, stat, truncate, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
+import { digestOf } from '../../shared/shipped/io/package.ts';
 import { type Host, IMAGE, TestCluster, until } from './support/cluster.ts';
 
 const cluster = new TestCluster('e2e-back');
@@ -117,10 +119,25 @@ test.serial('a scheduled backup restores the cluster on a new host', async (t) =
   const passphrase = join(folder, 'passphrase.txt');
   await writeFile(passphrase, 'correct horse battery\r\n');
   await cluster.ok(first, 'secret create backup-key', passphrase);
-  await cluster.ok(
-    first,
-    `service create -q --name web --replicas 2 --no-resolve-image ${IMAGE} sleep 1d`,
-  );
+  // The project is hidden from the host, so its file is shipped. The file is too large for the Raft log.
+  const [project, data] = [join(folder, 'site'), randomBytes(100_000)];
+  await mkdir(project);
+  await cluster.exec(first, 'mount', '-t', 'tmpfs', 'none', project);
+  const web = {
+    image: 'site:1',
+    entrypoint: ['sleep', '1d'],
+    stop_grace_period: '0s',
+    volumes: ['./data:/data:ro'],
+    deploy: { update_config: { monitor: '100ms' }, rollback_config: { monitor: '100ms' } },
+  };
+  await writeFile(join(project, 'data'), data);
+  await writeFile(join(project, 'compose.yaml'), JSON.stringify({ services: { web } }));
+  for (const version of ['old', 'new']) {
+    const run = `run --name ${version} --network none --pull never ${IMAGE} sh -c`;
+    await cluster.ok(first, run, `echo ${version} >/version`);
+    await cluster.ok(first, `commit ${version} site:1`);
+    await cluster.shoal(first, 'stack', 'deploy', '-c', join(project, 'compose.yaml'), 'site');
+  }
   const target = join(folder, 'kept');
   const schedule = (to: string) =>
     cluster.shoal(
@@ -142,30 +159,42 @@ test.serial('a scheduled backup restores the cluster on a new host', async (t) =
   await t.throwsAsync(cluster.ok(first, 'secret rm backup-key'), { message: /backup schedule/ });
   await cluster.exec(first, 'mkdir', target);
   await cluster.shoal(first, 'backup', 'now');
-  t.regex(await cluster.shoal(first, 'backup', 'status'), /0 3 \* \* \*/);
-  const [name, ...more] = await readdir(target);
+  t.regex(await cluster.shoal(first, 'backup', 'status'), /0 3 \* \* \*.*3 stored, 0 failed/s);
+  const stored = await readdir(target);
+  const [name = '', ...more] = stored.filter((one) => one.endsWith('.backup'));
   t.deepEqual(more, []);
+  t.regex(await cluster.shoal(first, 'backup', 'ls'), /cluster and images/);
+  t.regex(
+    await cluster.shoal(first, 'backup', 'verify', '--passphrase-file', passphrase),
+    /^ok +\S+\.images$/m,
+  );
 
   await cluster.local('remove', '--host', first.name);
   const second = await cluster.add('h3');
   restoredHost = second;
-  const restored = await cluster.shoal(
-    second,
-    ...['backup', 'restore', name ?? '', '--from', target, '--advertise-addr', second.address],
-    ...['--passphrase-file', passphrase],
-  );
-  t.is(await cluster.ok(second, 'service ls --format', '{{.Name}}'), 'web');
-  t.is(await cluster.ok(second, 'secret ls --format', '{{.Name}}'), 'backup-key');
+  const restore = ['backup', 'restore', name, '--from', target, '--passphrase-file', passphrase];
+  const restored = await cluster.shoal(second, ...restore, '--advertise-addr', second.address);
+  t.is(restored.match(/^loaded (image|shipped files) /gm)?.length, 3, restored);
+  const repeated = await cluster.shoal(second, ...restore, '--images-only');
+  t.is(repeated.match(/^already present/gm)?.length, 3, repeated);
+  t.is(await cluster.ok(second, 'service ls --format', '{{.Name}}'), 'site_web');
+  t.regex(await cluster.ok(second, 'secret ls --format', '{{.Name}}'), /^backup-key$/m);
+  t.is(await cluster.ok(second, 'run --rm --network none --pull never site:1 cat /version'), 'new');
+  await cluster.ok(second, 'node rm -f', first.name);
+  await cluster.ok(second, 'service rollback -q site_web');
+  const [task] = await cluster.running(second, 'site_web', 1);
+  const seen = task && (await cluster.execIn(task, 'sh -c', 'cat /version; sha256sum /data'));
+  t.is(seen?.stdout.trim(), `old\n${digestOf(data)}  /data`);
 
   t.regex(restored, /backups are suspended/);
   t.regex(await cluster.shoal(second, 'backup', 'status'), /^SUSPENDED/);
   const again = ['@daily', '--to', target, '--passphrase-secret', 'backup-key'];
   t.regex(await cluster.shoal(second, 'backup', 'schedule', ...again), /suspended/);
   await t.throwsAsync(cluster.shoal(second, 'backup', 'now'), { message: /backup resume/ });
-  t.deepEqual(await readdir(target), [name]);
+  t.deepEqual(await readdir(target), stored);
   await cluster.shoal(second, 'backup', 'resume');
   await cluster.shoal(second, 'backup', 'now');
-  t.is((await readdir(target)).length, 2);
+  t.is((await readdir(target)).length, stored.length + 2, 'no layer is stored again');
 
   await writeFile(passphrase, 'another passphrase\n');
   t.regex(
