@@ -20,7 +20,6 @@ import { silentLog } from '../../../../shared/log.ts';
 import { IdentityHolder, type TlsIdentity } from '../../../../shared/pki/identity.ts';
 import { signImageTicket } from '../../../../shared/pki/io/image-ticket.ts';
 import { createRootCa } from '../../../../shared/pki/io/x509.ts';
-import {} from '../../../../shared/rpc/image-protocol.ts';
 import { issueIdentity } from '../../../support/identity.ts';
 import fc from '../../../support/properties.ts';
 
