@@ -119,12 +119,17 @@ test.serial('a scheduled backup restores the cluster on a new host', async (t) =
   const passphrase = join(folder, 'passphrase.txt');
   await writeFile(passphrase, 'correct horse battery\r\n');
   await cluster.ok(first, 'secret create backup-key', passphrase);
+  await cluster.ok(first, 'node rm -f h2');
+  await cluster.ok(
+    first,
+    `service create -q --name web --replicas 2 --no-resolve-image ${IMAGE} sleep 1d`,
+  );
   // The project is hidden from the host, so its file is shipped. The file is too large for the Raft log.
-  const [project, data] = [join(folder, 'site'), randomBytes(100_000)];
+  const [project, data] = [join(folder, 'app'), randomBytes(100_000)];
   await mkdir(project);
   await cluster.exec(first, 'mount', '-t', 'tmpfs', 'none', project);
   const web = {
-    image: 'site:1',
+    image: 'app:1',
     entrypoint: ['sleep', '1d'],
     stop_grace_period: '0s',
     volumes: ['./data:/data:ro'],
@@ -135,8 +140,8 @@ test.serial('a scheduled backup restores the cluster on a new host', async (t) =
   for (const version of ['old', 'new']) {
     const run = `run --name ${version} --network none --pull never ${IMAGE} sh -c`;
     await cluster.ok(first, run, `echo ${version} >/version`);
-    await cluster.ok(first, `commit ${version} site:1`);
-    await cluster.shoal(first, 'stack', 'deploy', '-c', join(project, 'compose.yaml'), 'site');
+    await cluster.ok(first, `commit ${version} app:1`);
+    await cluster.shoal(first, 'stack', 'deploy', '-c', join(project, 'compose.yaml'), 'app');
   }
   const target = join(folder, 'kept');
   const schedule = (to: string) =>
@@ -159,7 +164,7 @@ test.serial('a scheduled backup restores the cluster on a new host', async (t) =
   await t.throwsAsync(cluster.ok(first, 'secret rm backup-key'), { message: /backup schedule/ });
   await cluster.exec(first, 'mkdir', target);
   await cluster.shoal(first, 'backup', 'now');
-  t.regex(await cluster.shoal(first, 'backup', 'status'), /0 3 \* \* \*.*3 stored, 0 failed/s);
+  t.regex(await cluster.shoal(first, 'backup', 'status'), /0 3 \* \* \*.*4 stored, 0 failed/s);
   const stored = await readdir(target);
   const [name = '', ...more] = stored.filter((one) => one.endsWith('.backup'));
   t.deepEqual(more, []);
@@ -176,13 +181,13 @@ test.serial('a scheduled backup restores the cluster on a new host', async (t) =
   const restored = await cluster.shoal(second, ...restore, '--advertise-addr', second.address);
   t.is(restored.match(/^loaded (image|shipped files) /gm)?.length, 3, restored);
   const repeated = await cluster.shoal(second, ...restore, '--images-only');
-  t.is(repeated.match(/^already present/gm)?.length, 3, repeated);
-  t.is(await cluster.ok(second, 'service ls --format', '{{.Name}}'), 'site_web');
+  t.is(repeated.match(/^already present/gm)?.length, 4, repeated);
+  t.is(await cluster.ok(second, 'service ls --format', '{{.Name}}'), 'app_web\nweb');
   t.regex(await cluster.ok(second, 'secret ls --format', '{{.Name}}'), /^backup-key$/m);
-  t.is(await cluster.ok(second, 'run --rm --network none --pull never site:1 cat /version'), 'new');
+  t.is(await cluster.ok(second, 'run --rm --network none --pull never app:1 cat /version'), 'new');
   await cluster.ok(second, 'node rm -f', first.name);
-  await cluster.ok(second, 'service rollback -q site_web');
-  const [task] = await cluster.running(second, 'site_web', 1);
+  await cluster.ok(second, 'service rollback -q app_web');
+  const [task] = await cluster.running(second, 'app_web', 1);
   const seen = task && (await cluster.execIn(task, 'sh -c', 'cat /version; sha256sum /data'));
   t.is(seen?.stdout.trim(), `old\n${digestOf(data)}  /data`);
 
@@ -195,6 +200,7 @@ test.serial('a scheduled backup restores the cluster on a new host', async (t) =
   await cluster.shoal(second, 'backup', 'resume');
   await cluster.shoal(second, 'backup', 'now');
   t.is((await readdir(target)).length, stored.length + 2, 'no layer is stored again');
+  await cluster.ok(second, 'service rm app_web');
 
   await writeFile(passphrase, 'another passphrase\n');
   t.regex(
