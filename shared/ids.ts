@@ -16,6 +16,11 @@ export function newId(random: Random): string {
   return value.toString(36).padStart(ID_LENGTH, '0');
 }
 
+/** Returns a new ID that starts with a letter, as some storage systems require of the names of volumes and snapshots. */
+export function newStorageId(random: Random): string {
+  return `v${newId(random).slice(1)}`;
+}
+
 export function isId(raw: string): boolean {
   return ID_PATTERN.test(raw);
 }

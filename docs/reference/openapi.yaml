@@ -2845,6 +2845,20 @@ paths:
                   type: object
                   additionalProperties:
                     type: string
+                Secrets:
+                  description: Replaces all secrets that are passed to the CSI driver.
+                  type: array
+                  items:
+                    type: object
+                    properties:
+                      Key:
+                        type: string
+                      Secret:
+                        description: ID or name of a secret.
+                        type: string
+                    required:
+                      - Key
+                      - Secret
               additionalProperties: true
       responses:
         '200':

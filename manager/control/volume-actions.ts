@@ -4,7 +4,7 @@ import type { VolumeAction, VolumePromotion } from '../../shared/gen/shoal/v1/co
 import { NodeState, type Volume } from '../../shared/gen/shoal/v1/objects.ts';
 import { VolumeSnapshot, VolumeSpec } from '../../shared/gen/shoal/v1/storage.ts';
 import type { StoreAction } from '../../shared/gen/shoal/v1/store.ts';
-import { newId } from '../../shared/ids.ts';
+import { newStorageId } from '../../shared/ids.ts';
 import { claimId, hostnameOf } from '../model/claims.ts';
 import { invalid, precondition } from '../model/errors.ts';
 import { find } from '../model/find.ts';
@@ -95,7 +95,7 @@ function withSnapshot({ random, clock }: ControlDeps, volume: Volume, name: stri
   if (snapshots.length >= MAX_SNAPSHOTS) {
     throw precondition(`volume ${spec?.name} has ${MAX_SNAPSHOTS} snapshots: remove one first`);
   }
-  const snapshot = { id: newId(random), name, requestedAtMs: clock.now() };
+  const snapshot = { id: newStorageId(random), name, requestedAtMs: clock.now() };
   return { ...volume, snapshots: [...snapshots, VolumeSnapshot.fromPartial(snapshot)] };
 }
 

@@ -1,17 +1,20 @@
+import { existingIdOf } from '../../shared/csi/existing-volume.ts';
 import { ShoalError } from '../../shared/errors.ts';
 import { type Service, Volume } from '../../shared/gen/shoal/v1/objects.ts';
 import type {
   SnapshotSource,
+  VolumeInfo,
   VolumeSecret,
   VolumeSnapshot,
   VolumeSpec,
 } from '../../shared/gen/shoal/v1/storage.ts';
-import { newId } from '../../shared/ids.ts';
+import { newStorageId } from '../../shared/ids.ts';
 import { sameValue } from '../../shared/model/equal.ts';
 import { REPLICATED_DRIVER, sourceOfGroup } from '../../shared/model/volume/cluster-mounts.ts';
 import { hostnameOf } from '../model/claims.ts';
 import { invalid, notFound, outOfSequence, precondition } from '../model/errors.ts';
 import { find } from '../model/find.ts';
+import { storageConflict } from '../model/same-storage.ts';
 import { secretData } from '../model/secret-data.ts';
 import { checkVersionGates } from '../model/version-gates.ts';
 import { createAction, removeAction, requireAction, updateAction } from '../store/tables.ts';
@@ -39,12 +42,15 @@ export async function createVolume(
   };
   const replication =
     spec.driver === REPLICATED_DRIVER ? newReplication(store, spec, random) : undefined;
-  const volume = Volume.fromPartial({ id: newId(random), spec, replication });
+  const info = existingInfo(spec);
+  const volume = Volume.fromPartial({ id: newStorageId(random), spec, info, replication });
+  const conflict = storageConflict(store, volume);
+  if (conflict !== undefined) throw precondition(`cannot create volume ${spec.name}: ${conflict}`);
   await writer.write([...required, createAction('volume', volume)], signal);
   return volume.id;
 }
 
-/** Updates the labels and the availability. */
+/** Updates the labels, the availability and the secrets. */
 export async function updateVolume(
   deps: ControlDeps,
   reference: string,
@@ -55,11 +61,12 @@ export async function updateVolume(
   const stored = find(deps.store, 'volume', reference);
   if (stored.meta?.version !== version) throw outOfSequence();
   const { labels, availability } = given;
-  if (!sameValue(given, { ...stored.spec, labels, availability })) {
-    throw invalid('only the labels and the availability of a volume can be updated');
+  if (!sameValue(given, { ...stored.spec, labels, availability, secrets: given.secrets })) {
+    throw invalid('only the labels, the availability and the secrets of a volume can be updated');
   }
   checkVolumeSpec(given, stored.spec);
-  await writeVolume(deps, { ...stored, spec: given }, signal);
+  const secrets = given.secrets.map((secret) => resolveSecret(deps.store, secret));
+  await writeVolume(deps, { ...stored, spec: { ...given, secrets } }, signal);
   return stored.id;
 }
 
@@ -110,6 +117,14 @@ export function findSnapshot({ snapshots, spec }: Volume, reference: string): Vo
   const found = snapshots.find(({ id, name }) => id === reference || name === reference);
   if (found === undefined) throw notFound('snapshot', `${reference} of volume ${spec?.name}`);
   return found;
+}
+
+/** A volume that is attached by its id needs no CreateVolume call, so its spec provides the result of that call. */
+function existingInfo(spec: VolumeSpec): VolumeInfo | undefined {
+  const volumeId = existingIdOf(spec);
+  if (volumeId === undefined) return undefined;
+  const { driverOptions: context, requisite: accessible, requiredBytes: bytes } = spec;
+  return { volumeId, context, accessible, capacityBytes: bytes, requestedBytes: bytes };
 }
 
 function checkNameIsFree(view: ReadView, { name, driver }: VolumeSpec): void {

@@ -53,6 +53,7 @@ function* featuresInUse(view: ReadView): Generator<Feature, void, void> {
   for (const { spec } of view.all('config')) yield* usedFeatures('config', spec);
   if (view.count('certificate') + view.count('issuer') > 0) yield 'route-certificates';
   if (view.count('volume') + view.count('claim') > 0) yield 'cluster-volumes';
+  for (const { spec } of view.all('volume')) yield* usedFeatures('volume', spec);
   if (view.count('location') > 0) yield 'volume-copies';
   yield* usedFeatures('cluster', view.cluster()?.spec);
 }

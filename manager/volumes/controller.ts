@@ -8,17 +8,18 @@ export type ControllerCall = Readonly<{
   volume: Volume;
   /** The values of `VolumeSpec.secrets`, by key. */
   secrets: Readonly<Record<string, string>>;
-  /** The call must not reach the driver after this time, so the relay must not queue or retry it. */
+  /** A call must not reach the driver after this time, so the relay must not queue or retry it. */
   timeoutMs: number;
   signal: AbortSignal;
 }>;
 
 /**
  * The controller service of the CSI drivers. Each method makes one call. A rejection that is not a `DriverError` means
- * that the call might still be in flight.
+ * that the call might still be in flight. All calls except `publish` and `unpublish` can be slow. They then reject with
+ * the status IN_PROGRESS, and calling the method again waits for the same call.
  */
 export interface CsiController {
-  /** Uses the volume's id as the name, and `spec.source.driverSnapshotId` as the content source. */
+  /** Uses `storageNameOf` as the name, and `spec.source.driverSnapshotId` as the content source. */
   createVolume(
     call: ControllerCall,
   ): Promise<Pick<VolumeInfo, 'volumeId' | 'capacityBytes' | 'context' | 'accessible'>>;
@@ -37,8 +38,8 @@ export interface CsiController {
 }
 
 /**
- * The failure of a call that is no longer in flight. Either the driver returned an error, or the status is UNAVAILABLE
- * because the call was never sent or the driver has exited.
+ * A definite outcome of a call other than success. Either the driver returned an error, or the status is UNAVAILABLE
+ * because the call was never sent or the driver has exited, or the status is IN_PROGRESS.
  */
 export class DriverError extends Error {
   override readonly name = 'DriverError';

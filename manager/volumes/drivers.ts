@@ -1,5 +1,12 @@
-import { type Node, NodeState, type Volume } from '../../shared/gen/shoal/v1/objects.ts';
+import {
+  type Node,
+  NodeState,
+  type Service,
+  type Volume,
+} from '../../shared/gen/shoal/v1/objects.ts';
 import type { CsiDriver, Topology } from '../../shared/gen/shoal/v1/storage.ts';
+import { CSI_ID_LABEL, CSI_TYPE_LABEL } from '../../shared/labels/names.ts';
+import { sameValue } from '../../shared/model/equal.ts';
 import { driverOn, isWithin } from '../model/claims.ts';
 import { isDrill } from '../model/drill.ts';
 import type { ReadView } from '../store/types.ts';
@@ -25,21 +32,61 @@ export function controllersOf(view: ReadView, volume: Volume): Instance[] {
     allowed.length === 0
       ? []
       : list.filter(({ driver }) => driver.node && isWithin(driver.node.topology, allowed));
-  // A driver with node-local storage reports one node as the topology. Its other instances do not have the volume, and
-  // would report success for deleting it.
-  const [home, ...others] = within(instances, volume.info?.accessible);
-  const isLocal = home?.driver.controller === true && others.length === 0;
-  const running = (isLocal ? [home] : instances).filter(
+  const home = homeOf(view, volume);
+  const atHome = within(instances, home);
+  // A driver with node-local storage runs a controller on each node, and reports one node as the topology. Its other
+  // controllers do not have the volume, and would report success for deleting it. That also holds while the node's
+  // driver restarts and is not listed.
+  const isLocal = home.length > 0 && atHome.length <= 1 && !hasCentralController(view, volume);
+  const running = (isLocal ? atHome : instances).filter(
     ({ node, driver }) => driver.controller && node.status?.state === NodeState.READY,
   );
   // Each volume starts at another controller, which spreads node-local volumes over the nodes.
   const offset = [...volume.id].reduce((sum, char) => sum + char.charCodeAt(0), 0);
   const start = offset % Math.max(1, running.length);
   const rotated = [...running.slice(start), ...running.slice(0, start)];
-  const topologies = [volume.info?.accessible, volume.spec?.preferred, volume.spec?.requisite];
+  const topologies = [volume.info ? home : [], volume.spec?.preferred, home];
   return [...new Set([...topologies.flatMap((allowed) => within(rotated, allowed)), ...rotated])];
+}
+
+/** Reports whether only the driver's node service is deployed, as opposed to a controller that is not running. */
+export function lacksController(view: ReadView, volume: Volume): boolean {
+  const instances = instancesOf(view, volume);
+  return (
+    instances.length > 0 &&
+    instances.every(({ driver }) => !driver.controller) &&
+    servicesOf(view, volume).every(({ spec }) => spec?.labels[CSI_TYPE_LABEL] === 'node')
+  );
 }
 
 export function fencesByDetach(driver: CsiDriver): boolean {
   return driver.fencesByDetach && driver.capabilities.includes('PUBLISH_UNPUBLISH_VOLUME');
+}
+
+/** Returns the topologies in which the volume exists, or in which it has to be created. */
+function homeOf(view: ReadView, { info, spec, createTopology }: Volume): readonly Topology[] {
+  if (info !== undefined) return info.accessible;
+  if (createTopology !== undefined) return [createTopology];
+  const ofSource = spec?.source && view.get('volume', spec.source.volume)?.info?.accessible;
+  return ofSource?.length ? ofSource : (spec?.requisite ?? []);
+}
+
+/** Reports whether a controller is deployed apart from the node services, so that it manages the volumes of other nodes. */
+function hasCentralController(view: ReadView, volume: Volume): boolean {
+  const services = servicesOf(view, volume);
+  const ofType = (type: string) =>
+    services.filter(({ spec }) => spec?.labels[CSI_TYPE_LABEL] === type);
+  const constraintsOf = ({ spec }: Service) => spec?.task?.placement?.constraints ?? [];
+  const nodeServices = ofType('node');
+  if (nodeServices.length === 0) return ofType('controller').length > 0;
+  const runsBesideNodes = (service: Service) =>
+    service.spec?.mode?.$case === 'global' &&
+    nodeServices.every((other) => sameValue(constraintsOf(other), constraintsOf(service)));
+  return ![...ofType('controller'), ...ofType('monolith')].every(runsBesideNodes);
+}
+
+function servicesOf(view: ReadView, { spec }: Volume): readonly Service[] {
+  return view
+    .byKey('service', 'label', CSI_ID_LABEL)
+    .filter((service) => service.spec?.labels[CSI_ID_LABEL] === spec?.driver);
 }

@@ -1,7 +1,12 @@
 import type { Volume, VolumeClaim } from '../../shared/gen/shoal/v1/objects.ts';
-import { ClaimState, type VolumeSnapshot } from '../../shared/gen/shoal/v1/storage.ts';
+import {
+  ClaimState,
+  type Topology,
+  type VolumeSnapshot,
+} from '../../shared/gen/shoal/v1/storage.ts';
 import type { StoreAction } from '../../shared/gen/shoal/v1/store.ts';
 import { sameValue } from '../../shared/model/equal.ts';
+import { storageConflict } from '../model/same-storage.ts';
 import { removeAction, updateAction } from '../store/tables.ts';
 import type { ReadView } from '../store/types.ts';
 import type { ControllerCall, CsiController } from './controller.ts';
@@ -22,7 +27,11 @@ export async function perform(
     case 'create': {
       const created = await controller.createVolume(call);
       const info = { ...created, requestedBytes: volume.spec?.requiredBytes };
-      return onVolume(volume, (now) => ({ ...now, info, problem: '' }));
+      return (view) => {
+        const problem = storageConflict(view, { ...volume, info });
+        const change = problem ? { problem } : { info, problem: '', createTopology: undefined };
+        return onVolume(volume, (now) => ({ ...now, ...change }))(view);
+      };
     }
     case 'expand': {
       const { capacityBytes, nodeExpansionRequired } = await controller.expand(call);
@@ -66,10 +75,18 @@ export function completed(volume: Volume, step: Step): Effect {
   };
 }
 
-/** Records whether the driver might have created the step's volume or snapshot. */
-export function started(volume: Volume, step: Step, createStarted: boolean): Effect {
+/** Records whether the driver might have created the step's volume or snapshot. `topology` is the controller's. */
+export function started(
+  volume: Volume,
+  step: Step,
+  createStarted: boolean,
+  topology?: Topology,
+): Effect {
   if (step.kind === 'snapshot') return onSnapshot(volume, step.snapshot, { createStarted });
-  return onVolume(volume, (now) => (step.kind === 'create' ? { ...now, createStarted } : now));
+  const createTopology = Object.keys(topology?.segments ?? {}).length > 0 ? topology : undefined;
+  return onVolume(volume, (now) =>
+    step.kind === 'create' ? { ...now, createStarted, createTopology } : now,
+  );
 }
 
 /** Shows a problem on the object that the step belongs to. */

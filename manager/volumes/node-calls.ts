@@ -64,8 +64,9 @@ function afterReport(view: ReadView, claim: VolumeClaim, { result }: VolumeRepor
 }
 
 /**
- * Returns the leases that a node can extend. The read barrier ensures that no request that was sent after the release of
- * a claim renews its lease, on any manager. A renewal therefore needs no write.
+ * Returns the leases that a node can extend, and the claims under which it can mount a volume. The read barrier ensures
+ * that no request that was sent after the release of a claim lists that claim, on any manager. A renewal therefore needs
+ * no write.
  */
 export async function renewLeases(
   { store, consensus }: Omit<Deps, 'writer'>,
@@ -73,9 +74,12 @@ export async function renewLeases(
   signal: AbortSignal,
 ): Promise<VolumeLeases> {
   await consensus.readBarrier(signal);
-  const leases = store
-    .byKey('claim', 'node', nodeId)
+  const claims = store.byKey('claim', 'node', nodeId);
+  const leases = claims
     .filter((claim) => claim.leaseMs > 0 && !isReleased(claim))
     .map(({ volumeId, generation, leaseMs }) => ({ volumeId, generation, leaseMs }));
-  return { leases };
+  const published = claims
+    .filter((claim) => claim.state === ClaimState.PUBLISHED && !isUnverified(claim))
+    .map(({ volumeId, generation }) => [volumeId, generation]);
+  return { leases, published: { generations: Object.fromEntries(published) } };
 }

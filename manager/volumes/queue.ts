@@ -1,5 +1,6 @@
 import { aborted } from '../../shared/abort.ts';
 import { backoffMs } from '../../shared/backoff.ts';
+import { IN_PROGRESS } from '../../shared/csi/requests.ts';
 import { isShoalError, messageOf } from '../../shared/errors.ts';
 import type { Volume, VolumeClaim } from '../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../shared/gen/shoal/v1/store.ts';
@@ -10,6 +11,7 @@ import type { LeaderDeps } from '../model/loop.ts';
 import { maskedValues, secretsOfVolume } from '../model/volume-secrets.ts';
 import { removeAction, requireAction, updateAction } from '../store/tables.ts';
 import { type CsiController, DriverError } from './controller.ts';
+import type { Instance } from './drivers.ts';
 import { afterNodeExpansion, completed, type Effect, failed, perform, started } from './effects.ts';
 import { classify } from './failures.ts';
 import { keyOfStep, routeOf, type Step, stepsOf } from './steps.ts';
@@ -129,11 +131,11 @@ export class VolumeQueue {
       const { failures = 0, atMs = 0 } = this.#retries.get(key) ?? {};
       const startMs = Math.max(atMs, this.#quietAtMs);
       dueMs = Math.min(dueMs, startMs);
-      // Another controller of a node-local driver would create a second volume.
-      const turn = step.kind === 'create' ? 0 : failures % route.controllers.length;
-      const nodeId = route.controllers[turn]?.node.id;
-      if (startMs > nowMs || nodeId === undefined) continue;
-      const call = () => this.#call(volume, step, nodeId);
+      // Another controller would create a second volume or snapshot while the first one is still working.
+      const isCreation = step.kind === 'create' || step.kind === 'snapshot';
+      const instance = route.controllers[isCreation ? 0 : failures % route.controllers.length];
+      if (startMs > nowMs || instance === undefined) continue;
+      const call = () => this.#call(volume, step, instance);
       if (step.kind === 'publish')
         await inTurn(`${volume.spec?.driver} ${step.claim.nodeId}`, call);
       else await call();
@@ -142,19 +144,19 @@ export class VolumeQueue {
     return dueMs - nowMs;
   }
 
-  async #call(planned: Volume, step: Step, nodeId: string): Promise<void> {
+  async #call(planned: Volume, step: Step, { node, driver }: Instance): Promise<void> {
     const { store, clock, controller, signal } = this.#deps;
     const key = keyOfStep(planned, step);
     const startMs = clock.monotonicMs();
     // The commit proves that no other leader was elected before `startMs`, from which the call's deadline counts.
-    await this.#write(started(planned, step, true)(store));
+    await this.#write(started(planned, step, true, driver.node?.topology)(store));
     const { volume, claims } = this.#read();
     const timeoutMs = Math.floor(startMs + CALL_TIMEOUT_MS - clock.monotonicMs());
     if (volume === undefined || timeoutMs <= 0) return;
     if (!stepsOf(volume, claims).some((other) => keyOfStep(volume, other) === key)) return;
     signal.throwIfAborted();
     const expiry = new AbortController();
-    const call = { nodeId, volume, secrets: secretsOfVolume(store, volume), timeoutMs };
+    const call = { nodeId: node.id, volume, secrets: secretsOfVolume(store, volume), timeoutMs };
     const cancel = () => expiry.abort(signal.reason);
     signal.addEventListener('abort', cancel);
     const result = perform(controller, { ...call, signal: expiry.signal }, step);
@@ -180,6 +182,11 @@ export class VolumeQueue {
   async #recordFailure(volume: Volume, step: Step, error: unknown): Promise<void> {
     const { store, log } = this.#deps;
     const status = error instanceof DriverError ? error.status : undefined;
+    if (status === IN_PROGRESS) {
+      // The step stays due, so the next call waits for its result again unless a more urgent step is pending.
+      await this.#commit(failed(volume, step, ''));
+      return;
+    }
     const failure = classify(step, status, redact(messageOf(error), maskedValues(store, volume)));
     this.#postpone(keyOfStep(volume, step), failure.isPermanent);
     if (failure.isDone) {

@@ -1,7 +1,14 @@
+import { existingIdOf, isExisting } from '../../shared/csi/existing-volume.ts';
 import type { Volume, VolumeClaim } from '../../shared/gen/shoal/v1/objects.ts';
 import { ClaimState, type VolumeSnapshot } from '../../shared/gen/shoal/v1/storage.ts';
 import type { ReadView } from '../store/types.ts';
-import { controllersOf, fencesByDetach, type Instance, instancesOf } from './drivers.ts';
+import {
+  controllersOf,
+  fencesByDetach,
+  type Instance,
+  instancesOf,
+  lacksController,
+} from './drivers.ts';
 
 /** One operation of a CSI controller that a volume needs. */
 export type Step =
@@ -20,6 +27,7 @@ export function stepsOf(volume: Volume, claims: readonly VolumeClaim[]): Step[] 
   const { info, spec, pendingDelete, snapshots } = volume;
   if (info === undefined) {
     // Only the result of CreateVolume has the id that DeleteVolume needs.
+    if (pendingDelete && isExisting(spec)) return [{ kind: 'delete' }];
     return [{ kind: pendingDelete && !volume.createStarted ? 'delete' : 'create' }];
   }
   const inState = (wanted: ClaimState) => claims.filter(({ state }) => state === wanted);
@@ -42,6 +50,11 @@ export function stepsOf(volume: Volume, claims: readonly VolumeClaim[]): Step[] 
 
 /** Identifies a step with its parameters, so that a changed request does not inherit the backoff of an earlier one. */
 export function keyOfStep(volume: Volume, step: Step): string {
+  const secrets = volume.spec?.secrets.map(({ key, secret }) => `${key}=${secret}`);
+  return `${parametersOf(volume, step)} ${secrets}`;
+}
+
+function parametersOf(volume: Volume, step: Step): string {
   if ('claim' in step) {
     const { nodeId, generation, detachRequested } = step.claim;
     return `${step.kind} ${nodeId} ${generation} ${detachRequested}`;
@@ -61,6 +74,7 @@ export function routeOf(view: ReadView, volume: Volume, step: Step): Route {
   });
   const running = controllersOf(view, volume);
   if (running.length === 0) {
+    if (needsNoController(view, volume, step)) return SKIP;
     return blocked('has no running controller for the volume: check its service or plugin');
   }
   const calling = (capability: string, otherwise: Route): Route => {
@@ -101,8 +115,15 @@ function needsFence({ fencedBy, detachRequested }: VolumeClaim): boolean {
   return fencedBy === 'detach' && !detachRequested;
 }
 
+/** A volume that is attached by its id can be used with only a node service, unless a controller has published it. */
+function needsNoController(view: ReadView, volume: Volume, step: Step): boolean {
+  if (!('claim' in step) || existingIdOf(volume.spec) === undefined) return false;
+  const wasAttached = needsFence(step.claim) || Object.keys(step.claim.publishContext).length > 0;
+  return !wasAttached && lacksController(view, volume);
+}
+
 function isTrivial({ info, spec }: Volume, step: Step): boolean {
-  if (step.kind === 'delete') return info === undefined;
+  if (step.kind === 'delete') return info === undefined || isExisting(spec);
   if (step.kind === 'expand') return (spec?.requiredBytes ?? 0) <= (info?.capacityBytes ?? 0);
   return step.kind === 'delete-snapshot' && step.snapshot.driverSnapshotId === '';
 }

@@ -1,3 +1,4 @@
+import { EXISTING_LABELS } from '../csi/existing-volume.ts';
 import type { ClusterVolumeBody } from '../docker/api/cluster-volume.ts';
 import type { VolumeJson } from '../docker/api/engine.ts';
 import { formatExactSize } from '../docker/size.ts';
@@ -96,12 +97,13 @@ function checkFixedSettings(wanted: ClusterVolumeBody, live: ClusterVolumeBody):
 }
 
 /** Returns the settings by their keys in a Compose file. Secrets are compared by key, because the API returns their ids. */
-function fixedSettings({ Driver, DriverOpts, ClusterVolumeSpec: spec }: ClusterVolumeBody) {
+function fixedSettings({ Driver, DriverOpts, Labels, ClusterVolumeSpec: spec }: ClusterVolumeBody) {
   const { AccessMode: access, AccessibilityRequirements: topologies } = spec;
   const options = Driver === REPLICATED_DRIVER ? [] : Object.entries(DriverOpts);
   return new Map<string, unknown>([
     ['driver', Driver],
     ...options.map(([key, value]) => [`driver_opts.${key}`, value] as const),
+    ...EXISTING_LABELS.map((label) => [`labels.${label}`, Labels[label]] as const),
     ['group', spec.Group ?? ''],
     ['scope', access?.Scope],
     ['sharing', access?.Sharing],

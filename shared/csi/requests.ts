@@ -9,6 +9,9 @@ export const ACCESS_MODES = {
   MULTI_NODE_MULTI_WRITER: 5,
 } as const;
 
+/** The status with which the relay reports that a slow call is still running. It is not a gRPC status. */
+export const IN_PROGRESS = 'IN_PROGRESS';
+
 const MAX_ERROR_LENGTH = 1_000;
 
 /** Converts a volume's access mode to the capability that every call for the volume carries. */

@@ -91,6 +91,8 @@ export const CSI_SOCKET_LABEL = 'shoal.csi.socket';
 export const CSI_FENCING_LABEL = 'shoal.csi.fencing';
 export const VOLUME_BACKUP_LABEL = 'shoal.backup';
 export const VOLUME_WATCHDOG_LABEL = 'shoal.volume.watchdog';
+export const VOLUME_EXISTING_NAME_LABEL = 'shoal.volume.existing-name';
+export const VOLUME_EXISTING_ID_LABEL = 'shoal.volume.existing-id';
 
 export const EVENT_SINK_LABEL = 'shoal.event-sink';
 export const SIGN_IN_LABEL = 'shoal.sign-in';

@@ -415,6 +415,18 @@ export const LABELS: Readonly<Record<LabelName, LabelInfo>> = {
     description:
       'Kills the tasks that use a CSI volume when their node has not reached the managers for this long, so that the volume can move.',
   },
+  [names.VOLUME_EXISTING_NAME_LABEL]: {
+    ...setting('storage', 'volume'),
+    format: 'The name in the storage system',
+    description:
+      'Attaches an existing CSI volume by its name, such as a volume that Swarm created. Shoal never deletes its data.',
+  },
+  [names.VOLUME_EXISTING_ID_LABEL]: {
+    ...setting('storage', 'volume'),
+    format: "The driver's volume ID",
+    description:
+      'Attaches an existing CSI volume or share by its ID. The driver options are its volume context. Shoal never deletes its data.',
+  },
 
   [names.CRON_SCHEDULE_LABEL]: {
     ...setting('jobs', 'job'),

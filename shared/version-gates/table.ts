@@ -1,6 +1,7 @@
 // The table of version gates. A gate rejects a feature while a node that would drop or ignore it is in the cluster.
 // `docs/reference/versions.md` is generated from this table.
 
+import { isExisting } from '../csi/existing-volume.ts';
 import type {
   BackupSchedule,
   ClusterSpec,
@@ -455,6 +456,14 @@ const TABLE = {
     requiredInLog: true,
     // An older node cannot mount the volume.
     restrictsTask: ({ spec }) => clusterMounts(spec).length > 0,
+  },
+  'existing-volumes': {
+    title: 'existing CSI volumes',
+    usage: 'A volume with the label `shoal.volume.existing-name` or `shoal.volume.existing-id`',
+    since: '0.3.0',
+    // An older leader would create an empty volume, or delete the existing one.
+    detect: { volume: isExisting },
+    requiredInLog: true,
   },
 } satisfies Record<string, VersionGate>;
 

@@ -99,7 +99,15 @@ export const CLUSTER_VOLUMES: Section = {
       ...CHANGES,
       extendsDocker: true,
       query: { version: VERSION },
-      body: { schema: openObject({ 'Labels?': stringMap('Replaces all labels.') }) },
+      body: {
+        schema: openObject({
+          'Labels?': stringMap('Replaces all labels.'),
+          'Secrets?': array(
+            object({ Key: string(), Secret: string('ID or name of a secret.') }),
+            'Replaces all secrets that are passed to the CSI driver.',
+          ),
+        }),
+      },
       responses: DONE,
     },
     'POST /volumes/{name}/expand': {

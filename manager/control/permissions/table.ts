@@ -77,6 +77,8 @@ import {
   VERSION_LABEL,
   VERSION_OF_LABEL,
   VOLUME_BACKUP_LABEL,
+  VOLUME_EXISTING_ID_LABEL,
+  VOLUME_EXISTING_NAME_LABEL,
   VOLUME_WATCHDOG_LABEL,
 } from '../../../shared/labels/names.ts';
 import { specInLabels } from '../../../shared/model/autoscale/labels.ts';
@@ -519,6 +521,9 @@ export const VOLUME: Table<VolumeSpec, VolumeSpec> = {
     [STACK_LABEL]: stack,
     [VOLUME_BACKUP_LABEL]: own,
     [VOLUME_WATCHDOG_LABEL]: own,
+    // An existing volume can hold the data of any team.
+    [VOLUME_EXISTING_NAME_LABEL]: (name) => [setting('hosts', `the existing volume ${name}`)],
+    [VOLUME_EXISTING_ID_LABEL]: (id) => [setting('hosts', `the existing volume ${id}`)],
   }),
   // Only administrators deploy CSI drivers.
   driver: own,

@@ -1,4 +1,5 @@
 import { labeledConsistency } from '../../../shared/backups/volume-selection.ts';
+import { EXISTING_LABELS, isExisting } from '../../../shared/csi/existing-volume.ts';
 import { parseSize } from '../../../shared/docker/size.ts';
 import type { VolumeAccessMode, VolumeSpec } from '../../../shared/gen/shoal/v1/storage.ts';
 import { VOLUME_BACKUP_LABEL, VOLUME_WATCHDOG_LABEL } from '../../../shared/labels/names.ts';
@@ -64,6 +65,7 @@ export function checkVolumeSpec(spec: VolumeSpec, stored?: VolumeSpec): void {
   checkFieldSize('the mount flags', [access?.fsType ?? '', ...(access?.mountFlags ?? [])]);
   checkTopologies(spec);
   checkSecrets(spec);
+  checkExisting(spec, stored);
   if (driver === REPLICATED_DRIVER) checkReplicated(spec, access);
 }
 
@@ -112,9 +114,26 @@ function checkReplicated(spec: VolumeSpec, access: VolumeAccessMode | undefined)
     [spec.secrets.length, 'does not use secrets'],
     [VOLUME_WATCHDOG_LABEL in spec.labels, `is fenced by DRBD: remove ${VOLUME_WATCHDOG_LABEL}`],
     [spec.source, 'cannot be created from a snapshot'],
+    [isExisting(spec), 'cannot attach an existing volume'],
   ];
   const reason = refusals.find(([applies]) => applies)?.[1];
   if (reason !== undefined) throw invalid(`a replicated volume ${reason}`);
+}
+
+function checkExisting(spec: VolumeSpec, stored: VolumeSpec | undefined): void {
+  const given = EXISTING_LABELS.filter((label) => spec.labels[label] !== undefined);
+  if (given.length > 1) throw invalid(`specify only one of the labels ${given.join(' and ')}`);
+  if (given.length > 0 && spec.source !== undefined) {
+    throw invalid('an existing volume cannot be created from a snapshot');
+  }
+  for (const label of EXISTING_LABELS) {
+    const value = spec.labels[label];
+    if (stored !== undefined && value !== stored.labels[label]) {
+      throw invalid(`the label ${label} can be set only when the volume is created`);
+    }
+    if (value?.trim() === '') throw invalid(`the label ${label} requires a value`);
+    checkFieldSize(`the label ${label}`, [value ?? '']);
+  }
 }
 
 function checkTopologies({ requisite, preferred }: VolumeSpec): void {

@@ -1,6 +1,7 @@
 import { once } from 'node:events';
 import { connect } from 'node:tls';
 import type { MethodDefinition } from '@grpc/grpc-js';
+import { storageNameOf } from '../../../shared/csi/existing-volume.ts';
 import {
   CSI_RELAY_PROTOCOL,
   frame,
@@ -10,7 +11,11 @@ import {
 import { capabilityOf, redactError } from '../../../shared/csi/requests.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import type { ControllerService } from '../../../shared/gen/csi/csi.ts';
-import { CsiRelayRequest, CsiRelayResponse } from '../../../shared/gen/shoal/v1/csi_relay.ts';
+import {
+  CsiRelayRequest,
+  CsiRelayResponse,
+  type CsiSlowCall,
+} from '../../../shared/gen/shoal/v1/csi_relay.ts';
 import type { Node, Volume } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { IdentitySource } from '../../../shared/pki/identity.ts';
 import { holderOf } from '../../../shared/pki/roles.ts';
@@ -20,6 +25,10 @@ import { type ControllerCall, type CsiController, DriverError } from '../control
 const CONNECT_TIMEOUT_MS = 5_000;
 /** After these statuses, the driver can still be working on the call. */
 const UNFINISHED = ['DEADLINE_EXCEEDED', 'CANCELLED'];
+/** The deadline of a call that can copy or delete all of a volume's data. */
+const DATA_CALL_TIMEOUT_MS = 6 * 3_600_000;
+/** The deadline of a call that only allocates storage. */
+const ALLOCATION_TIMEOUT_MS = 600_000;
 
 type Deps = Readonly<{ identity: IdentitySource; node: (id: string) => Node | undefined }>;
 
@@ -29,10 +38,11 @@ export function relayedController(deps: Deps): CsiController {
     call: ControllerCall,
     select: (service: ControllerService) => MethodDefinition<Req, Res>,
     request: Omit<Req, 'secrets'>,
+    slow?: CsiSlowCall,
   ): Promise<Res> {
     const method = select((await import('../../../shared/gen/csi/csi.ts')).ControllerService);
     const message = method.requestSerialize({ ...request, secrets: call.secrets } as Req);
-    const response = await relay(deps, call, method.path, message);
+    const response = await relay(deps, call, { path: method.path, message, slow });
     if (response.status === 'OK') return method.responseDeserialize(response.message);
     const error = redactError(response.error, call.secrets);
     if (UNFINISHED.includes(response.status)) throw new Error(`${response.status}: ${error}`);
@@ -43,21 +53,31 @@ export function relayedController(deps: Deps): CsiController {
       const { id, spec } = call.volume;
       const { requisite = [], preferred = [], requiredBytes = 0, limitBytes = 0 } = spec ?? {};
       const snapshotId = spec?.source?.driverSnapshotId;
-      const { volume } = await send(call, (service) => service.createVolume, {
-        name: id,
-        capacityRange: requiredBytes + limitBytes > 0 ? { requiredBytes, limitBytes } : undefined,
-        volumeCapabilities: [capabilityOf(spec?.access)],
-        parameters: spec?.driverOptions ?? {},
-        volumeContentSource: snapshotId ? { snapshot: { snapshotId } } : undefined,
-        accessibilityRequirements:
-          requisite.length + preferred.length > 0 ? { requisite, preferred } : undefined,
-      });
+      const { volume } = await send(
+        call,
+        (service) => service.createVolume,
+        {
+          name: storageNameOf(call.volume),
+          capacityRange: requiredBytes + limitBytes > 0 ? { requiredBytes, limitBytes } : undefined,
+          volumeCapabilities: [capabilityOf(spec?.access)],
+          parameters: spec?.driverOptions ?? {},
+          volumeContentSource: snapshotId ? { snapshot: { snapshotId } } : undefined,
+          accessibilityRequirements:
+            requisite.length + preferred.length > 0 ? { requisite, preferred } : undefined,
+        },
+        { key: id, timeoutMs: snapshotId ? DATA_CALL_TIMEOUT_MS : ALLOCATION_TIMEOUT_MS },
+      );
       if (!volume?.volumeId) throw new DriverError('INTERNAL', 'the driver returned no volume id');
       const { volumeId, capacityBytes, volumeContext, accessibleTopology } = volume;
       return { volumeId, capacityBytes, context: volumeContext, accessible: accessibleTopology };
     },
     async deleteVolume(call) {
-      await send(call, (service) => service.deleteVolume, { id: driverIdOf(call.volume) });
+      await send(
+        call,
+        (service) => service.deleteVolume,
+        { id: driverIdOf(call.volume) },
+        dataCall(call.volume.id),
+      );
     },
     async publish(call, claim) {
       const response = await send(call, (service) => service.controllerPublishVolume, {
@@ -79,26 +99,45 @@ export function relayedController(deps: Deps): CsiController {
     },
     expand(call) {
       const { requiredBytes = 0, limitBytes = 0, access } = call.volume.spec ?? {};
-      return send(call, (service) => service.controllerExpandVolume, {
-        volumeId: driverIdOf(call.volume),
-        capacityRange: { requiredBytes, limitBytes },
-        volumeCapability: capabilityOf(access),
-      });
+      return send(
+        call,
+        (service) => service.controllerExpandVolume,
+        {
+          volumeId: driverIdOf(call.volume),
+          capacityRange: { requiredBytes, limitBytes },
+          volumeCapability: capabilityOf(access),
+        },
+        { key: `${call.volume.id} ${requiredBytes}`, timeoutMs: ALLOCATION_TIMEOUT_MS },
+      );
     },
     async createSnapshot(call, { id }) {
-      const { snapshot } = await send(call, (service) => service.createSnapshot, {
-        sourceVolumeId: driverIdOf(call.volume),
-        name: id,
-      });
+      const { snapshot } = await send(
+        call,
+        (service) => service.createSnapshot,
+        {
+          sourceVolumeId: driverIdOf(call.volume),
+          name: id,
+        },
+        dataCall(id),
+      );
       if (!snapshot?.snapshotId)
         throw new DriverError('INTERNAL', 'the driver returned no snapshot id');
       const { snapshotId, sizeBytes, readyToUse } = snapshot;
       return { driverSnapshotId: snapshotId, sizeBytes, ready: readyToUse };
     },
     async deleteSnapshot(call, snapshot) {
-      await send(call, (service) => service.deleteSnapshot, { id: snapshot.driverSnapshotId });
+      await send(
+        call,
+        (service) => service.deleteSnapshot,
+        { id: snapshot.driverSnapshotId },
+        dataCall(snapshot.id),
+      );
     },
   };
+}
+
+function dataCall(key: string): CsiSlowCall {
+  return { key, timeoutMs: DATA_CALL_TIMEOUT_MS };
 }
 
 function driverIdOf(volume: Volume): string {
@@ -108,8 +147,7 @@ function driverIdOf(volume: Volume): string {
 async function relay(
   deps: Deps,
   call: ControllerCall,
-  path: string,
-  message: Buffer,
+  request: Pick<CsiRelayRequest, 'path' | 'message' | 'slow'>,
 ): Promise<CsiRelayResponse> {
   const startedMs = performance.now();
   const node = deps.node(call.nodeId);
@@ -154,7 +192,7 @@ async function relay(
     const timeoutMs = Math.floor(call.timeoutMs - elapsedMs - REQUEST_WINDOW_MS);
     if (timeoutMs <= 0) throw unreachable('the connection took too long');
     const driver = call.volume.spec?.driver ?? '';
-    socket.write(frame(CsiRelayRequest.encode({ driver, path, message, timeoutMs }).finish()));
+    socket.write(frame(CsiRelayRequest.encode({ ...request, driver, timeoutMs }).finish()));
     return CsiRelayResponse.decode(await readFrame(socket));
   } finally {
     clearTimeout(connecting);

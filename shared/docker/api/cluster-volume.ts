@@ -44,7 +44,7 @@ export type ClusterVolumeJson = Readonly<{
   ID: string;
   Version: Readonly<{ Index: number }>;
   Spec: ClusterVolumeSpecJson;
-  Info?: Readonly<{ CapacityBytes?: number }>;
+  Info?: Readonly<{ CapacityBytes?: number; VolumeID?: string }>;
   PublishStatus?: readonly Readonly<{ NodeID: string; State: string; Problem?: string }>[];
   Problem?: string;
   PendingDelete?: boolean;

@@ -248,7 +248,7 @@ test('a volume grows up to its limit, and never shrinks', async (t) => {
   const { meta, spec } = storedVolume(the, 'data');
   const changed = { spec: { ...spec, requiredBytes: 1 } };
   await t.throwsAsync(the.updateObject('volume', 'data', meta?.version ?? 0, changed), {
-    message: /only the labels and the availability/,
+    message: /only the labels, the availability and the secrets/,
   });
 });
 
@@ -404,4 +404,61 @@ test('only administrators deploy, update or remove a CSI driver', async (t) => {
   }
   const removal = RemoveRequest.fromPartial({ kind: 'service', id: 'driver' });
   await t.throwsAsync(operator.remove(removal), DENIED);
+});
+
+const byId = (id: string) => ({ labels: { 'shoal.volume.existing-id': id } });
+const byName = (name: string) => ({ labels: { 'shoal.volume.existing-name': name } });
+
+test('the names of new volumes and snapshots in the storage system start with a letter', async (t) => {
+  const the = await setUp();
+  t.regex(await the.create(volume('1')), /^v[0-9a-z]{24}$/);
+  await provision(the, '1');
+  await the.act('1', { $case: 'snapshot', value: '2' });
+  t.regex(storedVolume(the, '1').snapshots[0]?.id ?? '', /^v[0-9a-z]{24}$/);
+});
+
+test('an existing volume is attached only once, and only with the permission to use hosts', async (t) => {
+  const the = await setUp();
+  const driverOptions = { server: 'nas' };
+  await the.create(volume('share', { ...byId('nas#a'), driverOptions }));
+  t.like(storedVolume(the, 'share').info, { volumeId: 'nas#a', context: driverOptions });
+  await the.create(volume('old', byName('swarm')));
+  const id = await the.create(volume('plain'));
+  for (const [spec, message] of [
+    [byId('nas#a'), /already attached as share/],
+    [{ ...byName('swarm'), driver: 'disk:latest' }, /already attached as old/],
+    [byName(id), /already attached as plain/],
+    [byId(' '), /requires a value/],
+    [{ labels: { ...byId('a').labels, ...byName('a').labels } }, /only one of the labels/],
+    [{ ...byId('a'), source: { volume: 'plain' } }, /from a snapshot/],
+    [{ ...byId('a'), ...REPLICATED }, /cannot attach an existing volume/],
+  ] as const) {
+    await t.throwsAsync(the.create(volume('other', spec)), { message });
+  }
+  for (const spec of [byId('a'), byName('a')])
+    await t.throwsAsync(the.by(shop).create({ object: volume('shop_data', spec) }), DENIED);
+  const { meta, spec } = storedVolume(the, 'share');
+  await t.throwsAsync(
+    the.updateObject('volume', 'share', meta?.version ?? 0, { spec: { ...spec, labels: {} } }),
+    { message: /only when the volume is created/ },
+  );
+});
+
+test("a team can replace a volume's secret only with a secret in its scope", async (t) => {
+  const the = await setUp();
+  const secret = await the.createFile('secret', 'shop_new');
+  for (const name of ['shop_old', 'other']) await the.createFile('secret', name);
+  await the.create(volume('shop_data', { secrets: [{ key: 'k', secret: 'shop_old' }] }));
+  const { meta, spec } = storedVolume(the, 'shop_data');
+  const use = (name: string) => {
+    const object = storeObject('volume', {
+      spec: { ...spec, secrets: [{ key: 'k', secret: name }] },
+    });
+    const version = meta?.version ?? 0;
+    return the.by(shop).update(UpdateRequest.fromPartial({ id: 'shop_data', version, object }));
+  };
+  await t.throwsAsync(use('other'), DENIED);
+  await use('shop_new');
+  t.deepEqual(storedVolume(the, 'shop_data').spec?.secrets, [{ key: 'k', secret }]);
+  await t.notThrowsAsync(the.remove('secret', 'shop_old'));
 });

@@ -2,6 +2,7 @@
 import { isSingleNode } from '../../../manager/model/claims.ts';
 import type { ControllerCall, CsiController } from '../../../manager/volumes/controller.ts';
 import { sleep } from '../../../shared/clock.ts';
+import { storageNameOf } from '../../../shared/csi/existing-volume.ts';
 import type { World } from './world.ts';
 
 export class Driver {
@@ -10,7 +11,7 @@ export class Driver {
   readonly snapshots = new Set<string>();
   /** Each call that was sent, as `KIND VOLUME`. */
   readonly calls: string[] = [];
-  /** Returns a gRPC status to fail a call with, or `hang`. */
+  /** Returns a gRPC status to fail a call with, `IN_PROGRESS` for a slow call, or `hang`. */
   failWith: (kind: string, volumeId: string) => string | undefined = () => undefined;
   readonly #world: World;
   readonly #inFlight = new Set<string>();
@@ -22,7 +23,8 @@ export class Driver {
   readonly controller: CsiController = {
     createVolume: (call) =>
       this.#call('create', call, () => {
-        const { id, spec } = call.volume;
+        const { spec } = call.volume;
+        const id = storageNameOf(call.volume);
         if (!this.volumes.has(id)) this.volumes.set(id, new Set());
         const capacityBytes = spec?.requiredBytes ?? 0;
         return { volumeId: id, capacityBytes, context: {}, accessible: spec?.requisite ?? [] };
@@ -70,6 +72,7 @@ export class Driver {
     const status = this.failWith(kind, id);
     if (status === 'hang') return new Promise(() => undefined);
     const { DriverError } = world.loops;
+    if (status === 'IN_PROGRESS') await sleep(world.clock, 10_000);
     if (status !== undefined) throw new DriverError(status, JSON.stringify(call.secrets));
     world.check(!this.#inFlight.has(id), 'two calls in flight');
     this.#inFlight.add(id);

@@ -8,6 +8,7 @@ import {
   type Volume,
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import { Replication } from '../../../shared/gen/shoal/v1/replication.ts';
+import { VolumeSnapshot } from '../../../shared/gen/shoal/v1/storage.ts';
 import { CSI_ID_LABEL, CSI_TYPE_LABEL } from '../../../shared/labels/names.ts';
 import { serviceFixture } from '../../support/objects.ts';
 import { setAvailability } from './history.ts';
@@ -294,4 +295,59 @@ test('a restore does not stop the task that still has its volume', async (t) => 
   await world.forceUpdate('db');
   await world.run(15);
   t.like(world.running('db'), [{ specVersion: 2 }]);
+});
+
+test('a slow snapshot is no problem, and delays neither a move of its volume nor other volumes', async (t) => {
+  const { world, first } = await withDatabase(t, 'disk');
+  world.driver.failWith = (kind) => (kind === 'snapshot' ? 'IN_PROGRESS' : undefined);
+  const snapshots = [VolumeSnapshot.fromPartial({ id: 's' })];
+  await world.change('volume', 'data', (now) => ({ ...now, snapshots }));
+  await world.run(60);
+  await setAvailability(world, first.nodeId, NodeAvailability.DRAIN);
+  await world.addVolume('other', { driver: 'disk' });
+  await world.addService('web', 'other');
+  await world.run(5);
+  t.is(world.running('web').length, 1);
+  await world.run(25);
+  t.deepEqual(
+    world.running('db').map(({ nodeId }) => nodeId === first.nodeId),
+    [false],
+  );
+  t.like(world.store.get('volume', 'data'), { snapshots: [{ ready: false, problem: '' }] });
+  world.driver.failWith = () => undefined;
+  await world.run(15);
+  t.like(world.store.get('volume', 'data'), { snapshots: [{ ready: true }] });
+});
+
+test('an existing volume is never deleted, and is not attached twice', async (t) => {
+  const world = await start(t);
+  const labels = { 'shoal.volume.existing-name': 'swarm' };
+  await world.addVolume('first', { driver: 'disk', labels });
+  await world.run(2);
+  t.is(world.store.get('volume', 'first')?.info?.volumeId, 'swarm');
+  await world.addVolume('second', { driver: 'disk', labels });
+  await world.run(2);
+  t.like(world.store.get('volume', 'second'), {
+    info: undefined,
+    problem: 'the volume in the storage system is already attached as first',
+  });
+  for (const id of ['second', 'first'])
+    await world.change('volume', id, (now) => ({ ...now, pendingDelete: true }));
+  await world.run(2);
+  t.deepEqual([world.store.count('volume'), [...world.driver.volumes.keys()]], [0, ['swarm']]);
+});
+
+test('a rejected call is repeated when the volume gets another secret', async (t) => {
+  const world = await start(t);
+  world.driver.failWith = () => 'INVALID_ARGUMENT';
+  await world.addVolume('data', { driver: 'disk', secrets: [{ key: 'k', secret: 'old' }] });
+  await world.run(2);
+  world.driver.failWith = () => undefined;
+  const secrets = [{ key: 'k', secret: 'new' }];
+  await world.change('volume', 'data', (now) => ({
+    ...now,
+    spec: now.spec && { ...now.spec, secrets },
+  }));
+  await world.run(2);
+  t.like(world.store.get('volume', 'data'), { info: { volumeId: 'data' }, problem: '' });
 });

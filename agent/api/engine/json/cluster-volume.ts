@@ -69,6 +69,10 @@ const accessMode: Codec<VolumeAccessMode> = via(
 
 const topologies = sparse(list(struct<Topology>({ segments: ['Segments', sparse(textMap)] })));
 
+export const volumeSecrets = list(
+  struct<VolumeSecret>({ key: ['Key', text], secret: ['Secret', text] }),
+);
+
 type Topologies = Pick<VolumeSpec, 'requisite' | 'preferred'>;
 type Capacity = Pick<VolumeSpec, 'requiredBytes' | 'limitBytes'>;
 type Source = Pick<SnapshotSource, 'volume' | 'snapshot'>;
@@ -97,10 +101,7 @@ export const clusterVolumeSpec: Codec<VolumeSpec> = via(
         limitBytes: ['LimitBytes', int64],
       }),
     ],
-    secrets: [
-      'Secrets',
-      sparse(list(struct<VolumeSecret>({ key: ['Key', text], secret: ['Secret', text] }))),
-    ],
+    secrets: ['Secrets', sparse(volumeSecrets)],
     availability: ['Availability', sparse(text)],
     // Not in Docker's API.
     source: [

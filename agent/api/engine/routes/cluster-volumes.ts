@@ -1,4 +1,5 @@
 import { exact, flag, int64, maybe, struct, text, textMap } from '../../../../shared/codec.ts';
+import { EXISTING_LABELS, isExisting } from '../../../../shared/csi/existing-volume.ts';
 import { isShoalError } from '../../../../shared/errors.ts';
 import { UpdateRequest, type VolumeAction } from '../../../../shared/gen/shoal/v1/control.ts';
 import { Volume } from '../../../../shared/gen/shoal/v1/objects.ts';
@@ -12,17 +13,19 @@ import {
   hasLocalVolume,
   inspectClusterVolume,
 } from '../cluster-volumes.ts';
-import { clusterVolumeJson } from '../json/cluster-volume.ts';
+import { clusterVolumeJson, volumeSecrets } from '../json/cluster-volume.ts';
 import { checkVersionGates } from '../version-gates.ts';
 import { versionOf } from './common.ts';
 
-/** As in Docker, the other fields of the spec are ignored. `Labels` is not in Docker's API. */
+/** As in Docker, the other fields of the spec are ignored. `Labels` and `Secrets` are not in Docker's API. */
 const volumeUpdate = struct<{
   spec: { availability: string };
   labels: VolumeSpec['labels'] | undefined;
+  secrets: VolumeSpec['secrets'] | undefined;
 }>({
   spec: ['Spec', struct<{ availability: string }>({ availability: ['Availability', text] })],
   labels: ['Labels', maybe(textMap)],
+  secrets: ['Secrets', maybe(volumeSecrets)],
 });
 export const expandRequest = exact<{ bytes: number }>({ bytes: ['RequiredBytes', int64] });
 export const snapshotRequest = exact<{ name: string }>({ name: ['Name', text] });
@@ -92,6 +95,9 @@ export async function createClusterVolume(
     const existing = exists && isRepeatable && (await findClusterVolume(deps, call, spec.name));
     if (!existing || existing.spec?.driver !== spec.driver) throw error;
     if (!sameValue(existing.spec.driverOptions, spec.driverOptions)) throw error;
+    const { labels } = existing.spec;
+    if (isExisting(spec) && EXISTING_LABELS.some((key) => labels[key] !== spec.labels[key]))
+      throw error;
     return json(await inspectClusterVolume(deps, call, existing), 201);
   }
 }
@@ -110,6 +116,7 @@ async function update(deps: Deps, call: Call): Promise<Reply> {
   const spec = stored.spec && {
     ...stored.spec,
     labels: wanted.labels ?? stored.spec.labels,
+    secrets: wanted.secrets ?? stored.spec.secrets,
     availability: wanted.spec.availability || stored.spec.availability,
   };
   const object = { kind: { $case: 'volume', value: { ...stored, spec } } } as const;

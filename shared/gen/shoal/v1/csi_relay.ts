@@ -10,17 +10,26 @@ export interface CsiRelayRequest {
   path: string;
   message: Buffer;
   timeoutMs: number;
+  /** Set for a call that can outlast the request. Agents before 0.3.0 ignore it, and cancel the call after `timeout_ms`. */
+  slow?: CsiSlowCall | undefined;
+}
+
+export interface CsiSlowCall {
+  /** A request with the key of a running call waits for that call instead of starting another one. */
+  key: string;
+  /** The deadline of the call to the driver. */
+  timeoutMs: number;
 }
 
 export interface CsiRelayResponse {
-  /** The name of the gRPC status, such as OK or ABORTED. */
+  /** The name of the gRPC status, such as OK or ABORTED, or IN_PROGRESS if a slow call is still running. */
   status: string;
   error: string;
   message: Buffer;
 }
 
 function createBaseCsiRelayRequest(): CsiRelayRequest {
-  return { driver: "", path: "", message: Buffer.alloc(0), timeoutMs: 0 };
+  return { driver: "", path: "", message: Buffer.alloc(0), timeoutMs: 0, slow: undefined };
 }
 
 export const CsiRelayRequest: MessageFns<CsiRelayRequest> = {
@@ -36,6 +45,9 @@ export const CsiRelayRequest: MessageFns<CsiRelayRequest> = {
     }
     if (message.timeoutMs !== 0) {
       writer.uint32(32).int64(message.timeoutMs);
+    }
+    if (message.slow !== undefined) {
+      CsiSlowCall.encode(message.slow, writer.uint32(42).fork()).join();
     }
     return writer;
   },
@@ -85,6 +97,14 @@ export const CsiRelayRequest: MessageFns<CsiRelayRequest> = {
             message.timeoutMs = longToNumber(reader.int64());
             continue;
           }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.slow = CsiSlowCall.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -105,6 +125,76 @@ export const CsiRelayRequest: MessageFns<CsiRelayRequest> = {
     message.driver = object.driver ?? "";
     message.path = object.path ?? "";
     message.message = object.message ?? Buffer.alloc(0);
+    message.timeoutMs = object.timeoutMs ?? 0;
+    message.slow = (object.slow !== undefined && object.slow !== null)
+      ? CsiSlowCall.fromPartial(object.slow)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseCsiSlowCall(): CsiSlowCall {
+  return { key: "", timeoutMs: 0 };
+}
+
+export const CsiSlowCall: MessageFns<CsiSlowCall> = {
+  encode(message: CsiSlowCall, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.key !== "") {
+      writer.uint32(10).string(message.key);
+    }
+    if (message.timeoutMs !== 0) {
+      writer.uint32(16).int64(message.timeoutMs);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): CsiSlowCall {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseCsiSlowCall();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.key = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.timeoutMs = longToNumber(reader.int64());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<CsiSlowCall>): CsiSlowCall {
+    return CsiSlowCall.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<CsiSlowCall>): CsiSlowCall {
+    const message = createBaseCsiSlowCall();
+    message.key = object.key ?? "";
     message.timeoutMs = object.timeoutMs ?? 0;
     return message;
   },

@@ -63,6 +63,19 @@ export interface VolumeLeaseRequest {
 /** A claim that is not listed keeps its previous deadline. */
 export interface VolumeLeases {
   leases: VolumeLease[];
+  /** Managers before 0.3.0 omit this field. */
+  published?: PublishedClaims | undefined;
+}
+
+/** The claims under which the node is allowed to mount a volume, with or without a lease. */
+export interface PublishedClaims {
+  /** The generations of the claims, by volume id. */
+  generations: { [key: string]: number };
+}
+
+export interface PublishedClaims_GenerationsEntry {
+  key: string;
+  value: number;
 }
 
 export interface VolumeLease {
@@ -793,13 +806,16 @@ export const VolumeLeaseRequest: MessageFns<VolumeLeaseRequest> = {
 };
 
 function createBaseVolumeLeases(): VolumeLeases {
-  return { leases: [] };
+  return { leases: [], published: undefined };
 }
 
 export const VolumeLeases: MessageFns<VolumeLeases> = {
   encode(message: VolumeLeases, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.leases) {
       VolumeLease.encode(v!, writer.uint32(10).fork()).join();
+    }
+    if (message.published !== undefined) {
+      PublishedClaims.encode(message.published, writer.uint32(18).fork()).join();
     }
     return writer;
   },
@@ -825,6 +841,14 @@ export const VolumeLeases: MessageFns<VolumeLeases> = {
             message.leases.push(VolumeLease.decode(reader, reader.uint32()));
             continue;
           }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.published = PublishedClaims.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -843,6 +867,142 @@ export const VolumeLeases: MessageFns<VolumeLeases> = {
   fromPartial(object: DeepPartial<VolumeLeases>): VolumeLeases {
     const message = createBaseVolumeLeases();
     message.leases = object.leases?.map((e) => VolumeLease.fromPartial(e)) || [];
+    message.published = (object.published !== undefined && object.published !== null)
+      ? PublishedClaims.fromPartial(object.published)
+      : undefined;
+    return message;
+  },
+};
+
+function createBasePublishedClaims(): PublishedClaims {
+  return { generations: {} };
+}
+
+export const PublishedClaims: MessageFns<PublishedClaims> = {
+  encode(message: PublishedClaims, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    globalThis.Object.entries(message.generations).forEach(([key, value]: [string, number]) => {
+      PublishedClaims_GenerationsEntry.encode({ key: key as any, value }, writer.uint32(10).fork()).join();
+    });
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): PublishedClaims {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBasePublishedClaims();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            const entry1 = PublishedClaims_GenerationsEntry.decode(reader, reader.uint32());
+            if (entry1.value !== undefined) {
+              message.generations[entry1.key] = entry1.value;
+            }
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<PublishedClaims>): PublishedClaims {
+    return PublishedClaims.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<PublishedClaims>): PublishedClaims {
+    const message = createBasePublishedClaims();
+    message.generations = (globalThis.Object.entries(object.generations ?? {}) as [string, number][]).reduce(
+      (acc: { [key: string]: number }, [key, value]: [string, number]) => {
+        if (value !== undefined) {
+          acc[key] = globalThis.Number(value);
+        }
+        return acc;
+      },
+      {},
+    );
+    return message;
+  },
+};
+
+function createBasePublishedClaims_GenerationsEntry(): PublishedClaims_GenerationsEntry {
+  return { key: "", value: 0 };
+}
+
+export const PublishedClaims_GenerationsEntry: MessageFns<PublishedClaims_GenerationsEntry> = {
+  encode(message: PublishedClaims_GenerationsEntry, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.key !== "") {
+      writer.uint32(10).string(message.key);
+    }
+    if (message.value !== 0) {
+      writer.uint32(16).int64(message.value);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): PublishedClaims_GenerationsEntry {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBasePublishedClaims_GenerationsEntry();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.key = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.value = longToNumber(reader.int64());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<PublishedClaims_GenerationsEntry>): PublishedClaims_GenerationsEntry {
+    return PublishedClaims_GenerationsEntry.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<PublishedClaims_GenerationsEntry>): PublishedClaims_GenerationsEntry {
+    const message = createBasePublishedClaims_GenerationsEntry();
+    message.key = object.key ?? "";
+    message.value = object.value ?? 0;
     return message;
   },
 };

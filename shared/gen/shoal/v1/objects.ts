@@ -7,7 +7,15 @@ import { AutoscaleSpec, LoadModel, ScaleMemory, ScaleRecord } from "./autoscale.
 import { AcmeOrder, AcmeSettings, CertificateFailure, IssuedCertificate, OrderAttempt } from "./certificates.ts";
 import { HttpIngressSettings } from "./ingress.ts";
 import { Replication, ReplicationSupport } from "./replication.ts";
-import { ClaimState, CsiDriver, VolumeAttachment, VolumeInfo, VolumeSnapshot, VolumeSpec } from "./storage.ts";
+import {
+  ClaimState,
+  CsiDriver,
+  Topology,
+  VolumeAttachment,
+  VolumeInfo,
+  VolumeSnapshot,
+  VolumeSpec,
+} from "./storage.ts";
 
 /** Task states in lifecycle order, with the same numbers as in Swarm. A task never returns to an earlier state. */
 export const TaskState = {
@@ -1031,7 +1039,11 @@ export interface Volume {
   /** A volume cannot be removed while it has snapshots. */
   snapshots: VolumeSnapshot[];
   /** Committed before the first CreateVolume call. While it is false, the CSI driver has nothing to delete. */
-  createStarted?: boolean | undefined;
+  createStarted?:
+    | boolean
+    | undefined;
+  /** The topology of the node whose controller received the pending CreateVolume call. */
+  createTopology?: Topology | undefined;
 }
 
 /**
@@ -10621,6 +10633,7 @@ function createBaseVolume(): Volume {
     replication: undefined,
     snapshots: [],
     createStarted: undefined,
+    createTopology: undefined,
   };
 }
 
@@ -10652,6 +10665,9 @@ export const Volume: MessageFns<Volume> = {
     }
     if (message.createStarted !== undefined) {
       writer.uint32(168).bool(message.createStarted);
+    }
+    if (message.createTopology !== undefined) {
+      Topology.encode(message.createTopology, writer.uint32(178).fork()).join();
     }
     return writer;
   },
@@ -10741,6 +10757,14 @@ export const Volume: MessageFns<Volume> = {
             message.createStarted = reader.bool();
             continue;
           }
+          case 22: {
+            if (tag !== 178) {
+              break;
+            }
+
+            message.createTopology = Topology.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -10773,6 +10797,9 @@ export const Volume: MessageFns<Volume> = {
       : undefined;
     message.snapshots = object.snapshots?.map((e) => VolumeSnapshot.fromPartial(e)) || [];
     message.createStarted = object.createStarted ?? undefined;
+    message.createTopology = (object.createTopology !== undefined && object.createTopology !== null)
+      ? Topology.fromPartial(object.createTopology)
+      : undefined;
     return message;
   },
 };

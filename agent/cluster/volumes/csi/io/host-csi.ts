@@ -7,6 +7,7 @@ import { namesIn } from '../../../../host/process/io/processes.ts';
 import type { BackendLoader } from '../../backend.ts';
 import type { CsiVolumes } from '../csi-volumes.ts';
 import { CsiDrivers } from '../drivers.ts';
+import type { SlowCalls } from '../slow-calls.ts';
 import { DriverTasks } from './driver-tasks.ts';
 import type { CsiSettings } from './settings.ts';
 
@@ -16,6 +17,7 @@ export class HostCsi {
   readonly tasks: DriverTasks;
   readonly #settings: CsiSettings;
   #volumes: CsiVolumes | undefined;
+  #slowCalls: SlowCalls | undefined;
   #onChange: (() => void) | undefined;
 
   constructor(settings: CsiSettings) {
@@ -65,8 +67,11 @@ export class HostCsi {
   /** Serves a call to a controller. The peer must already be authenticated as a manager of this cluster. */
   accept(socket: Duplex): void {
     socket.on('error', () => socket.destroy());
-    import('./relay.ts')
-      .then(({ relayCall }) => relayCall(socket, this.drivers))
+    Promise.all([import('./relay.ts'), import('../slow-calls.ts')])
+      .then(([{ relayCall }, { SlowCalls }]) => {
+        this.#slowCalls ??= new SlowCalls(this.#settings.clock);
+        return relayCall(socket, this.drivers, this.#slowCalls);
+      })
       .catch((error) => {
         this.#settings.log.debug('failed to relay a CSI call', { error: messageOf(error) });
         socket.destroy();
