@@ -7,6 +7,7 @@ import { clusterVolumesOf } from '../../containers/runtime/mounts.ts';
 import type { Container, Runtime } from '../../containers/runtime/types.ts';
 import { mountedClusterVolumes } from '../../containers/volume/cluster-mounts.ts';
 import type { PausedUsers } from '../../containers/volume/io/paused-users.ts';
+import { requireMount } from '../../containers/volume/io/published-mount.ts';
 import type { VolumeArchives } from '../../containers/volume/io/volume-archives.ts';
 import type { VolumeUsage } from '../../containers/volume/io/volume-usage.ts';
 import { whileMounted } from '../../containers/volume/mounted-signal.ts';
@@ -55,9 +56,10 @@ function backup(deps: NodeVolumeDeps, { query, signal }: Call): Reply {
         )
       : mountsClusterVolume(container, id);
   async function* pack(within: AbortSignal): AsyncGenerator<Uint8Array> {
-    yield* id === null
-      ? await deps.volumeArchives.pack(name, within)
-      : await deps.volumeArchives.packMounted((await mounted(deps, id)).path, within);
+    if (id === null) return yield* await deps.volumeArchives.pack(name, within);
+    const { path, requireSame } = await mounted(deps, id);
+    yield* await deps.volumeArchives.packMounted(path, within);
+    await requireSame();
   }
   async function* tar(): AsyncGenerator<Uint8Array> {
     const done = new AbortController();
@@ -95,6 +97,7 @@ export async function restoreMounted(deps: NodeVolumeDeps, id: string, call: Cal
       usable,
       (within) => deps.volumeArchives.restoreMounted(mount, decompressed(call.body()), within),
     );
+    await mount.requireSame();
     return empty();
   } finally {
     done.abort();
@@ -108,5 +111,5 @@ function mountsClusterVolume(container: Container, id: string): boolean {
 async function mounted({ runtime }: NodeVolumeDeps, id: string) {
   const mount = mountedClusterVolumes(await runtime.list()).get(id);
   if (mount === undefined) throw new HttpError(409, 'no running task has the volume mounted');
-  return mount;
+  return { ...mount, requireSame: await requireMount(mount) };
 }

@@ -156,6 +156,7 @@ export class TaskRunner {
         await this.#waitForStartOrStop();
         return DONE;
       case 'starting': {
+        await container.waitForVolumes(required(container.id));
         const { pid } = await this.#deps.runtime.start(required(container.id), this.#stop.signal);
         return { kind: 'started', pid };
       }

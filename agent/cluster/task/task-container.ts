@@ -228,8 +228,14 @@ export class TaskContainer {
     const config = this.#adopted;
     if (config === undefined) return;
     await this.#retry(() => this.#attach(config));
+    await this.waitForVolumes(config.id);
+  }
+
+  /** Waits until the cluster volumes are mounted. A mount can be lost between the creation of a container and its start. */
+  async waitForVolumes(containerId: string): Promise<void> {
+    if (clusterMounts(this.#task().spec).length === 0) return;
     const steps = new Preparation(this.#deps.clock, () => undefined);
-    await this.#clusterVolumes(config.id, steps).finally(() => steps.end());
+    await this.#clusterVolumes(containerId, steps).finally(() => steps.end());
   }
 
   /** Releases the cluster volumes, and detaches the networks if any are attached. Never rejects. */

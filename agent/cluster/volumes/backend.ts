@@ -5,6 +5,8 @@ import type { VolumeSpace } from '../../containers/volume/cluster-mounts.ts';
 export interface VolumeBackend {
   /** Replaces the backend's volumes with those that the managers assign to this node. */
   assign(volumes: readonly AssignedVolume[]): void;
+  /** Checks that the volume is still mounted, so that the next result of `mountpoint` is current. Ends the container's hold. */
+  verify?(volumeId: string, containerId: string): Promise<void>;
   /** Returns the host path that tasks mount, or why the volume is not ready. */
   mountpoint(volumeId: string): Readonly<{ path: string } | { waiting: string }>;
   /** Keeps the volume mounted for a container that has just been given its path. The container might not exist yet. */

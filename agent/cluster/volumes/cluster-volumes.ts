@@ -50,6 +50,8 @@ export class ClusterVolumes {
         ({ handles }) => volume?.spec && handles(volume.spec.driver),
       );
       const backend = loader && this.#backends.get(loader);
+      if (backend?.verify) await backend.verify(volumeId, containerId);
+      signal.throwIfAborted();
       const state = backend?.mountpoint(volumeId);
       if (state && 'path' in state) {
         backend?.hold?.(volumeId, containerId);

@@ -10,3 +10,14 @@ export function mountPoints(mountinfo: string): string[] {
 export function hasMountAt(mountinfo: string, path: string): boolean {
   return mountPoints(mountinfo).includes(path);
 }
+
+/** Returns the ID and the device number of the topmost mount at `path`. All mounts of a file system have the same device. */
+export function mountAt(
+  mountinfo: string,
+  path: string,
+): Readonly<{ id: string; device: string }> | undefined {
+  const line = mountinfo.split('\n')[mountPoints(mountinfo).lastIndexOf(path)];
+  if (line === undefined) return undefined;
+  const [id = '', , device = ''] = line.split(' ');
+  return { id, device };
+}

@@ -48,6 +48,10 @@ export class CsiVolumes implements VolumeBackend {
     for (const volume of this.#volumes.values()) volume.wake();
   }
 
+  async verify(volumeId: string, containerId: string): Promise<void> {
+    await this.#volumes.get(volumeId)?.verify(containerId);
+  }
+
   mountpoint(volumeId: string): ReturnType<VolumeBackend['mountpoint']> {
     return this.#volumes.get(volumeId)?.mountpoint() ?? { waiting: '' };
   }
@@ -64,7 +68,9 @@ export class CsiVolumes implements VolumeBackend {
     const { mounter, log } = this.#deps;
     const volume = this.#volumes.get(volumeId);
     if (volume?.record === undefined || !('path' in volume.mountpoint())) return undefined;
-    return mounter.usage(volume.record).catch((error) => {
+    const { record } = volume;
+    if ((await mounter.deviceOf(record)) === undefined) return undefined;
+    return mounter.usage(record).catch((error) => {
       log.debug('failed to get the usage of a CSI volume', {
         volume: volumeId,
         error: messageOf(error),
@@ -119,7 +125,8 @@ export class CsiVolumes implements VolumeBackend {
       try {
         // The lease starts before the request, so that a delayed response cannot extend it.
         const startMs = watchdog.uptimeMs();
-        for (const { volumeId, generation, leaseMs } of await this.#deps.renewLeases(delayMs)) {
+        const { leases } = await this.#deps.renewLeases(delayMs);
+        for (const { volumeId, generation, leaseMs } of leases) {
           if (this.#volumes.get(volumeId)?.record?.generation === generation)
             watchdog.renew(volumeId, startMs + leaseMs);
         }

@@ -3,17 +3,31 @@ import { doubledMs } from '../../../../shared/backoff.ts';
 import { sleepOrAbort } from '../../../../shared/clock.ts';
 import { redactError } from '../../../../shared/csi/requests.ts';
 import { messageOf } from '../../../../shared/errors.ts';
-import type { AssignedVolume, VolumeReport } from '../../../../shared/gen/shoal/v1/dispatcher.ts';
+import type {
+  AssignedVolume,
+  VolumeLease,
+  VolumeReport,
+} from '../../../../shared/gen/shoal/v1/dispatcher.ts';
 import type { VolumeClaim } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { ClaimState } from '../../../../shared/gen/shoal/v1/storage.ts';
-import type { CsiVolumeDeps, MountRecord } from './types.ts';
+import { sameValue } from '../../../../shared/model/equal.ts';
+import type { CsiVolumeDeps, MountRecord, MountState } from './types.ts';
+
+type Fault = Exclude<MountState, 'mounted'>;
 
 const RETRY_DELAYS = { firstMs: 250, lastMs: 15_000 };
 /** Interval of checks while the volume waits for its containers or for the leader. */
 const POLL_MS = 1_000;
+/** Interval at which the file system of a mounted volume is queried. */
+const CHECK_MS = 10_000;
 const LEASE_TIMEOUT_MS = 5_000;
+const PROBLEMS: Readonly<Record<Fault, string>> = {
+  unpublished: 'the volume is no longer mounted',
+  dead: 'the mount of the volume no longer works',
+  unresponsive: 'the file system of the volume does not respond',
+};
 
-/** Mounts and unmounts one CSI volume as its claim requires. At most one call to the driver is in flight. */
+/** Mounts, repairs and unmounts one CSI volume as its claim requires. At most one call to the driver is in flight. */
 export class NodeVolume {
   readonly #id: string;
   readonly #deps: CsiVolumeDeps;
@@ -24,6 +38,10 @@ export class NodeVolume {
   #isReady = false;
   #problem = '';
   #failures = 0;
+  /** The number of times that the driver has mounted the volume since it last worked. */
+  #mounts = 0;
+  /** The file system is not queried again before this time, unless its mount is gone. */
+  #checkAtMs = 0;
   #wake = new AbortController();
 
   constructor(id: string, record: MountRecord | undefined, deps: CsiVolumeDeps) {
@@ -43,7 +61,9 @@ export class NodeVolume {
   assign(assigned: AssignedVolume | undefined): void {
     const { claim } = this;
     const isSameStep =
-      claim?.state === assigned?.claim?.state && claim?.generation === assigned?.claim?.generation;
+      claim?.state === assigned?.claim?.state &&
+      claim?.generation === assigned?.claim?.generation &&
+      sameValue(this.#assigned?.secrets, assigned?.secrets);
     this.#assigned = assigned;
     // The loop can be waiting for the driver, and a fenced writer must not wait with it.
     if (this.#record !== undefined && this.#isFenced(this.#record)) {
@@ -55,6 +75,21 @@ export class NodeVolume {
 
   wake(): void {
     this.#wake.abort();
+  }
+
+  /** Checks the mount for a container that is about to use it. A container that has to wait must not delay the repair. */
+  async verify(containerId: string): Promise<void> {
+    const { record } = this;
+    if (this.#isReady && record !== undefined) {
+      const { mounter } = this.#deps;
+      const [state, device] = [await mounter.stateOf(record), await mounter.deviceOf(record)];
+      const isLost = state !== 'mounted' || device !== record.device;
+      if (isLost && record === this.#record && this.#isReady) {
+        this.#markLost(state === 'mounted' ? 'unpublished' : state);
+        this.wake();
+      }
+    }
+    if (!('path' in this.mountpoint()) && this.#holders.delete(containerId)) this.wake();
   }
 
   mountpoint(): Readonly<{ path: string } | { waiting: string }> {
@@ -115,10 +150,7 @@ export class NodeVolume {
       if (claim?.generation === record.generation && claim.state === ClaimState.PENDING_PUBLISH)
         return undefined;
       const mustKill = this.#isFenced(record) || watchdog.state(this.#id) === 'expired';
-      const isReleased = claim?.state !== ClaimState.PUBLISHED;
-      // After a reboot the driver can still list the volume as published, so the steps are undone before they are repeated.
-      if (mustKill || isReleased || (record.published && !(await mounter.isPublished(record))))
-        return this.#unmount(record, mustKill);
+      if (mustKill || claim?.state !== ClaimState.PUBLISHED) return this.#unmount(record, mustKill);
     }
     if (assigned === undefined || claim === undefined) return 0;
     if (claim.state === ClaimState.PENDING_NODE_UNPUBLISH) {
@@ -126,21 +158,31 @@ export class NodeVolume {
       return POLL_MS;
     }
     if (claim.state !== ClaimState.PUBLISHED) return undefined;
-    const mounted = await this.#mount(assigned, claim);
+    if (!record?.published) return this.#mount(assigned, claim);
+    if (this.#needsLease(claim)) await this.#authorize(record, claim);
+    const device = await mounter.deviceOf(record);
+    const state = await this.#stateOf(record, device);
+    // The claim can have changed meanwhile, and a starting task can have found a fault.
+    if (this.#hasAdvanced(claim) || this.#checkAtMs === 0) return 0;
+    if (state !== 'mounted') return this.#repair(assigned, claim, record, state);
+    if (device === undefined) return 0;
+    if (device !== record.device) return this.#adoptDevice(record, claim, device);
     this.#isReady = true;
+    this.#mounts = 0;
     this.#deps.onChange();
     const bytes = assigned.volume?.info?.nodeExpansionBytes ?? 0;
     if (bytes > claim.expandedBytes) {
-      await mounter.expand(mounted, assigned, bytes);
+      await mounter.expand(record, assigned, bytes);
       await this.#report(claim, { $case: 'expandedBytes', value: bytes });
     }
+    if (!this.#isReady) return 0;
     this.#problem = '';
     await this.#reportProblem();
-    return claim.leaseMs > 0 ? POLL_MS : undefined;
+    return claim.leaseMs > 0 ? POLL_MS : CHECK_MS;
   }
 
-  async #mount(assigned: AssignedVolume, claim: VolumeClaim): Promise<MountRecord> {
-    const { mounter, watchdog } = this.#deps;
+  async #mount(assigned: AssignedVolume, claim: VolumeClaim): Promise<number> {
+    const { mounter } = this.#deps;
     const driver = assigned.volume?.spec?.driver ?? '';
     const record =
       this.#record ??
@@ -151,24 +193,107 @@ export class NodeVolume {
         generation: claim.generation,
         published: false,
       }));
-    if (claim.leaseMs > 0 && watchdog.state(this.#id) !== 'armed') {
-      const startMs = watchdog.uptimeMs();
-      const lease = (await this.#deps.renewLeases(LEASE_TIMEOUT_MS)).find(
-        ({ volumeId, generation }) => volumeId === this.#id && generation === claim.generation,
-      );
-      if (lease === undefined) throw new Error('the managers did not grant a lease for the volume');
-      await watchdog.arm(this.#id, record, startMs + lease.leaseMs);
-    }
-    if (record.published) return record;
+    await this.#authorize(record, claim);
     await mounter.mount(record, assigned);
-    return this.#save({ ...record, published: true });
+    const device = await mounter.deviceOf(record);
+    await this.#save({ ...record, published: true, ...(device && { device }) });
+    this.#checkAtMs = 0;
+    return this.#delayAfterMount();
+  }
+
+  /** Backs off if the driver keeps creating mounts that do not work. */
+  #delayAfterMount(): number {
+    this.#mounts += 1;
+    return this.#mounts === 1 ? 0 : doubledMs(this.#mounts, RETRY_DELAYS);
+  }
+
+  async #stateOf(record: MountRecord, device: string | undefined): Promise<MountState> {
+    const { mounter, clock } = this.#deps;
+    const isSame = device !== undefined && device === record.device;
+    if (isSame && clock.monotonicMs() < this.#checkAtMs) return 'mounted';
+    this.#checkAtMs = clock.monotonicMs() + CHECK_MS;
+    return mounter.stateOf(record);
+  }
+
+  #markLost(state: Fault): void {
+    this.#isReady = false;
+    this.#checkAtMs = 0;
+    // After a failure, the problem is the reason for which the repair does not succeed.
+    if (this.#failures === 0) this.#note(PROBLEMS[state]);
+  }
+
+  /**
+   * Restores a lost mount. The steps are undone before they are repeated, because the driver can still list the volume as
+   * published, as after a reboot.
+   */
+  async #repair(
+    assigned: AssignedVolume,
+    claim: VolumeClaim,
+    record: MountRecord,
+    state: Fault,
+  ): Promise<number> {
+    const { mounter } = this.#deps;
+    this.#markLost(state);
+    await this.#reportProblem();
+    if (state === 'unresponsive') return CHECK_MS;
+    // No container is killed while the managers are unreachable, because nothing would replace it.
+    await this.#confirm(claim);
+    const running = await this.#deps.containersUsing(record.target);
+    if (state === 'dead' || assigned.volume?.spec?.access?.block || running.length === 0)
+      return this.#unmount(record, true);
+    // Running containers keep their own mounts, but one that is about to start would get the empty target directory.
+    if ([...this.#holders].some((id) => !running.includes(id))) return POLL_MS;
+    await mounter.unpublish(record);
+    await this.#authorize(record, claim);
+    await mounter.mount(record, assigned);
+    return this.#delayAfterMount();
+  }
+
+  /** Records the mounted file system. Containers that have an earlier one would not share its cache or its server. */
+  async #adoptDevice(record: MountRecord, claim: VolumeClaim, device: string): Promise<number> {
+    if (record.device !== undefined) {
+      this.#isReady = false;
+      await this.#confirm(claim);
+      await this.#killUsers(record);
+    }
+    await this.#save({ ...record, device });
+    return 0;
+  }
+
+  #needsLease(claim: VolumeClaim): boolean {
+    return claim.leaseMs > 0 && this.#deps.watchdog.state(this.#id) !== 'armed';
+  }
+
+  /** Throws unless the node has the attachment and, if the claim requires one, a lease that the watchdog monitors. */
+  async #authorize(record: MountRecord, claim: VolumeClaim): Promise<void> {
+    const { watchdog } = this.#deps;
+    const startMs = watchdog.uptimeMs();
+    const lease = await this.#confirm(claim);
+    if (!this.#needsLease(claim)) return;
+    if (lease === undefined) throw new Error('the managers did not grant a lease for the volume');
+    await watchdog.arm(this.#id, record, startMs + lease.leaseMs);
+  }
+
+  /**
+   * Throws unless a manager confirms the claim, and returns its lease. The assignments of a node that has lost its session
+   * can be outdated, and a mount can be missing because the node was fenced.
+   */
+  async #confirm({ generation }: VolumeClaim): Promise<VolumeLease | undefined> {
+    const { leases, published } = await this.#deps.renewLeases(LEASE_TIMEOUT_MS);
+    if (published !== undefined && published.generations[this.#id] !== generation)
+      throw new Error('the volume is no longer attached to this node');
+    return leases.find((lease) => lease.volumeId === this.#id && lease.generation === generation);
+  }
+
+  #hasAdvanced({ state, generation }: VolumeClaim): boolean {
+    return this.claim?.state !== state || this.claim.generation !== generation;
   }
 
   async #unmount(record: MountRecord, mustKill: boolean): Promise<number> {
     this.#isReady = false;
     if (mustKill) await this.#killUsers(record);
     if (this.#holders.size > 0 || (await this.#deps.containersUsing(record.target)).length > 0) {
-      this.#problem = 'waiting for the containers that use the volume to exit';
+      this.#problem ||= 'waiting for the containers that use the volume to exit';
       return POLL_MS;
     }
     await this.#deps.mounter.unmount(record);

@@ -1,7 +1,7 @@
 import type { Clock } from '../../../../shared/clock.ts';
 import type {
   AssignedVolume,
-  VolumeLease,
+  VolumeLeases,
   VolumeReport,
 } from '../../../../shared/gen/shoal/v1/dispatcher.ts';
 import type { CsiDriver } from '../../../../shared/gen/shoal/v1/storage.ts';
@@ -60,17 +60,32 @@ export type MountRecord = MountPaths &
     generation: number;
     /** True once NodePublishVolume has succeeded. */
     published: boolean;
+    /** The device number of the file system that containers were given. */
+    device?: string;
   }>;
+
+/**
+ * The state of a published volume on the host:
+ * - `unpublished`: the mount at the target path is gone, and publishing the volume again restores it.
+ * - `dead`: the file system has lost its server for good, or its staging mount is gone too.
+ * - `unresponsive`: the file system hangs or returns errors, but can recover.
+ */
+export type MountState = 'mounted' | 'unpublished' | 'dead' | 'unresponsive';
 
 /** Mounts volumes through the node service of their drivers. Every method can be repeated after a failure. */
 export interface Mounter {
   /** Returns where the driver mounts a volume. Throws if its node service is not ready. */
   pathsOf(driver: string, volumeId: string): MountPaths;
-  isPublished(record: MountRecord): Promise<boolean>;
+  /** Returns the device number of the file system at the target path, if one is mounted. Reads only the mount table. */
+  deviceOf(record: MountRecord): Promise<string | undefined>;
+  /** Also queries the file system, with a timeout. */
+  stateOf(record: MountRecord): Promise<MountState>;
   mount(record: MountRecord, assigned: AssignedVolume): Promise<void>;
   expand(record: MountRecord, assigned: AssignedVolume, bytes: number): Promise<void>;
   /** Returns undefined if the driver does not report usage in bytes. */
   usage(record: MountRecord): Promise<VolumeSpace | undefined>;
+  /** Removes only the mount at the target path, which does not affect running containers. */
+  unpublish(record: MountRecord): Promise<void>;
   /** Resolves only if nothing is mounted at the record's paths any more. */
   unmount(record: MountRecord): Promise<void>;
   /** Like `unmount`, for a node that has left the cluster and no longer runs the driver. */
@@ -86,7 +101,7 @@ export type CsiVolumeDeps = Readonly<{
   containersUsing(target: string): Promise<readonly string[]>;
   kill(containerId: string): Promise<void>;
   report(report: VolumeReport): Promise<void>;
-  renewLeases(timeoutMs: number): Promise<readonly VolumeLease[]>;
+  renewLeases(timeoutMs: number): Promise<VolumeLeases>;
   onChange(): void;
   clock: Clock;
   log: Log;

@@ -39,6 +39,7 @@ esac
 rm -rf "$6"
 mkdir "$6"
 cp -a "$root/$4/." "$6/"
+[ -z "$8" ] || rmdir "$5/$8" 2>/dev/null || true
 if [ "$(stat -c %d "$6")" = "$(stat -c %d "$5")" ]; then
   [ -z "$(ls -A "$6")" ] || sync -f "$6"
   find "$6" -mindepth 1 -maxdepth 1 -exec mv -n -t "$5" {} +
@@ -52,8 +53,9 @@ cp -a --attributes-only "$6/." "$5/"
 rm -rf "$6"
 sync "$5" "\${6%/*}" 2>/dev/null || sync -f "$5" "\${6%/*}"`;
 
-/** Script that prints nothing if the staging directory `$2` exists or the volume `$1` is empty. */
-const PROBE = '[ -e "$2" ] || exec find "$1/" -mindepth 1 -maxdepth 1 -print -quit';
+/** Script that prints nothing if the staging directory `$2` exists or the volume `$1` has at most the empty directory `$3`. */
+const PROBE =
+  '[ -e "$2" ] || exec find "$1/" -mindepth 1 -maxdepth 1 ! "(" -name "$3" -type d -empty ")" -print -quit';
 
 /**
  * Populates empty volumes with the image's files at the mount target, as Docker does. Without this, a non-root process
@@ -104,7 +106,16 @@ export class VolumeContents {
     const base = dirname(dirname(layers[0] ?? ''));
     const below = layers.map((layer) => relative(base, layer)).join(':');
     const copying = join(dirname(source), stagingName(mount));
-    const paths = [base, below, this.#view, directory, source, copying, this.#tool];
+    const paths = [
+      base,
+      below,
+      this.#view,
+      directory,
+      source,
+      copying,
+      this.#tool,
+      ignoredName(mount),
+    ];
     try {
       // Unmounts propagate into the namespace, so a copy that blocks keeps no other volume mounted.
       await runChecked(
@@ -127,13 +138,25 @@ function stagingName({ clusterVolume }: VolumeMount): string {
   return clusterVolume === undefined ? COPYING : `${COPYING}-${clusterVolume.id}`;
 }
 
+/**
+ * Returns the name of an empty directory that does not count as content. A new ext4 file system has one. It is removed
+ * when the volume is populated, because PostgreSQL rejects it, and e2fsck creates it again when it needs it.
+ */
+function ignoredName({ clusterVolume }: VolumeMount): string {
+  return clusterVolume === undefined ? '' : 'lost+found';
+}
+
 async function canPopulate(mount: VolumeMount, signal: AbortSignal): Promise<boolean> {
   const { source, noCopy } = mount;
   if (noCopy === true) return false;
   // A frozen volume would block one of Node's few I/O threads.
   if (canFreeze(mount, source)) {
     const staging = join(dirname(source), stagingName(mount));
-    return (await runChecked('sh', ['-c', PROBE, 'sh', source, staging], { signal })) === '';
+    return (
+      (await runChecked('sh', ['-c', PROBE, 'sh', source, staging, ignoredName(mount)], {
+        signal,
+      })) === ''
+    );
   }
   if ((await readdir(source)).length === 0) return true;
   return (await readdir(dirname(source))).includes(stagingName(mount));

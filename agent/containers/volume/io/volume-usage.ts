@@ -12,6 +12,7 @@ import { isOutdated } from '../copy-choice.ts';
 import { Measurements } from '../measurements.ts';
 import type { Volumes } from '../types.ts';
 import { isPlainDirectory } from './local-volumes.ts';
+import { requireMount } from './published-mount.ts';
 
 type Deps = Readonly<{
   volumes: Pick<Volumes, 'list' | 'warnings'>;
@@ -54,9 +55,11 @@ export class VolumeUsage {
   async #spaceOf(path: string): Promise<VolumeSpace | undefined> {
     const { runtime, driverUsage } = this.#deps;
     const mounts = [...mountedClusterVolumes(await runtime.list()).values()];
-    const id = mounts.find((mount) => mount.path === path)?.id;
-    if (id === undefined) return undefined;
-    const { sizeBytes, usedBytes, freeBytes } = (await driverUsage?.(id)) ?? (await statfs(path));
+    const mount = mounts.find((each) => each.path === path);
+    if (mount === undefined) return undefined;
+    await requireMount(mount);
+    const { sizeBytes, usedBytes, freeBytes } =
+      (await driverUsage?.(mount.id)) ?? (await statfs(path));
     // Elastic file systems report sizes that a JSON integer cannot hold.
     const limited = (bytes: number) => Math.min(bytes, Number.MAX_SAFE_INTEGER);
     return {

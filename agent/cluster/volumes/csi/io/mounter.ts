@@ -1,14 +1,16 @@
 import { mkdir, readFile, rmdir } from 'node:fs/promises';
-import { dirname, join, relative } from 'node:path';
+import { basename, dirname, join, relative } from 'node:path';
 import { capabilityOf } from '../../../../../shared/csi/requests.ts';
 import { NodeService } from '../../../../../shared/gen/csi/csi.ts';
 import type { AssignedVolume } from '../../../../../shared/gen/shoal/v1/dispatcher.ts';
 import { runChecked } from '../../../../../shared/io/run-program.ts';
 import type { VolumeSpace } from '../../../../containers/volume/cluster-mounts.ts';
-import { mountPoints } from '../../../../host/disk/mountinfo.ts';
+import { mountAt, mountPoints } from '../../../../host/disk/mountinfo.ts';
+import { namesIn } from '../../../../host/process/io/processes.ts';
 import type { CsiDrivers } from '../drivers.ts';
-import type { Mounter, MountPaths, MountRecord } from '../types.ts';
+import type { Mounter, MountPaths, MountRecord, MountState } from '../types.ts';
 import { callDriver } from './driver-client.ts';
+import { MountProbe } from './mount-probe.ts';
 
 /** Staging can include formatting or checking a file system. */
 const CALL_TIMEOUT_MS = 120_000;
@@ -19,6 +21,7 @@ const UNMOUNT_TIMEOUT_MS = 30_000;
 /** Calls the node service of drivers, and checks their results against the host's mount table. */
 export class DriverMounter implements Mounter {
   readonly #drivers: Pick<CsiDrivers, 'find'>;
+  readonly #probe = new MountProbe();
 
   constructor(drivers: Pick<CsiDrivers, 'find'>) {
     this.#drivers = drivers;
@@ -32,8 +35,20 @@ export class DriverMounter implements Mounter {
     };
   }
 
-  async isPublished({ target }: MountRecord): Promise<boolean> {
-    return (await mountsBelow(target)).includes(target);
+  async deviceOf({ target }: MountRecord): Promise<string | undefined> {
+    return mountAt(await readFile('/proc/self/mountinfo', 'utf8'), target)?.device;
+  }
+
+  async stateOf(record: MountRecord): Promise<MountState> {
+    if ((await this.deviceOf(record)) !== undefined) return this.#probe.probe(record.target);
+    const [staged] = await mountsBelow(record.staging);
+    // A driver that still lists the volume as staged would publish the empty staging directory.
+    if (staged === undefined) {
+      const isStaged = namesIn(dirname(record.staging)).includes(basename(record.staging));
+      return isStaged ? 'dead' : 'unpublished';
+    }
+    const state = await this.#probe.probe(staged);
+    return state === 'mounted' ? 'unpublished' : state;
   }
 
   async mount(record: MountRecord, assigned: AssignedVolume): Promise<void> {
@@ -57,7 +72,7 @@ export class DriverMounter implements Mounter {
     const publish = { ...request, targetPath, readonly: access?.sharing === 'readonly' };
     await callDriver(endpoint, NodeService.nodePublishVolume, publish, CALL_TIMEOUT_MS);
     // A task would otherwise write to an empty directory on the host.
-    if (!(await this.isPublished(record)))
+    if ((await this.deviceOf(record)) === undefined)
       throw new Error(`NodePublishVolume succeeded, but nothing is mounted at ${record.target}`);
   }
 
@@ -96,19 +111,15 @@ export class DriverMounter implements Mounter {
     };
   }
 
-  async unmount(record: MountRecord): Promise<void> {
-    const { endpoint, stages, volumeId, stagingTargetPath, targetPath } = this.#callOf(record);
-    const undo = async (method: 'nodeUnpublishVolume' | 'nodeUnstageVolume', path: string) => {
-      try {
-        await callDriver(endpoint, NodeService[method], { volumeId, path }, CALL_TIMEOUT_MS);
-      } catch (error) {
-        // The mount table decides whether a volume that the driver no longer finds is unmounted.
-        if (!(error instanceof Error) || error.cause !== 'NOT_FOUND') throw error;
-      }
-    };
-    await undo('nodeUnpublishVolume', targetPath);
+  async unpublish(record: MountRecord): Promise<void> {
+    await this.#undo(record, 'nodeUnpublishVolume', this.#callOf(record).targetPath);
     await removeMountPoint(record.target);
-    if (stages) await undo('nodeUnstageVolume', stagingTargetPath);
+  }
+
+  async unmount(record: MountRecord): Promise<void> {
+    await this.unpublish(record);
+    const { stages, stagingTargetPath } = this.#callOf(record);
+    if (stages) await this.#undo(record, 'nodeUnstageVolume', stagingTargetPath);
     await removeMountPoint(record.staging);
   }
 
@@ -117,6 +128,20 @@ export class DriverMounter implements Mounter {
       for (const point of (await mountsBelow(path)).reverse())
         await runChecked('umount', ['--no-canonicalize', point], { timeoutMs: UNMOUNT_TIMEOUT_MS });
       await removeMountPoint(path);
+    }
+  }
+
+  async #undo(
+    record: MountRecord,
+    method: 'nodeUnpublishVolume' | 'nodeUnstageVolume',
+    path: string,
+  ): Promise<void> {
+    const { endpoint, volumeId } = this.#callOf(record);
+    try {
+      await callDriver(endpoint, NodeService[method], { volumeId, path }, CALL_TIMEOUT_MS);
+    } catch (error) {
+      // The mount table decides whether a volume that the driver no longer finds is unmounted.
+      if (!(error instanceof Error) || error.cause !== 'NOT_FOUND') throw error;
     }
   }
 

@@ -66,8 +66,7 @@ export async function openVolumes(
       async report(report) {
         await callManager(DispatcherService.reportVolume, report, REPORT_TIMEOUT_MS);
       },
-      renewLeases: async (timeoutMs) =>
-        (await callManager(DispatcherService.renewVolumeLeases, {}, timeoutMs)).leases,
+      renewLeases: (timeoutMs) => callManager(DispatcherService.renewVolumeLeases, {}, timeoutMs),
       onChange,
       clock,
       log,

@@ -4,6 +4,7 @@ import { CsiVolumes } from '../../../../../agent/cluster/volumes/csi/csi-volumes
 import type {
   CsiVolumeDeps,
   MountRecord,
+  MountState,
   Watchdog,
 } from '../../../../../agent/cluster/volumes/csi/types.ts';
 import { AssignedVolume } from '../../../../../shared/gen/shoal/v1/dispatcher.ts';
@@ -11,7 +12,14 @@ import { ClaimState } from '../../../../../shared/gen/shoal/v1/storage.ts';
 import type { Log } from '../../../../../shared/log.ts';
 
 const PATHS = { staging: '/staged', target: '/published' };
-const RECORD = { ...PATHS, driver: 'd', driverVolumeId: 'x', generation: 2, published: true };
+const RECORD = {
+  ...PATHS,
+  driver: 'd',
+  driverVolumeId: 'x',
+  generation: 2,
+  published: true,
+  device: '8:1',
+};
 const MOUNT = ['save', 'mount', 'save'];
 const UNMOUNT = ['unmount', 'forget'];
 
@@ -19,14 +27,20 @@ const UNMOUNT = ['unmount', 'forget'];
 function host(record?: MountRecord) {
   const steps: string[] = [];
   const running = new Set<string>();
+  const disk = { state: 'mounted' as MountState, device: '8:1', nextDevice: '8:1' };
   const step = async (name: string) => void steps.push(name);
   const ignore = () => undefined;
   const deps: CsiVolumeDeps = {
     mounter: {
       usage: async () => undefined,
       pathsOf: () => PATHS,
-      isPublished: async () => true,
-      mount: () => step('mount'),
+      deviceOf: async () => (disk.state === 'unpublished' ? undefined : disk.device),
+      stateOf: async () => disk.state,
+      mount: async () => {
+        Object.assign(disk, { state: 'mounted', device: disk.nextDevice });
+        await step('mount');
+      },
+      unpublish: () => step('unpublish'),
       expand: () => step('expand'),
       unmount: () => step('unmount'),
       unmountWithoutDriver: () => step('umount'),
@@ -41,7 +55,7 @@ function host(record?: MountRecord) {
     containersUsing: async () => [...running],
     kill: async (id) => void (running.delete(id) && steps.push('kill')),
     report: ({ result }) => step(`report ${result?.$case}`),
-    renewLeases: async () => [],
+    renewLeases: async () => ({ leases: [] }),
     onChange: ignore,
     clock: {
       now: () => 0,
@@ -63,7 +77,7 @@ function host(record?: MountRecord) {
     await setImmediate();
     return steps.splice(0);
   };
-  return { volumes, running, steps, assign };
+  return { volumes, running, steps, disk, assign };
 }
 
 test('a volume is unpublished only after its holders and containers are gone', async (t) => {
@@ -111,4 +125,30 @@ test('a volume that needs a lease is not mounted without one', async (t) => {
   t.deepEqual(volumes.mountpoint('v'), {
     waiting: 'the managers did not grant a lease for the volume',
   });
+});
+
+test('a lost mount is restored, and only containers that cannot use it are killed', async (t) => {
+  for (const [change, expected] of [
+    [{ state: 'unpublished' }, ['unpublish', 'mount']],
+    [{ state: 'unpublished', nextDevice: '0:9' }, ['unpublish', 'mount', 'kill', 'save']],
+    [{ state: 'dead' }, ['kill', ...UNMOUNT, ...MOUNT]],
+    [{ state: 'unresponsive' }, []],
+  ] as const) {
+    const { volumes, running, steps, disk, assign } = host(RECORD);
+    running.add('c');
+    await assign(ClaimState.PUBLISHED);
+    Object.assign(disk, change);
+    await volumes.verify('v', 'next');
+    t.false('path' in volumes.mountpoint('v'));
+    await setImmediate();
+    t.deepEqual(steps, ['report problem', ...expected]);
+    t.is('path' in volumes.mountpoint('v'), change.state !== 'unresponsive');
+  }
+});
+
+test('a mount of an earlier release is adopted without killing its containers', async (t) => {
+  const { device: _, ...earlier } = RECORD;
+  const { running, assign } = host(earlier);
+  running.add('c');
+  t.deepEqual(await assign(ClaimState.PUBLISHED), ['save']);
 });

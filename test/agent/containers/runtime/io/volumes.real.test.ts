@@ -1,5 +1,14 @@
 // Tests the preparation of volumes on hosts whose helper binary or file systems lack a feature.
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  chownSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
@@ -60,4 +69,21 @@ test.serial('a volume is populated on a file system that cannot sync a directory
   const contents = new VolumeContents(join(directory, 'view'), join(directory, 'missing'));
   await contents.populate(root, [{ ...VOLUME, source: data }], never);
   t.is(readFileSync(join(data, 'file'), 'utf8'), 'content');
+});
+
+test.serial("a cluster volume with only an empty lost+found gets the image's owner", async (t) => {
+  for (const [content, expected] of [
+    ['lost+found', [999, []]],
+    ['lost+found/#12', [0, ['lost+found']]],
+  ] as const) {
+    const { directory, data } = directories(t);
+    const layer = join(directory, 'snapshots/1/fs');
+    for (const path of [join(layer, 'v'), join(data, content)])
+      mkdirSync(path, { recursive: true });
+    chownSync(join(layer, 'v'), 999, 999);
+    const mount = { ...VOLUME, source: data, clusterVolume: { id: 'v', name: 'v', path: data } };
+    const contents = new VolumeContents(join(directory, 'view'), join(directory, 'missing'));
+    await contents.populate([Mount.create({ type: 'bind', source: layer })], [mount], never);
+    t.deepEqual([statSync(data).uid, readdirSync(data)], [expected[0], [...expected[1]]]);
+  }
 });
