@@ -1,11 +1,14 @@
+import { isExisting } from '../../shared/csi/existing-volume.ts';
 import type { VolumeJson } from '../../shared/docker/api/engine.ts';
 import type { NodeJson } from '../../shared/docker/api/swarm.ts';
 import { formatExactSize } from '../../shared/docker/size.ts';
+import { REPLICATED_DRIVER } from '../../shared/model/volume/cluster-mounts.ts';
 import { oneArgument, requireArguments, UsageError } from '../command-line/arguments.ts';
 import { command } from '../command-line/command.ts';
 import { type Engine, EngineError } from '../engine/io/engine.ts';
 import { printLine, printOutput, warn } from '../output/io/output.ts';
 import { clusterPartOf, volumePath, WAIT_FLAGS, waiter } from '../volume/io/volume-progress.ts';
+import { updateVolume } from '../volume/io/volume-update.ts';
 import {
   AVAILABILITY_FLAG,
   CLUSTER_FLAGS,
@@ -14,9 +17,6 @@ import {
   sizeOf,
   snapshotSourceOf,
 } from '../volume/volume-flags.ts';
-
-/** The leader records progress in a volume, so its version can change between a read and a write. */
-const UPDATE_ATTEMPTS = 5;
 
 const read = (engine: Engine, name: string) => engine.get<VolumeJson>(volumePath(name));
 
@@ -38,6 +38,7 @@ export const create = command({
     'shoal volume create --driver replicated --opt size=10G pgdata',
     'shoal volume create --driver ebs.csi.aws.com --required-bytes 20G files',
     'shoal volume create --from-snapshot files/monday files-copy',
+    'shoal volume create --driver csi.hetzner.cloud --label shoal.volume.existing-name=pgdata pgdata',
   ],
   async run({ engine, flags, rest }) {
     const name = oneArgument(rest, 'a volume name');
@@ -95,21 +96,12 @@ export const update = command({
     if (availability === '' && added === undefined && removed.length === 0) {
       throw new UsageError('this command requires --availability, --label-add or --label-rm');
     }
-    for (let attempt = 1; ; attempt++) {
-      const volume = await read(engine, name);
-      const { ID, Version } = clusterPartOf(volume);
+    const { Name } = await updateVolume(engine, name, (volume) => {
       const kept = Object.entries(volume.Labels ?? {}).filter(([key]) => !removed.includes(key));
       const Labels = { ...Object.fromEntries(kept), ...pairsOf('--label-add', added) };
-      try {
-        const body = { Spec: { Availability: availability }, Labels };
-        await engine.put(`${volumePath(ID)}?version=${Version.Index}`, body);
-        return printLine(volume.Name);
-      } catch (error) {
-        const isOutdated =
-          error instanceof EngineError && error.message.includes('out of sequence');
-        if (!isOutdated || attempt === UPDATE_ATTEMPTS) throw error;
-      }
-    }
+      return { Spec: { Availability: availability }, Labels };
+    });
+    printLine(Name);
   },
 });
 
@@ -128,7 +120,8 @@ export const rm = command({
   async run({ engine, flags, rest }) {
     const wait = waiter(engine, flags);
     for (const name of requireArguments(rest, 'a volume')) {
-      const id = (await read(engine, name)).ClusterVolume?.ID;
+      const { Driver, Labels, ClusterVolume } = await read(engine, name);
+      const id = ClusterVolume?.ID;
       await engine.remove(`${volumePath(id ?? name)}${flags.force ? '?force=1' : ''}`);
       if (id !== undefined) {
         await wait(id, {
@@ -136,6 +129,10 @@ export const rm = command({
           isDone: (volume) => volume === undefined,
         });
       }
+      const storageId = ClusterVolume?.Info?.VolumeID;
+      const keepsData = flags.force || isExisting({ labels: Labels ?? {} });
+      if (keepsData && storageId && Driver !== REPLICATED_DRIVER)
+        warn(`the data of volume ${name} stays in the storage system, with the ID ${storageId}`);
       printLine(name);
     }
   },

@@ -135,8 +135,7 @@ async function hasContent(
     });
     return true;
   } catch (error) {
-    if (error instanceof EngineError && error.message.includes('only updates to Labels'))
-      return false;
+    if (error instanceof EngineError && error.status === 400) return false;
     throw error;
   }
 }
@@ -168,12 +167,15 @@ export async function removeUnused(
         continue;
       }
       if (isNeeded) await copySuperseded(engine, object);
-      await engine.remove(`/${kind}s/${ID}`);
+      await engine.remove(`/${kind}s/${ID}`).catch((error: unknown) => {
+        // Like Docker, the managers respond with 400 if the object is in use.
+        if (!(error instanceof EngineError && error.status === 400)) throw error;
+        used.push(error.message);
+      });
     } catch (error) {
       if (!(error instanceof EngineError)) throw error;
-      if (error.message.includes('is in use')) used.push(error.message);
       // A 404 means that another client has already removed the object.
-      else if (error.status !== 404)
+      if (error.status !== 404)
         throw new Error(`${kind} ${Spec.Name}: ${error.message}`, { cause: error });
     }
   }

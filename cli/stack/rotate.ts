@@ -2,9 +2,10 @@ import { changeObject } from '../../shared/compose/apply.ts';
 import type { ServiceSpecJson } from '../../shared/docker/api/service-spec.ts';
 import type { FileJson, ServiceJson } from '../../shared/docker/api/swarm.ts';
 import { routeSecrets, routesOf, withRouteSecrets } from '../../shared/model/http/routes.ts';
-import type { Engine } from '../engine/io/engine.ts';
+import { type Engine, EngineError } from '../engine/io/engine.ts';
 import { printLine, warn } from '../output/io/output.ts';
 import { type WatchOptions, watchServices } from '../service/io/service-watch.ts';
+import { replaceVolumeSecrets } from '../volume/io/volume-update.ts';
 import {
   type FileKind,
   fileVersion,
@@ -19,9 +20,9 @@ import {
 const MAX_NAME_LENGTH = 64;
 
 /**
- * Rotates a secret or config. Creates a new version, updates the services to it one at a time, and removes the unused
- * versions. The original name then also refers to the new content, for future services. An interrupted rotation resumes
- * when it is run again.
+ * Rotates a secret or config. Creates a new version, updates the services to it one at a time, then the volumes and the
+ * backup schedule, and removes the unused versions. The original name then also refers to the new content, for future
+ * services. An interrupted rotation resumes when it is run again.
  */
 export async function rotate(
   engine: Engine,
@@ -84,10 +85,18 @@ export async function rotate(
       (states) => states.get(Spec.Name)?.reached.healthy === true,
     );
   }
-  let inUse = await removeUnused(engine, kind, earlier, name);
-  if (inUse.some((why) => why.includes('by the backup schedule'))) {
-    await updateBackupSchedule(engine, earlier, own);
-    inUse = await removeUnused(engine, kind, earlier, name);
+  const updated = users.map(({ Spec }) => Spec.Name);
+  if (kind === 'secret' && earlier.length > 0) {
+    const volumes = await replaceVolumeSecrets(engine, replaced, own);
+    updated.push(...volumes.map((volume) => `volume ${volume}`));
+    if (await updateBackupSchedule(engine, earlier, own)) updated.push('the backup schedule');
+  }
+  const inUse = await removeUnused(engine, kind, earlier, name);
+  const isIdle = updated.length === 0 && !services.some(({ Spec }) => usedIds(Spec).includes(id));
+  if (isIdle && inUse.length > 0) {
+    throw new Error(
+      `cannot rotate ${kind} ${name}: ${inUse.join('; ')}. The new content is stored as ${own}`,
+    );
   }
   for (const why of inUse) {
     warn(`cannot remove the previous version: ${why}`);
@@ -96,33 +105,45 @@ export async function rotate(
   if (!left.some(({ Spec }) => Spec.Name === name)) {
     await engine.post(`/${kind}s/create`, version.body(name));
   }
-  const isIdle = !services.some(({ Spec }) => usedIds(Spec).includes(id));
-  if (users.length === 0 && isIdle) {
+  if (isIdle) {
     // No service uses the rotated secret or config, so keep only the copy that has no version suffix. Managers that
     // select configs by label would otherwise load the same content twice.
     const spare = left.filter(({ ID, Spec }) => ID === id && Spec.Name !== name);
     await removeUnused(engine, kind, spare);
   }
-  const names = users.map(({ Spec }) => Spec.Name).join(', ');
   printLine(
-    users.length === 0
+    updated.length === 0
       ? `No service was using a previous version of ${kind} ${name}`
-      : `${kind} ${name} is now ${own} in ${names}`,
+      : `${kind} ${name} is now ${own} in ${updated.join(', ')}`,
   );
 }
 
+/** Replaces the earlier versions of a secret in the backup schedule. Returns false if the schedule uses none. */
 async function updateBackupSchedule(
   engine: Engine,
   earlier: readonly FileJson[],
   name: string,
-): Promise<void> {
+): Promise<boolean> {
   const path = '/cluster/backup-schedule';
-  const schedule = await engine.get<Readonly<Record<string, unknown>>>(path);
-  const changes = ['PassphraseSecret', 'CredentialsSecret', 'CASecret']
-    .filter((field) => earlier.some(({ Spec }) => Spec.Name === schedule[field]))
-    .map((field) => [field, name]);
+  const schedule = await engine.get<Readonly<Record<string, unknown>>>(path).catch((error) => {
+    // Docker has no schedule, and not every user can read it. The managers keep a secret that the schedule uses.
+    if (error instanceof EngineError && [403, 404].includes(error.status)) return undefined;
+    throw error;
+  });
+  if (!schedule?.Target) return false;
+  const fields = ['PassphraseSecret', 'CredentialsSecret', 'CASecret'].filter((field) =>
+    earlier.some(({ Spec }) => Spec.Name === schedule[field]),
+  );
+  if (fields.length === 0) return false;
   printLine('Updating the backup schedule');
-  await engine.post(path, { ...schedule, ...Object.fromEntries(changes) });
+  const changes = Object.fromEntries(fields.map((field) => [field, name]));
+  await engine.post(path, { ...schedule, ...changes });
+  if (fields.includes('PassphraseSecret')) {
+    warn(
+      'the existing backups open only with the previous passphrase, which the cluster no longer stores. Keep it until they have expired, and run "shoal backup now" to get a backup with the new one',
+    );
+  }
+  return true;
 }
 
 /** Returns the IDs of the secrets or configs that a service mounts, or that its HTTP routes use. */

@@ -58,7 +58,12 @@ export type StackChange = Readonly<{
   held: readonly HeldChange[];
   storage: StorageChange;
   /** Outdated versions of the stack's secrets and configs. */
-  outdated: readonly Readonly<{ kind: 'secret' | 'config'; objects: readonly FileJson[] }>[];
+  outdated: readonly Readonly<{
+    kind: 'secret' | 'config';
+    objects: readonly FileJson[];
+    /** The name of the version that replaces the objects. */
+    current?: string;
+  }>[];
 }>;
 
 export type ResolveImage = 'always' | 'changed' | 'never';
@@ -432,7 +437,7 @@ async function fileChange(
       const earlier = obsoleteVersions(version, file.name, existing?.ID).filter(
         ({ Spec }) => Spec.Labels?.[STACK_LABEL] === file.labels[STACK_LABEL],
       );
-      outdated.push({ kind, objects: earlier });
+      outdated.push({ kind, objects: earlier, current: name });
     }
   }
   return { steps, names, notes, outdated };

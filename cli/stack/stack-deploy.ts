@@ -8,6 +8,7 @@ import { printLine, warn } from '../output/io/output.ts';
 import { type WatchOptions, watchServices } from '../service/io/service-watch.ts';
 import type { ServiceState } from '../service/service-state.ts';
 import { changeLocation } from '../volume/io/locations.ts';
+import { replaceVolumeSecrets } from '../volume/io/volume-update.ts';
 import { removeUnused } from './file-versions.ts';
 import { uploadBlobs } from './shipments.ts';
 import type { StackChange } from './stack-change.ts';
@@ -84,6 +85,10 @@ export async function deploy(
   };
   if (steps.length > 0) for (const line of storage.summary) printLine(line);
   for (const step of steps.filter((each) => !isService(each))) await run(step);
+  for (const { kind, objects, current } of outdated) {
+    if (kind === 'secret' && current !== undefined)
+      await replaceVolumeSecrets(engine, new Set(objects.map(({ ID }) => ID)), current);
+  }
   await uploadBlobs(engine, storage.shipments);
   for (const { volume, nodeId } of storage.adoptions)
     await changeLocation(engine, volume, { Action: 'restored', Node: nodeId });

@@ -328,3 +328,38 @@ test.serial(
     t.notRegex(merged, /These routes/);
   },
 );
+
+test.serial(
+  'a rotation and a deployment give a volume the new version of its secret',
+  async (t) => {
+    const file = `
+services: {db: {image: db, volumes: [{type: cluster, source: data, target: /d}]}}
+volumes: {data: {driver: nas, x-cluster-spec: {secrets: [{key: password, secret: login}]}}}
+secrets: {login: {file: ./login}}`;
+    await writeFile(join(folder, 'nas.yaml'), file);
+    const deploy = ['stack', 'deploy', '-d', '--resolve-image', 'never', '-c', 'nas.yaml', 'nas'];
+    const format = '{{(index .ClusterVolume.Spec.Secrets 0).Secret}}';
+    const ids = new Set<string>();
+    for (const command of [deploy, deploy, ['secret', 'rotate', 'nas_login', 'login']]) {
+      await writeFile(join(folder, 'login'), `password ${ids.size}`);
+      await shoal(...command);
+      ids.add(await docker('volume', 'inspect', '-f', format, 'nas_data'));
+    }
+    t.is(ids.size, 3);
+  },
+);
+
+test.serial(
+  'rotating the backup passphrase warns that the existing backups need the old one',
+  async (t) => {
+    await writeFile(join(folder, 'phrase'), 'the first passphrase');
+    await docker('secret', 'create', 'phrase', 'phrase');
+    await shoal('backup', 'schedule', '0 3 1 1 *', '--to', folder, '--passphrase-secret', 'phrase');
+    await writeFile(join(folder, 'phrase'), 'the second passphrase');
+    const args = [MAIN, 'secret', 'rotate', 'phrase', 'phrase'];
+    const { stdout, stderr } = await run(process.execPath, args, { cwd: folder, env });
+    t.regex(stdout, /secret phrase is now phrase\.\w+ in the backup schedule/);
+    t.regex(stderr, /existing backups open only with the previous passphrase/);
+    await shoal('backup', 'off');
+  },
+);

@@ -1,0 +1,64 @@
+import type { ClusterVolumeSpecJson } from '../../../shared/docker/api/cluster-volume.ts';
+import type { StringMap } from '../../../shared/docker/api/common.ts';
+import type { VolumeJson } from '../../../shared/docker/api/engine.ts';
+import type { Engine } from '../../engine/io/engine.ts';
+import { printLine } from '../../output/io/output.ts';
+import { clusterPartOf, volumePath } from './volume-progress.ts';
+
+/** The body of `PUT /volumes/{name}`. */
+type VolumeUpdate = Readonly<{
+  Spec?: Readonly<{ Availability: string }>;
+  Labels?: StringMap;
+  Secrets?: ClusterVolumeSpecJson['Secrets'];
+}>;
+
+/** The leader records progress in a volume, so its version can change between a read and a write. */
+const UPDATE_ATTEMPTS = 5;
+
+/** Updates a cluster volume, and returns its new state. */
+export async function updateVolume(
+  engine: Engine,
+  name: string,
+  change: (volume: VolumeJson) => VolumeUpdate,
+): Promise<VolumeJson> {
+  const read = () => engine.get<VolumeJson>(volumePath(name));
+  for (let attempt = 1; ; attempt++) {
+    const volume = await read();
+    const { ID, Version } = clusterPartOf(volume);
+    try {
+      await engine.put(`${volumePath(ID)}?version=${Version.Index}`, change(volume));
+    } catch (error) {
+      const isOutdated = clusterPartOf(await read()).Version.Index !== Version.Index;
+      if (isOutdated && attempt < UPDATE_ATTEMPTS) continue;
+      throw error;
+    }
+    return read();
+  }
+}
+
+/** Gives the secret `name` to every cluster volume that uses one of the `replaced` secrets. Returns their names. */
+export async function replaceVolumeSecrets(
+  engine: Engine,
+  replaced: ReadonlySet<string>,
+  name: string,
+): Promise<string[]> {
+  if (replaced.size === 0) return [];
+  const secretsOf = (volume: VolumeJson) => volume.ClusterVolume?.Spec.Secrets ?? [];
+  const isOutdated = (volume: VolumeJson) =>
+    secretsOf(volume).some(({ Secret }) => replaced.has(Secret));
+  const { Volumes } = await engine.get<{ Volumes: VolumeJson[] }>('/volumes');
+  const users = Volumes.filter(isOutdated);
+  for (const user of users) {
+    printLine(`Updating volume ${user.Name}`);
+    const updated = await updateVolume(engine, clusterPartOf(user).ID, (volume) => ({
+      Secrets: secretsOf(volume).map(({ Key, Secret }) => ({
+        Key,
+        Secret: replaced.has(Secret) ? name : Secret,
+      })),
+    }));
+    // An older daemon ignores the field.
+    if (isOutdated(updated))
+      throw new Error(`cannot change the secrets of volume ${user.Name}: upgrade the managers`);
+  }
+  return users.map(({ Name }) => Name);
+}
