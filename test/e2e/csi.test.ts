@@ -19,6 +19,8 @@ import { machineMounts } from './support/machine-mounts.ts';
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
 const DRIVER = 'strict.csi.test';
+/** The NFS and SMB controllers mount their shares. */
+const AS_NFS = '--network host --container-label shoal.privileged=true';
 const cluster = new TestCluster('e2e-csi');
 const storage = mkdtempSync(join(tmpdir(), 'shoal-csi-'));
 const ids = new Map<string, string>();
@@ -95,8 +97,14 @@ test.before(async () => {
       `-d --no-resolve-image ${flags} --restart-delay 0s --label shoal.csi.id=${DRIVER} --label shoal.csi.type=${type} --mount type=bind,src=${storage},dst=/storage ${machineMounts(process.execPath, ROOT)}`,
       ...['sh', '-c', `exec ${process.execPath} ${ROOT}test/e2e/support/csi-driver.ts ${args}`],
     );
-  await startDriver('controller', 'controller', '--constraint node.hostname==h1', '/storage');
-  const onWorkers = '--mode global --constraint node.hostname!=h1 -e NODE={{.Node.Hostname}}';
+  await startDriver(
+    'controller',
+    'controller',
+    `--constraint node.hostname==h1 ${AS_NFS}`,
+    '/storage',
+  );
+  const onWorkers =
+    '--mode global --network host --constraint node.hostname!=h1 -e NODE={{.Node.Hostname}}';
   await startDriver('driver', 'node', onWorkers, '/storage $NODE node');
   await until(
     'the node services',
@@ -196,6 +204,58 @@ test.serial('a mounted volume is backed up, and restored into another volume', a
   await release('restored');
 });
 
+test.serial('a lost mount is published again without restarting its task', async (t) => {
+  const host = cluster.host(2);
+  await hold('restored');
+  const task = await cluster.ok(host, 'ps -q --filter name=hold');
+  const mounts = async () => (await cluster.exec(host, 'cat', '/proc/mounts')).stdout;
+  const target =
+    new RegExp(`\\S+/published/${ids.get('restored')}`).exec(await mounts())?.[0] ?? '';
+  const before = fileOf('restored', 'calls');
+  await cluster.exec(host, 'umount', target);
+  await until('the mount to return', async () => (await mounts()).includes(target));
+  t.is(
+    fileOf('restored', 'calls').slice(before.length),
+    'h2 nodeUnpublishVolume\nh2 nodeStageVolume\nh2 nodePublishVolume\n',
+  );
+  t.is(await cluster.ok(host, 'ps -q --filter name=hold'), task);
+  await release('restored');
+});
+
+test.serial(
+  'a forgotten volume is attached again by its id or name, and keeps its data',
+  async (t) => {
+    const id = ids.get('restored');
+    await docker('volume rm --force restored');
+    for (const flags of [`id=${id} --opt created=${id}`, `name=${id}`]) {
+      await shoal(
+        `volume create --driver ${DRIVER} --label shoal.volume.existing-${flags} restored`,
+      );
+      await hold('restored');
+      const task = await cluster.ok(cluster.host(2), 'ps -q --filter name=hold');
+      t.is(
+        await cluster.ok(cluster.host(2), `exec ${task} head -n 1 /data/log`),
+        linesOf('restored')[0] ?? '',
+      );
+      await release('restored');
+      await until(
+        'the claim to be deleted',
+        async () => !(await docker('volume inspect restored')).includes('"NodeID"'),
+      );
+      await shoal('volume rm restored');
+    }
+    t.not(linesOf('restored').length, 0);
+    rmSync(join(storage, 'volumes', id ?? ''), { recursive: true });
+  },
+);
+
+test.serial('a controller can be privileged and use the host network', async (t) => {
+  const task = await docker('ps -q --filter name=controller');
+  const mount = 'mount -t tmpfs none /tmp && umount /tmp && readlink /proc/self/ns/net';
+  const { stdout } = await cluster.exec(cluster.host(1), 'readlink', '/proc/self/ns/net');
+  t.is(await docker(`exec ${task} sh -c`, mount), stdout.trim());
+});
+
 test.serial('an unfinished restore does not keep a volume on its node', async (t) => {
   await createVolume('aborted');
   await hold('aborted');
@@ -277,7 +337,7 @@ test.serial('restarts of the driver and the leader leak no claim', async (t) => 
     'the snapshot to be deleted',
     async () => (await shoal('volume snapshot ls plain')).includes('first') === false,
   );
-  await docker('volume rm plain leased stuck copy restored aborted disk');
+  await docker('volume rm plain leased stuck copy aborted disk');
   await until(
     'the data to be deleted',
     async () => readdirSync(join(storage, 'volumes')).length === 0,
