@@ -45,6 +45,8 @@ export type ManagerMode =
 
 export type ClusterRestore = Readonly<{
   hostname: string;
+  /** Set to hold all services for a disaster recovery. */
+  recovery?: RecoveryStart | undefined;
   /** The store index at which the backup was taken. */
   index: number;
   /** The chunks of the store snapshot, in base64. */
@@ -52,6 +54,9 @@ export type ClusterRestore = Readonly<{
   /** Set for a drill. The root's key is stored if the original cluster has an external CA. */
   drill?: Readonly<{ rootKeyPem: string }> | undefined;
 }>;
+
+/** The fields of `Recovery` (recovery.proto) that the client chooses. */
+export type RecoveryStart = Readonly<{ backup: string; untilMs: number; nodes: number }>;
 
 export type ClusterBootstrap = Readonly<{
   rootCertificatePem: string;

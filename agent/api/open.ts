@@ -71,6 +71,8 @@ import { engineRoutes } from './engine/routes/all.ts';
 import { metricsRoutes } from './engine/routes/metrics.ts';
 import type { Membership } from './engine/types.ts';
 import { recommendationRoutes, usageRoutes } from './recommend/routes.ts';
+import { handoverRoutes, nodeHandoverRoutes } from './recovery/handover-routes.ts';
+import { recoveryRoutes } from './recovery/recovery-routes.ts';
 import { RemoteTaskHosts } from './relay/io/task-hosts.ts';
 import { TaskServer } from './relay/io/task-server.ts';
 import { relayedRoutes } from './relay/relayed-routes.ts';
@@ -222,6 +224,7 @@ async function serve(context: DaemonContext, options: ServeOptions): Promise<voi
       ...usageRoutes(usage),
       ...nodeAccessLogRoutes(resolve(ACCESS_LOG)),
       ...nodeBindSourceRoutes(probe),
+      ...nodeHandoverRoutes(membership),
       ...replicas.nodeRoutes(),
       ...nodeVolumeRoutes({ ...deps, pausedUsers }),
       ...volumeCopyRoutes({
@@ -245,6 +248,8 @@ async function serve(context: DaemonContext, options: ServeOptions): Promise<voi
     ...volumeRoutesOfNodes(routes, relay),
     ...volumeRestoreRoutes({ ...deps, ...relay, pausedUsers }),
     ...bindSourceRoutes({ ...relay, access, probe, clock }),
+    ...recoveryRoutes({ access }),
+    ...handoverRoutes({ ...relay, access, clock }),
     ...blobRoutes({ access, blobs, replicas }),
     ...recommendationRoutes({ ...relay, access, usage, clock }),
     ...accessLogRoutes({ ...relay, access, accessLog: resolve(ACCESS_LOG), clock }),

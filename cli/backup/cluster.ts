@@ -2,6 +2,7 @@ import { BACKUP_CONTENT_TYPE, backupFrame, backupFrames } from '../../shared/bac
 import { DRILL_TEXT, SUSPENDED_TEXT } from '../../shared/backups/messages.ts';
 import { messageOf } from '../../shared/errors.ts';
 import { BackupMessage } from '../../shared/gen/shoal/v1/control.ts';
+import type { RecoveryStart } from '../../shared/manager-start.ts';
 import { type Engine, EngineError } from '../engine/io/engine.ts';
 import type { BackupJson } from './backup.ts';
 import { openBackup, type Progress, writeBackup } from './io/backup-file.ts';
@@ -29,6 +30,9 @@ export type RestoreOptions = Readonly<{
   advertiseAddress: string;
   caKeyPem?: string;
   drill?: boolean;
+  listenAddress?: string;
+  /** Set to hold all services for a disaster recovery. */
+  recovery?: RecoveryStart;
 }>;
 
 /** Restores a cluster from a backup file. The daemon's host becomes the first manager. */
@@ -50,7 +54,16 @@ export async function clusterRestore(
       for (let next = first; !next.done; next = await messages.next())
         yield backupFrame(next === first ? withRootKey(next.value, options.caKeyPem) : next.value);
     }
-    const query = new URLSearchParams({ advertiseAddr: options.advertiseAddress });
+    const { advertiseAddress, listenAddress, recovery } = options;
+    const query = new URLSearchParams({
+      advertiseAddr: advertiseAddress,
+      ...(listenAddress && { listenAddr: listenAddress }),
+      ...(recovery && {
+        recoverFrom: recovery.backup,
+        untilMs: String(recovery.untilMs),
+        nodes: String(recovery.nodes),
+      }),
+    });
     const path = `/cluster/${options.drill ? 'drill' : 'restore'}?${query}`;
     const answer = await engine.send(path, body(), BACKUP_CONTENT_TYPE).catch((error: unknown) => {
       const isUnknown = options.drill && error instanceof EngineError && error.status === 404;

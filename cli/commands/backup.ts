@@ -7,6 +7,7 @@ import { oneArgument, positiveInteger, UsageError } from '../command-line/argume
 import { command, type Group } from '../command-line/command.ts';
 import { requireSettings } from '../engine/known-settings.ts';
 import { printLine, printOutput, warn } from '../output/io/output.ts';
+import { recover } from './recover.ts';
 import { ls, restore, verify } from './stored-backups.ts';
 
 const PATH = '/cluster/backup-schedule';
@@ -185,5 +186,5 @@ const off = command({
 export const backup: Group = {
   name: 'backup',
   about: 'Manage scheduled backups (for a single backup to a file, see "shoal cluster backup")',
-  commands: [schedule, now, status, ls, verify, restore, accept, resume, off],
+  commands: [schedule, now, status, ls, verify, restore, recover, accept, resume, off],
 };

@@ -21,7 +21,7 @@ import {
   showProgress,
 } from '../output/io/output.ts';
 
-const SOURCE = {
+export const SOURCE = {
   from: {
     value: 'TARGET',
     about: 'An absolute path or s3://BUCKET/PREFIX (default: the target of the schedule)',
@@ -38,7 +38,7 @@ const SOURCE = {
   'ca-file': { value: 'FILE', about: 'CA certificates of the S3 endpoint, in PEM format' },
 } as const satisfies Flags;
 
-const PASSPHRASE = {
+export const PASSPHRASE = {
   'passphrase-file': {
     value: 'FILE',
     about:
@@ -52,7 +52,7 @@ type SourceFlags = Readonly<
   }
 >;
 
-async function sourceOf(engine: Engine, flags: SourceFlags) {
+export async function sourceOf(engine: Engine, flags: SourceFlags) {
   const schedule = flags.from === undefined ? await scheduleOf(engine) : undefined;
   // Imported lazily, like the backup format, to keep the startup of other commands fast.
   const { openSource } = await import('../backup/io/backup-source.ts');

@@ -919,6 +919,26 @@ paths:
           required: false
           schema:
             type: string
+        - name: recoverFrom
+          in: query
+          description: The backup's file name. If set, all services are held for a recovery.
+          required: false
+          schema:
+            type: string
+        - name: untilMs
+          in: query
+          description: For a recovery, the Unix time after which backups are not used.
+          required: false
+          schema:
+            type: integer
+            format: int64
+        - name: nodes
+          in: query
+          description: For a recovery, the number of nodes to wait for.
+          required: false
+          schema:
+            type: integer
+            format: int64
       requestBody:
         required: true
         content:
@@ -967,6 +987,26 @@ paths:
           required: false
           schema:
             type: string
+        - name: recoverFrom
+          in: query
+          description: The backup's file name. If set, all services are held for a recovery.
+          required: false
+          schema:
+            type: string
+        - name: untilMs
+          in: query
+          description: For a recovery, the Unix time after which backups are not used.
+          required: false
+          schema:
+            type: integer
+            format: int64
+        - name: nodes
+          in: query
+          description: For a recovery, the number of nodes to wait for.
+          required: false
+          schema:
+            type: integer
+            format: int64
       requestBody:
         required: true
         content:
@@ -983,6 +1023,158 @@ paths:
                     type: string
                 required:
                   - NodeID
+        default:
+          $ref: '#/components/responses/Error'
+  /cluster/recovery:
+    get:
+      operationId: RecoveryInspect
+      tags:
+        - Cluster
+      summary: Get the progress of a disaster recovery
+      x-shoal-permission:
+        role: viewer
+        scoped: false
+        hosts: true
+      responses:
+        '200':
+          description: The progress.
+          content:
+            application/json:
+              schema:
+                type: object
+                properties:
+                  Backup:
+                    description: The value of `recoverFrom`. Empty if no recovery created the cluster.
+                    type: string
+                  UntilMs:
+                    description: The value of `untilMs`.
+                    type: integer
+                    format: int64
+                  Nodes:
+                    description: The value of `nodes`.
+                    type: integer
+                    format: int64
+                  Drill:
+                    description: Whether the cluster is a drill.
+                    type: boolean
+                  Finished:
+                    description: Whether the recovery has ended.
+                    type: boolean
+                  Marks:
+                    description: The steps that are recorded as done.
+                    type: array
+                    items:
+                      type: string
+                  Replacements:
+                    type: array
+                    items:
+                      type: object
+                      properties:
+                        LostID:
+                          type: string
+                        NewID:
+                          type: string
+                      required:
+                        - LostID
+                        - NewID
+                  Held:
+                    type: array
+                    items:
+                      type: object
+                      properties:
+                        ID:
+                          type: string
+                        Name:
+                          type: string
+                        Reason:
+                          type: string
+                      required:
+                        - ID
+                        - Name
+                        - Reason
+                required:
+                  - Backup
+                  - UntilMs
+                  - Nodes
+                  - Drill
+                  - Finished
+                  - Marks
+                  - Replacements
+                  - Held
+        default:
+          $ref: '#/components/responses/Error'
+    post:
+      operationId: RecoveryChange
+      tags:
+        - Cluster
+      summary: Perform one step of a disaster recovery
+      x-shoal-permission:
+        role: admin
+        scoped: false
+        hosts: true
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              properties:
+                Action:
+                  description: '`replace-nodes` applies `Replacements` and removes the lost nodes. `recreate-volume` replaces a cluster volume with an empty one. `mark` records a step. `explain` sets the `Reason` of a held service, and `release` lets it start. `finish` ends the recovery.'
+                  type: string
+                Name:
+                  description: The volume, the mark or the service.
+                  type: string
+                Reason:
+                  description: What the service waits for.
+                  type: string
+                Replacements:
+                  description: The new node for each lost node.
+                  type: array
+                  items:
+                    type: object
+                    properties:
+                      LostID:
+                        description: The ID of a node in the backup.
+                        type: string
+                      NewID:
+                        description: The ID of a node that is ready.
+                        type: string
+                    additionalProperties: false
+              additionalProperties: false
+      responses:
+        '200':
+          description: The request succeeded.
+        default:
+          $ref: '#/components/responses/Error'
+  /cluster/handover:
+    post:
+      operationId: ClusterHandover
+      tags:
+        - Cluster
+      summary: Move the other nodes of an empty cluster to a cluster that is about to be restored
+      description: Each node tries for ten minutes to join, and leaves this cluster only after the other one has accepted it.
+      x-shoal-permission:
+        role: viewer
+        scoped: false
+        hosts: true
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              properties:
+                RemoteAddr:
+                  description: The address of the new manager.
+                  type: string
+                JoinToken:
+                  description: A join token of the restored cluster.
+                  type: string
+              additionalProperties: false
+      responses:
+        '200':
+          description: The request succeeded.
         default:
           $ref: '#/components/responses/Error'
   /cluster/backup-schedule:

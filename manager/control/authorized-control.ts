@@ -33,6 +33,10 @@ import type {
 import type { LogSubscription } from '../../shared/gen/shoal/v1/logs.ts';
 import type { StoreObject } from '../../shared/gen/shoal/v1/objects.ts';
 import { RouteCertificate, VolumeLocation } from '../../shared/gen/shoal/v1/objects.ts';
+import type {
+  ChangeRecoveryRequest,
+  ChangeRecoveryResponse,
+} from '../../shared/gen/shoal/v1/recovery.ts';
 import type { ListRoutesResponse } from '../../shared/gen/shoal/v1/route_status.ts';
 import type { AuditTrail } from '../audit/audit-log.ts';
 import { resolveSelector } from '../logs/select.ts';
@@ -174,6 +178,16 @@ export class AuthorizedControl {
     return this.#change('update', undefined, signal, authorize, () =>
       this.#deps.control.updateCluster(request, signal),
     );
+  }
+
+  changeRecovery(
+    request: ChangeRecoveryRequest,
+    signal?: AbortSignal,
+  ): Promise<ChangeRecoveryResponse> {
+    const authorize = () => checkPermission(this.#caller, 'change', nameless('cluster'));
+    const carryOut = () => this.#deps.control.changeRecovery(request, signal);
+    const step = `${request.action} ${request.name}`.trim();
+    return this.#change('recover', undefined, signal, authorize, carryOut, step);
   }
 
   /** Omits the host names of services that the caller is not allowed to read. */

@@ -35,6 +35,10 @@ import type {
   ListVolumeLocationsResponse,
 } from '../../shared/gen/shoal/v1/locations.ts';
 import type { Service, StoreObject } from '../../shared/gen/shoal/v1/objects.ts';
+import type {
+  ChangeRecoveryRequest,
+  ChangeRecoveryResponse,
+} from '../../shared/gen/shoal/v1/recovery.ts';
 import { invalid, unimplemented } from '../model/errors.ts';
 import { find, type Kind, parseKind, parseWatchedKind } from '../model/find.ts';
 import type { ConsensusStatus } from '../raft/client/consensus.ts';
@@ -59,6 +63,7 @@ import { planService } from './plan-service.ts';
 import { ReadWriteLock } from './read-write-lock.ts';
 import { rebalance } from './rebalance.ts';
 import { type RecentChange, RecentChanges } from './recent.ts';
+import { changeRecovery } from './recovery.ts';
 import { redact } from './redact.ts';
 import { changeRollout } from './rollout.ts';
 import { changesProxyPorts, type InScope } from './routes.ts';
@@ -434,6 +439,15 @@ export class Control {
   ): Promise<ChangeVolumeLocationResponse> {
     await this.#barrier(false, signal);
     return { locations: await changeVolumeLocation(this.#deps, request, signal) };
+  }
+
+  async changeRecovery(
+    request: ChangeRecoveryRequest,
+    signal?: AbortSignal,
+  ): Promise<ChangeRecoveryResponse> {
+    await this.#barrier(false, signal);
+    await this.#lock.exclusive(() => changeRecovery(this.#deps, request, signal), signal);
+    return {};
   }
 
   /** Returns the unlock key, which is empty if autolock is disabled. */

@@ -236,6 +236,7 @@ class PoolLoop implements LoopBody {
       // Skip tasks without an error, because the scheduler has not evaluated them yet.
       if (dueMs > nowMs) next = Math.min(next ?? dueMs, dueMs);
       if (dueMs > nowMs || task.status?.err === '') continue;
+      if (store.get('service', task.serviceId)?.hold !== undefined) continue;
       const key = groupKey(task);
       const group = groups.get(key);
       if (group !== undefined) group.tasks.push(task);

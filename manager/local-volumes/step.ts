@@ -64,6 +64,8 @@ export function needOf(view: LocationView, set: VolumeSet): Need | undefined {
   const placed = placedLocations(set);
   if (placed.some(({ move }) => move?.isRequested)) return 'request';
   if (set.members.length === 0 || set.policy === 'require') return undefined;
+  // A recovery is about to restore the data on the recorded node.
+  if (set.members.some(({ service }) => service.hold !== undefined)) return undefined;
   const nodes = [...new Set(placed.map(({ nodeId }) => nodeId))].map((id) => view.get('node', id));
   if (nodes.length === 0 || nodes.some((node) => node?.spec?.keepVolumes)) return undefined;
   const drained = nodes.find(isLeaving);

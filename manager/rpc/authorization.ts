@@ -71,6 +71,7 @@ export const ACCESS: Readonly<Record<MethodPath, readonly CallerKind[]>> = {
   '/shoal.v1.Control/RenewCertificate': ADMINISTRATORS,
   '/shoal.v1.Control/ListVolumeLocations': ADMINISTRATORS,
   '/shoal.v1.Control/ChangeVolumeLocation': ADMINISTRATORS,
+  '/shoal.v1.Control/ChangeRecovery': ADMINISTRATORS,
   '/shoal.v1.Control/ReadAcmeDirectory': ADMINISTRATORS,
   '/shoal.v1.Control/GetUnlockKey': THIS_HOST,
   '/shoal.v1.Control/FollowUnlockKey': THIS_HOST,

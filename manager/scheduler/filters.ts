@@ -47,6 +47,8 @@ export type FilterOptions = Readonly<{
   drillObstacle?: string | undefined;
   /** True if the task can start on its node although the node is drained. */
   ignoresDrain?: boolean;
+  /** Why a recovery keeps the task from starting on any node. */
+  hold?: string | undefined;
   /** Returns the filters that follow from the task's local volumes and placement group. */
   setFilters?: (options: FilterOptions) => Filter[];
 }> &
@@ -59,6 +61,7 @@ export function filtersOf(task: Task, options: FilterOptions = {}): Filter[] {
   const { plugins = [], networkNeeds = [] } = options;
   const filters: Filter[] = options.ignoresDrain ? [upFilter] : [readyFilter, diskFilter];
   if (options.drillObstacle !== undefined) filters.unshift(drillFilter(options.drillObstacle));
+  if (options.hold !== undefined) filters.unshift(holdFilter);
   if (claim.nanoCpus > 0 || claim.memoryBytes > 0) filters.push(resourceFilter(claim));
   for (const [kind, needed] of claim.generic) filters.push(genericFilter(kind, needed));
   for (const name of reservedNames(task)) filters.push(namedFilter(name));
@@ -114,6 +117,15 @@ const upFilter: Filter = {
   ...readyFilter,
   key: 'up',
   passes: ({ node }) => node.status?.state === NodeState.READY,
+};
+
+const holdFilter: Filter = {
+  key: 'hold',
+  isStatic: true,
+  changes: false,
+  passes: () => false,
+  explain: () => 'held for recovery',
+  detail: () => 'held for recovery',
 };
 
 const diskFilter: Filter = {

@@ -66,6 +66,7 @@ export function separateGroupOf(
     neighbours: affinityRulesOf(store, cluster, first.serviceId),
     rules: cluster.rulesOf(first.serviceId),
     volumeMove: store.get('service', first.serviceId)?.volumeMove,
+    hold: store.get('service', first.serviceId)?.hold?.reason,
     heldAtVolume: new Set(tasks.filter((task) => isHeld(store, task)).map(({ id }) => id)),
     relievedNodeIds: relievedNodes(store, tasks),
     ...(clusterMounts(first.spec).length > 0 && {

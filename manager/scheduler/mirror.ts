@@ -166,8 +166,10 @@ export class Mirror implements ClusterView {
       this.#prioritized.delete(object.id);
       return this.#rules.delete(object.id);
     }
-    // The service's tasks may have been waiting for the volume move to end.
-    const hasVolumeArrived = previous?.volumeMove !== undefined && object.volumeMove === undefined;
+    // The service's tasks may have been waiting for a volume move or a recovery.
+    const hasVolumeArrived =
+      (previous?.volumeMove !== undefined && object.volumeMove === undefined) ||
+      previous?.hold?.reason !== object.hold?.reason;
     if (previous?.spec === object.spec) return hasVolumeArrived;
     const hadRules = this.#rules.has(object.id);
     this.#trackRules(object);

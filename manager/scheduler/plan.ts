@@ -51,7 +51,7 @@ export type Group = Readonly<{
   /** The recorded local volumes and the placement group of the tasks, and where they allow the tasks to start. */
   local?: Readonly<{ set: VolumeSet; home: Home }>;
 }> &
-  Pick<FilterOptions, 'ignoresDrain' | 'setFilters'> &
+  Pick<FilterOptions, 'ignoresDrain' | 'setFilters' | 'hold'> &
   TaskContext;
 
 export type Decision =
@@ -138,6 +138,11 @@ export class Planner {
   place(group: Group): Decision[] {
     const [first] = group.tasks;
     if (first === undefined) return [];
+    if (group.hold !== undefined) {
+      const err = `held for recovery: ${group.hold} (to continue, run "shoal backup recover")`;
+      const message = 'pending task scheduling';
+      return group.tasks.map((task) => ({ kind: 'wait', task, group, err, message }));
+    }
     const ledger = this.#ledgerOf(group);
     const options = ledger?.optionsOf(first);
     if (typeof options === 'string') {

@@ -8,6 +8,7 @@ import { bootstrapObjects } from '../control/bootstrap.ts';
 import { drillActions } from '../control/drill.ts';
 import { restoredObjects } from '../control/restored.ts';
 import type { ConsensusStart } from '../raft/io/start.ts';
+import { beginRecovery } from '../recovery/begin.ts';
 import type { Store } from '../store/store.ts';
 import { distrustActions } from '../volumes/recovery.ts';
 
@@ -36,7 +37,7 @@ export function bootstrapCluster(
 export function restoreCluster(
   deps: InitialStateDeps,
   start: ManagerStart,
-  { index, chunks, hostname, drill }: Mode<'restore'>['restore'],
+  { index, chunks, hostname, drill, recovery }: Mode<'restore'>['restore'],
 ): ConsensusStart {
   const { store, random } = deps;
   store.restore(
@@ -49,6 +50,13 @@ export function restoreCluster(
     ...distrustActions(store, deps.clock.now()),
   ]);
   if (drill) apply(deps, index + 2, drillActions(store, start.nodeId, drill.rootKeyPem));
+  if (recovery) {
+    const context = { nowMs: deps.clock.now(), newId: () => newId(random) };
+    apply(deps, store.index + 1, beginRecovery(store, recovery, context));
+    // The store drops a rejected transaction, and the services would then start without their data.
+    if (store.cluster()?.recovery?.backup !== recovery.backup)
+      throw new Error('cannot hold the services of the restored cluster');
+  }
   return { kind: 'bootstrap', member: memberOf(start, raftId), index: store.index };
 }
 

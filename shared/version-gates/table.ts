@@ -201,6 +201,14 @@ const TABLE = {
     detect: { cluster: ({ backupSchedule }) => backupSchedule?.verifySchedule },
     requiredInLog: true,
   },
+  recovery: {
+    title: 'disaster recovery',
+    usage: '`shoal backup recover`, until it has released all services',
+    since: '0.3.0',
+    // An older leader would start the held services without their data.
+    detect: {},
+    requiredInLog: true,
+  },
   'secret-drivers': {
     title: 'secret drivers',
     usage: '`docker secret create --driver`',

@@ -1,20 +1,15 @@
 // Runs the commands of docs/tutorial.md on three hosts. Only the addresses, the join token and the way to power off a
 // host differ from the page.
-import { mkdtemp, readFile, rm } from 'node:fs/promises';
+import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import test from 'ava';
-import { clientEnvironment } from '../support/docker-clients.ts';
 import { type Host, IMAGE, TestCluster, until } from './support/cluster.ts';
+import { readSteps, runScript } from './support/page.ts';
 
-const ROOT = fileURLToPath(new URL('../../', import.meta.url));
 const BASE_IMAGE = 'busybox:1.37';
 /** Keeps the daemons and clients from reaching a registry. */
 const OFFLINE = { HTTPS_PROXY: 'http://127.0.0.1:9', NO_PROXY: 'hello.example.com' };
-
-/** An `sh` block of the page. Its first line names the hosts, and a `text` block directly after it is its output. */
-type Step = Readonly<{ hostNames: readonly string[]; script: string; shown: string | undefined }>;
 
 /**
  * The read-only steps, each with the condition that its output must reach. Such a step is repeated until the condition
@@ -51,7 +46,7 @@ test.after.always(async () => {
 });
 
 test('the tutorial leads from three empty hosts to an autoscaled stack that survives the loss of one', async (t) => {
-  const steps = parseSteps(await readFile(join(ROOT, 'docs/tutorial.md'), 'utf8'));
+  const steps = await readSteps('docs/tutorial.md');
   let token = '';
   for (const { hostNames, script } of steps) {
     const holds = OBSERVATIONS.find(([pattern]) => pattern.test(script))?.[1];
@@ -81,29 +76,9 @@ test('the tutorial leads from three empty hosts to an autoscaled stack that surv
   }
 });
 
-function parseSteps(page: string): Step[] {
-  const blocks = page.matchAll(/^```sh\n(.*?)\n(.*?)\n```\n(?:\n```text\n(.*?)\n```)?/gms);
-  return [...blocks].map(([, comment = '', script = '', shown]) => {
-    const hostNames = comment.startsWith('# On ') ? comment.match(/\bh\d\b/g) : null;
-    if (hostNames === null) throw new Error(`a block must start with "# On HOST": ${comment}`);
-    return { hostNames, script, shown };
-  });
-}
-
-/** Runs a script in a host's namespaces and returns its output. Throws if any of its commands fails. */
-async function runOn(host: Host, script: string): Promise<string> {
+function runOn(host: Host, script: string): Promise<string> {
   if (/\bpoweroff\b/.test(script)) return cluster.local('kill', '--host', host.name);
-  const client = clientEnvironment('current', join(directory, 'docker'));
-  const variables = Object.entries({
-    ...OFFLINE,
-    ...client,
-    PATH: `${join(ROOT, 'deploy')}:${client.PATH}`,
-    DOCKER_HOST: `unix://${host.socket}`,
-  }).map(([name, value]) => `${name}=${value}`);
-  const shell = ['env', '-i', '-C', directory, ...variables, 'sh', '-ec', `exec 2>&1\n${script}`];
-  const { code, stdout, stderr } = await cluster.exec(host, ...shell);
-  if (code !== 0) throw new Error(`${script} failed on ${host.name}:\n${stdout}${stderr}`);
-  return stdout.trim();
+  return runScript(cluster, host, script, { directory, env: OFFLINE });
 }
 
 function observe(host: Host, script: string, holds: (output: string) => boolean): Promise<string> {

@@ -35,6 +35,8 @@ import type {
 } from '../../agent/api/engine/types.ts';
 import type { Reply } from '../../agent/api/http/http.ts';
 import { recommendationRoutes, usageRoutes } from '../../agent/api/recommend/routes.ts';
+import { handoverRoutes, nodeHandoverRoutes } from '../../agent/api/recovery/handover-routes.ts';
+import { recoveryRoutes } from '../../agent/api/recovery/recovery-routes.ts';
 import { type RelayedCall, relayedRoutes } from '../../agent/api/relay/relayed-routes.ts';
 import { taskRoutes } from '../../agent/api/relay/task-routes.ts';
 import { volumeRoutes, volumeRoutesOfNodes } from '../../agent/api/relay/volume-routes.ts';
@@ -441,6 +443,7 @@ export class EngineHost {
       ...usageRoutes({ profiles: () => this.usage.far }),
       ...nodeAccessLogRoutes(accessLog('far')),
       ...nodeBindSourceRoutes(probe('far')),
+      ...nodeHandoverRoutes(farDeps.membership),
     ]);
     const { runtime, access } = deps;
     const routes = engineRoutes(deps);
@@ -454,6 +457,8 @@ export class EngineHost {
       ...volumeRoutesOfNodes(routes, relay),
       ...volumeRestoreRoutes({ ...deps, ...relay, pausedUsers: pausedUsers(runtime) }),
       ...bindSourceRoutes({ ...relay, ...deps, probe: probe('own') }),
+      ...recoveryRoutes(deps),
+      ...handoverRoutes({ ...relay, ...deps }),
       ...blobRoutes({
         access,
         blobs: new BlobStore(join(folder, 'shipped')),
@@ -582,6 +587,7 @@ export class EngineHost {
       networks: () => this.joinedNetworks,
       networkPeers: () => [],
       expectRestart: () => false,
+      expectHandover: () => undefined,
       clusterVolumePresence: () => this.clusterVolumePresence,
       clusterVolumeNames: async (names) => {
         this.volumeNameLookups += 1;
@@ -664,6 +670,7 @@ export class EngineHost {
       nodeLoads: async () => ({ [this.self.id]: { cpu: 0.25, memory: 0.5 } }),
       certificates: () => control.certificates(),
       listVolumeLocations: (request) => this.control.listVolumeLocations(request),
+      changeRecovery: (request) => control.changeRecovery(request),
       changeVolumeLocation: (request) => control.changeVolumeLocation(request),
       renewCertificate: (host) => control.renewCertificate(host),
       readAcmeDirectory: async ({ directory }) => ({

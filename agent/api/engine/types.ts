@@ -47,9 +47,14 @@ import type {
   StoreObject,
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import type {
+  ChangeRecoveryRequest,
+  ChangeRecoveryResponse,
+} from '../../../shared/gen/shoal/v1/recovery.ts';
+import type {
   FindAccessLogsResponse,
   ListRoutesResponse,
 } from '../../../shared/gen/shoal/v1/route_status.ts';
+import type { RecoveryStart } from '../../../shared/manager-start.ts';
 import type { ProxySettings } from '../../../shared/model/network/http-proxy.ts';
 import type { CgroupLimits } from '../../containers/runtime/cgroup-limits.ts';
 import type { FoundImage } from '../../image/found-image.ts';
@@ -101,7 +106,11 @@ export type RestoreRequest = Readonly<{
   isDrill?: boolean;
   /** Encoded BackupMessages. */
   messages: AsyncIterable<Uint8Array>;
+  recovery?: RecoveryStart | undefined;
 }>;
+
+/** The manager's address and the join token of a cluster that is about to be restored. */
+export type Handover = Readonly<{ address: string; joinToken: string }>;
 
 /**
  * Whether the cluster has cluster volumes, according to the node's session. `none-before` means that it had none when the
@@ -120,6 +129,8 @@ export interface Membership {
   /** Resolves to a warning if the node has joined but does not accept inbound connections. */
   join(request: JoinRequest, signal: AbortSignal): Promise<string | undefined>;
   leave(force: boolean, signal: AbortSignal): Promise<void>;
+  /** Makes this node switch to another cluster once that cluster accepts it. Returns at once. */
+  expectHandover(handover: Handover): void;
   /**
    * Unlocks the manager with the key from `docker swarm unlock-key`. Throws `failed-precondition` if it is not locked.
    */
@@ -219,6 +230,10 @@ export interface ControlClient {
     request: ListVolumeLocationsRequest,
     signal?: AbortSignal,
   ): Promise<ListVolumeLocationsResponse>;
+  changeRecovery(
+    request: ChangeRecoveryRequest,
+    signal?: AbortSignal,
+  ): Promise<ChangeRecoveryResponse>;
   changeVolumeLocation(
     request: ChangeVolumeLocationRequest,
     signal?: AbortSignal,

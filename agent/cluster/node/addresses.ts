@@ -8,10 +8,15 @@ import type { NodeRecord } from './record.ts';
 /** This host's interfaces and the daemon's `--advertise-address` flag, which is empty if it is not set. */
 export type HostAddresses = Readonly<{ flag: string; interfaces: readonly InterfaceAddress[] }>;
 
-type NodeAddresses = Pick<
+export type NodeAddresses = Pick<
   NodeRecord,
   'listenAddress' | 'advertiseAddress' | 'advertise' | 'dataPathAddress'
 >;
+
+export function addressesOf(record: NodeRecord): NodeAddresses {
+  const { listenAddress, advertiseAddress, advertise, dataPathAddress } = record;
+  return { listenAddress, advertiseAddress, dataPathAddress, ...(advertise && { advertise }) };
+}
 
 /**
  * Returns the listen, advertise and data path addresses for an init or join. Throws `invalid-argument` with Docker's

@@ -1,6 +1,7 @@
+import { sleep } from '../../../shared/clock.ts';
 import { isShoalError, messageOf, ShoalError } from '../../../shared/errors.ts';
 import { BackupMessage, type ClusterInfo } from '../../../shared/gen/shoal/v1/control.ts';
-import type { Network } from '../../../shared/gen/shoal/v1/objects.ts';
+import { type Network, NodeAvailability } from '../../../shared/gen/shoal/v1/objects.ts';
 import { CONTROL_PORT, DATA_PATH_PORT, type ManagerMode } from '../../../shared/manager-start.ts';
 import {
   certExpiryMs,
@@ -15,6 +16,7 @@ import { parseUnlockKey } from '../../../shared/pki/unlock-key.ts';
 import { within } from '../../../shared/within.ts';
 import { LOCKED, NOT_A_MANAGER } from '../../api/engine/swarm-messages.ts';
 import type {
+  Handover,
   InitRequest,
   JoinRequest,
   LocalNodeStatus,
@@ -23,9 +25,15 @@ import type {
 } from '../../api/engine/types.ts';
 import { StartLimit } from '../../host/process/start-limit.ts';
 import type { FoundImage } from '../../image/found-image.ts';
-import { type HostAddresses, requestedAddresses, withCurrentAddress } from './addresses.ts';
+import {
+  addressesOf,
+  type HostAddresses,
+  type NodeAddresses,
+  requestedAddresses,
+  withCurrentAddress,
+} from './addresses.ts';
 import { readBackup } from './backup.ts';
-import type { Member, MembershipDeps } from './membership-ports.ts';
+import type { Enrolment, Member, MembershipDeps } from './membership-ports.ts';
 import { leaveRefusal } from './quorum.ts';
 import { type NodeRecord, UNKNOWN_NODE } from './record.ts';
 
@@ -36,6 +44,8 @@ const INVALID_KEY = 'swarm could not be unlocked: invalid key provided';
 const UNLOCK_TIMEOUT_MS = 10_000;
 const RESIGN_TIMEOUT_MS = 10_000;
 const DEMOTE_TIMEOUT_MS = 10_000;
+const HANDOVER_TIMEOUT_MS = 600_000;
+const HANDOVER_RETRY_MS = 1_000;
 
 /** Creates, joins and leaves clusters on behalf of this host. Only one such operation runs at a time. */
 export class NodeMembership implements Membership {
@@ -45,6 +55,7 @@ export class NodeMembership implements Membership {
   #state: LocalNodeStatus['localState'] = 'inactive';
   #damage: string | undefined;
   #busy = false;
+  #handover: AbortController | undefined;
 
   constructor(deps: MembershipDeps) {
     this.#deps = deps;
@@ -183,22 +194,20 @@ export class NodeMembership implements Membership {
         request.availability,
         signal,
       );
-      const record: NodeRecord = {
-        ...where,
-        nodeId: enrolment.nodeId,
-        clusterId: enrolment.clusterId,
-        role: enrolment.role,
-        dataPathPort: DATA_PATH_PORT,
-        managers:
-          enrolment.managers.length > 0
-            ? enrolment.managers
-            : remotes.map((address) => ({ nodeId: '', address })),
-      };
-      await this.#enter(record, enrolment.identity, signal, {
-        kind: 'run',
-        remotes: record.managers.map(({ address }) => address),
-      });
+      await this.#enterEnrolled(where, enrolment, remotes, signal);
       return this.#member?.inboundProblem();
+    });
+  }
+
+  expectHandover(handover: Handover): void {
+    const member = this.#member;
+    if (member === undefined) throw new ShoalError('unavailable', NOT_A_MANAGER);
+    this.#handover?.abort();
+    this.#handover = new AbortController();
+    const { signal } = this.#handover;
+    this.#handOver(member, handover, signal).catch((error: unknown) => {
+      if (signal.aborted) return;
+      this.#deps.log.error('cannot join the restored cluster', { error: messageOf(error) });
     });
   }
 
@@ -223,6 +232,7 @@ export class NodeMembership implements Membership {
         kind: 'restore',
         restore: {
           hostname: this.#deps.hostname,
+          recovery: request.recovery,
           index,
           chunks: chunks.map((chunk) => Buffer.from(chunk).toString('base64')),
           ...(request.isDrill && { drill: { rootKeyPem } }),
@@ -308,6 +318,7 @@ export class NodeMembership implements Membership {
   }
 
   async close(): Promise<void> {
+    this.#handover?.abort();
     await this.#member?.close();
   }
 
@@ -364,6 +375,53 @@ export class NodeMembership implements Membership {
     }
     await this.#ready(this.#member, signal);
     return record.nodeId;
+  }
+
+  /** Enrolls before it leaves, so the node stays in its cluster if the other one never appears. */
+  async #handOver(member: Member, handover: Handover, signal: AbortSignal): Promise<void> {
+    const { clock, enroll, log } = this.#deps;
+    const endMs = clock.monotonicMs() + HANDOVER_TIMEOUT_MS;
+    const remotes = [handover.address];
+    let enrolment: Enrolment | undefined;
+    while (enrolment === undefined) {
+      await sleep(clock, HANDOVER_RETRY_MS, signal);
+      if (this.#member !== member) return;
+      try {
+        enrolment = await enroll(remotes, handover.joinToken, NodeAvailability.ACTIVE, signal);
+      } catch (error) {
+        if (signal.aborted || clock.monotonicMs() > endMs) throw error;
+      }
+    }
+    const enrolled = enrolment;
+    await this.#exclusively(async () => {
+      if (this.#member !== member) return;
+      log.info('switching to the restored cluster', { clusterId: enrolled.clusterId });
+      await this.#clearMembership(member);
+      await this.#enterEnrolled(addressesOf(member.record), enrolled, remotes, signal);
+    }, true);
+  }
+
+  async #enterEnrolled(
+    where: NodeAddresses,
+    enrolment: Enrolment,
+    remotes: readonly string[],
+    signal: AbortSignal,
+  ): Promise<void> {
+    const record: NodeRecord = {
+      ...where,
+      nodeId: enrolment.nodeId,
+      clusterId: enrolment.clusterId,
+      role: enrolment.role,
+      dataPathPort: DATA_PATH_PORT,
+      managers:
+        enrolment.managers.length > 0
+          ? enrolment.managers
+          : remotes.map((address) => ({ nodeId: '', address })),
+    };
+    await this.#enter(record, enrolment.identity, signal, {
+      kind: 'run',
+      remotes: record.managers.map(({ address }) => address),
+    });
   }
 
   /** Saves the membership and starts it. On failure, everything is rolled back. */

@@ -1,11 +1,12 @@
 import { createReadStream } from 'node:fs';
-import { readdir } from 'node:fs/promises';
+import { readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import {
   type BackupTarget,
   backupTarget,
   s3Location,
 } from '../../../shared/backups/backup-target.ts';
+import { parseBackupName, type StoredFile } from '../../../shared/backups/names.ts';
 import { checkS3Keys, s3Keys } from '../../../shared/backups/s3-keys.ts';
 import { errorText, listObjects, type S3Query } from '../../../shared/backups/s3-responses.ts';
 import { messageOf } from '../../../shared/errors.ts';
@@ -21,6 +22,9 @@ export type BackupSource = Readonly<{
   read(name: string): Promise<AsyncIterable<Uint8Array>>;
 }>;
 
+/** `files` lists the backups of the state and of volumes with their sizes. It can also list other files. */
+export type SizedBackupSource = BackupSource & Readonly<{ files(): Promise<StoredFile[]> }>;
+
 export type SourceOptions = Readonly<{
   target: string;
   endpoint: string;
@@ -35,17 +39,26 @@ const PREFIX = 'shoal-';
 const TIMEOUTS = { responseMs: 60_000, idleMs: 300_000 };
 const MAX_RESPONSE_BYTES = 4 << 20;
 
-export async function openSource(options: SourceOptions): Promise<BackupSource> {
+export async function openSource(options: SourceOptions): Promise<SizedBackupSource> {
   const { credentialsFile, caFile, ...settings } = options;
   const target = backupTarget(BackupSchedule.fromPartial(settings));
   if (target.kind === 'directory') {
     return {
       list: () => readdir(target.path),
+      files: () => backupsIn(target.path),
       read: async (name) => createReadStream(join(target.path, name)),
     };
   }
   const ca = caFile === undefined ? undefined : (await inputFile(caFile)).text;
   return s3Source(target, await keysOf(credentialsFile, settings.credentialsProfile), ca);
+}
+
+async function backupsIn(directory: string): Promise<StoredFile[]> {
+  const names = (await readdir(directory)).filter((name) => parseBackupName(name));
+  // Retention can remove a file meanwhile.
+  const sizeOf = async (name: string) =>
+    (await stat(join(directory, name)).catch(() => undefined))?.size;
+  return await Promise.all(names.map(async (name) => ({ name, bytes: await sizeOf(name) })));
 }
 
 async function keysOf(file: string | undefined, profile: string): Promise<AwsKeys> {
@@ -65,7 +78,7 @@ function s3Source(
   target: Extract<BackupTarget, { kind: 's3' }>,
   keys: AwsKeys,
   ca: string | undefined,
-): BackupSource {
+): SizedBackupSource {
   const get = async (key: string | undefined, query: S3Query) => {
     const { url, address, path } = s3Location(target, key);
     const request = {
@@ -100,11 +113,14 @@ function s3Source(
   };
   const page = async (query: S3Query) =>
     (await readLimited(await get(undefined, query), MAX_RESPONSE_BYTES)).toString();
+  const files = async () =>
+    (await listObjects(`${target.prefix}${PREFIX}`, page)).map(({ name, bytes }) => ({
+      name: name.slice(target.prefix.length),
+      bytes,
+    }));
   return {
-    list: async () =>
-      (await listObjects(`${target.prefix}${PREFIX}`, page)).map(({ name }) =>
-        name.slice(target.prefix.length),
-      ),
+    files,
+    list: async () => (await files()).map(({ name }) => name),
     read: (name) => get(`${target.prefix}${name}`, {}),
   };
 }

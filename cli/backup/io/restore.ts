@@ -14,7 +14,13 @@ import { openVolumeBackup } from './volume-backup.ts';
 export type VolumeDestination =
   | Readonly<{ file: string }>
   /** `mustExist` is set if the name was that of a cluster volume, which a new local volume must not replace. */
-  | Readonly<{ volume: string; node: string | undefined; mustExist: boolean }>;
+  | Readonly<{
+      volume: string;
+      node: string | undefined;
+      mustExist: boolean;
+      /** Set if the managers' record of the volume already names the node. */
+      keepsRecords?: boolean;
+    }>;
 
 /** Restores the backup of a volume, and returns a message for the user. */
 export async function restoreVolumeBackup(
@@ -43,7 +49,8 @@ export async function restoreVolumeBackup(
     }
     const path = await archivePath(engine, to, labels);
     await upload(engine, path, counted);
-    if (!path.startsWith('/cluster/')) await recordCopy(engine, to.volume, to.node);
+    if (!path.startsWith('/cluster/') && !to.keepsRecords)
+      await recordCopy(engine, to.volume, to.node);
     return `restored volume ${to.volume} ${origin}`;
   } finally {
     await chunks.return?.();

@@ -1,6 +1,8 @@
 import { hostPoolSpec } from '../../../agent/api/engine/json/host-pool.ts';
 import { ingressJson } from '../../../agent/api/engine/json/ingress.ts';
 import { policyJson, scheduleJson, statusJson } from '../../../agent/api/engine/routes/cluster.ts';
+import { handoverJson } from '../../../agent/api/recovery/handover-routes.ts';
+import { recoveryChange } from '../../../agent/api/recovery/recovery-routes.ts';
 import { BACKUP_CONTENT_TYPE } from '../../../shared/backup.ts';
 import { TASK_FILTERS } from '../../../shared/dashboard/tasks.ts';
 import { POOL_HOST_STATES } from '../../../shared/model/cluster/host-pool.ts';
@@ -47,6 +49,9 @@ const RESTORE = {
     'listenAddr?': string('As `ListenAddr` in `POST /swarm/init`.'),
     'advertiseAddr?': string('As `AdvertiseAddr` in `POST /swarm/init`.'),
     'dataPathAddr?': string('As `DataPathAddr` in `POST /swarm/init`.'),
+    'recoverFrom?': string("The backup's file name. If set, all services are held for a recovery."),
+    'untilMs?': integer('For a recovery, the Unix time after which backups are not used.'),
+    'nodes?': integer('For a recovery, the number of nodes to wait for.'),
   },
   body: { type: BACKUP_CONTENT_TYPE },
   responses: returns('This host is a manager of the cluster.', object({ NodeID: string() })),
@@ -206,6 +211,53 @@ export const CLUSTER: Section = {
       description:
         'As `POST /cluster/restore`, but the cluster contacts no other system, and its tasks have no outbound network.',
       ...RESTORE,
+    },
+    'GET /cluster/recovery': {
+      id: 'RecoveryInspect',
+      summary: 'Get the progress of a disaster recovery',
+      responses: returns(
+        'The progress.',
+        object({
+          Backup: string('The value of `recoverFrom`. Empty if no recovery created the cluster.'),
+          UntilMs: integer('The value of `untilMs`.'),
+          Nodes: integer('The value of `nodes`.'),
+          Drill: boolean('Whether the cluster is a drill.'),
+          Finished: boolean('Whether the recovery has ended.'),
+          Marks: array(string(), 'The steps that are recorded as done.'),
+          Replacements: array(object({ LostID: string(), NewID: string() })),
+          Held: array(object({ ID: string(), Name: string(), Reason: string() })),
+        }),
+      ),
+    },
+    'POST /cluster/recovery': {
+      id: 'RecoveryChange',
+      summary: 'Perform one step of a disaster recovery',
+      role: 'admin',
+      body: {
+        schema: fromCodec(recoveryChange, {
+          Action:
+            '`replace-nodes` applies `Replacements` and removes the lost nodes. `recreate-volume` replaces a cluster volume with an empty one. `mark` records a step. `explain` sets the `Reason` of a held service, and `release` lets it start. `finish` ends the recovery.',
+          Name: 'The volume, the mark or the service.',
+          Reason: 'What the service waits for.',
+          Replacements: 'The new node for each lost node.',
+          LostID: 'The ID of a node in the backup.',
+          NewID: 'The ID of a node that is ready.',
+        }),
+      },
+      responses: DONE,
+    },
+    'POST /cluster/handover': {
+      id: 'ClusterHandover',
+      summary: 'Move the other nodes of an empty cluster to a cluster that is about to be restored',
+      description:
+        'Each node tries for ten minutes to join, and leaves this cluster only after the other one has accepted it.',
+      body: {
+        schema: fromCodec(handoverJson, {
+          RemoteAddr: 'The address of the new manager.',
+          JoinToken: 'A join token of the restored cluster.',
+        }),
+      },
+      responses: DONE,
     },
     'GET /cluster/backup-schedule': {
       id: 'BackupScheduleInspect',

@@ -1,10 +1,8 @@
-import { isShoalError } from '../../../shared/errors.ts';
 import type { Service, ServiceSpec, TaskSpec } from '../../../shared/gen/shoal/v1/objects.ts';
 import { PLACE_GROUP_LABEL, PLACE_VOLUME_LABEL } from '../../../shared/labels/names.ts';
 import { effectiveAutoscale } from '../../../shared/model/autoscale/labels.ts';
 import { replicasOf } from '../../../shared/model/service/replicas.ts';
-import { expand } from '../../../shared/template/expand.ts';
-import { Fields } from '../../../shared/template/values.ts';
+import { expandedName } from '../../../shared/model/volume/expanded-name.ts';
 
 /** Returns the number of slots of a replicated service or job, or undefined for a global one. */
 export function slotCount(spec: ServiceSpec | undefined): number | undefined {
@@ -61,24 +59,4 @@ function plainSources(task: TaskSpec | undefined): string[] {
     const isLocal = ['', 'local'].includes(volume?.driver ?? '');
     return isLocal && Object.keys(volume?.driverOptions ?? {}).length === 0 ? [source] : [];
   });
-}
-
-/** Returns undefined if the name depends on the node or on the task's id, because no later task would mount it. */
-function expandedName({ id, spec }: Service, source: string, slot: number): string | undefined {
-  if (!source.includes('{{')) return source;
-  const data = new Fields({
-    Service: new Fields({
-      ID: id,
-      Name: spec?.name ?? '',
-      Labels: new Map(Object.entries(spec?.labels ?? {})),
-    }),
-    // The agents number the slots of a job from 0.
-    Task: new Fields({ Slot: String(spec?.mode?.$case === 'replicatedJob' ? slot - 1 : slot) }),
-  });
-  try {
-    return expand(source, data);
-  } catch (error) {
-    if (isShoalError(error)) return undefined;
-    throw error;
-  }
 }

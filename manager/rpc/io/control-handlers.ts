@@ -147,6 +147,11 @@ export function controlHandlers(methods: Methods, deps: ControlHandlerDeps) {
         controlFor(caller).changeVolumeLocation(request, signal),
       ),
     ),
+    changeRecovery: handleUnary(
+      methods.onLeader(ControlService.changeRecovery, (request, signal, caller) =>
+        controlFor(caller).changeRecovery(request, signal),
+      ),
+    ),
     readAcmeDirectory: handleUnary(
       methods.onLeader(ControlService.readAcmeDirectory, (settings, signal) =>
         readDirectory(settings, deps.proxies ?? NO_PROXIES, signal),

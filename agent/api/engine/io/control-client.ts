@@ -154,6 +154,8 @@ function controlClient(
       link.unary(ControlService.readAcmeDirectory, settings, read(signal)),
     listVolumeLocations: (request, signal) =>
       link.unary(ControlService.listVolumeLocations, request, read(signal)),
+    changeRecovery: (request, signal) =>
+      link.unary(ControlService.changeRecovery, request, write(signal)),
     changeVolumeLocation: (request, signal) =>
       link.unary(ControlService.changeVolumeLocation, request, write(signal)),
     listRoutes: (signal) => link.unary(ControlService.listRoutes, {}, read(signal)),

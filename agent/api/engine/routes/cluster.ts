@@ -28,6 +28,7 @@ import { ingressSettingsOf } from '../../../../shared/model/http/ingress-setting
 import { publicKey } from '../../../image/trust/io/public-key.ts';
 import { type Call, empty, errorResponse, HttpError, json, type Reply } from '../../http/http.ts';
 import type { Route } from '../../http/router.ts';
+import { recoveryStartOf } from '../../recovery/recovery-start.ts';
 import type { EngineDeps } from '../deps.ts';
 import { hostPoolJson, hostPoolSpec } from '../json/host-pool.ts';
 import { changedIngress, ingressJson } from '../json/ingress.ts';
@@ -171,6 +172,7 @@ async function restore(deps: Deps, call: Call, isDrill: boolean): Promise<Reply>
         dataPathAddress: query.get('dataPathAddr') ?? '',
         isDrill,
         messages: backupFrames(call.body()),
+        recovery: recoveryStartOf(query),
       },
       signal,
     )

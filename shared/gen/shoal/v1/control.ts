@@ -42,6 +42,7 @@ import {
 } from "./locations.ts";
 import { LogMessage, LogSubscription } from "./logs.ts";
 import { Cluster, ClusterSpec, NodeRole, StoreObject, Task, TaskState, VolumeMove } from "./objects.ts";
+import { ChangeRecoveryRequest, ChangeRecoveryResponse } from "./recovery.ts";
 import {
   FindAccessLogsRequest,
   FindAccessLogsResponse,
@@ -5764,6 +5765,18 @@ export const ControlService = {
       Buffer.from(ChangeVolumeLocationResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): ChangeVolumeLocationResponse => ChangeVolumeLocationResponse.decode(value),
   },
+  /** Performs one step of a disaster recovery. */
+  changeRecovery: {
+    path: "/shoal.v1.Control/ChangeRecovery" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: ChangeRecoveryRequest): Buffer =>
+      Buffer.from(ChangeRecoveryRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): ChangeRecoveryRequest => ChangeRecoveryRequest.decode(value),
+    responseSerialize: (value: ChangeRecoveryResponse): Buffer =>
+      Buffer.from(ChangeRecoveryResponse.encode(value).finish()),
+    responseDeserialize: (value: Buffer): ChangeRecoveryResponse => ChangeRecoveryResponse.decode(value),
+  },
 } as const;
 
 export interface ControlServer extends UntypedServiceImplementation {
@@ -5832,6 +5845,8 @@ export interface ControlServer extends UntypedServiceImplementation {
   listVolumeLocations: handleUnaryCall<ListVolumeLocationsRequest, ListVolumeLocationsResponse>;
   /** Chooses the current copy of a local volume, or requests a move. */
   changeVolumeLocation: handleUnaryCall<ChangeVolumeLocationRequest, ChangeVolumeLocationResponse>;
+  /** Performs one step of a disaster recovery. */
+  changeRecovery: handleUnaryCall<ChangeRecoveryRequest, ChangeRecoveryResponse>;
 }
 
 export interface ControlClient extends Client {
@@ -6291,6 +6306,22 @@ export interface ControlClient extends Client {
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: ChangeVolumeLocationResponse) => void,
+  ): ClientUnaryCall;
+  /** Performs one step of a disaster recovery. */
+  changeRecovery(
+    request: ChangeRecoveryRequest,
+    callback: (error: ServiceError | null, response: ChangeRecoveryResponse) => void,
+  ): ClientUnaryCall;
+  changeRecovery(
+    request: ChangeRecoveryRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: ChangeRecoveryResponse) => void,
+  ): ClientUnaryCall;
+  changeRecovery(
+    request: ChangeRecoveryRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: ChangeRecoveryResponse) => void,
   ): ClientUnaryCall;
 }
 

@@ -6,6 +6,7 @@ import { BinaryReader, BinaryWriter } from "../../../protobuf/io/wire.ts";
 import { AutoscaleSpec, LoadModel, ScaleMemory, ScaleRecord } from "./autoscale.ts";
 import { AcmeOrder, AcmeSettings, CertificateFailure, IssuedCertificate, OrderAttempt } from "./certificates.ts";
 import { HttpIngressSettings } from "./ingress.ts";
+import { Recovery, RecoveryHold } from "./recovery.ts";
 import { Replication, ReplicationSupport } from "./replication.ts";
 import {
   ClaimState,
@@ -641,7 +642,11 @@ export interface Service {
    * True if an empty update order can mean start-first (shared/model/http/update-order.ts). It is set when the
    * service gets its first HTTP route. Services that already had a route in an earlier version lack it.
    */
-  automaticOrder?: boolean | undefined;
+  automaticOrder?:
+    | boolean
+    | undefined;
+  /** Set from the start of a disaster recovery until the service can run. */
+  hold?: RecoveryHold | undefined;
 }
 
 export interface RebalancedTasks {
@@ -1380,7 +1385,11 @@ export interface Cluster {
    */
   unlockKey: Buffer;
   backupStatus?: BackupStatus | undefined;
-  hostPool?: HostPool | undefined;
+  hostPool?:
+    | HostPool
+    | undefined;
+  /** Set if `shoal backup recover` created the cluster. */
+  recovery?: Recovery | undefined;
 }
 
 /** The delivery progress of an event sink, written by the leader. Its id is that of the config that defines the sink. */
@@ -6800,6 +6809,7 @@ function createBaseService(): Service {
     volumeMove: undefined,
     rebalanced: [],
     automaticOrder: undefined,
+    hold: undefined,
   };
 }
 
@@ -6849,6 +6859,9 @@ export const Service: MessageFns<Service> = {
     }
     if (message.automaticOrder !== undefined) {
       writer.uint32(120).bool(message.automaticOrder);
+    }
+    if (message.hold !== undefined) {
+      RecoveryHold.encode(message.hold, writer.uint32(402).fork()).join();
     }
     return writer;
   },
@@ -6986,6 +6999,14 @@ export const Service: MessageFns<Service> = {
             message.automaticOrder = reader.bool();
             continue;
           }
+          case 50: {
+            if (tag !== 402) {
+              break;
+            }
+
+            message.hold = RecoveryHold.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -7032,6 +7053,9 @@ export const Service: MessageFns<Service> = {
       : undefined;
     message.rebalanced = object.rebalanced?.map((e) => RebalancedTasks.fromPartial(e)) || [];
     message.automaticOrder = object.automaticOrder ?? undefined;
+    message.hold = (object.hold !== undefined && object.hold !== null)
+      ? RecoveryHold.fromPartial(object.hold)
+      : undefined;
     return message;
   },
 };
@@ -13385,6 +13409,7 @@ function createBaseCluster(): Cluster {
     unlockKey: Buffer.alloc(0),
     backupStatus: undefined,
     hostPool: undefined,
+    recovery: undefined,
   };
 }
 
@@ -13419,6 +13444,9 @@ export const Cluster: MessageFns<Cluster> = {
     }
     if (message.hostPool !== undefined) {
       HostPool.encode(message.hostPool, writer.uint32(82).fork()).join();
+    }
+    if (message.recovery !== undefined) {
+      Recovery.encode(message.recovery, writer.uint32(402).fork()).join();
     }
     return writer;
   },
@@ -13516,6 +13544,14 @@ export const Cluster: MessageFns<Cluster> = {
             message.hostPool = HostPool.decode(reader, reader.uint32());
             continue;
           }
+          case 50: {
+            if (tag !== 402) {
+              break;
+            }
+
+            message.recovery = Recovery.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -13550,6 +13586,9 @@ export const Cluster: MessageFns<Cluster> = {
       : undefined;
     message.hostPool = (object.hostPool !== undefined && object.hostPool !== null)
       ? HostPool.fromPartial(object.hostPool)
+      : undefined;
+    message.recovery = (object.recovery !== undefined && object.recovery !== null)
+      ? Recovery.fromPartial(object.recovery)
       : undefined;
     return message;
   },

@@ -29,7 +29,7 @@ function lockedNode() {
 }
 
 /** Creates a node that is not in a cluster. It starts `side` when it joins one. */
-function newNode(member: Partial<Member> = {}) {
+function newNode(member: Partial<Member> = {}, more: Partial<MembershipDeps> = {}) {
   const clock = new ManualClock();
   const done: string[] = [];
   const does =
@@ -72,7 +72,7 @@ function newNode(member: Partial<Member> = {}) {
       }),
     ),
   };
-  return { node: new NodeMembership(deps), done, clock };
+  return { node: new NodeMembership({ ...deps, ...more }), done, clock };
 }
 
 const INIT: Parameters<NodeMembership['init']>[0] = {
@@ -186,3 +186,31 @@ test("a manager's leave is rejected after a bounded wait without quorum, and imm
     await refused;
   }
 });
+
+for (const [appearsMs, expected] of [
+  [5_000, ['tear down', 'clear', 'save identity', 'save record', 'start']],
+  [700_000, []],
+] as const) {
+  test(`a handover to a cluster that appears after ${appearsMs} ms has ${expected.length} steps`, async (t) => {
+    let accepts = true;
+    const enroll = async () => {
+      if (!accepts) throw new Error('the cluster is not restored yet');
+      return { ...RECORD, identity: partialFake<TlsIdentity>({}) };
+    };
+    const { node, done, clock } = newNode(
+      { record: RECORD, ready: async () => undefined },
+      { enroll },
+    );
+    await node.join(JOIN, signal);
+    const pass = async (durationMs: number) => {
+      for (let ms = 0; ms < durationMs; ms += 1000) await clock.advance(1000);
+    };
+    [done.length, accepts] = [0, false];
+    node.expectHandover({ address: '10.0.0.2:2377', joinToken: 'token' });
+    await pass(appearsMs);
+    t.deepEqual(done, []);
+    accepts = true;
+    await pass(3000);
+    t.deepEqual(done, [...expected]);
+  });
+}

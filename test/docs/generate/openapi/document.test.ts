@@ -142,6 +142,7 @@ test('the list of HTTP routes matches its schema', async (t) => {
 test('cluster routes match their schemas', async (t) => {
   await check(t, 'GET /cluster/load');
   await check(t, 'GET /cluster/bind-sources?source=/srv&source=data');
+  await check(t, 'GET /cluster/recovery');
   await check(t, 'GET /cluster/task-summary');
   await check(t, 'GET /cluster/task-page?filter=all&limit=5');
   await check(t, 'GET /cluster/backup');

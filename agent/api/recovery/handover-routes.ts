@@ -1,0 +1,77 @@
+import type { Clock } from '../../../shared/clock.ts';
+import { exact, text } from '../../../shared/codec.ts';
+import { messageOf } from '../../../shared/errors.ts';
+import type { Node } from '../../../shared/gen/shoal/v1/objects.ts';
+import { Limiter } from '../../../shared/limiter.ts';
+import { parseJoinToken } from '../../../shared/pki/join-token.ts';
+import { supports, unsupportedMessage } from '../../../shared/version-gates/support.ts';
+import { checkResponse, locationOf } from '../../../shared/volumes/node-report.ts';
+import type { ControlAccess } from '../engine/control-access.ts';
+import { withDeadline } from '../engine/routes/common.ts';
+import type { Handover, Membership } from '../engine/types.ts';
+import { type Call, empty, HttpError, json, type Reply } from '../http/http.ts';
+import type { Route } from '../http/router.ts';
+import { type TaskHosts, toRelayedCall } from '../relay/relayed-routes.ts';
+
+type Deps = Readonly<{
+  access: Pick<ControlAccess, 'control'>;
+  hosts: TaskHosts;
+  /** Returns the id of this node. */
+  nodeId: () => string;
+  clock: Clock;
+}>;
+
+const NODE_PATH = '/handover';
+const NODE_TIMEOUT_MS = 30_000;
+const CONCURRENT_NODES = 32;
+
+export const handoverJson = exact<Handover>({
+  address: ['RemoteAddr', text],
+  joinToken: ['JoinToken', text],
+});
+
+/** Returns the route that makes the other nodes of an empty cluster switch to a cluster that is about to be restored. */
+export function handoverRoutes(deps: Deps): Route[] {
+  return [['POST /cluster/handover', (call) => handOver(deps, call)]];
+}
+
+/** Returns the route that managers call on this node. The manager has already authorized the user. */
+export function nodeHandoverRoutes(membership: Pick<Membership, 'expectHandover'>): Route[] {
+  const expect = async (call: Call) => {
+    membership.expectHandover(handoverJson.decode(await call.json(), ''));
+    return json({});
+  };
+  return [[`POST ${NODE_PATH}`, expect]];
+}
+
+async function handOver(deps: Deps, call: Call): Promise<Reply> {
+  const handover = handoverJson.decode(await call.json(), '');
+  parseJoinToken(handover.joinToken);
+  if (handover.address === '') throw new HttpError(400, 'RemoteAddr is required');
+  const control = deps.access.control(call.caller);
+  for (const kind of ['service', 'secret', 'config', 'volume'] as const) {
+    if ((await control.list(kind, {}, call.signal)).objects.length > 0)
+      throw new HttpError(409, `the cluster is not empty: it has a ${kind}`);
+  }
+  const { objects } = await control.list('node', {}, call.signal);
+  const nodes = objects.filter(({ id }) => id !== deps.nodeId());
+  const older = nodes.find(({ description }) => !supports(description?.features, 'recovery'));
+  if (older !== undefined) throw new HttpError(409, unsupportedMessage(older, 'recovery'));
+  const limiter = new Limiter(CONCURRENT_NODES);
+  await Promise.all(
+    nodes.map((node) => limiter.run(() => send(deps, call, node, handover), call.signal)),
+  );
+  return empty();
+}
+
+async function send(deps: Deps, call: Call, node: Node, handover: Handover): Promise<void> {
+  const location = locationOf(node);
+  const body = JSON.stringify(handoverJson.encode(handover));
+  await withDeadline(deps.clock, NODE_TIMEOUT_MS, call.signal, async (signal) => {
+    const relayed = toRelayedCall({ ...call, signal }, '', NODE_PATH, body);
+    const reply = await deps.hosts.send(location, relayed);
+    if (reply.kind === 'stream') await checkResponse(reply);
+  }).catch((error: unknown) => {
+    throw new HttpError(503, `cannot hand over node ${location.nodeName}: ${messageOf(error)}`);
+  });
+}

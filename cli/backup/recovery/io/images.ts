@@ -1,0 +1,84 @@
+import { entryTitle } from '../../../../shared/backups/image-list.ts';
+import { digestOfName } from '../../../../shared/docker/reference.ts';
+import { messageOf } from '../../../../shared/errors.ts';
+import { Limiter } from '../../../../shared/limiter.ts';
+import { printable } from '../../../../shared/text.ts';
+import { type Engine, EngineError } from '../../../engine/io/engine.ts';
+import { clearProgress, printLine, showBytes, warn } from '../../../output/io/output.ts';
+import { type BackupImages, imagesOfBackup, restoreImages } from '../../images.ts';
+import type { BackupSource } from '../../io/backup-source.ts';
+import type { OpenedState } from './read-state.ts';
+
+const CONCURRENT_LOOKUPS = 8;
+
+/** Returns the images of a backup. If their list is damaged, the rest of the backup can still be restored. */
+export async function storedImages(
+  source: BackupSource,
+  { backup }: OpenedState,
+  passphrase: string,
+): Promise<BackupImages> {
+  return await imagesOfBackup(source, backup, passphrase).catch((error: unknown) => ({
+    clusterId: backup.clusterId,
+    entries: [],
+    bytes: 0,
+    warnings: [`cannot read the list of images: ${messageOf(error)}`],
+  }));
+}
+
+/** Returns the images of services that neither the backup, nor this host, nor a registry has, each with the reason. */
+export async function missingImagesOf(
+  engine: Engine,
+  { state: { services, nodes } }: OpenedState,
+  { entries }: BackupImages,
+): Promise<Map<string, string>> {
+  const containers = services.flatMap(({ spec }) => spec?.task?.container ?? []);
+  const logins = new Map(containers.map(({ image, registryAuth }) => [image, registryAuth]));
+  // The stored credentials also apply to the temporary services that mount cluster volumes.
+  engine.useLogins(async (image) => logins.get(image) || undefined);
+  const unpublished = new Set(nodes.flatMap((one) => one.description?.images?.unpublished ?? []));
+  // Earlier versions did not record which images are in no registry.
+  const hasReports = nodes.every(({ description }) => description?.images !== undefined);
+  const errorOf = (path: string) =>
+    engine.get(path).then(
+      () => undefined,
+      (error: unknown) => {
+        if (!(error instanceof EngineError)) throw error;
+        return error.message;
+      },
+    );
+  const reasonOf = async (image: string): Promise<string | undefined> => {
+    const digest = digestOfName(image);
+    const isStored = entries.some(
+      (one) => one.kind === 'image' && (one.name === image || one.digest === digest),
+    );
+    const isUnpublished = unpublished.has(digest ?? '');
+    if (isStored || (hasReports && digest !== undefined && !isUnpublished)) return undefined;
+    if ((await errorOf(`/images/${digest ?? image}/json`)) === undefined) return undefined;
+    if (isUnpublished) return 'it is in no registry, and not in the backup';
+    const error = await errorOf(`/distribution/${image}/json`);
+    return error && `it is not in the backup, and no registry provides it (${error})`;
+  };
+  const limiter = new Limiter(CONCURRENT_LOOKUPS);
+  const images = [...logins.keys()];
+  const reasons = await Promise.all(images.map((image) => limiter.run(() => reasonOf(image))));
+  return new Map(images.flatMap((image, i) => (reasons[i] ? [[image, reasons[i]] as const] : [])));
+}
+
+/** Loads the images and shipped files. Returns the errors by the name of the image or of the files' secret. */
+export async function loadImages(
+  engine: Engine,
+  source: BackupSource,
+  images: BackupImages,
+): Promise<Map<string, string>> {
+  const { loaded, failures } = await restoreImages(engine, source, images, showBytes('loaded'));
+  clearProgress();
+  for (const title of loaded) printLine(printable(`restored ${title}`));
+  for (const failure of failures) warn(`cannot restore ${failure}`);
+  return new Map(
+    images.entries.flatMap((entry) => {
+      const start = `${entryTitle(entry)}: `;
+      const failure = failures.find((text) => text.startsWith(start));
+      return failure === undefined ? [] : [[entry.name, failure.slice(start.length)] as const];
+    }),
+  );
+}

@@ -1,0 +1,36 @@
+import { setTimeout as delay } from 'node:timers/promises';
+import type { NodeReplacementJson, RecoveryJson } from '../../../../shared/docker/api/recovery.ts';
+import type { Engine } from '../../../engine/io/engine.ts';
+
+const PATH = '/cluster/recovery';
+const POLL_MS = 500;
+
+export type RecoveryChange = Readonly<{
+  Action: 'replace-nodes' | 'recreate-volume' | 'mark' | 'explain' | 'release' | 'finish';
+  Name?: string;
+  Reason?: string;
+  Replacements?: readonly NodeReplacementJson[];
+}>;
+
+export function readRecovery(engine: Engine): Promise<RecoveryJson> {
+  return engine.get<RecoveryJson>(PATH);
+}
+
+export async function changeRecovery(engine: Engine, change: RecoveryChange): Promise<void> {
+  await engine.post(PATH, change);
+}
+
+/** Polls until `check` returns a value. */
+export async function waitFor<T>(
+  what: string,
+  timeoutMs: number,
+  check: () => Promise<T | undefined>,
+): Promise<T> {
+  const endMs = performance.now() + timeoutMs;
+  for (;;) {
+    const found = await check();
+    if (found !== undefined) return found;
+    if (performance.now() > endMs) throw new Error(`timed out waiting for ${what}`);
+    await delay(POLL_MS);
+  }
+}

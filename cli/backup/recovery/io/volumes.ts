@@ -1,0 +1,85 @@
+import { BackupFileError } from '../../../../shared/backup-format.ts';
+import { printable } from '../../../../shared/text.ts';
+import type { Engine } from '../../../engine/io/engine.ts';
+import { clearProgress, printLine, showBytes, warn } from '../../../output/io/output.ts';
+import { changeLocation } from '../../../volume/io/locations.ts';
+import type { VolumeStateJson } from '../../../volume/volume-move.ts';
+import type { BackupSource } from '../../io/backup-source.ts';
+import { restoreVolumeBackup } from '../../io/restore.ts';
+import type { Host } from '../replacements.ts';
+import type { PlannedVolume } from '../volume-plan.ts';
+import { whileMounted } from './mounted.ts';
+import { changeRecovery } from './progress.ts';
+
+export type VolumeContext = Readonly<{
+  engine: Engine;
+  source: BackupSource;
+  passphrase: string;
+  /** The marks of the recovery when the command started. */
+  marks: readonly string[];
+}>;
+
+/** Restores a local volume unless an earlier run has. Never overwrites data. Throws an error that states the obstacle. */
+export async function restoreLocalVolume(
+  context: VolumeContext,
+  volume: PlannedVolume,
+  node: Host,
+): Promise<void> {
+  const { engine, marks } = context;
+  const { name } = volume;
+  const key = `${name} ${volume.nodeId} ${node.id}`;
+  if (marks.includes(`restored ${key}`)) return;
+  if (volume.backups.length === 0) throw new Error('it has no backup');
+  const path = `/nodes/${node.id}/volumes/${encodeURIComponent(name)}/state`;
+  if ((await engine.get<VolumeStateJson>(path)).Empty) {
+    await changeRecovery(engine, { Action: 'mark', Name: `started ${key}` });
+    await upload(context, volume, node);
+  } else if (!marks.includes(`started ${key}`)) {
+    // The files of a restore appear all at once, so those in a volume that was found empty are complete.
+    throw new Error(`${node.name} already has a volume with that name and with files: remove it`);
+  }
+  if (volume.needsRecord) await changeLocation(engine, name, { Action: 'restored', Node: node.id });
+  await changeRecovery(engine, { Action: 'mark', Name: `restored ${key}` });
+}
+
+/** Creates a cluster volume again and restores it, unless an earlier run has. `image` is used to mount it. */
+export async function restoreClusterVolume(
+  context: VolumeContext,
+  volume: PlannedVolume,
+  image: string | undefined,
+): Promise<void> {
+  const { engine, marks } = context;
+  const { name } = volume;
+  if (marks.includes(`restored ${name}`)) return;
+  await changeRecovery(engine, { Action: 'recreate-volume', Name: name });
+  if (volume.backups.length === 0) throw new Error('it has no backup');
+  if (image === undefined)
+    throw new Error('no image is available to mount it: select one with --mount-image');
+  await whileMounted(engine, name, image, async () => {
+    await upload(context, volume, undefined);
+    await changeRecovery(engine, { Action: 'mark', Name: `restored ${name}` });
+  });
+}
+
+/** Restores the newest backup that is intact. A damaged one leaves the volume empty. */
+async function upload(
+  { engine, source, passphrase }: VolumeContext,
+  { name: volume, backups }: PlannedVolume,
+  node: Host | undefined,
+): Promise<void> {
+  const to = { volume, node: node?.id, mustExist: node === undefined, keepsRecords: true };
+  for (const { name } of backups) {
+    try {
+      const from = { source, name, volume, passphrase };
+      const result = await restoreVolumeBackup(engine, from, to, showBytes(`of ${volume} read`));
+      clearProgress();
+      printLine(printable(node === undefined ? result : `${result} on ${node.name}`));
+      return;
+    } catch (error) {
+      clearProgress();
+      if (!(error instanceof BackupFileError)) throw error;
+      warn(`skipping ${name}: ${error.message}`);
+    }
+  }
+  throw new Error('all of its backups are damaged');
+}

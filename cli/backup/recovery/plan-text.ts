@@ -1,0 +1,143 @@
+import { humanSize } from '../../../shared/docker/size.ts';
+import { printable } from '../../../shared/text.ts';
+import { table } from '../../terminal/table.ts';
+import type { BackupImages } from '../images.ts';
+import { timeText } from './point-in-time.ts';
+import { type LostHost, managerCount, type Pair } from './replacements.ts';
+import { type LostCluster, serviceName } from './state.ts';
+import {
+  externalVolumesOf,
+  hostPathsOf,
+  type PlannedVolume,
+  type StoredBackup,
+  type VolumePlan,
+  volumeTitle,
+} from './volume-plan.ts';
+
+export type Plan = VolumePlan &
+  Readonly<{
+    backup: StoredBackup;
+    state: LostCluster;
+    lost: readonly LostHost[];
+    /** The number of new nodes. */
+    nodes: number;
+    /** Empty if the new nodes have not joined yet. */
+    pairs: readonly Pair[];
+    images: BackupImages;
+    /** Why an image or an archive of shipped files is not available, by the name of the image or the secret. */
+    missingImages: ReadonlyMap<string, string>;
+    isDrill: boolean;
+  }>;
+
+/** The same threshold as in retention. */
+const SHRUNK_FACTOR = 4;
+
+const DRILL = `This is a drill. The cluster contacts no event sinks, log servers, certificate authorities or storage systems, and its
+tasks have no outbound network. Services that need CSI, plugin or network volumes, or the host's network, do not start.`;
+const FOR_REAL = `The nodes of the backup are removed, and their CSI volumes are detached from them. Make sure that those hosts are off.
+To practice while they are running, use --drill.`;
+
+export function planText(plan: Plan): string {
+  const { backup, state, volumes, unused } = plan;
+  const volumeRows = volumes.map((volume) => [
+    volumeTitle(state, volume),
+    sourceText(volume, plan.isDrill),
+    volume.services.join(', ') || '-',
+  ]);
+  const warnings = warningsOf(plan).map((text) => `Warning: ${printable(text)}\n`);
+  return [
+    `Cluster ${backup.clusterId} as of ${timeText(backup.atMs)}, with ${state.services.length} services\n`,
+    nodesText(plan),
+    volumes.length > 0 ? table(['VOLUME', 'RESTORED FROM', 'SERVICES'], volumeRows) : '',
+    imagesText(plan),
+    unused
+      .map(({ name }) => `Not restored, because it is not in use: ${printable(name)}\n`)
+      .join(''),
+    warnings.join(''),
+    `${plan.isDrill ? DRILL : FOR_REAL}\n`,
+  ]
+    .filter((part) => part !== '')
+    .join('\n');
+}
+
+export function pairsText(pairs: readonly Pair[]): string {
+  return table(
+    ['LOST NODE', 'ROLE', 'REPLACED BY'],
+    pairs.map(({ lost, next }) => [lost.name, lost.wasManager ? 'manager' : 'worker', next.name]),
+  );
+}
+
+function nodesText({ pairs, lost, nodes }: Plan): string {
+  if (pairs.length > 0) return pairsText(pairs);
+  const names = printable(lost.map(({ name }) => name).join(', '));
+  return nodes === 1
+    ? `This host replaces ${names}.\n`
+    : `This host and ${nodes - 1} more replace ${names}. The command prints how to join them, and waits.\n`;
+}
+
+function sourceText({ kind, backups: [newest] }: PlannedVolume, isDrill: boolean): string {
+  if (kind === 'kept') return isDrill ? 'left out of the drill' : 'kept in its storage system';
+  if (newest === undefined) return 'NO BACKUP';
+  const size = newest.bytes === undefined ? '' : `, ${humanSize(newest.bytes)}`;
+  return `${timeText(newest.atMs)}${newest.node && ` on ${newest.node}`}${size}`;
+}
+
+function imagesText({ state, images, missingImages }: Plan): string {
+  const usersOf = (image: string) =>
+    state.services
+      .filter(({ spec }) => spec?.task?.container?.image === image)
+      .map(serviceName)
+      .join(', ') || '-';
+  const rows = [
+    ...images.entries
+      .filter(({ kind }) => kind === 'image')
+      .map(({ name }) => [shortImage(name), 'the backup', usersOf(name)]),
+    ...[...missingImages.keys()].map((image) => [shortImage(image), 'MISSING', usersOf(image)]),
+  ];
+  return rows.length === 0 ? '' : table(['IMAGE', 'RESTORED FROM', 'SERVICES'], rows);
+}
+
+export function shortImage(image: string): string {
+  return image.replace(/(sha256:[0-9a-f]{12})[0-9a-f]+$/, '$1');
+}
+
+function warningsOf(plan: Plan): string[] {
+  const { backup, state, volumes, lost, nodes, missingImages } = plan;
+  const warnings = [...plan.images.warnings];
+  const [before, after] = [managerCount(lost, lost.length), managerCount(lost, nodes)];
+  if (after < before)
+    warnings.push(`the cluster had ${before} managers, and will have ${after} until you add nodes`);
+  for (const volume of volumes.filter(({ kind }) => kind !== 'kept')) {
+    const title = `volume ${volumeTitle(state, volume)}`;
+    const [newest, ...earlier] = volume.backups;
+    if (newest === undefined) {
+      const users = volume.services.map((name) => `--release ${name}`).join(' ');
+      warnings.push(
+        `${title} has no backup${users && `. To start without its data, add ${users}`}`,
+      );
+      continue;
+    }
+    if (newest.atMs < backup.atMs)
+      warnings.push(`the backup of ${title} is older than that of the cluster`);
+    const larger = earlier.find(({ bytes = 0 }) => bytes > SHRUNK_FACTOR * (newest.bytes ?? bytes));
+    if (larger !== undefined) {
+      warnings.push(
+        `the backup of ${title} is much smaller than an earlier one. To use that one, add --at ${timeText(larger.atMs)}`,
+      );
+    }
+  }
+  for (const [image, reason] of missingImages)
+    warnings.push(`the services of image ${shortImage(image)} stay held: ${reason}`);
+  for (const service of state.services) {
+    const name = serviceName(service);
+    for (const path of hostPathsOf(service))
+      warnings.push(
+        `no backup has the host path ${path}. Service ${name} stays held until a node has it`,
+      );
+    for (const volume of externalVolumesOf(service))
+      warnings.push(`volume ${volume} of service ${name} has its own storage, and is not restored`);
+  }
+  if (state.cluster?.spec?.autolockManagers)
+    warnings.push('autolock stays on, with the unlock key from the time of the backup');
+  return warnings;
+}

@@ -1,0 +1,95 @@
+import { passphrase } from '../backup/io/passphrase.ts';
+import { positiveInteger, UsageError } from '../command-line/arguments.ts';
+import { command } from '../command-line/command.ts';
+import { inputFile } from '../files/io/input-file.ts';
+import { printLine } from '../output/io/output.ts';
+import { confirm } from '../terminal/io/confirm.ts';
+import { PASSPHRASE, SOURCE, sourceOf } from './stored-backups.ts';
+
+export const recover = command({
+  name: 'recover',
+  about:
+    'Restore a lost cluster with its images and volumes onto new hosts. If it is interrupted, run it again',
+  flags: {
+    ...SOURCE,
+    from: { value: 'TARGET', about: 'An absolute path or s3://BUCKET/PREFIX (required)' },
+    ...PASSPHRASE,
+    plan: { about: 'Show the plan and change nothing' },
+    yes: { short: 'y', about: 'Do not prompt for confirmation' },
+    drill: { about: 'Isolate the restored cluster from the systems that the original one uses' },
+    at: {
+      value: 'TIME',
+      about: 'Use the newest backups up to this time, such as 2026-01-05T03:00:00Z',
+    },
+    cluster: { value: 'ID', about: 'Cluster to recover, if the target has backups of several' },
+    node: {
+      value: 'LOST=NEW',
+      many: true,
+      about: 'Choose the new node that replaces a lost one (default: by hostname, then in order)',
+    },
+    nodes: {
+      value: 'NUMBER',
+      about:
+        'Number of nodes to wait for (default: those of the new cluster, or else as many as in the backup)',
+    },
+    release: {
+      value: 'SERVICE',
+      many: true,
+      about: 'Start this service even if its data or its image cannot be restored',
+    },
+    'recreate-volume': {
+      value: 'VOLUME',
+      many: true,
+      about: 'Create this CSI volume again and restore its backup, because its storage is lost',
+    },
+    'mount-image': {
+      value: 'IMAGE',
+      about:
+        'Image with "sleep" that mounts cluster volumes while they are restored (default: that of their service)',
+    },
+    'advertise-addr': {
+      value: 'ADDRESS',
+      about: 'Address that this host advertises to other nodes, if it is in no cluster yet',
+    },
+    'ca-key': {
+      value: 'FILE',
+      about: 'Private key of the root CA, for a cluster with an external CA',
+    },
+  },
+  examples: [
+    'shoal backup recover --from /mnt/backups --plan',
+    'shoal backup recover --from s3://backups/shoal --endpoint https://s3.example --credentials-file keys.txt',
+    'shoal backup recover --from /mnt/backups --drill --nodes 1 --yes',
+  ],
+  async run({ engine, flags, rest }) {
+    if (rest.length > 0)
+      throw new UsageError('"backup recover" takes no arguments: select a backup with --at');
+    if (flags.from === undefined)
+      throw new UsageError('--from is required: specify a directory or s3://BUCKET/PREFIX');
+    const { parseUntilMs } = await import('../backup/recovery/point-in-time.ts');
+    const { recoverCluster } = await import('../backup/recovery/io/recover.ts');
+    const caKey = flags['ca-key'];
+    await recoverCluster(engine, {
+      untilMs: parseUntilMs(flags.at),
+      nodes: positiveInteger('--nodes', flags.nodes),
+      source: await sourceOf(engine, flags),
+      passphrase: () => passphrase(flags['passphrase-file'], false),
+      async proceeds() {
+        const question = 'Recover the cluster?';
+        const agreed = !flags.plan && (flags.yes === true || (await confirm(question, '--yes')));
+        if (!agreed) printLine('Nothing was changed.');
+        return agreed;
+      },
+      restore: {
+        advertiseAddress: flags['advertise-addr'] ?? '',
+        drill: flags.drill === true,
+        ...(caKey && { caKeyPem: (await inputFile(caKey)).text }),
+      },
+      clusterId: flags.cluster,
+      choices: flags.node ?? [],
+      released: flags.release ?? [],
+      recreated: flags['recreate-volume'] ?? [],
+      mountImage: flags['mount-image'],
+    });
+  },
+});

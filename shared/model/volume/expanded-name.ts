@@ -1,0 +1,31 @@
+import { isShoalError } from '../../errors.ts';
+import type { Service } from '../../gen/shoal/v1/objects.ts';
+import { expand } from '../../template/expand.ts';
+import { Fields } from '../../template/values.ts';
+
+/**
+ * Returns the name of the volume that a slot mounts. Returns undefined if the name depends on the node or on the task's id,
+ * because no later task would mount it.
+ */
+export function expandedName(
+  { id, spec }: Service,
+  source: string,
+  slot: number,
+): string | undefined {
+  if (!source.includes('{{')) return source;
+  const data = new Fields({
+    Service: new Fields({
+      ID: id,
+      Name: spec?.name ?? '',
+      Labels: new Map(Object.entries(spec?.labels ?? {})),
+    }),
+    // The agents number the slots of a job from 0.
+    Task: new Fields({ Slot: String(spec?.mode?.$case === 'replicatedJob' ? slot - 1 : slot) }),
+  });
+  try {
+    return expand(source, data);
+  } catch (error) {
+    if (isShoalError(error)) return undefined;
+    throw error;
+  }
+}
