@@ -1,8 +1,8 @@
 // Registers the image store and the image policy, and runs their cleanup.
 
-import { readFile } from 'node:fs/promises';
 import type { ImagePolicy as ClusterImagePolicy } from '../../shared/gen/shoal/v1/objects.ts';
 import { systemClock as clock } from '../../shared/io/system.ts';
+import { readUserFile } from '../../shared/io/user-paths.ts';
 import type { ProxySettings } from '../../shared/model/network/http-proxy.ts';
 import type { SbomJson } from '../../shared/scan/scan.ts';
 import { CONTAINERD, type OpenContext, provide, resolve, token } from '../host/open.ts';
@@ -112,7 +112,7 @@ function register({ flags, paths, log }: Context, ports: ImagePorts): void {
       local: new SignatureFiles(paths.signatures),
       remote: new RegistrySignatures(registries),
       isSignedBy,
-      readKey: (path) => readFile(path, 'utf8'),
+      readKey: async (path) => String(await readUserFile(path)),
       runCommand: runPolicyCommand,
       scan: (candidate, policy, signal) => scanner.check(candidate, policy, signal),
       policies: () => [...clusterPolicy(ports.clusterImagePolicy()), ...hostPolicies],

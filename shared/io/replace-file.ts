@@ -1,5 +1,5 @@
 import { renameSync, rmSync, writeFileSync } from 'node:fs';
-import { type FileHandle, link, lstat, open, readdir, rename, rm } from 'node:fs/promises';
+import { type FileHandle, open, readdir, rename, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { Limiter } from '../limiter.ts';
 import { syncDirectory } from './disk-sync.ts';
@@ -31,36 +31,12 @@ export async function replaceFile<T = void>(
   const queue = queues.get(path) ?? new Limiter(1);
   queues.set(path, queue);
   try {
-    const result = await queue.run(() => writeAndPublish(path, write, rename));
+    const result = await queue.run(() => writeAndPublish(path, write));
     await syncDirectory(dirname(path));
     return result;
   } finally {
     if (!queue.busy && queues.get(path) === queue) queues.delete(path);
   }
-}
-
-/**
- * Like `replaceFile`, but fails with the code EEXIST instead of replacing a file. On a file system without hard links,
- * the check and the rename are two steps.
- */
-export async function createFile<T>(path: string, write: Writer<T>): Promise<T> {
-  const result = await writeAndPublish(path, write, async (temporary) => {
-    try {
-      await link(temporary, path);
-    } catch (error) {
-      // File systems have no common error code for missing hard links.
-      const existing = await lstat(path).catch((missing: NodeJS.ErrnoException) => {
-        if (missing.code !== 'ENOENT') throw missing;
-      });
-      if (existing === undefined) return await rename(temporary, path);
-      throw Object.assign(new Error(`${path} already exists`, { cause: error }), {
-        code: 'EEXIST',
-      });
-    }
-    await rm(temporary, { force: true });
-  });
-  await syncDirectory(dirname(path));
-  return result;
 }
 
 /**
@@ -98,18 +74,14 @@ export function abandonWrites(): void {
   for (const path of unfinished) rmSync(path, { force: true });
 }
 
-async function writeAndPublish<T>(
-  path: string,
-  write: Writer<T>,
-  publish: typeof rename,
-): Promise<T> {
+async function writeAndPublish<T>(path: string, write: Writer<T>): Promise<T> {
   const temporary = temporaryPath(path);
   unfinished.add(temporary);
   try {
     await using file = await open(temporary, 'wx', 0o600);
     const result = await write(file);
     await file.sync();
-    await publish(temporary, path);
+    await rename(temporary, path);
     return result;
   } catch (error) {
     // Report the write error, and ignore a failure to remove the temporary file. On a read-only disk, the removal fails
@@ -122,7 +94,7 @@ async function writeAndPublish<T>(
 }
 
 /** Process IDs repeat after a reboot, so the name also contains the start time of the process. */
-function temporaryPath(path: string): string {
+export function temporaryPath(path: string): string {
   count += 1;
   return `${path}.${process.pid}-${Math.trunc(performance.timeOrigin).toString(36)}-${count}.tmp`;
 }

@@ -9,9 +9,12 @@ export const TEXT_MAX_BYTES = 16 * 1024 * 1024;
  * Reads a user-written text file and decodes it with decodeText(). `-` means standard input. Throws an Error that names
  * the file.
  */
-export async function readTextFile(path: string): Promise<DecodedText & { bytes: Uint8Array }> {
+export async function readTextFile(
+  path: string,
+  open: (path: string) => AsyncIterable<Uint8Array> = createReadStream,
+): Promise<DecodedText & { bytes: Uint8Array }> {
   try {
-    const bytes = await readAll(path === '-' ? process.stdin : createReadStream(path));
+    const bytes = await readAll(path === '-' ? process.stdin : open(path));
     return { ...decodeText(bytes), bytes };
   } catch (error) {
     throw new ShoalError('invalid-argument', `${path} cannot be read: ${fileReason(error)}`, {
@@ -20,7 +23,7 @@ export async function readTextFile(path: string): Promise<DecodedText & { bytes:
   }
 }
 
-async function readAll(stream: NodeJS.ReadableStream): Promise<Uint8Array> {
+async function readAll(stream: AsyncIterable<Uint8Array>): Promise<Uint8Array> {
   const chunks: Uint8Array[] = [];
   let length = 0;
   for await (const chunk of stream) {

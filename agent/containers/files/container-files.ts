@@ -90,9 +90,10 @@ export class ContainerFiles {
   /** Throws `invalid-argument` if the container does not have the user or group. Docker checks this when an exec is created. */
   async checkUser(config: ContainerConfig, user: string, signal: AbortSignal): Promise<void> {
     if (user === '') return;
-    await this.#runtime.withRoot(config.id, async (root) =>
-      resolveUser(user, config.groups, await runningUserFiles(this.#tool, config, root, signal)),
-    );
+    const pid = (await this.#runtime.get(config.id))?.state.pid;
+    // A container that has just stopped is reported when the exec starts.
+    if (pid)
+      resolveUser(user, config.groups, await runningUserFiles(this.#tool, config, pid, signal));
   }
 
   /** Returns the container's changes relative to its image, with parents before their children. */

@@ -50,7 +50,7 @@ export class Execs {
     const { pid } = entry.state;
     const { process: first, shim } = await this.#run(id, pid);
     // Read the container's current /etc/passwd and /etc/group, because users may have been added since its creation.
-    const users = await runningUserFiles(fileTool, entry.config, `/proc/${pid}/root`, signal);
+    const users = await runningUserFiles(fileTool, entry.config, pid, signal);
     const process = execProcess(entry.config, first, exec, users, capabilities);
     const streams = {
       stdin: exec.attachStdin,

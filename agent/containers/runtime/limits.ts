@@ -62,6 +62,13 @@ function cpuLimits(limits: ContainerResources): NonNullable<OciResources['cpu']>
   };
 }
 
+/** Returns the device paths that block I/O limits name. */
+export function limitedDevices({ block }: ContainerResources): string[] {
+  return Object.values(block ?? {}).flatMap((limit) =>
+    typeof limit === 'object' ? Object.keys(limit) : [],
+  );
+}
+
 /** Converts block I/O limits. Throws `invalid-argument` if a path is not a device. */
 function blockLimits(limits: BlockLimits, devices: HostDevices): OciBlockIo {
   const perDevice = <Field extends string>(

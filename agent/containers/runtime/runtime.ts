@@ -1,5 +1,6 @@
 import type { Clock } from '../../../shared/clock.ts';
 import { isShoalError, ShoalError } from '../../../shared/errors.ts';
+import { requireResponding } from '../../../shared/io/user-paths.ts';
 import type { Log } from '../../../shared/log.ts';
 import { SIGKILL, SIGTERM, signalNumber } from '../../../shared/model/container/signal.ts';
 import type { ContainerdClient } from '../../host/containerd/io/containerd.ts';
@@ -13,8 +14,14 @@ import { Execs } from './execs.ts';
 import { CgroupFiles, cgroupMounts } from './io/cgroup-files.ts';
 import { ApparmorHost, labelForContainers, selinuxHost } from './io/confinement.ts';
 import { ContainerDirectories } from './io/container-directories.ts';
-import { MOUNT_MS, StoppedRoots, withRunningRoot } from './io/container-root.ts';
+import {
+  hangableFileSystems,
+  hostSources,
+  StoppedRoots,
+  withRunningRoot,
+} from './io/container-root.ts';
 import { ContainerStore } from './io/container-store.ts';
+import { lookUpDevices } from './io/devices.ts';
 import { linkLayerRecords } from './io/docker-data-root.ts';
 import { Fifos } from './io/fifos.ts';
 import { coreCount, hostFacts } from './io/host.ts';
@@ -27,7 +34,7 @@ import { Subpaths } from './io/subpaths.ts';
 import { ImageUserFiles } from './io/user-files.ts';
 import { VolumeContents } from './io/volume-contents.ts';
 import { liftedLimits } from './limit-change.ts';
-import { ociLimits } from './limits.ts';
+import { limitedDevices, ociLimits } from './limits.ts';
 import { LogSupervisor } from './log-supervisor.ts';
 import { mounts } from './mounts.ts';
 import { isSpecifiedAtStart } from './namespaces.ts';
@@ -336,9 +343,12 @@ export class ContainerdRuntime implements Runtime {
     const entry = this.#table.need(id);
     const release = await this.#options.volumes?.acquire(entry.config);
     try {
+      // The OCI runtime would wait for a hung file system without a deadline, and would block the container's removal.
+      const sources = entry.alive ? [] : hostSources(entry.config);
+      await Promise.all(sources.map((source) => requireResponding(source, { signal })));
       return await entry.serial.run(() =>
         this.#starts.run(
-          entry.config,
+          hangableFileSystems(entry.config),
           () => {
             // Apply the configuration change in memory only. Starting the container regenerates the OCI spec and stores
             // it together with the configuration.
@@ -450,8 +460,10 @@ export class ContainerdRuntime implements Runtime {
     const entry = this.#table.need(id);
     const { cgroupVersion } = this.#host;
     await entry.serial.run(async () => {
-      const before = ociLimits(entry.config.resources, this.#host);
-      const after = ociLimits(resources, this.#host);
+      const paths = [entry.config.resources, resources].flatMap(limitedDevices);
+      const host = { ...this.#host, devices: await lookUpDevices(this.#host.devices, paths) };
+      const before = ociLimits(entry.config.resources, host);
+      const after = ociLimits(resources, host);
       if (entry.alive) {
         this.#cgroups.write(entry.cgroup, liftedLimits(before, after, cgroupVersion));
         await this.#store.updateTask(id, { devices: [], ...after });
@@ -529,7 +541,7 @@ export class ContainerdRuntime implements Runtime {
 
   async #withStoppedRoot<T>(entry: Entry, use: (root: string) => Promise<T>): Promise<T> {
     const { config } = entry;
-    const held = await this.#subpaths.pin(config, AbortSignal.timeout(MOUNT_MS));
+    const held = await this.#subpaths.pin(config);
     try {
       entry.mounts ??= await this.#store.mounts(config);
       this.#directories.restore(config);

@@ -1,3 +1,4 @@
+import { hangableFileSystems } from './io/container-root.ts';
 import { clusterVolumesOf } from './mounts.ts';
 import type { ContainerConfig } from './types.ts';
 
@@ -40,11 +41,12 @@ export function shimGroups(
   let groupCount = 0;
   return (config) => {
     const name = ownerOf(config);
-    // A shim serves none of its containers while it creates one, and a frozen cluster volume blocks that.
+    // A shim serves none of its containers while it creates one, and a hung file system blocks that.
     if (name === undefined || clusterVolumesOf(config).length > 0) return undefined;
-    const owner = owners.get(name) ?? { created: 0, groups: [] };
-    owners.delete(name);
-    owners.set(name, owner);
+    const key = `${name}\0${hangableFileSystems(config)}`;
+    const owner = owners.get(key) ?? { created: 0, groups: [] };
+    owners.delete(key);
+    owners.set(key, owner);
     const [oldest = ''] = owners.keys();
     if (owners.size > MAX_OWNERS) owners.delete(oldest);
 

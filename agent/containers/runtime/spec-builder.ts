@@ -5,8 +5,10 @@ import { CompiledFilters } from './compiled-filters.ts';
 import { prepareBinds } from './io/binds.ts';
 import type { ApparmorHost } from './io/confinement.ts';
 import type { ContainerDirectories } from './io/container-directories.ts';
+import { lookUpDevices } from './io/devices.ts';
 import type { SharedMemory } from './io/shared-memory.ts';
 import { type ImageUserFiles, mountedPasswd, readUserFiles } from './io/user-files.ts';
+import { limitedDevices } from './limits.ts';
 import type { OciSpec } from './oci.ts';
 import type { ContainerDefaults } from './options.ts';
 import { containerContexts } from './selinux.ts';
@@ -61,7 +63,13 @@ export class SpecBuilder {
     const { noNewPrivileges, shmBytes } = this.#deps.defaults;
     const own = containerContexts(host.selinux, config);
     const labels = own && host.selinux && { own, ofAll: host.selinux };
-    const mounts = await prepareBinds(config.mounts, labels, host.kernelVersion);
+    const mounts = await prepareBinds(config.mounts, labels, host.kernelVersion, signal);
+    const mapped = (config.devices?.mappings ?? []).map(({ source }) => source);
+    const devices = await lookUpDevices(
+      host.devices,
+      [...mapped, ...limitedDevices(config.resources)],
+      signal,
+    );
     container.shimGroup ??= shimGroup?.(config);
     const paths = folders.paths(config);
     // A VPN client rewrites its /etc/resolv.conf, and the containers in its network namespace must see the change.
@@ -84,6 +92,7 @@ export class SpecBuilder {
       },
       {
         ...host,
+        devices,
         cgroupParent: container.cgroup.slice(0, -`/${config.id}`.length),
         apparmorProfile: apparmor.profile(),
         processOf,

@@ -1,10 +1,8 @@
 import { Limiter } from '../../../shared/limiter.ts';
-import { clusterVolumesOf } from './mounts.ts';
-import type { ContainerConfig } from './types.ts';
 
 /**
- * Limits the number of concurrent container starts. A start blocks for as long as one of its cluster volumes is frozen,
- * so each combination of cluster volumes has its own slots.
+ * Limits the number of concurrent container starts. A start blocks for as long as one of its file systems hangs, so each
+ * combination of file systems that can hang has its own slots.
  */
 export class StartSlots {
   readonly #width: number;
@@ -14,10 +12,8 @@ export class StartSlots {
     this.#width = width;
   }
 
-  async run<T>(config: ContainerConfig, start: () => Promise<T>, signal: AbortSignal): Promise<T> {
-    const key = clusterVolumesOf(config)
-      .map(({ id }) => id)
-      .join();
+  /** `key` is the result of `hangableFileSystems`. */
+  async run<T>(key: string, start: () => Promise<T>, signal: AbortSignal): Promise<T> {
     const limiter = this.#limiters.get(key) ?? new Limiter(this.#width);
     this.#limiters.set(key, limiter);
     try {

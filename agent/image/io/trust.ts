@@ -3,7 +3,7 @@ import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { ConnectionOptions } from 'node:tls';
 import { messageOf, ShoalError } from '../../../shared/errors.ts';
-import { readTextFile } from '../../../shared/io/text-file.ts';
+import { readUserText, requireResponding } from '../../../shared/io/user-paths.ts';
 
 /** The CA bundle paths of Debian, Fedora and RHEL, openSUSE, RHEL 7, and Alpine, in that order. */
 const BUNDLES = [
@@ -48,6 +48,7 @@ export async function certificatesFor(
 ): Promise<ConnectionOptions> {
   for (const parent of directories) {
     const directory = join(parent, host);
+    await requireResponding(directory);
     const names = await readdir(directory).catch((error: NodeJS.ErrnoException) => {
       if (error.code === 'ENOENT' || error.code === 'ENOTDIR') return undefined;
       throw unreadable(directory, error);
@@ -63,7 +64,7 @@ async function readCertificates(
 ): Promise<ConnectionOptions> {
   const read = async (name: string) => {
     const path = join(directory, name);
-    const { text } = await readTextFile(path);
+    const { text } = await readUserText(path);
     if (text.includes('-----BEGIN ')) return text;
     throw unreadable(path, new Error('no PEM certificate or key found'));
   };

@@ -1,17 +1,37 @@
-import { createReadStream } from 'node:fs';
-import { readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { isSameOrEarlierBackup, type StoredFile } from '../../../shared/backups/names.ts';
 import { isShoalError, messageOf, ShoalError } from '../../../shared/errors.ts';
-import { removeDurably } from '../../../shared/io/disk-sync.ts';
-import { createFile, isTemporaryFile } from '../../../shared/io/replace-file.ts';
+import { isTemporaryFile, temporaryPath } from '../../../shared/io/replace-file.ts';
+import {
+  runCheckedOnPath,
+  runOnPath,
+  streamOnPath,
+  UnresponsivePathError,
+} from '../../../shared/io/run-on-path.ts';
+import { ProgramError } from '../../../shared/io/run-program.ts';
+import {
+  errorCodeOf,
+  lookUpPath,
+  PROBE_TIMEOUT_MS,
+  requireResponding,
+} from '../../../shared/io/user-paths.ts';
 import { alreadyStored, type BackupStore } from '../backup-store.ts';
 
-const READ_BYTES = 1 << 20;
+/** How long a transfer may make no progress. It allows for flushing gigabytes of cached writes to a slow server. */
+const STALL_MS = 600_000;
+const MISSING = 'does not exist: create or mount it on each manager';
+const EXISTS = 17;
+/** Writes stdin to the new file `$1`. */
+const WRITE = 'umask 077; exec dd of="$1" bs=1M conv=excl,fsync status=none';
+/** Renames `$1` to `$2` unless that exists. Without hard links, the check and the rename are two steps. */
+const PUBLISH = `if ln -T -- "$1" "$2" 2>/dev/null; then exec rm -f -- "$1"; fi
+if [ -e "$2" ] || [ -L "$2" ]; then exit ${EXISTS}; fi
+exec mv -T -- "$1" "$2"`;
 
 /**
  * Stores backups in a directory on the leader's host. The directory is never created, because a missing one suggests an
- * unmounted file system and the backups would fill the host's own disk.
+ * unmounted file system and the backups would fill the host's own disk. Only child processes access the directory,
+ * because it is usually on a network file system.
  */
 export class DirectoryStore implements BackupStore {
   readonly #path: string;
@@ -22,22 +42,30 @@ export class DirectoryStore implements BackupStore {
 
   async put(name: string, parts: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<number> {
     return await this.#withPathInError(async () => {
-      if (!(await stat(this.#path)).isDirectory()) throw new Error('not a directory');
+      const found = await lookUpPath(this.#path, { signal });
+      if (found === undefined) throw new Error(MISSING);
+      if (!found.isDirectory) throw new Error('not a directory');
       // Remove temporary files left by an earlier attempt that crashed.
-      for (const left of (await readdir(this.#path)).filter(isTemporaryFile)) {
-        if (isSameOrEarlierBackup(left.slice(0, name.length), name)) await this.remove(left);
+      for (const { name: left } of await this.#files('', signal)) {
+        if (isTemporaryFile(left) && isSameOrEarlierBackup(left.slice(0, name.length), name))
+          await this.#remove(left, signal);
       }
-      let length = 0;
-      await createFile(join(this.#path, name), async (file) => {
-        for await (const part of parts) {
-          signal.throwIfAborted();
-          await file.writeFile(part);
-          length += part.length;
-        }
-      }).catch((error: NodeJS.ErrnoException) => {
-        throw error.code === 'EEXIST' ? alreadyStored(name) : error;
-      });
-      return length;
+      const path = join(this.#path, name);
+      const temporary = temporaryPath(path);
+      try {
+        const length = await this.#write(temporary, parts, signal);
+        const args = ['-c', PUBLISH, 'sh', temporary, path];
+        const result = await runOnPath(this.#path, 'sh', args, { killsGroup: true });
+        if (result.status === EXISTS) throw alreadyStored(name);
+        if (result.status !== 0) throw new ProgramError('mv', result);
+        await this.#sync();
+        return length;
+      } catch (error) {
+        // Report the first error. If the temporary file remains, the next backup removes it.
+        const options = { timeoutMs: PROBE_TIMEOUT_MS };
+        await Promise.allSettled([runOnPath(this.#path, 'rm', ['-f', '--', temporary], options)]);
+        throw error;
+      }
     });
   }
 
@@ -61,26 +89,80 @@ export class DirectoryStore implements BackupStore {
     });
   }
 
-  async list(start: string): Promise<StoredFile[]> {
-    return await this.#withPathInError(async () => {
-      const files: StoredFile[] = [];
-      for (const name of (await readdir(this.#path)).filter((one) => one.startsWith(start))) {
-        const found = await stat(join(this.#path, name)).catch((error: NodeJS.ErrnoException) => {
-          if (error.code !== 'ENOENT') throw error;
-        });
-        if (found !== undefined) files.push({ name, bytes: found.size });
-      }
-      return files;
-    });
+  list(start: string, signal?: AbortSignal): Promise<StoredFile[]> {
+    return this.#withPathInError(() => this.#files(start, signal));
   }
 
   async read(name: string, signal: AbortSignal): Promise<AsyncIterable<Uint8Array>> {
-    return createReadStream(join(this.#path, name), { signal, highWaterMark: READ_BYTES });
+    await requireResponding(this.#path, { signal });
+    const path = join(this.#path, name);
+    return streamOnPath(path, 'cat', ['--', path], { stallMs: STALL_MS, signal });
   }
 
-  async remove(name: string): Promise<'removed'> {
-    await this.#withPathInError(() => removeDurably(join(this.#path, name)));
+  async remove(name: string, signal?: AbortSignal): Promise<'removed'> {
+    await this.#withPathInError(() => this.#remove(name, signal));
     return 'removed';
+  }
+
+  async #files(start: string, signal: AbortSignal | undefined): Promise<StoredFile[]> {
+    // Match the names first, so that `find` does not request the size of every file in a large directory.
+    const pattern = `${start.replace(/[\\*?[]/g, '\\$&')}*`;
+    const args = [
+      '-L',
+      `${this.#path}/`,
+      '-ignore_readdir_race',
+      '-mindepth',
+      '1',
+      '-maxdepth',
+      '1',
+      '-name',
+      pattern,
+      '-printf',
+      '%s %f\\0',
+    ];
+    await requireResponding(this.#path, { signal });
+    const output = await runCheckedOnPath(this.#path, 'find', args, {
+      timeoutMs: STALL_MS,
+      signal,
+    });
+    return output
+      .split('\0')
+      .slice(0, -1)
+      .map((line) => ({
+        name: line.slice(line.indexOf(' ') + 1),
+        bytes: Number.parseInt(line, 10),
+      }));
+  }
+
+  async #write(
+    path: string,
+    parts: AsyncIterable<Uint8Array>,
+    signal: AbortSignal,
+  ): Promise<number> {
+    let length = 0;
+    async function* input(): AsyncGenerator<Uint8Array> {
+      for await (const part of parts) {
+        length += part.length;
+        yield part;
+      }
+    }
+    const options = { input: input(), stallMs: STALL_MS, signal };
+    await Array.fromAsync(streamOnPath(this.#path, 'sh', ['-c', WRITE, 'sh', path], options));
+    return length;
+  }
+
+  async #remove(name: string, signal: AbortSignal | undefined): Promise<void> {
+    await requireResponding(this.#path, { signal });
+    const args = ['-rf', '--', join(this.#path, name)];
+    await runCheckedOnPath(this.#path, 'rm', args, { timeoutMs: STALL_MS, signal });
+    await this.#sync();
+  }
+
+  async #sync(): Promise<void> {
+    const result = await runOnPath(this.#path, 'sync', ['--', this.#path], { timeoutMs: STALL_MS });
+    // Some network and FUSE file systems cannot sync a directory.
+    if (result.status !== 0 && !['EINVAL', 'ENOTSUP'].includes(errorCodeOf(result) ?? ''))
+      throw new ProgramError('sync', result);
   }
 
   async #withPathInError<T>(work: () => Promise<T>): Promise<T> {
@@ -88,9 +170,10 @@ export class DirectoryStore implements BackupStore {
       return await work();
     } catch (error) {
       if (isShoalError(error, 'already-exists')) throw error;
-      const code = error instanceof Error && 'code' in error ? error.code : undefined;
-      const why =
-        code === 'ENOENT' ? 'does not exist: create or mount it on each manager' : messageOf(error);
+      if (error instanceof UnresponsivePathError)
+        throw new ShoalError('unavailable', error.message, { cause: error });
+      const isMissing = error instanceof ProgramError && errorCodeOf(error.result) === 'ENOENT';
+      const why = isMissing ? MISSING : messageOf(error);
       throw new ShoalError('unavailable', `directory ${this.#path}: ${why}`, { cause: error });
     }
   }

@@ -9,6 +9,7 @@ import {
   withDeadline,
 } from '../../io/http-request.ts';
 import { systemClock } from '../../io/system.ts';
+import { readUserFile } from '../../io/user-paths.ts';
 import { textOf } from '../../json-fields.ts';
 import { PLUGIN_NAME, type PluginAddress, readPluginFile } from '../plugin-file.ts';
 
@@ -144,7 +145,7 @@ async function routeOf(address: PluginAddress): Promise<HttpRoute> {
   if (address.kind === 'unix') return { socketPath: address.path };
   const { host, port, tls } = address;
   if (tls === undefined) return { host, port };
-  const read = async (path: string) => (path === '' ? undefined : readFile(path));
+  const read = async (path: string) => (path === '' ? undefined : readUserFile(path));
   const [ca, cert, key] = await Promise.all([tls.caFile, tls.certFile, tls.keyFile].map(read));
   return {
     host,

@@ -1,13 +1,13 @@
 import type { Clock } from '../../../../shared/clock.ts';
 import type { SourceState, SourceStatesJson } from '../../../../shared/docker/api/bind-sources.ts';
 import { isShoalError } from '../../../../shared/errors.ts';
-import { runProgram } from '../../../../shared/io/run-program.ts';
+import { lookUpPath, requireTreeResponding } from '../../../../shared/io/user-paths.ts';
 import { within } from '../../../../shared/within.ts';
 import { isWritten } from '../../../containers/shipped/io/seeded-volume.ts';
 import type { Volumes } from '../../../containers/volume/types.ts';
 
 const TIMEOUT_MS = 5_000;
-/** Maximum number of unfinished lookups. A lookup on a hung file system can stay unfinished indefinitely. */
+/** Maximum number of unfinished lookups. */
 const MAX_PENDING = 256;
 
 /** Looks up paths and volumes on this host. */
@@ -43,6 +43,7 @@ export class SourceProbe {
     try {
       const { driver, options, mountpoint } = await this.#volumes.get(name);
       const isDirectory = driver === 'local' && Object.keys(options).length === 0;
+      if (isDirectory) await requireTreeResponding(mountpoint);
       return isDirectory && (await isWritten(mountpoint)) ? 'written' : 'present';
     } catch (error) {
       return isShoalError(error, 'not-found') ? 'missing' : 'unknown';
@@ -50,11 +51,9 @@ export class SourceProbe {
   }
 }
 
-/** Uses a child process, because a hung file system would block one of Node's few I/O threads. */
-async function pathState(path: string): Promise<SourceState> {
-  const env = { PATH: process.env.PATH, LC_ALL: 'C' };
-  const args = ['--dereference', '--format=', '--', path];
-  const result = await runProgram('stat', args, { env }).catch(() => undefined);
-  const isMissing = /: (No such file or directory|Not a directory)\n$/.test(result?.stderr ?? '');
-  return result?.status === 0 ? 'present' : isMissing ? 'missing' : 'unknown';
+function pathState(path: string): Promise<SourceState> {
+  return lookUpPath(path).then(
+    (found) => (found ? 'present' : 'missing'),
+    () => 'unknown',
+  );
 }

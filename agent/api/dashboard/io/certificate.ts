@@ -1,6 +1,10 @@
 import type { Clock } from '../../../../shared/clock.ts';
 import { createKeyAndCsr } from '../../../../shared/pki/io/x509.ts';
-import { filesVersion, readServerCredentials } from '../../engine/io/tls-credentials.ts';
+import {
+  filesVersion,
+  readServerCredentials,
+  reloadBeforeHandshake,
+} from '../../engine/io/tls-credentials.ts';
 
 export type ServerCredentials = Readonly<{ cert: string | Buffer; key: string | Buffer }>;
 
@@ -13,13 +17,22 @@ export function certificateOfFiles(
 ): CertificateSource {
   let version = '';
   let credentials: ServerCredentials | undefined;
-  return async () => {
-    const found = filesVersion([files.cert, files.key]);
+  const load = async () => {
+    const found = await filesVersion([files.cert, files.key]);
     if (credentials === undefined || found !== version) {
-      credentials = readServerCredentials(files);
+      credentials = await readServerCredentials(files);
       version = found;
     }
     return credentials;
+  };
+  const reload = reloadBeforeHandshake(async () => void (await load()));
+  let first: Promise<ServerCredentials> | undefined;
+  return async () => {
+    if (credentials !== undefined) return reload().then(() => credentials ?? load());
+    first ??= load().finally(() => {
+      first = undefined;
+    });
+    return first;
   };
 }
 

@@ -5,7 +5,7 @@ import { messageOf, ShoalError } from '../../../../shared/errors.ts';
 import type { Log } from '../../../../shared/log.ts';
 import { type TcpHost, type TlsFiles, tcpHostUrl } from '../../../settings/tcp-host.ts';
 import type { Client } from '../clients.ts';
-import { readTlsCredentials, tlsFilesVersion } from './tls-credentials.ts';
+import { filesVersion, readTlsCredentials, reloadBeforeHandshake } from './tls-credentials.ts';
 
 export type TcpListenersOptions = Readonly<{
   hosts: readonly TcpHost[];
@@ -78,7 +78,9 @@ class TcpListeners {
 
   async open(host: TcpHost): Promise<void> {
     const { accept, maxConnections, log } = this.#options;
-    const server = host.tls ? this.#tlsServer(host.tls) : createServer(SOCKET_OPTIONS, accept);
+    const server = host.tls
+      ? await this.#tlsServer(host.tls)
+      : createServer(SOCKET_OPTIONS, accept);
     server.maxConnections = maxConnections;
     server.on('connection', (socket) => {
       this.#sockets.add(socket);
@@ -102,26 +104,26 @@ class TcpListeners {
     await Promise.all(closed);
   }
 
-  #tlsServer(files: TlsFiles): Server {
+  async #tlsServer(files: TlsFiles): Promise<Server> {
     const { accept, log } = this.#options;
-    let version = tlsFilesVersion(files);
+    const paths = [files.ca, files.cert, files.key];
+    let version = await filesVersion(paths);
     const server = createTlsServer(
       {
         ...SOCKET_OPTIONS,
-        ...contextOptions(files),
+        ...(await contextOptions(files)),
         requestCert: true,
         rejectUnauthorized: true,
         handshakeTimeout: HANDSHAKE_TIMEOUT_MS,
       },
       accept,
     );
-    // Run before the TLS server's own listener, so that this connection already uses the new certificate.
-    server.prependListener('connection', () => {
-      const found = tlsFilesVersion(files);
-      if (found === version) return;
-      version = found;
+    const reload = reloadBeforeHandshake(async () => {
       try {
-        server.setSecureContext(contextOptions(files));
+        const found = await filesVersion(paths);
+        if (found === version) return;
+        version = found;
+        server.setSecureContext(await contextOptions(files));
         log.info("reloaded the API's TLS certificates", { certificate: files.cert });
       } catch (error) {
         // Only some of the TLS files may have been replaced so far. Keep the old credentials until the other files are
@@ -137,13 +139,17 @@ class TcpListeners {
         error: String(authorizationError ?? error.message),
       }),
     );
-    return server;
+    // A plain listener holds each connection until the reload is done, so that it already uses the new certificate.
+    return createServer({ ...SOCKET_OPTIONS, pauseOnConnect: true }, (socket) => {
+      socket.on('error', () => socket.destroy());
+      void reload().then(() => socket.destroyed || server.emit('connection', socket));
+    });
   }
 }
 
-function contextOptions(files: TlsFiles): SecureContextOptions {
+async function contextOptions(files: TlsFiles): Promise<SecureContextOptions> {
   return {
-    ...readTlsCredentials(files),
+    ...(await readTlsCredentials(files)),
     minVersion: 'TLSv1.2',
     // Disable session resumption, which would skip verifying a client certificate that may have expired since.
     secureOptions: constants.SSL_OP_NO_TICKET,

@@ -1,8 +1,12 @@
 import { createPrivateKey, X509Certificate } from 'node:crypto';
-import { readFileSync, statSync } from 'node:fs';
 import { messageOf, ShoalError } from '../../../../shared/errors.ts';
+import { systemClock } from '../../../../shared/io/system.ts';
 import { fileReason } from '../../../../shared/io/text-file.ts';
+import { lookUpPath, readUserFile } from '../../../../shared/io/user-paths.ts';
+import { within } from '../../../../shared/within.ts';
 import type { TlsFiles } from '../../../settings/tcp-host.ts';
+
+const RELOAD_WAIT_MS = 2_000;
 
 export type TlsCredentials = Readonly<{ ca: Buffer; cert: Buffer; key: Buffer }>;
 
@@ -10,19 +14,19 @@ export type TlsCredentials = Readonly<{ ca: Buffer; cert: Buffer; key: Buffer }>
  * Reads and validates the TLS files. Throws ShoalError `failed-precondition`, which names the missing, unreadable or
  * mismatched file.
  */
-export function readTlsCredentials(files: TlsFiles): TlsCredentials {
-  const ca = read(files.ca);
+export async function readTlsCredentials(files: TlsFiles): Promise<TlsCredentials> {
+  const ca = await read(files.ca);
   // Node's TLS would treat a CA file without a certificate as unset, and then trust the public CAs.
   parse(files.ca, 'certificate', () => new X509Certificate(ca));
-  return { ca, ...readServerCredentials(files) };
+  return { ca, ...(await readServerCredentials(files)) };
 }
 
 /** Reads and validates the certificate and key. Throws like `readTlsCredentials`. */
-export function readServerCredentials(
+export async function readServerCredentials(
   files: Pick<TlsFiles, 'cert' | 'key'>,
-): Omit<TlsCredentials, 'ca'> {
-  const cert = read(files.cert);
-  const key = read(files.key);
+): Promise<Omit<TlsCredentials, 'ca'>> {
+  const cert = await read(files.cert);
+  const key = await read(files.key);
   const certificate = parse(files.cert, 'certificate', () => new X509Certificate(cert));
   const privateKey = parse(files.key, 'private key', () => createPrivateKey(key));
   if (!certificate.checkPrivateKey(privateKey)) {
@@ -31,24 +35,33 @@ export function readServerCredentials(
   return { cert, key };
 }
 
-/** Returns a string that changes whenever one of the TLS files is modified or replaced. */
-export function tlsFilesVersion({ ca, cert, key }: TlsFiles): string {
-  return filesVersion([ca, cert, key]);
-}
-
 /** Returns a string that changes whenever one of the files is modified or replaced. */
-export function filesVersion(paths: readonly string[]): string {
-  return paths
-    .map((path) => {
-      const stat = statSync(path, { bigint: true, throwIfNoEntry: false });
-      return stat === undefined ? 'none' : `${stat.ino} ${stat.size} ${stat.mtimeNs}`;
-    })
-    .join();
+export async function filesVersion(paths: readonly string[]): Promise<string> {
+  const found = await Promise.all(paths.map((path) => lookUpPath(path)));
+  return found.map((file) => file?.version ?? 'none').join();
 }
 
-function read(path: string): Buffer {
+/**
+ * Returns a function that connections await before their handshake. It runs one `reload` at a time. If the file system
+ * hangs, it stops waiting, so that connections continue with the previous certificate.
+ */
+export function reloadBeforeHandshake(reload: () => Promise<void>): () => Promise<void> {
+  let current: Promise<void> | undefined;
+  return () => {
+    if (current !== undefined) return current;
+    const running = reload().finally(() => {
+      current = undefined;
+    });
+    current = within(systemClock, RELOAD_WAIT_MS, running).then((isDone) =>
+      isDone ? running : undefined,
+    );
+    return current;
+  };
+}
+
+async function read(path: string): Promise<Buffer> {
   try {
-    return readFileSync(path);
+    return await readUserFile(path);
   } catch (error) {
     throw credentialsError(`cannot read ${path}: ${fileReason(error)}`, error);
   }

@@ -1,4 +1,4 @@
-import { syncFileSystem, syncFileSystemAs } from '../../../host/disk/io/tree-sync.ts';
+import { syncFileSystem, syncUserPath } from '../../../host/disk/io/tree-sync.ts';
 import type { ContainerMount } from '../../runtime/types.ts';
 
 /**
@@ -11,13 +11,7 @@ export async function syncContainerFiles(
 ): Promise<void> {
   const syncMount = async (mount: ContainerMount) => {
     if ((mount.type !== 'bind' && mount.type !== 'volume') || mount.readOnly) return;
-    // A cluster volume can be frozen.
-    if (mount.type === 'volume' && mount.clusterVolume)
-      return syncFileSystemAs(mount.clusterVolume.path, mount.clusterVolume.path);
-    await syncFileSystem(mount.source).catch((error: NodeJS.ErrnoException) => {
-      // The source of a bind mount can be deleted while the container runs.
-      if (error.code !== 'ENOENT') throw error;
-    });
+    await syncUserPath((mount.type === 'volume' && mount.clusterVolume?.path) || mount.source);
   };
   await Promise.all([syncFileSystem(root), ...mounts.map(syncMount)]);
 }

@@ -1,9 +1,9 @@
 import { createSocket } from 'node:dgram';
-import { readFileSync } from 'node:fs';
 import { connect as connectTcp, isIP, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import { ShoalError } from '../../../../shared/errors.ts';
 import { startProcess } from '../../../../shared/io/run-program.ts';
+import { readUserFile, requireResponding } from '../../../../shared/io/user-paths.ts';
 
 /** A connection to a log receiver. After a failure, the next `send` reconnects. */
 export interface Transport {
@@ -55,7 +55,8 @@ const MAX_ACK_CHARS = 1 << 20;
  * acknowledged every packet.
  */
 function streamTransport(
-  connect: () => Socket,
+  /** Resolves with a function that connects. An async function cannot return the socket, whose events would be missed. */
+  prepare: () => Promise<() => Socket>,
   answerTo: ExpectedAck | undefined,
   connected = 'connect',
 ): Transport {
@@ -65,7 +66,7 @@ function streamTransport(
     open = undefined;
   };
   const opened = async () => {
-    const socket = connect();
+    const socket = (await prepare())();
     socket.unref();
     await withTimeout(CONNECT_TIMEOUT_MS, socket, (done, failed) => {
       socket.once(connected, done);
@@ -123,11 +124,16 @@ function awaitAcks(socket: Socket, answers: readonly string[], done: () => void)
 }
 
 export function tcpTransport(host: string, port: number, answerTo?: ExpectedAck): Transport {
-  return streamTransport(() => connectTcp({ host, port }), answerTo);
+  return streamTransport(async () => () => connectTcp({ host, port }), answerTo);
 }
 
 export function unixTransport(path: string, answerTo?: ExpectedAck): Transport {
-  return streamTransport(() => connectTcp({ path }), answerTo);
+  const prepare = async () => {
+    // Connecting looks up the path on the main thread.
+    await requireResponding(path);
+    return () => connectTcp({ path });
+  };
+  return streamTransport(prepare, answerTo);
 }
 
 /** Returns a TLS transport. The files are read for each connection, so renewed certificates take effect. */
@@ -137,18 +143,14 @@ export function tlsTransport(
   files: TlsFiles,
   answerTo?: ExpectedAck,
 ): Transport {
-  const read = (path: string) => (path === '' ? undefined : readFileSync(path));
-  const connect = () =>
-    connectTls({
-      host,
-      port,
-      servername: isIP(host) === 0 ? host : '',
-      ca: read(files.ca),
-      cert: read(files.cert),
-      key: read(files.key),
-      rejectUnauthorized: !files.skipVerify,
-    });
-  return streamTransport(connect, answerTo, 'secureConnect');
+  const read = (path: string) => (path === '' ? undefined : readUserFile(path));
+  const prepare = async () => {
+    const [ca, cert, key] = await Promise.all([files.ca, files.cert, files.key].map(read));
+    const servername = isIP(host) === 0 ? host : '';
+    return () =>
+      connectTls({ host, port, servername, ca, cert, key, rejectUnauthorized: !files.skipVerify });
+  };
+  return streamTransport(prepare, answerTo, 'secureConnect');
 }
 
 /**

@@ -1,6 +1,11 @@
-import { existsSync, mkdirSync, readFileSync, realpathSync, statSync } from 'node:fs';
-import { ShoalError } from '../../../../shared/errors.ts';
-import { runChecked } from '../../../../shared/io/run-program.ts';
+import { readFileSync } from 'node:fs';
+import { isShoalError, messageOf, ShoalError } from '../../../../shared/errors.ts';
+import { runCheckedOnPath } from '../../../../shared/io/run-on-path.ts';
+import {
+  createUserDirectory,
+  lookUpPath,
+  type UserPath,
+} from '../../../../shared/io/user-paths.ts';
 import { isAtLeast } from '../kernel-version.ts';
 import { propagationProblem, restrictionsOf } from '../propagation.ts';
 import { isSystemPath, type SelinuxContexts } from '../selinux.ts';
@@ -24,12 +29,15 @@ export async function prepareBinds(
   mounts: readonly ContainerMount[],
   selinux: Contexts | undefined,
   kernelVersion: string,
+  signal?: AbortSignal,
 ): Promise<readonly ContainerMount[]> {
   const prepared: ContainerMount[] = [];
   // Prepare them in order, because a source may be inside a directory that is created for an earlier mount.
   for (const mount of mounts) {
     prepared.push(
-      mount.type === 'bind' ? await prepareBind(onKernel(mount, kernelVersion), selinux) : mount,
+      mount.type === 'bind'
+        ? await prepareBind(onKernel(mount, kernelVersion), selinux, signal)
+        : mount,
     );
   }
   return prepared;
@@ -44,19 +52,34 @@ function onKernel(mount: Bind, version: string): Bind {
   );
 }
 
-async function prepareBind(mount: Bind, selinux: Contexts | undefined): Promise<ContainerMount> {
-  const { source, relabel } = mount;
-  if (!existsSync(source)) {
-    if (!mount.createSource) {
-      throw new ShoalError(
-        'invalid-argument',
-        `invalid mount config for type "bind": bind source path does not exist: ${source}${dockerDataRootHint(source)}`,
-      );
+async function sourceOf(
+  { source, createSource }: Bind,
+  signal: AbortSignal | undefined,
+): Promise<UserPath> {
+  const refuse = (why: string, cause?: unknown) =>
+    new ShoalError('invalid-argument', `invalid mount config for type "bind": ${why}`, { cause });
+  let found: UserPath | undefined;
+  try {
+    found = await lookUpPath(source, { signal });
+    if (found === undefined && createSource) {
+      await createUserDirectory(source, { signal });
+      found = await lookUpPath(source, { signal });
     }
-    mkdirSync(source, { recursive: true });
+  } catch (error) {
+    throw signal?.aborted || isShoalError(error) ? error : refuse(messageOf(error), error);
   }
+  if (found !== undefined) return found;
+  throw refuse(`bind source path does not exist: ${source}${dockerDataRootHint(source)}`);
+}
+
+async function prepareBind(
+  mount: Bind,
+  selinux: Contexts | undefined,
+  signal: AbortSignal | undefined,
+): Promise<ContainerMount> {
+  const { source, relabel } = mount;
+  const { real, isDirectory } = await sourceOf(mount, signal);
   const mountinfo = readFileSync('/proc/self/mountinfo', 'utf8');
-  const real = realpathSync(source);
   const problem = propagationProblem(real, mount.propagation, mountinfo);
   if (problem !== undefined) throw new ShoalError('invalid-argument', problem);
   if (relabel !== undefined && selinux !== undefined) {
@@ -67,11 +90,14 @@ async function prepareBind(mount: Bind, selinux: Contexts | undefined): Promise<
       );
     }
     const { files } = relabel === 'private' ? selinux.own : selinux.ofAll;
-    await runChecked('chcon', ['--recursive', '--', files, source], { timeoutMs: RELABEL_MS });
+    await runCheckedOnPath(source, 'chcon', ['--recursive', '--', files, source], {
+      timeoutMs: RELABEL_MS,
+      signal,
+    });
   }
   const restrictions = mount.readOnly ? restrictionsOf(real, mountinfo) : [];
   const prepared = restrictions.length > 0 ? { ...mount, restrictions } : mount;
   // A file has no submounts. It must not get the `rro` (recursive read-only) option, because crun would then treat its
   // mount point as a directory.
-  return statSync(source).isDirectory() ? prepared : { ...prepared, submounts: 'writable' };
+  return isDirectory ? prepared : { ...prepared, submounts: 'writable' };
 }

@@ -1,14 +1,21 @@
-import { closeSync, mkdirSync, openSync, readdirSync, readFileSync, rmdirSync } from 'node:fs';
+import {
+  closeSync,
+  existsSync,
+  mkdirSync,
+  openSync,
+  readdirSync,
+  readFileSync,
+  rmdirSync,
+} from 'node:fs';
 import { dirname, join, relative } from 'node:path';
 import type { Mount } from '../../../../shared/gen/containerd/types.ts';
-import { runChecked, runCheckedSync } from '../../../../shared/io/run-program.ts';
+import { canHang, hangableMountOf, hangableMounts } from '../../../../shared/io/file-systems.ts';
+import { detach, runMount } from '../../../host/disk/io/mount-commands.ts';
 import { hasMountAt } from '../../../host/disk/mountinfo.ts';
 import type { FileTool } from '../../../host/file-tool/io/file-tool.ts';
+import { clusterVolumesOf } from '../mounts.ts';
 import type { OciMount } from '../oci.ts';
-import type { ContainerMount } from '../types.ts';
-
-/** Timeout for one mount. The server of a network volume may not respond. */
-export const MOUNT_MS = 60_000;
+import type { ContainerConfig, ContainerMount } from '../types.ts';
 
 /** Calls `use` with the root directory of a running container. The path stays valid if the container exits. */
 export async function withRunningRoot<T>(
@@ -28,17 +35,17 @@ export async function withRunningRoot<T>(
 export class StoppedRoots {
   readonly #directory: string;
   readonly #tool: FileTool;
+  readonly #cleaned: Promise<unknown>;
 
   /** Takes exclusive ownership of `directory` and unmounts anything that a crash left in it. */
   constructor(directory: string, tool: FileTool) {
     this.#directory = directory;
     this.#tool = tool;
     mkdirSync(directory, { recursive: true, mode: 0o700 });
-    for (const name of readdirSync(directory)) {
-      const left = join(directory, name);
-      if (isMounted(left)) runCheckedSync('umount', ['--lazy', left]);
-      rmdirSync(left);
-    }
+    // A leftover that cannot be removed affects only the container that it belongs to.
+    this.#cleaned = Promise.allSettled(
+      readdirSync(directory).map((name) => unmount(join(directory, name))),
+    );
   }
 
   /** Mounts `root` and then `binds` in order, calls `use` with the result, and unmounts everything. */
@@ -49,27 +56,30 @@ export class StoppedRoots {
     use: (root: string) => Promise<T>,
   ): Promise<T> {
     const directory = join(this.#directory, options.id);
-    mkdirSync(directory, { recursive: true });
+    await this.#cleaned;
+    await unmount(directory);
+    mkdirSync(directory);
     try {
       for (const mount of root) await mountLayers(mount, directory);
       for (const { source, destination, options } of binds) {
         // Mount through the helper binary in `agent/host/file-tool`, which resolves the mount destination safely.
         // Running containers that share a volume with this container can insert symlinks into that path.
         const mode = options.includes('ro') ? 'ro' : 'rw';
-        await this.#tool.read(
-          ['mount', directory, source, destination, mode],
-          AbortSignal.timeout(MOUNT_MS),
-        );
+        await this.#tool.readAt(source, ['mount', directory, source, destination, mode]);
       }
-      if (options.readOnly) await runChecked('mount', ['-o', 'remount,bind,ro', directory]);
+      if (options.readOnly) await runMount(['-o', 'remount,bind,ro', directory]);
       return await use(directory);
     } finally {
-      // A lazy unmount also detaches all submounts. `--recursive` would resolve each by its path, which may now contain
-      // a symlink.
-      if (isMounted(directory)) await runChecked('umount', ['--lazy', directory]);
-      rmdirSync(directory);
+      await unmount(directory);
     }
   }
+}
+
+async function unmount(directory: string): Promise<void> {
+  // A lazy unmount also detaches all submounts. `--recursive` would resolve each by its path, which may now contain a
+  // symlink.
+  if (isMounted(directory)) await detach(directory);
+  if (existsSync(directory)) rmdirSync(directory);
 }
 
 /** Mounts a snapshot at `directory`. Layer paths are made relative because the kernel limits mount options to 4 KiB. */
@@ -78,7 +88,7 @@ export async function mountLayers(
   directory: string,
 ): Promise<void> {
   if (type === 'bind') {
-    await runChecked('mount', ['--bind', source, directory]);
+    await runMount(['--bind', source, directory]);
     return;
   }
   const upper = options.find((option) => option.startsWith('upperdir='))?.slice('upperdir='.length);
@@ -91,12 +101,32 @@ export async function mountLayers(
       .map((path) => relative(base, path))
       .join(':')}`;
   });
-  await runChecked('mount', ['-t', type, source, '-o', short.join(','), directory], { cwd: base });
+  await runMount(['-t', type, source, '-o', short.join(','), directory], { cwd: base });
 }
 
-/** Reports whether a mount is a volume with its own file system at `root`, which can stop responding. */
+/** Reports whether the file system of a mount can stop responding. `root` is its source or a parent of that. */
 export function canFreeze(mount: ContainerMount, root: string): boolean {
-  return mount.type === 'volume' && (mount.clusterVolume !== undefined || isMounted(root));
+  return (mount.type === 'volume' && mount.clusterVolume !== undefined) || canHang(root);
+}
+
+/** Returns the host paths of a container's bind mounts and volumes. */
+export function hostSources({ mounts }: Pick<ContainerConfig, 'mounts'>): string[] {
+  return mounts.flatMap((mount) =>
+    mount.type === 'bind' || mount.type === 'volume' ? mount.source : [],
+  );
+}
+
+/**
+ * Returns a key for the file systems that the start of a container can hang on, or an empty string if there are none.
+ * Only containers with the same key may wait for each other.
+ */
+export function hangableFileSystems(config: Pick<ContainerConfig, 'mounts'>): string {
+  const sources = hostSources(config);
+  const table = sources.length === 0 ? [] : hangableMounts();
+  const points = sources.flatMap((source) => hangableMountOf(source, table)?.point ?? []);
+  return [...new Set([...points, ...clusterVolumesOf(config).map(({ path }) => path)])]
+    .sort()
+    .join('\0');
 }
 
 export function isMounted(directory: string): boolean {

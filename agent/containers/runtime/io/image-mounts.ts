@@ -2,8 +2,8 @@ import { existsSync, mkdirSync, readdirSync, rmdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { isShoalError } from '../../../../shared/errors.ts';
 import { SnapshotsService } from '../../../../shared/gen/containerd/snapshots.ts';
-import { runChecked } from '../../../../shared/io/run-program.ts';
 import type { ContainerdClient } from '../../../host/containerd/io/containerd.ts';
+import { detach } from '../../../host/disk/io/mount-commands.ts';
 import type { ContainerConfig, ContainerMount } from '../types.ts';
 import { isMounted, mountLayers } from './container-root.ts';
 
@@ -48,7 +48,7 @@ export class ImageMounts {
     if (!existsSync(directory)) return;
     for (const index of readdirSync(directory)) {
       const mountPoint = join(directory, index);
-      if (isMounted(mountPoint)) await runChecked('umount', ['--lazy', mountPoint]);
+      if (isMounted(mountPoint)) await detach(mountPoint);
       rmdirSync(mountPoint);
       const view = { snapshotter: this.#snapshotter, key: keyOf(id, Number(index)) };
       await this.#client.call(SnapshotsService.remove, view).catch((error: unknown) => {

@@ -1,6 +1,6 @@
 import { existsSync, mkdirSync, rmdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { runChecked } from '../../../../shared/io/run-program.ts';
+import { detach, runMount } from '../../../host/disk/io/mount-commands.ts';
 import type { ContainerConfig } from '../types.ts';
 import { isMounted } from './container-root.ts';
 
@@ -35,7 +35,7 @@ export class SharedMemory {
     const mountPoint = join(this.#directory, id);
     mkdirSync(mountPoint, { recursive: true, mode: 0o700 });
     const options = `noexec,nosuid,nodev,mode=1777,size=${shmBytes ?? defaultBytes}`;
-    await runChecked('mount', ['-t', 'tmpfs', 'shm', mountPoint, '-o', options]);
+    await runMount(['-t', 'tmpfs', 'shm', mountPoint, '-o', options]);
   }
 
   /** Unmounts a container's tmpfs from the host. Containers that share it keep their mounts. */
@@ -43,7 +43,7 @@ export class SharedMemory {
     const mountPoint = join(this.#directory, id);
     if (!existsSync(mountPoint)) return;
     if (isMounted(mountPoint)) {
-      await runChecked('umount', ['--lazy', mountPoint]);
+      await detach(mountPoint);
     }
     rmdirSync(mountPoint);
   }

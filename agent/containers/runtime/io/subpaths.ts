@@ -11,14 +11,12 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import { isShoalError, messageOf, ShoalError } from '../../../../shared/errors.ts';
-import { runChecked, runCheckedSync } from '../../../../shared/io/run-program.ts';
+import { requireResponding } from '../../../../shared/io/user-paths.ts';
+import { detach, runMount } from '../../../host/disk/io/mount-commands.ts';
 import type { FileTool } from '../../../host/file-tool/io/file-tool.ts';
 import type { ContainerConfig, ContainerMount } from '../types.ts';
 import { canFreeze, isMounted } from './container-root.ts';
 import { openBeneath } from './open-beneath.ts';
-
-/** With these options, umount does not access the mounted file system, which can be frozen. */
-const DETACH = ['--lazy', '--no-canonicalize'];
 
 /**
  * Mounts subpaths of volumes and images safely. Anyone who can write to a volume could replace the subpath with a
@@ -28,17 +26,17 @@ const DETACH = ['--lazy', '--no-canonicalize'];
 export class Subpaths {
   readonly #directory: string;
   readonly #tool: FileTool;
+  readonly #cleaned: Promise<unknown>;
 
   /** Takes exclusive ownership of `directory` and unmounts anything that a crash left in it. */
   constructor(directory: string, tool: FileTool) {
     mkdirSync(directory, { recursive: true, mode: 0o700 });
     this.#directory = realpathSync(directory); // The mount table has real paths.
     this.#tool = tool;
-    for (const name of readdirSync(directory)) {
-      const mountPoint = join(this.#directory, name);
-      if (isMounted(mountPoint)) runCheckedSync('umount', [...DETACH, mountPoint]);
-      removeMountPoint(mountPoint);
-    }
+    // A leftover that cannot be removed affects only the container that it belongs to.
+    this.#cleaned = Promise.allSettled(
+      readdirSync(directory).map((name) => unmount(join(this.#directory, name))),
+    );
   }
 
   /**
@@ -47,7 +45,7 @@ export class Subpaths {
    */
   async pin(
     { id, mounts }: Pick<ContainerConfig, 'id' | 'mounts'>,
-    signal: AbortSignal,
+    signal?: AbortSignal,
   ): Promise<{
     mounts: readonly ContainerMount[];
     release: () => Promise<void>;
@@ -57,6 +55,7 @@ export class Subpaths {
       for (const mountPoint of mountPoints.splice(0)) await unmount(mountPoint);
     };
     const held: ContainerMount[] = [];
+    await this.#cleaned;
     try {
       for (const [index, mount] of mounts.entries()) {
         const whole = subpathOf(mount);
@@ -69,9 +68,12 @@ export class Subpaths {
         await unmount(mountPoint);
         mountPoints.push(mountPoint);
         // A child process looks up the subpath if the file system can be frozen.
-        if (canFreeze(mount, whole.root) && this.#tool.isInstalled)
+        if (mount.type === 'volume' && canFreeze(mount, whole.root) && this.#tool.isInstalled)
           await this.#bindWithTool(whole, mountPoint, signal);
-        else await bindMount(whole, mountPoint);
+        else {
+          await requireResponding(whole.root, { signal });
+          await bindMount(whole, mountPoint);
+        }
         held.push({ ...mount, source: mountPoint } as ContainerMount);
       }
       return { mounts: held, release };
@@ -81,10 +83,16 @@ export class Subpaths {
     }
   }
 
-  async #bindWithTool(part: Part, mountPoint: string, signal: AbortSignal): Promise<void> {
-    await this.#tool.read(['bind', part.root, part.subpath, mountPoint], signal).catch((error) => {
-      throw isShoalError(error, 'invalid-argument') ? accessError(part, error) : error;
-    });
+  async #bindWithTool(
+    part: Part,
+    mountPoint: string,
+    signal: AbortSignal | undefined,
+  ): Promise<void> {
+    await this.#tool
+      .readAt(part.root, ['bind', part.root, part.subpath, mountPoint], signal)
+      .catch((error) => {
+        throw isShoalError(error, 'invalid-argument') ? accessError(part, error) : error;
+      });
   }
 }
 
@@ -119,15 +127,15 @@ async function bindMount(part: Part, mountPoint: string): Promise<void> {
     if (fstatSync(file).isDirectory()) mkdirSync(mountPoint);
     else writeFileSync(mountPoint, '', { flag: 'wx' });
     const opened = `/proc/${process.pid}/fd/${file}`;
-    await runChecked('mount', ['--no-canonicalize', '--rbind', opened, mountPoint]);
-    await runChecked('mount', ['--make-rprivate', mountPoint]);
+    await runMount(['--no-canonicalize', '--rbind', opened, mountPoint]);
+    await runMount(['--make-rprivate', mountPoint]);
   } finally {
     closeSync(file);
   }
 }
 
 async function unmount(mountPoint: string): Promise<void> {
-  if (isMounted(mountPoint)) await runChecked('umount', [...DETACH, mountPoint]);
+  if (isMounted(mountPoint)) await detach(mountPoint);
   removeMountPoint(mountPoint);
 }
 

@@ -2,12 +2,14 @@ import { lstatSync, readFileSync, readlinkSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { isShoalError } from '../../../../shared/errors.ts';
 import { SnapshotsService } from '../../../../shared/gen/containerd/snapshots.ts';
+import { hangableMounts, hangableMountsIn } from '../../../../shared/io/file-systems.ts';
+import { requireResponding } from '../../../../shared/io/user-paths.ts';
 import type { ContainerdClient } from '../../../host/containerd/io/containerd.ts';
 import { layerDirectories } from '../../../host/containerd/io/snapshot-files.ts';
 import type { FileTool } from '../../../host/file-tool/io/file-tool.ts';
-import { clusterVolumesOf } from '../mounts.ts';
 import type { ContainerConfig } from '../types.ts';
 import type { UserFiles } from '../user.ts';
+import { hostSources } from './container-root.ts';
 import { readBeneath } from './open-beneath.ts';
 
 const MAX_CACHED = 64;
@@ -68,12 +70,29 @@ export function readUserFiles(layers: readonly string[]): UserFiles {
 export async function runningUserFiles(
   tool: FileTool,
   config: Pick<ContainerConfig, 'mounts'>,
-  root: string,
+  pid: number,
   signal: AbortSignal,
 ): Promise<UserFiles> {
   const paths = ['/etc/passwd', '/etc/group'];
-  const [passwd = '', group = ''] = await readTexts(tool, config, root, paths, signal);
+  const sources = hostSources(config);
+  // The container keeps a mount that the host has unmounted, so only its own mount table is reliable.
+  const risks = sources.length > 0 && hasHangableMounts(pid) ? sources : [];
+  const [passwd = '', group = ''] = await readTexts(
+    tool,
+    risks,
+    `/proc/${pid}/root`,
+    paths,
+    signal,
+  );
   return { passwd, group };
+}
+
+function hasHangableMounts(pid: number): boolean {
+  try {
+    return hangableMounts(pid).length > 0;
+  } catch {
+    return false; // The process has exited, so its files cannot be opened either.
+  }
 }
 
 /**
@@ -93,22 +112,27 @@ export async function mountedPasswd(
     ...config.files.map(({ target }, index) => [resolve('/', target), files[index]] as const),
   ]);
   const [file, directory] = [sources.get('/etc/passwd'), sources.get('/etc')];
-  if (file) return (await readTexts(tool, config, '/', [file], signal))[0];
-  return directory ? (await readTexts(tool, config, directory, ['passwd'], signal))[0] : undefined;
+  const source = file || directory;
+  if (!source) return undefined;
+  const risks = hangableMountsIn(source).length > 0 ? [source] : [];
+  const [root, path] = file ? ['/', file] : [source, 'passwd'];
+  return (await readTexts(tool, risks, root, [path], signal))[0];
 }
 
-/** Reads files below `root`. A child process reads them if a mount or a symlink could lead into a cluster volume. */
+/** Reads files below `root`. A child process reads them if a symlink could lead to `risks`, host paths that can hang. */
 async function readTexts(
   tool: FileTool,
-  config: Pick<ContainerConfig, 'mounts'>,
+  risks: readonly string[],
   root: string,
   paths: readonly string[],
   signal: AbortSignal,
 ): Promise<string[]> {
-  if (clusterVolumesOf(config).length === 0 || !tool.isInstalled)
-    return paths.map((path) => readBeneath(root, path, MAX_FILE_BYTES));
-  const output = await tool.read(['read', root, String(MAX_FILE_BYTES), ...paths], signal);
-  return output.toString().split('\0');
+  if (risks.length > 0 && tool.isInstalled) {
+    const args = ['read', root, String(MAX_FILE_BYTES), ...paths];
+    return (await tool.readAt(join(root, paths[0] ?? ''), args, signal)).split('\0');
+  }
+  await Promise.all(risks.map((path) => requireResponding(path, { signal })));
+  return paths.map((path) => readBeneath(root, path, MAX_FILE_BYTES));
 }
 
 /** Reads a file from the union of `layers`. Returns an empty string if it does not exist. */

@@ -3,7 +3,7 @@ import { readdir } from 'node:fs/promises';
 import { dirname, join, relative } from 'node:path';
 import { messageOf, ShoalError } from '../../../../shared/errors.ts';
 import type { Mount } from '../../../../shared/gen/containerd/types.ts';
-import { runChecked } from '../../../../shared/io/run-program.ts';
+import { runCheckedOnPath } from '../../../../shared/io/run-on-path.ts';
 import { Limiter } from '../../../../shared/limiter.ts';
 import { layerDirectories } from '../../../host/containerd/io/snapshot-files.ts';
 import type { ContainerMount } from '../types.ts';
@@ -93,7 +93,7 @@ export class VolumeContents {
         await lock.run(async () => {
           const directory = resolveDirectoryIn(layers, mount.target);
           if (directory !== undefined && (await canPopulate(mount, signal)))
-            await this.#copy(layers, directory, mount);
+            await this.#copy(layers, directory, mount, signal);
         }, signal);
       } finally {
         if (!lock.busy) this.#locks.delete(mount.source);
@@ -101,7 +101,12 @@ export class VolumeContents {
     }
   }
 
-  async #copy(layers: readonly string[], directory: string, mount: VolumeMount): Promise<void> {
+  async #copy(
+    layers: readonly string[],
+    directory: string,
+    mount: VolumeMount,
+    signal: AbortSignal,
+  ): Promise<void> {
     const { source, name } = mount;
     const base = dirname(dirname(layers[0] ?? ''));
     const below = layers.map((layer) => relative(base, layer)).join(':');
@@ -118,12 +123,14 @@ export class VolumeContents {
     ];
     try {
       // Unmounts propagate into the namespace, so a copy that blocks keeps no other volume mounted.
-      await runChecked(
+      await runCheckedOnPath(
+        source,
         'unshare',
         ['--mount', '--propagation=slave', 'sh', '-c', COPY, 'sh', ...paths],
-        { timeoutMs: COPY_TIMEOUT_MS, killsGroup: true },
+        { timeoutMs: COPY_TIMEOUT_MS, killsGroup: true, signal },
       );
     } catch (error) {
+      signal.throwIfAborted();
       throw new ShoalError(
         'unavailable',
         `cannot copy image files into volume ${name}: ${messageOf(error)}`,
@@ -153,9 +160,14 @@ async function canPopulate(mount: VolumeMount, signal: AbortSignal): Promise<boo
   if (canFreeze(mount, source)) {
     const staging = join(dirname(source), stagingName(mount));
     return (
-      (await runChecked('sh', ['-c', PROBE, 'sh', source, staging, ignoredName(mount)], {
-        signal,
-      })) === ''
+      (await runCheckedOnPath(
+        source,
+        'sh',
+        ['-c', PROBE, 'sh', source, staging, ignoredName(mount)],
+        {
+          signal,
+        },
+      )) === ''
     );
   }
   if ((await readdir(source)).length === 0) return true;

@@ -1,8 +1,8 @@
 import { existsSync } from 'node:fs';
 import { mkdir, realpath, rename, rmdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { runChecked } from '../../../../shared/io/run-program.ts';
 import { CONTENT_PATH, type ShippedEntry } from '../../../../shared/shipped/archive.ts';
+import { detach, runMount } from '../../../host/disk/io/mount-commands.ts';
 import { namesIn } from '../../../host/process/io/processes.ts';
 import { isMounted } from '../../runtime/io/container-root.ts';
 import { writeEntries } from './write-entries.ts';
@@ -27,7 +27,7 @@ export class MemoryCopies {
     await this.#remove(secretId);
     const mountPoint = join(this.#directory, secretId);
     await mkdir(mountPoint, { recursive: true, mode: 0o700 });
-    await runChecked('mount', ['-t', 'tmpfs', '-o', 'nosuid,nodev,mode=700', 'tmpfs', mountPoint]);
+    await runMount(['-t', 'tmpfs', '-o', 'nosuid,nodev,mode=700', 'tmpfs', mountPoint]);
     const partial = join(mountPoint, 'partial');
     await writeEntries(partial, entries);
     await rename(partial, content);
@@ -52,7 +52,8 @@ export class MemoryCopies {
   async #remove(secretId: string): Promise<void> {
     const mountPoint = join(this.#directory, secretId);
     if (!existsSync(mountPoint)) return;
-    if (isMounted(await realpath(mountPoint))) await runChecked('umount', ['--lazy', mountPoint]);
+    const real = await realpath(mountPoint);
+    if (isMounted(real)) await detach(real);
     await rmdir(mountPoint);
   }
 }

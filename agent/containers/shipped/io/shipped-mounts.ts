@@ -1,4 +1,5 @@
 import { messageOf } from '../../../../shared/errors.ts';
+import { requireTreeResponding } from '../../../../shared/io/user-paths.ts';
 import { Limiter } from '../../../../shared/limiter.ts';
 import type { Log } from '../../../../shared/log.ts';
 import { CONTENT_PATH } from '../../../../shared/shipped/archive.ts';
@@ -40,6 +41,7 @@ export class ShippedMounts implements ShippedFiles {
     for (const { id, name, target, value, blobDigest } of secrets) {
       const read = () => unpack(value, () => this.#deps.readBlob(blobDigest, taskId, signal));
       const volume = seededVolumeAt(config, target);
+      if (volume !== undefined) await requireTreeResponding(volume.root, { signal });
       await this.#lock.run(async () => {
         if (volume !== undefined) {
           if (await seedVolume(volume.root, { version: name, subpath: volume.subpath, read }))

@@ -6,6 +6,7 @@ import { newHexId } from '../../../../shared/ids.ts';
 import { createDirectory, removeDurably, syncDirectory } from '../../../../shared/io/disk-sync.ts';
 import { replaceFile } from '../../../../shared/io/replace-file.ts';
 import { ifDamaged, readStateFile } from '../../../../shared/io/state-file.ts';
+import { PROBE_TIMEOUT_MS, requireTreeResponding } from '../../../../shared/io/user-paths.ts';
 import {
   isBoolean,
   isNumber,
@@ -228,6 +229,7 @@ export class LocalVolumes implements Volumes, VolumeMounts {
       // Never delete recursively here. If the device were still mounted, that would delete its files.
       await rmdir(volume.mountpoint).catch(ifNotFound(undefined));
     }
+    await requireTreeResponding(join(this.#directory, name), { timeoutMs: PROBE_TIMEOUT_MS });
     // Delete volume.json first, so that an interrupted removal leaves a directory that is no longer a volume.
     await removeDurably(join(this.#directory, name, METADATA_FILE));
     await removeDurably(join(this.#directory, name));

@@ -1,5 +1,5 @@
 import type { Clock } from '../../../../shared/clock.ts';
-import { runChecked } from '../../../../shared/io/run-program.ts';
+import { spaceAt } from '../../../../shared/io/user-paths.ts';
 import type {
   MountedVolume,
   ReportDetail,
@@ -23,7 +23,7 @@ type Deps = Readonly<{
 }>;
 
 const DIRECTORIES = { concurrency: 1, freshMs: 30_000, waitMs: 1_500 };
-/** The measurement of a frozen file system never ends, so no measurement waits for another. */
+/** The measurement of a frozen file system takes until its deadline, so no measurement waits for another. */
 const FILE_SYSTEMS = { concurrency: Number.POSITIVE_INFINITY, freshMs: 2_000, waitMs: 1_500 };
 
 /** Measures this host's volumes on demand. */
@@ -59,7 +59,7 @@ export class VolumeUsage {
     if (mount === undefined) return undefined;
     await requireMount(mount);
     const { sizeBytes, usedBytes, freeBytes } =
-      (await driverUsage?.(mount.id)) ?? (await statfs(path));
+      (await driverUsage?.(mount.id)) ?? (await spaceAt(path));
     // Elastic file systems report sizes that a JSON integer cannot hold.
     const limited = (bytes: number) => Math.min(bytes, Number.MAX_SAFE_INTEGER);
     return {
@@ -85,15 +85,4 @@ export class VolumeUsage {
       ...(isOutdated(marks) && { isOutdated: true }),
     }));
   }
-}
-
-/** Runs in a child process, because a frozen file system would block one of Node's few I/O threads. */
-async function statfs(path: string): Promise<VolumeSpace> {
-  const stdout = await runChecked('stat', ['-f', '-c', '%S %b %f %a', path]);
-  const [blockBytes = 0, blocks = 0, free = 0, available = 0] = stdout.split(' ').map(Number);
-  return {
-    sizeBytes: blocks * blockBytes,
-    usedBytes: (blocks - free) * blockBytes,
-    freeBytes: available * blockBytes,
-  };
 }

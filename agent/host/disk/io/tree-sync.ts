@@ -2,7 +2,9 @@ import { constants } from 'node:fs';
 import { open, opendir, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { messageOf, ShoalError } from '../../../../shared/errors.ts';
-import { runChecked } from '../../../../shared/io/run-program.ts';
+import { canHang } from '../../../../shared/io/file-systems.ts';
+import { runCheckedOnPath } from '../../../../shared/io/run-on-path.ts';
+import { lookUpPath } from '../../../../shared/io/user-paths.ts';
 import { SyncBatches } from '../../../../shared/sync-batches.ts';
 
 /**
@@ -31,20 +33,25 @@ export async function syncFileSystem(path: string): Promise<void> {
   const found = await stat(path);
   // Opening a device or a socket could fail or have side effects.
   const directory = found.isDirectory() ? path : dirname(path);
-  await syncFileSystemAs(String(found.dev), directory);
+  await fileSystems.run(String(found.dev), () => runSync(directory));
 }
 
-/** Like `syncFileSystem`, but only a child process accesses the directory. Concurrent calls with the same key share one `syncfs`. */
-export async function syncFileSystemAs(key: string, directory: string): Promise<void> {
-  await fileSystems.run(key, async () => {
-    try {
-      // Node has no binding for syncfs.
-      await runChecked('sync', ['-f', directory], { timeoutMs: SYNC_TIMEOUT_MS });
-    } catch (error) {
-      const message = `cannot write ${directory} to disk: ${messageOf(error)}`;
-      throw new ShoalError('internal', message, { cause: error });
-    }
-  });
+/** Like `syncFileSystem`, for a path that can hang. A missing path is not an error. */
+export async function syncUserPath(path: string): Promise<void> {
+  const found = await lookUpPath(path);
+  if (found === undefined) return;
+  const directory = found.isDirectory ? path : dirname(found.real);
+  await (canHang(directory) ? runSync(directory) : syncFileSystem(directory));
+}
+
+async function runSync(directory: string): Promise<void> {
+  try {
+    // Node has no binding for syncfs.
+    await runCheckedOnPath(directory, 'sync', ['-f', directory], { timeoutMs: SYNC_TIMEOUT_MS });
+  } catch (error) {
+    const message = `cannot write ${directory} to disk: ${messageOf(error)}`;
+    throw new ShoalError('internal', message, { cause: error });
+  }
 }
 
 /** Returns the directories and regular files of a tree, or undefined if it is large or has names that are not UTF-8. */

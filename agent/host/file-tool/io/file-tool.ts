@@ -2,7 +2,13 @@ import { existsSync } from 'node:fs';
 import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { type ErrorCode, ShoalError } from '../../../../shared/errors.ts';
-import { type ChildProcess, startProcess } from '../../../../shared/io/run-program.ts';
+import { runOnPath } from '../../../../shared/io/run-on-path.ts';
+import {
+  abandon,
+  type ChildProcess,
+  EXIT_GRACE_MS,
+  startProcess,
+} from '../../../../shared/io/run-program.ts';
 import { watchedFor } from '../watched-source.ts';
 
 /** Maps the helper binary's exit codes, which `../tool.h` defines, to ShoalError codes. */
@@ -66,6 +72,14 @@ export class FileTool {
     return Buffer.concat(chunks);
   }
 
+  /** Runs a short command that accesses a user's `path`, with the limits of `runOnPath`. Returns its output as text. */
+  async readAt(path: string, args: readonly string[], signal?: AbortSignal): Promise<string> {
+    if (!this.isInstalled) throw toolMissingError();
+    const { status, stdout, stderr } = await runOnPath(path, this.#path, args, { signal });
+    if (status !== 0) throw failure(status, stderr);
+    return stdout;
+  }
+
   /**
    * Runs the file-tool binary with a stream as stdin. If the stream fails, the process is killed and its partial work
    * is not undone.
@@ -105,6 +119,10 @@ async function* outputOf(
   try {
     for await (const chunk of child.stdout ?? []) yield chunk as Buffer;
     await ended;
+  } catch (error) {
+    // The output of an abandoned process is closed early. Report why it was abandoned.
+    if (child.killed) await ended;
+    throw error;
   } finally {
     child.kill('SIGKILL');
   }
@@ -115,7 +133,17 @@ function waitForExit(child: ChildProcess, signal: AbortSignal): Promise<void> {
   child.stderr?.on('data', (chunk) => {
     if (stderr.length < MAX_STDERR_CHARS) stderr += chunk;
   });
-  const stop = () => child.kill('SIGKILL');
+  const abandoned = Promise.withResolvers<null>();
+  const stop = () => {
+    child.kill('SIGKILL');
+    // A process that waits for a file system may not exit until that responds.
+    const late = setTimeout(() => {
+      abandon(child);
+      child.stdout?.destroy();
+      abandoned.resolve(null);
+    }, EXIT_GRACE_MS);
+    child.once('exit', () => clearTimeout(late));
+  };
   signal.addEventListener('abort', stop, { once: true });
   // The error message can arrive after the exit event.
   const stderrRead = new Promise<void>((resolve) => child.stderr?.once('close', () => resolve()));
@@ -128,7 +156,7 @@ function waitForExit(child: ChildProcess, signal: AbortSignal): Promise<void> {
   });
   const ended = (async () => {
     try {
-      const result = await code;
+      const result = await Promise.race([code, abandoned.promise]);
       if (result === 0) return;
       if (signal.aborted) throw signal.reason;
       await stderrRead;

@@ -1,5 +1,6 @@
 import { stat } from 'node:fs/promises';
 import { Worker } from 'node:worker_threads';
+import { requireResponding } from '../../../../shared/io/user-paths.ts';
 import { Limiter } from '../../../../shared/limiter.ts';
 import type { SbomJson } from '../../../../shared/scan/scan.ts';
 import { SingleFlight } from '../../single-flight.ts';
@@ -34,6 +35,7 @@ export class ImageScanner {
 
   /** Throws an error that lists the vulnerabilities found or explains why the scan failed. */
   async check(candidate: Candidate, policy: ScanPolicy, signal: AbortSignal): Promise<void> {
+    await requireResponding(policy.db, { signal });
     const { mtimeMs, size } = await stat(policy.db);
     const key = [candidate.image.targetDigest, policy.least, mtimeMs, size, policy.db].join(' ');
     const reason =

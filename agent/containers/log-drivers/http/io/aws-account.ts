@@ -1,8 +1,7 @@
-import { existsSync } from 'node:fs';
 import { awsProfiles } from '../../../../../shared/aws-profiles.ts';
 import { messageOf, ShoalError } from '../../../../../shared/errors.ts';
 import type { AwsKeys } from '../../../../../shared/io/aws-signature.ts';
-import { readTextFile } from '../../../../../shared/io/text-file.ts';
+import { lookUpPath, readUserText } from '../../../../../shared/io/user-paths.ts';
 import { textOf } from '../../../../../shared/json-fields.ts';
 import { appendPath } from '../addresses.ts';
 import { Expiring, type Lease } from '../expiring.ts';
@@ -85,7 +84,7 @@ async function findRegion(host: CloudHost): Promise<Lease<string>> {
 async function readProfile({ env, home }: CloudHost): Promise<ReadonlyMap<string, string>> {
   const name = env.AWS_PROFILE || 'default';
   const read = async (path: string) =>
-    existsSync(path) ? (awsProfiles((await readTextFile(path)).text).get(name) ?? []) : [];
+    (await lookUpPath(path)) ? (awsProfiles((await readUserText(path)).text).get(name) ?? []) : [];
   return new Map([
     ...(await read(env.AWS_CONFIG_FILE || `${home}/.aws/config`)),
     ...(await read(env.AWS_SHARED_CREDENTIALS_FILE || `${home}/.aws/credentials`)),

@@ -1,7 +1,6 @@
 import { sign } from 'node:crypto';
-import { existsSync } from 'node:fs';
 import { messageOf, ShoalError } from '../../../../../shared/errors.ts';
-import { readTextFile } from '../../../../../shared/io/text-file.ts';
+import { lookUpPath, readUserText } from '../../../../../shared/io/user-paths.ts';
 import { type JsonFields, jsonFields, textOf } from '../../../../../shared/json-fields.ts';
 import { appendPath } from '../addresses.ts';
 import { Expiring, type Lease } from '../expiring.ts';
@@ -50,7 +49,7 @@ async function findInstance(host: CloudHost): Promise<Lease<Instance | undefined
 async function findToken(host: CloudHost): Promise<Lease<string>> {
   const defaultPath = `${host.home}/.config/gcloud/application_default_credentials.json`;
   const path =
-    host.env.GOOGLE_APPLICATION_CREDENTIALS || (existsSync(defaultPath) ? defaultPath : '');
+    host.env.GOOGLE_APPLICATION_CREDENTIALS || ((await lookUpPath(defaultPath)) ? defaultPath : '');
   try {
     const { fields } = await (path
       ? tokenFromFile(host, path)
@@ -71,7 +70,7 @@ async function tokenFromFile(
   { addresses, clock, remote }: CloudHost,
   path: string,
 ): Promise<Answer> {
-  const file = jsonFields((await readTextFile(path)).text);
+  const file = jsonFields((await readUserText(path)).text);
   const url = textOf(file.token_uri) || addresses.googleToken;
   const grant = grantOf(file, url, Math.floor(clock.now() / 1_000));
   const answer = await remote(url, {

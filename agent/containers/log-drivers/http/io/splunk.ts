@@ -1,6 +1,6 @@
 import { type ConnectionOptions, checkServerIdentity } from 'node:tls';
 import { gzipSync } from 'node:zlib';
-import { readTextFile } from '../../../../../shared/io/text-file.ts';
+import { readUserText } from '../../../../../shared/io/user-paths.ts';
 import { isOn } from '../../../../../shared/model/logging/http-log-options.ts';
 import type { Destination } from '../../io/destination.ts';
 import type { Origin } from '../../origin.ts';
@@ -61,6 +61,6 @@ async function tlsOf(options: Options): Promise<ConnectionOptions> {
   return {
     rejectUnauthorized: !isOn(options['splunk-insecureskipverify']),
     checkServerIdentity: (host, certificate) => checkServerIdentity(name || host, certificate),
-    ...(path && { ca: (await readTextFile(path)).text }),
+    ...(path && { ca: (await readUserText(path)).text }),
   };
 }
