@@ -37,6 +37,7 @@ import { hostForwarders } from './log-drivers/io/host-forwarders.ts';
 import { ManagedPlugins } from './plugins/io/managed-plugins.ts';
 import { cgroupMounts } from './runtime/io/cgroup-files.ts';
 import { hostConfinement } from './runtime/io/confinement.ts';
+import { hangableFileSystems } from './runtime/io/container-root.ts';
 import { waitReady } from './runtime/io/containerd-daemon.ts';
 import { type ContainerdPathName, ContainerdProcess } from './runtime/io/containerd-process.ts';
 import { dockerDataRootSource } from './runtime/io/docker-data-root.ts';
@@ -53,7 +54,7 @@ import { Lifecycle } from './standalone/lifecycle.ts';
 import { removeStandalone } from './standalone/removal.ts';
 import { readCounters, usageFile } from './usage/io/host-usage.ts';
 import { UsageRecorder } from './usage/recorder.ts';
-import { LocalVolumes } from './volume/io/local-volumes.ts';
+import { isPlainDirectory, LocalVolumes } from './volume/io/local-volumes.ts';
 import { kernelMounter } from './volume/io/mounter.ts';
 import { VolumeArchives } from './volume/io/volume-archives.ts';
 import { VolumeCopies } from './volume/io/volume-copies.ts';
@@ -86,8 +87,8 @@ const PENDING_OPERATIONS = token<PendingOperationFiles>('PendingOperations');
 const STANDALONE_SHIMS = 'standalone';
 /** The containerd namespace of managed plugins. */
 const PLUGIN_NAMESPACE = 'shoal-plugins';
-/** On a host with plugins, the maximum time that startup waits for standalone containers. */
-const PLUGIN_WAIT_MS = 5_000;
+/** The maximum time that startup waits for standalone containers if a plugin or a file system can hang. */
+const STANDALONE_WAIT_MS = 5_000;
 
 type Context = OpenContext<
   {
@@ -191,13 +192,21 @@ export function openContainers(context: Context, ports: ContainersPorts) {
       lifetime.background(standalone.follow(signal), 'cannot remove partially created containers');
       lifetime.background(lifecycle.follow(signal), 'cannot watch for container exits');
       lifetime.defer(() => lifecycle.close());
+      const canHang =
+        resolve(PLUGINS).list().length > 0 ||
+        (await resolve(RUNTIME).list()).some(({ config }) => hangableFileSystems(config) !== '') ||
+        !(
+          await resolve(VOLUMES)
+            .listRecorded()
+            .catch(() => [])
+        ).every(isPlainDirectory);
       const opening = lifecycle.open(isColdStart);
-      if (resolve(PLUGINS).list().length === 0) return opening;
-      // A container that waits for a hung plugin must not keep shoald from starting.
+      if (!canHang) return opening;
+      // A container that waits for a hung plugin or file system must not keep shoald from starting.
       opening.catch((error: unknown) => {
         log.error('cannot apply the restart policies', { error: messageOf(error) });
       });
-      await within(clock, PLUGIN_WAIT_MS, Promise.allSettled([opening]));
+      await within(clock, STANDALONE_WAIT_MS, Promise.allSettled([opening]));
     },
 
     removeInterruptedRestores(): void {

@@ -1,4 +1,4 @@
-// The only module of the daemons that creates child processes. test/blocking-calls.test.ts enforces this.
+// The only module of the daemons that creates child processes. A rule in biome.json enforces this.
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import type { Socket } from 'node:net';
 import type { Readable } from 'node:stream';

@@ -141,3 +141,45 @@ test.serial('a task starts at once on the only node that has its source', async 
   t.is(await shell('local_player', 'cat /media/list'), 'film');
   t.is((await cluster.tasks(cluster.host(1), 'local_player', [])).length, 1);
 });
+
+test.serial('a bind source on a hung file system affects only its own containers', async (t) => {
+  const [manager, host] = [cluster.host(1), cluster.host(3)];
+  const hung = join(projects, 'hung');
+  const bind = `--mount type=bind,src=${hung}/data,dst=/data`;
+  await cluster.exec(host, 'mkdir', '-p', `${hung}/data`);
+  await cluster.ok(
+    host,
+    `run -d --name always --restart always --stop-timeout 0 ${bind} --entrypoint sleep`,
+    IMAGE,
+    '600',
+  );
+  await cluster.ok(host, 'stop always');
+  // Each host has its own mount namespace. The FUSE server is a process that never reads the device.
+  const options = 'fd=3,rootmode=40000,user_id=0,group_id=0,allow_other';
+  const script = `exec 3<>/dev/fuse; mount -i -c -t fuse -o ${options} hung ${hung}; setsid sleep 999 <&- >&- 2>&- & echo $!`;
+  const server = (await cluster.exec(host, 'sh', '-c', script)).stdout.trim();
+  t.teardown(async () => void (await cluster.exec(host, 'kill', server)));
+  const timeout = `cannot access ${hung}/data: the file system did not respond`;
+
+  await cluster.create(
+    manager,
+    'hung',
+    `-d --replicas 8 --constraint node.hostname==${host.name} ${bind}`,
+  );
+  const starts = [cluster.docker(host, 'start always'), cluster.docker(host, `run ${bind}`, IMAGE)];
+  await cluster.create(manager, 'beside', `-d --constraint node.hostname==${host.name}`);
+  const [beside] = await cluster.running(manager, 'beside', 1);
+  await cluster.ok(host, 'system df');
+  await cluster.ok(host, 'container prune -f --filter label=none');
+  for (const { stderr } of await Promise.all(starts)) t.true(stderr.includes(timeout), stderr);
+  await until('a task to fail', async () =>
+    (await cluster.ok(manager, 'service ps --no-trunc hung')).includes(timeout),
+  );
+
+  // The new shoald starts the container with the restart policy again.
+  await cluster.local('kill', '--host', host.name, '--only', 'agent');
+  await until('the host to answer', async () => (await cluster.docker(host, 'info')).code === 0);
+  t.is(await cluster.ok(host, 'run --rm --entrypoint echo', IMAGE, 'works'), 'works');
+  t.is((await cluster.running(manager, 'beside', 1))[0]?.ID, beside?.ID);
+  await cluster.ok(manager, 'service rm hung beside');
+});

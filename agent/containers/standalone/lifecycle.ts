@@ -86,6 +86,10 @@ export class Lifecycle implements RemovalGuard {
     return this.#supervisors.get(id)?.isRestarting ?? false;
   }
 
+  isStarting(id: string): boolean {
+    return this.#supervisors.get(id)?.isStarting ?? false;
+  }
+
   async start(id: string): Promise<void> {
     try {
       await this.#use(id, (supervisor) => supervisor.start());

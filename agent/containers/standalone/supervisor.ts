@@ -59,6 +59,7 @@ export class ContainerSupervisor {
   #timer: Timer | undefined;
   #healthChecks: AbortController | undefined;
   #users = 0;
+  #isStarting = false;
 
   constructor(deps: SupervisorDeps, id: string) {
     this.#deps = deps;
@@ -68,6 +69,11 @@ export class ContainerSupervisor {
   /** Whether an automatic restart is scheduled or in progress. */
   get isRestarting(): boolean {
     return this.#state.restart !== undefined;
+  }
+
+  /** Whether a start is in progress, which can wait for a hung file system. */
+  get isStarting(): boolean {
+    return this.#isStarting;
   }
 
   /** Runs `work`, and keeps this supervisor from being dropped in the meantime. */
@@ -244,6 +250,7 @@ export class ContainerSupervisor {
       isOffNetworks ? { isOffNetworks: false } : {},
     );
     const { config } = await requireContainer(runtime, id);
+    this.#isStarting = true;
     try {
       const change = await connections.connect(config);
       await runtime.start(id, NEVER_ABORTED, change);
@@ -254,6 +261,8 @@ export class ContainerSupervisor {
         mayBeRunning: isShoalError(error, 'unavailable'),
       });
       throw error;
+    } finally {
+      this.#isStarting = false;
     }
     await this.#handle({ kind: 'started', config });
   }

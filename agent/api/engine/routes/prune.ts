@@ -1,5 +1,6 @@
 import { isSameImageName, withoutDigest } from '../../../../shared/docker/reference.ts';
 import { ShoalError } from '../../../../shared/errors.ts';
+import { UnresponsivePathError } from '../../../../shared/io/run-on-path.ts';
 import { imageUsers } from '../../../containers/common/image-users.ts';
 import { imageSizes } from '../../../image/sizes.ts';
 import type { Image } from '../../../image/types.ts';
@@ -71,7 +72,9 @@ async function pruneContainers(deps: Deps, call: Call): Promise<Reply> {
     const isNew = state.status === 'created' && config.standalone !== undefined;
     const isOver = state.status === 'exited' || state.status === 'dead' || isNew;
     if (!isOver || deps.lifecycle.isRestarting(config.id)) continue;
-    if (!isWanted(config.labels, config.createdAtMs)) continue;
+    // Its removal would wait for the creation or the start, and those can wait for a hung file system.
+    const isBusy = deps.standalone.isIncomplete(config.id) || deps.lifecycle.isStarting(config.id);
+    if (isBusy || !isWanted(config.labels, config.createdAtMs)) continue;
     await unlessUsed(deps, config.id, async () => {
       const bytes = await runtime.writtenBytes(config.id);
       await deps.standalone.remove(config.id, { force: false, volumes: false });
@@ -195,6 +198,10 @@ async function unlessUsed(deps: Deps, id: string, remove: () => Promise<void>) {
     await remove();
   } catch (error) {
     const cause = error instanceof HttpError ? error.cause : error;
+    if (cause instanceof UnresponsivePathError) {
+      deps.log.warn('prune skipped an object on a hung file system', { id, error: cause.message });
+      return;
+    }
     const isLeft =
       cause instanceof ShoalError &&
       (cause.code === 'failed-precondition' || cause.code === 'not-found');

@@ -124,7 +124,7 @@ export function hangableFileSystems(config: Pick<ContainerConfig, 'mounts'>): st
   const sources = hostSources(config);
   const table = sources.length === 0 ? [] : hangableMounts();
   const points = sources.flatMap((source) => hangableMountOf(source, table)?.point ?? []);
-  return [...new Set([...points, ...clusterVolumesOf(config).map(({ path }) => path)])]
+  return [...new Set([...points, ...clusterVolumesOf(config).map(({ id }) => id)])]
     .sort()
     .join('\0');
 }

@@ -95,10 +95,14 @@ test.serial('containers that start on a frozen volume delay no other container',
   const start = (id: string, fields: object) =>
     host.run('true', { mounts: [mountOf(id, frozen, fields)] });
   await block(
-    ...Array.from({ length: IO_THREADS }, () => start('copied', { noCopy: false })),
+    ...Array.from({ length: IO_THREADS }, (_, index) =>
+      start('copied', { source: `${frozen}/${index}`, noCopy: false }),
+    ),
     start('subpath', { source: `${frozen}/sub`, subpath: 'sub' }),
     start('etc', { target: '/etc' }),
-    host.run('true', { mounts: [mountOf('plain', frozen)], workingDir: '/v/work' }),
+    host.run('true', { mounts: [mountOf('plain', frozen)] }),
+    // The source responds, so the OCI runtime itself blocks.
+    host.run('true', { mounts: [mountOf('parent', healthy)], workingDir: '/v/frozen/work' }),
   );
   t.deepEqual(await host.outputOf('echo local'), ['1local']);
   t.deepEqual(await host.outputOf('echo /v/*', { mounts: [mountOf('healthy', healthy)] }), [
