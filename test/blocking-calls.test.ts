@@ -24,7 +24,7 @@ const SYNCHRONOUS = [
   'agent/cluster/node/io/{inventory,node-store}.ts',
   'agent/cluster/signals/io/container-reader.ts',
   'agent/cluster/volumes/csi/io/watchdog.ts',
-  'agent/cluster/volumes/replicated/io/{file-store,file-system,kernel,linux-copy}.ts',
+  'agent/cluster/volumes/replicated/io/{file-system,kernel,linux-copy}.ts',
   'agent/cluster/volumes/replicated/io/support.ts',
   'agent/containers/disk/io/{reserve,usage}.ts',
   'agent/containers/log-drivers/io/position-file.ts',

@@ -1,6 +1,8 @@
 // Emulates the parts of Docker's data directory that containers commonly mount.
+
 import { existsSync, lstatSync, mkdirSync, symlinkSync } from 'node:fs';
 import { posix } from 'node:path';
+import { canHang } from '../../../../shared/io/file-systems.ts';
 
 const DOCKER_DATA_ROOT = '/var/lib/docker';
 /** Name of a file in each container's directory. See `linkLayerRecords`. */
@@ -20,7 +22,7 @@ export function dockerDataRootSource(
 ): string {
   const rest = posix.relative(docker, source);
   const isOurs = rest === '' ? readOnly : `${rest}/`.startsWith('volumes/');
-  if (!isOurs || existsSync(`${docker}/volumes`)) return source;
+  if (!isOurs || canHang(`${docker}/volumes`) || existsSync(`${docker}/volumes`)) return source;
   mkdirSync(`${own}/volumes`, { recursive: true, mode: 0o755 });
   return posix.join(own, rest);
 }

@@ -3,6 +3,7 @@ import { mkdir, open, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { isShoalError, messageOf, ShoalError } from '../../../../shared/errors.ts';
 import { runProgram } from '../../../../shared/io/run-program.ts';
+import { requireResponding } from '../../../../shared/io/user-paths.ts';
 import { hasMountAt } from '../../../host/disk/mountinfo.ts';
 import {
   type MountRequest,
@@ -41,6 +42,8 @@ export function kernelMounter(directory: string, run: Run = runCommand): Mounter
     async mount(request, target) {
       const refuse = (reason: string, cause?: unknown) =>
         new ShoalError('failed-precondition', mountFailure(request, target, reason), { cause });
+      // Each retry of a bind mount could otherwise leave a `mount` process that cannot be killed.
+      if (/(^|,)r?bind(,|$)/.test(request.options)) await requireResponding(request.device);
       const server = serverName(request);
       const address =
         server === undefined

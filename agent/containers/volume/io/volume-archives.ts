@@ -67,8 +67,9 @@ export class VolumeArchives {
     };
     if (volume === undefined) return state;
     if (!isPlainDirectory(volume)) return { ...state, isFolder: false };
-    const isEmpty = (await readdir(volume.mountpoint)).length === 0;
-    return { ...state, isEmpty, usedBytes: await volumes.diskBytes(volume) };
+    // Measure first, because that fails if the file system hangs.
+    const usedBytes = await volumes.diskBytes(volume);
+    return { ...state, usedBytes, isEmpty: (await readdir(volume.mountpoint)).length === 0 };
   }
 
   /**

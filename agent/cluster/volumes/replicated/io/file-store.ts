@@ -1,10 +1,10 @@
-import { existsSync } from 'node:fs';
 import { stat, statfs } from 'node:fs/promises';
 import { join } from 'node:path';
 import { ShoalError } from '../../../../../shared/errors.ts';
 import { createDirectory, removeDurably } from '../../../../../shared/io/disk-sync.ts';
 import { replaceFile } from '../../../../../shared/io/replace-file.ts';
 import { readStateFile } from '../../../../../shared/io/state-file.ts';
+import { lookUpPath, requireResponding, spaceAt } from '../../../../../shared/io/user-paths.ts';
 import { isNumber } from '../../../../../shared/json-shape.ts';
 import { METADATA_BYTES, MIB, resourceName } from '../names.ts';
 import type { BackingDevices, BackingStore } from '../ports.ts';
@@ -14,8 +14,8 @@ import { tool } from './tool.ts';
 const FREE_UNIT_BYTES = 256 * MIB;
 
 export async function freeInDirectory(directory: string): Promise<number> {
-  const { bavail, bsize } = await statfs(directory);
-  return Math.floor((bavail * bsize) / FREE_UNIT_BYTES) * FREE_UNIT_BYTES;
+  const { freeBytes } = await spaceAt(directory);
+  return Math.floor(freeBytes / FREE_UNIT_BYTES) * FREE_UNIT_BYTES;
 }
 
 /** Stores a copy in two preallocated files, on loop devices with direct I/O. */
@@ -34,6 +34,7 @@ export class FileStore implements BackingStore {
   }
 
   async size(): Promise<number> {
+    await requireResponding(this.#parent);
     await stat(this.#parent);
     const remedy = 'remove its directory to copy the volume again from the other node';
     return (await readStateFile<number>(join(this.#directory, 'size'), isNumber, remedy)) ?? 0;
@@ -84,8 +85,9 @@ export class FileStore implements BackingStore {
   }
 
   async remove(): Promise<void> {
+    await requireResponding(this.#parent);
     await stat(this.#parent);
-    if (!existsSync(this.#directory)) return;
+    if ((await lookUpPath(this.#directory)) === undefined) return;
     await removeDurably(join(this.#directory, 'size'));
     await this.close();
     await removeDurably(this.#directory);
