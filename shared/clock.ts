@@ -12,6 +12,11 @@ export interface Clock {
   monotonicMs(): number;
   /** Calls `fn` once, after at least `delayMs`. */
   after(delayMs: number, fn: () => void): Timer;
+  /**
+   * Calls `fn` shortly after each step of the wall clock, until the returned function is called. Timers do not follow
+   * steps, so a loop that waits for a wall time must recompute its delay. Clocks that never step can omit this method.
+   */
+  onStep?(fn: (byMs: number) => void): () => void;
 }
 
 /** Resolves after `delayMs`, or rejects with the signal's reason when it aborts first. */

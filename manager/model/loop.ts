@@ -75,7 +75,7 @@ const CONFLICTS: readonly ErrorCode[] = [
 /**
  * Runs `body` until `signal` aborts. The first change after an idle period is handled immediately, and later changes
  * are batched into rounds. The pause between rounds is twice the time that `decide` took, up to `MAX_DEBOUNCE_MS`. This
- * limits a loop to about a third of a core, however fast changes arrive.
+ * limits a loop to about a third of a core, however fast changes arrive. A step of the wall clock also starts a round.
  *
  * After a write conflict, the round is recomputed from fresh state, first immediately and then with growing pauses and
  * smaller transactions. All other errors are retried with backoff. Only the signal ends the loop.
@@ -92,6 +92,7 @@ export async function runLeaderLoop(
   const unsubscribe = store.onCommit((batch) => {
     if (body.onCommit(batch)) wakeup.notify();
   });
+  const stopWatchingClock = clock.onStep?.(() => wakeup.notify());
   try {
     body.start(() => wakeup.notify());
     wakeup.notify();
@@ -127,6 +128,7 @@ export async function runLeaderLoop(
     if (!signal.aborted) throw error; // Only an aborted wait can throw here.
   } finally {
     unsubscribe();
+    stopWatchingClock?.();
     wakeup.close();
   }
 }

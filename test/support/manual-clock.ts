@@ -6,6 +6,8 @@ type Waiting = { dueMs: number; order: number; fn: () => void };
 export class ManualClock implements Clock {
   #nowMs: number;
   readonly #startMs: number;
+  #steppedMs = 0;
+  readonly #stepListeners = new Set<(byMs: number) => void>();
   #order = 0;
   #waiting: Waiting[] = [];
 
@@ -16,7 +18,7 @@ export class ManualClock implements Clock {
   }
 
   now(): number {
-    return this.#nowMs;
+    return this.#nowMs + this.#steppedMs;
   }
 
   monotonicMs(): number {
@@ -31,6 +33,17 @@ export class ManualClock implements Clock {
         this.#waiting = this.#waiting.filter((other) => other !== entry);
       },
     };
+  }
+
+  onStep(fn: (byMs: number) => void): () => void {
+    this.#stepListeners.add(fn);
+    return () => this.#stepListeners.delete(fn);
+  }
+
+  /** Steps the wall clock. The monotonic clock and the timers are not affected. */
+  step(byMs: number): void {
+    this.#steppedMs += byMs;
+    for (const listener of [...this.#stepListeners]) listener(byMs);
   }
 
   /** Number of pending timers. */

@@ -11,7 +11,7 @@ const TIMEOUT_MS = 3600_000;
  */
 export async function runBackup(engine: Engine, path: string): Promise<BackupJson> {
   const { Requests } = await engine.post<{ Requests: number }>(`${path}/run`);
-  const endMs = Date.now() + TIMEOUT_MS;
+  const endMs = performance.now() + TIMEOUT_MS;
   for (;;) {
     const found = await engine.get<BackupJson>(path);
     if (found.Status.Requests >= Requests) {
@@ -19,7 +19,7 @@ export async function runBackup(engine: Engine, path: string): Promise<BackupJso
         throw new Error([found.Status.Error, ...(found.Status.Volumes?.Errors ?? [])].join('\n'));
       return found;
     }
-    if (Date.now() > endMs)
+    if (performance.now() > endMs)
       throw new Error(
         'timed out waiting for the backup: check its progress with "shoal backup status"',
       );

@@ -66,10 +66,10 @@ export async function readSecrets(
 
 /** Waits until the helper container is removed, because its image cannot be removed before that. */
 async function waitUntilRemoved(from: Engine, container: string): Promise<void> {
-  const end = Date.now() + REMOVAL_TIMEOUT_MS;
+  const end = performance.now() + REMOVAL_TIMEOUT_MS;
   const filters = { id: [container] };
   while ((await from.get<object[]>('/containers/json?all=1', filters)).length > 0) {
-    if (Date.now() > end) return;
+    if (performance.now() > end) return;
     await delay(POLL_MS);
   }
 }
@@ -79,14 +79,14 @@ async function waitUntilStarted(
   serviceId: string,
   signal: AbortSignal,
 ): Promise<string> {
-  const end = Date.now() + START_TIMEOUT_MS;
+  const end = performance.now() + START_TIMEOUT_MS;
   for (;;) {
     const [task] = await from.get<TaskJson[]>('/tasks', { service: [serviceId] });
     const { State = 'new', Err = '', ContainerStatus } = task?.Status ?? {};
     const id = ContainerStatus?.ContainerID ?? '';
     if (State === 'running' && id !== '') return id;
     const isOver = ['failed', 'rejected', 'complete', 'shutdown'].includes(State);
-    if (isOver || Date.now() > end) {
+    if (isOver || performance.now() > end) {
       throw new Error(
         `the helper task that reads secrets did not start on this Docker manager (${State}${Err && `: ${Err}`}): check that the node's availability is active`,
       );

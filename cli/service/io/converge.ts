@@ -7,7 +7,7 @@ const CONVERGE_TIMEOUT_MS = 300_000;
 
 /** Waits until the desired number of tasks is running, or until a job completes. Shows progress on a terminal. */
 export async function converge(engine: Engine, id: string, signal?: AbortSignal): Promise<void> {
-  const end = Date.now() + CONVERGE_TIMEOUT_MS;
+  const end = performance.now() + CONVERGE_TIMEOUT_MS;
   let last = '';
   for (;;) {
     signal?.throwIfAborted();
@@ -32,7 +32,7 @@ export async function converge(engine: Engine, id: string, signal?: AbortSignal)
     )
       break;
     // The convergence timeout does not apply to jobs.
-    if (job === undefined && Date.now() > end)
+    if (job === undefined && performance.now() > end)
       throw new Error(
         `timed out after ${CONVERGE_TIMEOUT_MS / 1000} s with ${text}: see "shoal service ps ${service.Spec.Name}"`,
       );

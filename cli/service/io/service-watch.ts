@@ -28,7 +28,7 @@ export async function watchServices(
   { withinMs, signal, updated, optional }: WatchOptions,
   isOver: (states: ReadonlyMap<string, ServiceState>) => boolean,
 ): Promise<void> {
-  const end = Date.now() + withinMs;
+  const end = performance.now() + withinMs;
   const isShown = process.stderr.isTTY;
   const notices = new Map<string, string>();
   const wrongPortSinceMs = new Map<string, number>();
@@ -59,12 +59,12 @@ export async function watchServices(
         throw new Error([`${failed.name}: ${failed.failure}`, ...output].join('\n'));
       }
       for (const { name, wrongPort } of states.values()) {
-        const sinceMs = wrongPortSinceMs.get(name) ?? Date.now();
+        const sinceMs = wrongPortSinceMs.get(name) ?? performance.now();
         if (wrongPort === undefined) wrongPortSinceMs.delete(name);
-        else if (Date.now() - sinceMs < WRONG_PORT_MS) wrongPortSinceMs.set(name, sinceMs);
+        else if (performance.now() - sinceMs < WRONG_PORT_MS) wrongPortSinceMs.set(name, sinceMs);
         else throw new Error(`${name}: ${wrongPort}`);
       }
-      if (Date.now() > end) {
+      if (performance.now() > end) {
         const why = open.map(
           ({ name, text, lastError }) => `${name}: ${text}${lastError ? `: ${lastError}` : ''}`,
         );

@@ -42,13 +42,13 @@ export function waitForNoTasks(
 }
 
 async function untilNone(withinMs: number, count: () => Promise<number>): Promise<void> {
-  const end = Date.now() + withinMs;
+  const end = performance.now() + withinMs;
   for (let last = -1; ; ) {
     const left = await count();
     if (left !== last) showLeft(left);
     last = left;
     if (left === 0) break;
-    if (Date.now() > end)
+    if (performance.now() > end)
       throw new Error(`timed out after ${withinMs / 1000} s with ${left} tasks still running`);
     await new Promise((resolve) => setTimeout(resolve, POLL_MS));
   }

@@ -214,14 +214,15 @@ async function whileHeld(
 }
 
 async function untilUnused(engine: Engine, route: Route, signal: AbortSignal): Promise<void> {
-  const end = Date.now() + STOP_TIMEOUT_MS;
+  const end = performance.now() + STOP_TIMEOUT_MS;
   for (let isReported = false; ; isReported = true) {
     const { state, error } = await queryVolume(engine, route.volume, route.from);
     if (error !== undefined) throw new Error(`node ${hostnameOf(route.from)}: ${error}`);
     const running = state?.Users.filter(({ Running }) => Running).map(({ Name }) => Name) ?? [];
     if (running.length === 0) return;
     if (!isReported) printNote(`stopping ${running.join(', ')}\n`);
-    if (Date.now() > end) throw new Error(`timed out waiting for ${running.join(', ')} to stop`);
+    if (performance.now() > end)
+      throw new Error(`timed out waiting for ${running.join(', ')} to stop`);
     await delay(POLL_MS, undefined, { signal });
   }
 }
