@@ -114,7 +114,11 @@ function fromClusterCa(record: RouteCertificate, facts: HostFacts): IssuedCertif
   const isReserved = reserved.has(id);
   const origin = isReserved ? SELF_SIGNED : String(ingressCa.meta?.version);
   const isCurrent =
-    local?.source === 'cluster' && local.origin === origin && nowMs < local.renewAtMs;
+    local?.source === 'cluster' &&
+    local.origin === origin &&
+    // A certificate that was issued while the clock was ahead is not valid yet.
+    local.notBeforeMs <= nowMs &&
+    nowMs < local.renewAtMs;
   if (isCurrent && !(renewalRequested && settings === undefined)) return local;
   const ca = isReserved
     ? undefined

@@ -1,3 +1,4 @@
+import { isFuture } from '../../shared/clock-steps.ts';
 import type { AcmeSettings } from '../../shared/gen/shoal/v1/certificates.ts';
 import { CertificateIssuer, RouteCertificate } from '../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../shared/gen/shoal/v1/store.ts';
@@ -9,6 +10,7 @@ import { createAction, removeAction, updateAction } from '../store/tables.ts';
 import type { ReadView } from '../store/types.ts';
 import { ACCOUNT_ORDERS, ACCOUNT_RETRIES, ACCOUNT_WINDOW_MS } from './limits.ts';
 import { type HostFacts, planHost, planUnusedHost } from './plan-host.ts';
+import { withoutFutureTimes } from './record.ts';
 
 /** Maximum number of records that one round changes. Issuing a certificate blocks the leader for about a millisecond. */
 const MAX_CHANGES = 50;
@@ -34,7 +36,11 @@ export type Plan = Readonly<{
 export function planCertificates(input: PlanInput): Plan {
   const { view, hosts, nowMs } = input;
   const settings = acmeSettingsOf(view);
-  const ofIssuers = [...planIngressCa(input), ...planAccounts(input, settings)];
+  const ofIssuers = [
+    ...planIngressCa(input),
+    ...planAccounts(input, settings),
+    ...planPause(input, settings),
+  ];
   if (ofIssuers.length > 0) return { actions: ofIssuers, wakeAtMs: undefined };
 
   const facts = { ...input, settings, ingressCa: view.get('issuer', INGRESS_CA_ID) };
@@ -50,7 +56,7 @@ export function planCertificates(input: PlanInput): Plan {
   ])) {
     const stored = view.get('certificate', id);
     const secret = hosts.get(id);
-    const record = stored ?? RouteCertificate.fromPartial({ id });
+    const record = withoutFutureTimes(stored ?? RouteCertificate.fromPartial({ id }), nowMs);
     const plan =
       secret === undefined ? planUnusedHost(record, facts) : planHost(record, secret, facts);
     plan.wakeAtMs.forEach(wakeAt);
@@ -174,4 +180,14 @@ function planAccounts(
     actions.push(createAction('issuer', CertificateIssuer.fromPartial(account)));
   }
   return actions;
+}
+
+/** Restarts a pause of the account that was recorded while the clock was ahead. */
+function planPause({ view, nowMs }: PlanInput, settings: AcmeSettings | undefined): StoreAction[] {
+  const account = settings && view.get('issuer', settings.directory);
+  const writtenMs = account?.meta?.updatedAtMs ?? 0;
+  if (account === undefined || account.pausedUntilMs <= nowMs || !isFuture(writtenMs, nowMs))
+    return [];
+  const pausedUntilMs = nowMs + Math.max(0, account.pausedUntilMs - writtenMs);
+  return [updateAction('issuer', { ...account, pausedUntilMs })];
 }

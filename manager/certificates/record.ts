@@ -1,5 +1,7 @@
 // The transitions of a host's stored record that both the planner and a running order make.
+
 import { doubledMs } from '../../shared/backoff.ts';
+import { isFuture } from '../../shared/clock-steps.ts';
 import type { AcmeSettings, IssuedCertificate } from '../../shared/gen/shoal/v1/certificates.ts';
 import type { RouteCertificate } from '../../shared/gen/shoal/v1/objects.ts';
 import type { CertificateBundle } from '../../shared/pki/bundle.ts';
@@ -42,6 +44,26 @@ export function settingsKey(settings: AcmeSettings): string {
   const parts = [directory, email, caPem.length, caPem.slice(-80), eabKeyId, eabSecret, dnsForAll];
   // Stored failures have this key, so it does not change for settings without a profile.
   return [...parts, profile].join(' ').trimEnd();
+}
+
+/** Moves the times that a clock recorded while it was ahead to `nowMs`. The waits that start at them keep their length. */
+export function withoutFutureTimes(record: RouteCertificate, nowMs: number): RouteCertificate {
+  const { failure, attempts, unusedSinceMs } = record;
+  const past = (atMs: number) => (isFuture(atMs, nowMs) ? nowMs : atMs);
+  const aheadMs = failure === undefined ? 0 : failure.atMs - past(failure.atMs);
+  // A time of 0 means that it is not set.
+  const earlier = (atMs: number) => atMs && atMs - aheadMs;
+  return {
+    ...record,
+    unusedSinceMs: past(unusedSinceMs),
+    attempts: attempts.map((one) => ({ ...one, endedAtMs: past(one.endedAtMs) })),
+    failure: failure && {
+      ...failure,
+      atMs: earlier(failure.atMs),
+      retryAtMs: earlier(failure.retryAtMs),
+      notBeforeMs: earlier(failure.notBeforeMs),
+    },
+  };
 }
 
 /** Removes the order, and schedules the removal of its TXT record. */

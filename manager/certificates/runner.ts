@@ -18,7 +18,7 @@ import { RenewalChecks } from './renewal-checks.ts';
 import type { OpenAcme } from './types.ts';
 import { updateStored } from './update.ts';
 
-/** Deadlines are wall clock times, which can jump, so the loop never sleeps longer than this while one is pending. */
+/** Deadlines can be months away, and timers accept at most 2^31 ms. */
 const MAX_SLEEP_MS = 3_600_000;
 /** Pause before a job is restarted after it failed to write to the store. */
 const RESTART_PAUSE_MS = 1_000;

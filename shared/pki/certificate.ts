@@ -54,6 +54,14 @@ export type CertificateContent = Readonly<{
 /** As in Swarm, certificates are valid from an hour before they are issued, to tolerate hosts with slow clocks. */
 export const BACKDATE_MS = 3_600_000;
 
+/**
+ * Returns the start of a CA certificate's validity. It is a fixed date, because a CA that was created while the clock
+ * was ahead cannot be replaced automatically.
+ */
+export function caNotBeforeMs(nowMs: number): number {
+  return Math.min(Date.UTC(2020, 0, 1), nowMs - BACKDATE_MS);
+}
+
 const OID = {
   ecdsaWithSha256: '1.2.840.10045.4.3.2',
   rsaEncryption: '1.2.840.113549.1.1.1',

@@ -63,14 +63,16 @@ export function renewalReason(
 }
 
 /**
- * Keeps this node's certificate valid. It renews the certificate before it expires, when the root CA changes or the
+ * Keeps this node's certificate valid. It renews the certificate before it expires, if it is not valid yet, when the root CA changes or the
  * lifetime is shortened, and when a manager rejects it. Root certificates from a session are trusted immediately.
  */
 export class CertificateRenewer {
   readonly #deps: CertificateRenewerDeps;
   #requirements: CertificateRequirements | undefined;
   #isRefused = false;
-  #plan: { identity: TlsIdentity; dueMs: number } | undefined;
+  /** The regular renewal, in wall time. */
+  #plan: { identity: TlsIdentity; validFromMs: number; dueMs: number } | undefined;
+  /** The renewal that the cluster's settings require, in monotonic time. */
   #requested: { identity: TlsIdentity; dueMs: number } | undefined;
   #wake: () => void = () => undefined;
 
@@ -93,14 +95,20 @@ export class CertificateRenewer {
   async run(signal: AbortSignal): Promise<void> {
     const { clock, identity, log } = this.#deps;
     const backoff = new Backoff(RETRY);
-    let notBeforeMs = 0;
+    let resumeAtMs = 0;
     const stop = identity.onChange(() => this.#wake());
+    const stopWatchingClock = clock.onStep?.((byMs) => {
+      log.warn('the system clock has stepped', { bySeconds: Math.round(byMs / 1000) });
+      backoff.reset();
+      resumeAtMs = Math.min(resumeAtMs, clock.monotonicMs() + RETRY.firstMs);
+      this.#wake();
+    });
     try {
       while (!signal.aborted) {
         await this.#followRoots();
-        const dueMs = Math.max(this.#dueMs(), notBeforeMs);
-        if (clock.now() < dueMs) {
-          await this.#pause(Math.min(dueMs - clock.now(), MAX_SLEEP_MS), signal);
+        const waitMs = Math.max(this.#dueInMs(), resumeAtMs - clock.monotonicMs());
+        if (waitMs > 0) {
+          await this.#pause(Math.min(waitMs, MAX_SLEEP_MS), signal);
           continue;
         }
         const isUrgent = this.#isRefused || this.#requested !== undefined;
@@ -108,8 +116,9 @@ export class CertificateRenewer {
           const fresh = await this.#deps.renew(signal);
           this.#isRefused = false;
           identity.replace(fresh);
-          backoff.reset();
           log.info('certificate renewed');
+          if (this.#regularDueInMs() > 0) backoff.reset();
+          else log.warn("the clocks of this node and the leader differ: run 'shoal doctor'");
         } catch (error) {
           if (signal.aborted) return;
           log.warn('cannot renew the node certificate', {
@@ -118,10 +127,12 @@ export class CertificateRenewer {
           });
         }
         // Wait after a success too, to avoid a tight loop if a manager also rejects the new certificate.
-        notBeforeMs = clock.now() + backoff.next(isUrgent ? MAX_URGENT_RETRY_MS : RETRY.lastMs);
+        resumeAtMs =
+          clock.monotonicMs() + backoff.next(isUrgent ? MAX_URGENT_RETRY_MS : RETRY.lastMs);
       }
     } finally {
       stop();
+      stopWatchingClock?.();
     }
   }
 
@@ -144,24 +155,35 @@ export class CertificateRenewer {
     }
   }
 
-  #dueMs(): number {
-    if (this.#isRefused) return 0;
-    const { identity, life, isIssuedBy, clock, random } = this.#deps;
+  /** Returns the time until the regular renewal. A certificate from a clock that was ahead is not valid yet, and is due. */
+  #regularDueInMs(): number {
+    const { identity, life, clock, random } = this.#deps;
     const current = identity.current();
     if (this.#plan?.identity.certificatePem !== current.certificatePem) {
       const { notBeforeMs, notAfterMs } = life(current);
       const issuedMs = Math.min(notBeforeMs + BACKDATE_MS, notAfterMs);
-      this.#plan = { identity: current, dueMs: renewAt(issuedMs, notAfterMs, random.next()) };
+      const dueMs = renewAt(issuedMs, notAfterMs, random.next());
+      this.#plan = { identity: current, validFromMs: notBeforeMs, dueMs };
     }
+    const nowMs = clock.now();
+    return nowMs < this.#plan.validFromMs ? 0 : this.#plan.dueMs - nowMs;
+  }
+
+  #dueInMs(): number {
+    if (this.#isRefused) return 0;
+    const { identity, life, isIssuedBy, clock, random } = this.#deps;
+    const current = identity.current();
+    const regularMs = this.#regularDueInMs();
     const requirements = this.#requirements;
     const reason =
       requirements && renewalReason(life(current), (pem) => isIssuedBy(current, pem), requirements);
     if (requirements === undefined || reason === undefined) this.#requested = undefined;
     else if (this.#requested?.identity.certificatePem !== current.certificatePem) {
-      const dueMs = clock.now() + random.next() * requirements.renewWithinMs;
+      const dueMs = clock.monotonicMs() + random.next() * requirements.renewWithinMs;
       this.#requested = { identity: current, dueMs };
     }
-    return Math.min(this.#plan.dueMs, this.#requested?.dueMs ?? Number.POSITIVE_INFINITY);
+    const requestedMs = this.#requested?.dueMs ?? Number.POSITIVE_INFINITY;
+    return Math.min(regularMs, requestedMs - clock.monotonicMs());
   }
 
   /** Sleeps for `ms`, or until an event wakes the loop. */

@@ -6,6 +6,7 @@ import {
   BACKDATE_MS,
   CA_WITHOUT_SUBORDINATES,
   type CertificateContent,
+  caNotBeforeMs,
   certificateBody,
   nameOf,
 } from '../certificate.ts';
@@ -35,7 +36,7 @@ export function createIngressCa(
   const rootEndMs = root && issuerOf(root.certificatePem, root.keyPem).notAfterMs;
   return create(root, {
     subject: nameOf({ commonName: CA_NAME }),
-    notBeforeMs: nowMs - BACKDATE_MS,
+    notBeforeMs: caNotBeforeMs(nowMs),
     notAfterMs: rootEndMs ?? nowMs + SELF_SIGNED_CA_VALIDITY_MS,
     isAuthority: true,
     dnsNames: [],

@@ -14,6 +14,7 @@ import { type IpAddress, parseIp } from '../../model/network/cidr.ts';
 import {
   BACKDATE_MS,
   type CertificateContent,
+  caNotBeforeMs,
   certificateBody,
   keyBitsOf,
   nameOf,
@@ -43,7 +44,7 @@ const REQUEST = 'CERTIFICATE REQUEST';
 
 export type KeyAndCertificate = Readonly<{ certificatePem: string; keyPem: string }>;
 
-/** Creates a self-signed ECDSA P-256 root. It is valid for 20 years from `nowMs`, and backdated by an hour. */
+/** Creates a self-signed ECDSA P-256 root. It expires 20 years after `nowMs`. */
 export function createRootCa(commonName = 'swarm-ca', nowMs = Date.now()): KeyAndCertificate {
   const { privateKey, publicKey } = generateKeyPairSync('ec', { namedCurve: CURVE });
   const spki = publicKey.export({ type: 'spki', format: 'der' });
@@ -53,7 +54,7 @@ export function createRootCa(commonName = 'swarm-ca', nowMs = Date.now()): KeyAn
     serial: newSerial(),
     issuer: name,
     subject: name,
-    notBeforeMs: nowMs - BACKDATE_MS,
+    notBeforeMs: caNotBeforeMs(nowMs),
     notAfterMs: nowMs + ROOT_VALIDITY_MS,
     publicKey: spki,
     subjectKeyId: keyId,
@@ -77,7 +78,7 @@ export function crossSign(nextPem: string, root: KeyAndCertificate, nowMs = Date
     serial: newSerial(),
     issuer: subjectOf(rootBytes),
     subject: subjectOf(derOf(nextPem)),
-    notBeforeMs: nowMs - BACKDATE_MS,
+    notBeforeMs: caNotBeforeMs(nowMs),
     notAfterMs: Math.min(Date.parse(next.validTo), Date.parse(issuer.validTo)),
     publicKey,
     subjectKeyId: keyIdOf(publicKey),

@@ -216,3 +216,12 @@ test('snapshots contain the keys, and redacted objects contain none', async (t) 
   t.deepEqual(restored.get('certificate', HOST), the.record(HOST));
   t.deepEqual(restored.get('issuer', 'cluster'), the.store.get('issuer', 'cluster'));
 });
+
+test('CAs that were created while the clock was ahead are valid after the correction', async (t) => {
+  const aheadMs = Date.now() + 400 * 86_400_000;
+  const root = createRootCa('swarm-ca', aheadMs);
+  const ca = createIngressCa(root, aheadMs);
+  const { chainPem, keyPem } = issueRouteCertificate(HOST, ca, Date.now());
+  const served = { chainPem: chainPem + ca.certificatePem, keyPem };
+  t.true(await curlAccepts(t, served, HOST, root.certificatePem));
+});

@@ -280,3 +280,47 @@ test('failed renewals raise alerts and keep the certificate until it expires, an
   the.ca.isBroken = () => false;
   t.deepEqual(await after(2), ['acme']);
 });
+
+test('a certificate that was issued while the clock was ahead is replaced after the correction', async (t) => {
+  const the = await setUp(t);
+  await the.changeSpec({ acme: undefined });
+  the.clock.step(5 * HOUR_MS);
+  await the.route(HOST);
+  await the.pass(1_000);
+  the.clock.step(-5 * HOUR_MS);
+  t.true((the.record(HOST)?.local?.notBeforeMs ?? 0) > the.clock.now());
+  await the.pass(1_000);
+  t.true((the.record(HOST)?.local?.notBeforeMs ?? Infinity) <= the.clock.now());
+});
+
+test('orders that failed while the clock was ahead are retried after the correction', async (t) => {
+  const the = await setUp(t);
+  the.ca.isBroken = () => true;
+  the.clock.step(400 * DAY_MS);
+  await the.route(HOST);
+  await the.pass(50 * 60_000);
+  t.is(the.record(HOST)?.failure?.count, 4);
+  the.ca.isBroken = () => false;
+  the.clock.step(-400 * DAY_MS);
+  await the.pass(HOUR_MS / 2);
+  t.is(the.status(HOST).source, 'cluster', 'the backoff still applies');
+  await the.pass(HOUR_MS);
+  t.is(the.status(HOST).source, 'acme');
+});
+
+test('a pause of the account that began while the clock was ahead keeps its length', async (t) => {
+  const the = await setUp(t);
+  const retryAfterMs = 2 * HOUR_MS;
+  the.ca.refusal = () =>
+    new AcmeError('too many new orders', { status: 429, type: 'rateLimited', retryAfterMs });
+  the.clock.step(400 * DAY_MS);
+  await the.route(HOST);
+  await the.pass(1_000);
+  the.ca.refusal = () => undefined;
+  the.clock.step(-400 * DAY_MS);
+  await the.route('other.example.com');
+  await the.pass(HOUR_MS);
+  t.is(the.status('other.example.com').source, 'cluster');
+  await the.pass(HOUR_MS + 60_000);
+  t.is(the.status('other.example.com').source, 'acme');
+});

@@ -1,4 +1,5 @@
 import type { Clock } from '../../../../shared/clock.ts';
+import { ClockSteps } from '../../../../shared/clock-steps.ts';
 import { createKeyAndCsr } from '../../../../shared/pki/io/x509.ts';
 import {
   filesVersion,
@@ -48,6 +49,7 @@ export function certificateOfCluster(
   names: () => readonly string[],
   clock: Clock,
 ): CertificateSource {
+  const steps = new ClockSteps(clock);
   let createdAtMs = 0;
   let cached: Promise<ServerCredentials> | undefined;
   const create = async () => {
@@ -56,7 +58,9 @@ export function certificateOfCluster(
   };
   return async () => {
     const nowMs = clock.monotonicMs();
-    if (cached !== undefined && nowMs - createdAtMs < RENEW_AFTER_MS) return cached;
+    // After a step of the clock, the certificate may have expired or may not be valid yet.
+    const isCurrent = steps.take() === 0 && nowMs - createdAtMs < RENEW_AFTER_MS;
+    if (cached !== undefined && isCurrent) return cached;
     const before = cached;
     createdAtMs = nowMs;
     cached = create().catch((error: unknown) => {

@@ -41,3 +41,17 @@ test('the dashboard certificate is reloaded when its files are replaced', async 
   await writeFile(files.cert, `${certificatePem}\n`);
   t.not(first, await source());
 });
+
+test('the dashboard certificate is replaced after a step of the clock', async (t) => {
+  const clock = new ManualClock();
+  const source = certificateOfCluster(
+    async (csr, names) => signedByServerRoot(csr, names),
+    () => ['h1'],
+    clock,
+  );
+  const first = await source();
+  clock.step(-7_200_000);
+  const second = await source();
+  t.not(second, first);
+  t.is(await source(), second);
+});

@@ -140,3 +140,23 @@ test('a rejected certificate is renewed immediately, but not in a loop', async (
   await clock.advance(2_000);
   t.deepEqual(asked, [0, 5]);
 });
+
+test('a certificate is renewed when the clock jumps past its expiry, and again after the correction', async (t) => {
+  const { clock, identity } = setUp(t, [() => 'old-2', () => 'old-3']);
+  await settle();
+  clock.step(100 * DAY);
+  await clock.advance(5_000);
+  t.is(identity.current().certificatePem, 'old-2');
+  clock.step(-100 * DAY);
+  await clock.advance(5_000);
+  t.is(identity.current().certificatePem, 'old-3');
+});
+
+test('a step of the clock does not extend the pause after a failed renewal', async (t) => {
+  const { clock, identity, keeper } = setUp(t, [fail, () => 'old-2']);
+  keeper.refused();
+  await settle();
+  clock.step(-HOUR / 2);
+  await clock.advance(5_000);
+  t.is(identity.current().certificatePem, 'old-2');
+});
