@@ -160,6 +160,7 @@ function idIn(kind: CredentialKind, text: string): string | undefined {
 
 /**
  * Returns actions that remove the user's expired credentials, and the oldest sessions or links if the limit is reached.
+ * Expired tokens are removed only at their limit, because they are valid again if the clock was merely ahead.
  */
 function evictCredentials(
   { store, clock }: AccessDeps,
@@ -167,7 +168,12 @@ function evictCredentials(
   kind: CredentialKind,
 ): StoreAction[] {
   const all = credentialsOf(store, user.id, ['token', 'session', 'link']);
-  const over = all.filter((credential) => isExpired(credential, clock.now()));
+  const tokens = all.filter((credential) => credential.kind === 'token');
+  const keepsTokens = kind !== 'token' || tokens.length < MAX_PER_USER.token;
+  const over = all.filter(
+    (credential) =>
+      isExpired(credential, clock.now()) && !(keepsTokens && credential.kind === 'token'),
+  );
   const rest = all
     .filter((credential) => credential.kind === kind && !over.includes(credential))
     .sort((a, b) => (a.meta?.version ?? 0) - (b.meta?.version ?? 0));

@@ -92,8 +92,9 @@ export class AuditLog {
       for (const text of (await this.#file.read(category)).toReversed()) {
         const stored = parseLine(text);
         if (stored === undefined || (who !== '' && stored.line.who !== who)) continue;
-        if (stored.line.atMs < sinceMs || found.length >= max) break;
-        found.push(stored);
+        if (found.length >= max) break;
+        // An earlier line can have a later time if the clock was set back, so an old line does not end the search.
+        if (stored.line.atMs >= sinceMs) found.push(stored);
       }
     }
     found.reverse().sort((a, b) => a.sequence - b.sequence);

@@ -17,6 +17,7 @@ import { slotName } from '../../shared/model/service/task-name.ts';
 import { isTerminal, isWanted } from '../../shared/model/service/task-state.ts';
 import { invalid } from '../model/errors.ts';
 import { displayName } from '../model/find.ts';
+import { newestFirst } from '../model/task-order.ts';
 import type { ClusterContext, TaskLifetime } from '../orchestrator/context.ts';
 import { isOnNode, stateOf } from '../orchestrator/draft.ts';
 import { updatePolicyOf } from '../orchestrator/policy.ts';
@@ -174,6 +175,8 @@ class DryRun implements TransactionBase {
       storage: this.#storage(),
       mayReplaceAtMs: () => 0,
       downSinceMs: () => undefined,
+      adjust: (atMs) => Math.min(atMs, this.#nowMs),
+      leadingSinceMs: 0,
       downForMs: () => Number.POSITIVE_INFINITY,
       lifetime: (id) => this.#lifetimes.get(id),
       newId: this.#newId,
@@ -243,7 +246,7 @@ class DryRun implements TransactionBase {
       if (!isWanted(task.desiredState) || isTerminal(stateOf(task))) continue;
       const name = slotName(task);
       const other = found.get(name);
-      if (other === undefined || createdAtMsOf(other) <= createdAtMsOf(task)) found.set(name, task);
+      if (other === undefined || newestFirst(task, other) < 0) found.set(name, task);
     }
     return found;
   }
@@ -281,10 +284,6 @@ class DryRun implements TransactionBase {
     const node = this.#view.get('node', task.nodeId);
     return node === undefined ? task.nodeId : displayName('node', node) || node.id;
   }
-}
-
-function createdAtMsOf({ meta }: Task): number {
-  return meta?.createdAtMs ?? 0;
 }
 
 function statusOf(task: Task, state: TaskState, nowMs: number): NonNullable<Task['status']> {

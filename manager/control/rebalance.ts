@@ -1,8 +1,8 @@
 import { newId } from '../../shared/ids.ts';
 import { invalid, outOfSequence, precondition } from '../model/errors.ts';
 import { find } from '../model/find.ts';
+import { MOVE_TIMEOUT_MS } from '../model/move-timeouts.ts';
 import { immovableReason, movesFor } from '../rebalancer/decide.ts';
-import { MOVE_TIMEOUT_MS } from '../rebalancer/runner.ts';
 import { Mirror } from '../scheduler/mirror.ts';
 import { updateAction } from '../store/tables.ts';
 import type { ControlDeps } from './deps.ts';

@@ -4,6 +4,7 @@ import { jobIterationOf } from '../../shared/model/jobs/jobs.ts';
 import { slotName } from '../../shared/model/service/task-name.ts';
 import { isWanted } from '../../shared/model/service/task-state.ts';
 import { displayName } from '../model/find.ts';
+import { newestFirst } from '../model/task-order.ts';
 import { stateOf } from '../orchestrator/draft.ts';
 import { restartPolicyOf } from '../orchestrator/policy.ts';
 import type { ReadView } from '../store/types.ts';
@@ -69,8 +70,7 @@ function slotsWithFailures(view: ReadView, service: Service): Task[][] {
   }
   if (slots.size === 0) return [];
   for (const task of view.tasksOfService(service.id)) slots.get(keyOf(task))?.push(task);
-  const createdAtMs = (task: Task) => task.meta?.createdAtMs ?? 0;
-  return [...slots.values()].map((tasks) => tasks.sort((a, b) => createdAtMs(b) - createdAtMs(a)));
+  return [...slots.values()].map((tasks) => tasks.sort(newestFirst));
 }
 
 /** A task that exits with code 0 counts as a failure only if it was meant to keep running. */

@@ -12,16 +12,11 @@ import { invalid, precondition } from '../model/errors.ts';
 import { find } from '../model/find.ts';
 import { localVolumes } from '../model/local-volume.ts';
 import { locationActions, movedTo } from '../model/locations/records.ts';
+import { VOLUME_HOLD_MS } from '../model/move-timeouts.ts';
 import { placementOf } from '../model/placement-labels.ts';
 import { updateAction } from '../store/tables.ts';
 import type { ControlDeps } from './deps.ts';
 import { retryConflicts } from './volume-locations.ts';
-
-/**
- * How long a volume move keeps the service's tasks stopped. The client that copies the volume must renew the move
- * within this time.
- */
-const HOLD_MS = 60_000;
 
 type Deps = Pick<ControlDeps, 'store' | 'writer' | 'clock' | 'random'>;
 
@@ -59,7 +54,7 @@ async function tryStep(
 ): Promise<string> {
   const service = find(store, 'service', reference);
   if (wanted === undefined) throw invalid('the request has no volume_move field');
-  const move = { ...wanted, untilMs: clock.now() + HOLD_MS };
+  const move = { ...wanted, untilMs: clock.now() + VOLUME_HOLD_MS };
   const before = service.volumeMove;
   const isSame = before !== undefined && isSameMove(before, move);
   const name = service.spec?.name ?? '';

@@ -1,4 +1,5 @@
 import { SUSPENDED_TEXT, shrunkText } from '../../shared/backups/messages.ts';
+import type { AdjustTime } from '../../shared/clock-steps.ts';
 import type { VolumeRowJson } from '../../shared/docker/api/volume-overview.ts';
 import {
   type Alert,
@@ -76,12 +77,17 @@ export function alertOf(
 }
 
 /** Detects long-pending tasks. A service gets one alert, with the reason of its oldest pending task. */
-export function pendingTasks(tasks: readonly Task[], nowMs: number, pendingMs: number): Finding {
+export function pendingTasks(
+  tasks: readonly Task[],
+  nowMs: number,
+  pendingMs: number,
+  adjust: AdjustTime,
+): Finding {
   const waiting = tasks
     .filter(({ desiredState, status }) => {
       return isWanted(desiredState) && (status?.state ?? TaskState.NEW) < TaskState.ASSIGNED;
     })
-    .map((task) => ({ task, dueMs: (task.meta?.createdAtMs ?? 0) + pendingMs }))
+    .map((task) => ({ task, dueMs: adjust(task.meta?.createdAtMs ?? 0) + pendingMs }))
     .sort((a, b) => a.dueMs - b.dueMs || (a.task.id < b.task.id ? -1 : 1));
   const [oldest] = waiting;
   if (oldest === undefined) return {};
@@ -116,7 +122,12 @@ export function dataLeftBehind(view: LocationView, service: Service): Finding {
 }
 
 /** Detects a crash loop. Only the current spec version counts, so an update immediately clears the alert. */
-export function crashLoop(service: Service, tasks: readonly Task[], nowMs: number): Finding {
+export function crashLoop(
+  service: Service,
+  tasks: readonly Task[],
+  nowMs: number,
+  adjust: AdjustTime,
+): Finding {
   const slots = new Map<string, Task[]>();
   for (const task of tasks) {
     const state = task.status?.state ?? TaskState.NEW;
@@ -127,7 +138,8 @@ export function crashLoop(service: Service, tasks: readonly Task[], nowMs: numbe
     if (failed === undefined) slots.set(slot, [task]);
     else failed.push(task);
   }
-  const endedMs = (task: Task) => task.status?.atMs ?? 0;
+  // The time in the status comes from the node's clock, so use the time at which a leader stored the failure.
+  const endedMs = (task: Task) => adjust(task.meta?.updatedAtMs ?? 0);
   let found: Readonly<{ slot: string; last: Task; untilMs: number }> | undefined;
   for (const [slot, failed] of slots) {
     const newest = failed.sort((a, b) => endedMs(b) - endedMs(a));

@@ -1,3 +1,4 @@
+import { ClockSteps } from '../../shared/clock-steps.ts';
 import type { StoreAction } from '../../shared/gen/shoal/v1/store.ts';
 import { type LeaderDeps, type LoopBody, type Round, runLeaderLoop } from '../model/loop.ts';
 import type { Consensus, MemberStatus } from '../raft/client/consensus.ts';
@@ -51,6 +52,7 @@ export async function runAlerts(deps: AlertDeps, signal: AbortSignal): Promise<v
 class Alerts implements LoopBody {
   readonly name = 'alerts';
   readonly #deps: AlertDeps;
+  readonly #steps: ClockSteps;
   /** How long a task can be pending before it raises an alert, or undefined if there is no event sink. */
   #pendingMs: number | undefined;
   /** Ids of the services and nodes that changed since the alert rules were last evaluated. */
@@ -69,6 +71,7 @@ class Alerts implements LoopBody {
 
   constructor(deps: AlertDeps) {
     this.#deps = deps;
+    this.#steps = new ClockSteps(deps.clock);
   }
 
   start(wake: () => void): void {
@@ -106,6 +109,7 @@ class Alerts implements LoopBody {
     if (this.#pendingMs === undefined) {
       return { units: [...store.all('alert')].map(({ id }) => [removeAction('alert', id)]) };
     }
+    if (this.#steps.take() !== 0) this.#trackAll();
     const nowMs = clock.now();
     for (const [id, recheckAtMs] of this.#recheckAtMs)
       if (recheckAtMs <= nowMs) this.#services.add(id);
@@ -149,8 +153,11 @@ class Alerts implements LoopBody {
     const service = store.get('service', id);
     const tasks = service === undefined ? [] : [...store.tasksOfService(id)];
     const findings: readonly (readonly [AlertKind, Finding])[] = [
-      ['task-pending', pendingTasks(tasks, nowMs, pendingMs)],
-      ['crash-loop', service === undefined ? {} : crashLoop(service, tasks, nowMs)],
+      ['task-pending', pendingTasks(tasks, nowMs, pendingMs, this.#steps.adjust)],
+      [
+        'crash-loop',
+        service === undefined ? {} : crashLoop(service, tasks, nowMs, this.#steps.adjust),
+      ],
       ['data-unavailable', service === undefined ? {} : dataUnavailable(store, service, tasks)],
       ['data-left-behind', service === undefined ? {} : dataLeftBehind(store, service)],
       [

@@ -1,3 +1,4 @@
+import { ClockSteps } from '../../shared/clock-steps.ts';
 import { nsToMs } from '../../shared/docker/units.ts';
 import { messageOf } from '../../shared/errors.ts';
 import {
@@ -67,6 +68,7 @@ export async function runHostPool(deps: HostPoolDeps, signal: AbortSignal): Prom
 class PoolLoop implements LoopBody {
   readonly name = 'host-pool';
   readonly #deps: HostPoolDeps;
+  readonly #steps: ClockSteps;
   readonly #signal: AbortSignal;
   #wake: () => void = () => undefined;
   /** Tasks that are waiting for a node. They are tracked only while node autoscaling is configured. */
@@ -86,6 +88,7 @@ class PoolLoop implements LoopBody {
 
   constructor(deps: HostPoolDeps, signal: AbortSignal) {
     this.#deps = deps;
+    this.#steps = new ClockSteps(deps.clock);
     this.#signal = signal;
   }
 
@@ -124,6 +127,9 @@ class PoolLoop implements LoopBody {
     const restMs = this.#decidedAtMs + PERIOD_MS - clock.monotonicMs();
     if (restMs > 0) return { units: [], wakeInMs: restMs };
     this.#decidedAtMs = clock.monotonicMs();
+    const steppedMs = this.#steps.take();
+    for (const [id, sinceMs] of this.#idleSinceMs)
+      this.#idleSinceMs.set(id, sinceMs && sinceMs + steppedMs);
     const nowMs = clock.now();
     const before = adopted(cluster.hostPool ?? HostPool.fromPartial({}), store.all('node'), nowMs);
     const { demand, atMs: pendingAtMs } = this.#demand(before, nowMs);
@@ -131,6 +137,7 @@ class PoolLoop implements LoopBody {
     this.#consumedResults = this.#results.length;
     const { pool, effects, atMs } = stepPool(before, {
       nowMs,
+      adjust: this.#steps.adjust,
       spec,
       nodes: this.#nodes(before, nowMs, spec.pack && demand.hosts === 0),
       answers: this.#results,
@@ -139,7 +146,7 @@ class PoolLoop implements LoopBody {
       newSecret: () => newJoinSecret(random),
     });
     this.#reports = effects.filter(({ kind }) => kind === 'report');
-    const callsAtMs = dueCalls(pool, nowMs).atMs;
+    const callsAtMs = dueCalls(pool, nowMs, this.#steps.adjust).atMs;
     const next = [atMs, pendingAtMs, callsAtMs].filter((each) => each !== undefined);
     const wakeInMs =
       next.length === 0
@@ -182,7 +189,7 @@ class PoolLoop implements LoopBody {
     const { store, clock, program, rootDigest } = this.#deps;
     const pool = store.cluster()?.hostPool;
     if (pool === undefined || program === undefined || !this.#hasPool()) return;
-    for (const { host, action } of dueCalls(pool, clock.now()).calls) {
+    for (const { host, action } of dueCalls(pool, clock.now(), this.#steps.adjust).calls) {
       const isAnswered = this.#results.some(({ name }) => name === host.name);
       if (this.#calls.has(host.name) || isAnswered) continue;
       const input = programInput(store, host, action, rootDigest);
@@ -232,7 +239,7 @@ class PoolLoop implements LoopBody {
     const groups = new Map<string, WaitingTasks & { tasks: Task[] }>();
     let next: number | undefined;
     for (const task of this.#waiting.values()) {
-      const dueMs = (task.meta?.createdAtMs ?? nowMs) + nsToMs(pendingNs);
+      const dueMs = this.#steps.adjust(task.meta?.createdAtMs ?? nowMs) + nsToMs(pendingNs);
       // Skip tasks without an error, because the scheduler has not evaluated them yet.
       if (dueMs > nowMs) next = Math.min(next ?? dueMs, dueMs);
       if (dueMs > nowMs || task.status?.err === '') continue;

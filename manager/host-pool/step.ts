@@ -1,4 +1,5 @@
 import { doubledMs } from '../../shared/backoff.ts';
+import type { AdjustTime } from '../../shared/clock-steps.ts';
 import { nsToMs } from '../../shared/docker/units.ts';
 import type { HostPool, HostPoolSpec, Node, PoolHost } from '../../shared/gen/shoal/v1/objects.ts';
 import type { PoolHostState } from '../../shared/model/cluster/host-pool.ts';
@@ -22,6 +23,8 @@ export type ProgramResult = Readonly<{ name: string; action: ProgramAction; erro
 
 export type PoolView = Readonly<{
   nowMs: number;
+  /** Converts the times that are stored in the pool to the clock of `nowMs`. */
+  adjust: AdjustTime;
   spec: HostPoolSpec;
   /** The pool's nodes, by node id. */
   nodes: ReadonlyMap<string, PoolNode>;
@@ -72,13 +75,15 @@ export function stepPool(before: HostPool, view: PoolView): PoolStep {
 export function dueCalls(
   pool: HostPool,
   nowMs: number,
+  adjust: AdjustTime,
 ): { calls: { host: PoolHost; action: ProgramAction }[]; atMs: number | undefined } {
   const calls: { host: PoolHost; action: ProgramAction }[] = [];
   let next: number | undefined;
   for (const host of pool.hosts) {
     const action = actionFor(host);
     if (action === undefined) continue;
-    const atMs = host.failures === 0 ? 0 : host.failedAtMs + doubledMs(host.failures, RETRY);
+    const atMs =
+      host.failures === 0 ? 0 : adjust(host.failedAtMs) + doubledMs(host.failures, RETRY);
     if (atMs <= nowMs) calls.push({ host, action });
     else next = Math.min(next ?? atMs, atMs);
   }
@@ -136,7 +141,8 @@ class Step {
         this.#pool = { ...this.#pool, lastJoinedAtMs: nowMs, sample: description };
         this.#move(host, 'joined', '');
         this.#report('info', host, 'host joined the cluster');
-      } else if (this.#hasPassed(host.sinceMs + nsToMs(spec.joinWithinNs))) this.#abandon(host);
+      } else if (this.#hasPassed(this.#view.adjust(host.sinceMs) + nsToMs(spec.joinWithinNs)))
+        this.#abandon(host);
     } else if (host.state === 'joined') {
       if (seen === undefined) this.#move(host, 'removing', 'the node was removed from the cluster');
       else if (seen.isDown && seen.idleSinceMs !== undefined) {
@@ -152,7 +158,7 @@ class Step {
       else if (demand.hosts > this.#reactivated && seen.isReady) {
         this.#reactivated += 1;
         this.#reactivate(host, 'tasks are waiting for capacity');
-      } else if (this.#hasPassed(host.sinceMs + DRAIN_TIMEOUT_MS)) {
+      } else if (this.#hasPassed(this.#view.adjust(host.sinceMs) + DRAIN_TIMEOUT_MS)) {
         this.#move(host, 'removing', host.reason);
       }
     }
@@ -168,7 +174,7 @@ class Step {
       const { isDown = true, idleSinceMs } = nodes.get(host.nodeId) ?? {};
       return isDown || idleSinceMs === undefined ? [] : [{ host, idleSinceMs }];
     });
-    const fromMs = this.#pool.lastJoinedAtMs + nsToMs(spec.coolDownNs);
+    const fromMs = this.#view.adjust(this.#pool.lastJoinedAtMs) + nsToMs(spec.coolDownNs);
     idle.sort((a, b) => a.idleSinceMs - b.idleSinceMs || (a.host.name < b.host.name ? -1 : 1));
     for (const { host, idleSinceMs } of idle.slice(0, surplus)) {
       if (!this.#hasPassed(Math.max(fromMs, idleSinceMs + nsToMs(spec.idleNs)))) continue;
@@ -187,7 +193,7 @@ class Step {
     const wanted = Math.max(demand.hosts - this.#reactivated, spec.min - used);
     // Hosts that are draining or being removed still count towards the maximum.
     const count = Math.min(wanted, spec.max - hosts.length, spec.maxAdding - adding);
-    const waits = this.#pool.lastGivenUpAtMs + nsToMs(spec.coolDownNs);
+    const waits = this.#view.adjust(this.#pool.lastGivenUpAtMs) + nsToMs(spec.coolDownNs);
     const isPaused = wanted > 0 && this.#pool.lastGivenUpAtMs > 0 && !this.#hasPassed(waits);
     for (let added = 0; added < count && !isPaused; added += 1) {
       const reason =

@@ -1,3 +1,4 @@
+import type { AdjustTime } from '../../shared/clock-steps.ts';
 import type { LogDriver, Node, Task } from '../../shared/gen/shoal/v1/objects.ts';
 import type { StorageView } from '../model/claims.ts';
 import type { LocationView } from '../model/locations/volume-set.ts';
@@ -12,6 +13,10 @@ export type TaskLifetime = Readonly<{ runningSinceMs?: number; endedAtMs?: numbe
 /** The cluster state that reconciling a service depends on, as of the start of a round. */
 export interface ClusterContext {
   readonly nowMs: number;
+  /** Converts a stored time to the clock of `nowMs`. The other times of this interface are already converted. */
+  readonly adjust: AdjustTime;
+  /** When this manager became the leader. */
+  readonly leadingSinceMs: number;
   /** Number of tasks kept per slot, including the current one. A negative value keeps all. */
   readonly historyLimit: number;
   readonly defaultLogDriver: LogDriver | undefined;

@@ -2,6 +2,7 @@ import { type Service, type Task, TaskState } from '../../shared/gen/shoal/v1/ob
 import type { StoreAction } from '../../shared/gen/shoal/v1/store.ts';
 import { isTerminal, isWanted } from '../../shared/model/service/task-state.ts';
 import type { Unit } from '../model/loop.ts';
+import { newestFirst } from '../model/task-order.ts';
 import {
   createAction,
   removeAction,
@@ -98,7 +99,7 @@ export class ServiceDraft {
       this.slot(task.slot, task.nodeId).entries.push(entry);
     }
     for (const { entries } of this.slots.values())
-      if (entries.length > 1) entries.sort(newestFirst);
+      if (entries.length > 1) entries.sort((a, b) => newestFirst(a.task, b.task));
   }
 
   get isGlobal(): boolean {
@@ -180,9 +181,4 @@ function actionsOf({ task, stored, removed }: Entry): StoreAction[] {
     actions.push(taskDesiredStateAction(task.id, task.desiredState));
   }
   return actions;
-}
-
-function newestFirst(a: Entry, b: Entry): number {
-  const [createdA, createdB] = [a.task.meta?.createdAtMs ?? 0, b.task.meta?.createdAtMs ?? 0];
-  return createdB - createdA || (a.task.id < b.task.id ? -1 : 1);
 }

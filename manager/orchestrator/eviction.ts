@@ -6,7 +6,7 @@ const TOGETHER_MS = 60_000;
 /** Interval between node evictions during a mass outage. It matches Kubernetes' 0.1 nodes per second. */
 const ONE_NODE_PER_MS = 10_000;
 
-type DownNode = { readonly sinceMs: number; mayReplaceAtMs: number };
+type DownNode = { sinceMs: number; mayReplaceAtMs: number };
 
 /**
  * Decides when the tasks of down nodes can be replaced. They are replaced immediately, unless most of the cluster went
@@ -42,6 +42,15 @@ export class EvictionLimiter {
     }
     this.#lastSlotMs = Number.NEGATIVE_INFINITY;
     return freed;
+  }
+
+  /** Moves all recorded times with a step of the clock. */
+  shift(byMs: number): void {
+    this.#lastSlotMs += byMs;
+    for (const node of this.#down.values()) {
+      node.sinceMs += byMs;
+      node.mayReplaceAtMs += byMs;
+    }
   }
 
   downSinceMs(nodeId: string): number | undefined {

@@ -1,12 +1,14 @@
+import { adjustDeadline } from '../../shared/clock-steps.ts';
 import { type Service, type Task, TaskState } from '../../shared/gen/shoal/v1/objects.ts';
 import { isTerminal } from '../../shared/model/service/task-state.ts';
+import { MOVE_TIMEOUT_MS, VOLUME_HOLD_MS } from '../model/move-timeouts.ts';
 import type { ClusterContext, ServiceContext } from './context.ts';
 import { type Entry, isRunning, observed, type ServiceDraft, type Slot } from './draft.ts';
 import { isDown, isDrained } from './nodes.ts';
 import { startsFirst } from './order.ts';
 import { restartPolicyOf, updatePolicyOf } from './policy.ts';
 import { isPaused, moveAway } from './restart.ts';
-import { newTask } from './tasks.ts';
+import { createdAtMs, newTask } from './tasks.ts';
 import { canOverlap, isNeededPlugin, localTie, losesVolume } from './volumes.ts';
 
 /**
@@ -22,7 +24,7 @@ const UP_TIMEOUT_MS = 60_000;
 export function leavingCheck(service: Service, cluster: ClusterContext): (task: Task) => boolean {
   const mode = service.spec?.mode?.$case ?? 'replicated';
   if (mode !== 'replicated') return () => false;
-  const requested = new Set(movesOf(service, cluster.nowMs));
+  const requested = new Set(movesOf(service, cluster));
   return (task) => {
     if (task.nodeId === '') return false;
     const node = cluster.node(task.nodeId);
@@ -109,15 +111,20 @@ function canReplace({ task }: Entry): boolean {
 }
 
 /** Returns the time until which the slot's new task counts towards the parallelism. It may be in the past. */
-function movingUntilMs(slot: Slot, delayMs: number, { leaving, nowMs }: ServiceContext): number {
+function movingUntilMs(slot: Slot, delayMs: number, { leaving, cluster }: ServiceContext): number {
   const current = slot.wanted.find(({ task }) => !leaving(task));
   if (current === undefined) return 0;
-  const createdAtMs = Math.min(nowMs, current.task.meta?.createdAtMs ?? nowMs);
-  return createdAtMs + (isServing(current) ? delayMs : Math.max(delayMs, UP_TIMEOUT_MS));
+  const sinceMs = Math.min(cluster.nowMs, createdAtMs(current.task, cluster));
+  return sinceMs + (isServing(current) ? delayMs : Math.max(delayMs, UP_TIMEOUT_MS));
 }
 
-function movesOf({ moves }: Service, nowMs: number): readonly string[] {
-  return moves !== undefined && moves.untilMs > nowMs ? moves.taskIds : [];
+function movesOf(service: Service, cluster: ClusterContext): readonly string[] {
+  return movesUntilMs(service, cluster) > cluster.nowMs ? (service.moves?.taskIds ?? []) : [];
+}
+
+function movesUntilMs({ moves }: Service, { adjust }: ClusterContext): number {
+  if (moves === undefined) return 0;
+  return adjustDeadline(adjust, moves.untilMs, moves.untilMs - MOVE_TIMEOUT_MS);
 }
 
 function isMoveRequested({ moves }: Service): boolean {
@@ -126,21 +133,24 @@ function isMoveRequested({ moves }: Service): boolean {
 
 /** Returns the drain deadline. It is 0 (immediately) if there is none, as on a node drained by an older version. */
 function drainUntilMs({ nodeId }: Task, cluster: ClusterContext): number {
-  return cluster.node(nodeId)?.spec?.drainUntilMs ?? 0;
+  const { spec, meta } = cluster.node(nodeId) ?? {};
+  if (!spec?.drainUntilMs) return 0;
+  return adjustDeadline(cluster.adjust, spec.drainUntilMs, meta?.updatedAtMs ?? cluster.nowMs);
 }
 
-function untilMsOf(task: Task, { moves }: Service, cluster: ClusterContext): number {
-  return drainUntilMs(task, cluster) || (moves?.untilMs ?? 0);
+function untilMsOf(task: Task, service: Service, cluster: ClusterContext): number {
+  return drainUntilMs(task, cluster) || movesUntilMs(service, cluster);
 }
 
 /**
  * Clears a volume move that has expired because the client that copies the volume stopped renewing it, so that tasks
  * stop waiting for the volume.
  */
-export function forgetVolumeMove(draft: ServiceDraft, nowMs: number): void {
+export function forgetVolumeMove(draft: ServiceDraft, { nowMs, adjust }: ClusterContext): void {
   const { service } = draft;
   if (service?.volumeMove === undefined) return;
-  const { untilMs } = service.volumeMove;
+  const stored = service.volumeMove.untilMs;
+  const untilMs = adjustDeadline(adjust, stored, stored - VOLUME_HOLD_MS);
   if (untilMs > nowMs) draft.wakeAt(untilMs);
   else draft.service = { ...service, volumeMove: undefined };
 }
@@ -153,10 +163,10 @@ function forgetMoves(
   draft: ServiceDraft,
   service: Service,
   slots: readonly Slot[],
-  { nowMs }: ServiceContext,
+  { cluster }: ServiceContext,
 ): void {
   if (service.moves === undefined) return;
-  const left = new Set(movesOf(service, nowMs));
+  const left = new Set(movesOf(service, cluster));
   if (slots.some(({ wanted }) => wanted.some(({ task }) => left.has(task.id)))) return;
   draft.service = { ...service, moves: undefined };
 }

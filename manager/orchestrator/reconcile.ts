@@ -45,7 +45,7 @@ export function reconcileService(
     moveTasks(draft, service, context);
     roll(draft, service, context);
     explainMoves(draft, service, context);
-    forgetVolumeMove(draft, context.nowMs);
+    forgetVolumeMove(draft, context.cluster);
   } else if (mode === 'global') {
     scaleGlobal(draft, service, context);
     for (const slot of draft.slots.values()) superviseSlot(draft, service, slot, context);

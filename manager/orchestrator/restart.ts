@@ -82,7 +82,7 @@ function restartExited(
   }
   // The task failed before its start time, for example while pulling its image. Wait for that time, or such tasks would
   // be retried without any delay.
-  const dueMs = startDueMs(task, nowMs);
+  const dueMs = startDueMs(task, context.cluster);
   if (dueMs > nowMs) {
     draft.wakeAt(dueMs);
     return;
@@ -119,7 +119,7 @@ export function moveAway(
     draft.setDesiredState(entry, TaskState.SHUTDOWN);
     return;
   }
-  const dueMs = startDueMs(task, nowMs);
+  const dueMs = startDueMs(task, context.cluster);
   replace(draft, service, slot, entry, dueMs > nowMs ? dueMs : 0, context);
 }
 
@@ -182,8 +182,8 @@ export function shouldRestart(task: Task, slot: Slot): boolean {
 
 /** Counts the restarts in the window before this task exited. Each task that replaced an exited one is a restart. */
 function restartsBefore(task: Task, slot: Slot, policy: RestartPolicy): number {
-  const sinceMs =
-    policy.windowMs > 0 ? (task.status?.atMs ?? 0) - policy.windowMs : Number.NEGATIVE_INFINITY;
+  const windowMs = policy.windowMs > 0 ? policy.windowMs : Number.POSITIVE_INFINITY;
+  const exitedAtMs = task.status?.atMs ?? 0;
   let restarts = 0;
   let successor: Task | undefined;
   for (const entry of slot.entries) {
@@ -192,7 +192,8 @@ function restartsBefore(task: Task, slot: Slot, policy: RestartPolicy): number {
     if (
       successor !== undefined &&
       createdAtMs !== undefined &&
-      createdAtMs >= sinceMs &&
+      // After the clock was set back, earlier restarts appear to be in the future.
+      Math.abs(exitedAtMs - createdAtMs) <= windowMs &&
       older.specVersion === task.specVersion &&
       exitedOnItsOwn(older)
     ) {

@@ -1,3 +1,4 @@
+import { ClockSteps } from '../../shared/clock-steps.ts';
 import { messageOf } from '../../shared/errors.ts';
 import {
   type Node,
@@ -47,6 +48,7 @@ export function runOrchestrator(deps: LeaderDeps, signal: AbortSignal): Promise<
 export class Orchestrator implements LoopBody {
   readonly name = 'orchestrator';
   readonly #deps: LeaderDeps;
+  readonly #steps: ClockSteps;
   /** The services to reconcile in the next rounds. */
   readonly #dirty = new Set<string>();
   /** What is left to do for each service, by service id. A service without an entry is reconciled as a whole. */
@@ -64,6 +66,7 @@ export class Orchestrator implements LoopBody {
 
   constructor(deps: LeaderDeps) {
     this.#deps = deps;
+    this.#steps = new ClockSteps(deps.clock);
   }
 
   start(): void {
@@ -82,8 +85,8 @@ export class Orchestrator implements LoopBody {
   }
 
   onCommit(batch: ChangeBatch): boolean {
-    const nowMs = this.#deps.clock.now();
     const before = this.#dirty.size;
+    const nowMs = this.#now();
     const wentDown: string[] = [];
     for (const change of batch.changes) {
       if (change.table === 'task') this.#onTask(change, nowMs);
@@ -101,8 +104,8 @@ export class Orchestrator implements LoopBody {
   }
 
   decide(): Round {
-    const { store, clock } = this.#deps;
-    const nowMs = clock.now();
+    const { store } = this.#deps;
+    const nowMs = this.#now();
     this.#findLeftoverTasks();
     for (const [id, atMs] of this.#wakeAtMs) if (atMs <= nowMs) this.#dirty.add(id);
     const context = this.#context(nowMs);
@@ -137,6 +140,24 @@ export class Orchestrator implements LoopBody {
     this.#inProgress = [];
   }
 
+  /** Returns the wall time. If the clock has stepped, it first moves the times in memory, so that no wait changes its length. */
+  #now(): number {
+    const nowMs = this.#deps.clock.now();
+    const byMs = this.#steps.take();
+    if (byMs === 0) return nowMs;
+    this.#eviction.shift(byMs);
+    for (const lifetimes of this.#lifetimes.values()) {
+      for (const [id, { runningSinceMs, endedAtMs }] of lifetimes) {
+        lifetimes.set(id, {
+          ...(runningSinceMs !== undefined && { runningSinceMs: runningSinceMs + byMs }),
+          ...(endedAtMs !== undefined && { endedAtMs: endedAtMs + byMs }),
+        });
+      }
+    }
+    for (const id of this.#wakeAtMs.keys()) this.#dirtyService(id);
+    return this.#deps.clock.now();
+  }
+
   /** Checks the next slice of tasks for those whose service was removed but that no leader has cleaned up. */
   #findLeftoverTasks(): void {
     if (this.#scan === undefined) return;
@@ -151,6 +172,8 @@ export class Orchestrator implements LoopBody {
     const spec = store.cluster()?.spec;
     return {
       nowMs,
+      adjust: this.#steps.adjust,
+      leadingSinceMs: this.#steps.createdAtMs,
       historyLimit: spec?.taskHistoryLimit ?? DEFAULT_HISTORY_LIMIT,
       defaultLogDriver: spec?.defaultLogDriver,
       storage: store,
@@ -315,7 +338,7 @@ export class Orchestrator implements LoopBody {
     for (const task of this.#deps.store.tasksOfService(service.id)) {
       // The task is already running, so take the start time from its status, which uses its node's clock.
       if (stateOf(task) === TaskState.RUNNING) {
-        this.#recordLifetime(task, Math.min(nowMs, task.status?.atMs ?? nowMs));
+        this.#recordLifetime(task, Math.min(nowMs, this.#steps.adjust(task.status?.atMs ?? nowMs)));
       }
     }
   }

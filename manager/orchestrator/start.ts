@@ -4,7 +4,7 @@ import { isTerminal, isWanted } from '../../shared/model/service/task-state.ts';
 import type { ServiceContext } from './context.ts';
 import { observed, type ServiceDraft, type Slot } from './draft.ts';
 import { awaitedUntilMs, isExclusive, mayStillRun } from './partition.ts';
-import { isFromFuture, startDueMs } from './tasks.ts';
+import { createdAtMs, startDueMs } from './tasks.ts';
 
 /** A replacement starts anyway if the old task is still running this long after its grace period. */
 const STOP_ALLOWANCE_MS = 15_000;
@@ -17,7 +17,7 @@ const MIN_STOP_LIMIT_MS = 60_000; // as in Swarm, wait this long for an old task
  * have stopped.
  */
 export function startPrepared(draft: ServiceDraft, slot: Slot, context: ServiceContext): void {
-  const { nowMs } = context;
+  const { nowMs, cluster } = context;
   for (const entry of slot.wanted) {
     const { task, stored } = entry;
     if (stored === undefined || task.desiredState >= TaskState.RUNNING) continue;
@@ -26,8 +26,7 @@ export function startPrepared(draft: ServiceDraft, slot: Slot, context: ServiceC
       (other) =>
         !other.removed && !isWanted(other.task.desiredState) && mayStillRun(other.task, context),
     );
-    const createdAtMs = isFromFuture(task, nowMs) ? nowMs : (task.meta?.createdAtMs ?? nowMs);
-    let dueMs = startDueMs(task, nowMs);
+    let dueMs = startDueMs(task, cluster);
     for (const other of stopping) {
       if (isExclusive(other.task)) {
         // Wait until the node reports the exit or the partition timeout expires, however long that takes.
@@ -36,7 +35,7 @@ export function startPrepared(draft: ServiceDraft, slot: Slot, context: ServiceC
         continue;
       }
       const limitMs = Math.max(MIN_STOP_LIMIT_MS, maxStopMs(other.task) + STOP_ALLOWANCE_MS);
-      dueMs = Math.max(dueMs, createdAtMs + limitMs);
+      dueMs = Math.max(dueMs, createdAtMs(task, cluster) + limitMs);
     }
     if (dueMs > nowMs) draft.wakeAt(dueMs);
     else draft.setDesiredState(entry, TaskState.RUNNING);

@@ -1,3 +1,4 @@
+import { adjustDeadline } from '../../shared/clock-steps.ts';
 import {
   type Service,
   type Task,
@@ -38,6 +39,7 @@ export function newTask(
     serviceName: service.spec?.name ?? '',
     serviceLabels: labelsOf(service, like),
     slot: slot.number,
+    sequence: 1 + slot.entries.reduce((last, { task }) => Math.max(last, task.sequence ?? 0), 0),
     nodeId: slot.nodeId,
     desiredState,
     status: {
@@ -86,16 +88,15 @@ function withLogDriver(
   return defaultLogDriver === undefined ? spec : { ...spec, logDriver: defaultLogDriver };
 }
 
-/**
- * Returns the earliest start time of a task. If the task appears to be created in the future, its times come from a
- * clock that was ahead or has since been set back, and the delay is ignored.
- */
-export function startDueMs(task: Task, nowMs: number): number {
-  return isFromFuture(task, nowMs) ? nowMs : task.startNotBeforeMs;
+type TimeContext = Pick<ClusterContext, 'nowMs' | 'adjust'>;
+
+/** Returns when a task was created, on the current clock. A task of the current round has no creation time yet. */
+export function createdAtMs({ meta }: Task, { nowMs, adjust }: TimeContext): number {
+  return meta === undefined ? nowMs : adjust(meta.createdAtMs);
 }
 
-const CLOCK_TOLERANCE_MS = 1000;
-
-export function isFromFuture(task: Task, nowMs: number): boolean {
-  return (task.meta?.createdAtMs ?? 0) > nowMs + CLOCK_TOLERANCE_MS;
+/** Returns the earliest start time of a task on the current clock, or 0 if the task has no delay. */
+export function startDueMs({ meta, startNotBeforeMs }: Task, { adjust }: TimeContext): number {
+  if (meta === undefined || startNotBeforeMs === 0) return startNotBeforeMs;
+  return adjustDeadline(adjust, startNotBeforeMs, meta.createdAtMs);
 }

@@ -1,3 +1,4 @@
+import { isFuture } from '../../shared/clock-steps.ts';
 import {
   type Service,
   type Task,
@@ -16,7 +17,7 @@ import {
   withCanaryResult,
 } from '../model/canary.ts';
 import { closedPortsOf, listensOnNoRoute, servesRoutes } from '../model/route-readiness.ts';
-import { isDirty, type ServiceContext } from './context.ts';
+import { type ClusterContext, isDirty, type ServiceContext } from './context.ts';
 import { diskPressureCheck } from './disk-pressure.ts';
 import { type Entry, isRunning, observed, type ServiceDraft, type Slot } from './draft.ts';
 import { awaitsListener, isNeededForRoutes, startsFirst, stopBlockingTasks } from './order.ts';
@@ -24,7 +25,7 @@ import { mayStillRun } from './partition.ts';
 import { type UpdatePolicy, updatePolicyOf } from './policy.ts';
 import { exitedOnItsOwn, isPaused } from './restart.ts';
 import { isOccupied } from './scale.ts';
-import { newTask } from './tasks.ts';
+import { createdAtMs, newTask, startDueMs } from './tasks.ts';
 import { canOverlap } from './volumes.ts';
 
 /** Startup time added to the monitor period if this leader did not observe when a failed task started. */
@@ -56,7 +57,8 @@ export function stepUpdate(draft: ServiceDraft, service: Service, context: Servi
   const rollback = service.updateStatus?.state === 'rollback_started';
   const policy = updatePolicyOf(service, rollback);
   const status = active ? service.updateStatus : undefined;
-  const startedAtMs = status?.startedAtMs || context.nowMs;
+  // The tasks of this update are recognized by their creation time, so the start must not be in the future.
+  const startedAtMs = Math.min(status?.startedAtMs || context.nowMs, context.nowMs);
   const progress = measure(draft, slots, service, { policy, startedAtMs }, context);
   const updated = progress.updatedSlots + dirty.length;
   if (progress.failed.length > policy.maxFailureRatio * Math.max(1, updated)) {
@@ -184,7 +186,9 @@ function unreadyUntilMs(draft: ServiceDraft, { task }: Entry, context: ServiceCo
   draft.hasClients ??= hasClients(draft, context);
   if (!draft.hasClients) return 0;
   const seenMs = context.cluster.lifetime(task.id)?.runningSinceMs;
-  return (seenMs ?? Math.min(context.nowMs, status.atMs)) + READY_TIMEOUT_MS;
+  return (
+    (seenMs ?? Math.min(context.nowMs, context.cluster.adjust(status.atMs))) + READY_TIMEOUT_MS
+  );
 }
 
 /**
@@ -287,14 +291,16 @@ function measure(
       // The slot's new task has failed. The task keeps being restarted, but does not block an update that tolerates the
       // failure.
       const endedAtMs =
-        cluster.lifetime(failed.task.id)?.endedAtMs ?? failed.task.status?.atMs ?? 0;
+        cluster.lifetime(failed.task.id)?.endedAtMs ??
+        cluster.adjust(failed.task.status?.atMs ?? 0);
       holdsUntil(Math.min(endedAtMs, nowMs) + policy.delayMs);
     } else {
       const { deadlineMs } = policy;
-      // A task created in this round has no creation time yet.
+      // A new leader restarts the deadline, because its clock can be ahead of the one that recorded these times.
       const sinceMs = Math.max(
-        dueMs(current.task),
-        current.stored === undefined ? nowMs : startedAtMs,
+        dueMs(current.task, cluster),
+        cluster.adjust(startedAtMs),
+        cluster.leadingSinceMs,
       );
       const deadlineAtMs = deadlineMs === undefined ? undefined : sinceMs + deadlineMs;
       if (deadlineMs !== undefined && deadlineAtMs !== undefined && deadlineAtMs <= nowMs) {
@@ -335,8 +341,8 @@ function pauseAfterStart(
 }
 
 function isCreatedBy(service: Service, startedAtMs: number, task: Task): boolean {
-  const createdAtMs = task.meta?.createdAtMs ?? startedAtMs;
-  return task.specVersion === service.specVersion && createdAtMs >= startedAtMs;
+  const atMs = task.meta?.createdAtMs ?? startedAtMs;
+  return task.specVersion === service.specVersion && atMs >= startedAtMs;
 }
 
 /** Reports whether the task exited on its own before or during its monitor period. */
@@ -355,11 +361,16 @@ function failedEarly(
   if (lifetime?.runningSinceMs !== undefined && lifetime.endedAtMs !== undefined) {
     return lifetime.endedAtMs - lifetime.runningSinceMs <= monitorMs;
   }
-  return (task.status?.atMs ?? 0) - dueMs(task) <= monitorMs + START_ALLOWANCE_MS;
+  // The status has the time of the task's node, whose clock can be ahead.
+  const endedAtMs = Math.min(
+    cluster.adjust(task.status?.atMs ?? 0),
+    lifetime?.endedAtMs ?? Infinity,
+  );
+  return endedAtMs - dueMs(task, cluster) <= monitorMs + START_ALLOWANCE_MS;
 }
 
-function dueMs(task: Task): number {
-  return Math.max(task.meta?.createdAtMs ?? 0, task.startNotBeforeMs);
+function dueMs(task: Task, cluster: ClusterContext): number {
+  return Math.max(createdAtMs(task, cluster), startDueMs(task, cluster));
 }
 
 function failureReason({ task, lateMs }: Failure): string {
@@ -464,7 +475,8 @@ function reportProgress(
   const message = obstacle === undefined ? basis : `${basis}${WAITING}${obstacle}`;
   if (isUpdating(service)) {
     if (current?.message === message && current.startedAtMs === startedAtMs) return;
-    const dueMs = (service.meta?.updatedAtMs ?? 0) + STATUS_INTERVAL_MS;
+    const writtenMs = service.meta?.updatedAtMs ?? 0;
+    const dueMs = isFuture(writtenMs, nowMs) ? nowMs : writtenMs + STATUS_INTERVAL_MS;
     if (current?.startedAtMs === startedAtMs && dueMs > nowMs) {
       draft.wakeAt(dueMs);
       return;

@@ -160,7 +160,7 @@ function failingNodes({ store, nowMs }: RebalanceView, { id, specVersion }: Serv
   for (const { nodeId, slot, status, meta, specVersion: version } of store.tasksOfService(id)) {
     const hasFailed = status?.state === TaskState.FAILED || status?.state === TaskState.REJECTED;
     if (!hasFailed || version !== specVersion) continue;
-    if (nowMs - (meta?.updatedAtMs ?? 0) >= HOUR_MS) continue;
+    if (Math.abs(nowMs - (meta?.updatedAtMs ?? 0)) >= HOUR_MS) continue;
     const key = `${nodeId}/${slot}`;
     if (failed.has(key)) failing.add(nodeId);
     failed.add(key);

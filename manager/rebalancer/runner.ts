@@ -8,6 +8,7 @@ import {
   runLeaderLoop,
   type Unit,
 } from '../model/loop.ts';
+import { MOVE_TIMEOUT_MS } from '../model/move-timeouts.ts';
 import { type RebalancePolicy, rebalancePolicyOf } from '../model/rebalance-labels.ts';
 import { TaskScan } from '../model/task-scan.ts';
 import { FailureHistory } from '../scheduler/failures.ts';
@@ -16,8 +17,6 @@ import { updateAction } from '../store/tables.ts';
 import type { Change, ChangeBatch } from '../store/types.ts';
 import { decideRebalance, withMoves } from './decide.ts';
 
-/** Tasks that cannot be placed elsewhere within this time stay on their node. */
-export const MOVE_TIMEOUT_MS = 600_000;
 /** Interval for re-evaluating a service, because other services may have freed capacity. */
 const RECHECK_MS = 60_000;
 /** Maximum time for which one service's moves block other services. */

@@ -1,3 +1,4 @@
+import { isFuture } from '../../shared/clock-steps.ts';
 import { type Task, TaskState } from '../../shared/gen/shoal/v1/objects.ts';
 import type { Change } from '../store/types.ts';
 import { groupKey } from './plan.ts';
@@ -34,7 +35,7 @@ export class FailureHistory {
     const times = this.#times.get(nodeId)?.get(key);
     if (times === undefined) return 0;
     const sinceMs = this.#nowMs - FAILURE_WINDOW_MS;
-    return times.filter((atMs) => atMs >= sinceMs).length;
+    return times.filter((atMs) => atMs >= sinceMs && !isFuture(atMs, this.#nowMs)).length;
   }
 
   /** Removes expired failures. It must be called periodically, because `count` only filters them. */
@@ -51,7 +52,8 @@ export class FailureHistory {
     const groups = this.#times.get(task.nodeId) ?? new Map<string, number[]>();
     this.#times.set(task.nodeId, groups);
     const key = groupKey(task);
-    const times = [...(groups.get(key) ?? []), atMs].sort((a, b) => a - b);
+    const known = (groups.get(key) ?? []).filter((one) => !isFuture(one, this.#nowMs));
+    const times = [...known, atMs].sort((a, b) => a - b);
     groups.set(key, times.slice(-FAILURES_TO_AVOID));
   }
 }

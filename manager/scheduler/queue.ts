@@ -8,7 +8,7 @@ export type WaitingGroup = {
   readonly serviceId: string;
   readonly nodeId: string | undefined;
   readonly tasks: Map<string, Task>;
-  /** Time at which the scheduler last changed the status message that explains why these tasks are pending. */
+  /** Monotonic time at which the scheduler last changed the status message that explains why these tasks are pending. */
   wordedAtMs: number;
 };
 
@@ -33,7 +33,7 @@ export class Queue {
         serviceId: task.serviceId,
         nodeId: task.nodeId || undefined,
         tasks: new Map(),
-        wordedAtMs: 0,
+        wordedAtMs: Number.NEGATIVE_INFINITY,
       };
       this.#groups.set(id, group);
     }

@@ -114,7 +114,7 @@ class Scheduler implements LoopBody {
     const nowMs = clock.now();
     if (!this.#load(nowMs)) return { units: [], wakeInMs: 0 };
     this.#forget(nowMs);
-    const retryInMs = this.#retryRefused(clock.monotonicMs(), nowMs);
+    const retryInMs = this.#retryRefused(clock.monotonicMs());
     const { taken, decisions, more } = this.#placeBatch();
     const sets = setsOf(taken.keys());
     const units: Unit[] = [];
@@ -147,7 +147,9 @@ class Scheduler implements LoopBody {
     const allExplained = this.#explain(refused, assigned, units, nowMs);
     if (more || !allExplained) return { units, wakeInMs: 0 };
     const refreshInMs =
-      this.#statusRefreshAtMs === undefined ? Infinity : this.#statusRefreshAtMs - nowMs;
+      this.#statusRefreshAtMs === undefined
+        ? Infinity
+        : this.#statusRefreshAtMs - clock.monotonicMs();
     const wakeInMs = Math.min(retryInMs ?? Infinity, refreshInMs);
     return { units, wakeInMs: wakeInMs === Infinity ? undefined : wakeInMs };
   }
@@ -201,8 +203,8 @@ class Scheduler implements LoopBody {
   /**
    * Requeues unschedulable groups if they may now fit. If the retry is rate-limited, returns the delay until it is due.
    */
-  #retryRefused(monotonicMs: number, nowMs: number): number | undefined {
-    if (this.#statusRefreshAtMs !== undefined && nowMs >= this.#statusRefreshAtMs) {
+  #retryRefused(monotonicMs: number): number | undefined {
+    if (this.#statusRefreshAtMs !== undefined && monotonicMs >= this.#statusRefreshAtMs) {
       this.#statusRefreshAtMs = undefined;
       this.#capacityMayHaveGrown = true;
     }
@@ -278,9 +280,10 @@ class Scheduler implements LoopBody {
     units: Unit[],
     nowMs: number,
   ): boolean {
+    const monotonicMs = this.#deps.clock.monotonicMs();
     let left = BATCH_SIZE;
     for (const [group, { err, message }] of refused) {
-      const canRefreshStatus = nowMs - group.wordedAtMs >= STATUS_REFRESH_MS;
+      const canRefreshStatus = monotonicMs - group.wordedAtMs >= STATUS_REFRESH_MS;
       for (const task of group.tasks.values()) {
         const { status } = task;
         if (status === undefined || assigned.has(task.id)) continue;
@@ -290,7 +293,7 @@ class Scheduler implements LoopBody {
             this.#statusRefreshAtMs ??= group.wordedAtMs + STATUS_REFRESH_MS;
             continue;
           }
-          group.wordedAtMs = nowMs;
+          group.wordedAtMs = monotonicMs;
         }
         if (left === 0) return false;
         left -= 1;
@@ -303,7 +306,7 @@ class Scheduler implements LoopBody {
   }
 
   #forget(nowMs: number): void {
-    if (nowMs - this.#prunedAtMs < FORGET_FAILURES_MS) return;
+    if (Math.abs(nowMs - this.#prunedAtMs) < FORGET_FAILURES_MS) return;
     this.#prunedAtMs = nowMs;
     this.#mirror.forgetFailures(nowMs);
   }

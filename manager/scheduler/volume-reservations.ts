@@ -1,9 +1,11 @@
 // A slot keeps its volume of a group between two of its tasks, because another volume would not have its data.
+
 import { type Mount, type Task, TaskState } from '../../shared/gen/shoal/v1/objects.ts';
 import { slotName } from '../../shared/model/service/task-name.ts';
 import { isWanted } from '../../shared/model/service/task-state.ts';
 import { clusterMounts, sourceOfGroup } from '../../shared/model/volume/cluster-mounts.ts';
 import type { StorageView } from '../model/claims.ts';
+import { newestFirst } from '../model/task-order.ts';
 
 export type Reservation = Readonly<{ task: Task; mount: Mount }>;
 
@@ -31,8 +33,7 @@ function continuing(tasks: readonly Task[]): Task[] {
   return [...Map.groupBy(tasks, slotName).values()].flatMap((slot) => {
     const wanted = slot.filter(({ desiredState }) => isWanted(desiredState));
     if (wanted.length > 0) return wanted.filter((task) => !isFinishedJob(task));
-    const createdAtMs = ({ meta }: Task) => meta?.createdAtMs ?? 0;
-    const newest = slot.reduce((a, b) => (createdAtMs(b) > createdAtMs(a) ? b : a));
+    const newest = slot.reduce((a, b) => (newestFirst(a, b) > 0 ? b : a));
     const isPreempted =
       newest.stopReason !== undefined && newest.desiredState === TaskState.SHUTDOWN;
     return isPreempted && newest.spec?.restart?.condition !== 'none' ? [newest] : [];

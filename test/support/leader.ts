@@ -294,9 +294,10 @@ export class SimulatedCluster {
   }
 
   #after(key: string, delayMs: number): boolean {
-    const dueMs = this.#dueMs.get(key) ?? this.nowMs + delayMs;
+    const nowMs = this.fixture.clock.monotonicMs();
+    const dueMs = this.#dueMs.get(key) ?? nowMs + delayMs;
     this.#dueMs.set(key, dueMs);
-    return this.nowMs >= dueMs;
+    return nowMs >= dueMs;
   }
 }
 

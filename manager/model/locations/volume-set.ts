@@ -13,6 +13,7 @@ import { labelFilterKey } from '../../store/indexes.ts';
 import type { ReadView } from '../../store/types.ts';
 import { hostnameOf } from '../claims.ts';
 import { placementOf } from '../placement-labels.ts';
+import { newestFirst } from '../task-order.ts';
 import {
   hasOneSlot,
   hasPlainVolumes,
@@ -179,7 +180,7 @@ function fromHistory(
   const [last] = tasks
     .filter((task) => task.localVolumes === undefined && task.nodeId !== '' && hasStarted(task))
     .filter((task) => slotVolumes(service, task.spec, slot).includes(volume))
-    .sort((a, b) => (b.meta?.createdAtMs ?? 0) - (a.meta?.createdAtMs ?? 0) || byId(a, b));
+    .sort(newestFirst);
   if (last === undefined) return undefined;
   const { nodeId } = last;
   const found = records.find((record) => record.nodeId === nodeId);

@@ -391,3 +391,13 @@ test("changing a user's role drops the permissions of the old role", async (t) =
   });
   t.false(the.of({ name: 'ann' }).mayUseHosts);
 });
+
+test('a token works again after a clock that was ahead is corrected', async (t) => {
+  const the = await setUp();
+  await the.add('ci');
+  const { secret } = await the.token({ user: 'ci', name: 'deploy', lifeMs: 60_000 });
+  the.clock.step(3_600_000);
+  await the.token({ user: 'ci', name: 'other' });
+  the.clock.step(-3_600_000);
+  t.is((await the.access.identify({ kind: 'token', secret })).name, 'ci');
+});

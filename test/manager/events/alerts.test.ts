@@ -157,13 +157,17 @@ test('an unreadable metric raises an alert until a decision can use it', async (
   await end();
 });
 
+const unchanged = (atMs: number) => atMs;
+
 test('crashLoop() requires three failures of the current version in one slot within five minutes', (t) => {
   const service = serviceFixture({ specVersion: 2 });
   const failed = (slot: number, atMs: number, specVersion = 2) =>
     taskOf(service, {
       slot,
       specVersion,
-      status: { state: TaskState.FAILED, atMs, err: 'exit 1' },
+      meta: { updatedAtMs: atMs },
+      // The clock of the node is an hour ahead.
+      status: { state: TaskState.FAILED, atMs: atMs + 3_600_000, err: 'exit 1' },
     });
   const cases: readonly (readonly [string, ReturnType<typeof failed>[], number, boolean])[] = [
     ['two', [failed(1, 0), failed(1, 1)], 2, false],
@@ -173,9 +177,9 @@ test('crashLoop() requires three failures of the current version in one slot wit
     ['three of an older version', [failed(1, 0, 1), failed(1, 1, 1), failed(1, 2, 1)], 3, false],
   ];
   for (const [title, tasks, nowMs, isLoop] of cases) {
-    t.is(crashLoop(service, tasks, nowMs).message !== undefined, isLoop, title);
+    t.is(crashLoop(service, tasks, nowMs, unchanged).message !== undefined, isLoop, title);
   }
-  const found = crashLoop(service, [failed(4, 5), failed(4, 10), failed(4, 20)], 30);
+  const found = crashLoop(service, [failed(4, 5), failed(4, 10), failed(4, 20)], 30, unchanged);
   t.deepEqual(found, {
     message: 'slot 4 failed 3 times in 5 minutes: exit 1',
     recheckAtMs: 300_005,
@@ -186,10 +190,12 @@ test('pendingTasks() returns when the oldest task is due, and ignores placed and
   const service = serviceFixture();
   const task = (createdAtMs: number, fields = {}) =>
     taskOf(service, { meta: { createdAtMs }, ...fields });
-  t.deepEqual(pendingTasks([task(5_000), task(2_000)], 3_000, 10_000), { recheckAtMs: 12_000 });
+  t.deepEqual(pendingTasks([task(5_000), task(2_000)], 3_000, 10_000, unchanged), {
+    recheckAtMs: 12_000,
+  });
   const placed = task(0, { status: { state: TaskState.RUNNING } });
   const stopped = task(0, { desiredState: TaskState.SHUTDOWN });
-  t.deepEqual(pendingTasks([placed, stopped], 60_000, 10_000), {});
+  t.deepEqual(pendingTasks([placed, stopped], 60_000, 10_000, unchanged), {});
 });
 
 test('quorumAtRisk() counts voters', (t) => {

@@ -255,6 +255,8 @@ test('a leader with a slow clock does not wait for a timestamp set by another le
   applyDirect(store, actions, { atMs: future });
   cluster.fixture.consensus.setStatus({ commitIndex: store.index, appliedIndex: store.index });
   cluster.lead();
+  await cluster.run(4000);
+  t.is(cluster.serving(id).length, 0, 'the restart delay starts again');
   await cluster.run(2000);
   t.is(cluster.serving(id).length, 1);
 });

@@ -218,6 +218,13 @@ export interface Task {
   volumeNodeId?:
     | string
     | undefined;
+  /**
+   * Orders the tasks of a slot, from 1, because creation times do not after a step of the clock. Unset in tasks that
+   * an older manager has written.
+   */
+  sequence?:
+    | number
+    | undefined;
   /** The cluster volumes that the scheduler assigned to the task. */
   volumes?:
     | TaskVolumes
@@ -2061,6 +2068,7 @@ function createBaseTask(): Task {
     assignedResources: [],
     stopReason: undefined,
     volumeNodeId: undefined,
+    sequence: undefined,
     volumes: undefined,
     localVolumes: undefined,
   };
@@ -2121,6 +2129,9 @@ export const Task: MessageFns<Task> = {
     }
     if (message.volumeNodeId !== undefined) {
       writer.uint32(146).string(message.volumeNodeId);
+    }
+    if (message.sequence !== undefined) {
+      writer.uint32(152).int64(message.sequence);
     }
     if (message.volumes !== undefined) {
       TaskVolumes.encode(message.volumes, writer.uint32(242).fork()).join();
@@ -2291,6 +2302,14 @@ export const Task: MessageFns<Task> = {
             message.volumeNodeId = reader.string();
             continue;
           }
+          case 19: {
+            if (tag !== 152) {
+              break;
+            }
+
+            message.sequence = longToNumber(reader.int64());
+            continue;
+          }
           case 30: {
             if (tag !== 242) {
               break;
@@ -2352,6 +2371,7 @@ export const Task: MessageFns<Task> = {
     message.assignedResources = object.assignedResources?.map((e) => GenericResource.fromPartial(e)) || [];
     message.stopReason = object.stopReason ?? undefined;
     message.volumeNodeId = object.volumeNodeId ?? undefined;
+    message.sequence = object.sequence ?? undefined;
     message.volumes = (object.volumes !== undefined && object.volumes !== null)
       ? TaskVolumes.fromPartial(object.volumes)
       : undefined;

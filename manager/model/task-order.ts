@@ -1,0 +1,8 @@
+import type { Task } from '../../shared/gen/shoal/v1/objects.ts';
+
+/** Sorts the tasks of one slot, newest first. Creation times decide only for tasks that an older manager has written. */
+export function newestFirst(a: Task, b: Task): number {
+  const bySequence = a.sequence && b.sequence ? b.sequence - a.sequence : 0;
+  const byTime = (b.meta?.createdAtMs ?? 0) - (a.meta?.createdAtMs ?? 0);
+  return bySequence || byTime || (a.id < b.id ? -1 : 1);
+}
