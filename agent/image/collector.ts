@@ -1,4 +1,5 @@
 import { type Clock, sleepOrAbort } from '../../shared/clock.ts';
+import { ClockSteps } from '../../shared/clock-steps.ts';
 import { isShoalError, messageOf } from '../../shared/errors.ts';
 import type { Log } from '../../shared/log.ts';
 import { type GarbageSettings, garbage, type LastUses, usesAt } from './garbage.ts';
@@ -31,9 +32,11 @@ const CHECKS_PER_PERIOD = 10;
 /** Removes images that have been unused for a long time while the total image size exceeds the limit. */
 export class ImageCollector {
   readonly #deps: ImageCollectorDeps;
+  readonly #steps: ClockSteps;
 
   constructor(deps: ImageCollectorDeps) {
     this.#deps = deps;
+    this.#steps = new ClockSteps(deps.clock);
   }
 
   async run(signal: AbortSignal): Promise<void> {
@@ -55,10 +58,17 @@ export class ImageCollector {
     const all = await images.list();
     const wanted = await this.#wanted();
     const inUse = await users();
+    const saved = await file.load();
     const nowMs = clock.now();
-    const usedAtMs = ({ id, isHeld }: Image) =>
-      isHeld || inUse(id) !== undefined || wanted.has(id) ? nowMs : this.#deps.lastUsedAtMs(id);
-    const uses = usesAt(all, usedAtMs, await file.load(), nowMs);
+    // The saved times move with a step of the clock, so that the step neither ages the images nor protects them.
+    const steppedMs = this.#steps.take();
+    const before = new Map([...saved].map(([id, atMs]) => [id, Math.min(nowMs, atMs + steppedMs)]));
+    const usedAtMs = ({ id, isHeld }: Image) => {
+      if (isHeld || inUse(id) !== undefined || wanted.has(id)) return nowMs;
+      const atMs = this.#deps.lastUsedAtMs(id);
+      return atMs && this.#steps.adjust(atMs);
+    };
+    const uses = usesAt(all, usedAtMs, before, nowMs);
     await file.save(uses);
     for (const image of garbage(all, uses, nowMs, settings)) {
       // Check again that each image is unused, because new containers and tasks can appear during the removals.

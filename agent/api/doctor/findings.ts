@@ -5,7 +5,7 @@ import type { ClusterNode, Finding, HostCheck, OverlayPath, ReachedManager } fro
 
 const GIB = 1024 ** 3;
 const MIN_KERNEL = [4, 18] as const;
-/** Thresholds for clock skew. Certificates are backdated by only a minute. */
+/** Thresholds for clock skew. A leader change shortens or extends running timeouts by the skew. */
 const CLOCK_WARNING_MS = 1_000;
 const CLOCK_PROBLEM_MS = 30_000;
 

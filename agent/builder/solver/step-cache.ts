@@ -45,7 +45,7 @@ export class StepCache {
   readonly #blobs = new Set<string>();
   /** Keys whose last-used time has not been written to disk yet. */
   readonly #used = new Set<string>();
-  #usesWrittenMs = 0;
+  #usesWrittenMs = Number.NEGATIVE_INFINITY;
   /** Entries that were replaced or moved to another snapshot. Running builds may still need them. */
   readonly #replaced: CacheEntry[] = [];
   #releasing: Promise<void> | undefined;
@@ -149,7 +149,7 @@ export class StepCache {
   releaseBuild(build: object): void {
     this.#needed.delete(build);
     if (this.#needed.size > 0) return;
-    if (this.#clock.now() - this.#usesWrittenMs >= USES_FRESH_MS) this.writeUses();
+    if (this.#clock.monotonicMs() - this.#usesWrittenMs >= USES_FRESH_MS) this.writeUses();
   }
 
   /** Releases the resources that were held only for builds. Does nothing while a build is running. */
@@ -166,7 +166,7 @@ export class StepCache {
 
   /** Persists the last-used times of cache entries so that they survive a restart. */
   writeUses(): void {
-    this.#usesWrittenMs = this.#clock.now();
+    this.#usesWrittenMs = this.#clock.monotonicMs();
     for (const key of this.#used) {
       const result = this.#table.get(key);
       if (result !== undefined) this.#files.write(result);

@@ -39,7 +39,7 @@ export class TaskRunner {
   #task: Task;
   #process: TaskProcess | undefined;
   #isRestart = false;
-  #lastReport: Readonly<{ report: Report; portProblem: string }> | undefined;
+  #lastReport: Readonly<{ report: Report; portProblem: string; atMs: number }> | undefined;
   #onUpdate: () => void = () => undefined;
   /** Resolves when the task has been removed and its resources have been released. */
   readonly done: Promise<void>;
@@ -216,14 +216,29 @@ export class TaskRunner {
     if (last.report.healthy || problem !== last.portProblem) this.#report(last.report);
   }
 
+  /**
+   * Returns the time for a status. The managers ignore a status that is older than a stored one with the same state, so
+   * the time must not go back with the clock.
+   */
+  #reportTime(state: TaskState): number {
+    const [last, stored] = [this.#lastReport, this.#task.status];
+    const previousMs = Math.max(
+      last?.report.state === state ? last.atMs : 0,
+      stored?.state === state ? stored.atMs : 0,
+    );
+    const nowMs = this.#deps.clock.now();
+    return nowMs < previousMs ? previousMs + 1 : nowMs;
+  }
+
   #report(report: Report): void {
     const { state, message, pid = 0, exitCode = 0, healthy = false } = report;
     const finding = this.#process?.portFinding;
     const portProblem = state === TaskState.RUNNING ? (finding?.problem ?? '') : '';
-    this.#lastReport = { report, portProblem };
+    const atMs = this.#reportTime(state);
+    this.#lastReport = { report, portProblem, atMs };
     const { id, hostname, ports } = this.#container;
     this.#deps.report(this.#task.id, {
-      atMs: this.#deps.clock.now(),
+      atMs,
       state,
       message,
       err: report.err || portProblem,

@@ -30,6 +30,7 @@ export interface EventBus {
 
 /** Number of past events to keep. Docker keeps 256. */
 const MAX_PAST_EVENTS = 1024;
+const MAX_AHEAD_NS = 10_000_000_000n;
 
 export class LocalEventBus implements EventBus {
   readonly #clock: Clock;
@@ -62,7 +63,10 @@ export class LocalEventBus implements EventBus {
   }
 }
 
-/** Assigns a timestamp that is later than the previous event's, so that clients can resume after any event. */
+/**
+ * Assigns a timestamp that is later than the previous event's, so that clients can resume after any event. If the clock
+ * was set back by more than `MAX_AHEAD_NS`, the timestamps follow it, or `since` and `until` would select wrong events.
+ */
 export function stamp(
   event: NewEvent,
   scope: EngineEvent['scope'],
@@ -70,7 +74,7 @@ export function stamp(
   afterNs = 0n,
 ): EngineEvent {
   const nowNs = BigInt(Math.floor(nowMs)) * 1_000_000n;
-  const atNs = nowNs > afterNs ? nowNs : afterNs + 1n;
+  const atNs = nowNs > afterNs || afterNs - nowNs > MAX_AHEAD_NS ? nowNs : afterNs + 1n;
   return {
     ...event,
     attributes: event.attributes ?? {},

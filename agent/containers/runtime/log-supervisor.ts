@@ -112,13 +112,13 @@ export class LogSupervisor {
     for (let restarts = 1; restarts <= MAX_RESTARTS; restarts++) {
       log.warn('container log helper exited, restarting the helper', { id, restarts });
       if (restarts > 1) await sleep(clock, doubledMs(restarts - 1, RESTART_BACKOFF), signal);
-      const startedMs = clock.now();
+      const startedMs = clock.monotonicMs();
       const code = await pipes.runHelper(logHelper.path, signal).catch((error) => {
         signal.throwIfAborted();
         log.warn('failed to start a container log helper', { id, error: messageOf(error) });
       });
       if (code === 0) return;
-      if (clock.now() - startedMs >= STABLE_MS) restarts = 0;
+      if (clock.monotonicMs() - startedMs >= STABLE_MS) restarts = 0;
     }
     log.error('container log helper keeps crashing: restart the container to resume logging', {
       id,

@@ -50,7 +50,7 @@ function start(keepBytes: number, ...images: Image[]) {
     await collector.collect();
     return left();
   };
-  return { after, users, wanted, ask: (id: string) => asked.set(id, clock.now()) };
+  return { clock, after, users, wanted, ask: (id: string) => asked.set(id, clock.now()) };
 }
 
 test('image GC removes long-unused images above the size limit, least recently used first', async (t) => {
@@ -105,3 +105,14 @@ test('an image counts as locally created while one of its names is not from a re
   );
   t.true(isLocallyCreated(digest, [named(`dangling@${digest}`, false)]));
 });
+
+for (const hours of [1_000, -1_000]) {
+  test(`a step of the clock by ${hours} hours does not change when an image is removed`, async (t) => {
+    const { clock, after, ask } = start(0, pulled('a', 10));
+    ask('sha256:a');
+    await after(0);
+    await after(5);
+    clock.step(hours * HOUR_MS);
+    t.deepEqual([await after(4), await after(1)], [['a'], []]);
+  });
+}

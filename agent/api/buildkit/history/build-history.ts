@@ -1,5 +1,6 @@
 import { Channel } from '../../../../shared/channel.ts';
 import type { Clock } from '../../../../shared/clock.ts';
+import { ClockSteps } from '../../../../shared/clock-steps.ts';
 import { messageOf, ShoalError } from '../../../../shared/errors.ts';
 import type { RpcStatus } from '../../../../shared/gen/buildkit/common.ts';
 import {
@@ -65,6 +66,7 @@ type Deps = Readonly<{
 /** Tracks running and recently finished builds for `docker buildx history`. */
 export class BuildHistory {
   readonly #deps: Deps;
+  readonly #steps: ClockSteps;
   readonly #active = new Map<string, BuildHistoryRecord>();
   #records: Map<string, BuildHistoryRecord> | undefined;
   readonly #listeners = new Set<Channel<BuildHistoryEvent>>();
@@ -74,6 +76,7 @@ export class BuildHistory {
 
   constructor(deps: Deps) {
     this.#deps = deps;
+    this.#steps = new ClockSteps(deps.clock);
   }
 
   /** Resolves when pending writes are done. Builds that finish afterwards are not recorded. */
@@ -191,7 +194,11 @@ export class BuildHistory {
   }
 
   async #enforceRetention(records: Map<string, BuildHistoryRecord>): Promise<void> {
-    for (const { ref } of expiredRecords([...records.values()], this.#deps.clock.now())) {
+    for (const { ref } of expiredRecords(
+      [...records.values()],
+      this.#deps.clock.now(),
+      this.#steps.adjust,
+    )) {
       await this.#remove(records, ref);
     }
   }

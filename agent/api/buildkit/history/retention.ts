@@ -1,3 +1,4 @@
+import type { AdjustTime } from '../../../../shared/clock-steps.ts';
 import type { BuildHistoryRecord, Descriptor } from '../../../../shared/gen/buildkit/control.ts';
 import { msOf } from './filters.ts';
 
@@ -12,14 +13,16 @@ const MAX_BYTES = 128 * 1024 * 1024;
 export function expiredRecords(
   records: readonly BuildHistoryRecord[],
   nowMs: number,
+  adjust: AdjustTime,
 ): readonly BuildHistoryRecord[] {
+  const completedMs = ({ completedAt }: BuildHistoryRecord) => adjust(msOf(completedAt));
   const ordered = records.toSorted(
-    (a, b) => Number(b.pinned) - Number(a.pinned) || msOf(b.completedAt) - msOf(a.completedAt),
+    (a, b) => Number(b.pinned) - Number(a.pinned) || completedMs(b) - completedMs(a),
   );
   let bytes = 0;
   return ordered.filter((record, i) => {
     bytes += blobsOf(record).reduce((sum, { size }) => sum + size, 0);
-    const isOld = !record.pinned && nowMs - msOf(record.completedAt) > MAX_AGE_MS;
+    const isOld = !record.pinned && nowMs - completedMs(record) > MAX_AGE_MS;
     return isOld || i >= MAX_BUILDS || bytes > MAX_BYTES;
   });
 }

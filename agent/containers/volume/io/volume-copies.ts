@@ -2,6 +2,7 @@ import { existsSync } from 'node:fs';
 import { opendir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type Clock, sleepOrAbort } from '../../../../shared/clock.ts';
+import { ClockSteps } from '../../../../shared/clock-steps.ts';
 import { isShoalError, messageOf, ShoalError } from '../../../../shared/errors.ts';
 import type { LocalVolumeUse } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { createDirectory, removeDurably } from '../../../../shared/io/disk-sync.ts';
@@ -40,6 +41,7 @@ const SWEEP_INTERVAL_MS = 3_600_000;
 export class VolumeCopies {
   readonly #deps: VolumeCopiesDeps;
   readonly #staged: StagedCopies;
+  readonly #steps: ClockSteps;
   /** Serializes renames and changes of marks, by volume name. No lock is held while files are copied. */
   readonly #locks = new Map<string, Limiter>();
   /** The newest pass or removal of each staging directory. */
@@ -50,6 +52,7 @@ export class VolumeCopies {
 
   constructor(deps: VolumeCopiesDeps) {
     this.#deps = deps;
+    this.#steps = new ClockSteps(deps.clock);
     this.#staged = new StagedCopies(deps.directory, deps.tool);
   }
 
@@ -147,7 +150,8 @@ export class VolumeCopies {
     for (const key of await staged.list()) {
       if (this.#writers.has(staged.pathOf(key))) continue;
       await this.#asOnlyWriter(key, async () => {
-        const ageMs = this.#deps.clock.now() - ((await staged.changedAtMs(key)) ?? 0);
+        const changedAtMs = this.#steps.adjust((await staged.changedAtMs(key)) ?? 0);
+        const ageMs = this.#deps.clock.now() - changedAtMs;
         if (ageMs > ABANDONED_AFTER_MS && (await staged.stateOf(key)) !== 'finished')
           await staged.remove(key);
       });

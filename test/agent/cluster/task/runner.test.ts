@@ -811,3 +811,14 @@ test('in any scenario, the reported state never goes back and all resources are 
     }),
   );
 });
+
+test('a change of readiness has a later time than the previous status, even if the clock was set back', async (t) => {
+  const { deps, reports, clock } = setUp();
+  const networks = [{ networkId: 'net', addresses: ['10.0.1.2/24'] }];
+  new TaskRunner(deps, wanted({ networks }), undefined);
+  await settle();
+  const unreadyMs = reports.at(-1)?.atMs ?? 0;
+  clock.step(-3_600_000);
+  await clock.advance(3_300);
+  t.like(reports.at(-1), { healthy: true, atMs: unreadyMs + 1 });
+});

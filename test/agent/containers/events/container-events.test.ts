@@ -1,7 +1,7 @@
 import test from 'ava';
 import { matches } from '../../../../agent/api/engine/routes/events.ts';
 import { publishHealth } from '../../../../agent/containers/events/container-events.ts';
-import { LocalEventBus } from '../../../../agent/containers/events/events.ts';
+import { LocalEventBus, stamp } from '../../../../agent/containers/events/events.ts';
 import type { Container } from '../../../../agent/containers/runtime/types.ts';
 import { silentLog } from '../../../../shared/log.ts';
 import { containerConfig } from '../../../support/container-config.ts';
@@ -33,4 +33,10 @@ test("a container that becomes healthy emits Docker's event, which matches Docke
   if (event === undefined) return t.fail();
   t.true(matches(event, wanted('health_status')));
   t.false(matches(event, wanted('start')));
+});
+
+test('event times increase, but follow a clock that is set back by a long time', (t) => {
+  const event = { type: 'container', action: 'start', id: 'c' } as const;
+  t.is(stamp(event, 'local', 100_000, 101_000_000_000n).atNs, 101_000_000_001n);
+  t.is(stamp(event, 'local', 100_000, 900_000_000_000n).atMs, 100_000);
 });
