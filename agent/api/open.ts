@@ -17,12 +17,14 @@ import {
   HEALTH,
   LIFECYCLE,
   LOG_FORWARDERS,
+  PAUSED_USERS,
   PLUGINS,
   RUNTIME,
   type RuntimeStart,
   STANDALONE,
   USAGE,
   VOLUME_ARCHIVES,
+  VOLUME_BACKUPS,
   VOLUME_CLAIMS,
   VOLUME_COPIES,
   VOLUMES,
@@ -32,7 +34,6 @@ import { readCdiSpecs } from '../containers/runtime/io/devices.ts';
 import { linkToPort } from '../containers/runtime/io/port-link.ts';
 import { BlobStore } from '../containers/shipped/io/blob-store.ts';
 import type { VolumeSpace } from '../containers/volume/cluster-mounts.ts';
-import { PausedUsers } from '../containers/volume/io/paused-users.ts';
 import { VolumeUsage } from '../containers/volume/io/volume-usage.ts';
 import { CONTAINERD, FILE_TOOL, provide, resolve, token } from '../host/open.ts';
 import { IMAGES, TRUST } from '../image/open.ts';
@@ -195,7 +196,7 @@ async function serve(context: DaemonContext, options: ServeOptions): Promise<voi
   lifetime.defer(() => authenticator.close());
   const deps = await engineDeps(context, options, access, authenticator);
   const { runtime } = deps;
-  const pausedUsers = new PausedUsers({ runtime, marker: paths.pausedForBackup, clock, log });
+  const pausedUsers = resolve(PAUSED_USERS);
   lifetime.background(
     pausedUsers.recover(),
     'cannot resume the containers of an interrupted backup',
@@ -349,6 +350,7 @@ async function engineDeps(
     volumeOverview: (call, clusterOnly) => readVolumeOverview(overview, call, clusterOnly),
     plugins: resolve(PLUGINS),
     volumeArchives: resolve(VOLUME_ARCHIVES),
+    volumeBackups: resolve(VOLUME_BACKUPS),
     volumeClaims: resolve(VOLUME_CLAIMS),
     files: resolve(FILES),
     networks,

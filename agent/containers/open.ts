@@ -56,7 +56,9 @@ import { readCounters, usageFile } from './usage/io/host-usage.ts';
 import { UsageRecorder } from './usage/recorder.ts';
 import { isPlainDirectory, LocalVolumes } from './volume/io/local-volumes.ts';
 import { kernelMounter } from './volume/io/mounter.ts';
+import { PausedUsers } from './volume/io/paused-users.ts';
 import { VolumeArchives } from './volume/io/volume-archives.ts';
+import { VolumeBackups } from './volume/io/volume-backups.ts';
 import { VolumeCopies } from './volume/io/volume-copies.ts';
 import { VolumePlugins } from './volume/io/volume-plugins.ts';
 import { MountedVolumes } from './volume/mounted-volumes.ts';
@@ -73,6 +75,8 @@ export const STANDALONE = token<StandaloneContainers>('Standalone');
 export const USAGE = token<UsageRecorder>('Usage');
 export const VOLUMES = token<LocalVolumes>('Volumes');
 export const VOLUME_ARCHIVES = token<VolumeArchives>('VolumeArchives');
+export const VOLUME_BACKUPS = token<VolumeBackups>('VolumeBackups');
+export const PAUSED_USERS = token<PausedUsers>('PausedUsers');
 export const VOLUME_CLAIMS = token<VolumeClaims>('VolumeClaims');
 export const VOLUME_COPIES = token<VolumeCopies>('VolumeCopies');
 const CONNECTIONS = token<HostConnections>('Connections');
@@ -213,6 +217,10 @@ export function openContainers(context: Context, ports: ContainersPorts) {
       lifetime.background(
         resolve(VOLUME_ARCHIVES).sweep(),
         'cannot remove the files of an interrupted volume restore',
+      );
+      lifetime.background(
+        resolve(VOLUME_BACKUPS).sweep(),
+        'cannot remove the files of an interrupted volume backup',
       );
       lifetime.background(
         resolve(VOLUME_COPIES).run(signal),
@@ -419,6 +427,25 @@ function registerStorage({ flags, paths, log }: Context): void {
         directory: paths.volumes,
         volumes: resolve(VOLUMES),
         tool: resolve(FILE_TOOL),
+      }),
+  );
+  provide(
+    PAUSED_USERS,
+    () => new PausedUsers({ runtime: resolve(RUNTIME), marker: paths.pausedForBackup, clock, log }),
+  );
+  provide(
+    VOLUME_BACKUPS,
+    () =>
+      new VolumeBackups({
+        directory: paths.volumes,
+        archives: resolve(VOLUME_ARCHIVES),
+        pausedUsers: resolve(PAUSED_USERS),
+        tool: resolve(FILE_TOOL),
+        containers: () => resolve(RUNTIME).list(),
+        space: () => resolve(VOLUME_COPIES).space(),
+        clock,
+        random,
+        log,
       }),
   );
   provide(

@@ -63,8 +63,6 @@ import { Lifecycle } from '../../agent/containers/standalone/lifecycle.ts';
 import type { UsageProfiles } from '../../agent/containers/usage/recorder.ts';
 import { LocalVolumes } from '../../agent/containers/volume/io/local-volumes.ts';
 import { kernelMounter } from '../../agent/containers/volume/io/mounter.ts';
-import { PausedUsers } from '../../agent/containers/volume/io/paused-users.ts';
-import { VolumeArchives } from '../../agent/containers/volume/io/volume-archives.ts';
 import { VolumeUsage } from '../../agent/containers/volume/io/volume-usage.ts';
 import { FileTool } from '../../agent/host/file-tool/io/file-tool.ts';
 import type { FoundImage } from '../../agent/image/found-image.ts';
@@ -127,6 +125,7 @@ import { OPTIONS_HOST } from './options-host.ts';
 import { signedByServerRoot } from './server-root.ts';
 import { InMemoryConsensus } from './store.ts';
 import { TrustParts } from './trust-parts.ts';
+import { volumeBackupDeps } from './volume-backup-deps.ts';
 
 const FACTS: HostFacts = {
   hostname: 'h1',
@@ -339,6 +338,9 @@ export class EngineHost {
       proxies: NO_PROXIES,
       clock: systemClock,
     });
+    const archivesOf = (name: string, volumes: LocalVolumes, runtime: EngineDeps['runtime']) =>
+      volumeBackupDeps({ directory: join(folder, name), volumes, runtime, tool });
+    const ownArchives = archivesOf('volumes', volumes, this.runtime);
     const deps: EngineDeps = {
       membership,
       access: new ControlAccess(membership, () => this.#client()),
@@ -369,7 +371,7 @@ export class EngineHost {
           clusterOnly,
         ),
       plugins,
-      volumeArchives: new VolumeArchives({ directory: join(folder, 'volumes'), volumes, tool }),
+      ...ownArchives,
       volumeClaims: this.volumeClaims,
       files: new ContainerFiles({
         runtime: this.runtime,
@@ -406,22 +408,12 @@ export class EngineHost {
       random: systemRandom,
       log: silentLog,
     };
-    const pausedUsers = (runtime: EngineDeps['runtime']) =>
-      new PausedUsers({
-        runtime,
-        marker: join(folder, 'paused'),
-        clock: systemClock,
-        log: silentLog,
-      });
+    const farArchives = archivesOf('far-volumes', farVolumes, this.farRuntime);
     const farDeps: EngineDeps = {
       ...deps,
       runtime: this.farRuntime,
       volumes: farVolumes,
-      volumeArchives: new VolumeArchives({
-        directory: join(folder, 'far-volumes'),
-        volumes: farVolumes,
-        tool,
-      }),
+      ...farArchives,
       volumeUsage: new VolumeUsage({
         volumes: farVolumes,
         runtime: this.farRuntime,
@@ -437,7 +429,7 @@ export class EngineHost {
     });
     const farRoutes = engineRoutes(farDeps);
     const far = engineDispatch([
-      ...nodeVolumeRoutes({ ...farDeps, pausedUsers: pausedUsers(this.farRuntime) }),
+      ...nodeVolumeRoutes({ ...farDeps, ...farArchives }),
       ...taskRoutes(farRoutes, this.farRuntime),
       ...volumeRoutes(farRoutes),
       ...usageRoutes({ profiles: () => this.usage.far }),
@@ -455,7 +447,7 @@ export class EngineHost {
     const served = [
       ...relayedRoutes(routes, { ...relay, runtime, log: silentLog }),
       ...volumeRoutesOfNodes(routes, relay),
-      ...volumeRestoreRoutes({ ...deps, ...relay, pausedUsers: pausedUsers(runtime) }),
+      ...volumeRestoreRoutes({ ...deps, ...relay, ...ownArchives }),
       ...bindSourceRoutes({ ...relay, ...deps, probe: probe('own') }),
       ...recoveryRoutes(deps),
       ...handoverRoutes({ ...relay, ...deps }),

@@ -18,6 +18,7 @@ import type { PortLink, Runtime } from '../../containers/runtime/types.ts';
 import type { StandaloneContainers } from '../../containers/standalone/containers.ts';
 import type { Lifecycle } from '../../containers/standalone/lifecycle.ts';
 import type { VolumeArchives } from '../../containers/volume/io/volume-archives.ts';
+import type { VolumeBackups } from '../../containers/volume/io/volume-backups.ts';
 import type { VolumeUsage } from '../../containers/volume/io/volume-usage.ts';
 import type { Volumes } from '../../containers/volume/types.ts';
 import type { ImageTrust } from '../../image/trust/image-trust.ts';
@@ -57,10 +58,8 @@ export type EngineDeps = Readonly<{
   lifecycle: Lifecycle;
   plugins: ManagedPlugins;
   volumes: Volumes;
-  volumeArchives: Pick<
-    VolumeArchives,
-    'pack' | 'packMounted' | 'restore' | 'restoreMounted' | 'state'
-  >;
+  volumeArchives: Pick<VolumeArchives, 'restore' | 'restoreMounted' | 'state'>;
+  volumeBackups: Pick<VolumeBackups, 'localSource' | 'read'>;
   volumeUsage: Pick<VolumeUsage, 'report'>;
   /** Returns the volumes of all nodes that the caller can see. */
   volumeOverview(call: Call, clusterOnly: boolean): Promise<VolumeOverviewJson>;

@@ -1,37 +1,62 @@
 import { BACKUP_CONTENT_TYPE } from '../../../shared/backup.ts';
 import { LONGEST_PAUSE_MS } from '../../../shared/backups/volume-selection.ts';
 import type { Clock } from '../../../shared/clock.ts';
-import { framedArchive, VOLUME_BACKUP_PATH } from '../../../shared/volumes/backup-stream.ts';
+import {
+  BACKUP_LEASE_MS,
+  BACKUP_LEASE_PATH,
+  framedArchive,
+  VOLUME_BACKUP_PATH,
+} from '../../../shared/volumes/backup-stream.ts';
 import { VOLUME_REPORT_PATH, volumeReportJson } from '../../../shared/volumes/node-report.ts';
 import { clusterVolumesOf } from '../../containers/runtime/mounts.ts';
 import type { Container, Runtime } from '../../containers/runtime/types.ts';
+import { BackupReceiver, type ReceiverLimits } from '../../containers/volume/backup-receiver.ts';
 import { mountedClusterVolumes } from '../../containers/volume/cluster-mounts.ts';
 import type { PausedUsers } from '../../containers/volume/io/paused-users.ts';
 import { requireMount } from '../../containers/volume/io/published-mount.ts';
 import type { VolumeArchives } from '../../containers/volume/io/volume-archives.ts';
+import type { BackupSource, VolumeBackups } from '../../containers/volume/io/volume-backups.ts';
 import type { VolumeUsage } from '../../containers/volume/io/volume-usage.ts';
 import { whileMounted } from '../../containers/volume/mounted-signal.ts';
 import { decompressed } from '../../image/io/decompress.ts';
+import { withStallTimeout } from '../engine/stall-timeout.ts';
 import { type Call, empty, HttpError, json, type Reply } from '../http/http.ts';
 import type { Route } from '../http/router.ts';
 import { compressed } from './io/compress.ts';
-import { failIfStalled } from './stalled.ts';
+import { withKeepAlive } from './keep-alive.ts';
 
 export const VOLUME_RESTORE_PATH = '/volume-restore';
+
+const LEADER_WITH_LEASE: ReceiverLimits = { pausedMs: BACKUP_LEASE_MS, copiedMs: 60_000 };
+/** A leader of 0.2.0 has no lease, and is silent while it uploads a part. */
+const LEADER_WITHOUT_LEASE: ReceiverLimits = { pausedMs: LONGEST_PAUSE_MS, copiedMs: 900_000 };
+/** The containers are paused during a restore, so they must not wait long for a sender that is gone. */
+const MIN_RESTORE_THROUGHPUT = { withinMs: 30_000, leastBytes: 1 };
 
 export type NodeVolumeDeps = Readonly<{
   runtime: Pick<Runtime, 'list' | 'events'>;
   clock: Clock;
   volumeUsage: Pick<VolumeUsage, 'report'>;
-  volumeArchives: Pick<VolumeArchives, 'pack' | 'packMounted' | 'restoreMounted'>;
-  pausedUsers: Pick<PausedUsers, 'whilePaused' | 'runPaused'>;
+  volumeArchives: Pick<VolumeArchives, 'restoreMounted'>;
+  volumeBackups: Pick<VolumeBackups, 'localSource' | 'read'>;
+  pausedUsers: Pick<PausedUsers, 'runPaused'>;
 }>;
 
 /** Returns the routes that managers call on this node. The manager has already authorized the user. */
 export function nodeVolumeRoutes(deps: NodeVolumeDeps): Route[] {
+  const leases = new Map<string, BackupReceiver>();
   return [
     [`GET ${VOLUME_REPORT_PATH}`, (call) => report(deps, call)],
-    [`GET ${VOLUME_BACKUP_PATH}`, (call) => backup(deps, call)],
+    [`GET ${VOLUME_BACKUP_PATH}`, (call) => backup(deps, leases, call)],
+    [
+      `POST ${BACKUP_LEASE_PATH}`,
+      ({ query }) => {
+        const receiver = leases.get(query.get('lease') ?? '');
+        if (receiver === undefined) throw new HttpError(404, 'no backup has this lease');
+        receiver.renew();
+        return empty();
+      },
+    ],
     [
       `POST ${VOLUME_RESTORE_PATH}`,
       (call) => restoreMounted(deps, call.query.get('id') ?? '', call),
@@ -45,35 +70,30 @@ async function report({ volumeUsage }: NodeVolumeDeps, { query }: Call): Promise
   return json(volumeReportJson.encode(await volumeUsage.report(known)));
 }
 
-/** Sends the cluster volume `id` or the local volume `name`. With `maxPauseMs`, its containers are paused meanwhile. */
-function backup(deps: NodeVolumeDeps, { query, signal }: Call): Reply {
-  const [id, name] = [query.get('id'), query.get('name') ?? ''];
-  const maxPauseMs = Math.min(Number(query.get('maxPauseMs')), LONGEST_PAUSE_MS);
-  const isUser = (container: Container) =>
-    id === null
-      ? container.config.mounts.some(
-          (mount) => mount.type === 'volume' && mount.name === name && !mount.clusterVolume,
-        )
-      : mountsClusterVolume(container, id);
-  async function* pack(within: AbortSignal): AsyncGenerator<Uint8Array> {
-    if (id === null) return yield* await deps.volumeArchives.pack(name, within);
-    const { path, requireSame } = await mounted(deps, id);
-    yield* await deps.volumeArchives.packMounted(path, within);
-    await requireSame();
-  }
+/** Sends the cluster volume `id` or the local volume `name`. With `maxPauseMs`, it is read at one point in time. */
+function backup(
+  deps: NodeVolumeDeps,
+  leases: Map<string, BackupReceiver>,
+  { query, signal: disconnected }: Call,
+): Reply {
+  const { clock, volumeBackups } = deps;
+  const [id, lease] = [query.get('id'), query.get('lease')];
+  const maxPauseMs = Math.min(Number(query.get('maxPauseMs')) || 0, LONGEST_PAUSE_MS);
+  const receiver = new BackupReceiver(clock, lease ? LEADER_WITH_LEASE : LEADER_WITHOUT_LEASE);
+  const warnings: string[] = [];
+  const warn = (warning: string) => warnings.push(warning);
   async function* tar(): AsyncGenerator<Uint8Array> {
     const done = new AbortController();
-    const open = AbortSignal.any([signal, done.signal]);
-    const usable = id === null ? open : whileMounted(deps.runtime, id, open);
-    const read = async (within: AbortSignal) => failIfStalled(deps.clock, pack(within), within);
+    const signal = AbortSignal.any([disconnected, done.signal]);
+    if (lease) leases.set(lease, receiver);
     try {
-      yield* maxPauseMs > 0
-        ? deps.pausedUsers.whilePaused(isUser, maxPauseMs, usable, read)
-        : await read(usable);
-      // A volume that was unmounted too early would look empty.
-      if (id !== null) await mounted(deps, id);
-      usable.throwIfAborted();
+      const source =
+        id === null
+          ? await volumeBackups.localSource(query.get('name') ?? '')
+          : await clusterSource(deps, id, signal);
+      yield* volumeBackups.read(source, { maxPauseMs, receiver, warn, signal });
     } finally {
+      if (lease) leases.delete(lease);
       done.abort();
     }
   }
@@ -81,7 +101,23 @@ function backup(deps: NodeVolumeDeps, { query, signal }: Call): Reply {
     kind: 'stream',
     status: 200,
     contentType: BACKUP_CONTENT_TYPE,
-    chunks: framedArchive(compressed(tar())),
+    chunks: framedArchive(withKeepAlive(clock, compressed(tar())), warnings),
+  };
+}
+
+async function clusterSource(
+  deps: NodeVolumeDeps,
+  id: string,
+  open: AbortSignal,
+): Promise<BackupSource> {
+  const signal = whileMounted(deps.runtime, id, open);
+  const { path, requireSame } = await mounted(deps, id);
+  return {
+    path,
+    isUser: (container) => mountsClusterVolume(container, id),
+    signal,
+    // A volume that was unmounted too early would look empty.
+    confirm: () => requireSame().then(() => mounted(deps, id)),
   };
 }
 
@@ -91,14 +127,18 @@ export async function restoreMounted(deps: NodeVolumeDeps, id: string, call: Cal
   const usable = whileMounted(deps.runtime, id, AbortSignal.any([call.signal, done.signal]));
   try {
     const mount = await mounted(deps, id);
+    const tar = decompressed(withStallTimeout(call.body(), MIN_RESTORE_THROUGHPUT, deps.clock));
+    let Warnings: string[] = [];
     await deps.pausedUsers.runPaused(
       (container) => mountsClusterVolume(container, id),
       LONGEST_PAUSE_MS,
       usable,
-      (within) => deps.volumeArchives.restoreMounted(mount, decompressed(call.body()), within),
+      async (within) => {
+        Warnings = await deps.volumeArchives.restoreMounted(mount, tar, within);
+      },
     );
     await mount.requireSame();
-    return empty();
+    return json({ Warnings });
   } finally {
     done.abort();
   }

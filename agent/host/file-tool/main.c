@@ -15,15 +15,18 @@
  *   bind ROOT SUBPATH POINT        Creates POINT and bind-mounts SUBPATH there, unless SUBPATH leads outside ROOT.
  *   read ROOT BYTES PATH...        Prints each text file and a zero byte. A file that is missing, special or larger than
  *                                  BYTES counts as empty.
+ *   backup ROOT                    Writes the volume ROOT as a tar stream with all metadata (pack.c).
+ *   extract ROOT                   Extracts such a stream from stdin into the directory ROOT.
  *   restore ROOT STEP              `stage` extracts the tar stream on stdin into a directory in the empty volume ROOT.
  *                                  `commit` moves these files into place, and `discard` removes them.
  * Commands that copy a volume to another node (sync.h):
- *   usage ROOT                     Prints the disk usage of a tree in bytes.
+ *   usage ROOT                     Prints the disk usage of a tree in bytes, after spaces that show progress.
  *   sync-index STAGE               Creates STAGE/index from the files in STAGE/volume/_data, unless it exists.
  *   sync-send ROOT final|live MS   Reads an index from stdin and prints the operations that make the copy equal to ROOT.
  *                                  The timestamps of files that changed in the last MS milliseconds are not relied on.
  *   sync-receive STAGE BYTES INODES  Applies the operations on stdin, keeps BYTES and INODES free, and syncs to disk.
- *                                  It prints lines with the number of bytes received so far.
+ *                                  It prints lines with the number of bytes received so far. With the further argument
+ *                                  `temporary`, nothing is synced.
  *   sync-discard PARENT NAME       Removes the staging directory NAME.
  * Commands for builds:
  *   in COUNT MOUNT... WORK         Runs another command, or `run PROGRAM ARGUMENT...`, with private mounts (mounts.c).
@@ -33,7 +36,8 @@
  *   folder ROOT PATH OWNER         Creates a directory if it does not exist.
  *   layer UPPER [SECONDS]          Writes a layer as a tar stream with OCI whiteouts. Times are clamped to SECONDS.
  *   whiteouts UPPER                Prints `deletes` if the layer contains whiteouts.
- *   clone FROM TO                  Copies an overlayfs layer into an empty one. */
+ *   clone FROM TO                  Copies an overlayfs layer into an empty one.
+ * A command that succeeds prints its warnings to stderr (warnings.c). */
 #include "tool.h"
 #include <limits.h>
 #include <sched.h>
@@ -123,10 +127,31 @@ static int open_by_steps(int folder, const char *path, int flags, int *links) {
   return opened;
 }
 
-int open_below(int folder, const char *path, int flags) {
+static int open_short(int folder, const char *path, int flags) {
   struct open_how how = {.flags = (unsigned)flags | O_CLOEXEC, .resolve = RESOLVE_NO_MAGICLINKS};
   int links = 0, opened = new_call(SYS_openat2, folder, path, &how, sizeof how);
   return opened < 0 && errno == ENOSYS ? open_by_steps(folder, path, flags, &links) : opened;
+}
+
+int open_below(int folder, const char *path, int flags) {
+  char start[PATH_MAX];
+  int at = folder;
+  for (size_t left = strlen(path);;) {
+    /* The kernel accepts less than PATH_MAX bytes, so a longer path is resolved in parts. */
+    const char *slash = left < PATH_MAX ? NULL : memrchr(path, '/', PATH_MAX - 1);
+    size_t length = slash == NULL ? 0 : (size_t)(slash - path) + 1;
+    memcpy(start, path, length);
+    start[length] = 0;
+    int next = slash == NULL ? open_short(at, *path == 0 && at != folder ? "." : path, flags) : open_short(at, start, O_PATH | O_DIRECTORY);
+    int problem = errno;
+    if (at != folder) close(at);
+    errno = problem;
+    if (slash == NULL || next < 0) return next;
+    at = next;
+    length += strspn(path + length, "/");
+    path += length;
+    left -= length;
+  }
 }
 
 int open_parent(const char *path, const char **last) {
@@ -226,6 +251,11 @@ int main(int argc, char **argv) {
     bind_subpath(argv[2], argv[3], argv[4]);
   } else if (strcmp(what, "read") == 0 && argc > 4) {
     read_texts(argv[2], argv[3], argc - 4, argv + 4);
+  } else if (strcmp(what, "backup") == 0 && argc == 3) {
+    pack_volume(argv[2]);
+  } else if (strcmp(what, "extract") == 0 && argc == 3) {
+    enter(argv[2]);
+    unpack_volume("/");
   } else if (strcmp(what, "restore") == 0 && argc == 4) {
     restore_step(argv[2], argv[3]);
   } else if (strcmp(what, "usage") == 0 && argc == 3) {
@@ -234,8 +264,8 @@ int main(int argc, char **argv) {
     sync_index(argv[2]);
   } else if (strcmp(what, "sync-send") == 0 && argc == 5) {
     sync_send(argv[2], strcmp(argv[3], "final") == 0, argv[4]);
-  } else if (strcmp(what, "sync-receive") == 0 && argc == 5) {
-    sync_receive(argv[2], argv[3], argv[4]);
+  } else if (strcmp(what, "sync-receive") == 0 && (argc == 5 || (argc == 6 && strcmp(argv[5], "temporary") == 0))) {
+    sync_receive(argv[2], argv[3], argv[4], argc == 6);
   } else if (strcmp(what, "sync-discard") == 0 && argc == 4) {
     sync_discard(argv[2], argv[3]);
   } else if (strcmp(what, "copy") == 0 && argc == 7) {
@@ -251,5 +281,6 @@ int main(int argc, char **argv) {
     clone_layer(argv[2], argv[3]);
   } else fail(FAILED, "invalid arguments: see main.c for usage");
   flush();
+  print_warnings();
   return 0;
 }

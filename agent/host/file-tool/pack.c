@@ -1,13 +1,18 @@
 /* Writes files as a tar stream in POSIX pax format. */
-#include "tool.h"
+#include "sync.h"
 #include <limits.h>
 #include <sched.h>
 #include <search.h>
 #include <linux/limits.h>
 #include <sys/syscall.h>
 #include <sys/xattr.h>
+#include <time.h>
 
 enum { MOST_LINKS = 40, CLONE_TREE = 1, WITH_MOUNTS = 0x8000, SHORT = 100 };
+/* Not every tar supports sparse files, so smaller holes are stored as zeros. They take about a second to compress. */
+enum { MIN_HOLE_BYTES = 256 << 20 };
+/* The rest of a pax header is reserved for two paths and the numbers. */
+enum { MAX_ATTRIBUTE_RECORD_BYTES = MOST_EXTRA - 3 * PATH_LIMIT };
 
 /* The current entry's name in the archive. */
 static char path[PATH_LIMIT];
@@ -17,11 +22,14 @@ static size_t extra_used, extra_size;
 static struct stat devices;
 /* Whether the input is an overlayfs layer, whose whiteouts must be converted. */
 static bool is_layer;
+/* Whether the input is a volume. Its archive has exact times and all attributes, and every loss causes a warning. */
+static bool is_volume;
+static struct timespec started;
 /* Later modification times are clamped to this time. */
 static long long latest = LLONG_MAX;
 
 /* The first archive name of each file that has several hard links, keyed by device and inode. */
-struct linked { dev_t device; ino_t number; char *name; };
+struct linked { dev_t device; ino_t number; char *name; struct timespec ctime; };
 static void *seen;
 
 static int by_number(const void *left, const void *right) {
@@ -30,21 +38,48 @@ static int by_number(const void *left, const void *right) {
   return a->number == b->number ? 0 : a->number < b->number ? -1 : 1;
 }
 
+static bool is_same_time(struct timespec a, struct timespec b) {
+  return a.tv_sec == b.tv_sec && a.tv_nsec == b.tv_nsec;
+}
+
+static bool is_before(struct timespec a, struct timespec b) {
+  return a.tv_sec != b.tv_sec ? a.tv_sec < b.tv_sec : a.tv_nsec < b.tv_nsec;
+}
+
+static void warn_entry(enum warning kind) {
+  if (is_volume) add_warning(kind, reported_path);
+}
+
+static void warn_if_changed(int file, const struct stat *before) {
+  struct stat s;
+  if (!is_volume) return;
+  if (fstat(file, &s) != 0) fail_sync("read");
+  struct timespec now;
+  clock_gettime(CLOCK_REALTIME, &now);
+  /* Before a directory was read, a file can have moved from it into one that had been read already. */
+  bool can_miss_files = S_ISDIR(s.st_mode) && is_before(started, s.st_ctim) && !is_before(now, s.st_ctim);
+  if (can_miss_files || s.st_size != before->st_size || !is_same_time(s.st_mtim, before->st_mtim) || !is_same_time(s.st_ctim, before->st_ctim))
+    warn_entry(WARN_CHANGED);
+}
+
 /* Returns the name under which the file is already in the archive, or records the current name and returns NULL. */
 static const char *first_name(const struct stat *s) {
   struct linked *one = malloc(sizeof *one);
   if (one == NULL) fail(FAILED, "out of memory");
-  *one = (struct linked){s->st_dev, s->st_ino, NULL};
+  *one = (struct linked){s->st_dev, s->st_ino, NULL, s->st_ctim};
   struct linked **found = tsearch(one, &seen, by_number);
   if (found == NULL) fail(FAILED, "out of memory");
+  if (!is_same_time((*found)->ctime, s->st_ctim)) warn_entry(WARN_CHANGED);
   if (*found != one) return free(one), (*found)->name;
   one->name = strdup(path);
   return NULL;
 }
 
-static void forget(const struct stat *s) {
-  struct linked one = {s->st_dev, s->st_ino, NULL};
+/* Skips an entry that was removed or replaced after its status was read. */
+static void skip_vanished(dev_t device, ino_t inode) {
+  struct linked one = {.device = device, .number = inode};
   tdelete(&one, &seen, by_number);
+  warn_entry(WARN_CHANGED);
 }
 
 static void add_extra(const char *key, const void *value, size_t bytes) {
@@ -94,15 +129,25 @@ static void put_header(struct header *h, char type) {
   put(h, sizeof *h);
 }
 
-static void put_entry(const struct stat *s, char type, const char *link, unsigned long long size) {
+/* Adds a record for a time that has a fraction or is before 1970. The sign applies to the fraction too. */
+static void add_exact_time(struct timespec time) {
+  char digits[48];
+  bool is_negative = time.tv_sec < 0, borrows = is_negative && time.tv_nsec > 0;
+  unsigned long long seconds = is_negative ? -(unsigned long long)time.tv_sec - borrows : (unsigned long long)time.tv_sec;
+  if (!is_negative && time.tv_nsec == 0) return;
+  add_extra("mtime", digits, (size_t)sprintf(digits, "%s%llu.%09ld", is_negative ? "-" : "", seconds, borrows ? 1000000000 - time.tv_nsec : time.tv_nsec));
+}
+
+static void put_named_entry(const char *name, const struct stat *s, char type, const char *link, unsigned long long size) {
   struct header h = {0};
-  text(h.name, "path", path);
+  text(h.name, "path", name);
   text(h.link, "linkpath", link);
   number(h.mode, sizeof h.mode, "mode", s->st_mode & 07777);
   number(h.uid, sizeof h.uid, "uid", s->st_uid);
   number(h.gid, sizeof h.gid, "gid", s->st_gid);
   number(h.size, sizeof h.size, "size", size);
   number(h.mtime, sizeof h.mtime, "mtime", s->st_mtime < 0 ? 0 : (unsigned long long)(s->st_mtime < latest ? s->st_mtime : latest));
+  if (is_volume) add_exact_time(s->st_mtim);
   number(h.major, sizeof h.major, "SCHILY.devmajor", type == '3' || type == '4' ? major(s->st_rdev) : 0);
   number(h.minor, sizeof h.minor, "SCHILY.devminor", type == '3' || type == '4' ? minor(s->st_rdev) : 0);
   if (extra_used > 0) {
@@ -116,13 +161,42 @@ static void put_entry(const struct stat *s, char type, const char *link, unsigne
   put_header(&h, type);
 }
 
+static void put_entry(const struct stat *s, char type, const char *link, unsigned long long size) {
+  put_named_entry(path, s, type, link, size);
+}
+
 bool is_portable(const char *attribute) {
   return strncmp(attribute, "user.", 5) == 0 || strcmp(attribute, "security.capability") == 0 ||
          strncmp(attribute, "system.posix_acl_", 17) == 0;
 }
 
+/* Adds the attributes of the open `file`, or of `name` in the working directory if `file` is negative. */
+static void add_volume_attributes(int file, const char *name) {
+  static struct buffer list;
+  static char key[3 * XATTR_NAME_MAX + 20];
+  bool has_escapes = false, is_too_large = false;
+  read_attributes(file, name, &list);
+  for (size_t at = 0; at < list.used;) {
+    char *to = stpcpy(key, "SCHILY.xattr.");
+    for (const char *from = list.data + at; *from != 0; from++, at++) {
+      bool needs_escape = *from == '=' || strncmp(from, "%3D", 3) == 0 || strncmp(from, "%25", 3) == 0;
+      to += needs_escape ? sprintf(to, "%%%02X", *from) : sprintf(to, "%c", *from);
+      has_escapes |= needs_escape;
+    }
+    uint64_t bytes;
+    memcpy(&bytes, list.data + at + 1, sizeof bytes);
+    at += 1 + sizeof bytes;
+    if (extra_used + sizeof key + bytes > MAX_ATTRIBUTE_RECORD_BYTES) is_too_large = true;
+    else add_extra(key, list.data + at, bytes);
+    at += bytes;
+  }
+  if (has_escapes) add_extra("comment", ESCAPED_NAMES, strlen(ESCAPED_NAMES));
+  if (is_too_large) warn_entry(WARN_ATTRIBUTE);
+}
+
 static void add_attributes(int file) {
   static char names[1 << 16], value[1 << 16];
+  if (is_volume) return add_volume_attributes(file, NULL);
   ssize_t all = flistxattr(file, names, sizeof names);
   for (char *name = names; all > 0 && name < names + all; name += strlen(name) + 1) {
     char key[XATTR_NAME_MAX + 20];
@@ -134,8 +208,8 @@ static void add_attributes(int file) {
   }
 }
 
-/* Writes exactly the size that the header declared, truncating or padding if the file has changed since. */
-static void put_content(int file, unsigned long long size) {
+/* Writes exactly `size` bytes of a file. Returns false if it has shrunk, in which case the rest is zeros. */
+static bool put_content(int file, unsigned long long size) {
   static const char zeros[BLOCK];
   unsigned long long left = size;
   while (left > 0) {
@@ -143,12 +217,86 @@ static void put_content(int file, unsigned long long size) {
     if (n == 0) break;
     left -= n;
   }
+  bool is_complete = left == 0;
   while (left > 0) {
     size_t n = left < BLOCK ? (size_t)left : BLOCK;
     put(zeros, n);
     left -= n;
   }
-  pad(size);
+  return is_complete;
+}
+
+struct region { long long at, bytes; };
+
+/* Finds the regions of a file that have data. As in GNU tar, the last one ends with the file, even if it is empty. */
+static size_t find_regions(int file, long long size, struct region *regions) {
+  size_t count = 0;
+  for (long long at = 0; at < size; count++) {
+    long long start = lseek(file, at, SEEK_DATA);
+    if (start < 0) start = errno == ENXIO ? size : at;
+    if (start > size) start = size;
+    at = count + 1 == MOST_PARTS ? size : lseek(file, start, SEEK_HOLE);
+    if (at <= start || at > size) at = size;
+    regions[count] = (struct region){start, at - start};
+  }
+  return count;
+}
+
+/* Writes a file in the pax 1.0 sparse format, which has a map of the regions before their data. */
+static bool put_sparse_file(int file, const struct stat *s) {
+  static struct region regions[MOST_PARTS];
+  static struct buffer map;
+  char line[48];
+  size_t count = find_regions(file, s->st_size, regions);
+  unsigned long long data_bytes = 0;
+  map.used = 0;
+  append(&map, line, (size_t)sprintf(line, "%zu\n", count));
+  for (size_t i = 0; i < count; i++) {
+    append(&map, line, (size_t)sprintf(line, "%lld\n%lld\n", regions[i].at, regions[i].bytes));
+    data_bytes += (unsigned long long)regions[i].bytes;
+  }
+  add_extra("GNU.sparse.major", "1", 1);
+  add_extra("GNU.sparse.minor", "0", 1);
+  add_extra("GNU.sparse.name", path, strlen(path));
+  add_extra("GNU.sparse.realsize", line, (size_t)sprintf(line, "%lld", (long long)s->st_size));
+  /* A tar without support for the format extracts the map and the data under this name. */
+  sprintf(line, TOP "/GNUSparseFile.%llu", (unsigned long long)s->st_ino);
+  put_named_entry(line, s, '0', "", (map.used + BLOCK - 1) / BLOCK * BLOCK + data_bytes);
+  put(map.data, map.used);
+  pad(map.used);
+  bool is_complete = true;
+  for (size_t i = 0; i < count; i++) {
+    if (lseek(file, regions[i].at, SEEK_SET) < 0) fail_sync("read");
+    is_complete &= put_content(file, (unsigned long long)regions[i].bytes);
+  }
+  pad(data_bytes);
+  return is_complete;
+}
+
+static bool put_plain_file(int file, const struct stat *s) {
+  put_entry(s, '0', "", (unsigned long long)s->st_size);
+  bool is_complete = put_content(file, (unsigned long long)s->st_size);
+  pad((unsigned long long)s->st_size);
+  return is_complete;
+}
+
+static void pack_file(int file, const struct stat *s) {
+  bool is_sparse = is_volume && s->st_size / BLOCK - s->st_blocks >= MIN_HOLE_BYTES / BLOCK;
+  add_attributes(file);
+  if (is_sparse ? put_sparse_file(file, s) : put_plain_file(file, s)) warn_if_changed(file, s);
+  else warn_entry(WARN_SHRANK);
+}
+
+/* Packs a symlink, a device or a FIFO. */
+static void pack_special(int parent, const char *name, const struct stat *s) {
+  static char target[PATH_MAX + 1];
+  ssize_t bytes = S_ISLNK(s->st_mode) ? readlinkat(parent, name, target, PATH_MAX) : 0;
+  if (bytes < 0 && errno != ENOENT && errno != EINVAL) fail_at(path);
+  if (bytes < 0) return skip_vanished(s->st_dev, s->st_ino);
+  target[bytes] = 0;
+  if (is_volume && fchdir(parent) != 0) fail_sync("read");
+  if (is_volume) add_volume_attributes(-1, name);
+  put_entry(s, S_ISLNK(s->st_mode) ? '2' : S_ISCHR(s->st_mode) ? '3' : S_ISBLK(s->st_mode) ? '4' : '6', target, 0);
 }
 
 static void pack_one(int parent, const char *name, size_t length, dev_t device);
@@ -186,6 +334,8 @@ static void pack_folder(int folder, size_t length, const struct stat *s, dev_t d
     pack_one(folder, names[i]->d_name, length + more, s->st_dev);
   }
   free_list(names, count);
+  path[length] = 0;
+  warn_if_changed(folder, s);
 }
 
 /* Packs one entry. A file that is deleted before it is read is skipped. Other errors are fatal, so that an archive
@@ -194,32 +344,24 @@ static void pack_one(int parent, const char *name, size_t length, dev_t device) 
   struct stat s;
   if (fstatat(parent, name, &s, AT_SYMLINK_NOFOLLOW) != 0) {
     if (errno != ENOENT) fail_at(path);
-    return;
+    return warn_entry(WARN_CHANGED);
   }
-  if (S_ISSOCK(s.st_mode)) return; /* A socket is useless without its process. */
+  if (S_ISSOCK(s.st_mode)) return warn_entry(WARN_SOCKET); /* The tar format has no type for sockets. */
   if (is_layer && S_ISCHR(s.st_mode) && s.st_rdev == 0) return put_whiteout(name, length);
   const char *first = s.st_nlink > 1 && !S_ISDIR(s.st_mode) ? first_name(&s) : NULL;
   if (first != NULL) {
     put_entry(&s, '1', first, 0);
-  } else if (S_ISLNK(s.st_mode)) {
-    static char target[PATH_MAX + 1];
-    ssize_t bytes = readlinkat(parent, name, target, PATH_MAX);
-    if (bytes < 0 && errno != ENOENT && errno != EINVAL) fail_at(path);
-    if (bytes < 0) return forget(&s);
-    target[bytes] = 0;
-    put_entry(&s, '2', target, 0);
   } else if (S_ISDIR(s.st_mode) || S_ISREG(s.st_mode)) {
+    ino_t inode = s.st_ino;
     int file = openat(parent, name, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
-    if (file < 0 && (errno == ENOENT || errno == ELOOP)) return forget(&s);
+    if (file < 0 && (errno == ENOENT || errno == ELOOP)) return skip_vanished(s.st_dev, s.st_ino);
     if (file < 0 || fstat(file, &s) != 0) fail_at(path);
+    /* The name now has another file, so the other names of the first file must not link to it. */
+    if (s.st_ino != inode) skip_vanished(s.st_dev, inode);
     if (S_ISDIR(s.st_mode)) pack_folder(file, length, &s, device);
-    else if (S_ISREG(s.st_mode)) {
-      add_attributes(file);
-      put_entry(&s, '0', "", (unsigned long long)s.st_size);
-      put_content(file, (unsigned long long)s.st_size);
-    }
+    else if (S_ISREG(s.st_mode)) pack_file(file, &s);
     close(file);
-  } else put_entry(&s, S_ISCHR(s.st_mode) ? '3' : S_ISBLK(s.st_mode) ? '4' : '6', "", 0);
+  } else pack_special(parent, name, &s);
 }
 
 static void end_archive(void) {
@@ -236,6 +378,19 @@ void pack(const char *from, const char *name) {
   snprintf(path, sizeof path, "%s", name);
   if (*path == 0) strcpy(path, "/");
   pack_one(parent, last, strlen(path), s.st_dev);
+  end_archive();
+}
+
+void pack_volume(const char *volume) {
+  struct stat s;
+  enter(volume);
+  int root = open("/", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+  if (root < 0 || fstat(root, &s) != 0) fail_at(volume);
+  is_volume = true;
+  clock_gettime(CLOCK_REALTIME, &started);
+  strcpy(path, TOP "/");
+  reported_path = path + strlen(path);
+  pack_folder(root, strlen(path), &s, s.st_dev);
   end_archive();
 }
 

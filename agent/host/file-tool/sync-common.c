@@ -9,6 +9,7 @@ _Static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "structures are sent a
 enum { REPORT_INTERVAL_MS = 250 };
 
 char sync_path[PATH_LIMIT];
+const char *reported_path = sync_path;
 
 static void reserve(struct buffer *to, size_t bytes) {
   if (to->used + bytes < to->size) return;
@@ -60,7 +61,7 @@ void pop_name(size_t length) {
 }
 
 void fail_sync(const char *action) {
-  fail(errno == ENOSPC || errno == EDQUOT ? NO_SPACE : FAILED, "cannot %s /%.1000s: %s", action, sync_path, strerror(errno));
+  fail(errno == ENOSPC || errno == EDQUOT ? NO_SPACE : FAILED, "cannot %s /%.1000s: %s", action, reported_path, strerror(errno));
 }
 
 int open_subdirectory(int parent, const char *name) {
@@ -141,15 +142,31 @@ static int by_text(const void *left, const void *right) {
   return strcmp(*(char *const *)left, *(char *const *)right);
 }
 
+bool is_volume_attribute(const char *attribute) {
+  return is_portable(attribute) || strncmp(attribute, "trusted.", 8) == 0;
+}
+
+/* Reports whether the host derives an attribute from its policy or from an ACL, so that omitting it loses nothing. */
+static bool is_derived(const char *attribute) {
+  return strcmp(attribute, "security.selinux") == 0 || strncmp(attribute, "trusted.SGI_ACL_", 16) == 0;
+}
+
 void read_attributes(int file, const char *name, struct buffer *to) {
   static char names[1 << 16], value[1 << 16], *sorted[1 << 15];
   size_t count = 0;
   to->used = 0;
   ssize_t all = file >= 0 ? flistxattr(file, names, sizeof names) : llistxattr(name, names, sizeof names);
   if (all < 0 && errno != ENOTSUP && errno != ENOENT) fail_sync("list the attributes of");
-  /* Security labels belong to the host. Trusted attributes are copied for a container engine that runs in a container. */
-  for (char *each = names; all > 0 && each < names + all; each += strlen(each) + 1)
-    if (is_portable(each) || strncmp(each, "trusted.", 8) == 0) sorted[count++] = each;
+  bool has_others = false;
+  for (char *each = names; all > 0 && each < names + all; each += strlen(each) + 1) {
+    if (is_derived(each)) continue;
+    if (is_volume_attribute(each)) sorted[count++] = each;
+    else has_others = true;
+  }
+  if (has_others) add_warning(WARN_ATTRIBUTE, reported_path);
+  struct statx s;
+  if (file >= 0 && statx(file, "", AT_EMPTY_PATH, 0, &s) == 0 && (s.stx_attributes & (STATX_ATTR_IMMUTABLE | STATX_ATTR_APPEND)) != 0)
+    add_warning(WARN_FLAG, reported_path);
   qsort(sorted, count, sizeof *sorted, by_text);
   for (size_t i = 0; i < count; i++) {
     ssize_t bytes = file >= 0 ? fgetxattr(file, sorted[i], value, sizeof value) : lgetxattr(name, sorted[i], value, sizeof value);
@@ -176,6 +193,7 @@ static uint64_t usage_of(int directory) {
   int count = list_folder(directory, &names);
   for (int i = 0; i < count; i++) {
     struct stat s;
+    if (is_report_due() && write(1, " ", 1) != 1) exit(FAILED);
     if (fstatat(directory, names[i]->d_name, &s, AT_SYMLINK_NOFOLLOW) != 0) continue;
     if (!S_ISDIR(s.st_mode) && s.st_nlink > 1 && first_of_inode(&s, "") != NULL) continue;
     bytes += (uint64_t)s.st_blocks * 512;

@@ -22,6 +22,8 @@ static uint64_t received_bytes, min_free_bytes, min_free_inodes;
 /* The files and directories to sync. Syncing the whole file system would also wait for the writes of other containers. */
 static int modified[MAX_SINGLE_SYNCS], modified_count;
 static bool needs_full_sync;
+/* A temporary copy is discarded after a crash, so it is never synced. */
+static bool is_temporary;
 static struct buffer text, attributes;
 
 static _Noreturn void fail_invalid(const char *why) {
@@ -50,11 +52,17 @@ static void write_index(const void *data, size_t bytes) {
   if (bytes > 0 && fwrite(data, 1, bytes, next_index) != bytes) fail_sync("write the index of");
 }
 
+static void sync_changes(void) {
+  if (needs_full_sync && syncfs(stage) != 0) fail_sync("sync");
+  for (int i = 0; i < modified_count && !needs_full_sync; i++) if (fsync(modified[i]) != 0) fail_sync("sync");
+  if (fsync(fileno(next_index)) != 0) fail_sync("write the index of");
+}
+
 /* Syncs the files before the index, so that an index never describes content that a power loss has undone. */
 static void commit_index(void) {
-  if (fflush(next_index) != 0 || (needs_full_sync && syncfs(stage) != 0)) fail_sync("sync");
-  for (int i = 0; i < modified_count && !needs_full_sync; i++) if (fsync(modified[i]) != 0) fail_sync("sync");
-  if (fsync(fileno(next_index)) != 0 || renameat(stage, "index.new", stage, "index") != 0) fail_sync("write the index of");
+  if (fflush(next_index) != 0) fail_sync("write the index of");
+  if (!is_temporary) sync_changes();
+  if (renameat(stage, "index.new", stage, "index") != 0) fail_sync("write the index of");
 }
 
 static void index_file(int file, const struct stat *s, const uint64_t *key) {
@@ -280,7 +288,7 @@ static bool receive_file(int parent, const char *name) {
     write_block(file, text.data, bytes, offset, (uint64_t)s.st_size);
     received_bytes += bytes;
     /* Writing back early keeps the sync at the end short. That sync reports the errors. */
-    if ((unflushed += bytes) < WRITEBACK_BYTES) continue;
+    if (is_temporary || (unflushed += bytes) < WRITEBACK_BYTES) continue;
     (void)sync_file_range(file, 0, 0, SYNC_FILE_RANGE_WRITE);
     unflushed = 0;
   }
@@ -389,7 +397,8 @@ static void receive_stash(void) {
   close(directory);
 }
 
-void sync_receive(const char *path, const char *free_bytes, const char *free_inodes) {
+void sync_receive(const char *path, const char *free_bytes, const char *free_inodes, bool temporary) {
+  is_temporary = temporary;
   min_free_bytes = strtoull(free_bytes, NULL, 10);
   min_free_inodes = strtoull(free_inodes, NULL, 10);
   setvbuf(stdin, NULL, _IOFBF, 1 << 18);
@@ -397,7 +406,7 @@ void sync_receive(const char *path, const char *free_bytes, const char *free_ino
   start_index();
   /* The index stays valid if the source fails before it sends a change. */
   char operation = take_operation();
-  if (unlinkat(stage, "index", 0) != 0 || fsync(stage) != 0) fail_sync("remove the index of");
+  if (unlinkat(stage, "index", 0) != 0 || (!is_temporary && fsync(stage) != 0)) fail_sync("remove the index of");
   if (mkdirat(stage, "stash", 0700) != 0 || (stash = open_subdirectory(stage, "stash")) < 0) fail_sync("prepare");
   for (; operation == OP_STASH; operation = take_operation()) receive_stash();
   if (operation != OP_DIRECTORY) fail_invalid("unknown operation");

@@ -53,7 +53,9 @@ void take_string(struct buffer *to, size_t limit);
 extern char sync_path[PATH_LIMIT];
 size_t push_name(const char *name);
 void pop_name(size_t length);
-/* Exits with a message that has the action, the current path and errno. */
+/* The path that errors and warnings name. It is `sync_path` unless a command keeps its own. */
+extern const char *reported_path;
+/* Exits with a message that has the action, the reported path and errno. */
 _Noreturn void fail_sync(const char *action);
 int open_subdirectory(int parent, const char *name);
 
@@ -67,7 +69,8 @@ struct block_reader { int file; uint64_t size, block, data_end; const uint64_t *
  * block's length, or 0 at the end. */
 size_t next_block(struct block_reader *reader, uint64_t *data, struct digest *digest);
 
-/* Reads the extended attributes of the open `file`, or of `name` in the working directory if `file` is negative. */
+/* Reads the extended attributes of the open `file`, or of `name` in the working directory if `file` is negative. It adds
+ * a warning for attributes and flags that a copy does not keep. */
 void read_attributes(int file, const char *name, struct buffer *to);
 /* Reports whether it is time for the next progress report. */
 bool is_report_due(void);

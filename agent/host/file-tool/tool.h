@@ -22,6 +22,14 @@
 /* Exit codes. `io/file-tool.ts` converts them to the errors that clients see. */
 enum { FAILED = 1, NOT_FOUND = 3, REFUSED = 4, ROOT_READ_ONLY = 5, MOUNT_READ_ONLY = 6, NOT_EMPTY = 7, NO_SPACE = 8 };
 enum { BLOCK = 512, PATH_LIMIT = 1 << 16, DIGEST_BYTES = 32 };
+/* Maximum size of a pax header, and maximum number of data regions in a sparse file. */
+enum { MOST_EXTRA = 1 << 20, MOST_PARTS = 1 << 16 };
+
+/* The single top-level directory of a volume's archive. */
+#define TOP "data"
+/* A pax comment with this text marks an entry whose attribute names have GNU tar's escapes, %3D for "=" and %25 for "%".
+ * Other writers store such sequences literally. */
+#define ESCAPED_NAMES "escaped attribute names"
 
 /* A ustar header. GNU tar uses some of the same bytes for other fields. */
 struct header {
@@ -36,7 +44,8 @@ _Noreturn void fail_at(const char *path);
 
 /* Changes the root directory to `root`, so that no path can escape it. */
 void enter(const char *root);
-/* Like openat, but does not follow the magic links in /proc, which can escape any root. */
+/* Like openat, but does not follow the magic links in /proc, which can escape any root. The path can be longer than
+ * PATH_MAX. */
 int open_below(int folder, const char *path, int flags);
 /* Opens the parent directory of a path and sets `last` to the final component. That component is followed only if it
  * ends in a slash. */
@@ -57,8 +66,11 @@ size_t put_from(int file, size_t bytes, const char *name);
 
 void write_stat(const char *path);
 void pack(const char *path, const char *name);
+void pack_volume(const char *volume);
 void pack_root(const char *root, const char *pid);
 void unpack(const char *path, bool keep_kinds, const char *owner);
+/* Like unpack(), but requires the end marker, and gives every entry exactly the metadata in the archive. */
+void unpack_volume(const char *path);
 void list_changes(int count, char **layers);
 void mount_at(const char *root, const char *source, const char *path, bool is_read_only);
 /* `number` is the quota project ID. */
@@ -76,6 +88,16 @@ int with_mounts(int count, char **args);
 mode_t changed_mode(const char *text, mode_t old);
 /* Reports whether an extended attribute should be copied. That applies to user attributes, capabilities and ACLs. */
 bool is_portable(const char *attribute);
+/* Like is_portable(), for volumes. Trusted attributes are included for a container engine that runs in a container. */
+bool is_volume_attribute(const char *attribute);
+/* Removes the ACLs of the open `file`, or of `name` in the working directory if `file` is negative. */
+void remove_acls(int file, const char *name);
+
+enum warning { WARN_CHANGED, WARN_SHRANK, WARN_SOCKET, WARN_ATTRIBUTE, WARN_FLAG, WARN_NOT_RESTORED };
+/* `path` is relative to the volume. */
+void add_warning(enum warning kind, const char *path);
+/* Prints one line to stderr for each kind of warning that was added. */
+void print_warnings(void);
 
 /* Computes the digest of a file's contents. */
 void digest_file(int file, const struct stat *s, unsigned char *digest);
@@ -97,7 +119,7 @@ void restore_step(const char *volume, const char *step);
 /* sync-*.c */
 void sync_index(const char *stage);
 void sync_send(const char *volume, bool is_final, const char *settle_ms);
-void sync_receive(const char *stage, const char *min_free_bytes, const char *min_free_inodes);
+void sync_receive(const char *stage, const char *min_free_bytes, const char *min_free_inodes, bool temporary);
 void sync_discard(const char *parent, const char *name);
 void print_usage(const char *volume);
 

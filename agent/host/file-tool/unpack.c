@@ -1,10 +1,10 @@
 /* Extracts a tar stream in ustar, pax or GNU format. */
 #include "tool.h"
+#include <limits.h>
 #include <sys/statvfs.h>
 #include <sys/time.h>
 #include <sys/xattr.h>
 
-enum { MOST_EXTRA = 1 << 20, MOST_PARTS = 1 << 16 };
 /* Maximum size and offset. The sum of two such values cannot overflow. */
 static const long long MAX_SIZE = 1LL << 61;
 
@@ -20,6 +20,7 @@ struct entry {
   long long size, real_size; /* The size in the archive, and the full size of a sparse file. */
   struct timespec mtime;
   bool is_sparse, has_map; /* With has_map, the sparse map is at the start of the data. */
+  bool has_escaped_names;
   struct part { long long at, bytes; } *parts;
   size_t part_count;
 };
@@ -27,7 +28,7 @@ struct entry {
 static char block[1 << 18];
 static int target;
 static const char *target_name;
-static bool keeps_kinds, owner_given;
+static bool keeps_kinds, owner_given, is_volume;
 static uid_t owner_uid;
 static gid_t owner_gid;
 
@@ -143,6 +144,8 @@ static struct timespec time_of(const char *text) {
     long unit = 100000000;
     for (end++; *end >= '0' && *end <= '9' && unit > 0; end++, unit /= 10) t.tv_nsec += (*end - '0') * unit;
   }
+  /* The sign applies to the fraction too, but the nanoseconds of a timespec count forward. */
+  if (*text == '-' && t.tv_nsec > 0 && t.tv_sec > LLONG_MIN) t = (struct timespec){t.tv_sec - 1, 1000000000 - t.tv_nsec};
   return t;
 }
 
@@ -181,6 +184,7 @@ static void use_record(struct entry *e, const char *key, char *value, size_t byt
   else if (strcmp(key, "uid") == 0) e->uid = (uid_t)strtoul(value, NULL, 10);
   else if (strcmp(key, "gid") == 0) e->gid = (gid_t)strtoul(value, NULL, 10);
   else if (strcmp(key, "mtime") == 0) e->mtime = time_of(value);
+  else if (strcmp(key, "comment") == 0) e->has_escaped_names = strcmp(value, ESCAPED_NAMES) == 0;
   else if (strcmp(key, "GNU.sparse.major") == 0) e->is_sparse = e->has_map = value[0] == '1';
   else if (strcmp(key, "GNU.sparse.realsize") == 0) e->real_size = strtoll(value, NULL, 10);
   else if (strcmp(key, "GNU.sparse.map") == 0 || strcmp(key, "GNU.sparse.numblocks") == 0)
@@ -239,7 +243,10 @@ static bool next_entry(struct entry *e) {
   free(e->name), free(e->link), free(e->extra), free(e->parts);
   *e = (struct entry){0};
   for (;;) {
-    if (!take(&h, sizeof h)) return false;
+    if (!take(&h, sizeof h)) {
+      if (is_volume) fail(REFUSED, "the archive is truncated or is not a tar archive");
+      return false;
+    }
     if (is_empty((char *)&h)) return false;
     unsigned sum = 8 * ' ';
     for (size_t i = 0; i < sizeof h; i++)
@@ -313,9 +320,10 @@ static int open_made(char *folder) {
   int above = open_made(slash == NULL ? nothing : folder);
   if (slash != NULL) *slash = '/';
   if (above < 0) return above;
-  int made = mkdirat(above, slash == NULL ? folder : slash + 1, 0755);
+  const char *name = slash == NULL ? folder : slash + 1;
+  found = mkdirat(above, name, 0755) != 0 && errno != EEXIST ? -1 : open_below(above, name, O_RDONLY | O_DIRECTORY);
   close(above);
-  return made != 0 && errno != EEXIST ? -1 : open_below(target, folder, O_RDONLY | O_DIRECTORY);
+  return found;
 }
 
 /* Changes the working directory to an entry's parent. Returns the last component of its name. */
@@ -402,11 +410,33 @@ static void write_file(struct entry *e, const char *name, int file) {
 static const char *present;
 static int opened;
 
+static void unescape(char *name) {
+  char *to = name;
+  for (const char *from = name; *from != 0; to++) {
+    bool is_equals = strncmp(from, "%3D", 3) == 0, is_escape = is_equals || strncmp(from, "%25", 3) == 0;
+    *to = is_equals ? '=' : *from;
+    from += is_escape ? 3 : 1;
+  }
+  *to = 0;
+}
+
 static void set_attribute(struct entry *e, const char *key, char *value, size_t bytes) {
-  (void)e;
   if (strncmp(key, "SCHILY.xattr.", 13) != 0) return;
-  int result = opened >= 0 ? fsetxattr(opened, key + 13, value, bytes, 0) : lsetxattr(present, key + 13, value, bytes, 0);
-  if (result != 0 && errno != ENOTSUP && errno != EPERM) fail_entry(present);
+  char *name = copy(key + 13, MOST_EXTRA);
+  if (e->has_escaped_names) unescape(name);
+  if ((opened >= 0 ? fsetxattr(opened, name, value, bytes, 0) : lsetxattr(present, name, value, bytes, 0)) != 0) {
+    if (errno != ENOTSUP && errno != EPERM) fail_entry(present);
+    if (is_volume) add_warning(WARN_NOT_RESTORED, strchr(e->name, '/') == NULL ? "" : strchr(e->name, '/') + 1);
+  }
+  free(name);
+}
+
+void remove_acls(int file, const char *name) {
+  static const char *const keys[] = {"system.posix_acl_access", "system.posix_acl_default"};
+  for (size_t i = 0; i < sizeof keys / sizeof *keys; i++) {
+    int result = file >= 0 ? fremovexattr(file, keys[i]) : lremovexattr(name, keys[i]);
+    if (result != 0 && errno != ENODATA && errno != ENOTSUP && errno != EPERM && errno != EACCES) fail_entry(name);
+  }
 }
 
 /* Creates an entry. Returns an open descriptor for a regular file or directory, and -1 otherwise. */
@@ -446,9 +476,13 @@ static void describe(struct entry *e, const char *name, int file) {
   if ((file >= 0 ? fchown(file, uid, gid) : lchown(name, uid, gid)) != 0) fail_entry(e->name);
   present = name;
   opened = file;
+  /* A new entry inherits the default ACL of its directory, which the original does not always have. */
+  if (is_volume && e->type != '2') remove_acls(file, name);
   if (e->extra != NULL) each_record(e->extra, e->extra_bytes, e, set_attribute);
   /* Set the mode after the owner, because chown clears the setuid bit. */
   if (file >= 0 && fchmod(file, e->mode) != 0) fail_entry(e->name);
+  /* A device or FIFO has no descriptor. During a restore, a swapped symlink could only lead to another file of the volume. */
+  if (is_volume && file < 0 && e->type != '2' && chmod(name, e->mode) != 0) fail_entry(e->name);
   if ((file >= 0 ? futimens(file, times) : utimensat(AT_FDCWD, name, times, AT_SYMLINK_NOFOLLOW)) != 0) fail_entry(e->name);
   if (file >= 0) close(file);
 }
@@ -530,4 +564,9 @@ void unpack(const char *path, bool keep_kinds, const char *owner) {
   }
   /* Drain the trailing blocks, so that the sender does not get a broken pipe. */
   while (read(0, block, sizeof block) > 0) continue;
+}
+
+void unpack_volume(const char *path) {
+  is_volume = true;
+  unpack(path, false, "-");
 }

@@ -6,8 +6,6 @@
 #include <sys/xattr.h>
 
 #define STAGING ".shoal-restore"
-/* The single top-level directory of a volume's archive. */
-#define TOP "data"
 
 /* Fallback for kernels before 5.6. It rejects every symlink, including those that stay below the directory. */
 static int open_without_links(int at, char *path) {
@@ -89,8 +87,9 @@ static void sync_volume(int root) {
 static void copy_root_attributes(int top, int root) {
   static char names[1 << 16], value[1 << 16];
   ssize_t all = flistxattr(top, names, sizeof names);
+  remove_acls(root, ".");
   for (char *name = names; all > 0 && name < names + all; name += strlen(name) + 1) {
-    if (!is_portable(name)) continue;
+    if (!is_volume_attribute(name)) continue;
     ssize_t bytes = fgetxattr(top, name, value, sizeof value);
     if (bytes < 0 || fsetxattr(root, name, value, (size_t)bytes, 0) != 0)
       fail(FAILED, "cannot set the attribute %s of the volume: %s", name, strerror(errno));
@@ -118,6 +117,7 @@ static void commit(int root) {
   copy_root_attributes(top, root);
   if (fchown(root, s.st_uid, s.st_gid) != 0 || fchmod(root, s.st_mode & 07777) != 0) fail(FAILED, "cannot set the owner and mode of the volume: %s", strerror(errno));
   remove_tree(root, STAGING);
+  if (futimens(root, (struct timespec[]){s.st_mtim, s.st_mtim}) != 0) fail(FAILED, "cannot set the times of the volume: %s", strerror(errno));
   sync_volume(root);
 }
 
@@ -136,5 +136,5 @@ void restore_step(const char *volume, const char *step) {
   remove_tree(root, STAGING);
   if (!is_staging) return;
   if (mkdirat(root, STAGING, 0700) != 0) fail_at(STAGING);
-  unpack(STAGING, false, "-");
+  unpack_volume(STAGING);
 }

@@ -7,7 +7,7 @@ import type { VolumeJson } from '../../../shared/docker/api/engine.ts';
 import { type Engine, EngineError } from '../../engine/io/engine.ts';
 import { createFileAtomically } from '../../files/io/atomic-file.ts';
 import { recordCopy } from '../../volume/io/locations.ts';
-import { countBytes, TAR, volumePath } from '../../volume/io/volume-file.ts';
+import { countBytes, sendArchive, volumePath } from '../../volume/io/volume-file.ts';
 import type { BackupSource } from './backup-source.ts';
 import { openVolumeBackup } from './volume-backup.ts';
 
@@ -72,7 +72,7 @@ export async function upload(
       throw error;
     }
   }
-  await engine.send(path, body(), TAR).catch((error: unknown) => {
+  await sendArchive(engine, path, body()).catch((error: unknown) => {
     throw failure instanceof Error && failure.name !== 'AbortError' ? failure : error;
   });
 }

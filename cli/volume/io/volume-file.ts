@@ -1,9 +1,12 @@
 import { pipeline } from 'node:stream/promises';
 import { createGzip } from 'node:zlib';
+import { BACKUP_CONTENT_TYPE } from '../../../shared/backup.ts';
+import { printable } from '../../../shared/text.ts';
+import { unframedArchive } from '../../../shared/volumes/backup-stream.ts';
 import type { Engine } from '../../engine/io/engine.ts';
 import { createFileAtomically } from '../../files/io/atomic-file.ts';
 import { inputStream } from '../../files/io/input-file.ts';
-import { warn } from '../../output/io/output.ts';
+import { clearProgress, warn } from '../../output/io/output.ts';
 
 type Progress = (bytes: number) => void;
 
@@ -26,14 +29,16 @@ export async function backupVolume(
 ): Promise<number> {
   await rejectOutdated(engine, volume);
   return await createFileAtomically(path, async (file) => {
-    const answer = await engine.stream(`${volumePath(volume)}${pause ? '?pause=1' : ''}`);
+    const answer = await engine.stream(`${volumePath(volume)}?framed=1${pause ? '&pause=1' : ''}`);
     const users = String(answer.headers['x-shoal-volume-users'] ?? '');
     if (users !== '' && !pause) {
       warn(
         `the backup may be inconsistent, because ${users} can write to volume ${volume}: use --pause`,
       );
     }
-    const counted = countBytes(answer, progress);
+    // An older daemon sends a plain archive.
+    const isFramed = answer.headers['content-type'] === BACKUP_CONTENT_TYPE;
+    const counted = countBytes(isFramed ? unframedArchive(answer, showWarning) : answer, progress);
     const write = async (source: AsyncIterable<Uint8Array>) => {
       for await (const chunk of source) await file.writeFile(chunk);
     };
@@ -61,7 +66,23 @@ export async function restoreVolume(
   path: string,
   progress: Progress,
 ): Promise<void> {
-  await engine.send(volumePath(volume), countBytes(await inputStream(path), progress), TAR);
+  await sendArchive(engine, volumePath(volume), countBytes(await inputStream(path), progress));
+}
+
+/** Uploads an archive, and prints the warnings of the daemon. An older daemon responds with an empty body. */
+export async function sendArchive(
+  engine: Engine,
+  path: string,
+  archive: AsyncIterable<Uint8Array>,
+): Promise<void> {
+  const response = (await engine.send(path, archive, TAR)) || '{}';
+  const { Warnings = [] } = JSON.parse(response) as { Warnings?: readonly string[] };
+  for (const warning of Warnings) showWarning(warning);
+}
+
+function showWarning(warning: string): void {
+  clearProgress();
+  warn(printable(warning));
 }
 
 export function countBytes(source: AsyncIterable<Uint8Array>, progress: Progress) {

@@ -1,8 +1,12 @@
 import { locationChange } from '../../../agent/api/engine/routes/volume-locations.ts';
-import { DONE, NO_CONTENT, type Operation, returns, type Section } from './operation.ts';
+import { NO_CONTENT, type Operation, returns, type Section } from './operation.ts';
 import { array, boolean, fromCodec, integer, object, ref, string, stringMap } from './schema.ts';
 
 const TAR = 'application/x-tar';
+const RESTORED = returns(
+  'The archive was restored.',
+  object({ Warnings: array(string(), 'Metadata that the file system has rejected.') }),
+);
 
 const REMOVE: Operation = {
   id: 'VolumeDelete',
@@ -26,7 +30,12 @@ const ON_THIS_HOST: Readonly<Record<string, Operation>> = {
   'GET /volumes/{name}/archive': {
     id: 'VolumeExport',
     summary: "Download a volume's files",
-    query: { 'pause?': boolean('Pause the containers that use the volume during the download.') },
+    query: {
+      'pause?': boolean('Pause the containers that use the volume while its files are copied.'),
+      'framed?': boolean(
+        'Use the framing of `shoal volume backup`, which also carries warnings and errors.',
+      ),
+    },
     responses: {
       200: {
         description: 'A tar archive.',
@@ -41,7 +50,7 @@ const ON_THIS_HOST: Readonly<Record<string, Operation>> = {
     description: 'The archive can be compressed. If the request fails, nothing changes.',
     query: { 'label?': array(string(), 'Labels for a new volume, as `KEY=VALUE`.') },
     body: { type: TAR },
-    responses: DONE,
+    responses: RESTORED,
   },
   'DELETE /volumes/{name}': REMOVE,
 };
@@ -160,7 +169,7 @@ export const VOLUMES: Section = {
       summary: 'Restore a tar archive into an empty cluster volume',
       description: 'A running task must have the volume mounted. The archive can be compressed.',
       body: { type: TAR },
-      responses: DONE,
+      responses: RESTORED,
     },
     ...ON_THIS_HOST,
     'DELETE /volumes/{name}': {

@@ -1,9 +1,13 @@
+import { BACKUP_CONTENT_TYPE } from '../../../../shared/backup.ts';
+import { LONGEST_PAUSE_MS } from '../../../../shared/backups/volume-selection.ts';
 import { maybe, struct, text, textMap } from '../../../../shared/codec.ts';
 import { messageOf } from '../../../../shared/errors.ts';
 import type { Volume } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { VolumeSpec } from '../../../../shared/gen/shoal/v1/storage.ts';
 import { REPLICATED_DRIVER } from '../../../../shared/model/volume/cluster-mounts.ts';
+import { framedArchive } from '../../../../shared/volumes/backup-stream.ts';
 import type { Container } from '../../../containers/runtime/types.ts';
+import { BackupReceiver, type ReceiverLimits } from '../../../containers/volume/backup-receiver.ts';
 import { decompressed } from '../../../image/io/decompress.ts';
 import { type Call, empty, HttpError, isTrue, json, type Reply } from '../../http/http.ts';
 import type { Route } from '../../http/router.ts';
@@ -28,8 +32,17 @@ import { createClusterVolume } from './cluster-volumes.ts';
 type Deps = ClusterVolumeDeps &
   Pick<
     EngineDeps,
-    'events' | 'log' | 'runtime' | 'volumeArchives' | 'volumeClaims' | 'volumeOverview'
+    | 'clock'
+    | 'events'
+    | 'log'
+    | 'runtime'
+    | 'volumeArchives'
+    | 'volumeBackups'
+    | 'volumeClaims'
+    | 'volumeOverview'
   >;
+
+const CLIENT_LIMITS: ReceiverLimits = { pausedMs: 30_000, copiedMs: 900_000 };
 
 export const volumeCreate = struct<
   Pick<VolumeSpec, 'name' | 'driver' | 'labels' | 'driverOptions'> & {
@@ -119,57 +132,44 @@ async function state(deps: Deps, { params }: Call): Promise<Reply> {
 }
 
 /**
- * Streams a volume's files as a tar archive. With `pause`, running containers that use the volume are paused meanwhile.
- * The `X-Shoal-Volume-Users` header lists those containers.
+ * Streams a volume's files as a tar archive. With `pause`, they are read at one point in time. With `framed`, the archive
+ * is followed by its warnings or its error. The `X-Shoal-Volume-Users` header lists the running containers of the volume.
  */
-async function pack(deps: Deps, call: Call): Promise<Reply> {
-  const { runtime, volumeArchives, log } = deps;
-  const name = call.params.name ?? '';
-  const holding = new Set(volumeUsers(await runtime.list(), deps, name));
-  const running = (await runtime.list()).filter(
-    ({ config, state }) => holding.has(config.id) && state.status === 'running',
-  );
-  const paused: string[] = [];
-  const goOn = async () => {
-    for (const id of paused.splice(0)) {
-      await runtime.unpause(id).catch((error: unknown) => {
-        log.warn('failed to unpause a container after a volume backup', {
-          container: id,
-          error: messageOf(error),
-        });
-      });
+async function pack(deps: Deps, { params, query, signal }: Call): Promise<Reply> {
+  const { runtime, volumeBackups, clock, log } = deps;
+  const volume = params.name ?? '';
+  const source = await volumeBackups.localSource(volume);
+  const users = (await runtime.list())
+    .filter((one) => source.isUser(one) && one.state.status === 'running')
+    .map(({ config }) => config.name || config.id.slice(0, 12));
+  const warnings: string[] = [];
+  const tar = volumeBackups.read(source, {
+    maxPauseMs: isTrue(query.get('pause')) ? LONGEST_PAUSE_MS : 0,
+    receiver: new BackupReceiver(clock, CLIENT_LIMITS),
+    warn(warning) {
+      warnings.push(warning);
+      log.warn('the backup of a volume has a warning', { volume, warning });
+    },
+    signal,
+  });
+  // The response starts once the point in time is fixed, so that an earlier error has a status code.
+  const first = await tar.next();
+  async function* chunks(): AsyncGenerator<Uint8Array> {
+    try {
+      if (!first.done) yield first.value;
+      yield* tar;
+    } finally {
+      await tar.return(undefined);
     }
-  };
-  // Unpause the containers even if the client disconnects before it reads anything.
-  call.signal.addEventListener('abort', () => void goOn(), { once: true });
-  try {
-    if (isTrue(call.query.get('pause'))) {
-      for (const { config } of running) {
-        call.signal.throwIfAborted();
-        await runtime.pause(config.id);
-        paused.push(config.id);
-      }
-    }
-    const tar = await volumeArchives.pack(name, call.signal);
-    const chunks = (async function* () {
-      try {
-        yield* tar;
-      } finally {
-        await goOn();
-      }
-    })();
-    const users = running.map(({ config }) => config.name || config.id.slice(0, 12)).join(', ');
-    return {
-      kind: 'stream',
-      status: 200,
-      contentType: 'application/x-tar',
-      headers: { 'X-Shoal-Volume-Users': users },
-      chunks,
-    };
-  } catch (error) {
-    await goOn();
-    throw error;
   }
+  const isFramed = isTrue(query.get('framed'));
+  return {
+    kind: 'stream',
+    status: 200,
+    contentType: isFramed ? BACKUP_CONTENT_TYPE : 'application/x-tar',
+    headers: { 'X-Shoal-Volume-Users': users.join(', ') },
+    chunks: isFramed ? framedArchive(chunks(), warnings) : chunks(),
+  };
 }
 
 async function restore(deps: Deps, call: Call): Promise<Reply> {
@@ -182,14 +182,15 @@ async function restore(deps: Deps, call: Call): Promise<Reply> {
     }),
   );
   for (const warning of await checkLocalVolumes(deps, [{ name }])) deps.log.warn(warning);
-  await deps.volumeArchives.restore(name, decompressed(call.body()), users, call.signal, labels);
+  const tar = decompressed(call.body());
+  const Warnings = await deps.volumeArchives.restore(name, tar, users, call.signal, labels);
   deps.events.publish({
     type: 'volume',
     action: 'restore',
     actorId: name,
     attributes: { driver: 'local' },
   });
-  return empty();
+  return json({ Warnings });
 }
 
 async function list(deps: Deps, call: Call): Promise<Reply> {

@@ -7,8 +7,8 @@ import { isBoolean, isString, objectWith, recordOf } from '../../../../shared/js
 import { unframedArchive } from '../../../../shared/volumes/backup-stream.ts';
 import type { CopyKey } from '../../../containers/volume/io/staged-copies.ts';
 import type { CopySpace, VolumeCopies } from '../../../containers/volume/io/volume-copies.ts';
+import { failIfStalled } from '../../../containers/volume/stalled.ts';
 import type { FileTool } from '../../../host/file-tool/io/file-tool.ts';
-import { failIfStalled } from '../stalled.ts';
 
 export type ReceiveDeps = Readonly<{
   copies: Pick<VolumeCopies, 'stage' | 'space'>;

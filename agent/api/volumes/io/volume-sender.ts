@@ -8,7 +8,11 @@ import type { Log } from '../../../../shared/log.ts';
 import type { Random } from '../../../../shared/random.ts';
 import { framedArchive } from '../../../../shared/volumes/backup-stream.ts';
 import { isPlainDirectory } from '../../../containers/volume/io/local-volumes.ts';
-import { isRunning, type VolumeCopies } from '../../../containers/volume/io/volume-copies.ts';
+import {
+  isRunning,
+  SETTLE_MS,
+  type VolumeCopies,
+} from '../../../containers/volume/io/volume-copies.ts';
 import type { Volumes } from '../../../containers/volume/types.ts';
 import type { FileTool } from '../../../host/file-tool/io/file-tool.ts';
 
@@ -29,8 +33,6 @@ export type Grant = Readonly<{ name: string; toNodeId: string; isFinal: boolean 
 const TOKEN_BYTES = 64;
 const TOKEN_TIMEOUT_MS = 10_000;
 const KEEP_ALIVE_MS = 30_000;
-/** A file that changed less than this long before a pass is read again in the next. It is the kernel's I/O timeout. */
-const SETTLE_MS = 30_000;
 
 /** Sends volumes to the nodes that a manager has authorized. */
 export class VolumeSender {

@@ -19,6 +19,7 @@ import { sameValue } from '../../../../shared/model/equal.ts';
 import { checkVolumeOptions } from '../../../../shared/model/volume/volume-options.ts';
 import type { Random } from '../../../../shared/random.ts';
 import { allocatedBytes, apparentBytes } from '../../../host/disk/io/directory-size.ts';
+import { removeTree } from '../../../host/disk/io/remove-tree.ts';
 import { type MountRequest, mountRequest } from '../mount-line.ts';
 import { checkVolumeName, LOCAL_DRIVER } from '../names.ts';
 import type { CopyMarks, Volume, VolumeChange, VolumeMounts, Volumes } from '../types.ts';
@@ -232,7 +233,8 @@ export class LocalVolumes implements Volumes, VolumeMounts {
     await requireTreeResponding(join(this.#directory, name), { timeoutMs: PROBE_TIMEOUT_MS });
     // Delete volume.json first, so that an interrupted removal leaves a directory that is no longer a volume.
     await removeDurably(join(this.#directory, name, METADATA_FILE));
-    await removeDurably(join(this.#directory, name));
+    await removeTree(join(this.#directory, name));
+    await syncDirectory(this.#directory);
     this.#onChange?.({ action: 'destroy', volume });
   }
 

@@ -1,5 +1,5 @@
 import { readFile, rm } from 'node:fs/promises';
-import type { Clock } from '../../../../shared/clock.ts';
+import type { Clock, Timer } from '../../../../shared/clock.ts';
 import { isShoalError, messageOf } from '../../../../shared/errors.ts';
 import { replaceFileSync } from '../../../../shared/io/replace-file.ts';
 import { Limiter } from '../../../../shared/limiter.ts';
@@ -8,6 +8,7 @@ import type { Container, Runtime } from '../../runtime/types.ts';
 
 const USER_STARTED =
   'a container that uses the volume was started or resumed during the backup or restore';
+const RESUME_RETRY_MS = 2_000;
 
 type Deps = Readonly<{
   runtime: Pick<Runtime, 'list' | 'pause' | 'unpause'>;
@@ -17,13 +18,20 @@ type Deps = Readonly<{
   log: Log;
 }>;
 
-/** Pauses the containers of a volume while it is read, so that the result is the volume at one point in time. */
+/** `hasPaused` is false if there is no container to resume. */
+type Paused = Readonly<{ activity: string; hasPaused: boolean }>;
+
+/**
+ * Pauses the containers of a volume while it is read or restored, so that they cannot write meanwhile. Manual and scheduled
+ * backups and restores share one instance.
+ */
 export class PausedUsers {
   readonly #deps: Deps;
   /** Backups take turns, because two volumes can share a container. */
   readonly #turns = new Limiter(1);
-  /** Containers that could not be resumed. They stay in the marker, and the next backup or daemon resumes them. */
+  /** Containers that could not be resumed. They stay in the marker until a retry, a backup or the next daemon resumes them. */
   #leftPaused: readonly string[] = [];
+  #retry: Timer | undefined;
 
   constructor(deps: Deps) {
     this.#deps = deps;
@@ -45,17 +53,20 @@ export class PausedUsers {
     isUser: (container: Container) => boolean,
     limitMs: number,
     signal: AbortSignal,
-    read: (signal: AbortSignal) => Promise<AsyncIterable<Uint8Array> | Iterable<Uint8Array>>,
+    read: (
+      signal: AbortSignal,
+      hasPaused: boolean,
+    ) => AsyncIterable<Uint8Array> | Promise<Iterable<Uint8Array>>,
   ): AsyncGenerator<Uint8Array> {
     const done = new AbortController();
     const within = AbortSignal.any([signal, done.signal]);
-    const paused = Promise.withResolvers<string>();
+    const paused = Promise.withResolvers<Paused>();
     const turn = this.#turns
       .run(() => this.#hold(isUser, limitMs, { within, done, onPaused: paused.resolve }), within)
       .catch(paused.reject);
     try {
-      const before = await paused.promise;
-      yield* await read(within);
+      const { activity: before, hasPaused } = await paused.promise;
+      yield* await read(within, hasPaused);
       const after = await this.#activity(isUser);
       within.throwIfAborted();
       if (after !== before) throw new Error(USER_STARTED);
@@ -84,7 +95,7 @@ export class PausedUsers {
       within,
       done,
       onPaused,
-    }: Readonly<{ within: AbortSignal; done: AbortController; onPaused(activity: string): void }>,
+    }: Readonly<{ within: AbortSignal; done: AbortController; onPaused(paused: Paused): void }>,
   ): Promise<void> {
     const { runtime, marker, clock } = this.#deps;
     const ended = new Promise((resolve) =>
@@ -104,8 +115,10 @@ export class PausedUsers {
         replaceFileSync(marker, ids.join('\n'));
         await runtime.pause(config.id);
       }
-      onPaused(await this.#activity(isUser));
-      await ended;
+      const hasPaused = ids.length > 0;
+      onPaused({ activity: await this.#activity(isUser), hasPaused });
+      // The next backup need not wait for one that has no container to resume.
+      if (hasPaused) await ended;
     } finally {
       timer?.cancel();
       await this.#resume(ids);
@@ -127,7 +140,7 @@ export class PausedUsers {
   }
 
   async #resume(ids: readonly string[]): Promise<void> {
-    const { runtime, marker, log } = this.#deps;
+    const { runtime, marker, clock, log } = this.#deps;
     const failed: string[] = [];
     for (const container of new Set(ids)) {
       await runtime.unpause(container).catch((error: unknown) => {
@@ -141,7 +154,15 @@ export class PausedUsers {
       });
     }
     this.#leftPaused = failed;
-    if (failed.length > 0) replaceFileSync(marker, failed.join('\n'));
-    else await rm(marker, { force: true });
+    this.#retry?.cancel();
+    if (failed.length === 0) return await rm(marker, { force: true });
+    this.#retry = clock.after(RESUME_RETRY_MS, () => {
+      this.#turns
+        .run(() => this.#resume(this.#leftPaused))
+        .catch((error: unknown) => {
+          log.warn('cannot record the paused containers', { error: messageOf(error) });
+        });
+    });
+    replaceFileSync(marker, failed.join('\n'));
   }
 }

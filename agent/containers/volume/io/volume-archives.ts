@@ -1,10 +1,10 @@
-import { lstat, mkdir, readdir, rename, rm, statfs } from 'node:fs/promises';
+import { lstat, mkdir, readdir, rename, statfs } from 'node:fs/promises';
 import { join } from 'node:path';
 import { isShoalError, messageOf, ShoalError } from '../../../../shared/errors.ts';
 import { syncDirectory } from '../../../../shared/io/disk-sync.ts';
+import { removeTree } from '../../../host/disk/io/remove-tree.ts';
 import { syncTree } from '../../../host/disk/io/tree-sync.ts';
-import type { FileTool } from '../../../host/file-tool/io/file-tool.ts';
-import { splitOnNul } from '../../../host/file-tool/split-on-nul.ts';
+import type { FileTool, OnWarning } from '../../../host/file-tool/io/file-tool.ts';
 import { requireCompleteArchive } from '../complete-archive.ts';
 import { checkVolumeName } from '../names.ts';
 import type { CopyMarks, Volume } from '../types.ts';
@@ -72,20 +72,24 @@ export class VolumeArchives {
     return { ...state, usedBytes, isEmpty: (await readdir(volume.mountpoint)).length === 0 };
   }
 
-  /**
-   * Returns a volume as a tar stream. Throws `not-found` and `unimplemented` immediately. Other errors surface while
-   * the stream is read.
-   */
-  async pack(name: string, signal: AbortSignal): Promise<AsyncIterable<Uint8Array>> {
-    const { volumes, directory, tool } = this.#deps;
-    requirePlainDirectory(await volumes.get(name));
-    const { output } = tool.start(['pack', join(directory, name), '/_data', TOP], signal);
-    return (await splitOnNul(output)).rest;
+  /** Returns the path of a local volume's files. Throws `not-found`, or `unimplemented` for a device or plugin volume. */
+  async pathOf(name: string): Promise<string> {
+    const volume = await this.#deps.volumes.get(name);
+    requirePlainDirectory(volume);
+    return volume.mountpoint;
+  }
+
+  /** Yields the files at `path` as a tar stream. At its end, `warn` receives what changed meanwhile or was left out. */
+  async *pack(path: string, signal: AbortSignal, warn: OnWarning): AsyncGenerator<Uint8Array> {
+    const { output, reportWarnings } = this.#deps.tool.start(['backup', path], signal);
+    yield* output;
+    await reportWarnings(warn);
   }
 
   /**
    * Restores an archive into a new or empty volume. The files appear atomically, and a failure changes nothing. `users`
-   * returns the containers that currently use the volume. `labels` only applies if the volume is created.
+   * returns the containers that currently use the volume. `labels` only applies if the volume is created. Returns warnings
+   * about metadata that the file system has rejected.
    */
   async restore(
     name: string,
@@ -93,7 +97,7 @@ export class VolumeArchives {
     users: () => Promise<readonly string[]>,
     signal: AbortSignal,
     labels: Volume['labels'] = {},
-  ): Promise<void> {
+  ): Promise<string[]> {
     checkVolumeName(name);
     const { volumes, directory } = this.#deps;
     if (this.#restoring.has(name)) throw restoreError(name, 'another restore is in progress');
@@ -101,7 +105,7 @@ export class VolumeArchives {
     const dir = join(directory, `${UNFINISHED}${name}`);
     try {
       const before = await this.#free(name, users);
-      await this.#unpack(dir, tar, signal);
+      const warnings = await this.#unpack(dir, tar, signal);
       await this.#free(name, users);
       const { mountpoint } = before ?? (await volumes.ensure(name, { labels }));
       try {
@@ -114,16 +118,10 @@ export class VolumeArchives {
       await syncDirectory(join(directory, name));
       // The restored files are not the copy that the marks describe.
       if (before !== undefined) await volumes.mark(before, NO_MARKS);
+      return warnings;
     } finally {
-      await rm(dir, { recursive: true, force: true });
-      this.#restoring.delete(name);
+      await removeTree(dir).finally(() => this.#restoring.delete(name));
     }
-  }
-
-  /** Returns a mounted cluster volume as a tar stream. */
-  async packMounted(path: string, signal: AbortSignal): Promise<AsyncIterable<Uint8Array>> {
-    const { output } = this.#deps.tool.start(['pack', path, '/.', TOP], signal);
-    return (await splitOnNul(output)).rest;
   }
 
   /**
@@ -135,14 +133,18 @@ export class VolumeArchives {
     { name, path }: Readonly<{ name: string; path: string }>,
     tar: AsyncIterable<Uint8Array>,
     signal: AbortSignal,
-  ): Promise<void> {
+  ): Promise<string[]> {
     const { tool } = this.#deps;
+    const warnings: string[] = [];
     if (this.#restoring.has(path)) throw restoreError(name, 'another restore is in progress');
     this.#restoring.add(path);
     try {
       // The commit is a separate step, because the tool would take an exit of shoald for the end of the archive.
-      await tool.feed(['restore', path, 'stage'], requireCompleteArchive(tar), signal);
+      await tool.feed(['restore', path, 'stage'], requireCompleteArchive(tar), signal, (text) =>
+        warnings.push(text),
+      );
       await tool.read(['restore', path, 'commit'], signal);
+      return warnings;
     } catch (error) {
       // The volume can be unmounted already. The next restore then removes the staged files.
       await Promise.allSettled([
@@ -154,10 +156,17 @@ export class VolumeArchives {
     }
   }
 
-  async #unpack(dir: string, tar: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<void> {
-    await rm(dir, { recursive: true, force: true });
+  async #unpack(
+    dir: string,
+    tar: AsyncIterable<Uint8Array>,
+    signal: AbortSignal,
+  ): Promise<string[]> {
+    const warnings: string[] = [];
+    await removeTree(dir);
     await mkdir(dir, { recursive: true, mode: 0o700 });
-    await this.#deps.tool.feed(['unpack', dir, '/', '-', '-'], requireCompleteArchive(tar), signal);
+    await this.#deps.tool.feed(['extract', dir], requireCompleteArchive(tar), signal, (text) =>
+      warnings.push(text),
+    );
     const [top, ...others] = await readdir(dir);
     if (top !== TOP || others.length > 0 || !(await lstat(join(dir, TOP))).isDirectory()) {
       throw new ShoalError(
@@ -166,6 +175,7 @@ export class VolumeArchives {
       );
     }
     await syncTree(dir);
+    return warnings;
   }
 
   /** Removes the temporary directories of restores that a daemon exit interrupted. Call it at startup. */
@@ -175,7 +185,7 @@ export class VolumeArchives {
     for (const name of names) {
       if (!name.startsWith(UNFINISHED) || this.#restoring.has(name.slice(UNFINISHED.length)))
         continue;
-      await rm(join(directory, name), { recursive: true, force: true });
+      await removeTree(join(directory, name));
     }
   }
 

@@ -34,6 +34,8 @@ export type VolumeCopiesDeps = Readonly<{
 /** Fills the staging directory at `path`. After a final pass, it returns the labels of the volume. */
 export type Transfer = (path: string, signal: AbortSignal) => Promise<Volume['labels'] | undefined>;
 
+/** A file that changed less than this long before a pass is read again in the next. It is the kernel's I/O timeout. */
+export const SETTLE_MS = 30_000;
 const ABANDONED_AFTER_MS = 24 * 3_600_000;
 const SWEEP_INTERVAL_MS = 3_600_000;
 
@@ -187,11 +189,7 @@ export class VolumeCopies {
 
   /** Returns the containers that mount a volume, whatever their state. */
   async usersOf(name: string): Promise<Container[]> {
-    return (await this.#deps.containers()).filter(({ config }) =>
-      config.mounts.some(
-        (mount) => mount.type === 'volume' && mount.name === name && !mount.clusterVolume,
-      ),
-    );
+    return (await this.#deps.containers()).filter((one) => mountsLocalVolume(one, name));
   }
 
   async #find(key: CopyKey): Promise<FoundCopies> {
@@ -278,4 +276,10 @@ async function isEmptyDirectory(path: string): Promise<boolean> {
   } finally {
     await directory?.close();
   }
+}
+
+export function mountsLocalVolume({ config }: Container, name: string): boolean {
+  return config.mounts.some(
+    (mount) => mount.type === 'volume' && mount.name === name && !mount.clusterVolume,
+  );
 }

@@ -22,6 +22,8 @@ const CODES: Readonly<Record<number, ErrorCode>> = {
 };
 const MAX_STDERR_CHARS = 4_000;
 
+export type OnWarning = (warning: string) => void;
+
 /** One invocation of the file-tool binary, which reads and writes a container's files. */
 export type ToolRun = Readonly<{
   /**
@@ -31,6 +33,8 @@ export type ToolRun = Readonly<{
   output: AsyncGenerator<Uint8Array, void, void>;
   /** Resolves when the file-tool process succeeds and rejects when it fails. */
   ended: Promise<void>;
+  /** Passes on what the process has printed to stderr, line by line. Call it after the process has succeeded. */
+  reportWarnings(warn: OnWarning): Promise<void>;
 }>;
 
 /**
@@ -57,12 +61,14 @@ export class FileTool {
     const child = startProcess(this.#path, args, { stdio: [stdin, 'pipe', 'pipe'], env: {} });
     const broken = new AbortController();
     const isStream = typeof input === 'object';
-    const ended = waitForExit(child, isStream ? AbortSignal.any([signal, broken.signal]) : signal);
+    const stderr = stderrOf(child);
+    const within = isStream ? AbortSignal.any([signal, broken.signal]) : signal;
+    const ended = waitForExit(child, stderr, within);
     // The file-tool process can exit before it has read all input. Report its error, not the broken pipe.
     child.stdin?.on('error', () => undefined);
     if (!isStream) child.stdin?.end(input);
     else if (child.stdin) input.on('error', (error) => broken.abort(error)).pipe(child.stdin);
-    return { output: outputOf(child, ended), ended };
+    return { output: outputOf(child, ended), ended, reportWarnings: warningsOf(stderr) };
   }
 
   /** Runs the file-tool binary and returns its entire output. */
@@ -88,10 +94,12 @@ export class FileTool {
     args: readonly string[],
     input: AsyncIterable<Uint8Array>,
     signal: AbortSignal,
+    warn?: OnWarning,
   ): Promise<void> {
     signal.throwIfAborted();
     const child = startProcess(this.#path, args, { stdio: ['pipe', 'ignore', 'pipe'], env: {} });
-    const ended = waitForExit(child, signal);
+    const stderr = stderrOf(child);
+    const ended = waitForExit(child, stderr, signal);
     let broken: unknown;
     const onBroken = (error: unknown) => {
       broken = error;
@@ -109,6 +117,7 @@ export class FileTool {
       child.stdin.destroy();
     }
     await feeding;
+    if (warn !== undefined) await warningsOf(stderr)(warn);
   }
 }
 
@@ -128,11 +137,26 @@ async function* outputOf(
   }
 }
 
-function waitForExit(child: ChildProcess, signal: AbortSignal): Promise<void> {
-  let stderr = '';
+/** Resolves when stderr is closed, which can be after the exit event. */
+function stderrOf(child: ChildProcess): Promise<string> {
+  let text = '';
   child.stderr?.on('data', (chunk) => {
-    if (stderr.length < MAX_STDERR_CHARS) stderr += chunk;
+    if (text.length < MAX_STDERR_CHARS) text += chunk;
   });
+  return new Promise((resolve) => child.stderr?.once('close', () => resolve(text)));
+}
+
+function warningsOf(stderr: Promise<string>): ToolRun['reportWarnings'] {
+  return async (warn) => {
+    for (const line of (await stderr).split('\n')) if (line !== '') warn(line);
+  };
+}
+
+function waitForExit(
+  child: ChildProcess,
+  stderr: Promise<string>,
+  signal: AbortSignal,
+): Promise<void> {
   const abandoned = Promise.withResolvers<null>();
   const stop = () => {
     child.kill('SIGKILL');
@@ -145,8 +169,6 @@ function waitForExit(child: ChildProcess, signal: AbortSignal): Promise<void> {
     child.once('exit', () => clearTimeout(late));
   };
   signal.addEventListener('abort', stop, { once: true });
-  // The error message can arrive after the exit event.
-  const stderrRead = new Promise<void>((resolve) => child.stderr?.once('close', () => resolve()));
   const code = new Promise<number | null>((resolve, reject) => {
     child.once('error', (error: NodeJS.ErrnoException) => {
       reject(error.code === 'ENOENT' ? toolMissingError() : error);
@@ -159,8 +181,7 @@ function waitForExit(child: ChildProcess, signal: AbortSignal): Promise<void> {
       const result = await Promise.race([code, abandoned.promise]);
       if (result === 0) return;
       if (signal.aborted) throw signal.reason;
-      await stderrRead;
-      throw failure(result, stderr);
+      throw failure(result, await stderr);
     } finally {
       signal.removeEventListener('abort', stop);
     }

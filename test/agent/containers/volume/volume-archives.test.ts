@@ -65,7 +65,7 @@ test('a volume backup and restore preserves owners, modes, links and sparse file
   await chown(from, 999, 998);
   await chmod(from, 0o700);
 
-  const tar = await buffer(await archives.pack('old', never));
+  const tar = await buffer(archives.pack(await archives.pathOf('old'), never, t.fail));
   await archives.restore('new', streamOf(tar), nobody, never);
   const { mountpoint: to } = await volumes.get('new');
   t.deepEqual(await readdir(to), await readdir(from));
@@ -94,7 +94,7 @@ test('a volume backup and restore preserves extended attributes', async (t) => {
     found.push([header.name, header.pax]);
     stream.on('end', next).resume();
   });
-  await pipeline(await archives.pack('new', never), reader);
+  await pipeline(archives.pack(await archives.pathOf('new'), never, t.fail), reader);
   t.deepEqual(found, [
     ['data/', pax],
     ['data/file', pax],
@@ -104,10 +104,10 @@ test('a volume backup and restore preserves extended attributes', async (t) => {
   await mkdir(path);
   await archives.restoreMounted(
     { name: 'mounted', path },
-    await archives.pack('new', never),
+    archives.pack(await archives.pathOf('new'), never, t.fail),
     never,
   );
-  const packed = await buffer(await archives.packMounted(path, never));
+  const packed = await buffer(archives.pack(path, never, t.fail));
   t.is(packed.toString().split('SCHILY.xattr.user.origin=here').length - 1, 2);
 });
 
@@ -206,7 +206,7 @@ test('a container that swaps in a symlink during a restore cannot reach the host
   for (const root of [from, path, join(outside, 'data')]) await mkdir(root, { recursive: true });
   await writeFile(join(from, 'file'), 'content');
   await writeFile(join(outside, 'data/secret'), 'of the host');
-  const tar = await buffer(await archives.packMounted(from, never));
+  const tar = await buffer(archives.pack(from, never, t.fail));
   const staging = join(path, '.shoal-restore');
   async function* swapping() {
     yield tar;
@@ -225,7 +225,7 @@ test('a mounted cluster volume is restored only from a complete archive, and onl
   for (const root of [from, path]) await mkdir(join(root, 'lost+found'), { recursive: true });
   await writeFile(join(from, 'file'), 'content');
   await chmod(from, 0o700);
-  const tar = await buffer(await archives.packMounted(from, never));
+  const tar = await buffer(archives.pack(from, never, t.fail));
   const restore = (bytes: Uint8Array) =>
     archives.restoreMounted({ name: 'to', path }, streamOf(bytes), never);
   await t.throwsAsync(restore(tar.subarray(0, 700)));

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { failIfStalled } from '../../../../agent/api/volumes/stalled.ts';
+import { failIfStalled } from '../../../../agent/containers/volume/stalled.ts';
 import { ManualClock } from '../../../support/manual-clock.ts';
 
 function archive() {
