@@ -115,6 +115,7 @@ type Context = OpenContext<
   | 'keptSocket'
   | 'pendingOperations'
   | 'pluginContainers'
+  | 'pausedForBackup'
   | 'pluginRun'
   | 'plugins'
   | 'pluginVolumeMounts'

@@ -2834,7 +2834,19 @@ paths:
           application/x-tar: {}
       responses:
         '200':
-          description: The request succeeded.
+          description: The archive was restored.
+          content:
+            application/json:
+              schema:
+                type: object
+                properties:
+                  Warnings:
+                    description: Metadata that the file system has rejected.
+                    type: array
+                    items:
+                      type: string
+                required:
+                  - Warnings
         default:
           $ref: '#/components/responses/Error'
   /volumes/{name}/state:
@@ -2882,7 +2894,13 @@ paths:
             type: string
         - name: pause
           in: query
-          description: Pause the containers that use the volume during the download.
+          description: Pause the containers that use the volume while its files are copied.
+          required: false
+          schema:
+            type: boolean
+        - name: framed
+          in: query
+          description: Use the framing of `shoal volume backup`, which also carries warnings and errors.
           required: false
           schema:
             type: boolean
@@ -2929,7 +2947,19 @@ paths:
           application/x-tar: {}
       responses:
         '200':
-          description: The request succeeded.
+          description: The archive was restored.
+          content:
+            application/json:
+              schema:
+                type: object
+                properties:
+                  Warnings:
+                    description: Metadata that the file system has rejected.
+                    type: array
+                    items:
+                      type: string
+                required:
+                  - Warnings
         default:
           $ref: '#/components/responses/Error'
   /volumes/{name}:
@@ -3114,7 +3144,13 @@ paths:
             type: string
         - name: pause
           in: query
-          description: Pause the containers that use the volume during the download.
+          description: Pause the containers that use the volume while its files are copied.
+          required: false
+          schema:
+            type: boolean
+        - name: framed
+          in: query
+          description: Use the framing of `shoal volume backup`, which also carries warnings and errors.
           required: false
           schema:
             type: boolean
@@ -3167,7 +3203,19 @@ paths:
           application/x-tar: {}
       responses:
         '200':
-          description: The request succeeded.
+          description: The archive was restored.
+          content:
+            application/json:
+              schema:
+                type: object
+                properties:
+                  Warnings:
+                    description: Metadata that the file system has rejected.
+                    type: array
+                    items:
+                      type: string
+                required:
+                  - Warnings
         default:
           $ref: '#/components/responses/Error'
   /nodes/{node}/volumes/{name}:

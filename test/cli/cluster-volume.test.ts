@@ -1,11 +1,13 @@
 // Runs the commands for cluster volumes against the real control plane. The tests record the driver's results.
 import { execFile } from 'node:child_process';
 import { writeFile } from 'node:fs/promises';
+import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import anyTest, { type TestFn } from 'ava';
 import { EngineHost } from '../support/engine-host.ts';
+import { httpJson } from '../support/engine-http.ts';
 import { until } from '../support/until.ts';
 import { provision, storedVolume } from '../support/volumes.ts';
 
@@ -78,4 +80,15 @@ volumes:
     pendingDelete: false,
     spec: { requiredBytes: 2 * GIB },
   });
+});
+
+test('volume backup prints the warnings of the daemon', async (t) => {
+  const { host } = t.context;
+  const made = await httpJson(host.socketPath, 'POST', '/volumes/create', { Name: 'local' });
+  const server = createServer().listen(join((made.json as { Mountpoint: string }).Mountpoint, 's'));
+  t.teardown(() => server.close());
+  t.regex(
+    await shoal(host, 'volume backup local local.tar'),
+    /sockets are not backed up \(1\): \/s/,
+  );
 });

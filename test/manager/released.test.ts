@@ -19,7 +19,8 @@ const released = (name: string) =>
 function holdsAll(t: ExecutionContext, store: Store): void {
   const [web] = [...store.all('service')];
   t.is(web?.spec?.name, 'web');
-  t.like(web?.spec?.task?.container, { image: 'shoal-web:1', hostname: '' });
+  t.regex(web?.spec?.task?.container?.image ?? '', /^shoal-web:1(@sha256:\w{64})?$/);
+  t.is(web?.spec?.task?.container?.hostname, '');
   t.deepEqual(web?.spec?.labels, { 'shoal.drain-delay': '1s' });
   t.is(web?.endpoint?.ports[0]?.publishedPort, 8090);
   const tasks = [...store.tasksOfService(web?.id ?? '')];
@@ -38,15 +39,17 @@ function holdsAll(t: ExecutionContext, store: Store): void {
   t.regex(store.cluster()?.rootCa?.keyPem ?? '', /PRIVATE KEY/);
 }
 
-test('a backup from commit faa161a is fully restored', async (t) => {
-  const file = await openBackup(released('faa161a.backup'));
-  t.teardown(() => file.close());
-  const { header, chunks } = await readBackup(file.messages(['correct horse'], () => undefined));
-  t.is(header.objects, file.header.objects);
-  const store = new Store();
-  store.restore(header.index, chunks);
-  holdsAll(t, store);
-});
+for (const commit of ['faa161a', 'b03e9246', '2ad154a9']) {
+  test(`a backup from commit ${commit} is fully restored`, async (t) => {
+    const file = await openBackup(released(`${commit}.backup`));
+    t.teardown(() => file.close());
+    const { header, chunks } = await readBackup(file.messages(['correct horse'], () => undefined));
+    t.is(header.objects, file.header.objects);
+    const store = new Store();
+    store.restore(header.index, chunks);
+    holdsAll(t, store);
+  });
+}
 
 test('the state of a manager from commit faa161a is fully loaded', async (t) => {
   const folder = await mkdtemp(join(tmpdir(), 'shoal-released-'));

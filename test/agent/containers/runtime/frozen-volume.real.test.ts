@@ -130,7 +130,7 @@ test.serial('a backup fails if a part of the volume cannot be read', async (t) =
   });
   const tool = new FileTool(await sanitized('shoal-files'));
   const archives = new VolumeArchives({ directory, volumes: partialFake<LocalVolumes>({}), tool });
-  await t.throwsAsync(async () => buffer(await archives.packMounted(directory, soon())), {
+  await t.throwsAsync(buffer(archives.pack(directory, soon(), t.fail)), {
     message: /^data\/broken: /,
   });
 });
@@ -153,7 +153,7 @@ test.serial('measuring, archiving and syncing frozen volumes delays no other vol
   const archives = new VolumeArchives({ directory: healthy, volumes, tool });
   await block(
     ...paths.flatMap((path) => [
-      archives.packMounted(path, soon()),
+      archives.pack(path, soon(), t.fail).next(),
       archives.restoreMounted({ name: path, path }, Readable.from([]), soon()),
       syncContainerFiles(healthy, [mountOf(path, path)]),
     ]),

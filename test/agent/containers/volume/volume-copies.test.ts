@@ -119,7 +119,8 @@ test('restoring an archive removes the marks', async (t) => {
   await create(node, RETIRED, '');
   await node.volumes.ensure('other');
   const archives = new VolumeArchives(node);
-  await archives.restore('data', await archives.pack('other', never), async () => [], never);
+  const tar = archives.pack(await archives.pathOf('other'), never, t.fail);
+  await archives.restore('data', tar, async () => [], never);
   t.like(await node.volumes.get('data'), { copyId: undefined, movedTo: undefined });
 });
 

@@ -1,0 +1,54 @@
+#!/usr/bin/env bash
+# record.sh COMMIT: starts a released version on one host, and stores the backups that it writes in this directory.
+# It needs root and the docker client. See README.md.
+set -euo pipefail
+cd "$(dirname "$0")/../../.."
+commit=${1:?usage: record.sh COMMIT}
+out=$PWD/test/support/released/$commit root=$PWD/.cache/versions/$commit work=$(mktemp -d)
+export SHOAL_PASSPHRASE='correct horse'
+bash test/support/released-version.sh "$commit"
+trap 'deploy/local-cluster down --name record; rm -rf "$work"' EXIT
+deploy/local-cluster up --name record --hosts 1 --managers 1 --root "$root"
+eval "$(deploy/local-cluster env --name record)"
+shoal() { "$root/deploy/shoal" -H "$DOCKER_HOST" "$@"; }
+
+sh deploy/images/build.sh "$work/image.tar" shoal-web:1
+docker load -qi "$work/image.tar"
+printf 'opens sesame' | docker secret create key -
+printf 'level = 3' | docker config create settings -
+docker network create -d overlay inner
+docker node update --label-add zone=a h1
+docker service create -q --name web --replicas 2 --no-resolve-image --label shoal.drain-delay=1s -p 8090:80 shoal-web:1
+shoal cluster backup "$out.backup"
+
+docker volume create --label app=db data
+cc -o "$work/edit" test/support/file-edits.c
+cc -o "$work/tree" test/support/random-tree.c
+files=$(docker volume inspect -f '{{.Mountpoint}}' data)
+(
+  cd "$files"
+  long=private/$(printf 'n%.0s' {1..150})
+  mkdir -m 2710 private
+  echo rows >"$long"
+  chown 70:3000000 "$long"
+  chmod 4750 "$long"
+  ln "$long" second-name
+  ln -s "$long" link
+  mkfifo fifo
+  echo text >$'\xff'
+  truncate -s 64K sparse
+  "$work/edit" set sparse 'user.100%25' 00ff
+  "$work/edit" set sparse security.capability 0100000200040000000000000000000000000000
+  "$work/edit" set sparse system.posix_acl_access 0200000001000600ffffffff020004000700000004000400ffffffff10000400ffffffff20000000ffffffff
+  chown 999:998 .
+  find . -exec touch -hd @1700000000 {} +
+)
+"$work/tree" describe "$files" >"$(dirname "$out")/volume.txt"
+shoal volume backup data "$out-volume.tar.gz"
+
+if [[ $(shoal backup schedule --help) == *--volume* ]]; then
+  printf %s "$SHOAL_PASSPHRASE" | docker secret create backup-key -
+  shoal backup schedule '0 0 1 1 *' --to "$work" --passphrase-secret backup-key --volume data
+  shoal backup now
+  cp "$work"/shoal-volume-*.backup "$out-volume.backup"
+fi
