@@ -103,7 +103,7 @@ test('retention keeps the last good backups while the newer ones are damaged', a
     if (/T0[23]0000Z/.test(name)) throw damaged('the checksum does not match');
     if (/T040000Z/.test(name)) throw new Error('the store is unreachable');
   };
-  const deps = { ...the, log: silentLog, openStore: () => the.target, verify };
+  const deps = { ...the, log: silentLog, openStore: () => the.target, verify, verifyImages };
   const ended = runBackupVerification(deps, stop.signal);
   t.teardown(the.lead({}));
   const status = () => store.cluster()?.backupStatus;
