@@ -50,6 +50,11 @@ export type HttpRequest = HttpRoute &
     /** Cancels the request and the transfer of the response body. */
     signal?: AbortSignal | undefined;
     timeouts?: HttpTimeouts;
+    /**
+     * Sends `Expect: 100-continue`, and delays a body that is a function until the server accepts the request, or for
+     * at most this time. A server that rejects a large body while it arrives can reset the connection, which loses the response.
+     */
+    continueWithinMs?: number | undefined;
     /** Accepts a `101 Switching Protocols` response. */
     allowUpgrade?: boolean;
     /** Repeats the request once if the server closed a keep-alive connection just as it was reused. */
@@ -90,7 +95,10 @@ export function sendRequest(request: HttpRequest): Promise<HttpResponse> {
     request;
   return new Promise((resolve, reject) => {
     signal?.throwIfAborted();
-    const options = { ...tls, ...rest, ...(signal && { signal }) };
+    const { continueWithinMs, ...given } = rest;
+    const options = { ...tls, ...given, ...(signal && { signal }) };
+    if (continueWithinMs !== undefined)
+      options.headers = { ...options.headers, expect: '100-continue' };
     const http = httpModule(secure);
     const outgoing = url === undefined ? http.request(options) : http.request(url, options);
     const watchdog = new Watchdog(outgoing, timeouts);
@@ -135,7 +143,12 @@ export function sendRequest(request: HttpRequest): Promise<HttpResponse> {
 
     if (typeof body === 'function') {
       watchdog.expectUpload();
-      pipeline(Readable.from(watchedChunks(body, watchdog)), outgoing).catch(fail);
+      const upload = () => {
+        if (!isSettled)
+          pipeline(Readable.from(watchedChunks(body, watchdog)), outgoing).catch(fail);
+      };
+      if (continueWithinMs === undefined) upload();
+      else afterContinue(outgoing, continueWithinMs, upload);
       return;
     }
     watchdog.expectResponse();
@@ -215,6 +228,17 @@ async function* watchedChunks(
     }
   }
   watchdog.expectResponse();
+}
+
+/** Calls `upload` once, after the response `100 Continue` or after the timeout. */
+function afterContinue(request: Writable, timeoutMs: number, upload: () => void): void {
+  const start = () => {
+    clearTimeout(timer);
+    request.off('continue', start);
+    upload();
+  };
+  const timer = setTimeout(start, timeoutMs);
+  request.once('continue', start).once('close', () => clearTimeout(timer));
 }
 
 /** Destroys a request whose upload stalls or whose response does not start in time. */

@@ -55,6 +55,9 @@ type S3Request = Readonly<{
 
 const TIMEOUTS = { responseMs: 60_000, idleMs: 60_000 };
 const ABORT_TIMEOUT_MS = 5_000;
+/** A larger upload waits for `100 Continue`, because MinIO resets the connection when it rejects one. */
+const SMALL_BODY_BYTES = 64 << 10;
+const CONTINUE_MS = 10_000;
 const PART_ATTEMPTS = 3;
 const PART_RETRY_MS = 500;
 const HASH_SLICE_BYTES = 1 << 20;
@@ -263,6 +266,9 @@ export class S3Store implements BackupStore {
         path: target,
         headers: { ...headers, 'content-length': body?.length ?? 0, 'user-agent': 'shoal' },
         body: body?.read,
+        // The parts of a multipart upload follow a request that the store has accepted.
+        continueWithinMs:
+          body && body.length > SMALL_BODY_BYTES && !query.uploadId ? CONTINUE_MS : undefined,
         signal,
         timeouts: TIMEOUTS,
       });

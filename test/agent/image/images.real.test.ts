@@ -14,6 +14,7 @@ import { ImageStore } from '../../../agent/image/io/image-store.ts';
 import { releaseAbandonedLeases } from '../../../agent/image/io/leases.ts';
 import { type Manifest, OCI_LAYER } from '../../../agent/image/manifest.ts';
 import type { ImagePeers } from '../../../agent/image/peers/types.ts';
+import { imageLayout } from '../../../cli/backup/io/image-layout.ts';
 import { isShoalError } from '../../../shared/errors.ts';
 import { LeasesService } from '../../../shared/gen/containerd/leases.ts';
 import { containerConfig } from '../../support/container-config.ts';
@@ -565,6 +566,40 @@ for (const [index, [title, damage]] of Object.entries(DAMAGES).entries()) {
     });
   }
 }
+
+test.serial('an index from a backup keeps its digest and all its platforms', async (t) => {
+  const content = new Map<string, Buffer>();
+  const add = (type: string, value: Buffer | object) => {
+    const data = Buffer.isBuffer(value) ? value : Buffer.from(JSON.stringify(value));
+    const digest = sha256(data);
+    content.set(digest, data);
+    return { mediaType: `application/vnd.oci.image.${type}`, digest, size: data.length };
+  };
+  const manifests = [];
+  for (const architecture of ['amd64', 'arm64']) {
+    const { tar } = await layer('platform', architecture);
+    const platform = { os: 'linux', architecture };
+    const config = add('config.v1+json', { ...platform, rootfs: { diff_ids: [sha256(tar)] } });
+    const layers = [add('layer.v1.tar', tar)];
+    manifests.push({ ...add('manifest.v1+json', { config, layers }), platform });
+  }
+  const index = add('index.v1+json', { manifests });
+  const blobs = [...content].map(([id, { length }]) => ({ digest: id, size: length, id, key: '' }));
+  const stored = { ...index, kind: 'image', name: '', tags: [], signatures: [], blobs } as const;
+  const read = ({ digest }: { digest: string }) => chunks(content.get(digest) ?? Buffer.alloc(0));
+  await images.load(imageLayout([stored], read), new AbortController().signal);
+  await collectGarbage();
+  for (const { digest, size } of blobs)
+    t.is(await images.shared.sizeOf(index.digest, digest), size);
+
+  // The leader finds an image by its hold, even if the spec has only an id.
+  const { id } = await images.get(index.digest);
+  images.holds.setNeeded(new Map([[id, { isUnpublished: false, isCopiedHere: false }]]));
+  await images.holds.reconcile();
+  t.like(await images.named(`service@${id}`), { digest: index.digest, isPulled: false });
+  await images.holds.releaseAll();
+  await images.remove(id, IDLE);
+});
 
 test.serial('a held image outlasts its tags and a restart, until it is released', async (t) => {
   const { signal } = new AbortController();

@@ -127,6 +127,14 @@ async function s3Server(t: ExecutionContext) {
       );
     }
   });
+  server.on('checkContinue', (request, response) => {
+    // Like MinIO, reject the request without reading its body.
+    if (request.url?.endsWith('/taken')) response.writeHead(412).end();
+    else {
+      response.writeContinue();
+      server.emit('request', request, response);
+    }
+  });
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   t.teardown(() => server.close());
   return {
@@ -177,6 +185,14 @@ test('an S3 store addresses its bucket by host name, with the keys of a profile'
   t.deepEqual(await files.list('', never), [{ name: 'one', bytes: 1 }]);
   t.is(await files.remove('one', never), 'removed');
   t.deepEqual(hostedRequests, ['GET /', 'PUT /dir/one', 'GET /', 'DELETE /dir/one']);
+});
+
+test('an S3 store sends a large file only after the server has accepted the request', async (t) => {
+  const { open, objects } = await setUp(t);
+  const [files, large] = [open('s3://shoal'), 'x'.repeat(100_000)];
+  await t.throwsAsync(files.put('taken', parts(large), never), { code: 'already-exists' });
+  await files.put('free', parts(large), never);
+  t.is(objects.get('free')?.toString(), large);
 });
 
 test('an S3 store distinguishes a locked backup from a denied deletion', async (t) => {
