@@ -12,7 +12,7 @@ import { blobName, imageListFor } from '../../shared/backups/image-names.ts';
 import { backupName, type NamedBackup } from '../../shared/backups/names.ts';
 import { digestOfName } from '../../shared/docker/reference.ts';
 import { messageOf } from '../../shared/errors.ts';
-import { blobSetOf, openBlob, openImageList } from '../../shared/io/sealed-images.ts';
+import { openBlob, openImageList } from '../../shared/io/sealed-images.ts';
 import { type Engine, EngineError } from '../engine/io/engine.ts';
 import type { BackupSource } from './io/backup-source.ts';
 import { imageLayout } from './io/image-layout.ts';
@@ -46,8 +46,7 @@ export async function imagesOfBackup(
   const list = imageListFor(await source.list(), backup);
   const isOwn = list?.atMs === backup.atMs;
   const none = { clusterId, entries: [], bytes: 0 };
-  if (list === undefined || (!isOwn && list.blobSet === blobSetOf([])))
-    return { ...none, warnings: [] };
+  if (list === undefined) return { ...none, warnings: [] };
   const all = await openImageList(list, await source.read(list.name), passphrase).catch(
     (error: unknown) => {
       if (isOwn) throw new Error(`${list.name}: ${messageOf(error)}`, { cause: error });

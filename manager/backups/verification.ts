@@ -1,6 +1,6 @@
 import { BackupFileError } from '../../shared/backup-format.ts';
 import { backupTarget } from '../../shared/backups/backup-target.ts';
-import { imageListsOf, type NamedImageList } from '../../shared/backups/image-names.ts';
+import { imageListFor, type NamedImageList } from '../../shared/backups/image-names.ts';
 import {
   backupsOf,
   type NamedBackup,
@@ -102,19 +102,17 @@ async function verifyNewest(
       if ((await list(backup.name)).length > 0) errors.push(`${backup.name}: ${messageOf(error)}`);
     }
   }
-  const imageLists = async () =>
-    imageListsOf(
-      (await files.list(backupsOf(clusterId), signal)).map(({ name }) => name),
-      clusterId,
-    );
-  for (const images of (await imageLists()).slice(-1).filter(isCurrent)) {
+  const names = async () =>
+    (await files.list(backupsOf(clusterId), signal)).map(({ name }) => name);
+  const [newest] = newestBackups(states);
+  const images = newest && imageListFor(await names(), newest);
+  if (images !== undefined && isCurrent(images)) {
     try {
       await deps.verifyImages(images, (name) => files.read(name, signal), passphrase);
       passed++;
     } catch (error) {
       signal.throwIfAborted();
-      if ((await imageLists()).some(({ name }) => name === images.name))
-        errors.push(`${images.name}: ${messageOf(error)}`);
+      if ((await names()).includes(images.name)) errors.push(`${images.name}: ${messageOf(error)}`);
     }
   }
   return { passed, errors, damaged: [...damaged] };

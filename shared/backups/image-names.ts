@@ -9,6 +9,9 @@ export type NamedImageList = Readonly<{
   blobSet: string;
 }>;
 
+/** The `blobSet` of a list without blobs, which is the start of the SHA-256 of no data. */
+export const NO_BLOBS = 'e3b0c44298fc1c14';
+
 /** Returns the name of the image list that belongs to the cluster's backup of this time. */
 export function imageListName(clusterId: string, atMs: number, blobSet: string): string {
   return backupName(clusterId, atMs).replace(/backup$/, `${blobSet}.images`);
@@ -30,15 +33,24 @@ export function imageListsOf(names: readonly string[], clusterId: string): Named
     .filter((list) => list.clusterId === clusterId);
 }
 
-/**
- * Returns the image list of a cluster's backup. If the backup has none, because it was interrupted or its services
- * needed no images, returns the newest earlier list.
- */
-export function imageListFor(
+/** Returns the newest image list of a cluster that is not later than the backup. */
+export function lastImageList(
   names: readonly string[],
   { clusterId, atMs }: Pick<NamedBackup, 'clusterId' | 'atMs'>,
 ): NamedImageList | undefined {
   return imageListsOf(names, clusterId).findLast((list) => list.atMs <= atMs);
+}
+
+/**
+ * Returns the image list of a cluster's backup. A backup that was interrupted has none, and uses the previous list
+ * unless that is empty.
+ */
+export function imageListFor(
+  names: readonly string[],
+  backup: Pick<NamedBackup, 'clusterId' | 'atMs'>,
+): NamedImageList | undefined {
+  const list = lastImageList(names, backup);
+  return list?.atMs === backup.atMs || list?.blobSet !== NO_BLOBS ? list : undefined;
 }
 
 /** Returns the name prefix of a cluster's blobs. */

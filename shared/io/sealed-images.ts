@@ -126,7 +126,7 @@ export async function readBlobIds(list: NamedImageList, file: Bytes): Promise<re
   throw damaged('the file is truncated');
 }
 
-export function blobSetOf(ids: readonly string[]): string {
+function blobSetOf(ids: readonly string[]): string {
   return createHash('sha256').update(ids.toSorted().join()).digest('hex').slice(0, 16);
 }
 

@@ -13,8 +13,14 @@ import { needsOf } from '../../../manager/backups/images/needs.ts';
 import type { NodeImages } from '../../../manager/backups/images/types.ts';
 import { DirectoryStore } from '../../../manager/backups/io/directory-store.ts';
 import { readSeries } from '../../../manager/backups/series.ts';
+import { runBackupVerification } from '../../../manager/backups/verification.ts';
 import { SCRYPT } from '../../../shared/backup-format.ts';
-import { blobName, imageListFor } from '../../../shared/backups/image-names.ts';
+import {
+  blobName,
+  imageListFor,
+  imageListName,
+  NO_BLOBS,
+} from '../../../shared/backups/image-names.ts';
 import { backupName, parseBackupName } from '../../../shared/backups/names.ts';
 import {
   BackupSchedule,
@@ -261,6 +267,36 @@ test('a cluster with only registry images stores no image files', async (t) => {
   const the = await target(t);
   t.is(await the.backUp(1, only(V1.reference, [up('a')])), undefined);
   t.deepEqual(await the.source.list(), [backupName(clusterId, HOUR_MS)]);
+});
+
+test('the leader verifies the images of the newest backup, and no earlier empty list', async (t) => {
+  const the = await scheduledCluster({ schedule: '0 0 1 1 *', verifySchedule: '@hourly' });
+  const id = the.store.cluster()?.id ?? '';
+  const stop = new AbortController();
+  const deps = {
+    ...the,
+    log: silentLog,
+    openStore: () => the.target,
+    verify: async () => undefined,
+    verifyImages: () => Promise.reject(new Error('damaged')),
+  };
+  const ended = runBackupVerification(deps, stop.signal);
+  t.teardown(() => {
+    stop.abort();
+    return ended;
+  });
+  const errorsWith = async (...names: string[]) => {
+    for (const name of names) the.files.set(name, Buffer.alloc(1));
+    const checkedAtMs = () => the.store.cluster()?.backupStatus?.verification?.checkedAtMs;
+    const before = checkedAtMs();
+    await the.pass(HOUR_MS);
+    await the.until(() => checkedAtMs() !== before);
+    return the.store.cluster()?.backupStatus?.verification?.errors;
+  };
+  const at = (hour: number) => (Math.ceil(the.clock.now() / HOUR_MS) + hour) * HOUR_MS;
+  const list = imageListName(id, at(0), '0'.repeat(16));
+  t.deepEqual(await errorsWith(backupName(id, at(0)), list), [`${list}: damaged`]);
+  t.deepEqual(await errorsWith(imageListName(id, at(0), NO_BLOBS), backupName(id, at(1))), []);
 });
 
 test('the status reports failed images without naming them in the event', async (t) => {

@@ -1,8 +1,8 @@
 import { BackupFileError } from '../../../../shared/backup-format.ts';
 import type { ListEntry } from '../../../../shared/backups/image-list.ts';
-import { blobsOf, imageListFor } from '../../../../shared/backups/image-names.ts';
+import { blobsOf, lastImageList, NO_BLOBS } from '../../../../shared/backups/image-names.ts';
 import { messageOf } from '../../../../shared/errors.ts';
-import { blobSetOf, openImageList, sealImageList } from '../../../../shared/io/sealed-images.ts';
+import { openImageList, sealImageList } from '../../../../shared/io/sealed-images.ts';
 import type { Log } from '../../../../shared/log.ts';
 import type { ReadView } from '../../../store/types.ts';
 import type { BackUpImages, ImageResult, ImageRun, NodeImages } from '../types.ts';
@@ -57,8 +57,8 @@ async function storeImages(
   signal: AbortSignal,
 ): Promise<Listed> {
   const { files, passphrase, needs, atMs } = run;
-  const last = imageListFor(namesOf(run), run);
-  const isEmpty = last === undefined || last.blobSet === blobSetOf([]);
+  const last = lastImageList(namesOf(run), run);
+  const isEmpty = last === undefined || last.blobSet === NO_BLOBS;
   if (isEmpty && needs.images.length + needs.files.length === 0)
     return { name: undefined, entries: [] };
   const readLast = async () =>
@@ -93,7 +93,7 @@ function resultOf(
   const status = { stored: entries.length - failed, failed, errors: errors.slice(0, MAX_ERRORS) };
   const prune = async () => {
     const { keepCount, keepForMs } = run.schedule;
-    const hasLists = name !== undefined || imageListFor(namesOf(run), run) !== undefined;
+    const hasLists = name !== undefined || lastImageList(namesOf(run), run) !== undefined;
     // After a failure, an earlier list can have the only copy of an image.
     if (failed > 0 || !hasLists || (keepCount === 0 && keepForMs === 0)) return;
     await pruneImages(run, name, signal).catch((error: unknown) => {
