@@ -21,7 +21,10 @@ export const recover = command({
       value: 'TIME',
       about: 'Use the newest backups up to this time, such as 2026-01-05T03:00:00Z',
     },
-    cluster: { value: 'ID', about: 'Cluster to recover, if the target has backups of several' },
+    'cluster-id': {
+      value: 'ID',
+      about: 'Cluster to recover, if the target has backups of several',
+    },
     node: {
       value: 'LOST=NEW',
       many: true,
@@ -85,7 +88,7 @@ export const recover = command({
         drill: flags.drill === true,
         ...(caKey && { caKeyPem: (await inputFile(caKey)).text }),
       },
-      clusterId: flags.cluster,
+      clusterId: flags['cluster-id'],
       choices: flags.node ?? [],
       released: flags.release ?? [],
       recreated: flags['recreate-volume'] ?? [],

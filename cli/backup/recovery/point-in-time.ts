@@ -32,7 +32,7 @@ export function usableBackups(
   const oldest = clusters.get(id ?? '')?.at(-1);
   if (oldest === undefined) {
     const known = [...clusters].map(([one, [last]]) => `${one} (${timeText(last?.atMs ?? 0)})`);
-    throw new UsageError(`select a cluster with --cluster. The target has ${known.join(', ')}`);
+    throw new UsageError(`select a cluster with --cluster-id. The target has ${known.join(', ')}`);
   }
   if (untilMs > 0 && oldest.atMs > untilMs)
     throw new UsageError(`invalid --at: the oldest backup is from ${timeText(oldest.atMs)}`);

@@ -117,6 +117,11 @@ async function planOf(
     backups.filter(({ volume }) => volume !== ''),
     { stateAtMs: backup.atMs, recreated: [...options.recreated, ...earlier] },
   );
+  for (const { name, services } of volumes.volumes) {
+    const released = services.find((user) => begun?.Held.every(({ Name }) => Name !== user));
+    if (released !== undefined && options.recreated.includes(name) && !earlier.includes(name))
+      throw new UsageError(`cannot create volume ${name} again: service ${released} was released`);
+  }
   const images = await storedImages(options.source, opened, passphrase.value);
   const missingImages = await missingImagesOf(engine, opened, images);
   return { ...volumes, backup, state, lost, nodes, pairs, images, missingImages, isDrill };
