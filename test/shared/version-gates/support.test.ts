@@ -18,7 +18,9 @@ test('every name that was ever announced is still announced', (t) => {
     's3-options',
     'volume-backups',
     'backup-guards',
+    'drills',
     'backup-verification',
+    'recovery',
     'provider-accounts',
     'extended-specs',
     'subnet-growth',
@@ -38,6 +40,7 @@ test('every name that was ever announced is still announced', (t) => {
     'port-addresses',
     'container-options',
     'cluster-volumes',
+    'existing-volumes',
   ];
   const of020 = ['scheduled-jobs', 'event-sinks', 'backup-schedules', 'image-policy'];
   t.deepEqual([...FEATURES].sort(), [...B03E9246_FEATURES, ...later, ...of020].sort());
@@ -51,7 +54,9 @@ test('supports() accepts commit b03e9246 for the features that it has, and faa16
       's3-options',
       'volume-backups',
       'backup-guards',
+      'drills',
       'backup-verification',
+      'recovery',
       'extended-specs',
       'route-certificates',
       'acme-profiles',
@@ -70,6 +75,7 @@ test('supports() accepts commit b03e9246 for the features that it has, and faa16
       'port-addresses',
       'container-options',
       'cluster-volumes',
+      'existing-volumes',
     ],
   );
   t.false(FEATURES.some((feature) => supports([], feature)));
