@@ -123,8 +123,8 @@ fi
 sh deploy/docker-socket.sh
 
 # Replicated volumes are optional, so their packages are only recommended, and only before the service first starts.
-if [ -d /run/systemd/system ] && ! systemctl is-active --quiet shoald && ! { command -v drbdsetup && command -v lvcreate; } >/dev/null; then
-  echo "setup: to use replicated volumes, also install drbd-utils, lvm2 and wireguard-tools"
+if [ -d /run/systemd/system ] && ! systemctl is-active --quiet shoald && ! command -v drbdsetup >/dev/null; then
+  echo "setup: to use replicated volumes, run: apt-get install --no-install-recommends drbd-utils wireguard-tools"
 fi
 
 # Install the service if systemd is running.

@@ -23,3 +23,11 @@ test("the Debian package neither requires nor recommends a package with Docker's
     ['docker-cli', 'docker-ce-cli'],
   );
 });
+
+test('the Debian package only suggests drbd-utils, which recommends a mail server', (t) => {
+  const fields = [...read('deploy/debian/control').matchAll(/^(\w+): .*drbd-utils/gm)];
+  t.deepEqual(
+    fields.map(([, name]) => name),
+    ['Suggests'],
+  );
+});
