@@ -4,6 +4,7 @@ import { systemClock as clock, systemRandom as random } from '../../shared/io/sy
 import type { ProxySettings } from '../../shared/model/network/http-proxy.ts';
 import type { TaskDefaults } from '../containers/common/task-defaults.ts';
 import { CONTAINERD_PROCESS } from '../containers/open.ts';
+import type { OciRuntimeName } from '../containers/runtime/options.ts';
 import { CONTAINERD, FILE_TOOL, type OpenContext, provide, resolve, token } from '../host/open.ts';
 import { IMAGES, TRUST } from '../image/open.ts';
 import { HOST_NETWORKS } from '../network/open.ts';
@@ -17,7 +18,12 @@ export const CONTEXTS = token<FetchedContexts>('Contexts');
 export const PACKAGES = token<ImagePackages>('Packages');
 
 type Context = OpenContext<
-  { hostGateway: string; proxies: ProxySettings; taskDefaults: TaskDefaults },
+  {
+    hostGateway: string;
+    ociRuntime: OciRuntimeName;
+    proxies: ProxySettings;
+    taskDefaults: TaskDefaults;
+  },
   'buildContexts' | 'buildRun' | 'buildState' | 'fileTool' | 'logger' | 'packageMounts'
 >;
 
@@ -78,6 +84,7 @@ function register({ flags, paths, log }: Context): void {
       runDir: paths.buildRun,
       toolPath: paths.fileTool,
       loggerPath: paths.logger,
+      ociRuntime: flags.ociRuntime,
       cgroupParent: () => containerd.cgroupParent(),
       hostGateway: flags.hostGateway,
       proxies: flags.proxies,

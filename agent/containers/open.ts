@@ -44,6 +44,7 @@ import { dockerDataRootSource } from './runtime/io/docker-data-root.ts';
 import { engineSocketSource } from './runtime/io/engine-socket.ts';
 import { coreCount, limitFacts } from './runtime/io/host.ts';
 import { isShuttingDown } from './runtime/io/systemd.ts';
+import type { OciRuntimeName } from './runtime/options.ts';
 import { ContainerdRuntime, type RuntimeOptions } from './runtime/runtime.ts';
 import { shimGroups } from './runtime/shim-group.ts';
 import type { ContainerConfig } from './runtime/types.ts';
@@ -99,6 +100,7 @@ type Context = OpenContext<
     hostname: string;
     hostGateway: string;
     cgroupParent: string;
+    ociRuntime: OciRuntimeName;
     /** Socket of an external containerd. If empty, shoald starts a private one. */
     containerd: string;
     diskPressure: PressureSettings | undefined;
@@ -295,6 +297,7 @@ function registerRuntime({ flags, paths, log }: Context): void {
       runDir: paths.containerRun,
       cgroupParent: () => containerd.cgroupParent(),
       runcRoot: paths.runcRoot,
+      ociRuntime: flags.ociRuntime,
       // Only the private containerd has a known state directory. For an external containerd, only the socket is known.
       ...(flags.containerd === '' ? { containerdState: paths.containerdRun } : {}),
       loggerPath: paths.logger,
@@ -348,6 +351,7 @@ function registerPlugins({ flags, paths, lifetime, log: daemonLog }: Context): v
       runDir: `${paths.pluginRun}/runtime`,
       cgroupParent: () => resolve(CONTAINERD_PROCESS).cgroupParent(),
       runcRoot: paths.runcRoot,
+      ociRuntime: flags.ociRuntime,
       ...(flags.containerd === '' ? { containerdState: paths.containerdRun } : {}),
       loggerPath: paths.logger,
       fileToolPath: paths.fileTool,

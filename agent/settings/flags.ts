@@ -4,6 +4,7 @@ import { IMAGE_PORT, RAFT_PORT } from '../../shared/manager-start.ts';
 import type { ProxySettings } from '../../shared/model/network/http-proxy.ts';
 import { NO_TASK_DEFAULTS, type TaskDefaults } from '../containers/common/task-defaults.ts';
 import type { PressureSettings } from '../containers/disk/pressure.ts';
+import { OCI_RUNTIMES, type OciRuntimeName } from '../containers/runtime/options.ts';
 import type { CredentialHelper } from '../image/credentials.ts';
 import type { GarbageSettings } from '../image/garbage.ts';
 import type { ImagePolicy } from '../image/trust/policy.ts';
@@ -43,6 +44,7 @@ export type AgentFlags = Readonly<{
   raftPort: number;
   /** Parent cgroup of containers, relative to each hierarchy. If empty, `containersParent` chooses it. */
   cgroupParent: string;
+  ociRuntime: OciRuntimeName;
   /** Socket of an external containerd. If empty, shoald starts a private one. */
   containerd: string;
   loggerPath: string;
@@ -136,6 +138,10 @@ function validateFlags(
   const level = text('log-level', settings.logLevel ?? 'info');
   const logLevel = LEVELS.find((known) => known === level);
   if (logLevel === undefined) throw invalidFlag('log-level', level, LEVELS.join(', '));
+  const runtime = text('default-runtime', settings.ociRuntime ?? 'crun');
+  const ociRuntime = OCI_RUNTIMES.find((known) => known === runtime);
+  if (ociRuntime === undefined)
+    throw invalidFlag('default-runtime', runtime, OCI_RUNTIMES.join(' or '));
   const ipForward = text('ip-forward', String(settings.ipForward ?? true));
   if (!['true', 'false'].includes(ipForward))
     throw invalidFlag('ip-forward', ipForward, 'true or false');
@@ -183,6 +189,7 @@ function validateFlags(
     imagePort: portOf('image-port', text('image-port', String(IMAGE_PORT)), 0),
     raftPort: portOf('raft-port', text('raft-port', String(RAFT_PORT)), 1),
     cgroupParent,
+    ociRuntime,
     containerd: path('containerd', ''),
     loggerPath: path('logger', defaults.loggerPath),
     insecureRegistries: list('insecure-registry', settings.insecureRegistries),

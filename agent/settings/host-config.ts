@@ -11,6 +11,7 @@ import type { ProxySettings } from '../../shared/model/network/http-proxy.ts';
 import { severityNamed } from '../../shared/scan/scan.ts';
 import type { TaskDefaults } from '../containers/common/task-defaults.ts';
 import type { PressureSettings, Threshold } from '../containers/disk/pressure.ts';
+import { OCI_RUNTIMES, type OciRuntimeName } from '../containers/runtime/options.ts';
 import type { CredentialHelper } from '../image/credentials.ts';
 import type { GarbageSettings } from '../image/garbage.ts';
 import type { ImagePolicy } from '../image/trust/policy.ts';
@@ -39,6 +40,7 @@ export type HostSettings = Readonly<{
   ipForwardNoDrop: boolean;
   hostGateway: string;
   logLevel: string;
+  ociRuntime: OciRuntimeName;
   metricsAddress: string;
   stateDir: string;
   runDir: string;
@@ -161,6 +163,11 @@ const COMMON: Readonly<Record<string, Reader>> = {
     return undefined;
   },
   'log-level': (value) => ({ logLevel: logLevel(text(value)) }),
+  'default-runtime': (value, ignore) => {
+    const ociRuntime = OCI_RUNTIMES.find((name) => name === value);
+    if (ociRuntime === undefined) ignore(text(value));
+    return ociRuntime && { ociRuntime };
+  },
   'metrics-addr': (value) => ({ metricsAddress: text(value) }),
 };
 
@@ -199,7 +206,6 @@ const FIXED_SETTINGS: Readonly<Record<string, unknown>> = {
   'live-restore': true,
   'storage-driver': 'overlay2',
   experimental: false,
-  'default-runtime': 'runc',
   'default-ipc-mode': 'private',
 };
 

@@ -89,6 +89,11 @@ export const FLAGS = [
     "Accept traffic to published ports that is sent directly to a container's IP address",
   ],
   ['cgroup-parent', 'GROUP', 'Parent cgroup for all containers (default: /shoal)'],
+  [
+    'default-runtime',
+    'crun|runc',
+    'OCI runtime for new containers (default: crun, or runc if crun is missing or too old)',
+  ],
   ['containerd', 'SOCKET', 'Use the containerd at this socket instead of starting a private one'],
   ['logger', 'PATH', 'Path of the binary that writes container logs'],
   ['insecure-registry', 'HOST:PORT', 'Allow plain HTTP connections to this registry (repeatable)'],

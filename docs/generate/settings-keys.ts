@@ -58,6 +58,10 @@ export const FLAG_DETAILS: Readonly<Partial<Record<(typeof FLAGS)[number][0], Fl
     key: 'node-generic-resources',
     note: 'See [GPUs and other resources](../guides/host-settings.md#gpus-and-other-resources).',
   },
+  'default-runtime': {
+    key: 'default-runtime',
+    note: 'The setting also applies to build steps and plugins. Existing containers keep their runtime.',
+  },
   'log-level': { key: 'log-level' },
 };
 

@@ -82,7 +82,7 @@ try {
   const runtime = await daemon.runtime({
     cgroupParent: () => `${daemon.cgroupParent}/ctr`,
     startConcurrency: concurrency,
-    ...(values['oci-runtime'] === undefined ? {} : { ociRuntime: values['oci-runtime'] }),
+    ociRuntime: values['oci-runtime'] === 'runc' ? 'runc' : 'crun',
     nativeSystemCallsOnly: values.native,
     ...(groupSize > 1 ? { shimGroup: () => `bench-${Math.floor(made++ / groupSize)}` } : {}),
   });

@@ -121,7 +121,7 @@ import { fakeHostNetworks } from './fake-bridge-kernel.ts';
 import { FakeBuilder } from './fake-builder.ts';
 import { FakeImages, FakeRuntime, imageFixture } from './fake-host.ts';
 import { clusterFixture, networkFixture, nodeFixture } from './objects.ts';
-import { OPTIONS_HOST } from './options-host.ts';
+import { LIMIT_FACTS, OPTIONS_HOST } from './options-host.ts';
 import { signedByServerRoot } from './server-root.ts';
 import { InMemoryConsensus } from './store.ts';
 import { TrustParts } from './trust-parts.ts';
@@ -208,6 +208,7 @@ export class EngineHost {
   inventory: Inventory = { distribution: undefined, packages: [], gaps: [] };
   routes: string[] = [];
   check: HostCheck = {
+    kernelFeatures: { abilities: LIMIT_FACTS.abilities, missingModules: [], moduleRemedy: '' },
     kernelVersion: '6.1.0',
     disk: { path: '/var/lib/shoal', freeBytes: 9e10, totalBytes: 1e11, freeFilesRatio: 0.9 },
     isClockSynchronized: true,

@@ -4,6 +4,7 @@ import { buildSpec, type HostFacts } from '../../agent/containers/runtime/spec.t
 import type { ContainerConfig } from '../../agent/containers/runtime/types.ts';
 import { ShoalError } from '../../shared/errors.ts';
 import { containerConfig } from './container-config.ts';
+import { LIMIT_FACTS } from './options-host.ts';
 
 const device = (path: string, major: number, minor: number, type = 'c'): OciDevice => ({
   path,
@@ -23,7 +24,7 @@ export const SPEC_HOST: HostFacts = {
   architecture: 'x64',
   kernelVersion: '6.1.0-42-amd64',
   cgroupVersion: 1,
-  swapLimit: true,
+  abilities: LIMIT_FACTS.abilities,
   nativeSystemCallsOnly: false,
   apparmorProfile: undefined,
   selinux: undefined,

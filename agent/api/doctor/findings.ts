@@ -1,5 +1,6 @@
 import { PROXY_CHANGES_PREFIX, PROXY_PROBLEM_PREFIX } from '../../network/proxy/attachment.ts';
 import { ok, problem, warning } from './finding.ts';
+import { kernelFindings } from './kernel-findings.ts';
 import { networkFindings } from './network-findings.ts';
 import type { ClusterNode, Finding, HostCheck, OverlayPath, ReachedManager } from './types.ts';
 
@@ -15,6 +16,7 @@ const LEVELS = ['problem', 'warning', 'ok'] as const;
 export function findings(check: HostCheck, others: readonly Finding[] = []): Finding[] {
   const found = [
     kernel(check),
+    ...kernelFindings(check.kernelFeatures),
     ...disk(check),
     clock(check),
     ...check.warnings.map(hostWarning),

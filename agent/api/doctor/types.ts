@@ -1,4 +1,5 @@
 import type { NamedHostRoutes } from '../../../shared/model/network/host-routes.ts';
+import type { CgroupSupport } from '../../containers/runtime/cgroup-limits.ts';
 
 /** The result of contacting a manager from this host. */
 export type ReachedManager = Readonly<{
@@ -55,9 +56,17 @@ export type ClusterNode = Readonly<{
   overlayMtu: number;
 }>;
 
+export type KernelCheck = Readonly<{
+  abilities: CgroupSupport;
+  missingModules: readonly string[];
+  /** The instruction for installing a missing module. */
+  moduleRemedy: string;
+}>;
+
 export type HostCheck = Readonly<{
   /** Kernel release, such as `6.1.0-42-amd64`. */
   kernelVersion: string;
+  kernelFeatures: KernelCheck;
   /** Why this host's HAProxy is unusable. */
   haproxyProblem?: string | undefined;
   disk: Readonly<{ path: string; freeBytes: number; totalBytes: number; freeFilesRatio: number }>;

@@ -237,8 +237,13 @@ function drainSlow(pid: number, nodes: string): Report {
   return { ...RUNNING, message: 'stopping', err, pid, healthy: true };
 }
 
-/** Returns the status of a process that exited although nothing tried to stop it. */
-function exitReport({ exitCode, oomKilled, error }: Outcome, isRestart = false): Report {
+/** Returns the status of a process that exited although its task was not being stopped. */
+function exitReport(
+  { exitCode, oomKilled, error, isHostShutdown }: Outcome,
+  isRestart = false,
+): Report {
+  // The managers replace the task without counting a failure. A job's task is not complete, even with exit code 0.
+  if (isHostShutdown) return { ...SHUTDOWN, message: 'the host was shut down', exitCode };
   // A failure lets the restart condition `on-failure` replace the task, whatever the exit code is.
   if (isRestart) return { ...FAILED, err: 'task: stopped by "docker restart"', exitCode };
   if (exitCode === 0 && !oomKilled) return { ...COMPLETE, exitCode };

@@ -11,7 +11,12 @@ const KILL_WAIT_MS = 10_000;
 const GRACE_MS = 10_000;
 
 /** The exit status of a process. */
-export type Outcome = Readonly<{ exitCode: number; oomKilled: boolean; error?: string }>;
+export type Outcome = Readonly<{
+  exitCode: number;
+  oomKilled: boolean;
+  error?: string;
+  isHostShutdown?: boolean;
+}>;
 
 export type Stop = Readonly<{
   containerId: string;

@@ -78,6 +78,7 @@ const character = (major: number, minor: number): OciDeviceRule => ({
   access: 'rwm',
 });
 
+/** Only the first rule denies access, because crun 1.21 rejects any other such rule for a container in a systemd slice. */
 export const DEVICE_RULES: readonly OciDeviceRule[] = [
   { allow: false, access: 'rwm' },
   character(1, 5), // zero
@@ -87,7 +88,6 @@ export const DEVICE_RULES: readonly OciDeviceRule[] = [
   character(5, 0), // tty
   character(5, 1), // console
   character(10, 200), // tun. runc allows it for every container, but crun 1.8 does not.
-  { ...character(10, 229), allow: false }, // fuse
 ];
 
 /** Default sysctls. They apply only to containers that have their own network namespace. */

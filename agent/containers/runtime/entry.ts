@@ -71,13 +71,19 @@ export class Entry {
   markStarted(pid: number, startedAtMs: number, paused = false): void {
     // As in Docker, inspect keeps showing when the previous run ended.
     const { finishedAtMs } = this.life;
-    this.life = { ...INITIAL_STATUS, startedAtMs };
+    this.life = { ...INITIAL_STATUS, startedAtMs, oomKilled: this.oomSeen };
     this.state = { ...this.life, finishedAtMs, status: paused ? 'paused' : 'running', pid };
     this.wasKilled = false;
     this.wasStopped = false;
     this.taskLeft = true;
     this.logsDone = false;
     this.removing = false; // The container runs again, so any earlier removal has failed.
+  }
+
+  /** Records an OOM kill. The container keeps running if the victim was not its init process. */
+  markOomKilled(): void {
+    this.oomSeen = true;
+    if (this.alive) this.state = { ...this.state, oomKilled: true };
   }
 
   paused(isPaused: boolean): void {
@@ -110,8 +116,14 @@ export class Entry {
   }
 
   end(): ContainerExit {
-    const { exitCode, oomKilled, finishedAtMs, error } = this.life;
-    return { exitCode, oomKilled, atMs: finishedAtMs, ...(error !== '' && { error }) };
+    const { exitCode, oomKilled, finishedAtMs, error, shutdownExit } = this.life;
+    return {
+      exitCode,
+      oomKilled,
+      atMs: finishedAtMs,
+      ...(error !== '' && { error }),
+      ...(shutdownExit && { isHostShutdown: true }),
+    };
   }
 
   /** Resolves the next time the container exits. */

@@ -1,5 +1,7 @@
 import { ShoalError } from '../../../shared/errors.ts';
+import type { CgroupSupport } from './cgroup-limits.ts';
 import type { HostDevices } from './devices.ts';
+import { enforceableLimits } from './enforceable-limits.ts';
 import type { OciBlockIo, OciResources } from './oci.ts';
 import type { BlockLimits } from './options.ts';
 import type { ContainerResources } from './types.ts';
@@ -8,13 +10,14 @@ const CPU_PERIOD_US = 100_000;
 
 /**
  * Converts a container's limits to OCI resources, which the OCI runtime translates for either cgroup version. Limits
- * that the host does not support would make the start fail, so `agent/containers/standalone/options` removes them beforehand.
+ * that the host does not support would make the start fail, so they are left out.
  */
 export function ociLimits(
-  limits: ContainerResources,
-  host: Readonly<{ swapLimit: boolean; devices: HostDevices }>,
+  requested: ContainerResources,
+  host: Readonly<{ abilities: CgroupSupport; devices: HostDevices }>,
 ): Omit<OciResources, 'devices'> {
-  const memory = memoryLimits(limits, host.swapLimit);
+  const limits = enforceableLimits(requested, host.abilities).resources;
+  const memory = memoryLimits(limits, host.abilities.SwapLimit);
   const cpu = cpuLimits(limits);
   return {
     ...(isEmpty(memory) ? {} : { memory }),

@@ -18,6 +18,9 @@ export type ContainerSecurity = Readonly<{
   writableCgroups?: boolean;
 }>;
 
+export const OCI_RUNTIMES = ['crun', 'runc'] as const;
+export type OciRuntimeName = (typeof OCI_RUNTIMES)[number];
+
 /** Host-wide defaults for containers that do not set these options. */
 export type ContainerDefaults = Readonly<{ noNewPrivileges?: boolean; shmBytes?: number }>;
 

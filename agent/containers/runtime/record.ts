@@ -15,6 +15,8 @@ export type StatusRecord = Readonly<{
   exitCode: number;
   oomKilled: boolean;
   error: string;
+  /** Set if shoald stopped the container because the host was shutting down. */
+  shutdownExit?: Readonly<{ exitCode: number; atMs: number }>;
 }>;
 
 export const INITIAL_STATUS: StatusRecord = {
@@ -98,6 +100,7 @@ const STATUS_SCHEMA = objectWith({
   exitCode: optional(isNumber),
   oomKilled: optional(isBoolean),
   error: optional(isString),
+  shutdownExit: optional(objectWith({ exitCode: isNumber, atMs: isNumber })),
 });
 
 /** Parses a container's status file. If the file is missing or damaged, the container counts as never started. */
@@ -109,8 +112,13 @@ export function decodeStatus(text: string | undefined): StatusRecord {
 }
 
 /** Returns the state of a container that has no task, because it has exited or was never started. */
-export function stoppedState(status: StatusRecord): ContainerState {
-  return { ...status, status: status.startedAtMs > 0 ? 'exited' : 'created', pid: 0 };
+export function stoppedState({ shutdownExit, ...status }: StatusRecord): ContainerState {
+  return {
+    ...status,
+    status: status.startedAtMs > 0 ? 'exited' : 'created',
+    pid: 0,
+    ...(shutdownExit && { isHostShutdown: true }),
+  };
 }
 
 /**

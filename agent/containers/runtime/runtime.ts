@@ -9,6 +9,7 @@ import { FileTool } from '../../host/file-tool/io/file-tool.ts';
 import { signalMember } from '../../host/process/io/processes.ts';
 import type { Image } from '../../image/types.ts';
 import { cgroupLocation } from './cgroup-location.ts';
+import { enforceableLimits } from './enforceable-limits.ts';
 import { Entry } from './entry.ts';
 import { Execs } from './execs.ts';
 import { CgroupFiles, cgroupMounts } from './io/cgroup-files.ts';
@@ -38,7 +39,7 @@ import { limitedDevices, ociLimits } from './limits.ts';
 import { LogSupervisor } from './log-supervisor.ts';
 import { mounts } from './mounts.ts';
 import { isSpecifiedAtStart } from './namespaces.ts';
-import type { ContainerDefaults } from './options.ts';
+import type { ContainerDefaults, OciRuntimeName } from './options.ts';
 import { INITIAL_STATUS, survivesReboot, withBootId } from './record.ts';
 import type { HostFacts } from './spec.ts';
 import { SpecBuilder } from './spec-builder.ts';
@@ -88,8 +89,8 @@ export type RuntimeOptions = Readonly<{
   loggerPath: string;
   /** Absolute path of the helper binary that accesses files in containers, built by `agent/host/file-tool/build.sh`. */
   fileToolPath: string;
-  /** An OCI runtime with a runc-compatible command line. Defaults to crun if it is installed, and otherwise to runc. */
-  ociRuntime?: string;
+  /** The OCI runtime for new containers. The default is crun, and runc replaces a crun that is missing or too old. */
+  ociRuntime?: OciRuntimeName;
   /** Path of tini, for containers with `init`. Defaults to the first installed copy. */
   initPath?: string;
   /** Absolute path of the launcher built by `secret-env/build.sh`. Without it, containers cannot use `secretEnv`. */
@@ -171,8 +172,12 @@ export class ContainerdRuntime implements Runtime {
       );
     const fifos = new Fifos(`${runDir}/fifos`);
     const logHelper = new LogHelper(options.loggerPath);
-    const ociRuntime =
-      options.ociRuntime ?? chooseOciRuntime(hierarchies, `${stateDir}/bin`, logHelper);
+    const ociRuntime = chooseOciRuntime(
+      options.ociRuntime,
+      hierarchies,
+      `${stateDir}/bin`,
+      logHelper,
+    );
     this.ociRuntime = ociRuntime.slice(ociRuntime.lastIndexOf('/') + 1);
     const fileTool = new FileTool(options.fileToolPath);
     this.#store = new ContainerStore(client, {
@@ -276,14 +281,18 @@ export class ContainerdRuntime implements Runtime {
 
   /**
    * Stops all containers with their stop signals when the host shuts down. Call this after `close`, so that the exits
-   * are not recorded. At the next start, the containers then count as lost in a reboot rather than as completed.
+   * are not handled before the next start, where they count as interrupted by the shutdown rather than as completed.
    */
   async stopAll(): Promise<void> {
     const running = this.#table.all().filter(({ alive }) => alive);
     await Promise.all(
-      running.map(async ({ config: { id, stopSignal, stopGraceMs } }) => {
+      running.map(async (entry) => {
+        const { id, stopSignal, stopGraceMs } = entry.config;
+        // systemd can kill shoald and the container before the grace period ends.
+        await this.#table.saveShutdownExit(entry);
         await this.#store.kill(id, signalNumber(stopSignal) ?? SIGTERM);
-        if (!(await this.#store.waitForExit(id, stopGraceMs))) await this.#store.kill(id, SIGKILL);
+        if (!(await this.#store.waitForExit(id, stopGraceMs))) return this.#store.kill(id, SIGKILL);
+        await this.#table.saveShutdownExit(entry, (await this.#store.task(id))?.exitStatus);
       }),
     );
   }
@@ -299,6 +308,9 @@ export class ContainerdRuntime implements Runtime {
     const { id } = config;
     if (this.#table.get(id) !== undefined) {
       throw new ShoalError('already-exists', `container ${id} already exists`);
+    }
+    for (const warning of enforceableLimits(config.resources, this.#host.abilities).warnings) {
+      this.#options.log.warn(warning, { id });
     }
     const cgroup = this.#newCgroup(config);
     const entry = new Entry(config, INITIAL_STATUS, cgroup);
@@ -518,8 +530,7 @@ export class ContainerdRuntime implements Runtime {
   }
 
   async processes(id: string): Promise<readonly number[]> {
-    this.#table.running(id);
-    return this.#store.pids(id);
+    return this.#cgroups.processes(this.#table.running(id).cgroup);
   }
 
   async #configure(entry: Entry, change: ContainerChange): Promise<void> {

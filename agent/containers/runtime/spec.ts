@@ -1,6 +1,7 @@
 import { ShoalError } from '../../../shared/errors.ts';
 import { capabilities, capabilitySets } from './capabilities.ts';
 import { type CdiSpec, withCdiDevices } from './cdi.ts';
+import type { CgroupSupport } from './cgroup-limits.ts';
 import { cgroupLocation } from './cgroup-location.ts';
 import { MASKED_PATHS, NETWORK_SYSCTLS, READONLY_PATHS } from './defaults.ts';
 import { deviceAccess, type HostDevices } from './devices.ts';
@@ -25,8 +26,8 @@ export type HostFacts = Readonly<{
   /** Kernel release, such as `6.1.0-42-amd64`. */
   kernelVersion: string;
   cgroupVersion: 1 | 2;
-  /** Whether the kernel supports swap limits. If it does not, requesting one makes the start fail. */
-  swapLimit: boolean;
+  /** The limits that the host's cgroup controllers can enforce. */
+  abilities: CgroupSupport;
   /** Default AppArmor profile. Undefined unless AppArmor is enabled and the profile is loaded. */
   apparmorProfile: string | undefined;
   /** Base contexts for all containers. Undefined unless SELinux is enforcing. */

@@ -165,7 +165,7 @@ export class ContainerTable {
     const entry = this.#entries.get(event.containerId);
     if (entry === undefined) return;
     if (event.kind === 'oom') {
-      entry.oomSeen = true;
+      entry.markOomKilled();
       this.#events.emit({ kind: 'oom', id: event.containerId, config: entry.config });
       return;
     }
@@ -315,6 +315,8 @@ export class ContainerTable {
       case TaskStatus.RUNNING:
       case TaskStatus.PAUSED:
       case TaskStatus.PAUSING: {
+        // containerd does not repeat the OOM events that occurred while shoald was not subscribed.
+        if (this.#options.cgroups.oomKills(entry.cgroup) > 0) entry.markOomKilled();
         if (entry.alive && entry.state.pid === task.pid) {
           entry.paused(task.status !== TaskStatus.RUNNING);
           return;
@@ -336,8 +338,9 @@ export class ContainerTable {
         // containerd has no task for the container, because its shim was killed or the host went down.
         entry.taskLeft = false;
         if (entry.unresolved) {
-          const end = this.#outageWatcher.exitOf(entry.config.id);
-          entry.oomSeen ||= end?.oomKilled === true;
+          const watched = this.#outageWatcher.exitOf(entry.config.id);
+          entry.oomSeen ||= watched?.oomKilled === true;
+          const end = watched ?? entry.life.shutdownExit;
           // If this shoald process saw the container running, the host has not rebooted since, so the shim must have
           // died.
           const error = end === undefined && entry.alive ? SHIM_DIED : '';
@@ -396,13 +399,19 @@ export class ContainerTable {
     });
   }
 
+  /** Saves that the host's shutdown stops a container. The exit is recorded when shoald next starts. */
+  async saveShutdownExit(entry: Entry, exitCode = KILLED): Promise<void> {
+    entry.life = { ...entry.life, shutdownExit: { exitCode, atMs: this.#options.clock.now() } };
+    await this.saveStatus(entry);
+  }
+
   /** Records an exit. It saves the exit status and emits the event before it deletes the task from containerd. */
   async #finish(entry: Entry, exitCode: number, atMs: number, error = ''): Promise<void> {
     const { id } = entry.config;
     if (error !== '') this.#options.log.warn(error, { id, exitCode });
     const oomKilled = entry.oomSeen || this.#options.cgroups.oomKills(entry.cgroup) > 0;
     const startedAtMs = entry.life.startedAtMs || atMs;
-    const status = { startedAtMs, finishedAtMs: atMs, exitCode, oomKilled, error };
+    const status = { ...entry.life, startedAtMs, finishedAtMs: atMs, exitCode, oomKilled, error };
     this.#options.cgroups.forget(entry.cgroup);
     this.#options.log.debug('container exited', { id, exitCode, oomKilled });
     let stored = true;

@@ -259,6 +259,8 @@ export type ContainerState = Readonly<{
   startedAtMs: number;
   finishedAtMs: number;
   error: string;
+  /** Set if the container was stopped because the host was shutting down. */
+  isHostShutdown?: boolean;
 }>;
 
 /**
@@ -336,6 +338,7 @@ export type ContainerExit = Readonly<{
   oomKilled: boolean;
   atMs: number;
   error?: string;
+  isHostShutdown?: boolean;
 }>;
 
 /** A connection to a server in a container. */

@@ -227,7 +227,9 @@ export class Lifecycle implements RemovalGuard {
 
   async #adoptStopped({ config: { id, standalone }, state }: Container): Promise<void> {
     if (standalone === undefined) return;
-    await this.#use(id, (supervisor) => supervisor.adoptStopped(standalone, state.exitCode));
+    // A container that the host's shutdown interrupted has not completed, so `on-failure` restarts it with any exit code.
+    const exitCode = state.isHostShutdown ? 1 : state.exitCode;
+    await this.#use(id, (supervisor) => supervisor.adoptStopped(standalone, exitCode));
   }
 
   async #autoRemove(id: string): Promise<void> {

@@ -274,3 +274,17 @@ test('disk-pressure takes sizes, counts, percentages and 0', (t) => {
     t.throws(() => settings(value), { message: /"disk-pressure": expected / });
   }
 });
+
+test('default-runtime selects runc, and a runtime that Shoal lacks is not accepted silently', (t) => {
+  const runc = read('{"default-runtime": "runc"}');
+  t.is(agentFlags({}, DEFAULTS).ociRuntime, 'crun');
+  t.is(agentFlags({}, DEFAULTS, runc).ociRuntime, 'runc');
+  t.is(agentFlags({ 'default-runtime': 'crun' }, DEFAULTS, runc).ociRuntime, 'crun');
+  t.deepEqual(read('{"default-runtime": "nvidia"}'), {
+    settings: {},
+    ignored: ['default-runtime: nvidia'],
+  });
+  t.throws(() => agentFlags({ 'default-runtime': 'nvidia' }, DEFAULTS), {
+    message: /crun or runc/,
+  });
+});

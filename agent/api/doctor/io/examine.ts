@@ -15,7 +15,7 @@ import { shoalVersionOf } from '../../../../shared/version-gates/support.ts';
 import type { ForwardingSettings } from '../../../network/kernel/forwarding.ts';
 import { InstalledHaproxy } from '../../../network/proxy/io/installed-haproxy.ts';
 import type { ClusterNode, HostCheck, NetworkCheck } from '../types.ts';
-import { diskOf, isClockSynchronized } from './host-check.ts';
+import { diskOf, isClockSynchronized, kernelFeatures } from './host-check.ts';
 import { reachManagers } from './managers.ts';
 import { checkDnsServers, checkForwarding, measurePaths } from './network-check.ts';
 import { overlayMtu, overlayPaths } from './overlay-paths.ts';
@@ -74,6 +74,7 @@ export async function examineHost(deps: ExamineDeps, signal: AbortSignal): Promi
   const warnings = ofMembership.filter((text) => text !== inboundProblem);
   return {
     kernelVersion: release(),
+    kernelFeatures: kernelFeatures(),
     haproxyProblem: await new InstalledHaproxy().problem(),
     disk,
     isClockSynchronized: isSynchronized,

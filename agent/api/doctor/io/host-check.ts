@@ -1,6 +1,10 @@
 import { statfs } from 'node:fs/promises';
+import { cgroupMounts } from '../../../containers/runtime/io/cgroup-files.ts';
+import { limitFacts } from '../../../containers/runtime/io/host.ts';
+import { hostModuleRemedy, missingModules } from '../../../host/kernel/io/modules.ts';
 import { run } from '../../../network/kernel/io/run.ts';
-import type { HostCheck } from '../types.ts';
+import { KERNEL_MODULES } from '../kernel-findings.ts';
+import type { HostCheck, KernelCheck } from '../types.ts';
 
 export async function diskOf(path: string): Promise<HostCheck['disk']> {
   const { bsize, bavail, blocks, ffree, files } = await statfs(path);
@@ -21,4 +25,12 @@ export async function isClockSynchronized(): Promise<boolean | undefined> {
   const args = ['show', '--property=NTPSynchronized', '--value'];
   const { stdout } = await run('timedatectl', args).catch(() => ({ stdout: '' }));
   return { yes: true, no: false }[stdout.trim()];
+}
+
+export function kernelFeatures(): KernelCheck {
+  return {
+    abilities: limitFacts(cgroupMounts()).abilities,
+    missingModules: missingModules(Object.keys(KERNEL_MODULES)),
+    moduleRemedy: hostModuleRemedy(),
+  };
 }

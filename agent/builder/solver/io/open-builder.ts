@@ -7,6 +7,7 @@ import type { Log } from '../../../../shared/log.ts';
 import type { ProxySettings } from '../../../../shared/model/network/http-proxy.ts';
 import type { Random } from '../../../../shared/random.ts';
 import { StoppedRoots } from '../../../containers/runtime/io/container-root.ts';
+import type { OciRuntimeName } from '../../../containers/runtime/options.ts';
 import type { ContainerdClient } from '../../../host/containerd/io/containerd.ts';
 import { FileTool } from '../../../host/file-tool/io/file-tool.ts';
 import type { ContainerdImages } from '../../../image/images.ts';
@@ -42,6 +43,7 @@ export type BuilderOptions = Readonly<{
   runDir: string;
   toolPath: string;
   loggerPath: string;
+  ociRuntime?: OciRuntimeName;
   cgroupParent: () => string;
   hostGateway: string;
   proxies: ProxySettings;

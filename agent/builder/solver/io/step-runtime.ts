@@ -27,7 +27,7 @@ import { chooseOciRuntime } from '../../../containers/runtime/io/oci-runtime.ts'
 import { labelledMounts } from '../../../containers/runtime/io/root-marker.ts';
 import { readUserFiles, resolvePathIn } from '../../../containers/runtime/io/user-files.ts';
 import { type OciMount, type OciSpec, ociJson } from '../../../containers/runtime/oci.ts';
-import type { ContainerDefaults } from '../../../containers/runtime/options.ts';
+import type { ContainerDefaults, OciRuntimeName } from '../../../containers/runtime/options.ts';
 import { buildSpec, type HostFacts } from '../../../containers/runtime/spec.ts';
 import { plainExecError, startErrorMessage } from '../../../containers/runtime/start-errors.ts';
 import type { ContainerNetwork } from '../../../containers/runtime/types.ts';
@@ -46,6 +46,7 @@ export type StepRuntimeOptions = Readonly<{
   /** Path of the helper binary `shoal-files`, which sets up the mounts of a step. */
   toolPath: string;
   loggerPath: string;
+  ociRuntime?: OciRuntimeName;
   cgroupParent: () => string;
   networks: Pick<HostNetworks, 'attach' | 'detach'>;
   /** The address for `host-gateway`. If empty, the gateway address of the container's network is used. */
@@ -346,7 +347,7 @@ export class StepRuntime {
     this.#host = {
       facts: hostFacts(mounts, { selinux: selinuxHost(log), log }),
       apparmor: new ApparmorHost(log),
-      ociRuntime: chooseOciRuntime(mounts, join(stateDir, 'bin'), helper),
+      ociRuntime: chooseOciRuntime(this.#options.ociRuntime, mounts, join(stateDir, 'bin'), helper),
       filters: new CompiledFilters(process.arch),
     };
     return this.#host;

@@ -1,4 +1,5 @@
 import { closeSync, openSync, readFileSync, readSync, rmdirSync, writeFileSync } from 'node:fs';
+import { readdir } from 'node:fs/promises';
 import { totalmem } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -66,6 +67,16 @@ export class CgroupFiles {
     } catch {
       return 0;
     }
+  }
+
+  /**
+   * Returns the PIDs in a cgroup and its descendants. `crun ps` is no alternative, because it skips the descendants of
+   * a cgroup without processes.
+   */
+  async processes(path: string): Promise<number[]> {
+    const mounts = this.#mounts;
+    const controller = mounts.version === 1 && mounts.roots.memory ? 'memory' : 'cpuacct';
+    return processesBelow(this.#file(controller, path, ''));
   }
 
   /**
@@ -146,13 +157,28 @@ function removeOrKill(directory: string): boolean {
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== 'EBUSY') return true;
   }
-  for (const line of textOf(join(directory, 'cgroup.procs')).split('\n')) {
-    // PID 0 represents a process outside this PID namespace. Passing it to kill would signal shoald's own process
-    // group.
-    const pid = Number(line);
-    if (pid > 0) killProcess(pid);
-  }
+  for (const pid of processesIn(directory)) killProcess(pid);
   return false;
+}
+
+function processesIn(directory: string): number[] {
+  const pids = textOf(join(directory, 'cgroup.procs')).split('\n').map(Number);
+  // PID 0 represents a process outside this PID namespace. Passing it to kill would signal shoald's own process group.
+  return pids.filter((pid) => pid > 0);
+}
+
+async function processesBelow(directory: string): Promise<number[]> {
+  const pids = processesIn(directory);
+  const entries = await readdir(directory, { withFileTypes: true }).catch(
+    (error: NodeJS.ErrnoException) => {
+      if (error.code === 'ENOENT') return []; // The cgroup has just been removed.
+      throw error;
+    },
+  );
+  for (const entry of entries.filter((each) => each.isDirectory())) {
+    pids.push(...(await processesBelow(join(directory, entry.name))));
+  }
+  return pids;
 }
 
 /**

@@ -411,11 +411,6 @@ export class ContainerStore {
       throw error;
     }
   }
-
-  async pids(id: string): Promise<number[]> {
-    const { processes } = await this.#client.call(TasksService.listPids, { containerId: id });
-    return processes.map(({ pid }) => pid);
-  }
 }
 
 /** Returns the root mounts of a container whose root is a host directory, or undefined if it uses a snapshot. */

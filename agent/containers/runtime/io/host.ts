@@ -35,7 +35,7 @@ export function hostFacts(
     architecture: process.arch,
     kernelVersion: release(),
     cgroupVersion: mounts.version,
-    swapLimit: hostLimits(mounts).SwapLimit,
+    abilities: cgroupSupport(mounts, CGROUP_PROBE),
     selinux: options.selinux,
     thermalPaths: globSync('/sys/devices/system/cpu/cpu*/thermal_throttle'),
     nativeSystemCallsOnly: options.nativeSystemCallsOnly ?? false,

@@ -2,6 +2,7 @@ import { mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { runCheckedSync } from '../../../../shared/io/run-program.ts';
 import type { CgroupMounts } from '../cgroup.ts';
+import type { OciRuntimeName } from '../options.ts';
 import { type LogHelper, link } from './log-helper.ts';
 
 /** Minimum crun version, as shipped in Debian 12. Earlier versions lack options that containerd's shim passes. */
@@ -14,10 +15,12 @@ const PATH = `${process.env.PATH ?? '/usr/bin:/bin'}:/usr/local/sbin:/usr/sbin:/
  * of the wrapper.
  */
 export function chooseOciRuntime(
+  configured: OciRuntimeName | undefined,
   mounts: CgroupMounts,
   directory: string,
   helper: Pick<LogHelper, 'path' | 'servesClients' | 'wrapsCrun'>,
 ): string {
+  if (configured === 'runc') return 'runc';
   const [major = 0, minor = 0] = crunVersion();
   if (major < OLDEST[0] || (major === OLDEST[0] && minor < OLDEST[1])) return 'runc';
   if (!helper.wrapsCrun && (mounts.version === 2 || !isMixed())) return 'crun';

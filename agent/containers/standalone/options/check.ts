@@ -20,6 +20,7 @@ import { parseIp } from '../../../../shared/model/network/cidr.ts';
 import { HOST_GATEWAY } from '../../../../shared/model/network/host-gateway.ts';
 import { capabilities } from '../../runtime/capabilities.ts';
 import { parseDeviceRule } from '../../runtime/devices.ts';
+import { OCI_RUNTIMES } from '../../runtime/options.ts';
 import type { RestartPolicy } from '../../runtime/standalone-record.ts';
 import type { ConfigRequest } from './config.ts';
 import type { HostConfigRequest } from './host-config.ts';
@@ -96,6 +97,7 @@ export function checkHostConfig(config: ConfigRequest, requested: HostConfigRequ
     !['', 'default'].includes(requested.isolation),
     `invalid isolation '${requested.isolation}' on linux`,
   );
+  // Each name selects this host's OCI runtime, because clients request `runc` when they mean the default.
   rejectIf(
     !['', ...OCI_RUNTIMES, 'io.containerd.runc.v2'].includes(requested.runtime),
     `unknown or invalid runtime name: ${requested.runtime}`,
@@ -136,11 +138,6 @@ function checkStorage(options: HostConfigRequest['storageOpt']): void {
     rejectIf(!parseSize(value), `invalid size: '${value}': expected a size such as size=10G`);
   }
 }
-
-/**
- * Either name selects whichever OCI runtime this host uses, because clients request `runc` when they mean the default.
- */
-const OCI_RUNTIMES = ['runc', 'crun'];
 
 /** Docker log drivers that Shoal lacks. They are rejected as unsupported instead of unknown. */
 const MISSING_LOG_DRIVERS = ['etwlogs'];

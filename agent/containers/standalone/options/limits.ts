@@ -1,5 +1,6 @@
 import { ShoalError } from '../../../../shared/errors.ts';
-import type { CgroupSupport, LimitFacts } from '../../runtime/cgroup-limits.ts';
+import type { LimitFacts } from '../../runtime/cgroup-limits.ts';
+import { enforceableLimits } from '../../runtime/enforceable-limits.ts';
 import type { BlockLimits } from '../../runtime/options.ts';
 import type { ContainerResources } from '../../runtime/types.ts';
 import type { LimitsRequest } from './host-config.ts';
@@ -17,55 +18,29 @@ export function limitsOf(
   host: LimitFacts,
   isUpdate = false,
 ): { resources: ContainerResources; warnings: string[] } {
-  const warnings: string[] = [];
-  const isSupported = (ability: keyof CgroupSupport, isRequested: boolean, warning: string) => {
-    if (!isRequested || host.abilities[ability]) return isRequested;
-    warnings.push(warning);
-    return false;
-  };
-  const memory = memoryOf(requested, isUpdate, isSupported);
-  const cpu = cpuOf(requested, host, isSupported);
-  const block = blockOf(requested, isSupported);
-  if (requested.oomKillDisable && memory.oomKillDisable && requested.memory === 0) {
+  const { resources, warnings } = enforceableLimits(
+    {
+      ...memoryOf(requested, isUpdate),
+      ...cpuOf(requested, host),
+      block: blockOf(requested),
+      pids: Math.max(requested.pidsLimit ?? 0, 0),
+    },
+    host.abilities,
+  );
+  if (resources.oomKillDisable && requested.memory === 0) {
     warnings.push(
       'OOM killer is disabled for the container, but no memory limit is set, this can result in the system running out of resources.',
     );
   }
-  const pids = requested.pidsLimit ?? 0;
-  const hasPids = isSupported(
-    'PidsLimit',
-    pids > 0,
-    'Your kernel does not support PIDs limit capabilities or the cgroup is not mounted. PIDs limit discarded.',
-  );
-  return {
-    resources: {
-      ...memory,
-      ...cpu,
-      pids: hasPids ? pids : 0,
-      ...(Object.keys(block).length > 0 ? { block } : {}),
-    },
-    warnings,
-  };
+  return { resources, warnings };
 }
 
-type Supported = (ability: keyof CgroupSupport, isRequested: boolean, warning: string) => boolean;
-
-function memoryOf(requested: LimitsRequest, isUpdate: boolean, isSupported: Supported) {
+function memoryOf(requested: LimitsRequest, isUpdate: boolean) {
   const { memory, memoryReservation, memorySwap, memorySwappiness = -1 } = requested;
   rejectIf(memory !== 0 && memory < MIN_MEMORY, 'Minimum memory limit allowed is 6MB');
   rejectIf(
     requested.kernelMemory !== 0 || requested.kernelMemoryTcp !== 0,
     'kernel memory limits are not supported (deprecated since Linux 5.4): use --memory, which includes kernel memory',
-  );
-  const hasMemory = isSupported(
-    'MemoryLimit',
-    memory > 0,
-    'Your kernel does not support memory limit capabilities or the cgroup is not mounted. Limitation discarded.',
-  );
-  const hasSwap = isSupported(
-    'SwapLimit',
-    hasMemory && memorySwap !== -1,
-    'Your kernel does not support swap limit capabilities or the cgroup is not mounted. Memory limited without swap.',
   );
   rejectIf(
     memory > 0 && memorySwap > 0 && memorySwap < memory,
@@ -79,11 +54,6 @@ function memoryOf(requested: LimitsRequest, isUpdate: boolean, isSupported: Supp
     memorySwappiness < -1 || memorySwappiness > 100,
     `Invalid value: ${memorySwappiness}, valid memory swappiness range is 0-100`,
   );
-  const hasSwappiness = isSupported(
-    'MemorySwappiness',
-    memorySwappiness >= 0,
-    'Your kernel does not support memory swappiness capabilities or the cgroup is not mounted. Memory swappiness discarded.',
-  );
   rejectIf(
     memoryReservation !== 0 && memoryReservation < MIN_MEMORY,
     'Minimum memory reservation allowed is 6MB',
@@ -92,38 +62,22 @@ function memoryOf(requested: LimitsRequest, isUpdate: boolean, isSupported: Supp
     memory > 0 && memory < memoryReservation,
     'Minimum memory limit can not be less than memory reservation limit, see usage',
   );
-  const hasReservation = isSupported(
-    'MemoryReservation',
-    memoryReservation > 0,
-    'Your kernel does not support memory soft limit capabilities or the cgroup is not mounted. Limitation discarded.',
-  );
-  const disablesOomKill = isSupported(
-    'OomKillDisable',
-    requested.oomKillDisable ?? false,
-    'Your kernel does not support OomKillDisable. OomKillDisable discarded.',
-  );
   return {
-    memoryBytes: hasMemory ? memory : 0,
-    memoryReservationBytes: hasReservation ? memoryReservation : 0,
-    ...(memorySwap !== 0 && (hasSwap || memorySwap === -1 || isUpdate)
-      ? { memorySwapBytes: memorySwap }
-      : {}),
-    ...(hasSwappiness ? { memorySwappiness } : {}),
-    ...(disablesOomKill ? { oomKillDisable: true } : {}),
+    memoryBytes: memory,
+    memoryReservationBytes: memoryReservation,
+    ...(memorySwap !== 0 ? { memorySwapBytes: memorySwap } : {}),
+    ...(memorySwappiness >= 0 ? { memorySwappiness } : {}),
+    ...(requested.oomKillDisable ? { oomKillDisable: true } : {}),
   };
 }
 
-function cpuOf(requested: LimitsRequest, host: LimitFacts, isSupported: Supported) {
+function cpuOf(requested: LimitsRequest, host: LimitFacts) {
   const { nanoCpus, cpuPeriod, cpuQuota, cpuShares } = requested;
   const { cpuRealtimePeriod, cpuRealtimeRuntime, cpusetCpus, cpusetMems } = requested;
   const conflict = (name: string) =>
     `Conflicting options: Nano CPUs and CPU ${name} cannot both be set`;
   rejectIf(nanoCpus > 0 && cpuPeriod > 0, conflict('Period'));
   rejectIf(nanoCpus > 0 && cpuQuota > 0, conflict('Quota'));
-  rejectIf(
-    nanoCpus > 0 && !host.abilities.CpuCfsQuota,
-    'NanoCPUs can not be set, as your kernel does not support CPU CFS scheduler or the cgroup is not mounted',
-  );
   rejectIf(
     nanoCpus < 0 || nanoCpus > host.cpus * 1e9,
     `range of CPUs is from 0.01 to ${host.cpus}.00, as there are only ${host.cpus} CPUs available`,
@@ -135,10 +89,6 @@ function cpuOf(requested: LimitsRequest, host: LimitFacts, isSupported: Supporte
   );
   rejectIf(cpuQuota > 0 && cpuQuota < 1_000, 'CPU cfs quota can not be less than 1ms (i.e. 1000)');
   rejectIf(
-    (cpuRealtimePeriod !== 0 || cpuRealtimeRuntime !== 0) && !host.abilities.CpuRealtime,
-    'kernel does not support CPU real-time scheduler',
-  );
-  rejectIf(
     cpuRealtimePeriod !== 0 && cpuRealtimeRuntime > cpuRealtimePeriod,
     'cpu real-time runtime cannot be higher than cpu real-time period',
   );
@@ -146,36 +96,21 @@ function cpuOf(requested: LimitsRequest, host: LimitFacts, isSupported: Supporte
     requested.cpuCount !== 0 || requested.cpuPercent !== 0,
     onWindows('CpuCount and CpuPercent'),
   );
-  const hasCfs = isSupported(
-    'CpuCfsQuota',
-    cpuPeriod !== 0 || cpuQuota !== 0,
-    'Your kernel does not support CPU CFS scheduler. CPU period/quota discarded.',
-  );
-  const hasShares = isSupported(
-    'CPUShares',
-    cpuShares > 0,
-    'Your kernel does not support CPU shares or the cgroup is not mounted. Shares discarded.',
-  );
-  const hasSets = isSupported(
-    'CPUSet',
-    cpusetCpus !== '' || cpusetMems !== '',
-    'Your kernel does not support cpuset or the cgroup is not mounted. Cpuset discarded.',
-  );
   checkSet('cpus', 'CPUs', cpusetCpus, host.processors);
   checkSet('mems', 'memory nodes', cpusetMems, host.memoryNodes);
   return {
     nanoCpus,
-    ...(hasShares ? { cpuShares } : {}),
-    ...(hasCfs && cpuPeriod !== 0 ? { cpuPeriodUs: cpuPeriod } : {}),
-    ...(hasCfs && cpuQuota !== 0 ? { cpuQuotaUs: cpuQuota } : {}),
+    ...(cpuShares > 0 ? { cpuShares } : {}),
+    ...(cpuPeriod !== 0 ? { cpuPeriodUs: cpuPeriod } : {}),
+    ...(cpuQuota !== 0 ? { cpuQuotaUs: cpuQuota } : {}),
     ...(cpuRealtimePeriod !== 0 ? { realtimePeriodUs: cpuRealtimePeriod } : {}),
     ...(cpuRealtimeRuntime !== 0 ? { realtimeRuntimeUs: cpuRealtimeRuntime } : {}),
-    ...(hasSets && cpusetCpus !== '' ? { cpuset: cpusetCpus } : {}),
-    ...(hasSets && cpusetMems !== '' ? { memoryNodes: cpusetMems } : {}),
+    ...(cpusetCpus !== '' ? { cpuset: cpusetCpus } : {}),
+    ...(cpusetMems !== '' ? { memoryNodes: cpusetMems } : {}),
   };
 }
 
-function blockOf(requested: LimitsRequest, isSupported: Supported): BlockLimits {
+function blockOf(requested: LimitsRequest): BlockLimits {
   const { blkioWeight } = requested;
   rejectIf(
     blkioWeight !== 0 && (blkioWeight < 10 || blkioWeight > 1000),
@@ -185,41 +120,26 @@ function blockOf(requested: LimitsRequest, isSupported: Supported): BlockLimits 
     requested.ioMaximumBandwidth !== 0 || requested.ioMaximumIOps !== 0,
     'Invalid QoS settings: linux does not support Maximum IO Bandwidth or Maximum IO IOps',
   );
-  const hasWeight = isSupported(
-    'BlkioWeight',
-    blkioWeight > 0,
-    'Your kernel does not support Block I/O weight or the cgroup is not mounted. Weight discarded.',
-  );
-  const hasWeights = isSupported(
-    'BlkioWeightDevice',
-    requested.blkioWeightDevice.length > 0,
-    'Your kernel does not support Block I/O weight_device or the cgroup is not mounted. Weight-device discarded.',
-  );
   const throttle = (
     field: 'readBytes' | 'writeBytes' | 'readOperations' | 'writeOperations',
     given: readonly Readonly<{ path: string; rate: number }>[],
-    what: string,
   ) =>
-    isSupported(
-      'BlkioThrottle',
-      given.length > 0,
-      `Your kernel does not support ${what} limit or the cgroup is not mounted. Block I/O ${what} limit discarded.`,
-    )
+    given.length > 0
       ? { [field]: Object.fromEntries(given.map(({ path, rate }) => [path, rate])) }
       : {};
   return {
-    ...(hasWeight ? { weight: blkioWeight } : {}),
-    ...(hasWeights
+    ...(blkioWeight > 0 ? { weight: blkioWeight } : {}),
+    ...(requested.blkioWeightDevice.length > 0
       ? {
           weights: Object.fromEntries(
             requested.blkioWeightDevice.map(({ path, weight }) => [path, weight]),
           ),
         }
       : {}),
-    ...throttle('readBytes', requested.blkioDeviceReadBps, 'BPS read'),
-    ...throttle('writeBytes', requested.blkioDeviceWriteBps, 'BPS write'),
-    ...throttle('readOperations', requested.blkioDeviceReadIOps, 'IOPS read'),
-    ...throttle('writeOperations', requested.blkioDeviceWriteIOps, 'IOPS write'),
+    ...throttle('readBytes', requested.blkioDeviceReadBps),
+    ...throttle('writeBytes', requested.blkioDeviceWriteBps),
+    ...throttle('readOperations', requested.blkioDeviceReadIOps),
+    ...throttle('writeOperations', requested.blkioDeviceWriteIOps),
   };
 }
 

@@ -1,6 +1,6 @@
 import { existsSync, readFileSync } from 'node:fs';
-import { release } from 'node:os';
 import type { NetworkCapability } from '../../../../shared/version-gates/table.ts';
+import { hasModule } from '../../../host/kernel/io/modules.ts';
 import { TOOL_ENV } from './run.ts';
 
 /** Returns the cluster network features that this host supports. */
@@ -21,19 +21,6 @@ function canEncrypt(): boolean {
 }
 
 let kernelHasWireguard: boolean | undefined;
-
-/** Reports whether the kernel has a module, without loading it. */
-export function hasModule(module: string): boolean {
-  if (existsSync(`/sys/module/${module}`)) return true;
-  const directory = `/lib/modules/${release()}`;
-  return ['modules.dep', 'modules.builtin'].some((name) => {
-    try {
-      return readFileSync(`${directory}/${name}`).includes(`/${module}.ko`);
-    } catch {
-      return false; // A host that shares another machine's kernel has no modules directory.
-    }
-  });
-}
 
 export function hasTool(name: string): boolean {
   return TOOL_ENV.PATH.split(':').some((directory) => existsSync(`${directory}/${name}`));

@@ -1,9 +1,15 @@
 import test from 'ava';
 import { findings } from '../../../../agent/api/doctor/findings.ts';
 import type { ClusterNode, Finding, HostCheck } from '../../../../agent/api/doctor/types.ts';
+import { LIMIT_FACTS } from '../../../support/options-host.ts';
 
 const WELL: HostCheck = {
   kernelVersion: '6.1.0-42-amd64',
+  kernelFeatures: {
+    abilities: LIMIT_FACTS.abilities,
+    missingModules: [],
+    moduleRemedy: 'install modules',
+  },
   disk: { path: '/var/lib/shoal', freeBytes: 50e9, totalBytes: 100e9, freeFilesRatio: 0.9 },
   isClockSynchronized: true,
   warnings: [],
@@ -44,6 +50,29 @@ const CASES: readonly [
   [{ disk: { ...WELL.disk, freeBytes: 5e8 } }, 'problem', /only 0.5 GiB free/, /prune/],
   [{ disk: { ...WELL.disk, freeBytes: 5e9 } }, 'warning', /only 4.7 GiB free/, /prune/],
   [{ disk: { ...WELL.disk, freeFilesRatio: 0.01 } }, 'warning', /inodes/, /prune/],
+  [
+    {
+      kernelFeatures: {
+        ...WELL.kernelFeatures,
+        abilities: { ...LIMIT_FACTS.abilities, MemoryLimit: false },
+      },
+    },
+    'warning',
+    /^the memory cgroup controller is missing: memory limits are ignored/,
+    /cgroup_enable=memory/,
+  ],
+  [
+    { kernelFeatures: { ...WELL.kernelFeatures, missingModules: ['vxlan'] } },
+    'problem',
+    /^the kernel has no vxlan module: overlay networks/,
+    /^install modules$/,
+  ],
+  [
+    { kernelFeatures: { ...WELL.kernelFeatures, missingModules: ['wireguard'] } },
+    'warning',
+    /^the kernel has no wireguard module: encrypted networks/,
+    /^install modules$/,
+  ],
   [{ isClockSynchronized: false }, 'warning', /not synchronized/, /chrony/],
   [{ warnings: ['a rule drops packets'] }, 'warning', /a rule drops packets/, /./],
   [

@@ -147,3 +147,17 @@ test('step() throws on a result that the phase cannot have, instead of repeating
     message: /unexpected event .* in task phase "ready"/,
   });
 });
+
+test('a task that the shutdown of its host stopped has neither failed nor completed', (t) => {
+  for (const exitCode of [0, 137]) {
+    const outcome = { exitCode, oomKilled: false, isHostShutdown: true };
+    const { reports } = step(
+      { phase: 'running', pid, isReported: false },
+      { kind: 'exited', outcome },
+      false,
+    );
+    t.deepEqual(reports, [
+      { state: TaskState.SHUTDOWN, message: 'the host was shut down', exitCode },
+    ]);
+  }
+});

@@ -1,12 +1,20 @@
 import test from 'ava';
+import {
+  type CgroupSupport,
+  cgroupSupport,
+} from '../../../../agent/containers/runtime/cgroup-limits.ts';
+import { enforceableLimits } from '../../../../agent/containers/runtime/enforceable-limits.ts';
 import { ociLimits } from '../../../../agent/containers/runtime/limits.ts';
 import type { ContainerResources } from '../../../../agent/containers/runtime/types.ts';
 import { SPEC_HOST } from '../../../support/spec.ts';
 
 const MIB = 1024 * 1024;
 const NONE = { nanoCpus: 0, memoryBytes: 0, memoryReservationBytes: 0, pids: 0 };
-const of = (limits: Partial<ContainerResources>, swapLimit = true) =>
-  ociLimits({ ...NONE, ...limits }, { ...SPEC_HOST, swapLimit });
+const of = (limits: Partial<ContainerResources>, changes: Partial<CgroupSupport> = {}) =>
+  ociLimits(
+    { ...NONE, ...limits },
+    { ...SPEC_HOST, abilities: { ...SPEC_HOST.abilities, ...changes } },
+  );
 
 test('unset limits are omitted from the spec', (t) => {
   t.deepEqual(of({}), {});
@@ -17,7 +25,7 @@ test('swap defaults to the memory limit and can be overridden where swap limits 
   t.deepEqual(of({ memoryBytes }).memory, { limit: 64 * MIB, swap: 128 * MIB });
   t.is(of({ memoryBytes, memorySwapBytes: 64 * MIB }).memory?.swap, 64 * MIB);
   t.deepEqual(of({ memoryBytes, memorySwapBytes: -1 }).memory, { limit: 64 * MIB });
-  t.deepEqual(of({ memoryBytes }, false).memory, { limit: 64 * MIB });
+  t.deepEqual(of({ memoryBytes }, { SwapLimit: false }).memory, { limit: 64 * MIB });
   t.deepEqual(of({ memorySwappiness: 0, oomKillDisable: true }).memory, {
     swappiness: 0,
     disableOOMKiller: true,
@@ -51,4 +59,42 @@ test('block devices are identified by their device numbers', (t) => {
   t.throws(() => of({ block: { writeOperations: { '/dev/none': 1 } } }), {
     message: 'stat /dev/none: no such file or directory',
   });
+});
+
+const BY_CONTROLLER: Record<string, Partial<ContainerResources>> = {
+  memory: { memoryBytes: 64 * MIB, memoryReservationBytes: 32 * MIB, memorySwapBytes: 96 * MIB },
+  cpu: { cpuShares: 512, cpuQuotaUs: 5_000, cpuPeriodUs: 20_000 },
+  cpuset: { cpuset: '0', memoryNodes: '0' },
+  pids: { pids: 50 },
+  io: { block: { weight: 300, weights: { '/dev/sda': 10 }, readBytes: { '/dev/sda': 1 } } },
+};
+
+/** Returns the abilities of a cgroup v2 host that lacks one controller. */
+const without = (missing: string) =>
+  cgroupSupport(
+    { version: 2, root: '/cgroup' },
+    {
+      controllers: () =>
+        Object.keys(BY_CONTROLLER)
+          .filter((name) => name !== missing)
+          .join(' '),
+      groups: () => ['system.slice'],
+      exists: () => missing !== 'memory',
+    },
+  );
+
+for (const [missing, limits] of Object.entries(BY_CONTROLLER)) {
+  test(`without the ${missing} controller, only its limits are discarded, with a warning`, (t) => {
+    const abilities = without(missing);
+    t.deepEqual(of(limits, abilities), {});
+    t.regex(enforceableLimits({ ...NONE, ...limits }, abilities).warnings[0] ?? '', /discarded/);
+    for (const other of Object.values(BY_CONTROLLER).filter((each) => each !== limits)) {
+      const resources = { ...NONE, ...other };
+      t.deepEqual(enforceableLimits(resources, abilities), { resources, warnings: [] });
+    }
+  });
+}
+
+test('without the cpu controller, a number of CPUs is rejected, as in Docker', (t) => {
+  t.throws(() => of({ nanoCpus: 1e9 }, without('cpu')), { message: /^NanoCPUs can not be set/ });
 });

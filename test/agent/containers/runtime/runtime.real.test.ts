@@ -18,6 +18,7 @@ import anyTest, { type TestFn } from 'ava';
 import { isShoalError } from '../../../../shared/errors.ts';
 import type { containerConfig } from '../../../support/container-config.ts';
 import { soon, TestHost } from '../../../support/container-host.ts';
+import { until } from '../../../support/until.ts';
 
 const test = anyTest as TestFn<TestHost>;
 let host: TestHost;
@@ -473,6 +474,24 @@ test.serial('an OOM kill is detected, also for a child process', async (t) => {
   t.is(end.exitCode, 0);
   t.true((await host.runtime.get(id))?.state.oomKilled);
   await host.runtime.remove(id, { force: false });
+});
+
+test.serial('a running container shows the OOM kill of a child until its next start', async (t) => {
+  const script =
+    '[ -e /ran ] || { touch /ran; dd if=/dev/zero of=/dev/null bs=100M count=1; }; sleep 600';
+  const id = await host.run(script, {
+    resources: { nanoCpus: 0, memoryBytes: 16 << 20, memoryReservationBytes: 0, pids: 0 },
+  });
+  const state = async () => (await host.runtime.get(id))?.state;
+  await until('the OOM kill', async () => (await state())?.oomKilled);
+  await host.runtime.close();
+  host.runtime = await host.daemon.runtime();
+  t.like(await state(), { status: 'running', oomKilled: true });
+  await host.runtime.kill(id, 9);
+  await host.runtime.wait(id, soon());
+  await host.runtime.start(id, soon());
+  t.like(await state(), { status: 'running', oomKilled: false });
+  await host.runtime.remove(id, { force: true });
 });
 
 test.serial('start and exit events arrive in order, and waiters receive the exit', async (t) => {

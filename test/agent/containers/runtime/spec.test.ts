@@ -65,7 +65,8 @@ test('limits are the same for both cgroup versions, and swap is set only if supp
     cpu: { quota: 150_000, period: 100_000 },
     pids: { limit: 100 },
   });
-  t.is(specOf({ resources }, { swapLimit: false }).linux.resources.memory?.swap, undefined);
+  const abilities = { ...SPEC_HOST.abilities, SwapLimit: false };
+  t.is(specOf({ resources }, { abilities }).linux.resources.memory?.swap, undefined);
   const v2 = specOf({ resources }, { cgroupVersion: 2 });
   t.deepEqual({ ...v2.linux.resources, devices: _ }, { ...limits, devices: _ });
   t.true(v2.linux.namespaces.some(({ type }) => type === 'cgroup'));

@@ -3,8 +3,10 @@
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import test from 'ava';
+import { TasksService } from '../../../../shared/gen/containerd/tasks.ts';
 import { TASK_ID_LABEL } from '../../../../shared/labels/names.ts';
 import { soon, TestHost } from '../../../support/container-host.ts';
+import { until } from '../../../support/until.ts';
 
 const TASK = { labels: { [TASK_ID_LABEL]: 'task' } };
 
@@ -29,6 +31,25 @@ test.serial('a task that was created before a daemon restart can start', async (
   t.like(await state(id), { status: 'created' });
   await host.runtime.start(id, soon());
   t.is((await host.runtime.wait(id, soon())).exitCode, 3);
+});
+
+test.serial("the host's shutdown is recorded with the task's own exit code", async (t) => {
+  const script = 'trap "exit 7" TERM; echo ready; while :; do sleep 0.1; done';
+  const id = await host.run(script, { ...TASK, stopGraceMs: 120_000 });
+  await until('the trap', async () => (await host.output(id, { follow: false })).length > 0);
+  await host.runtime.close();
+  await host.runtime.stopAll();
+  // containerd has no tasks after a reboot.
+  await host.daemon.client().call(TasksService.delete, { containerId: id });
+
+  host.runtime = await host.daemon.runtime();
+  t.like(await host.runtime.wait(id, soon()), { exitCode: 7, isHostShutdown: true });
+  await restartDaemon();
+  t.like(await state(id), { status: 'exited', exitCode: 7, isHostShutdown: true });
+  await host.runtime.start(id, soon());
+  await host.runtime.kill(id, 9);
+  t.is((await host.runtime.wait(id, soon())).isHostShutdown, undefined);
+  await host.runtime.remove(id, { force: false });
 });
 
 test.serial('after a reboot, a task without a recorded exit counts as killed', async (t) => {

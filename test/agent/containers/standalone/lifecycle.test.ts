@@ -211,6 +211,16 @@ test('a container that exited while the daemon was down is restarted, or removed
   t.deepEqual(found, ['running', undefined, 'created', 'exited']);
 });
 
+test('on-failure restarts a container that exited with code 0 because the host shut down', async (t) => {
+  const host = new Host();
+  const policy = { restartPolicy: { name: 'on-failure', maximumRetryCount: 0 } } as const;
+  const [completed, interrupted] = [host.add(policy, 'exited'), host.add(policy, 'exited')];
+  const { config, state } = host.get(interrupted);
+  host.containers.set(interrupted, { config, state: { ...state, isHostShutdown: true } });
+  await host.boot();
+  t.deepEqual([host.status(completed), host.status(interrupted)], ['exited', 'running']);
+});
+
 test('--rm removes an exited container, but not during docker restart', async (t) => {
   const host = new Host();
   const id = host.add({ autoRemove: true });

@@ -140,7 +140,7 @@ export class LinuxCopy implements CopyDevice {
     if (this.#deps.store !== undefined) return this.#deps.store;
     throw new ShoalError(
       'failed-precondition',
-      'the host has no backing store: set replication-volume-group in shoald.yaml',
+      'the host has no backing store: set replication-volume-group or replication-directory in shoald.yaml',
     );
   }
 

@@ -1,7 +1,8 @@
 // Checks the host's requirements. Every cluster member loads this file, so it starts no process and loads no module.
 import { existsSync, readdirSync } from 'node:fs';
+import { hasModule, hostModuleRemedy } from '../../../../host/kernel/io/modules.ts';
 import { textOf } from '../../../../host/process/io/processes.ts';
-import { hasModule, hasTool } from '../../../../network/kernel/io/network-features.ts';
+import { hasTool } from '../../../../network/kernel/io/network-features.ts';
 import type { StoreSettings } from '../ports.ts';
 
 export const HANDLER_PARAMETER = '/sys/module/drbd/parameters/usermode_helper';
@@ -24,10 +25,7 @@ export function hostProblem(settings: StoreSettings, paths: ReplicationPaths): s
   if (!existsSync('/proc/sys/net/core/netdev_max_backlog')) {
     return 'replicated volumes are not supported in a container or a local cluster, because DRBD requires the initial network namespace';
   }
-  if (!hasModule('drbd')) {
-    const architecture = process.arch === 'x64' ? 'amd64' : process.arch;
-    return `the kernel has no drbd module: install the package linux-image-${architecture} and reboot`;
-  }
+  if (!hasModule('drbd')) return `the kernel has no drbd module: ${hostModuleRemedy()}`;
   const tools = {
     drbdsetup: 'drbd-utils',
     drbdmeta: 'drbd-utils',
@@ -35,12 +33,12 @@ export function hostProblem(settings: StoreSettings, paths: ReplicationPaths): s
     'mkfs.ext4': 'e2fsprogs',
     ...(directory === '' && { lvcreate: 'lvm2' }),
   };
+  if (volumeGroup === '' && directory === '') {
+    return 'no backing store is configured: in shoald.yaml, set replication-volume-group to an LVM volume group, or replication-directory to a directory';
+  }
   const missing = Object.entries(tools).find(([name]) => !hasTool(name));
   if (missing !== undefined)
     return `${missing[0]} was not found: install the package ${missing[1]}`;
-  if (volumeGroup === '' && directory === '') {
-    return 'no backing store is configured: set replication-volume-group in shoald.yaml to an LVM volume group';
-  }
   if (!existsSync(paths.drbdHelper))
     return 'shoal-drbd was not found: install gcc and libc6-dev, then run shoal setup';
   return moduleProblem(paths);
