@@ -10,10 +10,14 @@ check() { # check NAME COMMAND...
   touch /root/failed
 }
 soon() { # soon COMMAND...: retries until the command succeeds, for minutes, because the VM is slow without KVM
-  for _ in $(seq 600); do "$@" >/dev/null 2>&1 && return; sleep 0.5; done
+  for _ in $(seq 200); do "$@" >/dev/null 2>&1 && return; sleep 3; done
   echo "not in time: $*"; "$@"
 }
 same() { [ "$1" = "$2" ] || { printf 'was: %s\nis:  %s\n' "$1" "$2"; return 1; }; }
+prints() { # prints TEXT COMMAND...: succeeds if the command succeeds and its output contains TEXT
+  local text=$1 output; shift
+  output=$("$@" 2>&1) && grep -qF -- "$text" <<<"$output" || { echo "$output"; return 1; }
+}
 machine() {
   echo "      $(. /etc/os-release; echo "$PRETTY_NAME"), Linux $(uname -r), $(systemctl --version | head -n 1), $(containerd --version | cut -d' ' -f3), $(runc --version | head -n 1)"
 }

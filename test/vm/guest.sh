@@ -12,6 +12,9 @@ if [ "$VM_BOOT" = 1 ]; then
   echo '/dev/disk/by-id/virtio-modules /opt/shoal/node_modules ext4 noatime 0 0' >>/etc/fstab
   systemctl daemon-reload
   mount /opt/shoal/node_modules
+  compiled=/opt/shoal/node_modules/.cache/shoal
+  rm -rf $compiled && mkdir -p $compiled
+  cp -r "$(dirname "$0")/compiled/." $compiled && touch $compiled/build/.fresh
 fi
 printf '#!/bin/sh\n# A last call of a script: it is called again, with the next VM_BOOT, when the machine is back.\ntouch /run/vm-reboot\n' >/usr/local/sbin/vm-reboot
 chmod 755 /usr/local/sbin/vm-reboot

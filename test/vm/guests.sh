@@ -8,6 +8,7 @@
 #   exec GUEST SCRIPT      Run a bash script in a guest, also while its link is cut. Standard input is empty.
 #   put GUEST FILE PATH    Copy a file into a guest
 #   api GUEST PATH [ARG]   Call the guest's Engine API. Each ARG is passed to curl in the guest.
+#   console GUEST          Print the output of the guest's serial console since its last boot
 #   sync [GUEST...]        Install this checkout in the guests (default: all guests and the manager), and restart shoald
 #   restart GUEST...       Restart shoald, and wait for its API
 #   cut GUEST...           Cut the power. Writes that were not flushed to the data disk are lost.
@@ -165,13 +166,14 @@ down() {
 }
 
 command=${1:-help}; shift || true
-case $command in exec | put | api | unplug | plug | fail-disk | drop-flushes) known "${1:-}" ;; esac
+case $command in exec | put | api | console | unplug | plug | fail-disk | drop-flushes) known "${1:-}" ;; esac
 case $command in
 up) up "${1:-2}" "${2:-}" ;;
 join) each join "$@" ;;
 exec) run "$1" "${*:2}" ;;
 put) run "$1" "cat >$(printf %q "$3")" "$2" ;;
 api) api "$@" ;;
+console) cat "$dir/$1/console" ;;
 sync)
   pack
   [ $# -gt 0 ] || { cluster restart --host h1 --root "$root" >/dev/null; set -- $(guests); }

@@ -51,12 +51,15 @@ run() { docker run --rm "$@"; }
 ran() { local said; said=$(echo in | run -i shoal-web:1 sh -c 'read -r word; echo "$word out"; exit 3'); echo "$said $?"; }
 own() { cat "/sys/fs/cgroup$(group "$(docker inspect -f '{{.State.Pid}}' own)")/$1"; }
 eaten() { docker inspect -f '{{.State.OOMKilled}}' "$(docker ps -aqf label=com.docker.swarm.service.name=eater | head -n 1)" | grep true; }
+earlier_states() { docker service ps -f desired-state=shutdown --format '{{.CurrentState}}' "$1" | cut -d' ' -f1 | sort -u; }
 
 if [ "$VM_BOOT" = 2 ]; then
   check 'at shutdown a container got its stop signal' find /var/lib/shoal/volumes -name stopped -exec grep -H . {} +
   check 'the service is back after a reboot' soon answers
   check 'with all of its tasks' soon has 3
   check 'and their limits' same "$(cat /root/limits)" "$(limits)"
+  check 'the tasks from before the reboot are shut down, not failed' same Shutdown "$(earlier_states web)"
+  check 'a task keeps its own exit code' same 0 "$(docker inspect -f '{{.Status.ContainerStatus.ExitCode}}' "$(docker service ps -qf desired-state=shutdown careful)")"
   check 'a container with --restart always is back, too' soon curl -sf -m 10 http://127.0.0.1:8081/
   finish
 fi
@@ -90,7 +93,15 @@ check 'as the kernel sees it' same 1 "$(own cgroup.freeze)"
 check 'docker unpause lets it go on' docker unpause own
 check 'docker update changes its limit' docker update --memory 32m --memory-swap 32m own
 check 'in the kernel, too' same 33554432 "$(own memory.max)"
-check 'it may lock as much memory as it likes' same unlimited "$(run --ulimit memlock=-1 shoal-web:1 sh -c 'ulimit -l')"
+docker exec own tail /dev/zero >/dev/null 2>&1
+check 'it shows the OOM kill of a child while it runs' soon prints 'running true' docker inspect -f '{{.State.Status}} {{.State.OOMKilled}}' own
+check 'a container starts in a systemd slice' prints 0::/apps.slice/ \
+  run --network none --cgroupns host --cgroup-parent apps.slice shoal-web:1 cat /proc/self/cgroup
+check 'a container moves its process into a child cgroup' docker run -d --name nested --privileged --network none shoal-web:1 \
+  sh -c 'mkdir /sys/fs/cgroup/init && echo 1 >/sys/fs/cgroup/init/cgroup.procs && exec sleep 600'
+check 'docker top lists that process' soon sh -c "docker top nested | grep -E '[0-9] +sleep 600'"
+check 'that container is removed' docker rm -f nested
+check 'a container can lock unlimited memory' same unlimited "$(run --ulimit memlock=-1 shoal-web:1 sh -c 'ulimit -l')"
 restrict_namespaces() {
   sysctl -q user.max_user_namespaces=0
   # This setting exists only on Ubuntu and on newer kernels.
@@ -114,7 +125,7 @@ check 'and shown as out of memory' soon eaten
 # Use SIGUSR1 to prove that shoald sent the signal, because systemd sends SIGTERM to all remaining processes at shutdown.
 check 'a task that waits for its stop signal' docker service create -qd --name careful --stop-signal USR1 \
   --mount type=volume,source=marks,target=/marks shoal-web:1 \
-  sh -c 'trap "echo yes >/marks/stopped; exit" USR1; touch /marks/up; while :; do sleep 1; done'
+  sh -c 'trap "echo yes >/marks/stopped; exit 0" USR1; touch /marks/up; while :; do sleep 1; done'
 check 'runs' soon sh -c 'find /var/lib/shoal/volumes -name up | grep .'
 [ -e /root/failed ] && journalctl -u shoald --no-pager -o cat | tail -n 40
 vm-reboot

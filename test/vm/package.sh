@@ -28,6 +28,7 @@ traces() {
   pgrep -af 'shoal|containerd' | grep -v "vm/in/script"
   findmnt -rno TARGET | grep -E '/(run|lib)/shoal'
   ip -o link | grep -E 'shoal|sw-'
+  ip -o address show dev lo | grep -vE ' (127.0.0.1/8|::1/128) '
   ip netns list
   nft list tables | grep -E 'swi|shoal'
   nft list ruleset | grep -E 'shoal|sw-'

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # npm run test:vm [-- SUITE... SCRIPT...]
-# Runs the given scripts on the given Debian releases. By default, runs host, firewalls and package on Debian 12 and 13,
-# and replicated on Debian 12.
+# Runs the given scripts on the given Debian releases. By default, runs host, controllers, firewalls and package on Debian 12
+# and 13, and differential and replicated on Debian 13. memory-pressure takes an hour, and runs only if it is named.
 # The last line is "N passed, N failed".
 set -uo pipefail
 cd "$(dirname "$0")/../.."
@@ -9,12 +9,12 @@ suites=() scripts=()
 for word in "$@"; do
   case $word in
   bookworm | trixie | sid) suites+=("$word") ;;
-  host | firewalls | package | replicated) scripts+=("$word") ;;
-  *) echo "test:vm: unknown \"$word\": use bookworm, trixie or sid, and host, firewalls, package or replicated" >&2; exit 2 ;;
+  host | controllers | firewalls | package | differential | replicated | memory-pressure) scripts+=("$word") ;;
+  *) echo "test:vm: unknown \"$word\": use bookworm, trixie or sid, and host, controllers, firewalls, package, differential, replicated or memory-pressure" >&2; exit 2 ;;
   esac
 done
 [ ${#suites[@]} -gt 0 ] || suites=(bookworm trixie)
-[ ${#scripts[@]} -gt 0 ] || scripts=(host firewalls package replicated)
+[ ${#scripts[@]} -gt 0 ] || scripts=(host controllers firewalls package differential replicated)
 bash deploy/setup.sh || exit 1
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
@@ -25,6 +25,10 @@ if [[ " ${scripts[*]} " == *' package '* ]]; then
   SHOAL_DEB_COMPRESSION=gzip bash deploy/debian/build.sh "$(dpkg --print-architecture)" "$work/deb" >/dev/null || exit 1
   mv "$work"/deb/*.deb "$work/shoal.deb"
 fi
+if [[ " ${scripts[*]} " == *' differential '* ]]; then
+  bash test/support/docker-clients.sh && bash test/support/docker-daemon.sh || exit 1
+  tar -C "${SHOAL_TEST_CACHE:-/var/cache/shoal}" -cf "$work/test-programs.tar" dockerd-28 docker-clients/current
+fi
 replicated() { # replicated SUITE ARGUMENT...
   echo "== $1: replicated ${*:2}"
   VM_SUITE=$1 node_modules/.bin/node test/vm/replicated/main.ts "${@:2}" | tee -a "$lines" || grep -q '^FAIL ' "$lines" ||
@@ -32,16 +36,23 @@ replicated() { # replicated SUITE ARGUMENT...
 }
 for suite in "${suites[@]}"; do
   for script in "${scripts[@]}"; do
-    if [ "$script" = replicated ]; then
-      # The scenario is long, so it only runs on the first release.
-      [ "$suite" = "${suites[0]}" ] || continue
+    # The long scripts only run on the last release.
+    case $script in differential | replicated | memory-pressure) [ "$suite" = "${suites[-1]}" ] || continue ;; esac
+    inputs=() options=${VM_APPEND:-}
+    case $script in
+    replicated)
       replicated "$suite" --backing lvm
       replicated "$suite" --backing files --cuts 1 power-cut grow
-      continue
-    fi
+      continue ;;
+    memory-pressure)
+      replicated "$suite" --backing files memory-pressure stall-control
+      continue ;;
+    controllers) options+=' cgroup_disable=memory' ;;
+    package) inputs=("$work/shoal.deb") ;;
+    differential) inputs=("$work/test-programs.tar") ;;
+    esac
     echo "== $suite: $script"
-    package=(); [ "$script" != package ] || package=("$work/shoal.deb")
-    test/vm/run.sh --suite "$suite" --timeout 7200 "test/vm/$script.sh" "${files[@]}" "${package[@]}" | tee -a "$lines"
+    VM_APPEND=$options test/vm/run.sh --suite "$suite" --timeout 21600 "test/vm/$script.sh" "${files[@]}" "${inputs[@]}" | tee -a "$lines"
     # If the VM stops before the script finishes, no check reports a failure, so report one here.
     code=${PIPESTATUS[0]}
     [ "$code" -le 1 ] || echo "FAIL  $suite: run.sh ended with $code" | tee -a "$lines"

@@ -30,11 +30,11 @@ interface VolumeJson {
 
 export const otherThan = (guest: Guest): Guest => (guest === 'g1' ? 'g2' : 'g1');
 
-async function run(program: string, args: readonly string[]): Promise<string> {
+/** Runs a program in the checkout, and returns its output. */
+export async function run(program: string, args: readonly string[]): Promise<string> {
+  const options = { cwd: ROOT, timeout: COMMAND_TIMEOUT_MS, maxBuffer: 1 << 26 };
   try {
-    return (
-      await promisify(execFile)(program, args, { cwd: ROOT, timeout: COMMAND_TIMEOUT_MS })
-    ).stdout.trim();
+    return (await promisify(execFile)(program, args, options)).stdout.trim();
   } catch (error) {
     const { stdout, stderr } = error as { stdout: string; stderr: string };
     throw new Error(`${program} ${args.join(' ')}: ${stdout}${stderr}`.trim(), { cause: error });

@@ -1,5 +1,5 @@
 /**
- * `main.ts [--backing lvm|files] [--cuts N] [--heartbeat DURATION] [--keep] [--reuse] [STEP...]`
+ * `main.ts [--backing lvm|files] [--cuts N] [--minutes N] [--heartbeat DURATION] [--keep] [--reuse] [STEP...]`
  * Runs PostgreSQL on a replicated volume through failures. See ../README.md. Prints one line per step, and stops at the
  * first failure.
  */
@@ -8,18 +8,19 @@ import { loadavg } from 'node:os';
 import { parseArgs } from 'node:util';
 import { messageOf } from '../../../shared/errors.ts';
 import { Cluster, GUESTS, guests, POSTGRES_IMAGE, SERVICE, VOLUME } from './cluster.ts';
-import { LIST_DEVICES, LIST_STORES, STEPS } from './steps.ts';
+import { memoryPressure, stallControl } from './memory-pressure.ts';
+import { LIST_DEVICES, LIST_STORES, type Scenario, STEPS } from './steps.ts';
 import { waitFor } from './wait-for.ts';
 import { WriteLoad } from './write-load.ts';
 
 const PORT = 5432;
-const CREATE_VOLUME = ['volume', 'create', '-d', 'replicated', '--opt', 'size=256M', VOLUME];
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,
   options: {
     backing: { type: 'string', default: 'lvm' },
     cuts: { type: 'string', default: '10' },
+    minutes: { type: 'string', default: '60' },
     heartbeat: { type: 'string', default: '3s' },
     keep: { type: 'boolean', default: false },
     reuse: { type: 'boolean', default: false },
@@ -28,12 +29,23 @@ const { values, positionals } = parseArgs({
 const { backing } = values;
 if (backing !== 'lvm' && backing !== 'files') throw new RangeError('--backing takes lvm or files');
 if (!/^[1-9]\d{0,2}$/.test(values.cuts)) throw new RangeError('--cuts takes 1 to 999');
+if (!/^([3-9]|[1-9]\d{1,3})$/.test(values.minutes))
+  throw new RangeError('--minutes takes 3 to 9999');
+/** These steps run only if they are named. */
+const PRESSURE_STEPS = {
+  'memory-pressure': (scenario: Scenario) => memoryPressure(scenario, Number(values.minutes)),
+  'stall-control': stallControl,
+};
+const hasPressure = positionals.some((name) => name in PRESSURE_STEPS);
+const size = hasPressure ? '1G' : '256M';
+const CREATE_VOLUME = ['volume', 'create', '-d', 'replicated', '--opt', `size=${size}`, VOLUME];
 const LVM_STEPS = ['disk', 'control'];
-const available = Object.entries(STEPS).filter(
-  ([name]) => backing === 'lvm' || !LVM_STEPS.includes(name),
+const available = Object.entries({ ...STEPS, ...PRESSURE_STEPS }).filter(([name]) =>
+  backing === 'lvm' ? !(name in PRESSURE_STEPS) : !LVM_STEPS.includes(name),
 );
 const names = available.map(([name]) => name);
-const steps = (positionals.length > 0 ? positionals : names).flatMap((name) => {
+const defaults = names.filter((name) => name in STEPS);
+const steps = (positionals.length > 0 ? positionals : defaults).flatMap((name) => {
   const [, step] = available.find(([known]) => known === name) ?? [];
   if (step === undefined) throw new RangeError(`the steps are: ${names.join(', ')}`);
   return Array.from({ length: name === 'power-cut' ? Number(values.cuts) : 1 }, () => ({
@@ -57,6 +69,8 @@ async function check(name: string, step: () => Promise<string>): Promise<void> {
 async function deploy(cluster: Cluster): Promise<void> {
   // Without KVM, a busy guest delays its heartbeats by more than the default period allows.
   await cluster.docker('swarm', 'update', '--dispatcher-heartbeat', values.heartbeat);
+  // An emulated guest spends most of its time on encryption, which leaves too few writes for the disk.
+  if (hasPressure) for (const guest of GUESTS) await guests('exec', guest, 'rm /usr/bin/wg');
   await check('a host without the module is refused', async () => {
     const index = '/lib/modules/$(uname -r)/modules.dep';
     await guests('exec', 'g2', `rmmod drbd && sed -i.original /drbd/d ${index}`);
@@ -129,7 +143,8 @@ let load: WriteLoad | undefined;
 try {
   cluster = values.reuse ? await Cluster.open() : await Cluster.create(backing);
   if (!values.reuse) await deploy(cluster);
-  load = new WriteLoad(cluster.address, PORT);
+  // Under memory pressure, reconnecting after each slow commit would pile up PostgreSQL processes.
+  load = new WriteLoad(cluster.address, PORT, hasPressure ? 120_000 : undefined);
   await runSteps(cluster, load);
   if (!values.keep) await check('remove', remove.bind(null, cluster));
 } catch (error) {

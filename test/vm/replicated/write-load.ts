@@ -21,6 +21,7 @@ export class WriteLoad {
   commits: Commit[] = [];
   readonly #host: string;
   readonly #port: number;
+  readonly #timeoutMs: number;
   readonly #running: Promise<void>;
   /** Starts at the current time, so that a run on a reused cluster repeats no id. */
   #nextId = Date.now() * 1_000;
@@ -28,9 +29,10 @@ export class WriteLoad {
   #pauseMs = COMMIT_PAUSE_MS;
   #isStopped = false;
 
-  constructor(host: string, port: number) {
+  constructor(host: string, port: number, timeoutMs = WRITE_TIMEOUT_MS) {
     this.#host = host;
     this.#port = port;
+    this.#timeoutMs = timeoutMs;
     this.#running = this.#run();
   }
 
@@ -95,7 +97,7 @@ export class WriteLoad {
   }
 
   async #write(): Promise<void> {
-    const connection = await PostgresConnection.open(this.#host, this.#port, WRITE_TIMEOUT_MS);
+    const connection = await PostgresConnection.open(this.#host, this.#port, this.#timeoutMs);
     await connection.query('CREATE TABLE IF NOT EXISTS commits (id bigint PRIMARY KEY)');
     while (!this.#isStopped) {
       const id = this.#nextId++;
