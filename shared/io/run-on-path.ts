@@ -1,18 +1,22 @@
 // Runs programs on paths that users choose. A call on a file system that does not respond blocks its thread, possibly
 // forever. Node has four threads for all file access and DNS lookups, and cannot exit while one of them is blocked.
 // Only child processes therefore access such paths.
+
 import { once } from 'node:events';
 import { ShoalError } from '../errors.ts';
 import { Limiter } from '../limiter.ts';
+import { within } from '../within.ts';
 import { hangableMountOf } from './file-systems.ts';
 import {
   abandon,
+  EXIT_GRACE_MS,
   ProgramError,
   type ProgramOptions,
   type ProgramResult,
   runProgram,
   startProcess,
 } from './run-program.ts';
+import { systemClock } from './system.ts';
 
 export type PathOptions = Pick<ProgramOptions, 'timeoutMs' | 'signal' | 'killsGroup'>;
 
@@ -146,8 +150,10 @@ export async function* streamOnPath(
     if (status !== 0) throw new ProgramError(command, { status: status ?? -1, stdout: '', stderr });
     if (broken) throw broken;
   } finally {
-    if (child.kill('SIGKILL')) abandon(child);
+    const isKilled = child.kill('SIGKILL');
     child.stdout?.destroy();
+    // Wait for the exit, so that the program cannot create a file after the caller has cleaned up.
+    if (isKilled && !(await within(systemClock, EXIT_GRACE_MS, gone.promise))) abandon(child);
   }
 }
 

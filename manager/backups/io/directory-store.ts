@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import { isSameOrEarlierBackup, type StoredFile } from '../../../shared/backups/names.ts';
 import { isShoalError, messageOf, ShoalError } from '../../../shared/errors.ts';
-import { isTemporaryFile, temporaryPath } from '../../../shared/io/replace-file.ts';
+import { temporaryPath } from '../../../shared/io/replace-file.ts';
 import {
   runCheckedOnPath,
   runOnPath,
@@ -20,6 +20,8 @@ import { alreadyStored, type BackupStore } from '../backup-store.ts';
 /** How long a transfer may make no progress. It allows for flushing gigabytes of cached writes to a slow server. */
 const STALL_MS = 600_000;
 const MISSING = 'does not exist: create or mount it on each manager';
+const CHILDREN = ['-ignore_readdir_race', '-mindepth', '1', '-maxdepth', '1'];
+const TEMPORARY = ['(', '-name', '*.tmp', '-o', '-name', '*.new', ')'];
 const EXISTS = 17;
 /** Writes stdin to the new file `$1`. */
 const WRITE = 'umask 077; exec dd of="$1" bs=1M conv=excl,fsync status=none';
@@ -46,8 +48,8 @@ export class DirectoryStore implements BackupStore {
       if (found === undefined) throw new Error(MISSING);
       if (!found.isDirectory) throw new Error('not a directory');
       // Remove temporary files left by an earlier attempt that crashed.
-      for (const { name: left } of await this.#files('', signal)) {
-        if (isTemporaryFile(left) && isSameOrEarlierBackup(left.slice(0, name.length), name))
+      for (const { name: left } of await this.#files(TEMPORARY, signal)) {
+        if (isSameOrEarlierBackup(left.slice(0, name.length), name))
           await this.#remove(left, signal);
       }
       const path = join(this.#path, name);
@@ -90,7 +92,8 @@ export class DirectoryStore implements BackupStore {
   }
 
   list(start: string, signal?: AbortSignal): Promise<StoredFile[]> {
-    return this.#withPathInError(() => this.#files(start, signal));
+    const pattern = `${start.replace(/[\\*?[]/g, '\\$&')}*`;
+    return this.#withPathInError(() => this.#files(['-name', pattern], signal));
   }
 
   async read(name: string, signal: AbortSignal): Promise<AsyncIterable<Uint8Array>> {
@@ -104,22 +107,9 @@ export class DirectoryStore implements BackupStore {
     return 'removed';
   }
 
-  async #files(start: string, signal: AbortSignal | undefined): Promise<StoredFile[]> {
-    // Match the names first, so that `find` does not request the size of every file in a large directory.
-    const pattern = `${start.replace(/[\\*?[]/g, '\\$&')}*`;
-    const args = [
-      '-L',
-      `${this.#path}/`,
-      '-ignore_readdir_race',
-      '-mindepth',
-      '1',
-      '-maxdepth',
-      '1',
-      '-name',
-      pattern,
-      '-printf',
-      '%s %f\\0',
-    ];
+  /** Returns the files that match a test of `find`, which then requests the sizes of only those files. */
+  async #files(test: readonly string[], signal: AbortSignal | undefined): Promise<StoredFile[]> {
+    const args = ['-L', `${this.#path}/`, ...CHILDREN, ...test, '-printf', '%s %f\\0'];
     await requireResponding(this.#path, { signal });
     const output = await runCheckedOnPath(this.#path, 'find', args, {
       timeoutMs: STALL_MS,

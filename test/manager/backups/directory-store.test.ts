@@ -1,6 +1,7 @@
-import { mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
+import { mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { buffer } from 'node:stream/consumers';
 import test, { type ExecutionContext } from 'ava';
 import { DirectoryStore } from '../../../manager/backups/io/directory-store.ts';
 import { backupName } from '../../../shared/backups/names.ts';
@@ -32,4 +33,29 @@ test('a write removes only the temporary files of earlier attempts of its series
     await writeFile(join(path, name), '');
   await store.put(NAME, ReadableStream.from([Buffer.from('state')]), never);
   t.deepEqual((await readdir(path)).sort(), [NAME, ...kept]);
+});
+
+test('a stored file is private, reads back whole, and a failed source leaves nothing', async (t) => {
+  const { path, store } = await setUp(t);
+  const parts = [1, 2, 3].map((byte) => Buffer.alloc(700_001, byte));
+  t.is(await store.put(NAME, ReadableStream.from(parts), never), 2_100_003);
+  t.is((await stat(join(path, NAME))).mode & 0o777, 0o600);
+  t.true((await buffer(await store.read(NAME, never))).equals(Buffer.concat(parts)));
+  await store.remove(NAME);
+  await t.throwsAsync(async () => buffer(await store.read(NAME, never)), {
+    message: /No such file/,
+  });
+  async function* failing(): AsyncGenerator<Uint8Array> {
+    yield* parts;
+    throw new Error('the node is lost');
+  }
+  await t.throwsAsync(store.putStream(NAME, failing(), never), { message: 'the node is lost' });
+  t.deepEqual(await readdir(path), []);
+});
+
+test('a missing directory is reported and not created', async (t) => {
+  const store = new DirectoryStore(join((await setUp(t)).path, 'missing'));
+  const expected = { code: 'unavailable', message: /missing: does not exist: create or mount it/ };
+  await t.throwsAsync(store.put(NAME, ReadableStream.from([]), never), expected);
+  await t.throwsAsync(store.list(''), expected);
 });

@@ -26,7 +26,7 @@ export function certificateOfFiles(
     }
     return credentials;
   };
-  const reload = reloadBeforeHandshake(async () => void (await load()));
+  const reload = reloadBeforeHandshake([files.cert, files.key], async () => void (await load()));
   let first: Promise<ServerCredentials> | undefined;
   return async () => {
     if (credentials !== undefined) return reload().then(() => credentials ?? load());

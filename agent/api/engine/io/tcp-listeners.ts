@@ -118,7 +118,7 @@ class TcpListeners {
       },
       accept,
     );
-    const reload = reloadBeforeHandshake(async () => {
+    const reload = reloadBeforeHandshake(paths, async () => {
       try {
         const found = await filesVersion(paths);
         if (found === version) return;

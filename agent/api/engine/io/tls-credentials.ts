@@ -1,5 +1,6 @@
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { messageOf, ShoalError } from '../../../../shared/errors.ts';
+import { canHang } from '../../../../shared/io/file-systems.ts';
 import { systemClock } from '../../../../shared/io/system.ts';
 import { fileReason } from '../../../../shared/io/text-file.ts';
 import { lookUpPath, readUserFile } from '../../../../shared/io/user-paths.ts';
@@ -43,18 +44,21 @@ export async function filesVersion(paths: readonly string[]): Promise<string> {
 
 /**
  * Returns a function that connections await before their handshake. It runs one `reload` at a time. If the file system
- * hangs, it stops waiting, so that connections continue with the previous certificate.
+ * of one of the `paths` hangs, it stops waiting, so that connections continue with the previous certificate.
  */
-export function reloadBeforeHandshake(reload: () => Promise<void>): () => Promise<void> {
+export function reloadBeforeHandshake(
+  paths: readonly string[],
+  reload: () => Promise<void>,
+): () => Promise<void> {
   let current: Promise<void> | undefined;
   return () => {
     if (current !== undefined) return current;
     const running = reload().finally(() => {
       current = undefined;
     });
-    current = within(systemClock, RELOAD_WAIT_MS, running).then((isDone) =>
-      isDone ? running : undefined,
-    );
+    const bounded = () =>
+      within(systemClock, RELOAD_WAIT_MS, running).then((isDone) => (isDone ? running : undefined));
+    current = paths.some(canHang) ? bounded() : running;
     return current;
   };
 }

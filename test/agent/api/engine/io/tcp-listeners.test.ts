@@ -1,4 +1,5 @@
 // Tests the engine's server over TCP with Node's built-in clients.
+
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { request } from 'node:https';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
@@ -12,6 +13,7 @@ import {
   type EngineServerOptions,
 } from '../../../../../agent/api/engine/io/server.ts';
 import { checkTcpHosts } from '../../../../../agent/api/engine/io/tcp-listeners.ts';
+import { reloadBeforeHandshake } from '../../../../../agent/api/engine/io/tls-credentials.ts';
 import type { Duplex } from '../../../../../agent/api/http/http.ts';
 import { type Caller, SOCKET_CALLER } from '../../../../../shared/access/caller.ts';
 import { ShoalError } from '../../../../../shared/errors.ts';
@@ -330,4 +332,16 @@ test('no request runs on a connection that closes during authentication', async 
   identified.resolve();
   t.is(await get(port, client(ours)), 'fine');
   t.deepEqual(asked, ['/_ping']);
+});
+
+test('connections continue while one reload of the certificates hangs', async (t) => {
+  let reloads = 0;
+  // A path through the root of a process counts as one that can hang.
+  const reload = reloadBeforeHandshake(
+    ['/proc/self/root/key.pem'],
+    () => new Promise(() => reloads++),
+  );
+  await Promise.all([reload(), reload()]);
+  await reload();
+  t.is(reloads, 1);
 });
