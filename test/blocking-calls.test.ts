@@ -41,6 +41,7 @@ const SYNCHRONOUS = [
   'agent/containers/usage/io/host-usage.ts',
   'agent/containers/volume/io/volume-copies.ts',
   'agent/host/file-tool/io/file-tool.ts',
+  'agent/host/kernel/io/modules.ts',
   'agent/host/process/io/{cpu-demand,processes,supervisor}.ts',
   'agent/image/io/trust.ts',
   'agent/network/dns/io/{dns-redirect,dns-resolvers}.ts',
