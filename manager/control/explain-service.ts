@@ -14,6 +14,7 @@ import { claimId, claimObstacle } from '../model/claims.ts';
 import { displayName, find } from '../model/find.ts';
 import { moveText } from '../model/locations/home.ts';
 import { setOfTask } from '../model/locations/volume-set.ts';
+import { isUnreachable } from '../model/outward-only.ts';
 import { rebalancePolicyOf } from '../model/rebalance-labels.ts';
 import { portProblemOf } from '../model/route-readiness.ts';
 import { stateOf } from '../orchestrator/draft.ts';
@@ -100,6 +101,10 @@ function explainTasks(
     const awaited = task.serviceLabels[PARTITION_LABEL];
     if (awaited !== undefined && store.get('node', task.nodeId)?.status?.state === NodeState.DOWN) {
       return `the node is down: ${PARTITION_LABEL} ${awaited} determines when the task is replaced`;
+    }
+    const isOnOverlay = task.networks.some(({ addresses }) => addresses.length > 0);
+    if (isOnOverlay && isUnreachable(store.get('node', task.nodeId))) {
+      return 'the node can only connect outward, so the task receives no traffic from reachable nodes';
     }
     const portProblem = portProblemOf(task);
     if (portProblem !== undefined) return portProblem;

@@ -112,6 +112,7 @@ function emptyHost(
       ...description,
       hostname: '',
       diskPressure: undefined,
+      overlayReach: undefined,
       inventory: { ...description?.inventory, addresses: [] },
     },
     status: { state: NodeState.READY },

@@ -7,6 +7,7 @@ import { ImagePolicy, Node } from '../../shared/gen/shoal/v1/objects.ts';
 import { sameValue } from '../../shared/model/equal.ts';
 import type { ChangeBatch, ReadView } from '../store/types.ts';
 import { sessionTiming } from './heartbeat.ts';
+import { isUnreachable, outwardOnlyNodes } from './outward-only.ts';
 import { signingRoot, trustedRootsPem, validityMsOf } from './trust.ts';
 
 /** The cluster-wide information that every agent receives in addition to its assignments. */
@@ -23,7 +24,11 @@ export type AgentClusterInfo = Readonly<{
   hostUsers: HostUsers;
   hasClusterVolumes: boolean;
   drill: boolean | undefined;
+  unreachableNodeIds: readonly string[];
 }>;
+
+/** Limits the size of a session update. */
+const MAX_UNREACHABLE_NODES = 1_000;
 
 /** Returns the nodes that are members of the Raft group, sorted by id. */
 export function raftManagers(view: ReadView): Node[] {
@@ -55,6 +60,11 @@ export function agentClusterInfo(view: ReadView): AgentClusterInfo {
     hostUsers: hostUsersOf(view),
     hasClusterVolumes: view.count('volume') > 0,
     drill: cluster?.spec?.drill,
+    unreachableNodeIds: outwardOnlyNodes(view)
+      .filter(isUnreachable)
+      .map(({ id }) => id)
+      .sort()
+      .slice(0, MAX_UNREACHABLE_NODES),
   };
 }
 
@@ -87,6 +97,7 @@ export function affectsAgentClusterInfo(batch: ChangeBatch): boolean {
     if (change.action !== 'update') return true; // The node count affects the heartbeat period.
     const { object, previous } = change;
     if (!sameValue(object.managerStatus, previous?.managerStatus)) return true;
+    if (isUnreachable(object) !== isUnreachable(previous)) return true;
     // The session timing depends on the features of the managers.
     const features = object.description?.features;
     return (
@@ -114,6 +125,7 @@ export function updateFor(node: Node, facts: AgentClusterInfo): SessionUpdate {
     hostUsers: facts.hostUsers,
     hasClusterVolumes: facts.hasClusterVolumes,
     drill: facts.drill,
+    unreachableNodeIds: [...facts.unreachableNodeIds],
   };
 }
 

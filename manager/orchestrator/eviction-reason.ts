@@ -1,10 +1,11 @@
 import { NodeAvailability, type Service, type Task } from '../../shared/gen/shoal/v1/objects.ts';
 import { isDirty, nodeOf, type ServiceContext } from './context.ts';
 import { isDown, isDrained, meets } from './nodes.ts';
+import { leavesUnreachableNode } from './outward-only.ts';
 import { awaitsFailover, isNeededPlugin, localTie, losesVolume } from './volumes.ts';
 
 /** The reason why a task cannot stay on its node. */
-export type EvictionReason = 'gone' | 'down' | 'drained' | 'constraint' | 'volume';
+export type EvictionReason = 'gone' | 'down' | 'drained' | 'constraint' | 'volume' | 'unreachable';
 
 /**
  * Returns why a task must leave its node, if it must. An up-to-date task is checked against the service's current
@@ -27,6 +28,7 @@ export function evictionReasonOf(
     return 'drained';
   // Tasks on a paused node are left alone.
   if (node.spec?.availability !== NodeAvailability.ACTIVE) return undefined;
+  if (leavesUnreachableNode(context.cluster, service, task)) return 'unreachable';
   const wanted = service.spec?.task?.placement?.constraints ?? [];
   const own = task.spec?.placement?.constraints ?? [];
   if (wanted.length === 0 && own.length === 0) return undefined;

@@ -4,6 +4,7 @@ import { isUnderAnalysis } from '../model/canary.ts';
 import { isDirty, type ServiceContext } from './context.ts';
 import { type Entry, observed, type ServiceDraft, type Slot, stateOf } from './draft.ts';
 import { type EvictionReason, evictionReasonOf } from './eviction-reason.ts';
+import { UNREACHABLE_REASON } from './outward-only.ts';
 import { awaitedUntilMs, isExclusive, mayStillRun } from './partition.ts';
 import { type RestartPolicy, restartPolicyOf } from './policy.ts';
 import { newTask, startDueMs } from './tasks.ts';
@@ -112,6 +113,7 @@ export function moveAway(
   }
   const tie = evictionReason === 'volume' ? localTie(cluster, service, task) : undefined;
   if (tie?.kind === 'leave') entry.task = { ...task, stopReason: tie.reason };
+  if (evictionReason === 'unreachable') entry.task = { ...task, stopReason: UNREACHABLE_REASON };
   // A job must complete, so its restart policy applies only to failed tasks and not to tasks that lost their node.
   const isNeverRestarted =
     restartPolicyOf(task).condition === 'none' && task.jobIteration === undefined;

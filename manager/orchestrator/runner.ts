@@ -19,6 +19,7 @@ import {
   runLeaderLoop,
   type Unit,
 } from '../model/loop.ts';
+import { outwardOnlyNodes } from '../model/outward-only.ts';
 import { closedPortsOf } from '../model/route-readiness.ts';
 import { TaskScan } from '../model/task-scan.ts';
 import type { Change, ChangeBatch } from '../store/types.ts';
@@ -274,6 +275,8 @@ export class Orchestrator implements LoopBody {
       for (const id of this.#eviction.recovered(object.id, nowMs, total)) this.#dirtyByNode(id);
     }
     this.#dirtyByNode(object.id);
+    // The tasks of an unreachable node can have waited for this node as their destination.
+    for (const { id } of outwardOnlyNodes(this.#deps.store)) this.#dirtyByNode(id);
     for (const id of this.#globals) this.#dirtySlot(id, object.id);
   }
 

@@ -14,6 +14,8 @@ export interface Filter {
   readonly isVolatile?: boolean;
   /** True if placing a task of the group can make a node fail this filter after it has passed. */
   readonly changes: boolean;
+  /** True if the rule does not apply to the node that has a task's volumes. */
+  readonly yieldsToData?: boolean;
   passes(seen: NodeInfo): boolean;
   /** Returns Swarm's message for `count` nodes on which this was the first filter to fail. */
   explain(count: number): string;

@@ -24,6 +24,7 @@ import {
   VERSION_GATES,
 } from '../../shared/version-gates/table.ts';
 import type { StorageView } from '../model/claims.ts';
+import { isOutwardOnly } from '../model/outward-only.ts';
 import { type AffinityRule, affinityFilter } from './affinity.ts';
 import type { Filter, NodeInfo } from './filter.ts';
 import { reservedNames } from './generic.ts';
@@ -40,6 +41,10 @@ export type FilterOptions = Readonly<{
   /** Returns at least the nodes that have tasks of the service, for rules that span several nodes. */
   seen?: (serviceId: string) => Iterable<NodeInfo>;
   networkNeeds?: readonly NetworkCapability[];
+  /** True if other nodes must reach the task. */
+  needsInbound?: boolean;
+  /** The node that has the task's data. The task can run there even if other nodes cannot reach it. */
+  homeNodeId?: string | undefined;
   storage?: StorageView | undefined;
   /** The volumes that earlier placements have taken. By default, there are none. */
   ledger?: VolumeLedger | undefined;
@@ -71,6 +76,7 @@ export function filtersOf(task: Task, options: FilterOptions = {}): Filter[] {
     if (VERSION_GATES[feature].restrictsTask?.(task, options)) filters.push(featureFilter(feature));
   }
   if (constraints.length > 0) filters.push(constraintFilter(constraints));
+  if (options.needsInbound) filters.push(inboundFilter(options.homeNodeId));
   filters.push(...inventoryFilters(task));
   if (platforms.length > 0) filters.push(platformFilter(platforms));
   for (const rule of options.neighbours ?? []) {
@@ -220,6 +226,19 @@ function networkFilter(needs: readonly NetworkCapability[]): Filter {
     passes: ({ node }) => needs.every((need) => node.description?.networkFeatures.includes(need)),
     explain: (count) => `unsupported network feature on ${nodes(count)}`,
     detail: ({ node }) => missingCapability(node, needs) ?? '',
+  };
+}
+
+function inboundFilter(homeNodeId = ''): Filter {
+  return {
+    key: `inbound ${homeNodeId}`,
+    isStatic: true,
+    changes: false,
+    yieldsToData: true,
+    passes: ({ node }) => !isOutwardOnly(node) || node.id === homeNodeId,
+    explain: (count) => `${nodes(count)} can only connect outward`,
+    detail: () =>
+      'can only connect outward, but the routing mesh, HTTP routes and overlay networks need inbound traffic',
   };
 }
 

@@ -7,6 +7,7 @@ import { homeOf } from '../model/locations/home.ts';
 import { placementGroupOf } from '../model/locations/slot-volumes.ts';
 import { setOfTask } from '../model/locations/volume-set.ts';
 import { networkNeeds } from '../model/network-needs.ts';
+import { needsInbound } from '../model/outward-only.ts';
 import type { ReadView } from '../store/types.ts';
 import { affinityRulesOf } from './affinity.ts';
 import type { FilterOptions } from './filters.ts';
@@ -26,7 +27,7 @@ export function groupOf(
   tasks: readonly [Task, ...Task[]],
   service: Service | undefined = store.get('service', tasks[0].serviceId),
 ): Group {
-  const group = separateGroupOf(store, cluster, tasks);
+  const group = separateGroupOf(store, cluster, tasks, service);
   const set = service && setOfTask(store, service, tasks[0]);
   if (service === undefined || set === undefined) return group;
   const home = homeOf(store, set);
@@ -42,7 +43,8 @@ export function groupOf(
       : []),
   ];
   const ignoresDrain = home.kind === 'node' && home.ignoresDrain;
-  return { ...group, local: { set, home }, setFilters, ignoresDrain };
+  const homeNodeId = home.kind === 'node' ? home.nodeId : undefined;
+  return { ...group, local: { set, home }, setFilters, ignoresDrain, homeNodeId };
 }
 
 /** Builds a group without the rules that follow from recorded local volumes and placement groups. */
@@ -50,6 +52,7 @@ export function separateGroupOf(
   store: ReadView,
   cluster: Pick<Mirror, 'rules' | 'rulesOf'>,
   tasks: readonly [Task, ...Task[]],
+  service: Service | undefined = store.get('service', tasks[0].serviceId),
 ): Group {
   const [first] = tasks;
   return {
@@ -59,6 +62,7 @@ export function separateGroupOf(
     plugins: pluginsOf(store, isDrill(store) ? drillTask(first) : first),
     ...(isDrill(store) && { isDrill: true, drillObstacle: drillObstacle(store, first) }),
     networkNeeds: networkNeeds(store, first),
+    needsInbound: needsInbound(store, service, first),
     hasDriverSecrets: (first.spec?.container?.secrets ?? []).some(
       ({ secretId }) => store.get('secret', secretId)?.spec?.driver,
     ),

@@ -51,7 +51,7 @@ export type Group = Readonly<{
   /** The recorded local volumes and the placement group of the tasks, and where they allow the tasks to start. */
   local?: Readonly<{ set: VolumeSet; home: Home }>;
 }> &
-  Pick<FilterOptions, 'ignoresDrain' | 'setFilters' | 'hold'> &
+  Pick<FilterOptions, 'ignoresDrain' | 'setFilters' | 'hold' | 'needsInbound' | 'homeNodeId'> &
   TaskContext;
 
 export type Decision =
@@ -155,12 +155,13 @@ export class Planner {
     if (home !== undefined && home.kind !== 'anywhere')
       return group.tasks.map((task) => this.#placeAtHome(group, task, home, filters));
     const decisions: Decision[] = [];
+    const atData = filters.filter(({ yieldsToData }) => !yieldsToData);
     let tasks = set?.locations.length
       ? group.tasks
-      : this.#placeAtVolumes(group, filters, decisions);
+      : this.#placeAtVolumes(group, atData, decisions);
     if (ledger !== undefined && !group.isMoving) {
       tasks = tasks.filter((task) => {
-        const decision = this.#follow(group, task, ledger.previousNodeOf(task), filters);
+        const decision = this.#follow(group, task, ledger.previousNodeOf(task), atData);
         if (decision !== undefined) decisions.push(decision);
         return decision === undefined;
       });

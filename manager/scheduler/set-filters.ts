@@ -1,4 +1,5 @@
 import { Task, TaskState } from '../../shared/gen/shoal/v1/objects.ts';
+import { placedLocations } from '../model/locations/home.ts';
 import { avoidedNodes } from '../model/locations/records.ts';
 import { type Member, nameOf, type VolumeSet } from '../model/locations/volume-set.ts';
 import { placementOf } from '../model/placement-labels.ts';
@@ -27,13 +28,14 @@ export function wholeSetFilters(
 ): Filter[] {
   const tasks = set.members.map(taskOfMember);
   const ids = new Set(tasks.map(({ serviceId }) => serviceId));
+  const homeNodeId = placedLocations(set)[0]?.nodeId;
   const own = tasks.flatMap((task) => {
     const options = optionsOf(task);
     // The members run on one node, so an affinity between them always holds.
     const neighbours = (options.neighbours ?? []).filter(
       ({ kind, serviceId = '' }) => kind === 'apart' || !ids.has(serviceId),
     );
-    return filtersOf(task, { ...options, neighbours }).map((filter) =>
+    return filtersOf(task, { ...options, neighbours, homeNodeId }).map((filter) =>
       tasks.length === 1 ? filter : about(task.serviceName, filter),
     );
   });

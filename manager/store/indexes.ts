@@ -29,6 +29,7 @@ export const INDEXES: {
     role: ({ spec }) => [spec?.role === NodeRole.MANAGER ? 'manager' : 'worker'],
     image: ({ description }) => description?.images?.unpublished ?? [],
     raft: ({ managerStatus }) => (managerStatus === undefined ? [] : ['member']),
+    overlay: ({ description }) => (description?.overlayReach ? ['outward-only'] : []),
     wireguardAddress: ({ description }) =>
       description?.wireguardKey ? [description.dataPathAddress] : [],
   },

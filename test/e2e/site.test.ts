@@ -9,6 +9,7 @@ import { type Host, IMAGE, PAGE, TestCluster, until } from './support/cluster.ts
 const cluster = new TestCluster('e2e-site');
 const machine = (name: string): Host => ({ name, address: '', socket: '' });
 const neighbor = machine('neighbor');
+let outward: Host;
 const folder = await mkdtemp(join(tmpdir(), 'shoal-site-'));
 
 /** The network `plain` has the subnet of the machine `server`. */
@@ -156,9 +157,9 @@ test.serial('a subnet that overlaps a route of another node causes a warning', a
 
 test.serial('a node that can only connect outward is reported when it joins', async (t) => {
   const manager = cluster.host(1);
-  const host = await cluster.add('h4', '--zone', 'h4=outbound');
+  outward = await cluster.add('h4', '--zone', 'h4=outbound');
   const { status, text } = await cluster.api(
-    host,
+    outward,
     'POST',
     '/swarm/join',
     {
@@ -168,12 +169,55 @@ test.serial('a node that can only connect outward is reported when it joins', as
     { timeoutMs: 240_000 },
   );
   t.is(status, 200, text);
-  const outward = /can only connect outward/;
-  await until('the warning', async () => outward.test((await cluster.docker(host, 'info')).stderr));
+  const warning = /can only connect outward/;
+  await until('the warning', async () =>
+    warning.test((await cluster.docker(outward, 'info')).stderr),
+  );
   await until('the manager to show the node', async () =>
     /h4 .*Ready \(outward only\)/.test(await cluster.shoal(manager, 'node', 'ls')),
   );
-  t.regex(await cluster.ok(manager, 'node inspect h4 -f {{.Status.Message}}'), outward);
+  t.regex(await cluster.ok(manager, 'node inspect h4 -f {{.Status.Message}}'), warning);
+});
+
+test.serial('an outward-only node gets traffic only from itself', async (t) => {
+  const manager = cluster.host(1);
+  await cluster.running(manager, 'app_plain', 4);
+  await until('the confirmed detection', async () =>
+    /receives no traffic/.test(await cluster.shoal(manager, 'service', 'explain', 'app_plain')),
+  );
+  for (const [host, count] of [
+    [manager, 3],
+    [outward, 1],
+  ] as const) {
+    const id = await cluster.ok(host, 'ps -q -f name=app_plain');
+    await until(`${count} tasks in the DNS of ${host.name}`, async () => {
+      const { stdout } = await cluster.docker(host, `exec ${id} nslookup -type=a tasks.app_plain.`);
+      return stdout.match(/Address: 10\.0\.2\./g)?.length === count;
+    });
+  }
+  t.regex((await curl(outward, `http://${outward.address}:8080${PAGE}`)).stdout, / on h4,/);
+});
+
+test.serial('a node whose firewall blocks only port 7947 still gets tasks', async (t) => {
+  const [manager, host] = [cluster.host(1), cluster.host(2)];
+  const chain = '{ type filter hook input priority 0; tcp dport 7947 reject with tcp reset; }';
+  await sh(
+    host,
+    `/usr/sbin/nft add table inet site; /usr/sbin/nft 'add chain inet site in ${chain}'`,
+  );
+  t.regex(await faultsOf(host), /^inbound: node h2 can only connect outward/m);
+  await until('the manager to show the node', async () =>
+    /h2 .*outward only/.test(await cluster.shoal(manager, 'node', 'ls')),
+  );
+  await cluster.create(manager, 'published', '-d --replicas 0 -p 8090:80');
+  const explained = await cluster.shoal(manager, 'service', 'explain', 'published');
+  t.deepEqual(explained.match(/h\d(?=.*can only connect outward)/g), ['h4']);
+  await sh(host, '/usr/sbin/nft delete table inet site');
+  await until('the node to be reachable', async () => !/node h2/.test(await faultsOf(host)));
+  await until(
+    'the manager to show that',
+    async () => !/h2 .*outward only/.test(await cluster.shoal(manager, 'node', 'ls')),
+  );
 });
 
 test.serial('the doctor diagnoses the site', async (t) => {

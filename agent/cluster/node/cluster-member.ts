@@ -407,7 +407,8 @@ export class ClusterMember implements Member {
     certificates.update(update);
     tasks.setDataPathPort(update.dataPathPort);
     if (update.drill) tasks.blockEgress();
-    const { imagePolicy, hostUsers } = update;
+    const { imagePolicy, hostUsers, unreachableNodeIds } = update;
+    tasks.setUnreachableNodes(unreachableNodeIds);
     const managers = update.managers.map(({ nodeId, address }) => ({ nodeId, address }));
     this.#remember({
       ...(managers.length > 0 && { managers }),
@@ -415,6 +416,7 @@ export class ClusterMember implements Member {
       ...(hostUsers && { hostUsers }),
       hasClusterVolumes: update.hasClusterVolumes,
       ...(update.drill && { isDrill: true }),
+      isUnreachable: unreachableNodeIds.includes(this.#record.nodeId) || undefined,
       dataPathPort: update.dataPathPort || this.#record.dataPathPort,
     }).catch((error) =>
       log.warn('failed to save the cluster settings received from the managers', {

@@ -1,6 +1,7 @@
 import { type Clock, sleep } from '../../../shared/clock.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import type { InboundCheck } from '../../../shared/gen/shoal/v1/dispatcher.ts';
+import { OverlayReach } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { Log } from '../../../shared/log.ts';
 import { joinHostPort } from '../../../shared/model/network/host-port.ts';
 
@@ -12,23 +13,42 @@ export type InboundDeps = Readonly<{
   own: InboundCheck | undefined;
   /** Asks a manager on another host to connect to this node. Resolves to undefined if no manager can do that. */
   ask: (own: InboundCheck, signal: AbortSignal) => Promise<boolean | undefined>;
-  /** Called when `problem` changes. */
+  /** Reports whether the managers' probes arrive at the data path port. Resolves to undefined if none were sent. */
+  probeOverlay: (signal: AbortSignal) => Promise<boolean | undefined>;
+  /** True if the node was unreachable when shoald stopped. It then stays unreachable until a check succeeds. */
+  wasUnreachable: boolean;
+  /** Called when `problem` or `overlayReach` changes. */
   onChange: () => void;
   clock: Clock;
   log: Log;
 }>;
 
 const RECHECK_MS = 30_000;
+const SUSPECT_RECHECK_MS = 3_000;
+/** Number of failed checks in a row after which the node loses its traffic and its tasks. */
+const FAILURES_TO_CONFIRM = 3;
 
-/** Detects that other nodes cannot connect to this one, for example behind masquerading NAT. */
+/**
+ * Detects that other nodes cannot connect to this one, for example behind masquerading NAT. A firewall can block the
+ * tested TCP port and still allow overlay traffic, so a failed connection is followed by a test of the data path port.
+ */
 export class InboundMonitor {
   readonly #deps: InboundDeps;
   readonly #first = Promise.withResolvers<void>();
   #problem: string | undefined;
   #hasFailed = false;
+  #overlayFailures: number;
+  #checking: Promise<void> | undefined;
 
   constructor(deps: InboundDeps) {
     this.#deps = deps;
+    this.#overlayFailures = deps.wasUnreachable && deps.own !== undefined ? FAILURES_TO_CONFIRM : 0;
+  }
+
+  /** Undefined unless overlay traffic is known not to reach this node. */
+  get overlayReach(): OverlayReach | undefined {
+    if (this.#overlayFailures >= FAILURES_TO_CONFIRM) return OverlayReach.UNREACHABLE;
+    return this.#overlayFailures > 0 ? OverlayReach.SUSPECT : undefined;
   }
 
   /** Undefined while the node is reachable, or not known to be unreachable. */
@@ -46,30 +66,46 @@ export class InboundMonitor {
     await this.check(signal);
     this.#first.resolve();
     while (!signal.aborted) {
-      await sleep(this.#deps.clock, RECHECK_MS, signal);
+      const isSuspect = this.overlayReach === OverlayReach.SUSPECT;
+      await sleep(this.#deps.clock, isSuspect ? SUSPECT_RECHECK_MS : RECHECK_MS, signal);
       if (this.#problem !== undefined || this.#hasFailed) await this.check(signal);
     }
   }
 
-  /** Never throws. If no manager answers, the last result is kept. */
-  async check(signal: AbortSignal): Promise<void> {
-    const { own, ask, onChange, log } = this.#deps;
+  /** Never throws. If no manager answers, the last result is kept. Concurrent calls share one check. */
+  check(signal: AbortSignal): Promise<void> {
+    this.#checking ??= this.#check(signal).finally(() => {
+      this.#checking = undefined;
+    });
+    return this.#checking;
+  }
+
+  async #check(signal: AbortSignal): Promise<void> {
+    const { own, ask, probeOverlay, onChange, log } = this.#deps;
     if (own === undefined) return;
     this.#hasFailed = false;
-    const isReachable = await ask(own, signal).catch((error: unknown) => {
+    const onError = (error: unknown) => {
       this.#hasFailed = true;
       log.debug('cannot check whether other nodes can connect to this node', {
         error: messageOf(error),
       });
       return undefined;
-    });
-    if (isReachable === undefined || isReachable === (this.#problem === undefined)) return;
+    };
+    const [problem, reach] = [this.#problem, this.overlayReach];
+    const isReachable = await ask(own, signal).catch(onError);
+    if (this.#hasFailed) return;
+    const isBlocked = isReachable === false;
+    const hasOverlay = isBlocked ? await probeOverlay(signal).catch(onError) : true;
+    if (hasOverlay === false) this.#overlayFailures += 1;
+    else if (hasOverlay === true || reach === OverlayReach.SUSPECT) this.#overlayFailures = 0;
     const address = joinHostPort(own.address, own.port);
-    this.#problem = isReachable
-      ? undefined
-      : `this node can only connect outward: it is not reachable at ${address}. Overlay networks, the routing mesh, remote exec and promotion need inbound connections. Open the cluster's ports in the firewall or, behind one-to-one NAT, join with the public address as --advertise-addr`;
-    if (this.#problem === undefined) log.info('this node is reachable again', { address });
-    else log.warn(this.#problem);
-    onChange();
+    this.#problem = isBlocked
+      ? `this node can only connect outward: it is not reachable at ${address}. Overlay networks, the routing mesh, remote exec and promotion need inbound connections. Open the cluster's ports in the firewall or, behind one-to-one NAT, join with the public address as --advertise-addr`
+      : undefined;
+    if (this.#problem !== problem) {
+      if (this.#problem === undefined) log.info('this node is reachable again', { address });
+      else log.warn(this.#problem);
+    }
+    if (this.#problem !== problem || this.overlayReach !== reach) onChange();
   }
 }

@@ -40,4 +40,6 @@ export type NodeRecord = Readonly<{
   hasClusterVolumes?: boolean | undefined;
   /** Whether the cluster is a drill, whose tasks have no outbound network. */
   isDrill?: boolean | undefined;
+  /** Whether the managers listed this node as unreachable at the last contact. */
+  isUnreachable?: boolean | undefined;
 }>;

@@ -25,6 +25,7 @@ import { PartitionGuard } from './partition-guard.ts';
 import { ProgressDelay } from './progress-delay.ts';
 import { type RunnerDeps, TaskRunner } from './runner.ts';
 import type { StartedTask } from './shared-network.ts';
+import { UnreachableEndpoints } from './unreachable-endpoints.ts';
 
 export type TaskManagerDeps = Readonly<
   Omit<
@@ -63,6 +64,7 @@ export class TaskManager {
   readonly #saver: AssignmentSaver;
   /** Task containers that have not been matched to an assignment yet. */
   #orphans = new Map<string, Container>();
+  readonly #unreachable: UnreachableEndpoints;
   #dataPathPort = 4789;
   #blocksEgress = false;
   #synchronized = false;
@@ -74,6 +76,7 @@ export class TaskManager {
 
   constructor(deps: TaskManagerDeps) {
     this.#deps = deps;
+    this.#unreachable = new UnreachableEndpoints(deps.host.nodeId);
     this.#saver = new AssignmentSaver(this.#set, deps);
     this.#driverSecrets = new DriverSecrets(deps.fetchSecret ?? WITHOUT_MANAGERS);
     this.#statuses = new ProgressDelay(deps.clock, deps.report);
@@ -135,7 +138,23 @@ export class TaskManager {
     this.#guard.seen(atMs);
   }
 
-  assignments(message: Assignments): void {
+  /** Stops or resumes the traffic between this host's tasks and those that overlay traffic cannot reach. */
+  setUnreachableNodes(nodeIds: readonly string[]): void {
+    const changes = this.#unreachable.setNodes(nodeIds, this.#set.items());
+    if (changes.length === 0 || !this.#synchronized) return;
+    const { revision } = this.#set;
+    this.assignments({
+      complete: false,
+      appliesTo: 0,
+      resultsIn: 0,
+      revision,
+      changes,
+      more: false,
+    });
+  }
+
+  assignments(received: Assignments): void {
+    const message = this.#unreachable.filter(received);
     const diff = this.#set.apply(message);
     const { dataPlane } = this.#deps;
     if (message.complete) dataPlane.setView(this.#view());

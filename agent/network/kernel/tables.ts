@@ -1,3 +1,4 @@
+import { PROBE_UDP_LENGTH } from '../../../shared/model/network/overlay-probe.ts';
 import { type Family, IPV4 } from '../model/family.ts';
 import { hash32 } from '../model/hash.ts';
 import {
@@ -414,7 +415,12 @@ export function hostTable(kind: {
         name: 'in',
         hook: 'type filter hook input priority 0',
         rules: [
-          ...(isUnderlay ? [`udp dport ${kind.dataPathPort} ip saddr != @nodes drop`] : []),
+          // A probe can come from a manager that is not a peer of this host.
+          ...(isUnderlay
+            ? [
+                `udp dport ${kind.dataPathPort} udp length != ${PROBE_UDP_LENGTH} ip saddr != @nodes drop`,
+              ]
+            : []),
           `iifname ${ours} ct direction original ${ip} daddr ${loopback} drop`,
           `iifname != ${ours} iifname != "lo" ${ip} daddr ${hostInner} drop`,
         ],

@@ -1,8 +1,11 @@
+import { createSocket } from 'node:dgram';
+import { isIPv6 } from 'node:net';
 import { connect } from 'node:tls';
-import type { Clock } from '../../../shared/clock.ts';
+import { type Clock, sleep } from '../../../shared/clock.ts';
 import { ShoalError } from '../../../shared/errors.ts';
 import type { InboundCheck } from '../../../shared/gen/shoal/v1/dispatcher.ts';
 import { parseIp } from '../../../shared/model/network/cidr.ts';
+import { PROBE_BYTES } from '../../../shared/model/network/overlay-probe.ts';
 import type { TlsIdentity } from '../../../shared/pki/identity.ts';
 import { holderOf } from '../../../shared/pki/roles.ts';
 import { contextOptions } from '../../../shared/rpc/io/credentials.ts';
@@ -12,6 +15,9 @@ import { stallAwareClock } from '../../../shared/stall-aware-clock.ts';
 const CONNECT_TIMEOUT_MS = 4_000;
 /** Timeout for the TLS handshake. It is long because the node can be busy starting its first tasks. */
 const HANDSHAKE_TIMEOUT_MS = 10_000;
+/** Several probes are sent, because a link can lose some. */
+const PROBES = 5;
+const PROBE_INTERVAL_MS = 100;
 
 /** Reports whether the node itself accepts a TLS connection at the address. No data is sent. */
 export function reachesNode(
@@ -47,4 +53,19 @@ export function reachesNode(
     socket.once('secureConnect', () => finish(true));
     socket.on('error', () => finish(false));
   });
+}
+
+/** Sends probes to a node's data path port. Only the node can detect whether they arrive. */
+export async function probeOverlay(address: string, port: number, clock: Clock): Promise<void> {
+  if (parseIp(address) === undefined) {
+    throw new ShoalError('invalid-argument', 'expected an IP address');
+  }
+  await using socket = createSocket(isIPv6(address) ? 'udp6' : 'udp4');
+  for (let sent = 0; sent < PROBES; sent++) {
+    // A probe that cannot be sent, for example without a route, is a probe that does not arrive.
+    await new Promise((resolve) => {
+      socket.once('error', resolve).send(new Uint8Array(PROBE_BYTES), port, address, resolve);
+    });
+    await sleep(clock, PROBE_INTERVAL_MS);
+  }
 }

@@ -1,5 +1,6 @@
 import type { Clock } from '../../../shared/clock.ts';
 import { DispatcherService } from '../../../shared/gen/shoal/v1/dispatcher.ts';
+import { DATA_PATH_PORT } from '../../../shared/manager-start.ts';
 import type { IdentitySource } from '../../../shared/pki/identity.ts';
 import { signImageTicket } from '../../../shared/pki/io/image-ticket.ts';
 import type { Random } from '../../../shared/random.ts';
@@ -8,7 +9,7 @@ import type { Control } from '../../control/control.ts';
 import type { Dispatcher } from '../../dispatcher/dispatcher.ts';
 import { driverSecret, type PluginCall } from '../../dispatcher/driver-secret.ts';
 import { copySources, imageSources } from '../../dispatcher/image-sources.ts';
-import { reachesNode } from '../../dispatcher/io/reach-node.ts';
+import { probeOverlay, reachesNode } from '../../dispatcher/io/reach-node.ts';
 import { standbyTasks } from '../../dispatcher/standby-tasks.ts';
 import type { LogBroker } from '../../logs/broker.ts';
 import type { Consensus } from '../../raft/client/consensus.ts';
@@ -67,9 +68,14 @@ export function dispatcherHandlers(methods: Methods, deps: DispatcherHandlerDeps
   const { session, publishLogs, locateImage, getDriverSecret, checkInbound } = DISPATCHER_ON_SERVER;
   return {
     checkInbound: handleUnary(
-      methods.here(checkInbound.path, async (request, _signal, { nodeId }) => ({
-        reachable: await reachesNode(nodeId, request, identity.current(), clock),
-      })),
+      methods.here(checkInbound.path, async (request, _signal, { nodeId }) => {
+        if (!request.probeOverlay) {
+          return { reachable: await reachesNode(nodeId, request, identity.current(), clock) };
+        }
+        const probedPort = store.cluster()?.dataPathPort || DATA_PATH_PORT;
+        await probeOverlay(request.address, probedPort, clock);
+        return { reachable: false, probedPort };
+      }),
     ),
     getDriverSecret: handleUnary(
       methods.here(getDriverSecret.path, (request, _signal, { nodeId }) =>

@@ -2,13 +2,16 @@ import { isShoalError } from '../../../../shared/errors.ts';
 import {
   DispatcherService,
   type InboundCheck,
+  type InboundResult,
 } from '../../../../shared/gen/shoal/v1/dispatcher.ts';
 import type { IdentitySource } from '../../../../shared/pki/identity.ts';
 import { clusterCredentials, openChannel, unary } from '../../../../shared/rpc/io/client.ts';
+import { countProbes } from '../../../network/kernel/io/count-probes.ts';
 
 /** Longer than a manager's timeout for connecting back. */
 const DEADLINE_MS = 8_000;
 const MAX_MANAGERS = 2;
+const MAX_PROBING_MANAGERS = 3;
 
 /**
  * Asks the managers in turn to connect to this node. Resolves to undefined if there is no manager to ask, or if the
@@ -22,19 +25,55 @@ export async function checkInbound(
 ): Promise<boolean | undefined> {
   let failure: unknown;
   for (const target of managers.slice(0, MAX_MANAGERS)) {
-    const channel = openChannel(target, clusterCredentials(identity), {
-      'grpc.use_local_subchannel_pool': 1,
-    });
     try {
-      const options = { signal, deadlineMs: DEADLINE_MS };
-      return (await unary(channel, DispatcherService.checkInbound, own, options)).reachable;
+      return (await ask(target, identity, own, signal)).reachable;
     } catch (error) {
       signal.throwIfAborted();
       if (!isShoalError(error, 'unimplemented')) failure = error;
-    } finally {
-      channel.close();
     }
   }
   if (failure !== undefined) throw failure;
   return undefined;
+}
+
+/**
+ * Asks the managers to send probes to this node's data path port, and reports whether any probe arrived. Resolves to
+ * undefined if no manager sent probes to that port.
+ */
+export async function checkOverlay(
+  managers: readonly string[],
+  identity: IdentitySource,
+  { address, port }: InboundCheck,
+  signal: AbortSignal,
+): Promise<boolean | undefined> {
+  let isProbed = false;
+  const arrived = await countProbes(port, async () => {
+    const request = { address, port, probeOverlay: true };
+    const results = await Promise.allSettled(
+      managers
+        .slice(0, MAX_PROBING_MANAGERS)
+        .map((target) => ask(target, identity, request, signal)),
+    );
+    isProbed = results.some(
+      (each) => each.status === 'fulfilled' && each.value.probedPort === port,
+    );
+  });
+  return isProbed ? arrived > 0 : undefined;
+}
+
+async function ask(
+  target: string,
+  identity: IdentitySource,
+  request: InboundCheck,
+  signal: AbortSignal,
+): Promise<InboundResult> {
+  const channel = openChannel(target, clusterCredentials(identity), {
+    'grpc.use_local_subchannel_pool': 1,
+  });
+  try {
+    const options = { signal, deadlineMs: DEADLINE_MS };
+    return await unary(channel, DispatcherService.checkInbound, request, options);
+  } finally {
+    channel.close();
+  }
 }

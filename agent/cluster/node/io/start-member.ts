@@ -6,7 +6,11 @@ import { NodeDescription } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { listeningPorts } from '../../../../shared/io/listening-ports.ts';
 import { systemClock, systemRandom } from '../../../../shared/io/system.ts';
 import { silentLog } from '../../../../shared/log.ts';
-import { CONTROL_PORT, type ManagerMode } from '../../../../shared/manager-start.ts';
+import {
+  CONTROL_PORT,
+  DATA_PATH_PORT,
+  type ManagerMode,
+} from '../../../../shared/manager-start.ts';
 import { sameValue } from '../../../../shared/model/equal.ts';
 import { joinHostPort, splitHostPort } from '../../../../shared/model/network/host-port.ts';
 import { IdentityHolder, type TlsIdentity } from '../../../../shared/pki/identity.ts';
@@ -35,7 +39,7 @@ import { InboundMonitor } from '../inbound.ts';
 import type { NodeRecord } from '../record.ts';
 import { CertificateRenewer } from '../renewal.ts';
 import { ServiceImageKeeper } from '../service-images.ts';
-import { checkInbound } from './check-inbound.ts';
+import { checkInbound, checkOverlay } from './check-inbound.ts';
 import { clusterVolumeNames } from './cluster-volume-names.ts';
 import { blobFetcher } from './fetch-blob.ts';
 import { secretFetcher } from './fetch-secret.ts';
@@ -175,6 +179,14 @@ export async function startMember(
   const inbound = new InboundMonitor({
     own: sharing.port === undefined ? undefined : { address: advertised.host, port: sharing.port },
     ask: (own, signal) => checkInbound(remotes(), identity, own, signal),
+    probeOverlay: (signal) => {
+      const own = {
+        address: record.dataPathAddress,
+        port: member.record.dataPathPort || DATA_PATH_PORT,
+      };
+      return checkOverlay(remotes(), identity, own, signal);
+    },
+    wasUnreachable: record.isUnreachable ?? false,
     onChange: () => session.describe(description()),
     clock,
     log,
@@ -200,6 +212,7 @@ export async function startMember(
       plugins,
       listeningPorts: listeners,
       inboundProblem: inbound.problem,
+      overlayReach: inbound.overlayReach,
       proxyProblem: proxy.problem,
       haproxyProblem,
       storage: { csi: csi.drivers.describe(), replication: replication.support },

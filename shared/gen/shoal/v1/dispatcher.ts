@@ -93,11 +93,15 @@ export interface InboundCheck {
   /** The node's advertised IP address, and the port where it serves images. */
   address: string;
   port: number;
+  /** If true, the manager sends UDP probes to the cluster's data path port at `address` instead of connecting. */
+  probeOverlay?: boolean | undefined;
 }
 
 export interface InboundResult {
   /** True if the calling node itself completed a TLS handshake at that address. */
   reachable: boolean;
+  /** The UDP port to which the manager sent probes. Absent if the manager is too old to send them. */
+  probedPort?: number | undefined;
 }
 
 export interface DriverSecretRequest {
@@ -347,7 +351,11 @@ export interface SessionUpdate {
    * After losing a session, agents spread their connection attempts randomly over this period, and extend their
    * timeouts in proportion to it. Absent in a small cluster.
    */
-  reconnectSpreadMs?: number | undefined;
+  reconnectSpreadMs?:
+    | number
+    | undefined;
+  /** The nodes that overlay traffic does not reach. */
+  unreachableNodeIds: string[];
 }
 
 /**
@@ -1142,7 +1150,7 @@ export const VolumeNames: MessageFns<VolumeNames> = {
 };
 
 function createBaseInboundCheck(): InboundCheck {
-  return { address: "", port: 0 };
+  return { address: "", port: 0, probeOverlay: undefined };
 }
 
 export const InboundCheck: MessageFns<InboundCheck> = {
@@ -1152,6 +1160,9 @@ export const InboundCheck: MessageFns<InboundCheck> = {
     }
     if (message.port !== 0) {
       writer.uint32(16).uint32(message.port);
+    }
+    if (message.probeOverlay !== undefined) {
+      writer.uint32(24).bool(message.probeOverlay);
     }
     return writer;
   },
@@ -1185,6 +1196,14 @@ export const InboundCheck: MessageFns<InboundCheck> = {
             message.port = reader.uint32();
             continue;
           }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.probeOverlay = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1204,18 +1223,22 @@ export const InboundCheck: MessageFns<InboundCheck> = {
     const message = createBaseInboundCheck();
     message.address = object.address ?? "";
     message.port = object.port ?? 0;
+    message.probeOverlay = object.probeOverlay ?? undefined;
     return message;
   },
 };
 
 function createBaseInboundResult(): InboundResult {
-  return { reachable: false };
+  return { reachable: false, probedPort: undefined };
 }
 
 export const InboundResult: MessageFns<InboundResult> = {
   encode(message: InboundResult, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.reachable !== false) {
       writer.uint32(8).bool(message.reachable);
+    }
+    if (message.probedPort !== undefined) {
+      writer.uint32(16).uint32(message.probedPort);
     }
     return writer;
   },
@@ -1241,6 +1264,14 @@ export const InboundResult: MessageFns<InboundResult> = {
             message.reachable = reader.bool();
             continue;
           }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.probedPort = reader.uint32();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1259,6 +1290,7 @@ export const InboundResult: MessageFns<InboundResult> = {
   fromPartial(object: DeepPartial<InboundResult>): InboundResult {
     const message = createBaseInboundResult();
     message.reachable = object.reachable ?? false;
+    message.probedPort = object.probedPort ?? undefined;
     return message;
   },
 };
@@ -3283,6 +3315,7 @@ function createBaseSessionUpdate(): SessionUpdate {
     hasClusterVolumes: undefined,
     drill: undefined,
     reconnectSpreadMs: undefined,
+    unreachableNodeIds: [],
   };
 }
 
@@ -3326,6 +3359,9 @@ export const SessionUpdate: MessageFns<SessionUpdate> = {
     }
     if (message.reconnectSpreadMs !== undefined) {
       writer.uint32(320).uint32(message.reconnectSpreadMs);
+    }
+    for (const v of message.unreachableNodeIds) {
+      writer.uint32(98).string(v!);
     }
     return writer;
   },
@@ -3447,6 +3483,14 @@ export const SessionUpdate: MessageFns<SessionUpdate> = {
             message.reconnectSpreadMs = reader.uint32();
             continue;
           }
+          case 12: {
+            if (tag !== 98) {
+              break;
+            }
+
+            message.unreachableNodeIds.push(reader.string());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -3481,6 +3525,7 @@ export const SessionUpdate: MessageFns<SessionUpdate> = {
     message.hasClusterVolumes = object.hasClusterVolumes ?? undefined;
     message.drill = object.drill ?? undefined;
     message.reconnectSpreadMs = object.reconnectSpreadMs ?? undefined;
+    message.unreachableNodeIds = object.unreachableNodeIds?.map((e) => e) || [];
     return message;
   },
 };

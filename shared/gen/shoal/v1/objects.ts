@@ -110,6 +110,22 @@ export namespace NodeState {
   export type DISCONNECTED = typeof NodeState.DISCONNECTED;
 }
 
+export const OverlayReach = {
+  UNSPECIFIED: 0,
+  /** SUSPECT - The last check failed. */
+  SUSPECT: 1,
+  /** UNREACHABLE - Several checks in a row failed. */
+  UNREACHABLE: 2,
+} as const;
+
+export type OverlayReach = typeof OverlayReach[keyof typeof OverlayReach];
+
+export namespace OverlayReach {
+  export type UNSPECIFIED = typeof OverlayReach.UNSPECIFIED;
+  export type SUSPECT = typeof OverlayReach.SUSPECT;
+  export type UNREACHABLE = typeof OverlayReach.UNREACHABLE;
+}
+
 export const MovePhase = {
   /** WAITING - No node was chosen yet. */
   WAITING: 0,
@@ -796,7 +812,11 @@ export interface NodeDescription {
     | NodeStorage
     | undefined;
   /** Absent before version 0.3.0. */
-  inventory?: HostInventory | undefined;
+  inventory?:
+    | HostInventory
+    | undefined;
+  /** Set while the managers' probes do not arrive at the node's data path port. Absent before version 0.3.0. */
+  overlayReach?: OverlayReach | undefined;
 }
 
 export interface NodeDescription_EngineLabelsEntry {
@@ -7834,6 +7854,7 @@ function createBaseNodeDescription(): NodeDescription {
     listeningPorts: [],
     storage: undefined,
     inventory: undefined,
+    overlayReach: undefined,
   };
 }
 
@@ -7910,6 +7931,9 @@ export const NodeDescription: MessageFns<NodeDescription> = {
     }
     if (message.inventory !== undefined) {
       HostInventory.encode(message.inventory, writer.uint32(322).fork()).join();
+    }
+    if (message.overlayReach !== undefined) {
+      writer.uint32(168).int32(message.overlayReach);
     }
     return writer;
   },
@@ -8122,6 +8146,14 @@ export const NodeDescription: MessageFns<NodeDescription> = {
             message.inventory = HostInventory.decode(reader, reader.uint32());
             continue;
           }
+          case 21: {
+            if (tag !== 168) {
+              break;
+            }
+
+            message.overlayReach = reader.int32() as any;
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -8181,6 +8213,7 @@ export const NodeDescription: MessageFns<NodeDescription> = {
     message.inventory = (object.inventory !== undefined && object.inventory !== null)
       ? HostInventory.fromPartial(object.inventory)
       : undefined;
+    message.overlayReach = object.overlayReach ?? undefined;
     return message;
   },
 };

@@ -48,6 +48,7 @@ function sideOf(written: Role, certificate: Role) {
     setDataPathPort: (port: number) => {
       tasks.port = port;
     },
+    setUnreachableNodes: () => undefined,
     adopt: async () => {
       tasks.portAtAdoption = tasks.port;
     },

@@ -1,5 +1,6 @@
 import test from 'ava';
 import { InboundMonitor } from '../../../../agent/cluster/node/inbound.ts';
+import { OverlayReach } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { silentLog } from '../../../../shared/log.ts';
 import { ManualClock } from '../../../support/manual-clock.ts';
 
@@ -14,6 +15,8 @@ async function monitorWith(...results: (boolean | undefined | Error)[]) {
       if (result instanceof Error) throw result;
       return result;
     },
+    probeOverlay: async () => true,
+    wasUnreachable: false,
     onChange: () => counts.changes++,
     clock,
     log: silentLog,
@@ -51,3 +54,39 @@ test('a check that failed is repeated', async (t) => {
   await clock.advance(30_000);
   t.not(monitor.problem, undefined);
 });
+
+const { SUSPECT, UNREACHABLE } = OverlayReach;
+
+for (const [what, wasUnreachable, probes, expected] of [
+  ['an open data path port is no obstacle', false, [true, true], []],
+  ['managers that send no probes prove nothing', false, [undefined, undefined, undefined], []],
+  ['three failures in a row are confirmed', false, [false, false, false], [SUSPECT, UNREACHABLE]],
+  [
+    'a flapping result is never confirmed',
+    false,
+    [false, false, true, false, false, undefined, false],
+    [SUSPECT, undefined, SUSPECT, undefined, SUSPECT],
+  ],
+  ['a restart keeps the result', true, [undefined, false], [UNREACHABLE]],
+  ['one probe that arrives clears the result', true, [false, true], [UNREACHABLE, undefined]],
+] as const) {
+  test(`overlayReach: ${what}`, async (t) => {
+    let checks = 0;
+    const reported: (OverlayReach | undefined)[] = [];
+    const report = () => {
+      if (monitor.overlayReach !== reported.at(-1)) reported.push(monitor.overlayReach);
+    };
+    const monitor: InboundMonitor = new InboundMonitor({
+      own: { address: '10.0.5.3', port: 7947 },
+      ask: async () => false,
+      probeOverlay: async () => probes[checks++],
+      wasUnreachable,
+      onChange: report,
+      clock: new ManualClock(),
+      log: silentLog,
+    });
+    report();
+    for (const _ of probes) await monitor.check(new AbortController().signal);
+    t.deepEqual(reported, [...expected]);
+  });
+}
