@@ -59,6 +59,8 @@ if [ "${1:-}" = --test ]; then
   need wireguard-go wireguard-go
   need protoc protobuf-compiler
   need chromium chromium
+  need rclone rclone
+  need fusermount3 fuse3
   compgen -G '/usr/lib/postgresql/*/bin/postgres' >/dev/null || missing="$missing postgresql"
 fi
 case ${1:-} in --test | --demo) need wrk wrk ;; esac

@@ -408,6 +408,7 @@ function registerStorage({ flags, paths, log }: Context): void {
       plugins: new VolumePlugins(
         resolve(PLUGINS).volumeClient(new PluginClient(DOCKER_PLUGIN_DIRECTORIES)),
         paths.pluginVolumeMounts,
+        random,
       ),
       driverName: (name) => resolve(PLUGINS).volumeDriverName(name),
       onChange: (change) => events.publish(volumeEvent(change)),

@@ -1,12 +1,16 @@
 /* A volume and log plugin for tests. It keeps volumes in /store/volumes and mounts them below its propagated mount.
  * Tests control it through files in /store, which is a host directory:
  *   hang   Requests get no response, and logs are not read, while the file exists.
+ *   hang-METHOD, fail-METHOD  Requests of one method, such as Mount, get no response or an error.
+ *   global The plugin has the scope global.
  *   crash  The plugin removes the file and exits.
  *   calls  Receives a line for each request.
  *   log    Receives the frames of all logs.
- * With MODE=exit the plugin exits at once, and with MODE=deaf it never opens its socket. */
+ * With MODE=exit the plugin exits at once, and with MODE=deaf it never opens its socket.
+ * MOUNTS names the propagated mount, if it is not /data. */
 #define _GNU_SOURCE
 #include <dirent.h>
+#include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
 #include <signal.h>
@@ -25,6 +29,12 @@ static void stop(int number) { _exit(number == SIGTERM ? 0 : 1); }
 
 static void wait_while_hanging(void) {
   while (access("/store/hang", F_OK) == 0) usleep(20000);
+}
+
+static int has_switch(const char *name, const char *method) {
+  char path[100];
+  sprintf(path, "/store/%s-%s", name, method);
+  return access(path, F_OK) == 0;
 }
 
 static void copy_log(const char *file) {
@@ -56,10 +66,13 @@ static void serve(int client) {
   sscanf(strchr(body, '{'), "{\"%*[^\"]\":\"%255[^\"]", value); /* The first field is Name or File. */
   dprintf(open("/store/calls", O_WRONLY | O_CREAT | O_APPEND, 0644), "%s %s\n", method, strchr(body, '{'));
   wait_while_hanging();
+  while (has_switch("hang", method)) usleep(20000);
   sprintf(stored, "/store/volumes/%s", value);
-  sprintf(mounted, "/data/%s", value);
+  sprintf(mounted, "%s/%s", getenv("MOUNTS") ? getenv("MOUNTS") : "/data", value);
   int failed = 0;
-  if (strcmp(method, "Create") == 0) failed = mkdir(stored, 0777);
+  if (has_switch("fail", method)) failed = errno = EIO;
+  else if (strcmp(method, "Capabilities") == 0 && access("/store/global", F_OK) == 0) strcpy(reply, "{\"Capabilities\":{\"Scope\":\"global\"}}");
+  else if (strcmp(method, "Create") == 0) failed = mkdir(stored, 0777);
   else if (strcmp(method, "Remove") == 0) failed = rmdir(stored);
   else if (strcmp(method, "Unmount") == 0) failed = umount(mounted);
   else if (strcmp(method, "List") == 0) list_volumes();

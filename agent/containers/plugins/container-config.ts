@@ -22,23 +22,29 @@ export type PluginPaths = Readonly<{
 
 /** The directory in the plugin that contains the FIFOs of container logs. */
 export const LOGGING_DIRECTORY = '/run/docker/logging';
+/** dockerd always creates this directory, so plugins such as vieux/sshfs store their state in it. */
+export const DOCKER_PLUGINS = '/var/lib/docker/plugins';
 const SUPPORTED = [VOLUME_DRIVER, LOG_DRIVER, CSI_CONTROLLER, CSI_NODE];
 const HTTP_SCHEME = 'moby.plugins.http/v1';
 const PROPAGATION = /^r?(shared|slave|private)$/;
-/** Options of a bind mount that are applied, or that a bind mount inherits from its source. */
-const BIND_OPTION = /^(r?bind|ro|rw|(no)?(suid|dev|exec))$/;
+/** Options of a bind mount that select its kind, or that it inherits from its source. */
+const BIND_OPTION = /^(r?bind|ro|rw|defaults|suid|dev|exec)$/;
+/** Options of a bind mount that are passed to the OCI runtime. */
+const MOUNT_FLAG = /^(no(suid|dev|exec)|(no)?(dir|rel|strict)?atime)$/;
 
 /** Returns the container that runs a plugin. Throws if the plugin needs something that Shoal cannot provide. */
 export function pluginContainer(
   { id, name, reference, effective: config }: Plugin,
-  paths: PluginPaths,
+  paths: PluginPaths & Readonly<{ dockerPlugins: string }>,
   nowMs: number,
 ): ContainerConfig {
   checkInterface(name, config);
   const { Linux, User } = config;
   const isOnHost = config.Network.Type === 'host';
   const propagated = propagatedPath(config);
-  const own = (config.Mounts ?? []).map(mountOf);
+  const own = (config.Mounts ?? []).flatMap((mount) =>
+    mountOf(isDockerPlugins(mount) ? { ...mount, Source: paths.dockerPlugins } : mount),
+  );
   const hostFiles = (isOnHost ? ['/etc/hosts', '/etc/resolv.conf'] : []).filter(
     (path) => !own.some(({ target }) => target === path),
   );
@@ -97,6 +103,10 @@ export function pluginContainer(
   };
 }
 
+export function isDockerPlugins({ Source }: PluginMount): boolean {
+  return Source?.startsWith('/') === true && cleanPath(Source) === DOCKER_PLUGINS;
+}
+
 /** Returns the propagated mount as a clean absolute path in the plugin, or an empty string if there is none. */
 export function propagatedPath({ PropagatedMount }: PluginConfig): string {
   return cleanPath(PropagatedMount);
@@ -141,7 +151,7 @@ function checkInterface(name: string, config: PluginConfig): void {
   }
 }
 
-function mountOf({ Name, Type, Source, Destination, Options }: PluginMount): ContainerMount {
+function mountOf({ Name, Type, Source, Destination, Options }: PluginMount): ContainerMount | [] {
   const options = Options ?? [];
   const target = cleanPath(Destination);
   const refuse = (problem: string) => invalid(`plugin mount "${Name || Destination}": ${problem}`);
@@ -152,10 +162,14 @@ function mountOf({ Name, Type, Source, Destination, Options }: PluginMount): Con
   if (Type !== 'bind' && !options.includes('bind') && !options.includes('rbind')) {
     throw refuse(`the type "${Type}" is not supported: use bind or tmpfs`);
   }
+  // An empty source marks a mount that is optional until the user sets it.
+  if (Source === '') return [];
   if (!Source?.startsWith('/')) {
     throw refuse('the source must be an absolute path: set it with "docker plugin set"');
   }
-  const unknown = options.find((each) => !BIND_OPTION.test(each) && !PROPAGATION.test(each));
+  const unknown = options.find(
+    (each) => ![BIND_OPTION, MOUNT_FLAG, PROPAGATION].some((known) => known.test(each)),
+  );
   if (unknown !== undefined) throw refuse(`the option "${unknown}" is not supported`);
   return bind(Source, target, options);
 }
@@ -168,6 +182,7 @@ function bind(source: string, target: string, options: readonly string[] = []): 
     readOnly: options.includes('ro'),
     propagation: options.findLast((each) => PROPAGATION.test(each)) ?? '',
     recursive: options.includes('rbind'),
+    flags: options.filter((each) => MOUNT_FLAG.test(each)),
   };
 }
 

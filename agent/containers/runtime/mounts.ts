@@ -102,7 +102,12 @@ function toOciMount(mount: ContainerMount): OciMount | undefined {
         destination: clean(mount.target),
         type: 'bind',
         source: mount.source,
-        options: [...options, ...readOnlyOptions(mount), ...(mount.restrictions ?? [])],
+        options: [
+          ...options,
+          ...readOnlyOptions(mount),
+          ...(mount.restrictions ?? []),
+          ...(mount.flags ?? []),
+        ],
       };
     }
     case 'volume':

@@ -26,6 +26,8 @@ export type ContainerMount =
       submounts?: 'writable' | 'read-only' | 'forced';
       /** Options of the source's mount, such as `noexec`, which the runtime would clear when it makes the bind read-only. */
       restrictions?: readonly string[];
+      /** Further mount options, such as `noatime`. */
+      flags?: readonly string[];
       /** On SELinux hosts, relabels the files for this container only (`private`) or for all containers (`shared`). */
       relabel?: 'private' | 'shared';
     }>

@@ -24,6 +24,8 @@ export type Volume = CopyMarks &
     createdAtMs: number;
     /** Whether the volume was created without a name for one container, and is removed with that container. */
     anonymous: boolean;
+    /** Whether the volume's plugin has the scope `global`, so that every host has the same volume. */
+    isGlobal?: boolean | undefined;
     /** Set by `list` if the volume's metadata cannot be read. Only `name` is valid in that case. */
     damage?: string;
   }>;

@@ -23,6 +23,13 @@ export type PluginDirectories = Readonly<{
   files: readonly string[];
 }>;
 
+/** A plugin has received a call and responded with an error. */
+export class PluginRejection extends ShoalError {
+  constructor(message: string) {
+    super('failed-precondition', message);
+  }
+}
+
 export const DOCKER_PLUGIN_DIRECTORIES: PluginDirectories = {
   sockets: '/run/docker/plugins',
   files: ['/etc/docker/plugins', '/usr/lib/docker/plugins'],
@@ -112,7 +119,7 @@ export async function callPlugin(
   if (pluginError !== '' || response.status !== 200 || fields === undefined) {
     const quoted = isSecret ? 'invalid response' : response.text.slice(0, 200).trim();
     const reason = pluginError || `status ${response.status}: ${quoted}`;
-    throw new ShoalError('failed-precondition', `${method}: plugin "${name}": ${reason}`);
+    throw new PluginRejection(`${method}: plugin "${name}": ${reason}`);
   }
   return fields;
 }

@@ -23,7 +23,7 @@ export function volumeJson(volume: Volume) {
       names.length > 0
         ? Object.fromEntries(names.map((name) => [name, withoutCredentials(options[name] ?? '')]))
         : null,
-    Scope: 'local',
+    Scope: volume.isGlobal ? 'global' : 'local',
     ...(isOutdated(volume) && { Status: outdatedStatus(volume) }),
   };
 }

@@ -1,6 +1,7 @@
 import { messageOf, ShoalError } from '../../../../shared/errors.ts';
 import type { PluginClient } from '../../../../shared/plugins/io/plugin-client.ts';
 import { namesIn } from '../../../host/process/io/processes.ts';
+import type { VolumePluginClient } from '../../volume/io/volume-plugins.ts';
 import { pluginName } from '../names.ts';
 import { type CsiPlugin, LOG_DRIVER, type Plugin, VOLUME_DRIVER } from '../types.ts';
 import type { ManagerDeps, PluginManager } from './plugin-manager.ts';
@@ -79,14 +80,15 @@ export class ManagedPlugins {
   }
 
   /** Returns a client for the managed volume plugins and for those that `standalone` discovers. */
-  volumeClient(standalone: Client): Client {
+  volumeClient(standalone: Client): VolumePluginClient {
+    // Only the names of managed plugins have a tag or digest.
+    const managerOf = (name: string) => (name.includes(':') ? this.#loaded : undefined);
     return {
       names: async () => [...(await standalone.names()), ...this.#enabled(VOLUME_DRIVER)],
       call: (name, method, body, timeoutMs) =>
-        // Only the names of managed plugins have a tag or digest.
-        this.#loaded !== undefined && name.includes(':')
-          ? this.#loaded.callVolumePlugin(name, { method, body, timeoutMs })
-          : standalone.call(name, method, body, timeoutMs),
+        managerOf(name)?.callVolumePlugin(name, { method, body, timeoutMs }) ??
+        standalone.call(name, method, body, timeoutMs),
+      instanceOf: async (name) => managerOf(name)?.driver(name, VOLUME_DRIVER).identity(),
     };
   }
 

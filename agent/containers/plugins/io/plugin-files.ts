@@ -1,5 +1,5 @@
-import { chown, mkdir, readdir, readFile, rm } from 'node:fs/promises';
-import { join } from 'node:path';
+import { access, chown, mkdir, readdir, readFile, rm } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
 import { messageOf, ShoalError } from '../../../../shared/errors.ts';
 import { createDirectory, removeDurably } from '../../../../shared/io/disk-sync.ts';
 import { replaceFile } from '../../../../shared/io/replace-file.ts';
@@ -7,10 +7,11 @@ import { runChecked } from '../../../../shared/io/run-program.ts';
 import { readStateFile } from '../../../../shared/io/state-file.ts';
 import { isBoolean, isString, objectWith, recordOf } from '../../../../shared/json-shape.ts';
 import type { Log } from '../../../../shared/log.ts';
+import { isDeadFuseMount } from '../../../host/disk/io/fuse-mounts.ts';
 import { mountPoints } from '../../../host/disk/mountinfo.ts';
 import { parsePluginConfig } from '../config.ts';
-import type { PluginPaths } from '../container-config.ts';
-import type { PluginRecord } from '../types.ts';
+import { DOCKER_PLUGINS, isDockerPlugins, type PluginPaths } from '../container-config.ts';
+import type { Plugin, PluginRecord } from '../types.ts';
 
 const RECORD = objectWith({
   id: isString,
@@ -23,6 +24,7 @@ const RECORD = objectWith({
 });
 const RECORD_FILE = 'plugin.json';
 const PROPAGATED = 'propagated-mount';
+const SHARED_STATE = 'plugin-state';
 const COMMAND = { timeoutMs: 10_000 };
 
 /**
@@ -84,6 +86,18 @@ export class PluginFiles {
     return replaceFile(join(this.#directory, id, RECORD_FILE), JSON.stringify(record));
   }
 
+  /**
+   * Returns the directory that a plugin gets when it mounts Docker's plugin directory. That directory is used if it exists,
+   * because it can have the state from before a migration. Otherwise, a substitute is created and used from then on.
+   */
+  async dockerPluginsPath({ effective }: Plugin): Promise<string> {
+    const own = join(dirname(this.#directory), SHARED_STATE);
+    if (!effective.Mounts?.some(isDockerPlugins)) return own;
+    if (!(await exists(own)) && (await exists(DOCKER_PLUGINS))) return DOCKER_PLUGINS;
+    await createDirectory(own, 0o700);
+    return own;
+  }
+
   /** Creates the directories that a plugin mounts, and removes the socket and FIFOs of its previous process. */
   async prepare(record: PluginRecord): Promise<void> {
     const { sockets, logging, propagated } = this.paths(record);
@@ -99,6 +113,18 @@ export class PluginFiles {
     if (!(await mountsIn(real)).includes(real))
       await runChecked('mount', ['--bind', real, real], COMMAND);
     await runChecked('mount', ['--make-rshared', real], COMMAND);
+  }
+
+  /** Detaches the FUSE mounts of an exited process. Other mounts still work, and the next process can expect them. */
+  async detachDeadMounts(record: PluginRecord): Promise<void> {
+    const real = await realPath(this.paths(record).propagated);
+    await detach(real, async (path) => path !== real && (await isDeadFuseMount(path)));
+  }
+
+  /** Detaches everything below the propagated mount, as dockerd does. Running containers keep their own mounts. */
+  async detachMounts(record: PluginRecord): Promise<void> {
+    const real = await realPath(this.paths(record).propagated);
+    await detach(real, async (path) => path !== real);
   }
 
   /** Reports whether the plugin has mounted anything below its propagated mount. */
@@ -142,9 +168,18 @@ async function mountsIn(directory: string): Promise<string[]> {
 
 /** Deletes a directory after it has detached all mounts in it, so that the files of volumes are never deleted. */
 async function removeUnmounted(directory: string): Promise<void> {
-  const real = await realPath(directory);
+  await detach(await realPath(directory), async () => true);
+  await removeDurably(directory);
+}
+
+/** Detaches the chosen mounts in a directory, whose path must have no symbolic links. */
+async function detach(
+  directory: string,
+  isChosen: (path: string) => Promise<boolean>,
+): Promise<void> {
   let failure = '';
-  for (const path of (await mountsIn(real)).reverse()) {
+  for (const path of (await mountsIn(directory)).reverse()) {
+    if (!(await isChosen(path))) continue;
     // One unmount can propagate to other entries of the list, so only the final check decides.
     await runChecked('umount', ['--lazy', '--no-canonicalize', path], COMMAND).catch(
       (error: unknown) => {
@@ -152,9 +187,15 @@ async function removeUnmounted(directory: string): Promise<void> {
       },
     );
   }
-  const [left] = await mountsIn(real);
-  if (left !== undefined) {
+  for (const left of await mountsIn(directory)) {
+    if (!(await isChosen(left))) continue;
     throw new ShoalError('failed-precondition', `cannot unmount ${left}: ${failure}`);
   }
-  await removeDurably(directory);
+}
+
+function exists(path: string): Promise<boolean> {
+  return access(path).then(
+    () => true,
+    () => false,
+  );
 }

@@ -1,3 +1,4 @@
+import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { backoffMs } from '../../../../shared/backoff.ts';
 import { type Clock, sleep, sleepOrAbort } from '../../../../shared/clock.ts';
@@ -39,6 +40,7 @@ export class PluginProcess {
   #supervising: Promise<void> | undefined;
   #instance: symbol | undefined;
   #problem = 'it is starting';
+  #isStartUnfinished = false;
 
   constructor(plugin: Plugin, deps: ProcessDeps) {
     this.plugin = plugin;
@@ -75,12 +77,22 @@ export class PluginProcess {
     }
   }
 
+  /** Waits for a process that accepts connections. Returns a value that identifies it, also after a restart of shoald. */
+  async identity(): Promise<string> {
+    await this.ready(START_TIMEOUT_MS);
+    const { ino, mtimeNs } = await stat(this.socket, { bigint: true }).catch((cause: unknown) => {
+      const message = `plugin "${this.plugin.name}" is not running: its socket is missing`;
+      throw new ShoalError('unavailable', message, { cause });
+    });
+    return `${ino}/${mtimeNs}`;
+  }
+
   /** Ends the supervision and leaves the container running. */
   release(): void {
     this.#stop.abort();
   }
 
-  /** Stops and removes the container. */
+  /** Stops and removes the container, and detaches the mounts that the plugin has left. */
   async stop(): Promise<void> {
     this.release();
     await this.#supervising;
@@ -93,6 +105,7 @@ export class PluginProcess {
       await stopContainer({ ...this.#deps, runtime }, { containerId: id, stopSignal: '', exit });
     }
     await runtime.remove(id, { force: true });
+    await this.#deps.files.detachMounts(this.plugin);
   }
 
   async #restartLoop(signal: AbortSignal): Promise<void> {
@@ -121,13 +134,22 @@ export class PluginProcess {
     const runtime = await this.#deps.runtime();
     const existing = await runtime.get(plugin.id);
     if (existing?.state.status !== 'running') {
-      const config = pluginContainer(plugin, files.paths(plugin), clock.now());
+      const paths = {
+        ...files.paths(plugin),
+        dockerPlugins: await files.dockerPluginsPath(plugin),
+      };
+      const config = pluginContainer(plugin, paths, clock.now());
       this.#instance = undefined;
       await files.prepare(plugin);
+      // Older versions of rclone hang while they restore a mount, but skip a volume whose mount is dead. Leaving the
+      // mounts of a failed start in place lets such a plugin serve its other volumes.
+      if (!this.#isStartUnfinished) await files.detachDeadMounts(plugin);
+      this.#isStartUnfinished = true;
       if (existing === undefined) await runtime.create(config, undefined, [], signal);
       await runtime.start(plugin.id, signal);
     }
     await this.#waitForSocket(runtime, timeoutMs, signal);
+    this.#isStartUnfinished = false;
     this.#instance ??= Symbol(plugin.name);
     this.#deps.onReady();
   }

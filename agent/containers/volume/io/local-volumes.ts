@@ -19,6 +19,7 @@ import { sameValue } from '../../../../shared/model/equal.ts';
 import { checkVolumeOptions } from '../../../../shared/model/volume/volume-options.ts';
 import type { Random } from '../../../../shared/random.ts';
 import { allocatedBytes, apparentBytes } from '../../../host/disk/io/directory-size.ts';
+import { isDeadFuseMount } from '../../../host/disk/io/fuse-mounts.ts';
 import { removeTree } from '../../../host/disk/io/remove-tree.ts';
 import { type MountRequest, mountRequest } from '../mount-line.ts';
 import { checkVolumeName, LOCAL_DRIVER } from '../names.ts';
@@ -40,6 +41,7 @@ const STORED = objectWith({
   movedTo: optional(isString),
   setAsideFrom: optional(isString),
   wasMoved: optional(isBoolean),
+  isGlobal: optional(isBoolean),
 });
 
 export const METADATA_FILE = 'volume.json';
@@ -247,6 +249,8 @@ export class LocalVolumes implements Volumes, VolumeMounts {
     if (volume === undefined || isPlainDirectory(volume)) return;
     const { mountpoint: target } = volume;
     const mounted = await this.#mountedNames();
+    // The running containers keep the dead mount that a crashed FUSE plugin has left, but a new one must not get it.
+    if (await isDeadFuseMount(target)) await this.#mounter.unmount(target);
     // Check the mount point on every call. If the volume's device was unmounted externally, writes would go to the
     // host's disk.
     if (!(await this.#mounter.isMounted(target))) {
@@ -262,8 +266,7 @@ export class LocalVolumes implements Volumes, VolumeMounts {
     if (volume?.damage !== undefined) await this.#mounter.unmount(volume.mountpoint);
     else if (volume !== undefined && !isPlainDirectory(volume)) {
       await this.#mounter.unmount(volume.mountpoint);
-      const isTheirs = (await this.#plugins?.mounted())?.includes(name);
-      if (isTheirs) await this.#plugins?.unmount(volume.driver, name);
+      if (volume.driver !== LOCAL_DRIVER) await this.#plugins?.unmount(name);
     }
     (await this.#mountedNames()).delete(name);
   }
@@ -318,13 +321,19 @@ export class LocalVolumes implements Volumes, VolumeMounts {
     if (existing !== undefined) return existing;
     const theirs = requested.anonymous ? undefined : await this.#plugins?.find(name);
     const driver = theirs?.driver ?? (requested.driver || LOCAL_DRIVER);
-    const stored =
-      theirs === undefined ? { ...requested, driver } : { ...requested, driver, options: {} };
+    let isGlobal = theirs?.isGlobal;
     if (theirs === undefined && driver !== LOCAL_DRIVER) {
       if (this.#plugins === undefined)
         throw new ShoalError('not-found', `plugin "${driver}" not found`);
       await this.#plugins.create(driver, name, options);
+      isGlobal = await this.#plugins.isGlobal(driver);
     }
+    const stored = {
+      ...requested,
+      driver,
+      ...(theirs && { options: {} }),
+      ...(isGlobal && { isGlobal }),
+    };
     const home = join(this.#directory, stored.name);
     await createDirectory(join(home, '_data'), 0o755);
     await writeMetadata(home, stored);
@@ -377,8 +386,8 @@ export function isPlainDirectory({ driver, options }: Pick<Volume, 'driver' | 'o
 }
 
 /** Returns the volume.json metadata for a plugin volume that was not created through this host. */
-function externalRecord({ name, driver, createdAtMs }: PluginVolume): Stored {
-  return { name, driver, createdAtMs, labels: {}, anonymous: false };
+function externalRecord(volume: PluginVolume): Stored {
+  return { ...volume, labels: {}, anonymous: false };
 }
 
 /** Returns a `catch` handler that yields `fallback` for a missing file or directory and rethrows other errors. */

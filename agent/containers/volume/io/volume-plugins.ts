@@ -1,10 +1,13 @@
-import { mkdir, readdir, rm, writeFile } from 'node:fs/promises';
-import { isAbsolute, join } from 'node:path';
+import { isAbsolute } from 'node:path';
 import { isObject } from '../../../../shared/codec.ts';
 import { isShoalError, messageOf, ShoalError } from '../../../../shared/errors.ts';
+import { newHexId } from '../../../../shared/ids.ts';
 import { textOf } from '../../../../shared/json-fields.ts';
 import type { VolumeOptions } from '../../../../shared/model/volume/volume-options.ts';
-import type { PluginClient } from '../../../../shared/plugins/io/plugin-client.ts';
+import { type PluginClient, PluginRejection } from '../../../../shared/plugins/io/plugin-client.ts';
+import type { Random } from '../../../../shared/random.ts';
+import { isDeadFuseMount, mountKindAt } from '../../../host/disk/io/fuse-mounts.ts';
+import { type PluginMountRecord, PluginMountRecords } from './plugin-mount-records.ts';
 
 /** The same timeout as Docker's. Some plugins have to provision a disk first. */
 const LONG_TIMEOUT_MS = 120_000;
@@ -13,7 +16,18 @@ const SHORT_TIMEOUT_MS = 5_000;
 const DRIVER = 'VolumeDriver';
 
 /** A volume as reported by its plugin. */
-export type PluginVolume = Readonly<{ driver: string; name: string; createdAtMs: number }>;
+export type PluginVolume = Readonly<{
+  driver: string;
+  name: string;
+  createdAtMs: number;
+  isGlobal: boolean;
+}>;
+
+export type VolumePluginClient = Pick<PluginClient, 'names' | 'call'> &
+  Readonly<{
+    /** Returns a value that identifies the current process of a managed plugin, or undefined for another plugin. */
+    instanceOf?: (name: string) => Promise<string | undefined>;
+  }>;
 
 export type PluginVolumeList = Readonly<{
   volumes: readonly PluginVolume[];
@@ -23,18 +37,19 @@ export type PluginVolumeList = Readonly<{
 
 /**
  * Manages volumes through Docker's volume plugin protocol. Each volume is mounted once and shared by all containers on
- * this host. `directory` is on a tmpfs and contains a marker file for each volume that a plugin has mounted for this
- * host.
+ * this host. `directory` must be on a tmpfs.
  */
 export class VolumePlugins {
-  readonly #client: Pick<PluginClient, 'names' | 'call'>;
-  readonly #directory: string;
+  readonly #client: VolumePluginClient;
+  readonly #records: PluginMountRecords;
+  readonly #random: Random;
   /** Caches whether each plugin is a volume driver. A plugin that did not respond is queried again. */
   readonly #kinds = new Map<string, boolean>();
 
-  constructor(client: Pick<PluginClient, 'names' | 'call'>, directory: string) {
+  constructor(client: VolumePluginClient, directory: string, random: Random) {
     this.#client = client;
-    this.#directory = directory;
+    this.#records = new PluginMountRecords(directory);
+    this.#random = random;
   }
 
   /** Returns the names of the plugins that implement the volume driver API. */
@@ -65,40 +80,69 @@ export class VolumePlugins {
     await this.#call(driver, 'Remove', { Name: name }, LONG_TIMEOUT_MS);
   }
 
-  /** Mounts a volume and returns the path of its files. */
-  async mount(driver: string, name: string): Promise<string> {
-    await mkdir(this.#directory, { recursive: true, mode: 0o700 });
-    // Write the volume's marker file before calling the plugin. Without the file, a crash would leave the volume
-    // mounted in the plugin with no Unmount call to follow.
-    await writeFile(this.#markerPath(name), driver);
-    try {
-      const { Mountpoint: path } = await this.#call(
-        driver,
-        'Mount',
-        mountRequestBody(name),
-        LONG_TIMEOUT_MS,
-      );
-      if (typeof path === 'string' && isAbsolute(path)) return path;
-      const why = `plugin "${driver}" mounted volume ${name} but returned no mount point`;
-      throw new ShoalError('failed-precondition', why);
-    } catch (error) {
-      // The plugin rejected the mount, so there is nothing to undo.
-      if (isShoalError(error, 'failed-precondition')) await this.#forget(name);
-      throw error;
-    }
+  /** Reports whether a plugin's volumes are the same on every host. As in Docker, an error means that they are not. */
+  async isGlobal(driver: string): Promise<boolean> {
+    const response = await this.#call(driver, 'Capabilities', {}, SHORT_TIMEOUT_MS).catch(
+      () => undefined, // The call is optional.
+    );
+    const capabilities = response?.Capabilities;
+    return isObject(capabilities) && textOf(capabilities.Scope).toLowerCase() === 'global';
   }
 
-  async unmount(driver: string, name: string): Promise<void> {
-    await this.#call(driver, 'Unmount', mountRequestBody(name), LONG_TIMEOUT_MS);
-    await this.#forget(name);
+  /** Mounts a volume, unless it still has a working mount, and returns the path of its files. */
+  async mount(driver: string, name: string): Promise<string> {
+    const earlier = await this.#records.get(name);
+    if (earlier?.driver === driver) {
+      if (earlier.path !== undefined && (await isUsable(earlier, earlier.path)))
+        return earlier.path;
+      await this.unmount(name).catch((error: unknown) => {
+        if (!(error instanceof PluginRejection)) throw error;
+      });
+    }
+    // Each call has a new ID, as in Docker. A plugin that saves its IDs rejects one that it had before a power loss.
+    const id = newHexId(this.#random);
+    const record = { driver, id, instance: await this.#client.instanceOf?.(driver) };
+    // Write the record first. Otherwise, a crash would leave the volume mounted with no Unmount call to follow.
+    await this.#records.set(name, record);
+    const { Mountpoint: path } = await this.#call(
+      driver,
+      'Mount',
+      { Name: name, ID: id },
+      LONG_TIMEOUT_MS,
+    ).catch(async (error: unknown) => {
+      if (!canHaveSucceeded(error)) await this.#records.delete(name);
+      throw error;
+    });
+    if (typeof path !== 'string' || !isAbsolute(path)) {
+      const why = `plugin "${driver}" mounted volume ${name} but returned no mount point`;
+      throw new ShoalError('failed-precondition', why);
+    }
+    await this.#records.set(name, { ...record, path, kind: await mountKindAt(path) });
+    return path;
+  }
+
+  /**
+   * Ends a volume's mount, if it has one. Plugins such as sshfs count the calls, and after one `Unmount` too many they
+   * return an empty directory from `Mount`. The call is therefore repeated only if the plugin did not respond, and is
+   * omitted if the mount has ended with the plugin's previous process.
+   */
+  async unmount(name: string): Promise<void> {
+    const record = await this.#records.get(name);
+    if (record === undefined) return;
+    try {
+      if (await this.#hasEnded(record)) return await this.#records.delete(name);
+      await this.#records.set(name, { ...record, isEnding: true });
+      await this.#call(record.driver, 'Unmount', { Name: name, ID: record.id }, LONG_TIMEOUT_MS);
+    } catch (error) {
+      if (error instanceof PluginRejection) await this.#records.delete(name);
+      throw error;
+    }
+    await this.#records.delete(name);
   }
 
   /** Returns the volumes that plugins have mounted for this host. */
-  async mounted(): Promise<readonly string[]> {
-    return readdir(this.#directory).catch((error: NodeJS.ErrnoException) => {
-      if (error.code === 'ENOENT') return [];
-      throw error;
-    });
+  mounted(): Promise<readonly string[]> {
+    return this.#records.names();
   }
 
   /** Lists the volumes of all plugins, including those that were not created through this host. */
@@ -109,7 +153,7 @@ export class VolumePlugins {
         try {
           if (!(await this.#isDriver(driver))) return [];
           const { Volumes: found } = await this.#call(driver, 'List', {}, SHORT_TIMEOUT_MS);
-          return Array.isArray(found) ? found.flatMap((one) => volumeOf(driver, one)) : [];
+          return await this.#volumesOf(driver, Array.isArray(found) ? found : []);
         } catch (error) {
           warnings.push(`list ${driver}: ${messageOf(error)}`);
           return [];
@@ -125,7 +169,7 @@ export class VolumePlugins {
       (await this.drivers()).map(async (driver) => {
         try {
           const { Volume: one } = await this.#call(driver, 'Get', { Name: name }, SHORT_TIMEOUT_MS);
-          return volumeOf(driver, one);
+          return await this.#volumesOf(driver, [one]);
         } catch {
           return []; // The volume plugin protocol reports a missing volume as a generic error.
         }
@@ -152,27 +196,33 @@ export class VolumePlugins {
     return this.#client.call(driver, `${DRIVER}.${method}`, body, withinMs);
   }
 
-  #markerPath(name: string): string {
-    return join(this.#directory, name);
+  async #volumesOf(driver: string, values: readonly unknown[]): Promise<PluginVolume[]> {
+    const named = values.filter(isObject).filter(({ Name }) => textOf(Name) !== '');
+    const isGlobal = named.length > 0 && (await this.isGlobal(driver));
+    return named.map(({ Name, CreatedAt }) => ({
+      driver,
+      name: textOf(Name),
+      createdAtMs: Date.parse(textOf(CreatedAt)) || 0,
+      isGlobal,
+    }));
   }
 
-  async #forget(name: string): Promise<void> {
-    await rm(this.#markerPath(name), { force: true });
+  /** Reports whether a mount has ended with the plugin's previous process, and the new process has not restored it. */
+  async #hasEnded({ driver, instance, path, kind }: PluginMountRecord): Promise<boolean> {
+    if (instance === undefined || instance === (await this.#client.instanceOf?.(driver)))
+      return false;
+    return path === undefined || (kind === 'fuse' && (await mountKindAt(path)) !== kind);
   }
 }
 
-/**
- * Returns the body of a Mount or Unmount request. The ID is stable across daemon restarts, because plugins can track
- * mounts by ID.
- */
-function mountRequestBody(name: string) {
-  return { Name: name, ID: `shoald-${name}` };
+async function isUsable({ kind, isEnding }: PluginMountRecord, path: string): Promise<boolean> {
+  return !isEnding && (await mountKindAt(path)) === kind && !(await isDeadFuseMount(path));
 }
 
-function volumeOf(driver: string, value: unknown): PluginVolume[] {
-  if (!isObject(value) || textOf(value.Name) === '') return [];
-  const createdAtMs = Date.parse(textOf(value.CreatedAt)) || 0;
-  return [{ driver, name: textOf(value.Name), createdAtMs }];
+/** Reports whether a plugin can have executed a call that failed. */
+function canHaveSucceeded(error: unknown): boolean {
+  if (!isShoalError(error, 'unavailable') || error.cause === undefined) return false;
+  return (error.cause as NodeJS.ErrnoException).syscall !== 'connect';
 }
 
 function withErrorPrefix(what: string, error: unknown): unknown {

@@ -19,6 +19,7 @@ async function host(t: ExecutionContext) {
   const plugin = new VolumePlugin(at('disks'));
   await plugin.listen(at('sockets/disks.sock'));
   const mounter = kernelMounter(at('tables'));
+  const random = new SeededRandom(2);
   const open = () =>
     new LocalVolumes(at('volumes'), {
       mounter,
@@ -27,6 +28,7 @@ async function host(t: ExecutionContext) {
       plugins: new VolumePlugins(
         new PluginClient({ sockets: at('sockets'), files: [at('files')] }),
         at('mounted'),
+        random,
       ),
     });
   t.teardown(async () => {
@@ -60,6 +62,51 @@ test('a plugin volume is created, mounted while in use, and removed', async (t) 
   t.deepEqual([plugin.mounts.get('data')?.size, await next.mounted()], [0, []]);
   await next.remove('data', { force: false, users: [] });
   t.deepEqual([plugin.options.size, await next.list()], [0, []]);
+});
+
+test('a mount after a power loss has a new ID', async (t) => {
+  const { at, plugin, open, volumes } = await host(t);
+  const { mountpoint } = await volumes.ensure('data', { driver: 'disks' });
+  await volumes.mount('data');
+  await kernelMounter(at('tables')).unmount(mountpoint);
+  // A bind mount that was removed externally is restored without a call.
+  await volumes.mount('data');
+  t.is(plugin.mounts.get('data')?.size, 1);
+  await kernelMounter(at('tables')).unmount(mountpoint);
+  await rm(at('mounted'), { recursive: true });
+  await open().mount('data');
+  t.is(plugin.mounts.get('data')?.size, 2);
+});
+
+test('a mount of version 0.2.0 is unmounted with its ID', async (t) => {
+  const { at, plugin, open, volumes } = await host(t);
+  await volumes.ensure('data', { driver: 'disks' });
+  plugin.mounts.set('data', new Set(['shoald-data']));
+  await mkdir(at('mounted'));
+  await writeFile(at('mounted/data'), 'disks');
+  await open().unmount('data');
+  t.is(plugin.mounts.get('data')?.size, 0);
+});
+
+test('Unmount is repeated only if the plugin did not respond', async (t) => {
+  const { at, plugin, volumes } = await host(t);
+  const unmounts = () => plugin.calls.filter((call) => call === 'Unmount data').length;
+  await volumes.ensure('data', { driver: 'disks' });
+  await volumes.mount('data');
+  await plugin.close();
+  await t.throwsAsync(volumes.unmount('data'));
+  await plugin.listen(at('sockets/disks.sock'));
+  plugin.mounts.clear();
+  await t.throwsAsync(volumes.unmount('data'), { message: /has not mounted data/ });
+  await volumes.unmount('data');
+  t.deepEqual([unmounts(), await volumes.mounted()], [1, []]);
+  // A Mount that never reached the plugin is not undone.
+  await plugin.close();
+  await writeFile(at('files/disks.spec'), `unix://${at('sockets/disks.sock')}`);
+  await t.throwsAsync(volumes.mount('data'), { code: 'unavailable' });
+  await plugin.listen(at('sockets/disks.sock'));
+  await volumes.unmount('data');
+  t.is(unmounts(), 1);
 });
 
 test('plugin volumes that were created externally are found by name', async (t) => {
