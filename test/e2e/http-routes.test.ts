@@ -386,10 +386,18 @@ test.serial('no request is lost and no WebSocket is closed by any change', async
   const { sent, failures } = await stopLoad();
   t.log(`${sent} requests`);
   t.deepEqual(failures, []);
-  const filters = ['--filter', 'service=api', '--filter', 'status=200', '--format', 'json'];
-  const logged = await cluster.shoal(manager, 'route', 'logs', ...filters);
-  t.is(logged.match(/"Query":"wait=\*\*\*"/g)?.length, sent);
-  t.is(new Set(logged.match(/"Node":"\w+"/g)).size, 3);
+  const filters = encodeURIComponent(JSON.stringify({ service: ['api'], status: ['200'] }));
+  // HAProxy drops a line if another of its threads is preempted while it writes one. The log must then report the gap.
+  const logged = await until('every request to be logged, or reported as dropped', async () => {
+    const { text } = await cluster.api(manager, 'GET', `/routes/logs?filters=${filters}`);
+    const lines = text.match(/"Query":"wait=\*\*\*"/g)?.length ?? 0;
+    let dropped = 0;
+    for (const [, count] of text.matchAll(/dropped (\d+) lines/g)) dropped += Number(count);
+    return lines + dropped >= sent && { text, lines, dropped };
+  });
+  t.true(logged.lines <= sent, 'no request is logged twice');
+  t.true(logged.dropped < sent / 50, `${logged.dropped} lines were dropped`);
+  t.is(new Set(logged.text.match(/"Node":"\w+"/g)).size, 3);
   t.deepEqual(await Promise.all(sockets.map((stillEchoes) => stillEchoes())), [true, true, true]);
   t.like(JSON.parse((await post(siteOn(cluster.host(2), api))).body), { version: '4' });
 });
