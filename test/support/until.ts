@@ -7,6 +7,7 @@ export async function until<T>(
   const end = Date.now() + withinMs;
   let last = '';
   for (;;) {
+    const started = performance.now();
     try {
       const answer = await ask();
       if (answer !== undefined && answer !== false) return answer;
@@ -15,6 +16,8 @@ export async function until<T>(
       last = error instanceof Error ? `: ${error.message}` : '';
     }
     if (Date.now() > end) throw new Error(`waited in vain for ${what}${last}`);
-    await new Promise((resolve) => setTimeout(resolve, 100));
+    // A question that starts a program is expensive, and would otherwise take the CPU from the work that it waits for.
+    const pauseMs = Math.min(Math.max(performance.now() - started, 100), 700);
+    await new Promise((resolve) => setTimeout(resolve, pauseMs));
   }
 }
