@@ -81,6 +81,35 @@ export const CLUSTER_MUTANTS: readonly ClusterMutant[] = [
     find: '.slice(0, surplus)',
     replace: '.slice(0, 0)',
   },
+  {
+    name: 'clock: the wait for a host to stop its tasks is measured in wall time',
+    room: 'orchestrator',
+    file: 'partition.ts',
+    find: 'context.cluster.downForMs(node.id)',
+    replace: '(context.nowMs - node.meta.updatedAtMs)',
+  },
+  {
+    name: 'clock: stored times are not adjusted to a step',
+    room: 'orchestrator',
+    file: 'runner.ts',
+    find: 'adjust: this.#steps.adjust',
+    replace: 'adjust: (atMs) => atMs',
+  },
+  {
+    name: 'clock: a schedule waits for a time that a wrong clock recorded',
+    room: 'orchestrator',
+    entry: 'cron-runner.ts',
+    file: 'cron.ts',
+    find: 'followedUntilMs > nowMs + CLOCK_TOLERANCE_MS',
+    replace: 'false',
+  },
+  {
+    name: 'clock: the tasks of a slot are ordered by their creation time',
+    room: 'orchestrator',
+    file: 'tasks.ts',
+    find: 'sequence: 1 +',
+    replace: 'sequence: 0 *',
+  },
 ];
 
 export async function loadLoops(mutant: ClusterMutant): Promise<Loops> {

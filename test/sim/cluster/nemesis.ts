@@ -1,4 +1,5 @@
 import { sleep } from '../../../shared/clock.ts';
+import { CLOCK_ERRORS_MS } from '../clock-steps.ts';
 import type { Agent } from './agent.ts';
 import { leaderOf, type Manager } from './manager.ts';
 import type { Operator } from './operator.ts';
@@ -16,7 +17,7 @@ type Fault = () => () => void;
 
 const MINUTE_MS = 60_000;
 
-/** Injects crashes, freezes and partitions. Every fault is temporary, and a host has at most one at a time. */
+/** Injects crashes, freezes, partitions and clock steps. Except for the steps, a host has at most one fault at a time. */
 export class Nemesis {
   readonly #cluster: Cluster;
   readonly #struck = new Set<string>();
@@ -27,7 +28,32 @@ export class Nemesis {
 
   /** Resolves when the last fault has ended. */
   async run(untilMs: number): Promise<void> {
-    await Promise.all([this.#troubleManagers(untilMs), this.#troubleWorkers(untilMs)]);
+    await Promise.all([
+      this.#troubleManagers(untilMs),
+      this.#troubleWorkers(untilMs),
+      this.#troubleClocks(untilMs),
+    ]);
+  }
+
+  /** Steps the clocks of some hosts or of all. At the end the clocks agree, and are often behind the stored times. */
+  async #troubleClocks(untilMs: number): Promise<void> {
+    const { world, managers, agents } = this.#cluster;
+    if (!world.hasClockSteps) return;
+    const { clock, random } = world;
+    const step = (hosts: readonly Readonly<{ host: string }>[]) => {
+      const offsetMs = random.pick(CLOCK_ERRORS_MS);
+      world.note(`! clock error of ${offsetMs} ms: ${hosts.map(({ host }) => host).join(' ')}`);
+      world.count('clock steps');
+      for (const { host } of hosts) world.setClock(host, offsetMs);
+    };
+    while (clock.monotonicMs() < untilMs) {
+      const leader = leaderOf(managers) ?? random.pick(managers);
+      step(
+        random.pick([[leader], [leader], [random.pick(managers)], this.#someWorkers(4), agents]),
+      );
+      await sleep(clock, random.between(2_000, 20_000));
+    }
+    step(agents);
   }
 
   /**

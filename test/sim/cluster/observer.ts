@@ -1,3 +1,4 @@
+import { newestFirst } from '../../../manager/model/task-order.ts';
 import { Store } from '../../../manager/store/store.ts';
 import type { Change } from '../../../manager/store/types.ts';
 import { type Service, type Task, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
@@ -22,7 +23,7 @@ const PERIOD_MS = 60_000;
 const CRON_LATE_MS = 45_000;
 /** Maximum number of moves of a slot away from one node. Faults cause a few, but more indicate a rebalancing loop. */
 const MOST_MOVES = 4;
-/** Allowance for the delay between a decision and its commit, and for clock skew. */
+/** Allowance for the delay between a decision and its commit. */
 const RACE_MS = 2_000;
 
 /** Checks invariants at each committed entry, and at each start and exit of a container. */
@@ -42,10 +43,14 @@ export class Observer implements Witness {
   readonly #moves = new Map<string, number>();
   /** The next due time of each scheduled job. */
   readonly #dueMs = new Map<string, number>();
+  /** The true time of each commit, by store index, and of the start of each service's update. */
+  readonly #committedMs = new Map<number, number>();
+  readonly #updateStartedMs = new Map<string, number>();
 
   constructor(world: World) {
     this.#world = world;
-    this.store.onCommit(({ changes }) => {
+    this.store.onCommit(({ index, changes }) => {
+      this.#committedMs.set(index, world.clock.monotonicMs());
       for (const change of changes) this.#note(change);
       for (const change of changes) {
         if (change.action === 'remove') continue;
@@ -105,6 +110,7 @@ export class Observer implements Witness {
   #checkTask(task: Task, before: Task | undefined): void {
     this.#tasks.set(task.id, task);
     if (before === undefined) {
+      this.#checkOrder(task);
       this.#checkJobSize(task);
       return;
     }
@@ -130,8 +136,8 @@ export class Observer implements Witness {
     if (stateOf(task) !== TaskState.RUNNING || node === undefined || spec === undefined) return;
     if (!isSchedulable(node) || !meets(node, task.spec) || !meets(node, spec.task)) return;
     // The decision to stop may predate the last change of the node or the task.
-    const changedMs = Math.max(node.meta?.updatedAtMs ?? 0, before.meta?.updatedAtMs ?? 0);
-    if ((task.meta?.updatedAtMs ?? 0) - changedMs < RACE_MS) return;
+    const changed = Math.max(node.meta?.version ?? 0, before.meta?.version ?? 0);
+    if (this.#world.clock.monotonicMs() - (this.#committedMs.get(changed) ?? 0) < RACE_MS) return;
     const isRelieved = [...this.store.tasksOfService(task.serviceId)].some(
       (other) =>
         other !== task &&
@@ -170,6 +176,18 @@ export class Observer implements Witness {
     }
   }
 
+  /** Checks that a new task sorts before the history of its slot. Otherwise it would be the first to be deleted. */
+  #checkOrder(task: Task): void {
+    for (const other of this.store.tasksOfService(task.serviceId)) {
+      const isHistory =
+        !shallRun(other) &&
+        placeOf(other) === placeOf(task) &&
+        other.jobIteration === task.jobIteration;
+      if (isHistory && other !== task && newestFirst(other, task) < 0)
+        this.#fail('history', task, `is older than ${nameOf(other)}`);
+    }
+  }
+
   #checkJobSize(task: Task): void {
     const mode = this.store.get('service', task.serviceId)?.spec?.mode;
     if (mode?.$case !== 'replicatedJob') return;
@@ -182,15 +200,19 @@ export class Observer implements Witness {
   }
 
   #checkService(service: Service, before: Service | undefined): void {
-    const { id, spec, cron, updateStatus, meta } = service;
-    const { state, startedAtMs = 0 } = before?.updateStatus ?? {};
+    const { id, spec, cron, updateStatus, specVersion } = service;
+    const state = before?.updateStatus?.state;
+    const nowMs = this.#world.clock.monotonicMs();
     const isGivenUp =
       updateStatus?.state !== state && updateStatus?.message.includes('no progress');
-    if (isGivenUp && (meta?.updatedAtMs ?? 0) < startedAtMs + DEADLINE_MS) {
+    if (isGivenUp && nowMs < (this.#updateStartedMs.get(id) ?? 0) + DEADLINE_MS - RACE_MS) {
       this.#world.fail('deadline', spec?.name ?? id, `too early: ${updateStatus?.message}`);
     }
+    if (specVersion !== before?.specVersion) this.#updateStartedMs.set(id, nowMs);
     if (spec === undefined || cron === undefined) return;
-    const fault = before && this.#cronFault(service, before);
+    const fault =
+      before &&
+      (this.#world.hasClockSteps ? repeatedRun(service, before) : this.#cronFault(service, before));
     if (fault !== undefined) this.#world.fail('cron', spec.name, fault);
     const nextMs = (Math.floor(cron.followedUntilMs / PERIOD_MS) + 1) * PERIOD_MS;
     this.#dueMs.set(id, 'cron.suspend' in spec.labels ? Number.POSITIVE_INFINITY : nextMs);
@@ -226,6 +248,12 @@ export class Observer implements Witness {
     if (change.action === 'remove') this.#world.note(`${text}: removed`);
     else this.#world.note(text);
   }
+}
+
+/** Checks that a schedule goes back only after a step of hours, because it would otherwise repeat runs. */
+function repeatedRun({ cron }: Service, before: Service): string | undefined {
+  const backMs = (before.cron?.followedUntilMs ?? 0) - (cron?.followedUntilMs ?? 0);
+  return backMs > 0 && backMs < 3_600_000 ? 'a time can be taken twice' : undefined;
 }
 
 export function nameOf(task: Task): string {

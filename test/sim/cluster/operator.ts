@@ -146,10 +146,11 @@ export class Operator {
     const closed = all.filter((node) => node.spec?.availability !== ACTIVE);
     const busy = all.filter((node) => node.spec?.labels.disk === 'ssd');
     const node = random.pick(random.pick([all, busy, closed].filter(({ length }) => length > 0)));
+    const leaderNowMs = (leaderOf(this.#managers)?.serving?.process ?? this.#process).now();
     const [what, change] = closed.includes(node)
       ? ['activate', { availability: ACTIVE }]
       : random.pick<[string, Partial<NodeSpec>]>([
-          ['drain', { availability: DRAIN, drainUntilMs: this.#process.now() + 40_000 }],
+          ['drain', { availability: DRAIN, drainUntilMs: leaderNowMs + 40_000 }],
           ['pause node', { availability: PAUSE }],
           ['label', { labels: { ...node.spec?.labels, zone: random.pick(ZONES) } }],
         ]);

@@ -14,6 +14,8 @@ import { type Breach, World } from './world.ts';
 const MANAGERS = 3;
 const AGENTS = 100;
 const TROUBLE_MS = 190_000;
+/** The period of the schedules, and the time for an election. */
+const SCHEDULE_WITHIN_MS = 70_000;
 const LOOK_MS = 5_000;
 /** The cluster counts as settled after this long without a change. It is longer than any restart delay. */
 const REST_MS = 35_000;
@@ -39,6 +41,7 @@ export async function runCluster(
   const observer = new Observer(world);
   const cluster = await found(world, observer, options);
   await trouble(cluster);
+  if (world.hasClockSteps) await awaitSchedules(cluster, observer);
   await comeToRest(cluster, observer);
   const { breach, counts, journal } = world;
   return { seed, agents: cluster.agents.length, breach, counts, journal };
@@ -120,6 +123,17 @@ async function trouble(cluster: Cluster): Promise<void> {
   while (!isOver && world.breach === undefined) {
     if (world.clock.monotonicMs() < TROUBLE_MS) operator.act();
     await world.run(world.random.between(0, 4_000));
+  }
+}
+
+/** Checks that every schedule follows the clock again after the last step. */
+async function awaitSchedules({ world, managers }: Cluster, observer: Observer): Promise<void> {
+  await world.run(SCHEDULE_WITHIN_MS);
+  const nowMs = leaderOf(managers)?.serving?.process.now() ?? Number.NaN;
+  for (const { spec, cron } of observer.store.all('service')) {
+    if (spec === undefined || cron === undefined || 'cron.suspend' in spec.labels) continue;
+    if (Math.abs(nowMs - cron.followedUntilMs) < SCHEDULE_WITHIN_MS) continue;
+    world.fail('cron', spec.name, 'the schedule does not continue after a step of the clock');
   }
 }
 

@@ -7,9 +7,13 @@ import { SimNetwork } from '../network.ts';
 import { SeededRandom } from '../random.ts';
 
 const MOST_EVENTS = 20_000_000;
+/** Time until a process is notified of a step of its clock. */
+const STEP_NOTICE_MS = 2_000;
 
 /** A violated invariant. `subject` names the service or host whose history explains it. */
 export type Breach = Readonly<{ rule: string; subject: string; detail: string }>;
+
+type WallClock = { offsetMs: number; readonly listeners: Set<(byMs: number) => void> };
 
 /** The clock, random number generator, network and journal of one run. */
 export class World {
@@ -21,8 +25,12 @@ export class World {
   readonly counts: Record<string, number> = {};
   /** The first violation, which ends the run. */
   breach: Breach | undefined;
+  /** Whether the wall clocks of the hosts step and differ. They do with odd seeds. */
+  readonly hasClockSteps: boolean;
+  readonly #wallClocks = new Map<string, WallClock>();
 
   constructor(seed: number) {
+    this.hasClockSteps = seed % 2 === 1;
     this.random = new SeededRandom(seed);
     this.network = new SimNetwork(this.clock, this.random.fork(), {
       ordered: true,
@@ -31,6 +39,20 @@ export class World {
       lossRatio: this.random.pick([0, 0, 0.01]),
       duplicateRatio: 0,
     });
+  }
+
+  wallClockOf(host: string): WallClock {
+    const known = this.#wallClocks.get(host) ?? { offsetMs: 0, listeners: new Set() };
+    this.#wallClocks.set(host, known);
+    return known;
+  }
+
+  /** Steps a host's wall clock, so that it differs from the true time by `offsetMs`. */
+  setClock(host: string, offsetMs: number): void {
+    const wall = this.wallClockOf(host);
+    const byMs = offsetMs - wall.offsetMs;
+    wall.offsetMs = offsetMs;
+    if (byMs !== 0) for (const listener of wall.listeners) listener(byMs);
   }
 
   note(text: string): void {
@@ -83,17 +105,25 @@ export class Process implements Clock {
   readonly host: string;
   isAlive = true;
   readonly #clock: VirtualClock;
+  readonly #wall: WallClock;
   readonly #skewMs: number;
   #frozen: (() => void)[] | undefined;
 
-  constructor({ clock }: World, host: string, skewMs = 0) {
+  constructor(world: World, host: string, skewMs = 0) {
     this.host = host;
-    this.#clock = clock;
+    this.#clock = world.clock;
+    this.#wall = world.wallClockOf(host);
     this.#skewMs = skewMs;
   }
 
   now(): number {
-    return Math.floor(this.#clock.now()) + this.#skewMs;
+    return Math.floor(this.#clock.now()) + this.#wall.offsetMs + this.#skewMs;
+  }
+
+  onStep(fn: (byMs: number) => void): () => void {
+    const listener = (byMs: number) => void this.after(STEP_NOTICE_MS, () => fn(byMs));
+    this.#wall.listeners.add(listener);
+    return () => this.#wall.listeners.delete(listener);
   }
 
   monotonicMs(): number {

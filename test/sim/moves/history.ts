@@ -1,6 +1,8 @@
 // Histories of a stack with a placement group and a service with one volume for each slot.
+
 import { isShoalError } from '../../../shared/errors.ts';
 import { NodeAvailability } from '../../../shared/gen/shoal/v1/objects.ts';
+import { stepClock } from '../clock-steps.ts';
 import { type Loops, NODES, World } from './world.ts';
 
 export const VICTIMS = ['leader', 'source', 'destination'] as const;
@@ -11,6 +13,7 @@ const SETTLE_SECONDS = 130;
 
 async function startStack(seed: number, policy: string, loops?: Loops): Promise<World> {
   const world = await World.start(seed, loops);
+  stepClock(world.clock, seed);
   const labels = { 'shoal.place-volume': policy, 'shoal.place-group': 'app' };
   await world.addService('db', { volumes: ['data', 'files'], labels });
   await world.addService('web', { volumes: ['files'], labels });

@@ -1,8 +1,10 @@
 // One seeded history of faults and operator actions, followed by the checks for progress and leaks.
+
 import { removeAction } from '../../../manager/store/tables.ts';
 import { NodeAvailability } from '../../../shared/gen/shoal/v1/objects.ts';
 import { VolumeSnapshot } from '../../../shared/gen/shoal/v1/storage.ts';
 import { VOLUME_WATCHDOG_LABEL } from '../../../shared/labels/names.ts';
+import { stepClock } from '../clock-steps.ts';
 import { type Backup, type Loops, NODES, World } from './world.ts';
 
 const VOLUMES = {
@@ -18,6 +20,7 @@ const EVENTS = 20;
 /** Returns the invariants that the history violates. */
 export async function runHistory(seed: number, loops?: Loops): Promise<string[]> {
   const world = await World.start(seed, loops);
+  stepClock(world.clock, seed);
   world.hasFaults = true;
   for (const [name, spec] of Object.entries(VOLUMES)) {
     await world.addVolume(name, spec);
