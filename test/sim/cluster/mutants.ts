@@ -115,5 +115,8 @@ export const CLUSTER_MUTANTS: readonly ClusterMutant[] = [
 export async function loadLoops(mutant: ClusterMutant): Promise<Loops> {
   const { name, room, entry = 'runner.ts' } = mutant;
   const root = new URL(`../../../manager/${room}/`, import.meta.url).href;
-  return { ...LOOPS, ...((await loadEdited(name, [mutant], entry, root)) as Partial<Loops>) };
+  const edited = (await loadEdited(name, [mutant], entry, root)) as Record<string, unknown>;
+  // The module's other exports are not loops. Running one would fail the run without the injected bug.
+  const loops = Object.entries(edited).filter(([key]) => key in LOOPS);
+  return { ...LOOPS, ...Object.fromEntries(loops) };
 }
