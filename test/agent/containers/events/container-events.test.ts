@@ -36,7 +36,7 @@ test("a container that becomes healthy emits Docker's event, which matches Docke
 });
 
 test('event times increase, but follow a clock that is set back by a long time', (t) => {
-  const event = { type: 'container', action: 'start', id: 'c' } as const;
+  const event = { type: 'container', action: 'start', actorId: 'c' } as const;
   t.is(stamp(event, 'local', 100_000, 101_000_000_000n).atNs, 101_000_000_001n);
   t.is(stamp(event, 'local', 100_000, 900_000_000_000n).atMs, 100_000);
 });
