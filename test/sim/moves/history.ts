@@ -13,7 +13,8 @@ const SETTLE_SECONDS = 130;
 
 async function startStack(seed: number, policy: string, loops?: Loops): Promise<World> {
   const world = await World.start(seed, loops);
-  stepClock(world.clock, seed);
+  // The search for an injected bug runs without steps, because none of these bugs concerns the clock.
+  if (loops === undefined) stepClock(world.clock, seed);
   const labels = { 'shoal.place-volume': policy, 'shoal.place-group': 'app' };
   await world.addService('db', { volumes: ['data', 'files'], labels });
   await world.addService('web', { volumes: ['files'], labels });

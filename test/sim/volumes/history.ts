@@ -20,7 +20,8 @@ const EVENTS = 20;
 /** Returns the invariants that the history violates. */
 export async function runHistory(seed: number, loops?: Loops): Promise<string[]> {
   const world = await World.start(seed, loops);
-  stepClock(world.clock, seed);
+  // The search for an injected bug runs without steps, because none of these bugs concerns the clock.
+  if (loops === undefined) stepClock(world.clock, seed);
   world.hasFaults = true;
   for (const [name, spec] of Object.entries(VOLUMES)) {
     await world.addVolume(name, spec);
