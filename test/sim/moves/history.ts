@@ -11,10 +11,14 @@ type Victim = (typeof VICTIMS)[number];
 const GROUP = ['db', 'web', 'sidecar'];
 const SETTLE_SECONDS = 130;
 
-async function startStack(seed: number, policy: string, loops?: Loops): Promise<World> {
+async function startStack(
+  seed: number,
+  policy: string,
+  loops?: Loops,
+  hasClockSteps = false,
+): Promise<World> {
   const world = await World.start(seed, loops);
-  // The search for an injected bug runs without steps, because none of these bugs concerns the clock.
-  if (loops === undefined) stepClock(world.clock, seed);
+  if (hasClockSteps) stepClock(world.clock, seed);
   const labels = { 'shoal.place-volume': policy, 'shoal.place-group': 'app' };
   await world.addService('db', { volumes: ['data', 'files'], labels });
   await world.addService('web', { volumes: ['files'], labels });
@@ -54,7 +58,8 @@ export async function killAt(point: number, victim: Victim, policy: string, loop
 
 /** Runs random drains, requests, restarts and failures, and returns the violations. */
 export async function runHistory(seed: number, loops?: Loops): Promise<string[]> {
-  const world = await startStack(seed, 'follow', loops);
+  // The search for an injected bug runs without steps, because none of these bugs concerns the clock.
+  const world = await startStack(seed, 'follow', loops, loops === undefined);
   const { random } = world;
   const labels = { 'shoal.place-volume': 'follow' };
   await world.addService('cache', { volumes: ['cache-{{.Task.Slot}}'], replicas: 2, labels });
