@@ -68,7 +68,11 @@ function service(current: string, previous?: string): Service {
 }
 
 /** `unpublished` is undefined for a node that is too old to report its images. */
-function node(id: string, unpublished: string[] | undefined, state = NodeState.READY): Node {
+function node(
+  id: string,
+  unpublished: string[] | undefined,
+  state: NodeState = NodeState.READY,
+): Node {
   const images = unpublished && { unpublished };
   const description = { hostname: id, imagePort: 7947, images };
   return nodeFixture({ id, description, managerStatus: {}, status: { state } });
@@ -115,7 +119,7 @@ async function target(t: ExecutionContext) {
     const run = { clusterId, schedule, files, passphrase, atMs, needs, series };
     const { status, prune } = await backUpImages(run, never);
     for (const old of listed.files.flatMap(({ name }) => parseBackupName(name) ?? []))
-      if (!keep.includes(old.atMs / HOUR_MS)) await files.remove(old.name);
+      if (!keep.includes(old.atMs / HOUR_MS)) await rm(join(path, old.name));
     await prune();
     return status;
   };
@@ -269,37 +273,40 @@ test('a cluster with only registry images stores no image files', async (t) => {
   t.deepEqual(await the.source.list(), [backupName(clusterId, HOUR_MS)]);
 });
 
-test('the leader verifies the images of the newest backup, and no earlier empty list', async (t) => {
-  const the = await scheduledCluster({ schedule: '0 0 1 1 *', verifySchedule: '@hourly' });
-  const id = the.store.cluster()?.id ?? '';
-  const stop = new AbortController();
-  const deps = {
-    ...the,
-    log: silentLog,
-    openStore: () => the.target,
-    verify: async () => undefined,
-    verifyImages: () => Promise.reject(new Error('damaged')),
-  };
-  const ended = runBackupVerification(deps, stop.signal);
-  t.teardown(() => {
-    stop.abort();
-    return ended;
-  });
-  const errorsWith = async (...names: string[]) => {
-    for (const name of names) the.files.set(name, Buffer.alloc(1));
-    const checkedAtMs = () => the.store.cluster()?.backupStatus?.verification?.checkedAtMs;
-    const before = checkedAtMs();
-    await the.pass(HOUR_MS);
-    await the.until(() => checkedAtMs() !== before);
-    return the.store.cluster()?.backupStatus?.verification?.errors;
-  };
-  const at = (hour: number) => (Math.ceil(the.clock.now() / HOUR_MS) + hour) * HOUR_MS;
-  const list = imageListName(id, at(0), '0'.repeat(16));
-  t.deepEqual(await errorsWith(backupName(id, at(0)), list), [`${list}: damaged`]);
-  t.deepEqual(await errorsWith(imageListName(id, at(0), NO_BLOBS), backupName(id, at(1))), []);
-});
+test.serial(
+  'the leader verifies the images of the newest backup, and no earlier empty list',
+  async (t) => {
+    const the = await scheduledCluster({ schedule: '0 0 1 1 *', verifySchedule: '@hourly' });
+    const id = the.store.cluster()?.id ?? '';
+    const stop = new AbortController();
+    const deps = {
+      ...the,
+      log: silentLog,
+      openStore: () => the.target,
+      verify: async () => undefined,
+      verifyImages: () => Promise.reject(new Error('damaged')),
+    };
+    const ended = runBackupVerification(deps, stop.signal);
+    t.teardown(() => {
+      stop.abort();
+      return ended;
+    });
+    const errorsWith = async (...names: string[]) => {
+      for (const name of names) the.files.set(name, Buffer.alloc(1));
+      const checkedAtMs = () => the.store.cluster()?.backupStatus?.verification?.checkedAtMs;
+      const before = checkedAtMs();
+      await the.pass(HOUR_MS);
+      await the.until(() => checkedAtMs() !== before);
+      return the.store.cluster()?.backupStatus?.verification?.errors;
+    };
+    const at = (hour: number) => (Math.ceil(the.clock.now() / HOUR_MS) + hour) * HOUR_MS;
+    const list = imageListName(id, at(0), '0'.repeat(16));
+    t.deepEqual(await errorsWith(backupName(id, at(0)), list), [`${list}: damaged`]);
+    t.deepEqual(await errorsWith(imageListName(id, at(0), NO_BLOBS), backupName(id, at(1))), []);
+  },
+);
 
-test('the status reports failed images without naming them in the event', async (t) => {
+test.serial('the status reports failed images without naming them in the event', async (t) => {
   const the = await scheduledCluster();
   const status = { stored: 0, failed: 1, errors: ['image secret-app: down'] };
   t.teardown(the.lead({ backUpImages: async () => ({ status, prune: async () => undefined }) }));
