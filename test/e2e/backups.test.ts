@@ -187,9 +187,12 @@ test.serial('a scheduled backup restores the cluster on a new host', async (t) =
   t.is(await cluster.ok(second, 'run --rm --network none --pull never app:1 cat /version'), 'new');
   await cluster.ok(second, 'node rm -f', first.name);
   await cluster.ok(second, 'service rollback -q app_web');
-  const [task] = await cluster.running(second, 'app_web', 1);
-  const seen = task && (await cluster.execIn(task, 'sh -c', 'cat /version; sha256sum /data'));
-  t.is(seen?.stdout.trim(), `old\n${digestOf(data)}  /data`);
+  await cluster.running(second, 'app_web', 1);
+  const id = await cluster.ok(second, 'ps -q -f label=com.docker.swarm.service.name=app_web');
+  t.is(
+    await cluster.ok(second, `exec ${id} sh -c`, 'cat /version; sha256sum /data'),
+    `old\n${digestOf(data)}  /data`,
+  );
 
   t.regex(restored, /backups are suspended/);
   t.regex(await cluster.shoal(second, 'backup', 'status'), /^SUSPENDED/);
