@@ -94,6 +94,8 @@ const STANDALONE_SHIMS = 'standalone';
 const PLUGIN_NAMESPACE = 'shoal-plugins';
 /** The maximum time that startup waits for standalone containers if a plugin or a file system can hang. */
 const STANDALONE_WAIT_MS = 5_000;
+/** The same limit while containers are running. A long wait would mark the node as down and replace its tasks. */
+const WARM_STANDALONE_WAIT_MS = 500;
 
 type Context = OpenContext<
   {
@@ -213,7 +215,8 @@ export function openContainers(context: Context, ports: ContainersPorts) {
       opening.catch((error: unknown) => {
         log.error('cannot apply the restart policies', { error: messageOf(error) });
       });
-      await within(clock, STANDALONE_WAIT_MS, Promise.allSettled([opening]));
+      const waitMs = isColdStart ? STANDALONE_WAIT_MS : WARM_STANDALONE_WAIT_MS;
+      await within(clock, waitMs, Promise.allSettled([opening]));
     },
 
     removeInterruptedRestores(): void {

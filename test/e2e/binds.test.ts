@@ -175,11 +175,11 @@ test.serial('a bind source on a hung file system affects only its own containers
   await until('a task to fail', async () =>
     (await cluster.ok(manager, 'service ps --no-trunc hung')).includes(timeout),
   );
+  t.is((await cluster.running(manager, 'beside', 1))[0]?.ID, beside?.ID);
 
   // The new shoald starts the container with the restart policy again.
   await cluster.local('kill', '--host', host.name, '--only', 'agent');
   await until('the host to answer', async () => (await cluster.docker(host, 'info')).code === 0);
   t.is(await cluster.ok(host, 'run --rm --entrypoint echo', IMAGE, 'works'), 'works');
-  t.is((await cluster.running(manager, 'beside', 1))[0]?.ID, beside?.ID);
   await cluster.ok(manager, 'service rm hung beside');
 });
