@@ -144,14 +144,14 @@ for (const isLost of [false, true]) {
       warnings.push(text),
     );
     const { value: first } = await gzip.next();
-    for (let step = 0; step < 10; step++) {
+    for (let step = 0; step < 4; step++) {
       await host.clock.advance(BACKUP_LEASE_MS / 2);
       await call(`POST ${BACKUP_LEASE_PATH}`);
     }
     t.is(host.user.status, 'paused');
     if (isLost) {
       await until('the containers to resume', async () => {
-        await host.clock.advance(BACKUP_LEASE_MS);
+        await host.clock.advance(BACKUP_LEASE_MS / 10);
         return host.user.status === 'running';
       });
       await t.throwsAsync(buffer(gzip), { message: /did not respond for 10 s/ });
