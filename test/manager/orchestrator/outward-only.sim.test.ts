@@ -6,18 +6,16 @@ import { explainService } from '../../../manager/control/explain-service.ts';
 import { agentClusterInfo } from '../../../manager/model/agent-cluster-info.ts';
 import { createAction } from '../../../manager/store/tables.ts';
 import {
-  type DeepPartial,
   NodeAvailability,
   NodeDescription,
   NodeSpec,
   OverlayReach,
-  type ServiceSpec,
   TaskState,
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import { SimulatedCluster } from '../../support/leader.ts';
 import { networkFixture, serviceFixture } from '../../support/objects.ts';
 
-type Spec = DeepPartial<ServiceSpec>;
+type Spec = NonNullable<NonNullable<Parameters<typeof serviceFixture>[0]>['spec']>;
 const { SUSPECT, UNREACHABLE } = OverlayReach;
 const OVERLAY = networkFixture({ spec: { name: 'app', driver: 'overlay' } });
 const PORT = { protocol: 'tcp', targetPort: 80, publishedPort: 8080 };
