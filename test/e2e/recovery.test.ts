@@ -1,5 +1,5 @@
 // Runs the commands of docs/guides/recovery.md after all hosts of a cluster were destroyed. Only the addresses, the
-// join token and the path of the backups differ from the page.
+// join token, and the schedule and path of the backups differ from the page.
 import { execFile } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { cp, mkdir, mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
@@ -42,6 +42,7 @@ async function runStep(pattern: RegExp, target = bucket()): Promise<string> {
   const script = step.script
     .replace('SWMTKN-1-...', token)
     .replace('/mnt/backups', target)
+    .replace('0 3 * * *', '0 3 29 2 *')
     .replace(/192\.168\.0\.(\d)/g, (_, index) => hostNamed(`h${index}`).address);
   const output = await run(hostNamed(step.hostNames[0]), script);
   token = /SWMTKN-\S+/.exec(output)?.[0] ?? token;
@@ -64,7 +65,9 @@ async function destroy(...names: string[]): Promise<void> {
 /** Requests the site over HTTPS, and accepts only the certificate authority of the original cluster. */
 function siteRows(host: Host): Promise<string> {
   const request = `curl -fsS -m 10 --cacert ca.pem --resolve shop.example.com:443:${host.address} https://shop.example.com/cgi-bin/rows`;
-  return until('the site to report its rows', () => run(host, request), LIMIT_MS);
+  // The page is empty while the database starts.
+  const rows = async () => (await run(host, request)) || undefined;
+  return until('the site to report its rows', rows, LIMIT_MS);
 }
 
 async function fingerprints(): Promise<string[]> {
@@ -92,7 +95,7 @@ test.before(async () => {
   await run(h1, 'shoal ingress certificate ca > ca.pem');
 
   const sql = (statement: string) =>
-    run(h2, `docker exec $(docker ps -qf name=shop_db) psql -h localhost -c '${statement}'`);
+    run(h2, `docker exec $(docker ps -qf name=shop_db) psql -h 127.0.0.1 -c '${statement}'`);
   await until(
     'PostgreSQL to start',
     () => sql('create table if not exists orders (n int)'),
@@ -115,6 +118,7 @@ test.serial('one command brings the site back on new hosts, and changes no backu
   const before = await fingerprints();
   const [h4, h5] = await Promise.all([addHost('h4'), addHost('h5')]);
   await runStep(/swarm init/);
+  await cluster.ok(h4, 'swarm update --dispatcher-heartbeat 5s');
   await runStep(/swarm join/);
   await cluster.ready(h4, 2);
 
@@ -124,7 +128,7 @@ test.serial('one command brings the site back on new hosts, and changes no backu
   for (const text of [plan, shown]) {
     t.regex(text, /^h1 +manager +h4\nh2 +manager +h5$/m);
     t.regex(text, /^shop_pgdata of h2 +\S+Z on h2, \S+ +shop_db$/m);
-    t.regex(text, /^shop_web\S+ +the backup +shop_web$/m);
+    t.regex(text, /^shop-web\S+ +the backup +shop_web$/m);
   }
   t.is(await cluster.ok(h4, 'service ls -q'), '');
 
