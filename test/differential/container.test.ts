@@ -174,7 +174,9 @@ compare('container logs match Docker', async (engine) => {
 
 compare('stats, top, changes and archives match Docker', async (engine) => {
   const HostConfig = { Memory: 2 ** 26, PidsLimit: 20 };
-  await run(engine, 'busy', `echo x >/tmp/file; rm /etc/group; echo ready; ${FOREVER}`, {
+  // cgroup v2 lists a device only after the container's first I/O on it.
+  const flush = '[ ! -e /sys/fs/cgroup/io.stat ] || sync /tmp/file';
+  await run(engine, 'busy', `echo x >/tmp/file; ${flush}; rm /etc/group; echo ready; ${FOREVER}`, {
     HostConfig,
   });
   await until('the files', async () =>
@@ -184,7 +186,13 @@ compare('stats, top, changes and archives match Docker', async (engine) => {
     `.cpu_stats.${name}`,
     `.precpu_stats.${name}`,
   ]);
-  const measured = [...counters, '.memory_stats.*usage', '.memory_stats.stats', '.networks'];
+  const measured = [
+    ...counters,
+    '.memory_stats.*usage',
+    '.memory_stats.stats',
+    '.networks',
+    '.blkio_stats.*.value',
+  ];
   const stats = (query: string, kind = 'stats') =>
     engine.observe(kind, `GET /containers/busy/stats?${query}`, { measured });
   await stats('stream=false');

@@ -100,7 +100,8 @@ check 'a container starts in a systemd slice' prints 0::/apps.slice/ \
 check 'a container moves its process into a child cgroup' docker run -d --name nested --privileged --network none shoal-web:1 \
   sh -c 'mkdir /sys/fs/cgroup/init && echo 1 >/sys/fs/cgroup/init/cgroup.procs && exec sleep 600'
 check 'docker top lists that process' soon sh -c "docker top nested | grep -E '[0-9] +sleep 600'"
-check 'that container is removed' docker rm -f nested
+check 'a paused container can be killed' sh -c 'docker pause nested && docker kill nested'
+check 'and removed by force' sh -c 'docker start nested && docker pause nested && docker rm -f nested'
 check 'a container can lock unlimited memory' same unlimited "$(run --ulimit memlock=-1 shoal-web:1 sh -c 'ulimit -l')"
 restrict_namespaces() {
   sysctl -q user.max_user_namespaces=0

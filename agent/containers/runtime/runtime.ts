@@ -385,7 +385,7 @@ export class ContainerdRuntime implements Runtime {
     entry.wasStopped ||= isLast;
     await this.#signal(entry, signal);
     // A paused container receives signals only after it resumes. As in Docker, SIGKILL and the stop signal unpause it.
-    if (isLast && entry.state.status === 'paused') await this.unpause(id);
+    if (isLast && entry.state.status === 'paused') await this.#unlessExited(id, this.unpause(id));
   }
 
   async remove(id: string, { force }: { force: boolean }): Promise<void> {
@@ -573,6 +573,15 @@ export class ContainerdRuntime implements Runtime {
     if (!signalMember(entry.state.pid, id, signal)) await this.#store.kill(id, signal);
   }
 
+  /** Ignores the failure to resume a container that has exited. On cgroup v2, a fatal signal also kills a frozen process. */
+  async #unlessExited(id: string, resuming: Promise<void>): Promise<void> {
+    try {
+      await resuming;
+    } catch (error) {
+      if (!(await this.#store.waitForExit(id, EXIT_NOTICE_MS))) throw error;
+    }
+  }
+
   async #forceKill(entry: Entry): Promise<void> {
     entry.removing = true;
     const { id } = entry.config;
@@ -586,7 +595,7 @@ export class ContainerdRuntime implements Runtime {
     end.catch(() => undefined);
     try {
       await this.#signal(entry, SIGKILL);
-      if (entry.state.status === 'paused') await this.#store.resumeTask(id);
+      if (entry.state.status === 'paused') await this.#unlessExited(id, this.#store.resumeTask(id));
       if (entry.alive) await end;
     } finally {
       timer.cancel();

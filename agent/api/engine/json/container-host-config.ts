@@ -25,14 +25,17 @@ export function shownHostConfig(
   config: ContainerConfig,
   ociRuntime: string,
   cgroupVersion: HostFacts['cgroupVersion'],
+  hasStarted: boolean,
 ): DockerJson {
   const { standalone } = config;
-  const json = standalone?.hostConfig ?? taskHostConfig(config, ociRuntime);
+  const json = standalone?.hostConfig ?? taskHostConfig(config, ociRuntime, cgroupVersion);
   const stored = hostConfig.decode(json, 'HostConfig');
   const { privileged, securityOpt, links } = stored;
   const isUnlabelled =
     (privileged || stored.ipcMode === 'host' || stored.pidMode === 'host') &&
     !securityOpt.some((option) => option.startsWith('label'));
+  // cgroup v2 cannot disable the OOM killer. Docker resets the field at creation, and clears it at the first start.
+  const discarded = hasStarted ? null : false;
   const hasLinks = links.length > 0 && [DEFAULT_NETWORK, 'none'].includes(networkMode(config));
   return {
     ...(exactHostConfig.encode({ json, largeIntegers: standalone?.largeIntegers }) as DockerJson),
@@ -42,7 +45,7 @@ export function shownHostConfig(
       ? links.map(linkOf).map(([alias, target]) => `/${target}:/${config.name}/${alias}`)
       : null,
     ...(isUnlabelled && { SecurityOpt: [...securityOpt, 'label=disable'] }),
-    OomKillDisable: stored.oomKillDisable ?? (cgroupVersion === 1 ? false : null),
+    OomKillDisable: cgroupVersion === 1 ? (stored.oomKillDisable ?? false) : discarded,
     MaskedPaths: stored.maskedPaths ?? (privileged ? null : MASKED_PATHS),
     ReadonlyPaths: stored.readonlyPaths ?? (privileged ? null : READONLY_PATHS),
   };
@@ -112,7 +115,7 @@ function securityOptions({ security = {} }: ContainerConfig): string[] | null {
   return options.length > 0 ? options : null;
 }
 
-function taskHostConfig(config: ContainerConfig, ociRuntime: string) {
+function taskHostConfig(config: ContainerConfig, ociRuntime: string, cgroupVersion: 1 | 2) {
   const { resources } = config;
   return {
     ...hostConfigJson(hostConfig.decode({}, ''), undefined),
@@ -130,7 +133,7 @@ function taskHostConfig(config: ContainerConfig, ociRuntime: string) {
     PortBindings: portMapJson(config, [], ''),
     CapAdd: config.capabilityAdd.length > 0 ? config.capabilityAdd : null,
     CapDrop: config.capabilityDrop.length > 0 ? config.capabilityDrop : null,
-    CgroupnsMode: 'host',
+    CgroupnsMode: config.namespaces?.cgroup ?? (cgroupVersion === 2 ? 'private' : 'host'),
     GroupAdd: config.groups.length > 0 ? config.groups : null,
     IpcMode: 'private',
     OomScoreAdj: config.oomScoreAdj,

@@ -1,5 +1,6 @@
 import { humanDuration } from '../../../../shared/docker/duration.ts';
 import type { HealthView } from '../../../containers/common/health-store.ts';
+import { APPARMOR_PROFILE } from '../../../containers/runtime/apparmor.ts';
 import type { ContainerConfig, ContainerState } from '../../../containers/runtime/types.ts';
 import type { ImageConfig } from '../../../image/types.ts';
 import type { Call } from '../../http/http.ts';
@@ -106,6 +107,7 @@ export type ContainerFacts = Readonly<{
   /** Name of this host's OCI runtime. */
   ociRuntime?: string;
   cgroupVersion?: HostFacts['cgroupVersion'];
+  hasApparmor?: boolean | undefined;
   version?: Pick<Call, 'api' | 'hasVersion'>;
 }>;
 
@@ -119,6 +121,7 @@ export function containerJson(
     execIds = [],
     ociRuntime = 'runc',
     cgroupVersion = 2,
+    hasApparmor = false,
     version = { api: MAX_MINOR, hasVersion: true },
   }: ContainerFacts = {},
 ) {
@@ -126,6 +129,8 @@ export function containerJson(
   const portMap = portMapJson(config, reachablePorts(config, image));
   const macAddress = requestedMacAddress(config);
   const isRestarting = state.status === 'restarting';
+  const hasStarted = state.startedAtMs > 0;
+  const defaultProfile = config.security?.privileged ? 'unconfined' : APPARMOR_PROFILE;
   const file = (name: string) => folder && `${folder}/${name}`;
   return {
     Id: config.id,
@@ -158,9 +163,9 @@ export function containerJson(
     Platform: 'linux',
     MountLabel: '',
     ProcessLabel: '',
-    AppArmorProfile: config.security?.apparmor ?? '',
+    AppArmorProfile: config.security?.apparmor || (hasApparmor && hasStarted ? defaultProfile : ''),
     ExecIDs: execIds.length > 0 ? execIds : null,
-    HostConfig: shownHostConfig(config, ociRuntime, cgroupVersion),
+    HostConfig: shownHostConfig(config, ociRuntime, cgroupVersion, hasStarted),
     GraphDriver: { Name: 'overlayfs', Data: null },
     Mounts: mountPointsJson(config),
     Config: {

@@ -189,6 +189,7 @@ async function inspect(deps: Deps, execs: ExecTable, call: Call): Promise<Reply>
       execIds: container.state.pid > 0 ? execs.unfinished(container.config.id) : [],
       ociRuntime: deps.host.ociRuntime.name,
       cgroupVersion: deps.host.cgroupVersion,
+      hasApparmor: deps.host.confinement?.apparmor,
       version: call,
     }),
     ...(isTrue(call.query.get('size')) &&

@@ -484,3 +484,23 @@ test('external CAs are returned as the client sent them', (t) => {
   };
   t.like(clusterSpec.encode(clusterSpec.decode({ CAConfig }, '')), { CAConfig });
 });
+
+test('inspect shows the defaults of a host with cgroup v2 and AppArmor as Docker does', (t) => {
+  const shown = (state: typeof RUNNING, security = {}) =>
+    wire(
+      containerJson({ config: containerConfig('sleep 1', { security }), state }, undefined, {
+        cgroupVersion: 2,
+        hasApparmor: true,
+      }),
+    );
+  t.like(shown(RUNNING), {
+    AppArmorProfile: 'docker-default',
+    HostConfig: { OomKillDisable: null, CgroupnsMode: 'private' },
+  });
+  t.like(shown({ ...RUNNING, startedAtMs: 0 }), {
+    AppArmorProfile: '',
+    HostConfig: { OomKillDisable: false },
+  });
+  t.like(shown(RUNNING, { privileged: true }), { AppArmorProfile: 'unconfined' });
+  t.like(shown(RUNNING, { apparmor: 'mine' }), { AppArmorProfile: 'mine' });
+});
