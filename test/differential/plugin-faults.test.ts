@@ -152,7 +152,7 @@ compare('containers get their volumes again after a power loss', async (engine) 
   }
   await outcome(engine, 'volume-plugin', 'exec power cat /v/file');
   const mounts = calls(engine, 'Mount');
-  engine.record('volume-plugin', new Set(mounts).size === mounts.length, { label: 'unique IDs' });
+  engine.record('volume-plugin-unique-ids', new Set(mounts).size === mounts.length);
   await removeRemote(engine, 'power');
   await engine.ok('rm -f saved');
   await until('the removal', async () => (await engine.docker('volume rm saved')).code === 0);

@@ -99,7 +99,7 @@ export class VolumePlugins {
         if (!(error instanceof PluginRejection)) throw error;
       });
     }
-    // Each call has a new ID, as in Docker. A plugin that saves its IDs rejects one that it had before a power loss.
+    // Each call has a new ID, because a plugin that saves its IDs rejects one that it had before a power loss.
     const id = newHexId(this.#random);
     const record = { driver, id, instance: await this.#client.instanceOf?.(driver) };
     // Write the record first. Otherwise, a crash would leave the volume mounted with no Unmount call to follow.
