@@ -1,6 +1,7 @@
+import { setTimeout as delay } from 'node:timers/promises';
 import { BackupFileError } from '../../../../shared/backup-format.ts';
 import { printable } from '../../../../shared/text.ts';
-import type { Engine } from '../../../engine/io/engine.ts';
+import { type Engine, EngineError } from '../../../engine/io/engine.ts';
 import { clearProgress, printLine, showBytes, warn } from '../../../output/io/output.ts';
 import { changeLocation } from '../../../volume/io/locations.ts';
 import type { VolumeStateJson } from '../../../volume/volume-move.ts';
@@ -10,6 +11,10 @@ import type { Host } from '../replacements.ts';
 import type { PlannedVolume } from '../volume-plan.ts';
 import { whileMounted } from './mounted.ts';
 import { changeRecovery } from './progress.ts';
+
+/** After an aborted restore, a node rejects the next one until it has discarded the files. */
+const DISCARD_MS = 120_000;
+const RETRY_MS = 1_000;
 
 export type VolumeContext = Readonly<{
   engine: Engine;
@@ -68,10 +73,13 @@ async function upload(
   node: Host | undefined,
 ): Promise<void> {
   const to = { volume, node: node?.id, mustExist: node === undefined, keepsRecords: true };
+  let busyUntilMs = 0;
   for (const { name } of backups) {
     try {
       const from = { source, name, volume, passphrase };
-      const result = await restoreVolumeBackup(engine, from, to, showBytes(`of ${volume} read`));
+      const result = await retryUntil(busyUntilMs, () =>
+        restoreVolumeBackup(engine, from, to, showBytes(`of ${volume} read`)),
+      );
       clearProgress();
       printLine(printable(node === undefined ? result : `${result} on ${node.name}`));
       return;
@@ -79,7 +87,19 @@ async function upload(
       clearProgress();
       if (!(error instanceof BackupFileError)) throw error;
       warn(`skipping ${name}: ${error.message}`);
+      busyUntilMs = performance.now() + DISCARD_MS;
     }
   }
   throw new Error('all of its backups are damaged');
+}
+
+async function retryUntil<T>(endMs: number, request: () => Promise<T>): Promise<T> {
+  for (;;) {
+    try {
+      return await request();
+    } catch (error) {
+      if (!(error instanceof EngineError) || performance.now() > endMs) throw error;
+      await delay(RETRY_MS);
+    }
+  }
 }
