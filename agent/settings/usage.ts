@@ -47,7 +47,7 @@ export const FLAGS = [
   [
     'replication-directory',
     'PATH',
-    'Existing directory that stores copies of replicated volumes in files, instead of LVM (can deadlock under memory pressure)',
+    'Existing directory that stores copies of replicated volumes in files, for hosts without a disk for LVM',
   ],
   [
     'volume-watchdog-device',

@@ -10,6 +10,7 @@
 # acme-dns-program: /etc/shoal/dns   # managers only: changes TXT records for DNS-01 challenges
 # host-program: /etc/shoal/hosts   # managers only: provisions hosts for node autoscaling
 # replication-volume-group: shoal   # the LVM volume group for replicated volumes
+# replication-directory: /srv/replicated   # or a directory for them, on a host with one disk
 # insecure-registry: [registry.example:5000]
 # registry-mirrors: [https://mirror.example]
 # log-opts: {max-size: 10m, max-file: "3"}

@@ -29,7 +29,7 @@ export const FLAG_DETAILS: Readonly<Partial<Record<(typeof FLAGS)[number][0], Fl
     note: 'See [Replicated volumes](../guides/storage.md#replicated-volumes).',
   },
   'replication-directory': {
-    note: 'See [Files instead of LVM](../guides/storage.md#files-instead-of-lvm).',
+    note: "Read DRBD's warning in [Files instead of LVM](../guides/storage.md#files-instead-of-lvm) first.",
   },
   'volume-watchdog-device': { note: 'See [The watchdog](../guides/storage.md#the-watchdog).' },
   'host-program': { note: 'See [Node autoscaling](../guides/scaling.md#node-autoscaling).' },
