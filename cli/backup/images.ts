@@ -1,4 +1,5 @@
 // Restores the images that are in no registry, and the large shipped files, that belong to a backup of a cluster.
+import { BackupFileError } from '../../shared/backup-format.ts';
 import {
   distinctBlobs,
   entryTitle,
@@ -8,7 +9,7 @@ import {
   type StoredImage,
   storedEntries,
 } from '../../shared/backups/image-list.ts';
-import { blobName, imageListFor } from '../../shared/backups/image-names.ts';
+import { blobName, imageListFor, type NamedImageList } from '../../shared/backups/image-names.ts';
 import { backupName, type NamedBackup } from '../../shared/backups/names.ts';
 import { digestOfName } from '../../shared/docker/reference.ts';
 import { messageOf } from '../../shared/errors.ts';
@@ -33,9 +34,12 @@ export type RestoredImages = Readonly<{ loaded: string[]; present: string[]; fai
 
 type Read = (blob: StoredBlob) => AsyncIterable<Uint8Array>;
 
+/** Maximum number of image lists to try. With a wrong passphrase, all of them fail. */
+const MAX_LISTS = 3;
+
 /**
- * Lists the images and shipped files of a cluster's backup. It needs no daemon, and downloads no image. Throws if the
- * image list cannot be read.
+ * Lists the images and shipped files of a cluster's backup. It needs no daemon, and downloads no image. Throws if neither
+ * its image list nor an earlier one can be read.
  */
 export async function imagesOfBackup(
   source: BackupSource,
@@ -43,26 +47,57 @@ export async function imagesOfBackup(
   passphrase: string,
 ): Promise<BackupImages> {
   const { clusterId } = backup;
-  const list = imageListFor(await source.list(), backup);
-  const isOwn = list?.atMs === backup.atMs;
-  const none = { clusterId, entries: [], bytes: 0 };
-  if (list === undefined) return { ...none, warnings: [] };
-  const all = await openImageList(list, await source.read(list.name), passphrase).catch(
-    (error: unknown) => {
-      if (isOwn) throw new Error(`${list.name}: ${messageOf(error)}`, { cause: error });
-      return messageOf(error);
-    },
-  );
-  const fallback = `the backup has no image list, and the earlier list ${list.name}`;
-  if (typeof all === 'string') return { ...none, warnings: [`${fallback} cannot be read: ${all}`] };
+  const { found, failures } = await readImageList(source, backup, passphrase);
+  const [failure] = failures;
+  const isOwnDamaged = failure?.list.atMs === backup.atMs;
+  const reason = isOwnDamaged
+    ? `the image list ${failure.list.name} cannot be read (${failure.message})`
+    : 'the backup has no image list';
+  if (found === undefined) {
+    if (isOwnDamaged) throw new Error(`${failure.list.name}: ${failure.message}`);
+    const warnings = failures.map(
+      ({ list, message }) =>
+        `${reason}, and the earlier list ${list.name} cannot be read: ${message}`,
+    );
+    return { clusterId, entries: [], bytes: 0, warnings };
+  }
+  const { list, all } = found;
   const warnings = all.flatMap((entry) => {
     if (entry.kind === 'missing') return `${entry.name} is not in the backup: ${entry.error}`;
     if (entry.kind === 'shipped' || digestOfName(entry.name) !== undefined) return [];
     return `a service uses image ${entry.name} without a digest, so nodes cannot fetch it from each other: run "shoal backup restore ${backupName(clusterId, backup.atMs)} --images-only" on each node that needs it`;
   });
-  if (!isOwn) warnings.unshift(`${fallback} is used instead: newer images can be missing`);
+  if (list.atMs !== backup.atMs) {
+    warnings.unshift(
+      `${reason}, and the earlier list ${list.name} is used instead: newer images can be missing`,
+    );
+  }
   const bytes = distinctBlobs(all).reduce((sum, { size }) => sum + size, 0);
   return { clusterId, entries: storedEntries(all), bytes, warnings };
+}
+
+/** Returns the newest image list up to the backup that can be read, and the errors of the newer ones. */
+async function readImageList(
+  source: BackupSource,
+  backup: Pick<NamedBackup, 'clusterId' | 'atMs'>,
+  passphrase: string,
+) {
+  const names = new Set(await source.list());
+  const failures: Readonly<{ list: NamedImageList; message: string }>[] = [];
+  while (failures.length < MAX_LISTS) {
+    const list = imageListFor([...names], backup);
+    if (list === undefined) break;
+    try {
+      const all = await openImageList(list, await source.read(list.name), passphrase);
+      return { found: { list, all }, failures };
+    } catch (error) {
+      failures.push({ list, message: messageOf(error) });
+      // After a network error, the next attempt can still read this list.
+      if (!(error instanceof BackupFileError)) break;
+      names.delete(list.name);
+    }
+  }
+  return { found: undefined, failures };
 }
 
 /**

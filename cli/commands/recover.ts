@@ -38,7 +38,13 @@ export const recover = command({
     release: {
       value: 'SERVICE',
       many: true,
-      about: 'Start this service even if its data or its image cannot be restored',
+      about:
+        'Start this service even if its image, a host path or the backup of a volume is missing',
+    },
+    'skip-volume': {
+      value: 'VOLUME',
+      many: true,
+      about: 'Do not restore this volume, and start its services without its backup',
     },
     'recreate-volume': {
       value: 'VOLUME',
@@ -92,6 +98,7 @@ export const recover = command({
       choices: flags.node ?? [],
       released: flags.release ?? [],
       recreated: flags['recreate-volume'] ?? [],
+      skipped: flags['skip-volume'] ?? [],
       mountImage: flags['mount-image'],
     });
   },

@@ -5,6 +5,7 @@ import type { BackupImages } from '../images.ts';
 import { timeText } from './point-in-time.ts';
 import { type LostHost, managerCount, type Pair } from './replacements.ts';
 import { type LostCluster, serviceName } from './state.ts';
+import { type Collision, collisionsOf } from './volume-placement.ts';
 import {
   externalVolumesOf,
   hostPathsOf,
@@ -24,8 +25,10 @@ export type Plan = VolumePlan &
     /** Empty if the new nodes have not joined yet. */
     pairs: readonly Pair[];
     images: BackupImages;
-    /** Why an image or an archive of shipped files is not available, by the name of the image or the secret. */
+    /** Why an image is not available, by its name. */
     missingImages: ReadonlyMap<string, string>;
+    /** The names of the volumes that the user has excluded. */
+    skipped: readonly string[];
     isDrill: boolean;
   }>;
 
@@ -39,12 +42,19 @@ To practice while they are running, use --drill.`;
 
 export function planText(plan: Plan): string {
   const { backup, state, volumes, unused } = plan;
+  const collisions = collisionsOf(volumes, plan.pairs);
+  const omitted = volumes.filter(
+    (one) => plan.skipped.includes(one.name) || collisions.some(({ volume }) => volume === one),
+  );
   const volumeRows = volumes.map((volume) => [
     volumeTitle(state, volume),
-    sourceText(volume, plan.isDrill),
+    omitted.includes(volume) ? 'NOT RESTORED' : sourceText(volume, plan.isDrill),
     volume.services.join(', ') || '-',
   ]);
-  const warnings = warningsOf(plan).map((text) => `Warning: ${printable(text)}\n`);
+  const warnings = [
+    ...collisions.map((one) => collisionText(state, one)),
+    ...warningsOf({ ...plan, volumes: volumes.filter((one) => !omitted.includes(one)) }),
+  ].map((text) => `Warning: ${printable(text)}\n`);
   return [
     `Cluster ${backup.clusterId} as of ${timeText(backup.atMs)}, with ${state.services.length} services\n`,
     nodesText(plan),
@@ -65,6 +75,13 @@ export function pairsText(pairs: readonly Pair[]): string {
     ['LOST NODE', 'ROLE', 'REPLACED BY'],
     pairs.map(({ lost, next }) => [lost.name, lost.wasManager ? 'manager' : 'worker', next.name]),
   );
+}
+
+export function collisionText(state: LostCluster, { volume, rival, host }: Collision): string {
+  const [newest] = volume.backups;
+  const remedy =
+    newest && `. To get its files, run "shoal backup restore ${newest.name} --volume NEW_NAME"`;
+  return `volume ${volumeTitle(state, volume)} is not restored, because ${host.name} gets ${volumeTitle(state, rival)}${remedy ?? ''}`;
 }
 
 function nodesText({ pairs, lost, nodes }: Plan): string {

@@ -246,6 +246,19 @@ test('damage is reported, stops the removal of blobs, and is repaired by the nex
   await t.notThrowsAsync(the.verify(1));
 });
 
+test('a restore uses the earlier image list if the newest one is damaged', async (t) => {
+  const the = await target(t);
+  await the.backUp(1, only(V1.reference));
+  await the.backUp(2, only(V1.reference), { keep: [1] });
+  const [earlier = '', newest = ''] = await the.named('.images');
+  await truncate(join(the.path, newest), 500);
+  const { entries, warnings } = await the.imagesAt(2);
+  t.like(entries, [{ digest: V1.digest }]);
+  t.regex(warnings.join(), /cannot be read .*truncated.* is used instead/);
+  await truncate(join(the.path, earlier), 0);
+  await t.throwsAsync(the.imagesAt(2), { message: new RegExp(`^${newest}: .*truncated`) });
+});
+
 test('without a listing, blobs are stored once a day', async (t) => {
   const the = await target(t);
   const counts: number[] = [];

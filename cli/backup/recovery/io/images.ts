@@ -64,7 +64,7 @@ export async function missingImagesOf(
   return new Map(images.flatMap((image, i) => (reasons[i] ? [[image, reasons[i]] as const] : [])));
 }
 
-/** Loads the images and shipped files. Returns the errors by the name of the image or of the files' secret. */
+/** Loads the images and shipped files. Returns the errors by the name of the entry. */
 export async function loadImages(
   engine: Engine,
   source: BackupSource,

@@ -3,15 +3,16 @@ import type { RecoveryJson } from '../../../../shared/docker/api/recovery.ts';
 import { printable } from '../../../../shared/text.ts';
 import { UsageError } from '../../../command-line/arguments.ts';
 import type { Engine } from '../../../engine/io/engine.ts';
-import { printLine, printText } from '../../../output/io/output.ts';
+import { printLine, printText, warn } from '../../../output/io/output.ts';
 import type { RestoreOptions } from '../../cluster.ts';
 import type { SizedBackupSource } from '../../io/backup-source.ts';
 import type { Passphrase } from '../../passphrase-variants.ts';
-import { type Plan, pairsText, planText } from '../plan-text.ts';
+import { collisionText, type Plan, pairsText, planText } from '../plan-text.ts';
 import { timeText, usableBackups } from '../point-in-time.ts';
 import { chooseReplacements, type Pair, parseChoices } from '../replacements.ts';
 import { serviceName } from '../state.ts';
-import { planVolumes, type StoredBackup } from '../volume-plan.ts';
+import { collisionsOf } from '../volume-placement.ts';
+import { planVolumes, type StoredBackup, volumeTitle } from '../volume-plan.ts';
 import { loadImages, missingImagesOf, storedImages } from './images.ts';
 import { lostHosts, promoteManagers, recordedPairs, waitForHosts } from './nodes.ts';
 import { changeRecovery, readRecovery } from './progress.ts';
@@ -33,6 +34,7 @@ export type RecoverOptions = ServiceOptions &
     /** Entries of the form `LOST=NEW`. */
     choices: readonly string[];
     recreated: readonly string[];
+    skipped: readonly string[];
   }>;
 
 type Run = Readonly<{
@@ -111,7 +113,7 @@ async function planOf(
   const expected = begun?.Nodes ?? lost.filter(({ wasReady }) => wasReady).length;
   const nodes = Math.max(1, hosts.length, options.nodes || hosts.length || expected);
   // A volume that an earlier run has created again is empty, even if this run does not name it.
-  const earlier = (begun?.Marks ?? []).flatMap((mark) => /^recreated (.+)/.exec(mark)?.[1] ?? []);
+  const earlier = markedVolumes(begun, 'recreated');
   const volumes = planVolumes(
     state,
     backups.filter(({ volume }) => volume !== ''),
@@ -122,9 +124,48 @@ async function planOf(
     if (released !== undefined && options.recreated.includes(name) && !earlier.includes(name))
       throw new UsageError(`cannot create volume ${name} again: service ${released} was released`);
   }
+  const unplanned = options.skipped.find(
+    (one) => !volumes.volumes.some(({ name }) => name === one),
+  );
+  if (unplanned !== undefined)
+    throw new UsageError(`invalid --skip-volume: the plan has no volume ${unplanned}`);
+  const skipped = [...options.skipped, ...markedVolumes(begun, 'skipped')];
   const images = await storedImages(options.source, opened, passphrase.value);
   const missingImages = await missingImagesOf(engine, opened, images);
-  return { ...volumes, backup, state, lost, nodes, pairs, images, missingImages, isDrill };
+  const plan = {
+    ...volumes,
+    backup,
+    state,
+    lost,
+    nodes,
+    pairs,
+    images,
+    missingImages,
+    skipped,
+    isDrill,
+  };
+  checkCollisions(plan);
+  return plan;
+}
+
+function markedVolumes(
+  recovery: RecoveryJson | undefined,
+  kind: 'recreated' | 'skipped',
+): string[] {
+  return (recovery?.Marks ?? []).flatMap((mark) =>
+    mark.startsWith(`${kind} `) ? mark.slice(kind.length + 1) : [],
+  );
+}
+
+function checkCollisions({ state, volumes, pairs, skipped }: Plan): void {
+  const found = collisionsOf(volumes, pairs).find(
+    ({ volume, isBlocking }) => isBlocking && !skipped.includes(volume.name),
+  );
+  if (found === undefined) return;
+  const titles = [found.rival, found.volume].map((volume) => volumeTitle(state, volume));
+  throw new Error(
+    `the volumes ${titles.join(' and ')} belong to different services, so ${found.host.name} cannot get both: add a node, or choose the replacements with --node`,
+  );
 }
 
 async function carryOut(run: Run, plan: Plan): Promise<void> {
@@ -141,11 +182,13 @@ async function carryOut(run: Run, plan: Plan): Promise<void> {
   const context = { engine, source: options.source, passphrase: passphrase.value };
   const failed = await restoreServices(context, { ...plan, pairs, missingImages }, options);
 
+  for (const one of collisionsOf(plan.volumes, pairs)) warn(collisionText(plan.state, one));
+
   const { Held } = await readRecovery(engine);
   if (Held.length > 0) {
     const lines = Held.map(({ Name, Reason }) => `  ${Name}: ${Reason}`).join('\n');
     throw new Error(
-      `these services are still held:\n${lines}\nProvide what is missing and run the command again, or start a service without it with --release SERVICE`,
+      `these services are still held:\n${lines}\nProvide what is missing and run the command again, or add --release SERVICE to start without it. To start without a volume that has a backup, add --skip-volume VOLUME`,
     );
   }
   await changeRecovery(engine, { Action: 'finish' });
@@ -168,6 +211,7 @@ async function replaceNodes({ engine, options, situation }: Run, plan: Plan): Pr
     const isAutomatic = situation.kind === 'empty' && situation.hosts.length === nodes;
     const hosts = await waitForHosts(engine, lost, nodes, isAutomatic);
     pairs = chooseReplacements(lost, hosts, parseChoices(options.choices, lost));
+    checkCollisions({ ...plan, pairs });
     if (!isAutomatic) printText(pairsText(pairs));
   }
   const Replacements = pairs.map((pair) => ({ LostID: pair.lost.id, NewID: pair.next.id }));

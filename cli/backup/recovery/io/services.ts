@@ -1,22 +1,31 @@
 // Restores what the held services wait for, and releases each one as soon as it has everything.
 import type { BindSourcesJson } from '../../../../shared/docker/api/bind-sources.ts';
-import type { ServiceJson } from '../../../../shared/docker/api/swarm.ts';
+import type { FileJson, ServiceJson } from '../../../../shared/docker/api/swarm.ts';
 import { messageOf } from '../../../../shared/errors.ts';
+import { SHIPPED_BLOB_LABEL } from '../../../../shared/labels/names.ts';
 import { printable } from '../../../../shared/text.ts';
 import { type Engine, NoDaemonError } from '../../../engine/io/engine.ts';
 import { printLine, warn } from '../../../output/io/output.ts';
 import { type Plan, shortImage } from '../plan-text.ts';
 import { serviceName } from '../state.ts';
+import { collisionsOf, hostOf } from '../volume-placement.ts';
 import { hostPathsOf, type PlannedVolume, volumeTitle } from '../volume-plan.ts';
 import { removeMountServices } from './mounted.ts';
 import { changeRecovery, readRecovery } from './progress.ts';
-import { restoreClusterVolume, restoreLocalVolume, type VolumeContext } from './volumes.ts';
+import {
+  restoreClusterVolume,
+  restoreLocalVolume,
+  skipVolume,
+  type VolumeContext,
+} from './volumes.ts';
 
 export type ServiceOptions = Readonly<{
-  /** The services that start even if something is missing. */
+  /** The services that start even if an image, a host path or the backup of a volume is missing. */
   released: readonly string[];
   mountImage: string | undefined;
 }>;
+
+type Containers = ReadonlyMap<string, ServiceJson['Spec']['TaskTemplate']['ContainerSpec']>;
 
 /** Returns the number of volumes that could not be restored although they have a backup. */
 export async function restoreServices(
@@ -29,18 +38,24 @@ export async function restoreServices(
   const { Held, Marks } = await readRecovery(engine);
   const context = { ...base, marks: Marks };
   const held = new Map(Held.map(({ Name, Reason }) => [Name, Reason]));
-  const images = await currentImages(engine);
-  const problems = await problemsOf(engine, plan, images, held);
+  const containers = await currentContainers(engine);
+  const problems = await problemsOf(engine, plan, containers, held);
+  const omitted = collisionsOf(plan.volumes, plan.pairs).map(({ volume }) => volume);
   // The volumes of a released service belong to its tasks.
   const waiting = plan.volumes.filter(
-    ({ kind, services }) =>
-      kind !== 'kept' && (services.length === 0 || services.some((name) => held.has(name))),
+    (volume) =>
+      volume.kind !== 'kept' &&
+      !omitted.includes(volume) &&
+      (volume.services.length === 0 || volume.services.some((name) => held.has(name))),
   );
+  // `--release` does not apply to these errors, because a service would start empty although its data exists.
+  const failures = new Map<string, string[]>();
   const updateHolds = async () => {
     for (const [Name, before] of held) {
       const next = waiting.find(({ services }) => services.includes(Name));
-      const problem = options.released.includes(Name) ? undefined : problems.get(Name)?.join('; ');
-      const Reason = problem ?? (next && `volume ${next.name} is not restored yet`);
+      const missing = options.released.includes(Name) ? [] : (problems.get(Name) ?? []);
+      const problem = [...(failures.get(Name) ?? []), ...missing].join('; ');
+      const Reason = problem || (next && `volume ${next.name} is not restored yet`);
       if (Reason === before) continue;
       if (Reason === undefined) {
         await changeRecovery(engine, { Action: 'release', Name });
@@ -53,9 +68,14 @@ export async function restoreServices(
     }
   };
   const restore = (volume: PlannedVolume) => {
-    if (volume.kind === 'local') return restoreLocalVolume(context, volume, hostOf(plan, volume));
+    if (plan.skipped.includes(volume.name)) return skipVolume(context, volume);
+    if (volume.kind === 'local') {
+      const host = hostOf(plan.pairs, volume);
+      if (host === undefined) throw new Error('no node replaces its node');
+      return restoreLocalVolume(context, volume, host);
+    }
     const usable = volume.services
-      .flatMap((name) => images.get(name) ?? [])
+      .flatMap((name) => containers.get(name)?.Image ?? [])
       .find((image) => !plan.missingImages.has(image));
     return restoreClusterVolume(context, volume, options.mountImage ?? usable);
   };
@@ -68,11 +88,14 @@ export async function restoreServices(
     } catch (error) {
       if (error instanceof NoDaemonError) throw error;
       const problem = `cannot restore volume ${volumeTitle(plan.state, volume)}: ${messageOf(error)}`;
+      const hasBackup = volume.backups.length > 0;
+      const reasons = hasBackup ? failures : problems;
       for (const name of volume.services)
-        problems.set(name, [...(problems.get(name) ?? []), problem]);
-      const isAccepted = volume.services.some((name) => options.released.includes(name));
-      if (volume.backups.length > 0) warn(problem);
-      if (volume.backups.length > 0 && !isAccepted) failed++;
+        reasons.set(name, [...(reasons.get(name) ?? []), problem]);
+      if (hasBackup) {
+        warn(problem);
+        failed++;
+      }
     }
     waiting.shift();
     await updateHolds();
@@ -80,36 +103,40 @@ export async function restoreServices(
   return failed;
 }
 
-/** A volume of an unknown or removed node goes to the first of the new nodes. */
-function hostOf({ pairs }: Plan, { nodeId }: PlannedVolume) {
-  const pair = pairs.find(({ lost }) => lost.id === nodeId) ?? pairs[0];
-  if (pair === undefined) throw new Error('no node replaces its node');
-  return pair.next;
-}
-
-/** Returns the image of each service by name. The user can have replaced a missing image since the restore. */
-async function currentImages(engine: Engine): Promise<Map<string, string>> {
+/** Returns the container spec of each service by name. The user can have replaced missing content since the restore. */
+async function currentContainers(engine: Engine): Promise<Containers> {
   const services = await engine.get<ServiceJson[]>('/services');
-  return new Map(
-    services.map(({ Spec }) => [Spec.Name, Spec.TaskTemplate.ContainerSpec?.Image ?? '']),
-  );
+  return new Map(services.map(({ Spec }) => [Spec.Name, Spec.TaskTemplate.ContainerSpec]));
 }
 
-/** Returns the missing images and host paths of the held services, by service name. */
+/** Returns the names of the secrets whose shipped files this manager lacks. */
+async function missingShippedFiles(engine: Engine): Promise<Set<string>> {
+  const missing = new Set<string>();
+  for (const { ID, Spec } of await engine.get<FileJson[]>('/secrets', {
+    label: [SHIPPED_BLOB_LABEL],
+  })) {
+    if (!(await engine.get<{ Stored: boolean }>(`/secrets/${ID}/blob`)).Stored)
+      missing.add(Spec.Name);
+  }
+  return missing;
+}
+
+/** Returns the missing images, shipped files and host paths of the held services, by service name. */
 async function problemsOf(
   engine: Engine,
   { state, missingImages }: Plan,
-  images: ReadonlyMap<string, string>,
+  containers: Containers,
   held: ReadonlyMap<string, string>,
 ): Promise<Map<string, string[]>> {
   const problems = new Map<string, string[]>();
+  const missingFiles = await missingShippedFiles(engine);
   for (const service of state.services) {
     const name = serviceName(service);
     if (!held.has(name)) continue;
-    const image = images.get(name) ?? '';
+    const { Image: image = '', Secrets = [] } = containers.get(name) ?? {};
     const found = missingImages.has(image) ? [`image ${shortImage(image)} is missing`] : [];
-    for (const { secretName } of service.spec?.task?.container?.secrets ?? []) {
-      if (missingImages.has(secretName)) found.push(`the shipped files ${secretName} are missing`);
+    for (const { SecretName = '' } of Secrets) {
+      if (missingFiles.has(SecretName)) found.push(`the shipped files ${SecretName} are missing`);
     }
     for (const source of hostPathsOf(service)) {
       const query = new URLSearchParams({ source });

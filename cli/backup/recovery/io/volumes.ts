@@ -66,6 +66,15 @@ export async function restoreClusterVolume(
   });
 }
 
+/** Records that a volume is not restored, so that no later run writes to it. A cluster volume is created empty. */
+export async function skipVolume(
+  { engine }: VolumeContext,
+  { name, kind }: PlannedVolume,
+): Promise<void> {
+  await changeRecovery(engine, { Action: 'mark', Name: `skipped ${name}` });
+  if (kind === 'cluster') await changeRecovery(engine, { Action: 'recreate-volume', Name: name });
+}
+
 /** Restores the newest backup that is intact. A damaged one leaves the volume empty. */
 async function upload(
   { engine, source, passphrase }: VolumeContext,

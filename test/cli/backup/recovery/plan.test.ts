@@ -7,6 +7,7 @@ import {
   parseChoices,
 } from '../../../../cli/backup/recovery/replacements.ts';
 import type { LostCluster } from '../../../../cli/backup/recovery/state.ts';
+import { collisionsOf } from '../../../../cli/backup/recovery/volume-placement.ts';
 import { hostPathsOf, planVolumes } from '../../../../cli/backup/recovery/volume-plan.ts';
 import { backupName, volumeSeries } from '../../../../shared/backups/names.ts';
 import {
@@ -140,7 +141,7 @@ test('the plan warns about everything that is not restored as it was', (t) => {
   if (backup === undefined) return t.fail();
   const text = planText({
     ...planOf(state, [file(1, 'data', 'h1', 9000), file(2, 'data', 'h1')]),
-    ...{ backup, state, lost: LOST, nodes: 1, pairs: [], isDrill: false },
+    ...{ backup, state, lost: LOST, nodes: 1, pairs: [], skipped: [], isDrill: false },
     images: { clusterId: 'c', entries: [], bytes: 0, warnings: [] },
     missingImages: new Map([['db:1', 'it is in no registry']]),
   });
@@ -149,6 +150,31 @@ test('the plan warns about everything that is not restored as it was', (t) => {
   t.regex(text, /had 2 managers, and will have 1/);
   t.regex(text, /data of h1 is older/);
   t.regex(text, /much smaller .* --at 1970-01-02T00:00:00Z/);
+});
+
+test('a node that replaces several gets one volume of each name', (t) => {
+  const collisions = (state: LostCluster, hosts: string[], ...backedUp: string[]) => {
+    const { volumes } = planOf(
+      state,
+      backedUp.map((node) => file(3, 'data', node)),
+    );
+    const pairs = chooseReplacements(
+      LOST,
+      hosts.map((name) => ({ id: name, name })),
+      new Map(),
+    );
+    return collisionsOf(volumes, pairs).map(({ volume, isBlocking }) => [
+      volume.nodeId.slice(0, 2),
+      isBlocking,
+    ]);
+  };
+  const mount = { source: 'data' };
+  const shared = stateOf([service('agent', mount, 'h1', 'h2')]);
+  t.deepEqual(collisions(shared, ['a', 'b', 'c'], 'h1', 'h2'), []);
+  t.deepEqual(collisions(shared, ['a'], 'h1', 'h2'), [['h1', false]]);
+  t.deepEqual(collisions(shared, ['a'], 'h1'), [['h2', false]]);
+  const separate = stateOf([service('db', mount, 'h1'), service('queue', mount, 'h2')]);
+  t.deepEqual(collisions(separate, ['a'], 'h1', 'h2'), [['h1', true]]);
 });
 
 test('lost nodes are replaced by choice, by hostname, and then in order', (t) => {
