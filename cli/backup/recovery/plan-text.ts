@@ -3,7 +3,7 @@ import { printable } from '../../../shared/text.ts';
 import { table } from '../../terminal/table.ts';
 import type { BackupImages } from '../images.ts';
 import { timeText } from './point-in-time.ts';
-import { type LostHost, managerCount, type Pair } from './replacements.ts';
+import { chooseReplacements, type LostHost, managerCount, type Pair } from './replacements.ts';
 import { type LostCluster, serviceName } from './state.ts';
 import { type Collision, collisionsOf } from './volume-placement.ts';
 import {
@@ -42,7 +42,7 @@ To practice while they are running, use --drill.`;
 
 export function planText(plan: Plan): string {
   const { backup, state, volumes, unused } = plan;
-  const collisions = collisionsOf(volumes, plan.pairs);
+  const collisions = collisionsOf(volumes, expectedPairs(plan));
   const omitted = volumes.filter(
     (one) => plan.skipped.includes(one.name) || collisions.some(({ volume }) => volume === one),
   );
@@ -68,6 +68,12 @@ export function planText(plan: Plan): string {
   ]
     .filter((part) => part !== '')
     .join('\n');
+}
+
+/** Returns the replacements if they are known. A single host replaces all nodes, even before it has a node id. */
+export function expectedPairs({ pairs, lost, nodes }: Plan): readonly Pair[] {
+  if (pairs.length > 0 || nodes > 1) return pairs;
+  return chooseReplacements(lost, [{ id: '', name: 'this host' }], new Map());
 }
 
 export function pairsText(pairs: readonly Pair[]): string {

@@ -7,7 +7,7 @@ import { printLine, printText, warn } from '../../../output/io/output.ts';
 import type { RestoreOptions } from '../../cluster.ts';
 import type { SizedBackupSource } from '../../io/backup-source.ts';
 import type { Passphrase } from '../../passphrase-variants.ts';
-import { collisionText, type Plan, pairsText, planText } from '../plan-text.ts';
+import { collisionText, expectedPairs, type Plan, pairsText, planText } from '../plan-text.ts';
 import { timeText, usableBackups } from '../point-in-time.ts';
 import { chooseReplacements, type Pair, parseChoices } from '../replacements.ts';
 import { serviceName } from '../state.ts';
@@ -144,7 +144,7 @@ async function planOf(
     skipped,
     isDrill,
   };
-  checkCollisions(plan);
+  checkCollisions({ ...plan, pairs: expectedPairs(plan) });
   return plan;
 }
 

@@ -135,7 +135,7 @@ const LOST = ['h1', 'h2', 'h3'].map((name) => ({
 test('the plan warns about everything that is not restored as it was', (t) => {
   const state = stateOf([
     service('db', { source: 'data' }, 'h1'),
-    service('cache', { source: 'cache' }, 'h2'),
+    service('cache', { source: 'cache' }, 'h2', 'h1'),
   ]);
   const [backup] = usableBackups([file(3)], undefined, 0);
   if (backup === undefined) return t.fail();
@@ -146,6 +146,7 @@ test('the plan warns about everything that is not restored as it was', (t) => {
     missingImages: new Map([['db:1', 'it is in no registry']]),
   });
   t.regex(text, /^cache of h2 +NO BACKUP +cache$/m);
+  t.regex(text, /^cache of h1 +NOT RESTORED +cache$/m);
   t.regex(text, /^db:1 +MISSING +db, cache$/m);
   t.regex(text, /had 2 managers, and will have 1/);
   t.regex(text, /data of h1 is older/);
