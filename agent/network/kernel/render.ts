@@ -117,11 +117,11 @@ function elements(
  */
 export function createVxlanCommand(name: string, namespace: string, link: LinkState): string {
   const { vni = 0, port = 0, local = '' } = link.vxlan ?? {};
-  // Disable the outer UDP checksum on a host behind NAT. Linux NAT corrupts that checksum if the inner packet's
-  // checksum is still offloaded, as it is on virtual links. This is safe, because RFC 7348 recommends a zero checksum
-  // and the inner packet has its own.
-  const source = local === '' ? ' noudpcsum' : ` local ${local}`;
-  return `link add ${name} netns ${namespace} address ${link.mac} mtu ${link.mtu} type vxlan id ${vni} dstport ${port}${source} nolearning`;
+  const source = local === '' ? '' : ` local ${local}`;
+  // The outer UDP checksum is disabled, because the sender or the receiver can be behind NAT. Linux NAT corrupts that
+  // checksum if the inner packet's checksum is still offloaded, as it is on virtual links. RFC 7348 recommends a zero
+  // checksum, and the inner packet has its own.
+  return `link add ${name} netns ${namespace} address ${link.mac} mtu ${link.mtu} type vxlan id ${vni} dstport ${port}${source} noudpcsum nolearning`;
 }
 
 /** Returns the `ip` command that creates the link between the host and a network. Run it in the host's namespace. */

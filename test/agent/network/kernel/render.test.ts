@@ -103,7 +103,7 @@ test('devices are created in their target namespace', (t) => {
       mac: '02:44:00:00:00:01',
       vxlan: { vni: 5000, port: 4789, local: '192.0.2.1' },
     }),
-    'link add vx netns sw-n-a address 02:44:00:00:00:01 mtu 1450 type vxlan id 5000 dstport 4789 local 192.0.2.1 nolearning',
+    'link add vx netns sw-n-a address 02:44:00:00:00:01 mtu 1450 type vxlan id 5000 dstport 4789 local 192.0.2.1 noudpcsum nolearning',
   );
   const end = (mac: string) => ({ kind: 'veth' as const, up: true, mtu: 1450, mac });
   t.is(
@@ -126,7 +126,7 @@ for (const [key, backend, args] of [
   });
 }
 
-test('createVxlanCommand() omits the source address and the outer checksum behind NAT', (t) => {
+test('createVxlanCommand() omits the source address behind NAT', (t) => {
   const vxlan = { vni: 5000, port: 4789, local: '' };
   const line = createVxlanCommand('vx', 'sw-n-a', { kind: 'vxlan', up: true, vxlan });
   t.regex(line, / type vxlan id 5000 dstport 4789 noudpcsum nolearning$/);
