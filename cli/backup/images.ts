@@ -10,10 +10,10 @@ import {
   storedEntries,
 } from '../../shared/backups/image-list.ts';
 import { blobName, imageListFor, type NamedImageList } from '../../shared/backups/image-names.ts';
+import { openBlob, openImageList } from '../../shared/backups/io/sealed-images.ts';
 import { backupName, type NamedBackup } from '../../shared/backups/names.ts';
 import { digestOfName } from '../../shared/docker/reference.ts';
 import { messageOf } from '../../shared/errors.ts';
-import { openBlob, openImageList } from '../../shared/io/sealed-images.ts';
 import { type Engine, EngineError } from '../engine/io/engine.ts';
 import type { BackupSource } from './io/backup-source.ts';
 import { imageLayout } from './io/image-layout.ts';

@@ -145,8 +145,8 @@ export const verify = command({
     }
     if (backups.length === 0) throw new Error('the target contains no backups');
     const { value } = await passphrase(flags['passphrase-file'], false);
-    const { verifyBackup } = await import('../../shared/io/verify-backup.ts');
-    const { verifyImages } = await import('../../shared/io/verify-images.ts');
+    const { verifyBackup } = await import('../../shared/backups/io/verify-backup.ts');
+    const { verifyImages } = await import('../../shared/backups/io/verify-images.ts');
     const checks = new Map<string, () => Promise<void>>();
     const intact = new Set<string>();
     for (const backup of backups) {

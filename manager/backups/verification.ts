@@ -17,9 +17,9 @@ import { passphraseOf, runWhenDue, type ScheduledWork } from './loop.ts';
 export type VerificationDeps = LeaderDeps &
   Readonly<{
     openStore: OpenBackupStore;
-    /** Throws unless the file is intact (see `shared/io/verify-backup.ts`). */
+    /** Throws unless the file is intact (see `shared/backups/io/verify-backup.ts`). */
     verify(backup: NamedBackup, file: AsyncIterable<Uint8Array>, passphrase: string): Promise<void>;
-    /** Throws unless the images of the list can be restored (see `shared/io/verify-images.ts`). */
+    /** Throws unless the images of the list can be restored (see `shared/backups/io/verify-images.ts`). */
     verifyImages(
       list: NamedImageList,
       read: (name: string) => Promise<AsyncIterable<Uint8Array>>,

@@ -663,6 +663,14 @@ export const LABELS: Readonly<Record<LabelName, LabelInfo>> = {
     format: 'The name under which the host was provisioned',
     description: 'Marks a node that node autoscaling provisioned.',
   },
+  [names.RECOVERY_MOUNT_LABEL]: {
+    topic: 'internal',
+    objects: ['service'],
+    setBy: 'Shoal',
+    format: "A volume's name",
+    description:
+      'Marks a temporary service that mounts a cluster volume for `shoal backup recover`.',
+  },
   [names.REQUESTED_IMAGE_LABEL]: {
     topic: 'internal',
     objects: ['service'],

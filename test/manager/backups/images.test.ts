@@ -21,6 +21,8 @@ import {
   imageListName,
   NO_BLOBS,
 } from '../../../shared/backups/image-names.ts';
+import { openBlob } from '../../../shared/backups/io/sealed-images.ts';
+import { verifyImages } from '../../../shared/backups/io/verify-images.ts';
 import { backupName, parseBackupName } from '../../../shared/backups/names.ts';
 import {
   BackupSchedule,
@@ -28,8 +30,6 @@ import {
   NodeState,
   type Service,
 } from '../../../shared/gen/shoal/v1/objects.ts';
-import { openBlob } from '../../../shared/io/sealed-images.ts';
-import { verifyImages } from '../../../shared/io/verify-images.ts';
 import { silentLog } from '../../../shared/log.ts';
 import { nodeFixture, serviceFixture } from '../../support/objects.ts';
 import { storeFixture } from '../../support/store.ts';

@@ -1,17 +1,19 @@
 import type { ServiceJson, TaskJson } from '../../../../shared/docker/api/swarm.ts';
+import { RECOVERY_MOUNT_LABEL } from '../../../../shared/labels/names.ts';
 import { printable } from '../../../../shared/text.ts';
 import type { Engine } from '../../../engine/io/engine.ts';
 import { printLine } from '../../../output/io/output.ts';
 import { waitFor } from './progress.ts';
 
-const LABEL = 'io.shoal.recovery-mount';
 /** A new replicated volume is filled with zeros before its first task starts. */
 const MOUNT_TIMEOUT_MS = 6 * 3600_000;
 const ENDED = ['failed', 'rejected', 'complete', 'shutdown', 'orphaned'];
 
 /** Removes the temporary services of `whileMounted`, including those that an interrupted command has left. */
 export async function removeMountServices(engine: Engine): Promise<void> {
-  for (const { ID } of await engine.get<ServiceJson[]>('/services', { label: [LABEL] }))
+  for (const { ID } of await engine.get<ServiceJson[]>('/services', {
+    label: [RECOVERY_MOUNT_LABEL],
+  }))
     await engine.remove(`/services/${ID}`);
 }
 
@@ -24,7 +26,7 @@ export async function whileMounted<T>(
 ): Promise<T> {
   const { ID } = await engine.post<{ ID: string }>('/services/create', {
     Name: `shoal-recover-${Date.now()}`,
-    Labels: { [LABEL]: volume },
+    Labels: { [RECOVERY_MOUNT_LABEL]: volume },
     TaskTemplate: {
       ContainerSpec: {
         Image: image,

@@ -2,8 +2,8 @@ import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import type { StoredBlob } from '../../../../shared/backups/image-list.ts';
 import { blobName } from '../../../../shared/backups/image-names.ts';
+import { blobNamer, sealBlob } from '../../../../shared/backups/io/sealed-images.ts';
 import { isShoalError } from '../../../../shared/errors.ts';
-import { blobNamer, sealBlob } from '../../../../shared/io/sealed-images.ts';
 import type { Content } from '../manifest.ts';
 import type { Bytes, ImageRun } from '../types.ts';
 

@@ -1,8 +1,8 @@
 import { BackupFileError } from '../../../../shared/backup-format.ts';
 import type { ListEntry } from '../../../../shared/backups/image-list.ts';
 import { blobsOf, lastImageList, NO_BLOBS } from '../../../../shared/backups/image-names.ts';
+import { openImageList, sealImageList } from '../../../../shared/backups/io/sealed-images.ts';
 import { messageOf } from '../../../../shared/errors.ts';
-import { openImageList, sealImageList } from '../../../../shared/io/sealed-images.ts';
 import type { Log } from '../../../../shared/log.ts';
 import type { ReadView } from '../../../store/types.ts';
 import type { BackUpImages, ImageResult, ImageRun, NodeImages } from '../types.ts';

@@ -6,9 +6,9 @@ import {
   type StoredEntry,
   type StoredImage,
 } from '../../../../shared/backups/image-list.ts';
+import { checked } from '../../../../shared/backups/io/sealed-images.ts';
 import { messageOf } from '../../../../shared/errors.ts';
 import type { Node } from '../../../../shared/gen/shoal/v1/objects.ts';
-import { checked } from '../../../../shared/io/sealed-images.ts';
 import { MAX_BLOB_BYTES } from '../../../../shared/shipped/io/package.ts';
 import { isDown } from '../../../../shared/volumes/health.ts';
 import { locationOf } from '../../../../shared/volumes/node-report.ts';

@@ -4,9 +4,9 @@ import {
   imageListsOf,
   type NamedImageList,
 } from '../../../../shared/backups/image-names.ts';
+import { readBlobIds } from '../../../../shared/backups/io/sealed-images.ts';
 import { backupsOf, timeOf } from '../../../../shared/backups/names.ts';
 import { messageOf } from '../../../../shared/errors.ts';
-import { readBlobIds } from '../../../../shared/io/sealed-images.ts';
 import { removeExpired } from '../../retention.ts';
 import type { ImageRun } from '../types.ts';
 

@@ -1,6 +1,6 @@
-import { distinctBlobs, entryTitle, storedEntries } from '../backups/image-list.ts';
-import { blobName, type NamedImageList } from '../backups/image-names.ts';
-import { messageOf } from '../errors.ts';
+import { messageOf } from '../../errors.ts';
+import { distinctBlobs, entryTitle, storedEntries } from '../image-list.ts';
+import { blobName, type NamedImageList } from '../image-names.ts';
 import { openBlob, openImageList } from './sealed-images.ts';
 
 const MAX_REPORTED = 5;

@@ -13,19 +13,19 @@ import {
   headerLength,
   PREAMBLE_BYTES,
   SCRYPT,
-} from '../backup-format.ts';
+} from '../../backup-format.ts';
+import { ShoalError } from '../../errors.ts';
+import { openSealedBackup } from '../../io/open-sealed-backup.ts';
+import { keyOf, sealBackup } from '../../io/sealed-backup.ts';
+import { arrayOf } from '../../json-shape.ts';
 import {
   distinctBlobs,
   isBlobId,
   type ListEntry,
   parseListEntry,
   type StoredBlob,
-} from '../backups/image-list.ts';
-import { imageListName, type NamedImageList } from '../backups/image-names.ts';
-import { ShoalError } from '../errors.ts';
-import { arrayOf } from '../json-shape.ts';
-import { openSealedBackup } from './open-sealed-backup.ts';
-import { keyOf, sealBackup } from './sealed-backup.ts';
+} from '../image-list.ts';
+import { imageListName, type NamedImageList } from '../image-names.ts';
 
 type Bytes = AsyncIterable<Uint8Array>;
 type Content = Pick<StoredBlob, 'digest' | 'size'>;
