@@ -28,11 +28,11 @@ import { ingressSettingsOf } from '../../../../shared/model/http/ingress-setting
 import { publicKey } from '../../../image/trust/io/public-key.ts';
 import { type Call, empty, errorResponse, HttpError, json, type Reply } from '../../http/http.ts';
 import type { Route } from '../../http/router.ts';
-import { recoveryStartOf } from '../../recovery/recovery-start.ts';
 import type { EngineDeps } from '../deps.ts';
 import { hostPoolJson, hostPoolSpec } from '../json/host-pool.ts';
 import { changedIngress, ingressJson } from '../json/ingress.ts';
 import { checkVersionGates } from '../version-gates.ts';
+import { recoveryStartOf } from './recovery-start.ts';
 
 type Deps = Pick<EngineDeps, 'access' | 'membership'>;
 

@@ -486,7 +486,7 @@ test('external CAs are returned as the client sent them', (t) => {
 });
 
 test('inspect shows the defaults of a host with cgroup v2 and AppArmor as Docker does', (t) => {
-  const shown = (state: typeof RUNNING, security = {}) =>
+  const shown = (state: Parameters<typeof containerJson>[0]['state'], security = {}) =>
     wire(
       containerJson({ config: containerConfig('sleep 1', { security }), state }, undefined, {
         cgroupVersion: 2,

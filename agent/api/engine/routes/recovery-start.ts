@@ -1,6 +1,6 @@
-import { parseBackupName } from '../../../shared/backups/names.ts';
-import type { RecoveryStart } from '../../../shared/manager-start.ts';
-import { HttpError } from '../http/http.ts';
+import { parseBackupName } from '../../../../shared/backups/names.ts';
+import type { RecoveryStart } from '../../../../shared/manager-start.ts';
+import { HttpError } from '../../http/http.ts';
 
 /** Parses the parameters with which a restore begins a disaster recovery. Returns undefined if it has none. */
 export function recoveryStartOf(query: URLSearchParams): RecoveryStart | undefined {
