@@ -11,7 +11,11 @@ const LOST = { id: 'h1', name: 'h1', wasManager: true, wasReady: true };
 const VOLUME = { kind: 'local', nodeId: 'h1', services: ['db'], needsRecord: false } as const;
 
 /** Recovers a service that has a volume without a backup, and one whose download fails. Returns the reason of its hold. */
-async function holdAfter({ released = ['db'], skipped = ['data'], hasFiles = true }) {
+async function holdAfter({
+  released = ['db'],
+  skipped = ['data'],
+  hasFiles = true,
+}): Promise<string | undefined> {
   let reason: string | undefined = 'held';
   const ContainerSpec = { Image: 'db:1', Secrets: [{ SecretName: 'files' }] };
   const responses: Record<string, unknown> = {
