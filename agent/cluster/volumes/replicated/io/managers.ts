@@ -20,6 +20,8 @@ const DEADLINE_MS = 5_000;
 export function managerCalls(identity: IdentitySource, targets: () => readonly string[]) {
   // The channel to that manager stays open, because a failover makes several calls in a row.
   const channels = new Map<string, Channel>();
+  /** The number of calls in progress on each channel. A failed call must not cancel the others by closing it. */
+  const users = new Map<Channel, number>();
   function channelTo(target: string): Channel {
     const channel =
       channels.get(target) ??
@@ -32,8 +34,14 @@ export function managerCalls(identity: IdentitySource, targets: () => readonly s
     return channel;
   }
   function close(): void {
-    for (const channel of channels.values()) channel.close();
+    for (const channel of new Set([...channels.values(), ...users.keys()])) channel.close();
     channels.clear();
+  }
+  function release(target: string, channel: Channel): void {
+    const left = (users.get(channel) ?? 1) - 1;
+    if (left > 0) users.set(channel, left);
+    else users.delete(channel);
+    if (left === 0 && channels.get(target) !== channel) channel.close();
   }
   async function call<T>(signal: AbortSignal, send: (channel: Channel) => Promise<T>): Promise<T> {
     const reasons = new Set<string>();
@@ -41,13 +49,15 @@ export function managerCalls(identity: IdentitySource, targets: () => readonly s
     for (const target of ordered) {
       signal.throwIfAborted();
       const channel = channelTo(target);
+      users.set(channel, (users.get(channel) ?? 0) + 1);
       try {
         return await send(channel);
       } catch (error) {
         if (channels.get(target) === channel) channels.delete(target);
-        channel.close();
         // Remove gRPC's timings, so that repeated failures have the same message.
         reasons.add(messageOf(error).replace(/ after [\d.]+s.*/, ''));
+      } finally {
+        release(target, channel);
       }
     }
     const why = [...reasons].sort().join('; ') || 'no manager address is known';
