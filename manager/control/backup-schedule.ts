@@ -28,12 +28,13 @@ import type { ReadView } from '../store/types.ts';
 export function backupStatusOf(
   { spec: before, backupStatus }: Cluster,
   { backupSchedule }: ClusterSpec,
-  store: Pick<ReadView, 'byName'>,
+  store: Pick<ReadView, 'byName' | 'all'>,
   nowMs: number,
 ): BackupStatus | undefined {
   if (backupSchedule === undefined) return backupStatus;
   if (backupSchedule.suspended && backupSchedule.requests !== before?.backupSchedule?.requests)
     throw precondition(SUSPENDED_TEXT);
+  if (backupSchedule.target !== '' && !backupSchedule.suspended) checkNoHold(store);
   const reported = backupStatus?.shrunk ?? [];
   const known = new Set([...reported, ...(before?.backupSchedule?.accepted ?? [])]);
   const unknown = backupSchedule.accepted.find((name) => !known.has(name));
@@ -70,6 +71,16 @@ export function backupStatusOf(
     volumes: backupSchedule.volumes && backupStatus?.volumes,
     images: backupSchedule.target === '' ? undefined : backupStatus?.images,
   };
+}
+
+/** Retention could delete the backups that a held service still needs. */
+function checkNoHold(store: Pick<ReadView, 'all'>): void {
+  for (const { hold, spec } of store.all('service')) {
+    if (hold === undefined) continue;
+    throw precondition(
+      `cannot start backups while the service ${spec?.name} waits for its data: run "shoal backup recover" again, or remove the service`,
+    );
+  }
 }
 
 /** Reports whether an enabled schedule needs the secret with this name. */

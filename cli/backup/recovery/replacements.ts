@@ -56,6 +56,17 @@ export function chooseReplacements(
   return pairs;
 }
 
+/** Throws if a choice differs from a replacement that an earlier run has made. */
+export function checkChoices(choices: ReadonlyMap<string, string>, pairs: readonly Pair[]): void {
+  for (const { lost, next } of pairs) {
+    const choice = choices.get(lost.id);
+    if (choice === undefined || [next.id, next.name].includes(choice)) continue;
+    throw new UsageError(
+      `invalid --node: ${next.name} has already replaced ${lost.name}. To choose another node, start again on new hosts`,
+    );
+  }
+}
+
 /** Returns the number of managers to end with. With too few hosts it is odd, because a further one adds no fault tolerance. */
 export function managerCount(lost: readonly LostHost[], hosts: number): number {
   const before = Math.max(1, lost.filter(({ wasManager }) => wasManager).length);

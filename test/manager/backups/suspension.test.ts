@@ -2,11 +2,11 @@ import test from 'ava';
 import { restoredObjects } from '../../../manager/control/restored.ts';
 import { runAlerts } from '../../../manager/events/alerts.ts';
 import { unsupportedFeatureInUse } from '../../../manager/model/version-gates.ts';
-import { updateAction } from '../../../manager/store/tables.ts';
+import { createAction, removeAction, updateAction } from '../../../manager/store/tables.ts';
 import { EVENT_SINK_LABEL } from '../../../shared/labels/names.ts';
 import { silentLog } from '../../../shared/log.ts';
 import { FEATURES } from '../../../shared/version-gates/table.ts';
-import { configFixture, nodeFixture } from '../../support/objects.ts';
+import { configFixture, nodeFixture, serviceFixture } from '../../support/objects.ts';
 import { HOUR_MS, scheduledCluster } from './support.ts';
 
 const START = { nodeId: 'new', advertiseAddress: 'new:2377', raftAdvertiseAddress: 'new:7946' };
@@ -46,4 +46,14 @@ test('a restored cluster leaves the target alone, and alerts, until it is resume
   t.regex([...files.keys()].join(), /^[^,]+T070000Z\.backup$/);
   stop.abort();
   await Promise.all([alerting, restored()]);
+});
+
+test('backups cannot be resumed while a held service still needs the earlier ones', async (t) => {
+  const held = serviceFixture({ hold: {} });
+  const the = await scheduledCluster({});
+  await the.change({ suspended: true });
+  await the.writer.write([createAction('service', held)]);
+  await t.throwsAsync(the.change({ suspended: false }), { message: /waits for its data/ });
+  await the.writer.write([removeAction('service', held.id)]);
+  await t.notThrowsAsync(the.change({ suspended: false }));
 });

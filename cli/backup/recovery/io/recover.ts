@@ -9,7 +9,7 @@ import type { SizedBackupSource } from '../../io/backup-source.ts';
 import type { Passphrase } from '../../passphrase-variants.ts';
 import { collisionText, expectedPairs, type Plan, pairsText, planText } from '../plan-text.ts';
 import { timeText, usableBackups } from '../point-in-time.ts';
-import { chooseReplacements, type Pair, parseChoices } from '../replacements.ts';
+import { checkChoices, chooseReplacements, type Pair, parseChoices } from '../replacements.ts';
 import { serviceName } from '../state.ts';
 import { collisionsOf } from '../volume-placement.ts';
 import { planVolumes, type StoredBackup, volumeTitle } from '../volume-plan.ts';
@@ -110,6 +110,7 @@ async function planOf(
     : hosts.length > 0 && options.nodes <= hosts.length
       ? chooseReplacements(lost, hosts, choices)
       : [];
+  checkChoices(choices, pairs);
   const expected = begun?.Nodes ?? lost.filter(({ wasReady }) => wasReady).length;
   const nodes = Math.max(1, hosts.length, options.nodes || hosts.length || expected);
   // A volume that an earlier run has created again is empty, even if this run does not name it.

@@ -2,6 +2,7 @@ import test from 'ava';
 import { planText } from '../../../../cli/backup/recovery/plan-text.ts';
 import { parseUntilMs, usableBackups } from '../../../../cli/backup/recovery/point-in-time.ts';
 import {
+  checkChoices,
   chooseReplacements,
   managerCount,
   parseChoices,
@@ -215,5 +216,14 @@ test('usableBackups() selects a cluster and a point in time', (t) => {
   t.is(usableBackups(two, 'd', 0).length, 1);
   t.throws(() => usableBackups([file(1, 'v')], undefined, 0), {
     message: /no backup of a cluster/,
+  });
+});
+
+test('--node cannot change a replacement that an earlier run has made', (t) => {
+  const lost = { id: 'l', name: 'h1', wasManager: true, wasReady: true };
+  const pairs = [{ lost, next: { id: 'n', name: 'h4' } }];
+  for (const same of ['n', 'h4']) t.notThrows(() => checkChoices(new Map([['l', same]]), pairs));
+  t.throws(() => checkChoices(new Map([['l', 'h5']]), pairs), {
+    message: /h4 has already replaced h1/,
   });
 });
