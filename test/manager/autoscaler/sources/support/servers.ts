@@ -57,7 +57,9 @@ export class TestServer {
   static async redis(...options: readonly string[]): Promise<TestServer> {
     const [port, dir] = [await freePort(), folder()];
     const where = options.includes('--tls-port') ? [] : ['--port', String(port)];
-    const own = ['--bind', '127.0.0.1', '--dir', dir, '--save', '', '--appendonly', 'yes'];
+    // By default, Redis postpones its writes while a sync is in progress, and a kill then loses acknowledged commands.
+    const log = ['--appendonly', 'yes', '--appendfsync', 'no'];
+    const own = ['--bind', '127.0.0.1', '--dir', dir, '--save', '', ...log];
     const filled = options.map((option) => option.replaceAll('PORT', String(port)));
     return await TestServer.#started('redis-server', port, dir, [...where, ...own, ...filled]);
   }
