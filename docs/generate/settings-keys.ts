@@ -26,13 +26,13 @@ export const FLAG_DETAILS: Readonly<Partial<Record<(typeof FLAGS)[number][0], Fl
   },
   'acme-dns-program': { note: 'See [Certificates](../guides/certificates.md).' },
   'replication-volume-group': {
-    note: 'See [Replicated volumes](../guides/storage.md#replicated-volumes).',
+    note: 'See [Replicated volumes](../guides/replicated-volumes.md).',
   },
   'replication-directory': {
-    note: "Read DRBD's warning in [Files instead of LVM](../guides/storage.md#files-instead-of-lvm) first.",
+    note: "Read DRBD's warning in [Files instead of LVM](../guides/replicated-volumes.md#files-instead-of-lvm) first.",
   },
-  'volume-watchdog-device': { note: 'See [The watchdog](../guides/storage.md#the-watchdog).' },
-  'host-program': { note: 'See [Node autoscaling](../guides/scaling.md#node-autoscaling).' },
+  'volume-watchdog-device': { note: 'See [The watchdog](cluster-volumes.md#the-watchdog).' },
+  'host-program': { note: 'See [Node autoscaling](../guides/node-autoscaling.md).' },
   'dashboard-addr': { note: 'See [The dashboard](../guides/dashboard.md).' },
   'ip-forward': {
     key: 'ip-forward',
@@ -40,11 +40,11 @@ export const FLAG_DETAILS: Readonly<Partial<Record<(typeof FLAGS)[number][0], Fl
   },
   'ip-forward-no-drop': {
     key: 'ip-forward-no-drop',
-    note: 'See [Forwarding](../guides/firewalls.md#forwarding).',
+    note: 'See [Forwarding](packet-filtering.md#forwarding).',
   },
   'allow-direct-routing': {
     key: 'allow-direct-routing',
-    note: 'See [Direct routing](../guides/firewalls.md#direct-routing).',
+    note: 'See [Direct routing](packet-filtering.md#direct-routing).',
   },
   'insecure-registry': {
     key: 'insecure-registries',
@@ -52,7 +52,7 @@ export const FLAG_DETAILS: Readonly<Partial<Record<(typeof FLAGS)[number][0], Fl
   },
   label: {
     key: 'labels',
-    note: 'Constraints refer to it as `engine.labels.KEY`. Anyone with a join token can set any engine label or hostname. To restrict secrets to certain hosts, use constraints on `node.labels.KEY`, which only managers and [tokens with labels](../guides/services.md#labels-at-join) can set.',
+    note: 'Constraints refer to it as `engine.labels.KEY`. Anyone with a join token can set any engine label or hostname. To restrict secrets to certain hosts, use constraints on `node.labels.KEY`, which only managers and [tokens with labels](../guides/nodes.md#labels-at-join) can set.',
   },
   'node-generic-resource': {
     key: 'node-generic-resources',
@@ -98,7 +98,7 @@ export const FILE_KEYS: Readonly<Record<string, KeyInfo>> = {
   'disk-pressure': {
     default: '5%, but at most 2 GiB and 50,000 inodes',
     description:
-      '`{"min-free": "10g", "min-free-inodes": "2%"}` sets the thresholds below which this node [receives no new tasks](../guides/operations.md#disk-pressure). Each threshold is an amount or a percentage, and 0 disables the check. Shoal only.',
+      '`{"min-free": "10g", "min-free-inodes": "2%"}` sets the thresholds below which this node [receives no new tasks](disk-failures.md#disk-pressure). Each threshold is an amount or a percentage, and 0 disables the check. Shoal only.',
   },
   'image-policy': {
     description:

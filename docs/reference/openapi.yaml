@@ -30,7 +30,7 @@ security:
     token: []
 tags:
   - name: Services
-    description: Placement, dry runs and control of updates. See docs/guides/services.md.
+    description: Placement, dry runs and control of updates. See docs/guides/placement.md and docs/guides/updates.md.
   - name: Autoscaling
     description: Settings and decisions of the service autoscaler. See docs/guides/scaling.md.
   - name: Diagnostics
@@ -44,7 +44,7 @@ tags:
   - name: Users
     description: Users, API tokens and the audit log. See docs/guides/access.md.
   - name: Images
-    description: Signatures and SBOMs of this host's images. See docs/guides/image-trust.md.
+    description: Signatures and SBOMs of this host's images. See docs/guides/image-trust.md and docs/guides/image-scanning.md.
   - name: Volumes
     description: Backup and transfer of volumes. The routes below `/nodes` require a manager.
   - name: Cluster volumes

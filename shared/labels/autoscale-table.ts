@@ -142,7 +142,7 @@ export const AUTOSCALE_LABELS: readonly Row[] = [
   ['`autoscale.fast.disable`', '`true` disables the fast window.', '`false`'],
   [
     '`autoscale.forecast`',
-    '`false` disables the [forecast](../guides/scaling.md#forecasts) and discards what was learned.',
+    '`false` disables the [forecast](autoscaling.md#forecasts) and discards what was learned.',
     '`true`',
   ],
   [

@@ -7,7 +7,8 @@ const DIGEST = string('The digest that signatures refer to.');
 
 export const IMAGES: Section = {
   name: 'Images',
-  description: "Signatures and SBOMs of this host's images. See docs/guides/image-trust.md.",
+  description:
+    "Signatures and SBOMs of this host's images. See docs/guides/image-trust.md and docs/guides/image-scanning.md.",
   schemas: {
     Signature: fromCodec(signatureRequest, {
       Payload: "The signed payload in cosign's simple signing format, in base64.",

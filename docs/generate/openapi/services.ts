@@ -13,7 +13,8 @@ const PLAN = returns('The tasks that would change.', ref('Plan'));
 
 export const SERVICES: Section = {
   name: 'Services',
-  description: 'Placement, dry runs and control of updates. See docs/guides/services.md.',
+  description:
+    'Placement, dry runs and control of updates. See docs/guides/placement.md and docs/guides/updates.md.',
   schemas: {
     Explanation: object({
       ServiceID: string(),
