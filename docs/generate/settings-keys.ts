@@ -56,7 +56,7 @@ export const FLAG_DETAILS: Readonly<Partial<Record<(typeof FLAGS)[number][0], Fl
   },
   'node-generic-resource': {
     key: 'node-generic-resources',
-    note: 'See [GPUs and other resources](../guides/host-settings.md#gpus-and-other-resources).',
+    note: 'See [GPUs and other resources](../guides/gpus.md).',
   },
   'default-runtime': {
     key: 'default-runtime',
@@ -80,7 +80,7 @@ export const FILE_KEYS: Readonly<Record<string, KeyInfo>> = {
   },
   'credential-helpers': {
     description:
-      'Helpers that [fetch registry credentials](../guides/host-settings.md#credentials-that-expire) on this host. Shoal only.',
+      'Helpers that [fetch registry credentials](../guides/registries.md#credentials-that-expire) on this host. Shoal only.',
   },
   'max-concurrent-downloads': {
     default: 'a separate limit for each pull',
