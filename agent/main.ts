@@ -1,8 +1,8 @@
 // The entry point of shoald. It opens the subsystems, starts them in order, and waits for a signal.
 
-import { aborted } from '../shared/abort.ts';
+import { aborted } from '../shared/async/abort.ts';
 import { messageOf } from '../shared/errors.ts';
-import { trimWhenIdle } from '../shared/io/idle-trim.ts';
+import { trimWhenIdle } from '../shared/process/io/idle-trim.ts';
 import { SHOAL_VERSION } from '../shared/version.ts';
 import { openApi } from './api/open.ts';
 import { openBuilder } from './builder/open.ts';

@@ -12,8 +12,12 @@ const PART_OF_PARENT = ['agent/image/peers'];
 type Graph = Map<string, Set<string>>;
 type ModuleOf = (file: string) => string;
 
-/** Returns the first `depth` directories of a file's path. An `io/` directory belongs to its parent. */
+/**
+ * Returns the first `depth` directories of a file's path. An `io/` directory belongs to its parent, except for
+ * `shared/io`, which is built on other modules of `shared`.
+ */
 function directoryOf(file: string, depth: number): string {
+  if (file.startsWith('shared/io/')) return 'shared/io';
   const directories = dirname(file).split('/');
   const io = directories.indexOf('io');
   return directories.slice(0, io < 0 ? depth : Math.min(io, depth)).join('/');
@@ -85,6 +89,7 @@ for (const [a, b, isCycle] of [
   ['agent/image', 'agent/image/trust', true],
   ['shared/model/service', 'shared/model/network', true],
   ['cli/stack', 'cli/service', true],
+  ['shared/io', 'shared/async', true],
   ['agent/api/engine', 'agent/api/engine/routes', false],
   ['agent/image', 'agent/image/io', false],
   ['agent/image', 'agent/image/peers', false],

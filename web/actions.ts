@@ -1,5 +1,5 @@
 import type { ServiceSpecJson } from '../shared/docker/api/service-spec.ts';
-import { nextForceUpdate } from '../shared/json-integers.ts';
+import { nextForceUpdate } from '../shared/json/integers.ts';
 
 /** An action that the user must confirm. If the dialog asks for a count, `run` receives it. */
 export type Action = Readonly<{

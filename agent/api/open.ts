@@ -3,8 +3,8 @@
 import { type Caller, SOCKET_CALLER } from '../../shared/access/caller.ts';
 import { messageOf } from '../../shared/errors.ts';
 import type { HostUsers } from '../../shared/gen/shoal/v1/dispatcher.ts';
-import { processMetrics } from '../../shared/io/process-metrics.ts';
 import { systemClock as clock, systemRandom as random } from '../../shared/io/system.ts';
+import { processMetrics } from '../../shared/metrics/io/process-metrics.ts';
 import type { IdentitySource, TlsIdentity } from '../../shared/pki/identity.ts';
 import { connectToNode } from '../../shared/rpc/io/node-connection.ts';
 import { VOLUME_COPY_PROTOCOL } from '../../shared/volumes/copy-protocol.ts';
@@ -29,9 +29,9 @@ import {
   VOLUME_COPIES,
   VOLUMES,
 } from '../containers/open.ts';
-import { cdiDeviceNames } from '../containers/runtime/cdi.ts';
-import { readCdiSpecs } from '../containers/runtime/io/devices.ts';
 import { linkToPort } from '../containers/runtime/io/port-link.ts';
+import { cdiDeviceNames } from '../containers/runtime/spec/cdi.ts';
+import { readCdiSpecs } from '../containers/runtime/spec/io/devices.ts';
 import { BlobStore } from '../containers/shipped/io/blob-store.ts';
 import type { VolumeSpace } from '../containers/volume/cluster-mounts.ts';
 import { VolumeUsage } from '../containers/volume/io/volume-usage.ts';

@@ -1,6 +1,7 @@
 // Registers the container runtime, volumes and standalone containers, and starts them in phases.
 
 import { existsSync } from 'node:fs';
+import { within } from '../../shared/async/within.ts';
 import { messageOf } from '../../shared/errors.ts';
 import { newId } from '../../shared/ids.ts';
 import { systemClock as clock, systemRandom as random } from '../../shared/io/system.ts';
@@ -8,7 +9,6 @@ import { SERVICE_ID_LABEL } from '../../shared/labels/names.ts';
 import { isLogPlugin } from '../../shared/model/logging/log-driver.ts';
 import type { ProxySettings } from '../../shared/model/network/http-proxy.ts';
 import { DOCKER_PLUGIN_DIRECTORIES, PluginClient } from '../../shared/plugins/io/plugin-client.ts';
-import { within } from '../../shared/within.ts';
 import { ContainerdClient } from '../host/containerd/io/containerd.ts';
 import { CONTAINERD, FILE_TOOL, type OpenContext, provide, resolve, token } from '../host/open.ts';
 import { cpuDemandMs } from '../host/process/io/cpu-demand.ts';
@@ -35,18 +35,21 @@ import { ContainerLayers } from './files/io/container-layers.ts';
 import type { LogForwarders } from './log-drivers/forwarders.ts';
 import { hostForwarders } from './log-drivers/io/host-forwarders.ts';
 import { ManagedPlugins } from './plugins/io/managed-plugins.ts';
-import { cgroupMounts } from './runtime/io/cgroup-files.ts';
-import { hostConfinement } from './runtime/io/confinement.ts';
-import { hangableFileSystems } from './runtime/io/container-root.ts';
-import { waitReady } from './runtime/io/containerd-daemon.ts';
-import { type ContainerdPathName, ContainerdProcess } from './runtime/io/containerd-process.ts';
-import { dockerDataRootSource } from './runtime/io/docker-data-root.ts';
-import { engineSocketSource } from './runtime/io/engine-socket.ts';
+import { cgroupMounts } from './runtime/cgroups/io/cgroup-files.ts';
+import { waitReady } from './runtime/containerd/io/containerd-daemon.ts';
+import {
+  type ContainerdPathName,
+  ContainerdProcess,
+} from './runtime/containerd/io/containerd-process.ts';
+import { shimGroups } from './runtime/containerd/shim-group.ts';
 import { coreCount, limitFacts } from './runtime/io/host.ts';
 import { isShuttingDown } from './runtime/io/systemd.ts';
+import { hangableFileSystems } from './runtime/mounts/io/container-root.ts';
+import { dockerDataRootSource } from './runtime/mounts/io/docker-data-root.ts';
+import { engineSocketSource } from './runtime/mounts/io/engine-socket.ts';
 import type { OciRuntimeName } from './runtime/options.ts';
 import { ContainerdRuntime, type RuntimeOptions } from './runtime/runtime.ts';
-import { shimGroups } from './runtime/shim-group.ts';
+import { hostConfinement } from './runtime/security/io/confinement.ts';
 import type { ContainerConfig } from './runtime/types.ts';
 import { HostConnections } from './standalone/connections.ts';
 import { StandaloneContainers } from './standalone/containers.ts';

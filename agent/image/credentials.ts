@@ -1,5 +1,5 @@
 import { ShoalError } from '../../shared/errors.ts';
-import { linearRegExp, quoteRegExp } from '../../shared/io/linear-regexp.ts';
+import { linearRegExp, quoteRegExp } from '../../shared/text/io/linear-regexp.ts';
 import type { RegistryAuth } from './types.ts';
 
 /**

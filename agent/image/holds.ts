@@ -1,6 +1,6 @@
+import { Limiter } from '../../shared/async/limiter.ts';
 import { messageOf } from '../../shared/errors.ts';
 import { PULLED_LABEL } from '../../shared/labels/names.ts';
-import { Limiter } from '../../shared/limiter.ts';
 import type { Log } from '../../shared/log.ts';
 import { danglingName, holdKeyOf, holdName } from './catalog.ts';
 import { type NeededImages, planHolds, unpublishedHolds } from './hold-plan.ts';

@@ -1,5 +1,5 @@
+import { Limiter } from '../../shared/async/limiter.ts';
 import type { Clock } from '../../shared/clock.ts';
-import { Limiter } from '../../shared/limiter.ts';
 import type { Log } from '../../shared/log.ts';
 import type { ContainerdClient } from '../host/containerd/io/containerd.ts';
 import { ImageArchives } from './archives.ts';

@@ -1,3 +1,4 @@
+import type { Limiter } from '../../shared/async/limiter.ts';
 import type { Clock } from '../../shared/clock.ts';
 import {
   digestOfName,
@@ -8,7 +9,6 @@ import {
 } from '../../shared/docker/reference.ts';
 import { isShoalError, messageOf, ShoalError } from '../../shared/errors.ts';
 import { PULLED_LABEL } from '../../shared/labels/names.ts';
-import type { Limiter } from '../../shared/limiter.ts';
 import type { Log } from '../../shared/log.ts';
 import { noSuchImage } from './catalog.ts';
 import type { ImageNames } from './image-names.ts';

@@ -1,7 +1,7 @@
+import type { Limiter } from '../../shared/async/limiter.ts';
 import { familiarName, normalizedName, parseReference } from '../../shared/docker/reference.ts';
 import { ShoalError } from '../../shared/errors.ts';
 import { PULLED_LABEL } from '../../shared/labels/names.ts';
-import type { Limiter } from '../../shared/limiter.ts';
 import type { ImageNames } from './image-names.ts';
 import { compressedImage, compressedManifest } from './io/compressed.ts';
 import type { ImageStore } from './io/image-store.ts';

@@ -1,4 +1,4 @@
-import { nearest } from '../../shared/nearest.ts';
+import { nearest } from '../../shared/text/nearest.ts';
 
 /**
  * Returns a one-line message for an error from Node's parseArgs, with a suggestion for a misspelled flag. Returns

@@ -1,7 +1,7 @@
 import { messageOf, ShoalError } from '../../shared/errors.ts';
 import type { GenericResource } from '../../shared/gen/shoal/v1/objects.ts';
-import { IMAGE_PORT, RAFT_PORT } from '../../shared/manager-start.ts';
 import type { ProxySettings } from '../../shared/model/network/http-proxy.ts';
+import { IMAGE_PORT, RAFT_PORT } from '../../shared/process/manager-start.ts';
 import { NO_TASK_DEFAULTS, type TaskDefaults } from '../containers/common/task-defaults.ts';
 import type { PressureSettings } from '../containers/disk/pressure.ts';
 import { OCI_RUNTIMES, type OciRuntimeName } from '../containers/runtime/options.ts';

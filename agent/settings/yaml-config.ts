@@ -1,5 +1,5 @@
 import { ShoalError } from '../../shared/errors.ts';
-import { nearest } from '../../shared/nearest.ts';
+import { nearest } from '../../shared/text/nearest.ts';
 import { type HostConfig, hostConfig, KNOWN_KEYS } from './host-config.ts';
 import type { RawFlags } from './raw-flags.ts';
 import { FLAG_NAMES, FLAG_OPTIONS } from './usage.ts';

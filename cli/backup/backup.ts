@@ -1,5 +1,5 @@
 import { SUSPENDED_TEXT, shrunkText } from '../../shared/backups/messages.ts';
-import { printable } from '../../shared/text.ts';
+import { printable } from '../../shared/text/text.ts';
 import { ageText } from '../terminal/table.ts';
 
 /** The fields of the `GET /cluster/backup-schedule` response that the CLI uses. */

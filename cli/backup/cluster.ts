@@ -1,8 +1,8 @@
-import { BACKUP_CONTENT_TYPE, backupFrame, backupFrames } from '../../shared/backup.ts';
 import { DRILL_TEXT, SUSPENDED_TEXT } from '../../shared/backups/messages.ts';
+import { BACKUP_CONTENT_TYPE, backupFrame, backupFrames } from '../../shared/backups/wire.ts';
 import { messageOf } from '../../shared/errors.ts';
 import { BackupMessage } from '../../shared/gen/shoal/v1/control.ts';
-import type { RecoveryStart } from '../../shared/manager-start.ts';
+import type { RecoveryStart } from '../../shared/process/manager-start.ts';
 import { type Engine, EngineError } from '../engine/io/engine.ts';
 import type { BackupJson } from './backup.ts';
 import { openBackup, type Progress, writeBackup } from './io/backup-file.ts';

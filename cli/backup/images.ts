@@ -1,5 +1,5 @@
 // Restores the images that are in no registry, and the large shipped files, that belong to a backup of a cluster.
-import { BackupFileError } from '../../shared/backup-format.ts';
+import { BackupFileError } from '../../shared/backups/format.ts';
 import {
   distinctBlobs,
   entryTitle,

@@ -1,4 +1,4 @@
-import { nearest } from '../../shared/nearest.ts';
+import { nearest } from '../../shared/text/nearest.ts';
 import { UnknownFlagError, UsageError } from './arguments.ts';
 import type { Entry, Flags } from './command.ts';
 

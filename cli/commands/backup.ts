@@ -1,6 +1,6 @@
 import { SUSPENDED_TEXT, shrunkText } from '../../shared/backups/messages.ts';
 import { parseDuration } from '../../shared/docker/duration.ts';
-import { printable } from '../../shared/text.ts';
+import { printable } from '../../shared/text/text.ts';
 import { type BackupJson, backupText } from '../backup/backup.ts';
 import { runBackup } from '../backup/io/run-backup.ts';
 import { oneArgument, positiveInteger, UsageError } from '../command-line/arguments.ts';

@@ -2,7 +2,7 @@ import { sleep } from '../../shared/clock.ts';
 import { ShoalError } from '../../shared/errors.ts';
 import { systemClock } from '../../shared/io/system.ts';
 import { directoryUrl, isLetsEncrypt } from '../../shared/model/http/acme.ts';
-import { printable } from '../../shared/text.ts';
+import { printable } from '../../shared/text/text.ts';
 import { UsageError } from '../command-line/arguments.ts';
 import { type Call, command, type Flags } from '../command-line/command.ts';
 import type { Engine } from '../engine/io/engine.ts';

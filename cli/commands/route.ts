@@ -1,7 +1,7 @@
 import { addressText } from '../../shared/dashboard/route-text.ts';
 import { type AccessLogLineJson, MAX_ACCESS_LOG_TAIL } from '../../shared/docker/api/access-log.ts';
 import type { RoutesJson } from '../../shared/docker/api/routes.ts';
-import { printable } from '../../shared/text.ts';
+import { printable } from '../../shared/text/text.ts';
 import { UsageError } from '../command-line/arguments.ts';
 import { command, type Group } from '../command-line/command.ts';
 import { EngineError } from '../engine/io/engine.ts';

@@ -6,7 +6,7 @@ import {
   parseBackupName,
 } from '../../shared/backups/names.ts';
 import { messageOf } from '../../shared/errors.ts';
-import { printable } from '../../shared/text.ts';
+import { printable } from '../../shared/text/text.ts';
 import type { BackupJson } from '../backup/backup.ts';
 import { passphrase } from '../backup/io/passphrase.ts';
 import { oneArgument, UsageError } from '../command-line/arguments.ts';

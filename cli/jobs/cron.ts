@@ -1,6 +1,6 @@
 import type { ServiceSpecJson } from '../../shared/docker/api/service-spec.ts';
 import type { ServiceJson } from '../../shared/docker/api/swarm.ts';
-import { nextForceUpdate } from '../../shared/json-integers.ts';
+import { nextForceUpdate } from '../../shared/json/integers.ts';
 import { CRON_SCHEDULE_LABEL, CRON_TIME_ZONE_LABEL } from '../../shared/labels/names.ts';
 import { ageText } from '../terminal/table.ts';
 import { modeText, replicasText } from './job-progress.ts';

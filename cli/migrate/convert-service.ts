@@ -1,6 +1,6 @@
 import type { MountJson, ServiceSpecJson } from '../../shared/docker/api/service-spec.ts';
-import { linearRegExp, quoteRegExp } from '../../shared/io/linear-regexp.ts';
 import { MIGRATE_SOURCE_LABEL } from '../../shared/labels/names.ts';
+import { linearRegExp, quoteRegExp } from '../../shared/text/io/linear-regexp.ts';
 import { restartedSpec } from './labels.ts';
 
 /** Lookup tables for resolving the references in a service spec. */

@@ -1,5 +1,5 @@
 import type { AccessEntryJson } from '../../shared/docker/api/access-log.ts';
-import { printable } from '../../shared/text.ts';
+import { printable } from '../../shared/text/text.ts';
 
 /** Returns a request as one line of text. A dash stands for an unknown value. */
 export function accessLine(entry: AccessEntryJson): string {

@@ -1,6 +1,6 @@
 import type { FailuresJson } from '../../shared/docker/api/advice.ts';
 import { causeText, failureSummary, outcomeText } from '../../shared/docker/failure-text.ts';
-import { printable } from '../../shared/text.ts';
+import { printable } from '../../shared/text/text.ts';
 import { type Engine, EngineError } from '../engine/io/engine.ts';
 import { ageText } from '../terminal/table.ts';
 

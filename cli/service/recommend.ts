@@ -7,7 +7,7 @@ import {
 import type { ServiceJson } from '../../shared/docker/api/swarm.ts';
 import { formatBinarySize, formatExactSize } from '../../shared/docker/size.ts';
 import { NANO_CPUS_PER_CPU } from '../../shared/docker/units.ts';
-import { printable } from '../../shared/text.ts';
+import { printable } from '../../shared/text/text.ts';
 import type { Output } from '../autoscale/autoscale.ts';
 import { type Engine, EngineError } from '../engine/io/engine.ts';
 import { ageText, table } from '../terminal/table.ts';

@@ -1,6 +1,6 @@
 import type { MountJson, ServiceSpecJson } from '../../shared/docker/api/service-spec.ts';
-import { parseJson } from '../../shared/json-fields.ts';
-import { arrayOf, isString, objectWith, optional } from '../../shared/json-shape.ts';
+import { parseJson } from '../../shared/json/fields.ts';
+import { arrayOf, isString, objectWith, optional } from '../../shared/json/shape.ts';
 import { BINDS_LABEL } from '../../shared/labels/names.ts';
 
 /**

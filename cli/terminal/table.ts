@@ -1,4 +1,4 @@
-import { printable } from '../../shared/text.ts';
+import { printable } from '../../shared/text/text.ts';
 
 /** Formats a table in docker's style. Each column is two spaces wider than its widest cell. */
 export function table(headings: readonly string[], texts: readonly (readonly string[])[]): string {

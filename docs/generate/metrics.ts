@@ -1,5 +1,5 @@
 import { metricLabelOf, SHOWN_LABELS } from '../../agent/api/engine/host-metrics.ts';
-import { METRICS, type MetricInfo } from '../../shared/metric-table.ts';
+import { METRICS, type MetricInfo } from '../../shared/metrics/table.ts';
 import { code, fromTemplate, plainText, table } from './page.ts';
 
 /** Renders the metrics reference, which has one table per topic. */

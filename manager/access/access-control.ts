@@ -1,3 +1,4 @@
+import { Limiter } from '../../shared/async/limiter.ts';
 import { ShoalError } from '../../shared/errors.ts';
 import type {
   ChangePasswordRequest,
@@ -15,7 +16,6 @@ import type {
 } from '../../shared/gen/shoal/v1/access.ts';
 import type { User } from '../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../shared/gen/shoal/v1/store.ts';
-import { Limiter } from '../../shared/limiter.ts';
 import { sameValue } from '../../shared/model/equal.ts';
 import { invalid } from '../model/errors.ts';
 import type { Consensus } from '../raft/client/consensus.ts';

@@ -1,4 +1,4 @@
-import { doubledMs } from '../../shared/backoff.ts';
+import { doubledMs } from '../../shared/async/backoff.ts';
 import type { Clock } from '../../shared/clock.ts';
 
 const LOCKOUT = { firstMs: 1_000, lastMs: 60_000 };

@@ -1,9 +1,9 @@
-import { exact, flag, list, text, texts } from '../../shared/codec.ts';
 import { isShoalError, ShoalError } from '../../shared/errors.ts';
 import type { ProviderAnswer, ProviderRequest } from '../../shared/gen/shoal/v1/access.ts';
 import type { ProviderAccount, UserSpec } from '../../shared/gen/shoal/v1/objects.ts';
+import { exact, flag, list, text, texts } from '../../shared/json/codec.ts';
 import { SIGN_IN_LABEL } from '../../shared/labels/names.ts';
-import { decodeJsonText } from '../../shared/text.ts';
+import { decodeJsonText } from '../../shared/text/text.ts';
 import { precondition } from '../model/errors.ts';
 import { secretData } from '../model/secret-data.ts';
 import type { ReadView } from '../store/types.ts';

@@ -2,7 +2,7 @@ import { backupTarget } from '../../shared/backups/backup-target.ts';
 import { messageOf } from '../../shared/errors.ts';
 import { BackupMessage } from '../../shared/gen/shoal/v1/control.ts';
 import type { BackupSchedule, Cluster } from '../../shared/gen/shoal/v1/objects.ts';
-import { type BackupDeps, backup } from '../control/backup.ts';
+import { type BackupDeps, backup } from '../control/backups/backup.ts';
 import type { LeaderDeps } from '../model/loop.ts';
 import { type Attempt, nextAttempt } from './attempt.ts';
 import type { OpenBackupStore } from './backup-store.ts';

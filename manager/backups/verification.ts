@@ -1,5 +1,5 @@
-import { BackupFileError } from '../../shared/backup-format.ts';
 import { backupTarget } from '../../shared/backups/backup-target.ts';
+import { BackupFileError } from '../../shared/backups/format.ts';
 import { imageListFor, type NamedImageList } from '../../shared/backups/image-names.ts';
 import {
   backupsOf,

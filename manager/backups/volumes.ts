@@ -1,4 +1,4 @@
-import type { FileHeader } from '../../shared/backup-format.ts';
+import type { FileHeader } from '../../shared/backups/format.ts';
 import { volumeSeries } from '../../shared/backups/names.ts';
 import {
   type Consistency,
@@ -37,7 +37,7 @@ export type VolumeBackupDeps = Readonly<{
   clock: Clock;
   log: Log;
   getFromNode: NodeGet;
-  /** Encrypts a stream of backup messages into a backup file (see `shared/io/sealed-backup.ts`). */
+  /** Encrypts a stream of backup messages into a backup file (see `shared/backups/io/sealed-backup.ts`). */
   seal(
     passphrase: string,
     messages: AsyncIterable<Uint8Array>,

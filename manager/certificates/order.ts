@@ -1,4 +1,4 @@
-import { doubledMs } from '../../shared/backoff.ts';
+import { doubledMs } from '../../shared/async/backoff.ts';
 import { sleep } from '../../shared/clock.ts';
 import { messageOf, NotLeaderError } from '../../shared/errors.ts';
 import type { AcmeOrder, AcmeSettings } from '../../shared/gen/shoal/v1/certificates.ts';

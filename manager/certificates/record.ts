@@ -1,6 +1,6 @@
 // The transitions of a host's stored record that both the planner and a running order make.
 
-import { doubledMs } from '../../shared/backoff.ts';
+import { doubledMs } from '../../shared/async/backoff.ts';
 import { isFuture } from '../../shared/clock-steps.ts';
 import type { AcmeSettings, IssuedCertificate } from '../../shared/gen/shoal/v1/certificates.ts';
 import type { RouteCertificate } from '../../shared/gen/shoal/v1/objects.ts';

@@ -1,4 +1,4 @@
-import { doubledMs } from '../../shared/backoff.ts';
+import { doubledMs } from '../../shared/async/backoff.ts';
 import { sleep, type Timer } from '../../shared/clock.ts';
 import { messageOf } from '../../shared/errors.ts';
 import type { AcmeSettings, IssuedCertificate } from '../../shared/gen/shoal/v1/certificates.ts';

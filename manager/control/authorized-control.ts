@@ -45,17 +45,17 @@ import { find, parseKind } from '../model/find.ts';
 import type { Consensus } from '../raft/client/consensus.ts';
 import { toStoreObject } from '../store/tables.ts';
 import type { WatchableStore } from '../store/types.ts';
-import { servicesOfHost } from './certificates.ts';
 import { checkChanges } from './check-changes.ts';
 import type { Control } from './control.ts';
-import type { VisibilityFilter } from './list.ts';
-import { checkPermission, nameless, subjectOf } from './method-permissions.ts';
+import { servicesOfHost } from './ingress/certificates.ts';
+import type { InScope } from './ingress/routes.ts';
 import { authorizeFields } from './permissions/authorize.ts';
+import { checkPermission, nameless, subjectOf } from './permissions/method-permissions.ts';
 import type { NodeListeners } from './permissions/rules.ts';
-import { rollbackSpec } from './rollback-spec.ts';
-import type { InScope } from './routes.ts';
-import { claimsPorts } from './services.ts';
-import { dropsRecord } from './volumes.ts';
+import type { VisibilityFilter } from './reads/list.ts';
+import { rollbackSpec } from './services/rollback-spec.ts';
+import { claimsPorts } from './services/services.ts';
+import { dropsRecord } from './volumes/volumes.ts';
 
 export type AuthorizedControlDeps = Readonly<{
   control: Control;

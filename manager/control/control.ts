@@ -46,33 +46,38 @@ import { DraftStore } from '../store/draft-store.ts';
 import { hasNewRecord } from '../store/scale-log.ts';
 import { toStoreObject } from '../store/tables.ts';
 import type { Change, ChangeBatch, Tables, WatchOptions } from '../store/types.ts';
-import { attachmentReady, createAttachment, removeAttachments } from './attachments.ts';
-import { listCertificates, renewCertificate } from './certificates.ts';
+import { changeRecovery } from './backups/recovery.ts';
 import type { Rehearsal } from './check-changes.ts';
-import { listChunks, watchChunks } from './chunks.ts';
-import { clusterInfo, updateCluster } from './cluster.ts';
+import { clusterInfo, updateCluster } from './cluster/cluster.ts';
 import type { ControlDeps } from './deps.ts';
-import { EncodedObjects, encodeEntry } from './encoded-objects.ts';
-import { explainService } from './explain-service.ts';
 import { createFile, removeFile, updateFile } from './files.ts';
-import { countTasks, listObjects, type VisibilityFilter } from './list.ts';
-import { createNetwork, removeNetwork } from './networks.ts';
-import { NodeVersions } from './node-versions.ts';
-import { removeNode, updateNode, withManagerState } from './nodes.ts';
-import { planService } from './plan-service.ts';
+import { listCertificates, renewCertificate } from './ingress/certificates.ts';
+import { changesProxyPorts, type InScope } from './ingress/routes.ts';
+import { attachmentReady, createAttachment, removeAttachments } from './networks/attachments.ts';
+import { createNetwork, removeNetwork } from './networks/networks.ts';
+import { NodeVersions } from './nodes/node-versions.ts';
+import { removeNode, updateNode, withManagerState } from './nodes/nodes.ts';
 import { ReadWriteLock } from './read-write-lock.ts';
-import { rebalance } from './rebalance.ts';
-import { type RecentChange, RecentChanges } from './recent.ts';
-import { changeRecovery } from './recovery.ts';
-import { redact } from './redact.ts';
-import { changeRollout } from './rollout.ts';
-import { changesProxyPorts, type InScope } from './routes.ts';
-import { createService, needsExclusiveLock, removeService, updateService } from './services.ts';
-import { taskPageOf, taskSummaryOf } from './task-overview.ts';
-import { actOnVolume } from './volume-actions.ts';
-import { changeVolumeLocation, listVolumeLocations } from './volume-locations.ts';
-import { isVolumeStep, stepVolumeMove } from './volume-move.ts';
-import { createVolume, removeVolume, updateVolume } from './volumes.ts';
+import { listChunks, watchChunks } from './reads/chunks.ts';
+import { EncodedObjects, encodeEntry } from './reads/encoded-objects.ts';
+import { countTasks, listObjects, type VisibilityFilter } from './reads/list.ts';
+import { type RecentChange, RecentChanges } from './reads/recent.ts';
+import { redact } from './reads/redact.ts';
+import { taskPageOf, taskSummaryOf } from './reads/task-overview.ts';
+import { explainService } from './services/explain-service.ts';
+import { planService } from './services/plan-service.ts';
+import { rebalance } from './services/rebalance.ts';
+import { changeRollout } from './services/rollout.ts';
+import {
+  createService,
+  needsExclusiveLock,
+  removeService,
+  updateService,
+} from './services/services.ts';
+import { actOnVolume } from './volumes/volume-actions.ts';
+import { changeVolumeLocation, listVolumeLocations } from './volumes/volume-locations.ts';
+import { isVolumeStep, stepVolumeMove } from './volumes/volume-move.ts';
+import { createVolume, removeVolume, updateVolume } from './volumes/volumes.ts';
 
 /** Errors that depend on the cluster state, and can therefore be caused by a lagging replica. */
 const REFUSALS = [

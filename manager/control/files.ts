@@ -14,9 +14,9 @@ import { checkVersionGates } from '../model/version-gates.ts';
 import { createAction, removeAction, updateAction } from '../store/tables.ts';
 import { nameConflict } from '../store/transaction.ts';
 import type { ReadView } from '../store/types.ts';
-import { isBackupSecret } from './backup-schedule.ts';
+import { isBackupSecret } from './backups/backup-schedule.ts';
 import type { ControlDeps } from './deps.ts';
-import { sourceSecrets } from './references.ts';
+import { sourceSecrets } from './services/references.ts';
 import { checkFileName } from './validation/names.ts';
 
 /** A "file" is a secret or a config. Both hold named, immutable data. */

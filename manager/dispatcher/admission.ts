@@ -1,5 +1,5 @@
+import { Pacer } from '../../shared/async/pacer.ts';
 import type { Clock } from '../../shared/clock.ts';
-import { Pacer } from '../../shared/pacer.ts';
 
 type Applicant = Readonly<{ nodeId: string; isClosed: boolean }>;
 

@@ -1,3 +1,4 @@
+import { within } from '../../shared/async/within.ts';
 import { type Clock, sleepOrAbort } from '../../shared/clock.ts';
 import { isShoalError, messageOf, NodeRemovedError, ShoalError } from '../../shared/errors.ts';
 import type { AgentMessage, LogSubscriptionChange } from '../../shared/gen/shoal/v1/dispatcher.ts';
@@ -17,7 +18,6 @@ import type { Random } from '../../shared/random.ts';
 import { stallAwareClock } from '../../shared/stall-aware-clock.ts';
 import { keyOf } from '../../shared/topics/keys.ts';
 import { unreachable } from '../../shared/unreachable.ts';
-import { within } from '../../shared/within.ts';
 import {
   type AgentClusterInfo,
   affectsAgentClusterInfo,

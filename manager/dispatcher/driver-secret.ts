@@ -1,7 +1,7 @@
 import { isShoalError, messageOf, ShoalError } from '../../shared/errors.ts';
 import type { DriverSecret, DriverSecretRequest } from '../../shared/gen/shoal/v1/dispatcher.ts';
 import type { SecretSpec, Task } from '../../shared/gen/shoal/v1/objects.ts';
-import { type JsonFields, textOf } from '../../shared/json-fields.ts';
+import { type JsonFields, textOf } from '../../shared/json/fields.ts';
 import { VERSION_OF_LABEL } from '../../shared/labels/names.ts';
 import { taskName } from '../../shared/model/service/task-name.ts';
 import { isWanted } from '../../shared/model/service/task-state.ts';

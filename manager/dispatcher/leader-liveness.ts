@@ -1,4 +1,4 @@
-import { aborted } from '../../shared/abort.ts';
+import { aborted } from '../../shared/async/abort.ts';
 import type { Clock, Timer } from '../../shared/clock.ts';
 import { messageOf, NotLeaderError } from '../../shared/errors.ts';
 import type { NodeLoad } from '../../shared/gen/shoal/v1/dispatcher.ts';

@@ -7,7 +7,7 @@ import type {
   NodeSession,
 } from '../../shared/gen/shoal/v1/peer.ts';
 import type { Log } from '../../shared/log.ts';
-import { RoundTrip } from '../../shared/round-trip.ts';
+import { RoundTrip } from '../../shared/net/round-trip.ts';
 import { stallAwareClock } from '../../shared/stall-aware-clock.ts';
 import { WakeSignal } from '../model/wake-signal.ts';
 import type { Consensus } from '../raft/client/consensus.ts';

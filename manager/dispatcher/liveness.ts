@@ -8,7 +8,7 @@ import {
 } from '../../shared/gen/shoal/v1/objects.ts';
 import type { LivenessDigest, NodeSession } from '../../shared/gen/shoal/v1/peer.ts';
 import { sameValue } from '../../shared/model/equal.ts';
-import { retransmissionMs } from '../../shared/round-trip.ts';
+import { retransmissionMs } from '../../shared/net/round-trip.ts';
 import { DEFAULT_HEARTBEAT_MS, MISSED_HEARTBEATS, type SessionTiming } from '../model/heartbeat.ts';
 import type { ReadView } from '../store/types.ts';
 import { SeriesReader } from './digest-series.ts';

@@ -1,4 +1,4 @@
-import { backoffMs } from '../../shared/backoff.ts';
+import { backoffMs } from '../../shared/async/backoff.ts';
 import { type Clock, sleep, sleepOrAbort } from '../../shared/clock.ts';
 import { messageOf, ShoalError } from '../../shared/errors.ts';
 import type { TaskStatusReport } from '../../shared/gen/shoal/v1/dispatcher.ts';

@@ -1,4 +1,4 @@
-import { backoffMs } from '../../shared/backoff.ts';
+import { backoffMs } from '../../shared/async/backoff.ts';
 import { sleep } from '../../shared/clock.ts';
 import { isShoalError, messageOf, ShoalError } from '../../shared/errors.ts';
 import type { Config } from '../../shared/gen/shoal/v1/objects.ts';

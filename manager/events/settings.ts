@@ -1,9 +1,9 @@
-import { parseHttpUrl, parseNatsUrls, parseRedisAddresses } from '../../shared/address.ts';
 import { isShoalError, ShoalError } from '../../shared/errors.ts';
 import type { SourceAuth } from '../../shared/gen/shoal/v1/autoscale.ts';
 import type { Config } from '../../shared/gen/shoal/v1/objects.ts';
 import { EVENT_SINK_LABEL } from '../../shared/labels/names.ts';
-import { decodeJsonText } from '../../shared/text.ts';
+import { parseHttpUrl, parseNatsUrls, parseRedisAddresses } from '../../shared/net/address.ts';
+import { decodeJsonText } from '../../shared/text/text.ts';
 
 export type SinkTarget =
   | Readonly<{ kind: 'webhook'; url: string; signatureSecret: string }>

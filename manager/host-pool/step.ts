@@ -1,4 +1,4 @@
-import { doubledMs } from '../../shared/backoff.ts';
+import { doubledMs } from '../../shared/async/backoff.ts';
 import type { AdjustTime } from '../../shared/clock-steps.ts';
 import { nsToMs } from '../../shared/docker/units.ts';
 import type { HostPool, HostPoolSpec, Node, PoolHost } from '../../shared/gen/shoal/v1/objects.ts';

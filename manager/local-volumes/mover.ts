@@ -1,3 +1,4 @@
+import { Limiter } from '../../shared/async/limiter.ts';
 import { sleep } from '../../shared/clock.ts';
 import { isShoalError, messageOf } from '../../shared/errors.ts';
 import {
@@ -8,7 +9,6 @@ import {
   type VolumeLocation,
 } from '../../shared/gen/shoal/v1/objects.ts';
 import { newId } from '../../shared/ids.ts';
-import { Limiter } from '../../shared/limiter.ts';
 import { hostnameOf } from '../model/claims.ts';
 import { placedLocations } from '../model/locations/home.ts';
 import { locationActions, movedTo } from '../model/locations/records.ts';

@@ -1,4 +1,4 @@
-import { Channel } from '../../shared/channel.ts';
+import { Channel } from '../../shared/async/channel.ts';
 import type { Clock } from '../../shared/clock.ts';
 import type { LogSubscriptionChange } from '../../shared/gen/shoal/v1/dispatcher.ts';
 import type {

@@ -1,4 +1,4 @@
-import { backoffMs } from '../../shared/backoff.ts';
+import { backoffMs } from '../../shared/async/backoff.ts';
 import { type Clock, sleep } from '../../shared/clock.ts';
 import { type ErrorCode, isShoalError, messageOf } from '../../shared/errors.ts';
 import type { StoreAction } from '../../shared/gen/shoal/v1/store.ts';

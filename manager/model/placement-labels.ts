@@ -1,7 +1,7 @@
 import { NANO_CPUS_PER_CPU } from '../../shared/docker/units.ts';
 import { PLACE_PREFIX } from '../../shared/labels/names.ts';
 import { parseSpreadSubject, type Subject } from '../../shared/model/service/constraint.ts';
-import { nearest } from '../../shared/nearest.ts';
+import { nearest } from '../../shared/text/nearest.ts';
 
 const MAX_PRIORITY = 1000;
 const MAX_PREEMPTED = 100;

@@ -4,7 +4,7 @@ import {
   REBALANCE_BUDGET_LABEL,
   REBALANCE_PREFIX,
 } from '../../shared/labels/names.ts';
-import { nearest } from '../../shared/nearest.ts';
+import { nearest } from '../../shared/text/nearest.ts';
 
 const MIN_MS = 5_000;
 const MAX_MS = 24 * 3_600_000;

@@ -1,6 +1,6 @@
 import { ShoalError } from '../../shared/errors.ts';
 import type { SourceAuth } from '../../shared/gen/shoal/v1/autoscale.ts';
-import { decodeText } from '../../shared/text.ts';
+import { decodeText } from '../../shared/text/text.ts';
 
 /** Returns the current content of a cluster secret, or undefined if it does not exist. */
 export type SecretLookup = (name: string) => Uint8Array | undefined;

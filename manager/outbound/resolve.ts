@@ -1,6 +1,6 @@
-import type { Address } from '../../shared/address.ts';
 import type { Service } from '../../shared/gen/shoal/v1/objects.ts';
 import { STACK_LABEL } from '../../shared/labels/names.ts';
+import type { Address } from '../../shared/net/address.ts';
 
 /** The service lookups that address resolution needs from the store. */
 export interface ServiceLookup {

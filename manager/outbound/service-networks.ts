@@ -1,8 +1,9 @@
 // Resolves the address of a metric source as a task of the scaled service would, on that service's overlay networks.
-import { type Address, isStackServiceName } from '../../shared/address.ts';
+
 import type { Network, Service, ServiceSpec, Task } from '../../shared/gen/shoal/v1/objects.ts';
 import { ALLOW_FROM_LABEL, STACK_LABEL } from '../../shared/labels/names.ts';
 import { withoutPrefix } from '../../shared/model/network/cidr.ts';
+import { type Address, isStackServiceName } from '../../shared/net/address.ts';
 import { allowedServices } from '../model/allow-from.ts';
 import { endpointOf, isIngress, takesTraffic } from '../model/items.ts';
 import type { ReadView } from '../store/types.ts';

@@ -6,7 +6,7 @@ import {
 } from '../../shared/gen/shoal/v1/objects.ts';
 import { Recovery } from '../../shared/gen/shoal/v1/recovery.ts';
 import type { StoreAction } from '../../shared/gen/shoal/v1/store.ts';
-import type { RecoveryStart } from '../../shared/manager-start.ts';
+import type { RecoveryStart } from '../../shared/process/manager-start.ts';
 import { slotVolumes } from '../model/locations/slot-volumes.ts';
 import { isActive, locate } from '../model/locations/volume-set.ts';
 import { Slot } from '../orchestrator/draft.ts';

@@ -84,7 +84,7 @@ export const ACCESS: Readonly<Record<MethodPath, readonly CallerKind[]>> = {
   '/shoal.v1.Control/FindTaskContainer': THIS_HOST,
   '/shoal.v1.Control/FindVolumeHost': THIS_HOST,
 
-  // Calls on behalf of a user are also authorized by manager/control/method-permissions.ts.
+  // Calls on behalf of a user are also authorized by manager/control/permissions/method-permissions.ts.
   '/shoal.v1.Access/Identify': ADMINISTRATORS,
   '/shoal.v1.Access/BeginProviderSignIn': ADMINISTRATORS,
   '/shoal.v1.Access/SignIn': ADMINISTRATORS,

@@ -5,7 +5,7 @@ import { isShoalError, ShoalError } from '../../shared/errors.ts';
 import { sameValue } from '../../shared/model/equal.ts';
 import type { Caller } from '../../shared/rpc/caller.ts';
 import { callerOf } from '../access/callers.ts';
-import { checkCall, METHOD_PERMISSIONS } from '../control/method-permissions.ts';
+import { checkCall, METHOD_PERMISSIONS } from '../control/permissions/method-permissions.ts';
 import { unknownNode } from '../model/unknown-node.ts';
 import type { Consensus } from '../raft/client/consensus.ts';
 import type { ChangeBatch, WatchableStore } from '../store/types.ts';

@@ -1,5 +1,5 @@
 import type { Metric } from '../../shared/gen/shoal/v1/control.ts';
-import { histogram, metric } from '../../shared/metrics.ts';
+import { histogram, metric } from '../../shared/metrics/metrics.ts';
 import { LATENCY_BOUNDS_MS } from '../../shared/model/http/latency.ts';
 import type { ReadView } from '../store/types.ts';
 import { type Counts, responsesOf, responsesWithin } from './counts.ts';

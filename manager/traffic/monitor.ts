@@ -1,4 +1,4 @@
-import { aborted } from '../../shared/abort.ts';
+import { aborted } from '../../shared/async/abort.ts';
 import type { Clock } from '../../shared/clock.ts';
 import type { SampleBatch } from '../../shared/gen/shoal/v1/peer.ts';
 import { routesOfSpec } from '../../shared/model/http/service-routes.ts';

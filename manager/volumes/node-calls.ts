@@ -3,7 +3,7 @@ import type { VolumeLeases, VolumeReport } from '../../shared/gen/shoal/v1/dispa
 import type { VolumeClaim } from '../../shared/gen/shoal/v1/objects.ts';
 import { ClaimState } from '../../shared/gen/shoal/v1/storage.ts';
 import { sameValue } from '../../shared/model/equal.ts';
-import { redact } from '../../shared/redact.ts';
+import { redact } from '../../shared/text/redact.ts';
 import { claimId, isReleased, isUnverified } from '../model/claims.ts';
 import { maskedValues } from '../model/volume-secrets.ts';
 import type { Consensus } from '../raft/client/consensus.ts';

@@ -1,11 +1,11 @@
-import { aborted } from '../../shared/abort.ts';
-import { backoffMs } from '../../shared/backoff.ts';
+import { aborted } from '../../shared/async/abort.ts';
+import { backoffMs } from '../../shared/async/backoff.ts';
+import { within } from '../../shared/async/within.ts';
 import { IN_PROGRESS } from '../../shared/csi/requests.ts';
 import { isShoalError, messageOf } from '../../shared/errors.ts';
 import type { Volume, VolumeClaim } from '../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../shared/gen/shoal/v1/store.ts';
-import { redact } from '../../shared/redact.ts';
-import { within } from '../../shared/within.ts';
+import { redact } from '../../shared/text/redact.ts';
 import { isReplicated } from '../model/claims.ts';
 import type { LeaderDeps } from '../model/loop.ts';
 import { maskedValues, secretsOfVolume } from '../model/volume-secrets.ts';

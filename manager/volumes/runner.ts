@@ -1,9 +1,9 @@
-import { aborted } from '../../shared/abort.ts';
-import { backoffMs } from '../../shared/backoff.ts';
+import { aborted } from '../../shared/async/abort.ts';
+import { backoffMs } from '../../shared/async/backoff.ts';
+import { Limiter } from '../../shared/async/limiter.ts';
+import { within } from '../../shared/async/within.ts';
 import { messageOf } from '../../shared/errors.ts';
-import { Limiter } from '../../shared/limiter.ts';
 import { sameValue } from '../../shared/model/equal.ts';
-import { within } from '../../shared/within.ts';
 import type { LeaderDeps } from '../model/loop.ts';
 import { WakeSignal } from '../model/wake-signal.ts';
 import type { Change } from '../store/types.ts';

@@ -1,7 +1,7 @@
-import { type Address, addressOf, parseHttpUrl } from '../address.ts';
 import { ShoalError } from '../errors.ts';
 import type { BackupSchedule } from '../gen/shoal/v1/objects.ts';
-import { decodeText } from '../text.ts';
+import { type Address, addressOf, parseHttpUrl } from '../net/address.ts';
+import { decodeText } from '../text/text.ts';
 import { usesS3Options } from '../version-gates/table.ts';
 
 /** The destination of scheduled backups. */

@@ -1,8 +1,9 @@
 // An image list describes the images and shipped files of one backup of the cluster's state. Each entry is one
 // encrypted JSON message. The content itself is in blob files, which all backups of the cluster share.
-import { damaged } from '../backup-format.ts';
-import { parseJson } from '../json-fields.ts';
-import { arrayOf, isString, objectWith, type Shape } from '../json-shape.ts';
+
+import { parseJson } from '../json/fields.ts';
+import { arrayOf, isString, objectWith, type Shape } from '../json/shape.ts';
+import { damaged } from './format.ts';
 
 /** `digest` and `size` describe the content. `id` is part of the file's name, and `key` decrypts the file. */
 export type StoredBlob = Readonly<{ digest: string; size: number; id: string; key: string }>;

@@ -1,7 +1,7 @@
-import { type AwsProfile, awsProfiles } from '../aws-profiles.ts';
+import type { AwsKeys } from '../aws/io/signature.ts';
+import { type AwsProfile, awsProfiles } from '../aws/profiles.ts';
 import { ShoalError } from '../errors.ts';
-import type { AwsKeys } from '../io/aws-signature.ts';
-import { decodeText } from '../text.ts';
+import { decodeText } from '../text/text.ts';
 
 const invalid = (message: string) => new ShoalError('invalid-argument', message);
 

@@ -1,4 +1,4 @@
-import { damaged } from '../backup-format.ts';
+import { damaged } from './format.ts';
 
 const BLOCK = 512;
 /** The limit of the file tool's unpacker. */

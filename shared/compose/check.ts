@@ -1,5 +1,5 @@
 import { messageOf } from '../errors.ts';
-import { nearest } from '../nearest.ts';
+import { nearest } from '../text/nearest.ts';
 import { ALL_COMPOSE, type Meaning, type MeaningOf } from './meaning.ts';
 import { below, isList, isMapping, type Node, type Place, placeText } from './node.ts';
 import { Entry } from './reader.ts';

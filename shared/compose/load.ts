@@ -1,5 +1,5 @@
 import { isShoalError, messageOf, ShoalError } from '../errors.ts';
-import { parseJson } from '../json-fields.ts';
+import { parseJson } from '../json/fields.ts';
 import { check, type Note, noteText } from './check.ts';
 import { parseDotenv } from './dotenv.ts';
 import { atFile, withEnvironment } from './environment.ts';

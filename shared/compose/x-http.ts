@@ -1,7 +1,7 @@
 import { isHeaderName, isHeaderValue } from '../model/http/header-parsers.ts';
 import { isRouteOption, ROUTE_OPTIONS, type RouteOption } from '../model/http/route-options.ts';
 import { DEFAULT_ROUTE, ROUTE_NAME, routeLabel } from '../model/http/routes.ts';
-import { nearest } from '../nearest.ts';
+import { nearest } from '../text/nearest.ts';
 import { type Entry, invalidValue, isTree, PlaceError } from './reader.ts';
 
 const KEY = 'x-http';

@@ -1,6 +1,6 @@
 import { mkdir, open, rm } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
-import { SyncBatches } from '../sync-batches.ts';
+import { SyncBatches } from '../async/sync-batches.ts';
 
 const directories = new SyncBatches();
 

@@ -1,7 +1,7 @@
 import { renameSync, rmSync, writeFileSync } from 'node:fs';
 import { type FileHandle, open, readdir, rename, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { Limiter } from '../limiter.ts';
+import { Limiter } from '../async/limiter.ts';
 import { syncDirectory } from './disk-sync.ts';
 
 type Writer<T> = (file: FileHandle) => Promise<T>;

@@ -3,9 +3,9 @@
 // Only child processes therefore access such paths.
 
 import { once } from 'node:events';
+import { Limiter } from '../async/limiter.ts';
+import { within } from '../async/within.ts';
 import { ShoalError } from '../errors.ts';
-import { Limiter } from '../limiter.ts';
-import { within } from '../within.ts';
 import { hangableMountOf } from './file-systems.ts';
 import {
   abandon,

@@ -1,7 +1,7 @@
 import { readFile } from 'node:fs/promises';
 import { messageOf, ShoalError } from '../errors.ts';
-import { parseJson } from '../json-fields.ts';
-import type { Shape } from '../json-shape.ts';
+import { parseJson } from '../json/fields.ts';
+import type { Shape } from '../json/shape.ts';
 
 /** A state file that cannot be used. The message names the file and the remedy, and never quotes the content. */
 export class DamagedFileError extends ShoalError {

@@ -3,10 +3,10 @@
 import { createReadStream } from 'node:fs';
 import { mkdir, realpath, stat } from 'node:fs/promises';
 import { buffer } from 'node:stream/consumers';
+import { readTextFile, TEXT_MAX_BYTES } from '../text/io/text-file.ts';
 import { canHang, hangableMountsIn } from './file-systems.ts';
 import { type PathOptions, runCheckedOnPath, runOnPath } from './run-on-path.ts';
 import { exitReason, type ProgramResult } from './run-program.ts';
-import { readTextFile, TEXT_MAX_BYTES } from './text-file.ts';
 
 export type UserPath = Readonly<{
   /** The path without symbolic links. */

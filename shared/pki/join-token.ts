@@ -1,6 +1,6 @@
 import { ShoalError } from '../errors.ts';
 import type { Random } from '../random.ts';
-import { asciiText } from '../text.ts';
+import { asciiText } from '../text/text.ts';
 
 /**
  * A join token in Swarm's format, `SWMTKN-1-<digest>-<secret>`. The digest is the SHA-256 of the root certificate's DER

@@ -1,4 +1,4 @@
-import { asciiText } from '../text.ts';
+import { asciiText } from '../text/text.ts';
 
 /** The size of a swarm's unlock key. As in Docker, it is written as `SWMKEY-1-` followed by unpadded base64. */
 export const UNLOCK_KEY_BYTES = 32;

@@ -1,6 +1,6 @@
-import { isObject } from '../codec.ts';
 import { ShoalError } from '../errors.ts';
-import { textOf } from '../json-fields.ts';
+import { isObject } from '../json/codec.ts';
+import { textOf } from '../json/fields.ts';
 
 export const PLUGIN_NAME = /^[a-zA-Z0-9][a-zA-Z0-9_.-]*$/;
 

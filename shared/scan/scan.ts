@@ -1,4 +1,4 @@
-import { printable } from '../text.ts';
+import { printable } from '../text/text.ts';
 import { type Installed, installedOf } from './ecosystems.ts';
 import { type Finding, Matcher } from './match.ts';
 import type { OsvRecord } from './osv.ts';

@@ -1,4 +1,4 @@
-import { isObject } from '../codec.ts';
+import { isObject } from '../json/codec.ts';
 import { isRpm, splitEcosystem } from './ecosystems.ts';
 import type { OsvAffected, OsvRecord, OsvSeverity } from './osv.ts';
 

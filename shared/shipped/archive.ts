@@ -1,8 +1,8 @@
 // The format in which a file or directory of a Compose project travels to the nodes. Unlike tar, it cannot express
 // devices, hard links or extended attributes.
 import { ShoalError } from '../errors.ts';
-import { parseJson } from '../json-fields.ts';
-import { arrayOf, isNumber, isString, objectWith } from '../json-shape.ts';
+import { parseJson } from '../json/fields.ts';
+import { arrayOf, isNumber, isString, objectWith } from '../json/shape.ts';
 
 /** Maximum total size of the files of one bind. */
 export const MAX_SHIPPED_BYTES = 100 << 20;

@@ -1,8 +1,8 @@
-// The archive of a volume travels from its node to the leader in frames (see ../backup.ts). The first byte of each
+// The archive of a volume travels from its node to the leader in frames (see ../backups/wire.ts). The first byte of each
 // frame gives its kind. The last frame reports either success, with the warnings as JSON, or the node's error.
-import { backupFrame, backupFrames } from '../backup.ts';
-import { texts } from '../codec.ts';
+import { backupFrame, backupFrames } from '../backups/wire.ts';
 import { messageOf } from '../errors.ts';
+import { texts } from '../json/codec.ts';
 
 /** The route on which a node sends a volume to the leader. */
 export const VOLUME_BACKUP_PATH = '/volume-backup';

@@ -1,5 +1,5 @@
 // The calls with which the leader moves a local volume between nodes. See agent/containers/volume/README.md.
-import { flag, int64, list, struct, text } from '../codec.ts';
+import { flag, int64, list, struct, text } from '../json/codec.ts';
 
 /** The routes that nodes serve to managers. Their arguments are query parameters. */
 export const COPY_PATHS = {

@@ -1,10 +1,10 @@
+import { Limiter } from '../async/limiter.ts';
 import type { Clock } from '../clock.ts';
-import { flag, int64, list, maybe, struct, text, textMap, texts } from '../codec.ts';
 import { isShoalError, messageOf, ShoalError } from '../errors.ts';
 import type { TaskContainer } from '../gen/shoal/v1/control.ts';
 import type { Node } from '../gen/shoal/v1/objects.ts';
-import { jsonFields, parseJson, textOf } from '../json-fields.ts';
-import { Limiter } from '../limiter.ts';
+import { flag, int64, list, maybe, struct, text, textMap, texts } from '../json/codec.ts';
+import { jsonFields, parseJson, textOf } from '../json/fields.ts';
 import { joinHostPort } from '../model/network/host-port.ts';
 import { isDown } from './health.ts';
 

@@ -13,7 +13,7 @@ import { BackupReceiver } from '../../agent/containers/volume/backup-receiver.ts
 import { SETTLE_MS } from '../../agent/containers/volume/io/volume-copies.ts';
 import { syncFileSystem } from '../../agent/host/disk/io/tree-sync.ts';
 import { FileTool } from '../../agent/host/file-tool/io/file-tool.ts';
-import { sealBackup } from '../../shared/io/sealed-backup.ts';
+import { sealBackup } from '../../shared/backups/io/sealed-backup.ts';
 import { systemClock } from '../../shared/io/system.ts';
 import { containerConfig } from '../support/container-config.ts';
 import { partialFake } from '../support/partial-fake.ts';

@@ -7,8 +7,8 @@
 // containers. The second is this process.
 import { mkdirSync, readdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs';
 import { parseArgs } from 'node:util';
-import { parseCgroupMounts, parseKeyed } from '../../agent/containers/runtime/cgroup.ts';
-import { Limiter } from '../../shared/limiter.ts';
+import { parseCgroupMounts, parseKeyed } from '../../agent/containers/runtime/cgroups/cgroup.ts';
+import { Limiter } from '../../shared/async/limiter.ts';
 import { containerConfig } from '../support/container-config.ts';
 import { busyboxRootfs, TestContainerd } from '../support/containerd.ts';
 

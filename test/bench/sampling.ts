@@ -7,10 +7,10 @@
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { mkdirSync, readdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { ContainerReader } from '../../agent/cluster/signals/io/container-reader.ts';
-import { Sampler } from '../../agent/cluster/signals/sampler.ts';
-import type { MeasuredTask } from '../../agent/cluster/signals/types.ts';
-import { cgroupMounts } from '../../agent/containers/runtime/io/cgroup-files.ts';
+import { ContainerReader } from '../../agent/cluster/load-metrics/io/container-reader.ts';
+import { Sampler } from '../../agent/cluster/load-metrics/sampler.ts';
+import type { MeasuredTask } from '../../agent/cluster/load-metrics/types.ts';
+import { cgroupMounts } from '../../agent/containers/runtime/cgroups/io/cgroup-files.ts';
 import { NftReader } from '../../agent/network/kernel/io/shells.ts';
 import { parseCounters } from '../../agent/network/kernel/parse.ts';
 import type { TaskTraffic } from '../../agent/network/model/types.ts';

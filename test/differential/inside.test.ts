@@ -2,7 +2,7 @@
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { Limiter } from '../../shared/limiter.ts';
+import { Limiter } from '../../shared/async/limiter.ts';
 import { IMAGE, until } from '../e2e/support/cluster.ts';
 import {
   cleanUpFlagHost,

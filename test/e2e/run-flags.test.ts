@@ -3,7 +3,7 @@
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import test from 'ava';
-import { Limiter } from '../../shared/limiter.ts';
+import { Limiter } from '../../shared/async/limiter.ts';
 import { type Host, IMAGE, type Output, TestCluster, until } from './support/cluster.ts';
 import {
   cleanUpFlagHost,

@@ -14,7 +14,7 @@ export const LONG = [
   'test/cli/stack-command.test.ts',
   'test/agent/builder/solver/builder.real.test.ts',
   'test/agent/api/volumes/copy.real.test.ts',
-  'test/agent/containers/runtime/{io/container-root,recovery,versions}.real.test.ts',
+  'test/agent/containers/runtime/{mounts/io/container-root,recovery,versions}.real.test.ts',
   'test/agent/image/{images,push}.real.test.ts',
   'test/agent/network/{bridge,overlay,proxy/haproxy}/*.real.test.ts',
   '!test/agent/network/{bridge/cluster,overlay/data-plane}.real.test.ts',

@@ -10,7 +10,7 @@ import { pack } from 'tar-stream';
 import {
   containerdCommand,
   waitReady,
-} from '../../agent/containers/runtime/io/containerd-daemon.ts';
+} from '../../agent/containers/runtime/containerd/io/containerd-daemon.ts';
 import { ContainerdRuntime, type RuntimeOptions } from '../../agent/containers/runtime/runtime.ts';
 import { ContainerdClient } from '../../agent/host/containerd/io/containerd.ts';
 import { ContainerdImages } from '../../agent/image/images.ts';

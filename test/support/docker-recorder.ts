@@ -4,7 +4,7 @@ import { createServer, type Server } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { Limiter } from '../../shared/limiter.ts';
+import { Limiter } from '../../shared/async/limiter.ts';
 
 const run = promisify(execFile);
 const API = '1.48';

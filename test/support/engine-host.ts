@@ -22,7 +22,7 @@ import { type Dispatch, engineDispatch } from '../../agent/api/engine/dispatch.t
 import { watchRequest } from '../../agent/api/engine/io/control-client.ts';
 import { processTable } from '../../agent/api/engine/io/process-table.ts';
 import { EngineServer } from '../../agent/api/engine/io/server.ts';
-import { splitChunk } from '../../agent/api/engine/list-chunk.ts';
+import { splitChunk } from '../../agent/api/engine/lists/list-chunk.ts';
 import { engineRoutes } from '../../agent/api/engine/routes/all.ts';
 import type {
   ClusterVolumePresence,
@@ -71,14 +71,14 @@ import { plainHostWarnings, type TcpHost } from '../../agent/settings/tcp-host.t
 import { runAllocator } from '../../manager/allocator/runner.ts';
 import type { AuditTrail } from '../../manager/audit/audit-log.ts';
 import { localRoots } from '../../manager/ca/io/roots.ts';
-import { accessLogSources } from '../../manager/control/access-log-sources.ts';
 import { checkChanges } from '../../manager/control/check-changes.ts';
 import { Control } from '../../manager/control/control.ts';
-import { readableService } from '../../manager/control/readable-service.ts';
-import { serviceFailures } from '../../manager/control/service-failures.ts';
-import { findTaskContainer } from '../../manager/control/task-container.ts';
-import { usageNodes } from '../../manager/control/usage-nodes.ts';
-import { findVolumeHost } from '../../manager/control/volume-host.ts';
+import { accessLogSources } from '../../manager/control/ingress/access-log-sources.ts';
+import { usageNodes } from '../../manager/control/nodes/usage-nodes.ts';
+import { readableService } from '../../manager/control/permissions/readable-service.ts';
+import { findTaskContainer } from '../../manager/control/reads/task-container.ts';
+import { serviceFailures } from '../../manager/control/services/service-failures.ts';
+import { findVolumeHost } from '../../manager/control/volumes/volume-host.ts';
 import { runOrchestrator } from '../../manager/orchestrator/runner.ts';
 import { runScheduler } from '../../manager/scheduler/runner.ts';
 import { Store } from '../../manager/store/store.ts';
@@ -109,9 +109,9 @@ import {
   type Task,
   TaskState,
 } from '../../shared/gen/shoal/v1/objects.ts';
-import { processMetrics } from '../../shared/io/process-metrics.ts';
 import { systemClock, systemRandom } from '../../shared/io/system.ts';
 import { silentLog } from '../../shared/log.ts';
+import { processMetrics } from '../../shared/metrics/io/process-metrics.ts';
 import { NO_PROXIES } from '../../shared/model/network/http-proxy.ts';
 import { isTerminal, isWanted } from '../../shared/model/service/task-state.ts';
 import { FEATURES } from '../../shared/version-gates/table.ts';

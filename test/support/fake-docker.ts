@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import { pack } from 'tar-stream';
-import { frame } from '../../shared/stream-frames.ts';
+import { frame } from '../../shared/docker/stream-frames.ts';
 
 type Service = { ID: string; Version: { Index: number }; Spec: Record<string, unknown> };
 type Answer = Readonly<{ status?: number; body?: unknown; bytes?: Uint8Array }>;

@@ -1,5 +1,5 @@
 import { NO_TASK_DEFAULTS } from '../../agent/containers/common/task-defaults.ts';
-import type { LimitFacts } from '../../agent/containers/runtime/cgroup-limits.ts';
+import type { LimitFacts } from '../../agent/containers/runtime/cgroups/cgroup-limits.ts';
 import type { OptionsHost } from '../../agent/containers/standalone/options/container-config.ts';
 
 /** A host with two CPUs and cgroup v1 that supports every resource limit. */

@@ -1,6 +1,6 @@
-import { capabilities } from '../../agent/containers/runtime/capabilities.ts';
-import type { OciDevice, OciSpec } from '../../agent/containers/runtime/oci.ts';
-import { buildSpec, type HostFacts } from '../../agent/containers/runtime/spec.ts';
+import { capabilities } from '../../agent/containers/runtime/security/capabilities.ts';
+import type { OciDevice, OciSpec } from '../../agent/containers/runtime/spec/oci.ts';
+import { buildSpec, type HostFacts } from '../../agent/containers/runtime/spec/spec.ts';
 import type { ContainerConfig } from '../../agent/containers/runtime/types.ts';
 import { ShoalError } from '../../shared/errors.ts';
 import { containerConfig } from './container-config.ts';

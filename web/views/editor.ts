@@ -3,7 +3,7 @@ import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
 import { noteText } from '../../shared/compose/check.ts';
 import type { DifferenceLine } from '../../shared/compose/io/difference.ts';
 import type { Step } from '../../shared/compose/plan.ts';
-import { decodeText } from '../../shared/text.ts';
+import { decodeText } from '../../shared/text/text.ts';
 import { messageOf } from '../io/feeds.ts';
 import { apply, loadOriginal, type Original, type Plan, planText } from '../io/stacks.ts';
 import { Dialog } from './dialog.ts';

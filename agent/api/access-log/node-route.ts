@@ -1,10 +1,10 @@
 // How a manager reads the access log of a node. The response has one JSON record per line. An empty line shows that
 // the node is still searching or following, and the last line has the time at which another request can continue.
 
-import { isObject } from '../../../shared/codec.ts';
 import { messageOf, ShoalError } from '../../../shared/errors.ts';
 import type { TaskContainer } from '../../../shared/gen/shoal/v1/control.ts';
-import { parseJson } from '../../../shared/json-fields.ts';
+import { isObject } from '../../../shared/json/codec.ts';
+import { parseJson } from '../../../shared/json/fields.ts';
 import type { Call } from '../http/http.ts';
 import type { Route } from '../http/router.ts';
 import { type TaskHosts, toRelayedCall } from '../relay/relayed-routes.ts';

@@ -1,12 +1,12 @@
-import { flag, mapOf, maybe, struct, text, texts, whole } from '../../../shared/codec.ts';
 import {
   ACCESS_LOG_FILTERS,
   type AccessEntryJson,
   MAX_ACCESS_LOG_TAIL,
 } from '../../../shared/docker/api/access-log.ts';
+import { flag, mapOf, maybe, struct, text, texts, whole } from '../../../shared/json/codec.ts';
 import { cidrContains, parseCidr, parseIp } from '../../../shared/model/network/cidr.ts';
-import { parseFilters } from '../engine/filters.ts';
-import { timeRange } from '../engine/times.ts';
+import { parseFilters } from '../engine/query/filters.ts';
+import { timeRange } from '../engine/query/times.ts';
 import { HttpError, isTrue } from '../http/http.ts';
 import { timeText } from './records.ts';
 

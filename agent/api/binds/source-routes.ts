@@ -1,3 +1,4 @@
+import { Limiter } from '../../../shared/async/limiter.ts';
 import type { Clock } from '../../../shared/clock.ts';
 import {
   type BindSourcesJson,
@@ -7,9 +8,8 @@ import {
 } from '../../../shared/docker/api/bind-sources.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import { type Node, NodeState } from '../../../shared/gen/shoal/v1/objects.ts';
-import { parseJson } from '../../../shared/json-fields.ts';
-import { isString, recordOf } from '../../../shared/json-shape.ts';
-import { Limiter } from '../../../shared/limiter.ts';
+import { parseJson } from '../../../shared/json/fields.ts';
+import { isString, recordOf } from '../../../shared/json/shape.ts';
 import { isVolumeName } from '../../../shared/model/volume/volume-name.ts';
 import { blockingNode, supports } from '../../../shared/version-gates/support.ts';
 import { FEATURES } from '../../../shared/version-gates/table.ts';

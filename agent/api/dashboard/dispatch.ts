@@ -1,10 +1,10 @@
 import { type Caller, SOCKET_CALLER } from '../../../shared/access/caller.ts';
 import type { Clock } from '../../../shared/clock.ts';
-import { struct, text } from '../../../shared/codec.ts';
 import { PAGE_HEADERS } from '../../../shared/dashboard/headers.ts';
 import type { PageFile } from '../../../shared/dashboard/page-file.ts';
 import { routeOf } from '../../../shared/dashboard/route.ts';
 import { isShoalError, ShoalError } from '../../../shared/errors.ts';
+import { struct, text } from '../../../shared/json/codec.ts';
 import type { Authenticator, SignIn } from '../access/authenticator.ts';
 import {
   isSameOrigin,

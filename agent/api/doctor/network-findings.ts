@@ -1,5 +1,5 @@
 import { overlapWarnings } from '../../../shared/model/network/host-routes.ts';
-import { SLOW_ROUND_TRIP_MS } from '../../../shared/round-trip.ts';
+import { SLOW_ROUND_TRIP_MS } from '../../../shared/net/round-trip.ts';
 import { ok, problem, warning } from './finding.ts';
 import type { Finding, NetworkCheck, TcpPath } from './types.ts';
 

@@ -1,5 +1,5 @@
 import type { NamedHostRoutes } from '../../../shared/model/network/host-routes.ts';
-import type { CgroupSupport } from '../../containers/runtime/cgroup-limits.ts';
+import type { CgroupSupport } from '../../containers/runtime/cgroups/cgroup-limits.ts';
 
 /** The result of contacting a manager from this host. */
 export type ReachedManager = Readonly<{

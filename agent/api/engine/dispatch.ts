@@ -1,7 +1,7 @@
 import type { Caller } from '../../../shared/access/caller.ts';
 import { messageOf } from '../../../shared/errors.ts';
-import { parseExactJson } from '../../../shared/json-integers.ts';
-import { decodeJsonText } from '../../../shared/text.ts';
+import { parseExactJson } from '../../../shared/json/integers.ts';
+import { decodeJsonText } from '../../../shared/text/text.ts';
 import { type Call, errorResponse, HttpError, isTrue, json, type Reply } from '../http/http.ts';
 import { type Route, Router } from '../http/router.ts';
 import { checkRoute } from './permissions.ts';

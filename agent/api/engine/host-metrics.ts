@@ -6,7 +6,7 @@ import {
   STACK_LABEL,
   TASK_NAME_LABEL,
 } from '../../../shared/labels/names.ts';
-import { metric } from '../../../shared/metrics.ts';
+import { metric } from '../../../shared/metrics/metrics.ts';
 import type { Container, ContainerStats } from '../../containers/runtime/types.ts';
 import type { HostFacts, LocalNodeStatus } from './types.ts';
 

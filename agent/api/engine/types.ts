@@ -54,12 +54,12 @@ import type {
   FindAccessLogsResponse,
   ListRoutesResponse,
 } from '../../../shared/gen/shoal/v1/route_status.ts';
-import type { RecoveryStart } from '../../../shared/manager-start.ts';
 import type { ProxySettings } from '../../../shared/model/network/http-proxy.ts';
-import type { CgroupLimits } from '../../containers/runtime/cgroup-limits.ts';
+import type { RecoveryStart } from '../../../shared/process/manager-start.ts';
+import type { CgroupLimits } from '../../containers/runtime/cgroups/cgroup-limits.ts';
 import type { FoundImage } from '../../image/found-image.ts';
 import type { Reads } from '../http/http.ts';
-import type { ListPart } from './list-chunk.ts';
+import type { ListPart } from './lists/list-chunk.ts';
 
 /** This host's cluster status, as `docker info` shows it. */
 export type LocalNodeStatus = Readonly<{

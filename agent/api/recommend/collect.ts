@@ -1,8 +1,8 @@
+import { Limiter } from '../../../shared/async/limiter.ts';
 import type { Clock } from '../../../shared/clock.ts';
 import { isShoalError, messageOf } from '../../../shared/errors.ts';
 import type { UsageNode } from '../../../shared/gen/shoal/v1/advice.ts';
-import { parseJson } from '../../../shared/json-fields.ts';
-import { Limiter } from '../../../shared/limiter.ts';
+import { parseJson } from '../../../shared/json/fields.ts';
 import { isProfiles } from '../../containers/usage/profile.ts';
 import type { UsageProfiles, UsageRecorder } from '../../containers/usage/recorder.ts';
 import { withDeadline } from '../engine/routes/common.ts';

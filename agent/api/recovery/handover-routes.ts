@@ -1,8 +1,8 @@
+import { Limiter } from '../../../shared/async/limiter.ts';
 import type { Clock } from '../../../shared/clock.ts';
-import { exact, text } from '../../../shared/codec.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import type { Node } from '../../../shared/gen/shoal/v1/objects.ts';
-import { Limiter } from '../../../shared/limiter.ts';
+import { exact, text } from '../../../shared/json/codec.ts';
 import { parseJoinToken } from '../../../shared/pki/join-token.ts';
 import { supports, unsupportedMessage } from '../../../shared/version-gates/support.ts';
 import { checkResponse, locationOf } from '../../../shared/volumes/node-report.ts';

@@ -1,9 +1,9 @@
-import { exact, list, text } from '../../../shared/codec.ts';
 import type { RecoveryJson } from '../../../shared/docker/api/recovery.ts';
 import type {
   ChangeRecoveryRequest,
   NodeReplacement,
 } from '../../../shared/gen/shoal/v1/recovery.ts';
+import { exact, list, text } from '../../../shared/json/codec.ts';
 import type { ControlAccess } from '../engine/control-access.ts';
 import { type Call, empty, json, type Reply } from '../http/http.ts';
 import type { Route } from '../http/router.ts';

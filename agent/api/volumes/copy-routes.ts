@@ -1,4 +1,4 @@
-import { BACKUP_CONTENT_TYPE } from '../../../shared/backup.ts';
+import { BACKUP_CONTENT_TYPE } from '../../../shared/backups/wire.ts';
 import type { TaskContainer } from '../../../shared/gen/shoal/v1/control.ts';
 import { framedArchive } from '../../../shared/volumes/backup-stream.ts';
 import { COPY_PATHS, volumeFactsJson } from '../../../shared/volumes/copy-protocol.ts';

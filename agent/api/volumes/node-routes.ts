@@ -1,5 +1,5 @@
-import { BACKUP_CONTENT_TYPE } from '../../../shared/backup.ts';
 import { LONGEST_PAUSE_MS } from '../../../shared/backups/volume-selection.ts';
+import { BACKUP_CONTENT_TYPE } from '../../../shared/backups/wire.ts';
 import type { Clock } from '../../../shared/clock.ts';
 import {
   BACKUP_LEASE_MS,
@@ -8,7 +8,7 @@ import {
   VOLUME_BACKUP_PATH,
 } from '../../../shared/volumes/backup-stream.ts';
 import { VOLUME_REPORT_PATH, volumeReportJson } from '../../../shared/volumes/node-report.ts';
-import { clusterVolumesOf } from '../../containers/runtime/mounts.ts';
+import { clusterVolumesOf } from '../../containers/runtime/mounts/mounts.ts';
 import type { Container, Runtime } from '../../containers/runtime/types.ts';
 import { BackupReceiver, type ReceiverLimits } from '../../containers/volume/backup-receiver.ts';
 import { mountedClusterVolumes } from '../../containers/volume/cluster-mounts.ts';
@@ -19,7 +19,7 @@ import type { BackupSource, VolumeBackups } from '../../containers/volume/io/vol
 import type { VolumeUsage } from '../../containers/volume/io/volume-usage.ts';
 import { whileMounted } from '../../containers/volume/mounted-signal.ts';
 import { decompressed } from '../../image/io/decompress.ts';
-import { withStallTimeout } from '../engine/stall-timeout.ts';
+import { withStallTimeout } from '../engine/streams/stall-timeout.ts';
 import { type Call, empty, HttpError, json, type Reply } from '../http/http.ts';
 import type { Route } from '../http/router.ts';
 import { compressed } from './io/compress.ts';

@@ -1,4 +1,4 @@
-import { nearest } from '../../../shared/nearest.ts';
+import { nearest } from '../../../shared/text/nearest.ts';
 import { dockerfileError } from './source.ts';
 
 /** The kind of an instruction flag, which takes a single value, a boolean, or one value per occurrence. */

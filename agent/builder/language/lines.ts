@@ -1,4 +1,4 @@
-import { decodeText } from '../../../shared/text.ts';
+import { decodeText } from '../../../shared/text/text.ts';
 import { type Directives, readDirectives } from './directives.ts';
 import { type Heredoc, type HeredocMark, heredocsOf } from './heredocs.ts';
 import {

@@ -1,6 +1,6 @@
+import type { Limiter } from '../../../shared/async/limiter.ts';
 import type { Clock, Timer } from '../../../shared/clock.ts';
 import { messageOf, ShoalError } from '../../../shared/errors.ts';
-import type { Limiter } from '../../../shared/limiter.ts';
 import type { Log } from '../../../shared/log.ts';
 import { platformText } from '../../image/variants.ts';
 import type { ImageName } from '../language/base-images.ts';

@@ -1,6 +1,6 @@
 import type { Clock } from '../../../shared/clock.ts';
-import type { StoppedRoots } from '../../containers/runtime/io/container-root.ts';
-import type { OciMount } from '../../containers/runtime/oci.ts';
+import type { StoppedRoots } from '../../containers/runtime/mounts/io/container-root.ts';
+import type { OciMount } from '../../containers/runtime/spec/oci.ts';
 import { manifestLabels } from '../../image/gc-labels.ts';
 import type { ContainerdImages } from '../../image/images.ts';
 import { sha256 } from '../../image/io/digest.ts';

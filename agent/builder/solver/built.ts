@@ -1,7 +1,7 @@
+import { Limiter } from '../../../shared/async/limiter.ts';
 import type { Clock } from '../../../shared/clock.ts';
 import { ShoalError } from '../../../shared/errors.ts';
-import { Limiter } from '../../../shared/limiter.ts';
-import type { StoppedRoots } from '../../containers/runtime/io/container-root.ts';
+import type { StoppedRoots } from '../../containers/runtime/mounts/io/container-root.ts';
 import type { ContainerdImages } from '../../image/images.ts';
 import type { ContentStore } from '../../image/io/content.ts';
 import { sha256 } from '../../image/io/digest.ts';

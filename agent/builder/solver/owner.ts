@@ -1,4 +1,4 @@
-import { resolveUser, type UserFiles } from '../../containers/runtime/user.ts';
+import { resolveUser, type UserFiles } from '../../containers/runtime/spec/user.ts';
 
 /**
  * Resolves a `--chown` or USER value to `UID:GID`, or returns '' for ''. A numeric user without a group is also used as

@@ -1,6 +1,6 @@
+import type { Limiter } from '../../../shared/async/limiter.ts';
 import type { Clock } from '../../../shared/clock.ts';
 import { isShoalError, messageOf, ShoalError } from '../../../shared/errors.ts';
-import type { Limiter } from '../../../shared/limiter.ts';
 import { unreachable } from '../../../shared/unreachable.ts';
 import { sha256 } from '../../image/io/digest.ts';
 import { SingleFlight } from '../../image/single-flight.ts';

@@ -1,4 +1,4 @@
-import { Channel } from '../../../shared/channel.ts';
+import { Channel } from '../../../shared/async/channel.ts';
 
 /** Maximum number of items that a merged stream buffers. Each item holds the log lines from one read of a log file. */
 const CAPACITY = 4;

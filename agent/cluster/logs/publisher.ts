@@ -2,7 +2,7 @@ import { isShoalError, messageOf } from '../../../shared/errors.ts';
 import type { LogSubscriptionChange } from '../../../shared/gen/shoal/v1/dispatcher.ts';
 import type { LogMessage, LogSubscription } from '../../../shared/gen/shoal/v1/logs.ts';
 import type { Log } from '../../../shared/log.ts';
-import { logTimeMs } from '../../containers/runtime/logs.ts';
+import { logTimeMs } from '../../containers/runtime/streams/logs.ts';
 import type { LogQuery, Runtime } from '../../containers/runtime/types.ts';
 import type { Session } from '../session/types.ts';
 import { linesAfter } from './lines-after.ts';

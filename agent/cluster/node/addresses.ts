@@ -1,7 +1,7 @@
 import { messageOf } from '../../../shared/errors.ts';
 import type { Log } from '../../../shared/log.ts';
-import { CONTROL_PORT } from '../../../shared/manager-start.ts';
 import { joinHostPort, splitHostPort } from '../../../shared/model/network/host-port.ts';
+import { CONTROL_PORT } from '../../../shared/process/manager-start.ts';
 import { currentAdvertiseAddress, type InterfaceAddress, resolveAdvertised } from './address.ts';
 import type { NodeRecord } from './record.ts';
 

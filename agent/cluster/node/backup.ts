@@ -1,4 +1,4 @@
-import { BACKUP_FORMAT } from '../../../shared/backup.ts';
+import { BACKUP_FORMAT } from '../../../shared/backups/wire.ts';
 import { ShoalError } from '../../../shared/errors.ts';
 import { type BackupHeader, BackupMessage } from '../../../shared/gen/shoal/v1/control.ts';
 

@@ -1,3 +1,4 @@
+import { within } from '../../../shared/async/within.ts';
 import { type Clock, sleep } from '../../../shared/clock.ts';
 import { isShoalError, messageOf, ShoalError } from '../../../shared/errors.ts';
 import type {
@@ -12,7 +13,6 @@ import type {
 import type { Network } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { Log } from '../../../shared/log.ts';
 import type { IdentityHolder, IdentitySource, TlsIdentity } from '../../../shared/pki/identity.ts';
-import { within } from '../../../shared/within.ts';
 import type { ClusterLinks } from '../../network/guests/cluster-links.ts';
 import type { DataPlane } from '../../network/model/types.ts';
 import type { ProxyController } from '../proxy/controller.ts';
@@ -78,7 +78,7 @@ export type ClusterMemberDeps = Readonly<{
   followHost(signal: AbortSignal): Promise<void>;
   inbound: Pick<InboundMonitor, 'problem' | 'checked' | 'check' | 'run'>;
   /** Samples the load of tasks, and reports connection attempts to services that are scaled to zero. */
-  signals: { refresh(): void; close(): Promise<void> };
+  loadReporter: { refresh(): void; close(): Promise<void> };
   certificates: Pick<CertificateRenewer, 'update' | 'refused' | 'run'>;
   /** Encrypts the TLS key on disk with `key`, or decrypts it if `key` is undefined. */
   setUnlockKey(key: Uint8Array | undefined): Promise<void>;
@@ -158,7 +158,7 @@ export class ClusterMember implements Member {
         volumes.assignments(change);
         tasks.assignments(change);
         guests.setAttachments(tasks.attachments.byId, tasks.attachments.revision);
-        member().#deps.signals.refresh();
+        member().#deps.loadReporter.refresh();
       },
       update: (update) => member().#update(update),
       seen: (atMs) => member().#deps.tasks.seen(atMs),
@@ -184,7 +184,8 @@ export class ClusterMember implements Member {
 
   /** Adopts the running tasks and then opens the session with a manager. */
   async start(): Promise<void> {
-    const { session, tasks, dataPlane, proxy, certificates, signals, identity, log } = this.#deps;
+    const { session, tasks, dataPlane, proxy, certificates, loadReporter, identity, log } =
+      this.#deps;
     if (this.#record.role === 'manager') {
       // If the saved role is manager but the certificate's role is worker, the leader has removed this node from the
       // Raft group and shoald exited before it stopped the manager process. Do not restart that manager. It could never
@@ -198,7 +199,7 @@ export class ClusterMember implements Member {
     await proxy.adopt();
     await tasks.adopt();
     proxy.onApplied((revision) => session.applied(revision));
-    dataPlane.onApplied(() => signals.refresh());
+    dataPlane.onApplied(() => loadReporter.refresh());
     dataPlane.onFault((reason) => session.networkFault(reason));
     const { signal } = this.#shutdown;
     this.#managerStarted = this.#awaitManager(signal);
@@ -323,11 +324,11 @@ export class ClusterMember implements Member {
   }
 
   async tearDown(): Promise<void> {
-    const { session, tasks, dataPlane, signals } = this.#deps;
+    const { session, tasks, dataPlane, loadReporter } = this.#deps;
     await session.goodbye('leaving the cluster');
     this.#shutdown.abort();
     await this.#background; // Let a role change in progress finish first.
-    await signals.close();
+    await loadReporter.close();
     await this.#deps.images.close();
     await session.close();
     await this.#deps.proxy.remove();
@@ -341,10 +342,10 @@ export class ClusterMember implements Member {
   }
 
   async close(): Promise<void> {
-    const { session, dataPlane, signals } = this.#deps;
+    const { session, dataPlane, loadReporter } = this.#deps;
     this.#shutdown.abort();
     await this.#background;
-    await signals.close();
+    await loadReporter.close();
     await this.#deps.images.close();
     await session.close();
     await this.#deps.proxy.close();

@@ -7,8 +7,8 @@ import type {
   NodeDescription,
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { Log } from '../../../shared/log.ts';
-import type { ManagerMode } from '../../../shared/manager-start.ts';
 import type { IdentitySource, TlsIdentity } from '../../../shared/pki/identity.ts';
+import type { ManagerMode } from '../../../shared/process/manager-start.ts';
 import type { ClusterVolumePresence } from '../../api/engine/types.ts';
 import type { VolumeSpace } from '../../containers/volume/cluster-mounts.ts';
 import type { FoundImage } from '../../image/found-image.ts';

@@ -1,8 +1,8 @@
+import { within } from '../../../shared/async/within.ts';
 import { sleep } from '../../../shared/clock.ts';
 import { isShoalError, messageOf, ShoalError } from '../../../shared/errors.ts';
 import { BackupMessage, type ClusterInfo } from '../../../shared/gen/shoal/v1/control.ts';
 import { type Network, NodeAvailability } from '../../../shared/gen/shoal/v1/objects.ts';
-import { CONTROL_PORT, DATA_PATH_PORT, type ManagerMode } from '../../../shared/manager-start.ts';
 import {
   certExpiryMs,
   DEFAULT_CLUSTER_SPEC,
@@ -13,7 +13,11 @@ import {
 import { joinHostPort, splitHostPort } from '../../../shared/model/network/host-port.ts';
 import type { TlsIdentity } from '../../../shared/pki/identity.ts';
 import { parseUnlockKey } from '../../../shared/pki/unlock-key.ts';
-import { within } from '../../../shared/within.ts';
+import {
+  CONTROL_PORT,
+  DATA_PATH_PORT,
+  type ManagerMode,
+} from '../../../shared/process/manager-start.ts';
 import { LOCKED, NOT_A_MANAGER } from '../../api/engine/swarm-messages.ts';
 import type {
   Handover,

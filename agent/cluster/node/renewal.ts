@@ -1,4 +1,4 @@
-import { Backoff } from '../../../shared/backoff.ts';
+import { Backoff } from '../../../shared/async/backoff.ts';
 import { type Clock, sleepOrAbort } from '../../../shared/clock.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import type { SessionUpdate } from '../../../shared/gen/shoal/v1/dispatcher.ts';

@@ -1,4 +1,4 @@
-import { aborted } from '../../../shared/abort.ts';
+import { aborted } from '../../../shared/async/abort.ts';
 import { type Clock, sleepOrAbort } from '../../../shared/clock.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import type { ServiceImage, ServiceImages } from '../../../shared/gen/shoal/v1/dispatcher.ts';

@@ -1,4 +1,4 @@
-import { doubledMs } from '../../../shared/backoff.ts';
+import { doubledMs } from '../../../shared/async/backoff.ts';
 import type { Timer } from '../../../shared/clock.ts';
 import { isShoalError, messageOf } from '../../../shared/errors.ts';
 import type { Assignments } from '../../../shared/gen/shoal/v1/dispatcher.ts';

@@ -3,7 +3,7 @@ import { messageOf, ShoalError } from '../../../shared/errors.ts';
 import type { TaskSamples } from '../../../shared/gen/shoal/v1/autoscale.ts';
 import type { Log } from '../../../shared/log.ts';
 import type { HttpProxy } from '../../network/proxy/types.ts';
-import { newConnections } from '../signals/held-connections.ts';
+import { newConnections } from '../load-metrics/held-connections.ts';
 
 const PERIOD_MS = 1_000;
 /** Minimum interval between reports of held requests. The first request is reported without delay. */

@@ -11,7 +11,7 @@ import type {
 } from '../../../shared/gen/shoal/v1/dispatcher.ts';
 import type { NodeDescription } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { Log } from '../../../shared/log.ts';
-import { type RoundTrip, retransmissionMs } from '../../../shared/round-trip.ts';
+import { type RoundTrip, retransmissionMs } from '../../../shared/net/round-trip.ts';
 import { stallAwareClock } from '../../../shared/stall-aware-clock.ts';
 import { AssignmentAssembler } from './assignment-assembler.ts';
 import type { ManagerLink, SessionStream } from './link.ts';

@@ -1,4 +1,4 @@
-import { Backoff } from '../../../shared/backoff.ts';
+import { Backoff } from '../../../shared/async/backoff.ts';
 import { sleep, sleepOrAbort } from '../../../shared/clock.ts';
 import { isShoalError, messageOf, NodeRemovedError, ShoalError } from '../../../shared/errors.ts';
 import type { TaskSamples } from '../../../shared/gen/shoal/v1/autoscale.ts';
@@ -11,8 +11,8 @@ import type {
 import type { LogMessage, LogPublication } from '../../../shared/gen/shoal/v1/logs.ts';
 import type { NodeDescription } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { TaskStatusChange } from '../../../shared/gen/shoal/v1/store.ts';
+import { RoundTrip } from '../../../shared/net/round-trip.ts';
 import { type Random, randomInt } from '../../../shared/random.ts';
-import { RoundTrip } from '../../../shared/round-trip.ts';
 import { OpenSession, type OpenSessionDeps } from './open-session.ts';
 import { ReportQueue } from './reports.ts';
 import { TopicDecoder } from './topic-decoder.ts';

@@ -40,8 +40,8 @@ import {
   type HostFacts,
   templateData,
 } from '../../containers/common/task-template.ts';
-import { withImageDefaults } from '../../containers/runtime/image-defaults.ts';
-import { submountsOf } from '../../containers/runtime/mounts.ts';
+import { submountsOf } from '../../containers/runtime/mounts/mounts.ts';
+import { withImageDefaults } from '../../containers/runtime/spec/image-defaults.ts';
 import type {
   ContainerConfig,
   ContainerFile,

@@ -1,5 +1,6 @@
-import { aborted } from '../../../shared/abort.ts';
-import { doubledMs } from '../../../shared/backoff.ts';
+import { aborted } from '../../../shared/async/abort.ts';
+import { doubledMs } from '../../../shared/async/backoff.ts';
+import { within } from '../../../shared/async/within.ts';
 import { type Clock, sleepOrAbort } from '../../../shared/clock.ts';
 import type { Task } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { Log } from '../../../shared/log.ts';
@@ -7,7 +8,6 @@ import { routesOfTask } from '../../../shared/model/http/service-routes.ts';
 import { stopGraceMs } from '../../../shared/model/http/stop-time.ts';
 import { drainDelayMs } from '../../../shared/model/service/drain-delay.ts';
 import { partitionPolicyOf } from '../../../shared/model/service/partition.ts';
-import { within } from '../../../shared/within.ts';
 import type { PendingInput } from './listening.ts';
 
 /** Maximum drain time. It exceeds the managers' own timeout, so it only applies if they cannot reach this agent. */

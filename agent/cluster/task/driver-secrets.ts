@@ -1,4 +1,4 @@
-import { aborted } from '../../../shared/abort.ts';
+import { aborted } from '../../../shared/async/abort.ts';
 import type { DriverSecret, DriverSecretRequest } from '../../../shared/gen/shoal/v1/dispatcher.ts';
 import type { Task } from '../../../shared/gen/shoal/v1/objects.ts';
 

@@ -1,4 +1,4 @@
-import { doubledMs } from '../../../shared/backoff.ts';
+import { doubledMs } from '../../../shared/async/backoff.ts';
 import { type Clock, sleepOrAbort } from '../../../shared/clock.ts';
 import type { Task } from '../../../shared/gen/shoal/v1/objects.ts';
 import { routePorts } from '../../../shared/model/http/routes.ts';

@@ -1,5 +1,5 @@
+import { within } from '../../../shared/async/within.ts';
 import type { Clock } from '../../../shared/clock.ts';
-import { within } from '../../../shared/within.ts';
 import type { DataPlane } from '../../network/model/types.ts';
 
 /**

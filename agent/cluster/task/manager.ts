@@ -15,7 +15,7 @@ import {
 } from '../../containers/common/task-defaults.ts';
 import type { Container } from '../../containers/runtime/types.ts';
 import type { NetworkView } from '../../network/model/types.ts';
-import type { MeasuredTask } from '../signals/types.ts';
+import type { MeasuredTask } from '../load-metrics/types.ts';
 import { type AssignmentFile, AssignmentSaver } from './assignment-saver.ts';
 import { AssignmentSet, viewUpdateOf } from './assignment-set.ts';
 import { adoptedTask, attachedTask, detachTask, hasOnlyNodeLocalNetworks } from './attach.ts';

@@ -1,4 +1,4 @@
-import { aborted } from '../../../shared/abort.ts';
+import { aborted } from '../../../shared/async/abort.ts';
 import { messageOf, ShoalError } from '../../../shared/errors.ts';
 import { type Task, TaskState, type TaskStatus } from '../../../shared/gen/shoal/v1/objects.ts';
 import { isTerminal, isWanted } from '../../../shared/model/service/task-state.ts';

@@ -1,14 +1,14 @@
-import { aborted } from '../../../shared/abort.ts';
+import { aborted } from '../../../shared/async/abort.ts';
+import { within } from '../../../shared/async/within.ts';
 import { type Clock, sleep } from '../../../shared/clock.ts';
 import { isShoalError } from '../../../shared/errors.ts';
 import type { Task } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { Log } from '../../../shared/log.ts';
 import { remainingGraceMs } from '../../../shared/model/http/stop-time.ts';
-import { within } from '../../../shared/within.ts';
 import { monitorHealth } from '../../containers/common/health.ts';
 import type { HealthStore } from '../../containers/common/health-store.ts';
 import { type Outcome, stopContainer } from '../../containers/common/stop-container.ts';
-import { withImageHealthcheck } from '../../containers/runtime/image-defaults.ts';
+import { withImageHealthcheck } from '../../containers/runtime/spec/image-defaults.ts';
 import type { Runtime } from '../../containers/runtime/types.ts';
 import type { Images } from '../../image/types.ts';
 import { containerSpec } from './container-config.ts';

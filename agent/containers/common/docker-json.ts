@@ -1,5 +1,5 @@
-import { int32, int64, sparse, struct, text, textMap, texts } from '../../../shared/codec.ts';
 import type { Healthcheck, LogDriver, Ulimit } from '../../../shared/gen/shoal/v1/objects.ts';
+import { int32, int64, sparse, struct, text, textMap, texts } from '../../../shared/json/codec.ts';
 
 // Codecs for the Docker JSON types that containers and service tasks share.
 

@@ -1,7 +1,7 @@
+import { within } from '../../../shared/async/within.ts';
 import { type Clock, sleep } from '../../../shared/clock.ts';
 import { nsToMs } from '../../../shared/docker/units.ts';
 import type { Healthcheck } from '../../../shared/gen/shoal/v1/objects.ts';
-import { within } from '../../../shared/within.ts';
 import type { Runtime } from '../runtime/types.ts';
 import { execInContainer } from './exec-in-container.ts';
 import type { HealthStore } from './health-store.ts';

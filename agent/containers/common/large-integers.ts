@@ -1,10 +1,11 @@
 // Docker's integer fields have 64 bits, but managers and agents can only decode stored numbers of up to 53 bits. A
 // larger value is therefore stored as the largest safe integer, which is effectively unlimited, and its exact digits
 // are stored separately.
-import { type Codec, isObject } from '../../../shared/codec.ts';
+
 import { ShoalError } from '../../../shared/errors.ts';
 import type { LargeIntegers } from '../../../shared/gen/shoal/v1/objects.ts';
-import { exactInteger } from '../../../shared/json-integers.ts';
+import { type Codec, isObject } from '../../../shared/json/codec.ts';
+import { exactInteger } from '../../../shared/json/integers.ts';
 
 type WithLargeIntegers<T> = T & { largeIntegers?: LargeIntegers | undefined };
 

@@ -1,8 +1,8 @@
+import { within } from '../../../shared/async/within.ts';
 import type { Clock } from '../../../shared/clock.ts';
 import { ShoalError } from '../../../shared/errors.ts';
 import type { Log } from '../../../shared/log.ts';
 import { SIGKILL, SIGTERM, signalNumber } from '../../../shared/model/container/signal.ts';
-import { within } from '../../../shared/within.ts';
 import type { Runtime } from '../runtime/types.ts';
 
 /** How long to wait after SIGKILL. A process that is still alive then is reported as stuck in the kernel. */

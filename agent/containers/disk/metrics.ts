@@ -1,5 +1,5 @@
 import type { Metric } from '../../../shared/gen/shoal/v1/control.ts';
-import { metric } from '../../../shared/metrics.ts';
+import { metric } from '../../../shared/metrics/metrics.ts';
 import type { DiskStatus } from './pressure.ts';
 
 /** Returns the metrics of the disks that hold this host's state. */

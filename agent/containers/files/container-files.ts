@@ -1,9 +1,9 @@
 import { isShoalError, ShoalError } from '../../../shared/errors.ts';
 import type { FileTool } from '../../host/file-tool/io/file-tool.ts';
 import { splitOnNul } from '../../host/file-tool/split-on-nul.ts';
-import { runningUserFiles } from '../runtime/io/user-files.ts';
+import { runningUserFiles } from '../runtime/spec/io/user-files.ts';
+import { resolveUser } from '../runtime/spec/user.ts';
 import type { ContainerConfig, Runtime } from '../runtime/types.ts';
-import { resolveUser } from '../runtime/user.ts';
 import { type Change, parseChanges } from './changes.ts';
 import { absolutePath, baseName } from './container-path.ts';
 import type { ContainerLayers } from './io/container-layers.ts';

@@ -1,4 +1,4 @@
-import { logTimeMs } from '../runtime/logs.ts';
+import { logTimeMs } from '../runtime/streams/logs.ts';
 import { bytesOf, concatBytes, type Encoder, STDERR, textOf } from './encoder.ts';
 import type { Origin } from './origin.ts';
 

@@ -1,10 +1,10 @@
-import { Backoff, backoffMs } from '../../../shared/backoff.ts';
+import { Backoff, backoffMs } from '../../../shared/async/backoff.ts';
 import { type Clock, sleep, sleepOrAbort } from '../../../shared/clock.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import type { Log } from '../../../shared/log.ts';
 import { isCachedLog, logBufferBytes } from '../../../shared/model/logging/log-driver.ts';
 import type { Random } from '../../../shared/random.ts';
-import { BLOCK_BYTES } from '../runtime/io/log-file.ts';
+import { BLOCK_BYTES } from '../runtime/streams/io/log-file.ts';
 import type { LogLine, LogSource } from '../runtime/types.ts';
 import type { Destination } from './io/destination.ts';
 import { type LogPosition, LogTail } from './io/log-tail.ts';

@@ -1,5 +1,5 @@
 import type { Random } from '../../../shared/random.ts';
-import { logTimeMs } from '../runtime/logs.ts';
+import { logTimeMs } from '../runtime/streams/logs.ts';
 import { bytesOf, concatBytes, type Encoder, severityOf, textOf } from './encoder.ts';
 import type { Origin } from './origin.ts';
 

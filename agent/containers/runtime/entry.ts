@@ -1,7 +1,7 @@
+import { Limiter } from '../../../shared/async/limiter.ts';
 import type { Mount } from '../../../shared/gen/containerd/types.ts';
-import { Limiter } from '../../../shared/limiter.ts';
-import type { Attachment } from './io/attachment.ts';
 import { INITIAL_STATUS, type StatusRecord, stoppedState } from './record.ts';
+import type { Attachment } from './streams/io/attachment.ts';
 import type { ContainerConfig, ContainerExit, ContainerState } from './types.ts';
 
 type Waiter = Readonly<{ resolve: (end: ContainerExit) => void; reject: (error: unknown) => void }>;

@@ -1,7 +1,7 @@
-import { parseJson } from '../../../shared/json-fields.ts';
-import { isBoolean, isNumber, isString, objectWith, optional } from '../../../shared/json-shape.ts';
+import { parseJson } from '../../../shared/json/fields.ts';
+import { isBoolean, isNumber, isString, objectWith, optional } from '../../../shared/json/shape.ts';
 import { TASK_ID_LABEL } from '../../../shared/labels/names.ts';
-import { cgroupPath } from './cgroup-location.ts';
+import { cgroupPath } from './cgroups/cgroup-location.ts';
 import type { ContainerConfig, ContainerMount, ContainerState } from './types.ts';
 
 /** Name of the extension in containerd's container record that stores the `ContainerConfig`. */

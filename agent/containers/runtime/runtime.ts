@@ -8,44 +8,44 @@ import { layerDirectories, syncLayer } from '../../host/containerd/io/snapshot-f
 import { FileTool } from '../../host/file-tool/io/file-tool.ts';
 import { signalMember } from '../../host/process/io/processes.ts';
 import type { Image } from '../../image/types.ts';
-import { cgroupLocation } from './cgroup-location.ts';
-import { enforceableLimits } from './enforceable-limits.ts';
+import { cgroupLocation } from './cgroups/cgroup-location.ts';
+import { enforceableLimits } from './cgroups/enforceable-limits.ts';
+import { CgroupFiles, cgroupMounts } from './cgroups/io/cgroup-files.ts';
+import { liftedLimits } from './cgroups/limit-change.ts';
+import { limitedDevices, ociLimits } from './cgroups/limits.ts';
+import { ContainerStore } from './containerd/io/container-store.ts';
+import { chooseOciRuntime } from './containerd/io/oci-runtime.ts';
 import { Entry } from './entry.ts';
-import { Execs } from './execs.ts';
-import { CgroupFiles, cgroupMounts } from './io/cgroup-files.ts';
-import { ApparmorHost, labelForContainers, selinuxHost } from './io/confinement.ts';
+import { Execs } from './exec/execs.ts';
+import { Fifos } from './exec/io/fifos.ts';
 import { ContainerDirectories } from './io/container-directories.ts';
+import { coreCount, hostFacts } from './io/host.ts';
 import {
   hangableFileSystems,
   hostSources,
   StoppedRoots,
   withRunningRoot,
-} from './io/container-root.ts';
-import { ContainerStore } from './io/container-store.ts';
-import { lookUpDevices } from './io/devices.ts';
-import { linkLayerRecords } from './io/docker-data-root.ts';
-import { Fifos } from './io/fifos.ts';
-import { coreCount, hostFacts } from './io/host.ts';
-import { ImageMounts } from './io/image-mounts.ts';
-import { LogHelper } from './io/log-helper.ts';
-import { chooseOciRuntime } from './io/oci-runtime.ts';
-import { labelledMounts } from './io/root-marker.ts';
-import { SharedMemory } from './io/shared-memory.ts';
-import { Subpaths } from './io/subpaths.ts';
-import { ImageUserFiles } from './io/user-files.ts';
-import { VolumeContents } from './io/volume-contents.ts';
-import { liftedLimits } from './limit-change.ts';
-import { limitedDevices, ociLimits } from './limits.ts';
-import { LogSupervisor } from './log-supervisor.ts';
-import { mounts } from './mounts.ts';
-import { isSpecifiedAtStart } from './namespaces.ts';
+} from './mounts/io/container-root.ts';
+import { linkLayerRecords } from './mounts/io/docker-data-root.ts';
+import { ImageMounts } from './mounts/io/image-mounts.ts';
+import { labelledMounts } from './mounts/io/root-marker.ts';
+import { SharedMemory } from './mounts/io/shared-memory.ts';
+import { Subpaths } from './mounts/io/subpaths.ts';
+import { VolumeContents } from './mounts/io/volume-contents.ts';
+import { mounts } from './mounts/mounts.ts';
 import type { ContainerDefaults, OciRuntimeName } from './options.ts';
 import { INITIAL_STATUS, survivesReboot, withBootId } from './record.ts';
-import type { HostFacts } from './spec.ts';
-import { SpecBuilder } from './spec-builder.ts';
+import { ApparmorHost, labelForContainers, selinuxHost } from './security/io/confinement.ts';
+import { lookUpDevices } from './spec/io/devices.ts';
+import { ImageUserFiles } from './spec/io/user-files.ts';
+import { isSpecifiedAtStart } from './spec/namespaces.ts';
+import type { HostFacts } from './spec/spec.ts';
+import { SpecBuilder } from './spec/spec-builder.ts';
 import { StartSlots } from './start-slots.ts';
 import { Starter } from './starter.ts';
-import { ContainerStreams } from './streams.ts';
+import { LogHelper } from './streams/io/log-helper.ts';
+import { LogSupervisor } from './streams/log-supervisor.ts';
+import { ContainerStreams } from './streams/streams.ts';
 import { ContainerTable } from './table.ts';
 import type {
   AttachedStreams,

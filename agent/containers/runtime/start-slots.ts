@@ -1,4 +1,4 @@
-import { Limiter } from '../../../shared/limiter.ts';
+import { Limiter } from '../../../shared/async/limiter.ts';
 
 /**
  * Limits the number of concurrent container starts. A start blocks for as long as one of its file systems hangs, so each

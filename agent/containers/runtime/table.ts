@@ -1,18 +1,18 @@
-import { Backoff } from '../../../shared/backoff.ts';
+import { Backoff } from '../../../shared/async/backoff.ts';
+import { Limiter } from '../../../shared/async/limiter.ts';
 import { type Clock, sleepOrAbort, type Timer } from '../../../shared/clock.ts';
 import { isShoalError, messageOf, ShoalError } from '../../../shared/errors.ts';
 import { type TaskProcess, TaskStatus } from '../../../shared/gen/containerd/tasks.ts';
-import { Limiter } from '../../../shared/limiter.ts';
 import type { Log } from '../../../shared/log.ts';
 import type { ContainerdClient } from '../../host/containerd/io/containerd.ts';
 import { processStartMs } from '../../host/process/io/processes.ts';
 import { Broadcast } from './broadcast.ts';
+import type { CgroupFiles } from './cgroups/io/cgroup-files.ts';
+import type { ContainerStore } from './containerd/io/container-store.ts';
+import { type TaskEvent, taskEvents, toMs } from './containerd/io/task-events.ts';
+import { OutageWatcher } from './containerd/outage-watcher.ts';
 import { Entry } from './entry.ts';
-import type { CgroupFiles } from './io/cgroup-files.ts';
 import type { ContainerDirectories } from './io/container-directories.ts';
-import type { ContainerStore } from './io/container-store.ts';
-import { type TaskEvent, taskEvents, toMs } from './io/task-events.ts';
-import { OutageWatcher } from './outage-watcher.ts';
 import type { RuntimeEvent } from './types.ts';
 
 export type TableOptions = Readonly<{

@@ -1,6 +1,6 @@
 import type { SecretVariable } from '../../../shared/model/container/container-options.ts';
 import type { Image } from '../../image/types.ts';
-import type { BlockCounter } from './cgroup.ts';
+import type { BlockCounter } from './cgroups/cgroup.ts';
 import type {
   BlockLimits,
   ContainerDevices,
@@ -173,7 +173,7 @@ export type ContainerConfig = Readonly<{
   env: readonly string[];
   /** Environment variables that describe linked containers. `env` takes precedence. */
   linkEnv?: readonly string[];
-  /** Variables that are set from secrets when a process starts. `file` is a path in the container. See `secret-env.ts`. */
+  /** Variables that are set from secrets when a process starts. `file` is a path in the container. See `spec/secret-env.ts`. */
   secretEnv?: readonly SecretVariable[];
   workingDir: string;
   /** `name|uid[:group|gid]` as requested. It is resolved against the container's /etc/passwd. */

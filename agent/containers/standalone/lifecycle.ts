@@ -1,8 +1,8 @@
+import { within } from '../../../shared/async/within.ts';
 import type { Clock } from '../../../shared/clock.ts';
 import { isShoalError, messageOf } from '../../../shared/errors.ts';
 import type { Log } from '../../../shared/log.ts';
 import { SIGKILL, SIGTERM, signalNumber } from '../../../shared/model/container/signal.ts';
-import { within } from '../../../shared/within.ts';
 import type { HealthStore } from '../common/health-store.ts';
 import { type Stop, stopContainer } from '../common/stop-container.ts';
 import { containerEvent } from '../events/container-events.ts';

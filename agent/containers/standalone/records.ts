@@ -1,7 +1,7 @@
+import { Limiter } from '../../../shared/async/limiter.ts';
 import type { Clock, Timer } from '../../../shared/clock.ts';
 import { isDiskFault } from '../../../shared/disk-errors.ts';
 import { messageOf } from '../../../shared/errors.ts';
-import { Limiter } from '../../../shared/limiter.ts';
 import type { Log } from '../../../shared/log.ts';
 import type { StandaloneRecord } from '../runtime/standalone-record.ts';
 import type { Runtime } from '../runtime/types.ts';

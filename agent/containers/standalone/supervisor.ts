@@ -1,6 +1,6 @@
+import { Limiter } from '../../../shared/async/limiter.ts';
 import type { Clock, Timer } from '../../../shared/clock.ts';
 import { isShoalError, messageOf, ShoalError } from '../../../shared/errors.ts';
-import { Limiter } from '../../../shared/limiter.ts';
 import type { Log } from '../../../shared/log.ts';
 import { unreachable } from '../../../shared/unreachable.ts';
 import { monitorHealth } from '../common/health.ts';

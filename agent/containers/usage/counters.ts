@@ -1,5 +1,5 @@
 import { NANO_CPUS_PER_CPU, NS_PER_MS } from '../../../shared/docker/units.ts';
-import { parseKeyed } from '../runtime/cgroup.ts';
+import { parseKeyed } from '../runtime/cgroups/cgroup.ts';
 import type { ContainerResources } from '../runtime/types.ts';
 import type { UsageSample } from './profile.ts';
 

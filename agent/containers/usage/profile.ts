@@ -1,5 +1,5 @@
 import { MIB } from '../../../shared/docker/units.ts';
-import { arrayOf, isNumber, objectWith, recordOf, type Shape } from '../../../shared/json-shape.ts';
+import { arrayOf, isNumber, objectWith, recordOf, type Shape } from '../../../shared/json/shape.ts';
 import { addValue, type Histogram, scaleWeights } from './histogram.ts';
 
 export const DAY_MS = 24 * 3_600_000;

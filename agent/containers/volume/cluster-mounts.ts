@@ -1,4 +1,4 @@
-import { clusterVolumesOf } from '../runtime/mounts.ts';
+import { clusterVolumesOf } from '../runtime/mounts/mounts.ts';
 import type { Container } from '../runtime/types.ts';
 
 export type ClusterMount = Readonly<{ id: string; name: string; path: string }>;

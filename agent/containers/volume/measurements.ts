@@ -1,5 +1,5 @@
+import { Limiter } from '../../../shared/async/limiter.ts';
 import type { Clock } from '../../../shared/clock.ts';
-import { Limiter } from '../../../shared/limiter.ts';
 
 type Entry<T> = { value: T | undefined; freshUntilMs: number; running: Promise<void> | undefined };
 type Limits = Readonly<{ concurrency: number; freshMs: number; waitMs: number }>;

@@ -1,5 +1,5 @@
 import type { Metric } from '../../../shared/gen/shoal/v1/control.ts';
-import { metric } from '../../../shared/metrics.ts';
+import { metric } from '../../../shared/metrics/metrics.ts';
 import type { MountedVolume } from '../../../shared/volumes/node-report.ts';
 
 export function volumeSpaceMetrics(mounted: readonly MountedVolume[]): Metric[] {

@@ -1,8 +1,8 @@
+import { Limiter } from '../../../shared/async/limiter.ts';
+import { within } from '../../../shared/async/within.ts';
 import type { Clock } from '../../../shared/clock.ts';
 import { messageOf } from '../../../shared/errors.ts';
-import { Limiter } from '../../../shared/limiter.ts';
 import type { Log } from '../../../shared/log.ts';
-import { within } from '../../../shared/within.ts';
 import type { Container, ContainerConfig, RuntimeEvent, VolumeMounter } from '../runtime/types.ts';
 import type { VolumeMounts } from './types.ts';
 

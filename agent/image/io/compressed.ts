@@ -1,8 +1,8 @@
 import { randomUUID } from 'node:crypto';
 import { pipeline, Readable } from 'node:stream';
 import { createGzip } from 'node:zlib';
+import type { Limiter } from '../../../shared/async/limiter.ts';
 import { LOCAL_MANIFEST_LABEL } from '../../../shared/labels/names.ts';
-import type { Limiter } from '../../../shared/limiter.ts';
 import { indexLabels, manifestLabels } from '../gc-labels.ts';
 import {
   type Descriptor,

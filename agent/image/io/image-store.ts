@@ -1,10 +1,10 @@
 import { randomUUID } from 'node:crypto';
 import { mkdir } from 'node:fs/promises';
+import { Limiter } from '../../../shared/async/limiter.ts';
 import { isShoalError, messageOf, ShoalError } from '../../../shared/errors.ts';
 import { DiffService } from '../../../shared/gen/containerd/diff.ts';
 import { type ImageRecord, ImagesService } from '../../../shared/gen/containerd/images.ts';
 import { SnapshotsService } from '../../../shared/gen/containerd/snapshots.ts';
-import { Limiter } from '../../../shared/limiter.ts';
 import type { ContainerdClient } from '../../host/containerd/io/containerd.ts';
 import { layerDirectories, syncLayer } from '../../host/containerd/io/snapshot-files.ts';
 import {

@@ -1,5 +1,5 @@
+import { Limiter } from '../../../shared/async/limiter.ts';
 import { ShoalError } from '../../../shared/errors.ts';
-import { Limiter } from '../../../shared/limiter.ts';
 import { configLabels, indexLabels, manifestLabels } from '../gc-labels.ts';
 import {
   type ConfigDocument,

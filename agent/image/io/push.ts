@@ -1,5 +1,5 @@
+import type { Limiter } from '../../../shared/async/limiter.ts';
 import { ShoalError } from '../../../shared/errors.ts';
-import type { Limiter } from '../../../shared/limiter.ts';
 import {
   choosePlatform,
   type Descriptor,

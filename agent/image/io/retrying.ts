@@ -1,5 +1,5 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import { doubledMs } from '../../../shared/backoff.ts';
+import { doubledMs } from '../../../shared/async/backoff.ts';
 import { isShoalError } from '../../../shared/errors.ts';
 import { isFinal } from '../../host/http/io/http.ts';
 

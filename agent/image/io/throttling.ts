@@ -1,6 +1,6 @@
 import { type Clock, sleep } from '../../../shared/clock.ts';
 import { ShoalError } from '../../../shared/errors.ts';
-import { retryAfterMs } from '../../../shared/retry-after.ts';
+import { retryAfterMs } from '../../../shared/net/retry-after.ts';
 import type { HttpResponse } from '../../host/http/io/http.ts';
 import type { ImageProgress } from '../types.ts';
 

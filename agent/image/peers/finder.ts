@@ -1,5 +1,5 @@
+import { Limiter } from '../../../shared/async/limiter.ts';
 import type { Clock } from '../../../shared/clock.ts';
-import { Limiter } from '../../../shared/limiter.ts';
 import type { FoundImage } from '../found-image.ts';
 import { SingleFlight } from '../single-flight.ts';
 import type { Finder, PeerSignature } from './types.ts';

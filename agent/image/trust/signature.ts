@@ -1,5 +1,5 @@
-import { isObject } from '../../../shared/codec.ts';
 import { ShoalError } from '../../../shared/errors.ts';
+import { isObject } from '../../../shared/json/codec.ts';
 import { SIGNATURE_TYPE } from '../../../shared/model/image/simple-signing.ts';
 import {
   type Descriptor,

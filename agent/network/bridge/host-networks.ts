@@ -1,7 +1,7 @@
+import { Limiter } from '../../../shared/async/limiter.ts';
 import type { Clock, Timer } from '../../../shared/clock.ts';
 import { isShoalError, messageOf, ShoalError } from '../../../shared/errors.ts';
 import { newHexId } from '../../../shared/ids.ts';
-import { Limiter } from '../../../shared/limiter.ts';
 import type { Log } from '../../../shared/log.ts';
 import type { Random } from '../../../shared/random.ts';
 import type { PortReserver } from '../kernel/ports.ts';

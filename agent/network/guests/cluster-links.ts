@@ -1,4 +1,5 @@
-import { doubledMs } from '../../../shared/backoff.ts';
+import { doubledMs } from '../../../shared/async/backoff.ts';
+import { within } from '../../../shared/async/within.ts';
 import { type Clock, sleep, type Timer } from '../../../shared/clock.ts';
 import { type ErrorCode, isShoalError, messageOf, ShoalError } from '../../../shared/errors.ts';
 import type {
@@ -11,7 +12,6 @@ import { newId } from '../../../shared/ids.ts';
 import type { Log } from '../../../shared/log.ts';
 import { withoutPrefix } from '../../../shared/model/network/cidr.ts';
 import type { Random } from '../../../shared/random.ts';
-import { within } from '../../../shared/within.ts';
 import { containerNamespace } from '../bridge/names.ts';
 import type { EndpointRequest, HostEndpoint } from '../bridge/types.ts';
 import type { DnsAnswer } from '../dns/directory.ts';

@@ -1,6 +1,6 @@
 import { existsSync } from 'node:fs';
-import { readTextFile } from '../../../shared/io/text-file.ts';
-import { parseYamlDocument } from '../../host/yaml/io/yaml-document.ts';
+import { readTextFile } from '../../../shared/text/io/text-file.ts';
+import { parseYamlDocument } from '../../../shared/yaml/io/yaml-document.ts';
 import { type HostConfig, NO_HOST_CONFIG, parseHostConfig } from '../host-config.ts';
 import { yamlHostConfig } from '../yaml-config.ts';
 

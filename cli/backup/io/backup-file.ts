@@ -10,9 +10,9 @@ import {
   PREAMBLE_BYTES,
   SEGMENT_HEAD_BYTES,
   TAG_BYTES,
-} from '../../../shared/backup-format.ts';
-import { openSegment } from '../../../shared/io/open-sealed-backup.ts';
-import { keyOf, sealBackup } from '../../../shared/io/sealed-backup.ts';
+} from '../../../shared/backups/format.ts';
+import { openSegment } from '../../../shared/backups/io/open-sealed-backup.ts';
+import { keyOf, sealBackup } from '../../../shared/backups/io/sealed-backup.ts';
 import { createFileAtomically } from '../../files/io/atomic-file.ts';
 
 const READ_BYTES = 1 << 20;

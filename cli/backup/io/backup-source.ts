@@ -1,6 +1,7 @@
 import { createReadStream } from 'node:fs';
 import { readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
+import { type AwsKeys, EMPTY_HASH, signed } from '../../../shared/aws/io/signature.ts';
 import {
   type BackupTarget,
   backupTarget,
@@ -11,9 +12,8 @@ import { checkS3Keys, s3Keys } from '../../../shared/backups/s3-keys.ts';
 import { errorText, listObjects, type S3Query } from '../../../shared/backups/s3-responses.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import { BackupSchedule } from '../../../shared/gen/shoal/v1/objects.ts';
-import { type AwsKeys, EMPTY_HASH, signed } from '../../../shared/io/aws-signature.ts';
 import { readLimited, sendRequest } from '../../../shared/io/http-request.ts';
-import { redact } from '../../../shared/redact.ts';
+import { redact } from '../../../shared/text/redact.ts';
 import { inputFile } from '../../files/io/input-file.ts';
 
 /** Read access to a backup store. It needs neither a daemon nor a cluster. */

@@ -1,6 +1,6 @@
 import type { NamedBackup } from '../../../shared/backups/names.ts';
 import { messageOf } from '../../../shared/errors.ts';
-import { printable } from '../../../shared/text.ts';
+import { printable } from '../../../shared/text/text.ts';
 import type { Engine } from '../../engine/io/engine.ts';
 import { clearProgress, printLine, showBytes, warn } from '../../output/io/output.ts';
 import { imagesOfBackup, restoreImages } from '../images.ts';

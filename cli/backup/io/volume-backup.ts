@@ -1,7 +1,7 @@
-import { BackupFileError, type FileHeader } from '../../../shared/backup-format.ts';
-import { textMap } from '../../../shared/codec.ts';
-import { openSealedBackup } from '../../../shared/io/open-sealed-backup.ts';
-import { parseJson } from '../../../shared/json-fields.ts';
+import { BackupFileError, type FileHeader } from '../../../shared/backups/format.ts';
+import { openSealedBackup } from '../../../shared/backups/io/open-sealed-backup.ts';
+import { textMap } from '../../../shared/json/codec.ts';
+import { parseJson } from '../../../shared/json/fields.ts';
 
 export type VolumeBackup = Readonly<{
   header: FileHeader;

@@ -1,5 +1,5 @@
 import { humanSize } from '../../../shared/docker/size.ts';
-import { printable } from '../../../shared/text.ts';
+import { printable } from '../../../shared/text/text.ts';
 import { table } from '../../terminal/table.ts';
 import type { BackupImages } from '../images.ts';
 import { timeText } from './point-in-time.ts';

@@ -9,7 +9,7 @@ import {
   readLimited,
   sendRequest,
 } from '../../../shared/io/http-request.ts';
-import { exactInteger, parseExactJson } from '../../../shared/json-integers.ts';
+import { exactInteger, parseExactJson } from '../../../shared/json/integers.ts';
 import { imageOfCall } from '../registry-login.ts';
 
 /**

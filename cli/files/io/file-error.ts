@@ -1,5 +1,5 @@
 import { messageOf } from '../../../shared/errors.ts';
-import { fileReason } from '../../../shared/io/text-file.ts';
+import { fileReason } from '../../../shared/text/io/text-file.ts';
 
 /** Returns the message of an error. A failure to open a file is reworded to name the path and the reason. */
 export function errorText(error: unknown): string {

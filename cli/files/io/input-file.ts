@@ -2,7 +2,7 @@ import { open } from 'node:fs/promises';
 import type { Readable } from 'node:stream';
 import { envOfFile } from '../../../shared/compose/env-file.ts';
 import { messageOf } from '../../../shared/errors.ts';
-import { readTextFile } from '../../../shared/io/text-file.ts';
+import { readTextFile } from '../../../shared/text/io/text-file.ts';
 
 /** Reads a user-supplied text file, or standard input for `-`. Prints a warning if it had to guess the encoding. */
 export async function inputFile(path: string): Promise<{ text: string; bytes: Uint8Array }> {

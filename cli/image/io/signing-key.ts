@@ -7,7 +7,7 @@ import {
   sign,
 } from 'node:crypto';
 import { secretbox } from '@noble/ciphers/salsa.js';
-import { isObject } from '../../../shared/codec.ts';
+import { isObject } from '../../../shared/json/codec.ts';
 
 /** Matches an encrypted private key in cosign's format. Older cosign versions wrote COSIGN instead of SIGSTORE. */
 const ENCRYPTED_KEY =

@@ -1,7 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { TaskJson } from '../../../shared/docker/api/swarm.ts';
+import { FrameReader } from '../../../shared/docker/stream-frames.ts';
 import { MIGRATE_HELPER_LABEL } from '../../../shared/labels/names.ts';
-import { FrameReader } from '../../../shared/stream-frames.ts';
 import type { Engine } from '../../engine/io/engine.ts';
 import { CAT, SLEEP } from './helper-image.ts';
 

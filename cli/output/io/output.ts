@@ -1,4 +1,4 @@
-import { printable } from '../../../shared/text.ts';
+import { printable } from '../../../shared/text/text.ts';
 import type { Output } from '../../autoscale/autoscale.ts';
 import { UsageError } from '../../command-line/arguments.ts';
 import { table } from '../../terminal/table.ts';

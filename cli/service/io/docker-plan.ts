@@ -5,8 +5,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { json } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
-import { isObject } from '../../../shared/codec.ts';
 import { messageOf } from '../../../shared/errors.ts';
+import { isObject } from '../../../shared/json/codec.ts';
 import type { Engine } from '../../engine/io/engine.ts';
 import type { PlanJson } from '../placement.ts';
 

@@ -1,7 +1,7 @@
 import type { TaskJson } from '../../../shared/docker/api/swarm.ts';
+import { FrameReader } from '../../../shared/docker/stream-frames.ts';
 import { messageOf } from '../../../shared/errors.ts';
-import { FrameReader } from '../../../shared/stream-frames.ts';
-import { printable } from '../../../shared/text.ts';
+import { printable } from '../../../shared/text/text.ts';
 import type { Engine } from '../../engine/io/engine.ts';
 
 /** Prints the logs of a service's tasks, keeping stdout and stderr separate. */

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { ServiceJson, TaskJson } from '../../../shared/docker/api/swarm.ts';
-import { printable } from '../../../shared/text.ts';
+import { printable } from '../../../shared/text/text.ts';
 import type { Engine } from '../../engine/io/engine.ts';
 import { type ServiceState, serviceState } from '../service-state.ts';
 import { lastOutput } from './service-logs.ts';

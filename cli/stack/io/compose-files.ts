@@ -8,8 +8,8 @@ import { type Loaded, loadCompose } from '../../../shared/compose/load.ts';
 import { ALL_COMPOSE, type Meaning, type MeaningOf } from '../../../shared/compose/meaning.ts';
 import { childOf, type Node } from '../../../shared/compose/node.ts';
 import { ShoalError } from '../../../shared/errors.ts';
-import { fileReason } from '../../../shared/io/text-file.ts';
-import { decodeText } from '../../../shared/text.ts';
+import { fileReason } from '../../../shared/text/io/text-file.ts';
+import { decodeText } from '../../../shared/text/text.ts';
 import { inputFile } from '../../files/io/input-file.ts';
 
 export type Project = Loaded &

@@ -1,7 +1,6 @@
 import { lstatSync, readdirSync, readFileSync, readlinkSync, realpathSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { isShoalError, ShoalError } from '../../../shared/errors.ts';
-import { fileReason } from '../../../shared/io/text-file.ts';
 import {
   isLinkInside,
   MAX_SHIPPED_BYTES,
@@ -9,6 +8,7 @@ import {
   SHIPPED_MODE_BITS,
   type ShippedEntry,
 } from '../../../shared/shipped/archive.ts';
+import { fileReason } from '../../../shared/text/io/text-file.ts';
 import { isWithin } from '../bind-paths.ts';
 
 export type LocalFiles = Readonly<{

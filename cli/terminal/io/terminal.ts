@@ -1,6 +1,6 @@
 import { constants } from 'node:os';
 import { pipeline } from 'node:stream/promises';
-import { FrameReader } from '../../../shared/stream-frames.ts';
+import { FrameReader } from '../../../shared/docker/stream-frames.ts';
 import type { HijackedConnection } from '../../engine/io/engine.ts';
 
 type Size = Readonly<{ rows: number; columns: number }>;

@@ -1,7 +1,7 @@
 import { pipeline } from 'node:stream/promises';
 import { createGzip } from 'node:zlib';
-import { BACKUP_CONTENT_TYPE } from '../../../shared/backup.ts';
-import { printable } from '../../../shared/text.ts';
+import { BACKUP_CONTENT_TYPE } from '../../../shared/backups/wire.ts';
+import { printable } from '../../../shared/text/text.ts';
 import { unframedArchive } from '../../../shared/volumes/backup-stream.ts';
 import type { Engine } from '../../engine/io/engine.ts';
 import { createFileAtomically } from '../../files/io/atomic-file.ts';

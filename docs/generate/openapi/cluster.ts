@@ -3,7 +3,7 @@ import { ingressJson } from '../../../agent/api/engine/json/ingress.ts';
 import { policyJson, scheduleJson, statusJson } from '../../../agent/api/engine/routes/cluster.ts';
 import { handoverJson } from '../../../agent/api/recovery/handover-routes.ts';
 import { recoveryChange } from '../../../agent/api/recovery/recovery-routes.ts';
-import { BACKUP_CONTENT_TYPE } from '../../../shared/backup.ts';
+import { BACKUP_CONTENT_TYPE } from '../../../shared/backups/wire.ts';
 import { TASK_FILTERS } from '../../../shared/dashboard/tasks.ts';
 import { POOL_HOST_STATES } from '../../../shared/model/cluster/host-pool.ts';
 import { DONE, returns, type Section } from './operation.ts';

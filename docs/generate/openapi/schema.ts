@@ -1,4 +1,4 @@
-import type { Codec, Shape } from '../../../shared/codec.ts';
+import type { Codec, Shape } from '../../../shared/json/codec.ts';
 
 type JsonType = 'string' | 'boolean' | 'number' | 'integer' | 'array' | 'object' | 'null';
 

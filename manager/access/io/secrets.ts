@@ -1,6 +1,6 @@
 import { createHash, randomBytes, type ScryptOptions, scrypt, timingSafeEqual } from 'node:crypto';
+import { Limiter } from '../../../shared/async/limiter.ts';
 import { ShoalError } from '../../../shared/errors.ts';
-import { Limiter } from '../../../shared/limiter.ts';
 import type { Secrets } from '../deps.ts';
 
 /** OWASP's recommended scrypt parameters for low memory use, with three passes over 32 MiB. */

@@ -1,9 +1,9 @@
 import { appendFileSync } from 'node:fs';
 import { appendFile, type FileHandle, open, readFile, rename, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
+import { Limiter } from '../../../shared/async/limiter.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import { createDirectory, syncDirectory } from '../../../shared/io/disk-sync.ts';
-import { Limiter } from '../../../shared/limiter.ts';
 import type { Log } from '../../../shared/log.ts';
 import type { AuditFile } from '../audit-log.ts';
 import type { Category } from '../entries.ts';

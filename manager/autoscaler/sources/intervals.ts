@@ -1,4 +1,4 @@
-import { backoffMs } from '../../../shared/backoff.ts';
+import { backoffMs } from '../../../shared/async/backoff.ts';
 import type { Random } from '../../../shared/random.ts';
 
 /** Polling interval. Decisions run every second, and polling half as often keeps the load on the server negligible. */

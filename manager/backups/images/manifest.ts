@@ -1,6 +1,6 @@
 import { isDigest, isSize, type StoredBlob } from '../../../shared/backups/image-list.ts';
-import { jsonFields, textOf } from '../../../shared/json-fields.ts';
-import { arrayOf, objectWith } from '../../../shared/json-shape.ts';
+import { jsonFields, textOf } from '../../../shared/json/fields.ts';
+import { arrayOf, objectWith } from '../../../shared/json/shape.ts';
 
 export type Content = Pick<StoredBlob, 'digest' | 'size'>;
 

@@ -3,7 +3,7 @@ import { createReadStream } from 'node:fs';
 import { open, rm } from 'node:fs/promises';
 import { Readable } from 'node:stream';
 import { setImmediate } from 'node:timers/promises';
-import { addressOf } from '../../../shared/address.ts';
+import { EMPTY_HASH, signed } from '../../../shared/aws/io/signature.ts';
 import { type BackupTarget, s3Location } from '../../../shared/backups/backup-target.ts';
 import type { StoredFile } from '../../../shared/backups/names.ts';
 import { s3Keys } from '../../../shared/backups/s3-keys.ts';
@@ -18,8 +18,8 @@ import {
 import { type Clock, sleep } from '../../../shared/clock.ts';
 import { ShoalError } from '../../../shared/errors.ts';
 import { SourceAuth } from '../../../shared/gen/shoal/v1/autoscale.ts';
-import { EMPTY_HASH, signed } from '../../../shared/io/aws-signature.ts';
 import { readLimited, sendRequest } from '../../../shared/io/http-request.ts';
+import { addressOf } from '../../../shared/net/address.ts';
 import type { Credentials } from '../../outbound/credentials.ts';
 import type { Dialer } from '../../outbound/io/dialer.ts';
 import { httpRoute, statusError } from '../../outbound/io/http.ts';

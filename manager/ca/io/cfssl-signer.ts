@@ -3,11 +3,11 @@ import type { Agent } from 'node:http';
 import { isIP } from 'node:net';
 import { createSecureContext, getCACertificates } from 'node:tls';
 import type { Clock } from '../../../shared/clock.ts';
-import { isObject } from '../../../shared/codec.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import type { ExternalCa } from '../../../shared/gen/shoal/v1/objects.ts';
 import { createAgent, fetchText, withDeadline } from '../../../shared/io/http-request.ts';
-import { jsonFields, textOf } from '../../../shared/json-fields.ts';
+import { isObject } from '../../../shared/json/codec.ts';
+import { jsonFields, textOf } from '../../../shared/json/fields.ts';
 import type { IdentitySource } from '../../../shared/pki/identity.ts';
 import {
   createKeyAndCsr,
@@ -17,7 +17,7 @@ import {
   verifiedKeyOf,
 } from '../../../shared/pki/io/x509.ts';
 import { type CertificateHolder, organizationalUnit } from '../../../shared/pki/roles.ts';
-import { redact } from '../../../shared/redact.ts';
+import { redact } from '../../../shared/text/redact.ts';
 import { precondition } from '../../model/errors.ts';
 import type { ExternalSigner } from '../../model/external-signer.ts';
 import type { SigningRoot } from '../../model/trust.ts';

@@ -1,8 +1,8 @@
 // The requests of RFC 8555, with renewal information (RFC 9773) and profiles. Retries are left to the stored backoff.
 import type { Clock } from '../../../shared/clock.ts';
 import type { ProxySettings } from '../../../shared/model/network/http-proxy.ts';
+import { retryAfterMs } from '../../../shared/net/retry-after.ts';
 import { csrOfHost } from '../../../shared/pki/io/x509.ts';
-import { retryAfterMs } from '../../../shared/retry-after.ts';
 import { certificateId } from '../renewal-window.ts';
 import {
   type AcmeAccount,

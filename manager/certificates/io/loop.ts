@@ -1,7 +1,7 @@
 import { NotLeaderError } from '../../../shared/errors.ts';
 import type { AwaitAppliedResponse } from '../../../shared/gen/shoal/v1/peer.ts';
-import type { ManagerStart } from '../../../shared/manager-start.ts';
 import { NO_PROXIES } from '../../../shared/model/network/http-proxy.ts';
+import type { ManagerStart } from '../../../shared/process/manager-start.ts';
 import type { LeaderDeps } from '../../model/loop.ts';
 import { proxyNodeFilter } from '../../model/routes.ts';
 import { operatorProgram } from '../../outbound/io/operator-program.ts';

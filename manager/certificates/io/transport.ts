@@ -3,7 +3,7 @@ import { messageOf } from '../../../shared/errors.ts';
 import { CONNECT_LIMITS, openConnection } from '../../../shared/io/connect.ts';
 import { createAgent, readLimited, sendRequest } from '../../../shared/io/http-request.ts';
 import { type ProxySettings, proxyFor } from '../../../shared/model/network/http-proxy.ts';
-import { retryAfterMs } from '../../../shared/retry-after.ts';
+import { retryAfterMs } from '../../../shared/net/retry-after.ts';
 import { SHOAL_VERSION } from '../../../shared/version.ts';
 import { tlsOptions } from '../../outbound/io/tls.ts';
 import { AcmeError } from '../types.ts';

@@ -3,7 +3,7 @@ import { can, denialReason } from '../../../shared/access/can.ts';
 import { ShoalError } from '../../../shared/errors.ts';
 import type { StoreObject } from '../../../shared/gen/shoal/v1/objects.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
-import { nameless } from '../method-permissions.ts';
+import { nameless } from './method-permissions.ts';
 import {
   type Context,
   classify,

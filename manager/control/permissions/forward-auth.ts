@@ -1,9 +1,9 @@
 // Rules for the targets of forward authentication. They follow those of metric sources in `managers.ts`.
 
-import { isStackServiceName } from '../../../shared/address.ts';
 import type { ServiceSpec } from '../../../shared/gen/shoal/v1/objects.ts';
 import { identityHeadersOf, parseForwardAuth } from '../../../shared/model/http/forward-auth.ts';
 import { routesOf } from '../../../shared/model/http/routes.ts';
+import { isStackServiceName } from '../../../shared/net/address.ts';
 import { isOwnServiceName } from './managers.ts';
 import { hasScopePrefix } from './other-teams.ts';
 import { type Context, ownsService, type Restriction, setting } from './rules.ts';

@@ -1,5 +1,10 @@
 // Rules for the managers' outbound connections (metric sources, event sinks and backups), and for the secrets that they use.
 
+import { isShoalError } from '../../../shared/errors.ts';
+import type { AutoscaleMetric, SourceAuth } from '../../../shared/gen/shoal/v1/autoscale.ts';
+import { Service, type ServiceSpec } from '../../../shared/gen/shoal/v1/objects.ts';
+import { SIGN_IN_LABEL, STACK_LABEL } from '../../../shared/labels/names.ts';
+import { specInLabels } from '../../../shared/model/autoscale/labels.ts';
 import {
   type Address,
   addressOf,
@@ -7,12 +12,7 @@ import {
   parseHttpUrl,
   parseNatsUrls,
   parseRedisAddresses,
-} from '../../../shared/address.ts';
-import { isShoalError } from '../../../shared/errors.ts';
-import type { AutoscaleMetric, SourceAuth } from '../../../shared/gen/shoal/v1/autoscale.ts';
-import { Service, type ServiceSpec } from '../../../shared/gen/shoal/v1/objects.ts';
-import { SIGN_IN_LABEL, STACK_LABEL } from '../../../shared/labels/names.ts';
-import { specInLabels } from '../../../shared/model/autoscale/labels.ts';
+} from '../../../shared/net/address.ts';
 import { parseProvider } from '../../access/provider.ts';
 import { isSink, parseSink, type SinkSettings } from '../../events/settings.ts';
 import { resolveAddress, type ServiceLookup } from '../../outbound/resolve.ts';

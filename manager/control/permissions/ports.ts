@@ -1,14 +1,14 @@
 // A published port receives the traffic for that port on every host, even if a process of the host listens on it.
 
 import type { Node, PortConfig, ServiceSpec } from '../../../shared/gen/shoal/v1/objects.ts';
+import { hostAddressesOf } from '../../../shared/model/network/port-address.ts';
+import { portKey } from '../../../shared/model/network/port-key.ts';
 import {
   CONTROL_PORT,
   DATA_PATH_PORT,
   IMAGE_PORT,
   RAFT_PORT,
-} from '../../../shared/manager-start.ts';
-import { hostAddressesOf } from '../../../shared/model/network/port-address.ts';
-import { portKey } from '../../../shared/model/network/port-key.ts';
+} from '../../../shared/process/manager-start.ts';
 import { type Context, ownsService, type Restriction, setting } from './rules.ts';
 
 /** SSH, the Engine API, the dashboard and the cluster's own ports. They stay reserved while their daemon is not running. */

@@ -1,4 +1,4 @@
-// Rules for the labels of HTTP routes. The ownership of host names is checked in `../routes.ts`, under the lock that
+// Rules for the labels of HTTP routes. The ownership of host names is checked in `../ingress/routes.ts`, under the lock that
 // orders concurrent requests.
 import type { ServiceSpec } from '../../../shared/gen/shoal/v1/objects.ts';
 import { HTTP_PREFIX } from '../../../shared/labels/names.ts';

@@ -285,7 +285,7 @@ const MOUNT: OfService<Mount> = {
 };
 
 const CONTAINER: OfService<ContainerSpec> = {
-  // A new image does not inherit the stored registry credentials of another repository. See ../registry-login.ts.
+  // A new image does not inherit the stored registry credentials of another repository. See ../services/registry-login.ts.
   image: workload,
   registryAuth: own,
   labels: keys(

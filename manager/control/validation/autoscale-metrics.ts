@@ -1,4 +1,3 @@
-import { parseHttpUrl, parseNatsUrls, parseRedisAddresses } from '../../../shared/address.ts';
 import { msToNs } from '../../../shared/docker/units.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import type {
@@ -10,6 +9,7 @@ import type { Resources, ServiceSpec } from '../../../shared/gen/shoal/v1/object
 import { metricName, withAutoscaleDefaults } from '../../../shared/model/autoscale/autoscale.ts';
 import { metricKey } from '../../../shared/model/autoscale/settings-of.ts';
 import { routeErrors, routesOf } from '../../../shared/model/http/routes.ts';
+import { parseHttpUrl, parseNatsUrls, parseRedisAddresses } from '../../../shared/net/address.ts';
 import { parseJsonPath } from '../../model/json-path.ts';
 import {
   type AutoscaleErrors,

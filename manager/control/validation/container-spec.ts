@@ -14,7 +14,7 @@ import { invalid } from '../../model/errors.ts';
 import { checkImageReference } from './image-reference.ts';
 import { checkMounts, isTemplate } from './mounts.ts';
 
-/** Validates the syntax of a container spec. References to secrets and configs are resolved in `../references.ts`. */
+/** Validates the syntax of a container spec. References to secrets and configs are resolved in `../services/references.ts`. */
 export function checkContainerSpec(spec: ContainerSpec): void {
   checkImageReference(spec.image);
   checkLabels('ContainerSpec: labels', spec.labels);

@@ -1,5 +1,5 @@
-import type { Dial, Server } from '../../../shared/address.ts';
 import type { SourceAuth } from '../../../shared/gen/shoal/v1/autoscale.ts';
+import type { Dial, Server } from '../../../shared/net/address.ts';
 import type { Credentials } from '../../outbound/credentials.ts';
 import type { Dialer } from '../../outbound/io/dialer.ts';
 import type { CloudEvent } from '../cloud-event.ts';

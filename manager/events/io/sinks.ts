@@ -1,5 +1,5 @@
-import { parseNatsUrls, parseRedisAddresses } from '../../../shared/address.ts';
 import type { Clock } from '../../../shared/clock.ts';
+import { parseNatsUrls, parseRedisAddresses } from '../../../shared/net/address.ts';
 import { Dialer, dialerDeps } from '../../outbound/io/dialer.ts';
 import type { ReadView } from '../../store/types.ts';
 import type { OpenSink } from '../sink.ts';

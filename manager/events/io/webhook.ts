@@ -1,7 +1,7 @@
 import { createHmac } from 'node:crypto';
-import { addressOf, parseHttpUrl } from '../../../shared/address.ts';
 import type { SourceAuth } from '../../../shared/gen/shoal/v1/autoscale.ts';
 import { sendRequest } from '../../../shared/io/http-request.ts';
+import { addressOf, parseHttpUrl } from '../../../shared/net/address.ts';
 import type { Credentials } from '../../outbound/credentials.ts';
 import type { Dialer } from '../../outbound/io/dialer.ts';
 import { authorizationHeader, httpRoute, statusError } from '../../outbound/io/http.ts';

@@ -1,5 +1,5 @@
 import { ShoalError } from '../../../shared/errors.ts';
-import { parseJson } from '../../../shared/json-fields.ts';
+import { parseJson } from '../../../shared/json/fields.ts';
 import { unframedArchive } from '../../../shared/volumes/backup-stream.ts';
 import { COPY_PATHS, volumeFactsJson } from '../../../shared/volumes/copy-protocol.ts';
 import {

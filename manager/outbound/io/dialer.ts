@@ -1,9 +1,9 @@
-import type { Address } from '../../../shared/address.ts';
 import type { Clock } from '../../../shared/clock.ts';
 import { messageOf, ShoalError } from '../../../shared/errors.ts';
 import type { SourceAuth } from '../../../shared/gen/shoal/v1/autoscale.ts';
 import { joinHostPort } from '../../../shared/model/network/host-port.ts';
-import { redact } from '../../../shared/redact.ts';
+import type { Address } from '../../../shared/net/address.ts';
+import { redact } from '../../../shared/text/redact.ts';
 import { isDrill } from '../../model/drill.ts';
 import { secretData } from '../../model/secret-data.ts';
 import type { ReadView } from '../../store/types.ts';

@@ -2,7 +2,6 @@
 // are not followed. Callers set the Host header, because it can differ from the resolved address.
 import type { Agent, OutgoingHttpHeaders } from 'node:http';
 import { callbackify } from 'node:util';
-import type { Dial } from '../../../shared/address.ts';
 import { ShoalError } from '../../../shared/errors.ts';
 import {
   type BufferedResponse,
@@ -10,6 +9,7 @@ import {
   fetchText,
   type HttpRoute,
 } from '../../../shared/io/http-request.ts';
+import type { Dial } from '../../../shared/net/address.ts';
 import type { Credentials } from '../credentials.ts';
 import type { Destination } from './task-port.ts';
 import { tlsOptions, tlsOver } from './tls.ts';

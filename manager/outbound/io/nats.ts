@@ -1,8 +1,8 @@
 import { connect } from 'node:net';
 import type { Authenticator, ConnectionOptions, NatsConnection } from '@nats-io/transport-node';
-import type { Server } from '../../../shared/address.ts';
 import { ShoalError } from '../../../shared/errors.ts';
 import { joinHostPort } from '../../../shared/model/network/host-port.ts';
+import type { Server } from '../../../shared/net/address.ts';
 import type { Credentials } from '../credentials.ts';
 import { readGreeting } from './nats-greeting.ts';
 import type { Destination } from './task-port.ts';

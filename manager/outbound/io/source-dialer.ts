@@ -1,7 +1,7 @@
 import { isIP } from 'node:net';
-import type { Address } from '../../../shared/address.ts';
 import { ShoalError } from '../../../shared/errors.ts';
 import type { Task } from '../../../shared/gen/shoal/v1/objects.ts';
+import type { Address } from '../../../shared/net/address.ts';
 import { serverOf } from '../../model/node-server.ts';
 import type { ReadView } from '../../store/types.ts';
 import type { Credentials } from '../credentials.ts';

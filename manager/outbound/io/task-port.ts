@@ -1,9 +1,9 @@
 import type { Socket } from 'node:net';
-import type { Dial } from '../../../shared/address.ts';
 import type { Clock } from '../../../shared/clock.ts';
 import { messageOf, ShoalError } from '../../../shared/errors.ts';
 import type { TaskContainer } from '../../../shared/gen/shoal/v1/control.ts';
 import { readLimited, sendRequest, withDeadline } from '../../../shared/io/http-request.ts';
+import type { Dial } from '../../../shared/net/address.ts';
 import type { IdentitySource } from '../../../shared/pki/identity.ts';
 import { connectToNode, unreachable } from '../../../shared/rpc/io/node-connection.ts';
 

@@ -1,6 +1,6 @@
 import { createCipheriv, createDecipheriv, randomBytes } from 'node:crypto';
 import { ShoalError } from '../../../shared/errors.ts';
-import { arrayOf, isNumber, isString, objectWith, optional } from '../../../shared/json-shape.ts';
+import { arrayOf, isNumber, isString, objectWith, optional } from '../../../shared/json/shape.ts';
 import { type Disk, isDiskFull, readWhole, replaceWhole } from './disk.ts';
 import { KEY_BYTES, TAG_BYTES } from './wal/cipher.ts';
 import { KEY_ID_BYTES, LOG_ID_BYTES } from './wal/segment.ts';

@@ -1,5 +1,5 @@
 import { connect, type TLSSocket } from 'node:tls';
-import { Backoff } from '../../../shared/backoff.ts';
+import { Backoff } from '../../../shared/async/backoff.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import type { RaftMember } from '../../../shared/gen/shoal/v1/peer.ts';
 import { systemClock } from '../../../shared/io/system.ts';

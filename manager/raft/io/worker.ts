@@ -1,7 +1,7 @@
 import { parentPort, workerData } from 'node:worker_threads';
 import { consoleLog } from '../../../shared/io/console-log.ts';
-import { trimWhenIdle } from '../../../shared/io/idle-trim.ts';
 import { IdentityHolder } from '../../../shared/pki/identity.ts';
+import { trimWhenIdle } from '../../../shared/process/io/idle-trim.ts';
 import type { NodeConfig } from '../node/node-start.ts';
 import { buffersOf, type FromNode, type ToNode, toPlain } from '../node/protocol.ts';
 import { type RunningNode, runNode } from './run-node.ts';

@@ -1,4 +1,4 @@
-import { doubledMs } from '../../../shared/backoff.ts';
+import { doubledMs } from '../../../shared/async/backoff.ts';
 import type { Clock, Timer } from '../../../shared/clock.ts';
 import type { RaftId } from '../core/types.ts';
 

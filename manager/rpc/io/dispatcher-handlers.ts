@@ -1,8 +1,8 @@
 import type { Clock } from '../../../shared/clock.ts';
 import { DispatcherService } from '../../../shared/gen/shoal/v1/dispatcher.ts';
-import { DATA_PATH_PORT } from '../../../shared/manager-start.ts';
 import type { IdentitySource } from '../../../shared/pki/identity.ts';
 import { signImageTicket } from '../../../shared/pki/io/image-ticket.ts';
+import { DATA_PATH_PORT } from '../../../shared/process/manager-start.ts';
 import type { Random } from '../../../shared/random.ts';
 import { handleBidi, handleUnary, type RpcServer } from '../../../shared/rpc/io/server.ts';
 import type { Control } from '../../control/control.ts';

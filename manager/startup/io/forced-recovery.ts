@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import type { Clock } from '../../../shared/clock.ts';
 import { removeDurably } from '../../../shared/io/disk-sync.ts';
 import { replaceFile } from '../../../shared/io/replace-file.ts';
-import type { ManagerStart } from '../../../shared/manager-start.ts';
+import type { ManagerStart } from '../../../shared/process/manager-start.ts';
 import { batchUnits } from '../../model/loop.ts';
 import type { Consensus } from '../../raft/client/consensus.ts';
 import type { ReadView, Writer } from '../../store/types.ts';

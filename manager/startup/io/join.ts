@@ -6,8 +6,8 @@ import {
   PeerService,
 } from '../../../shared/gen/shoal/v1/peer.ts';
 import type { Log } from '../../../shared/log.ts';
-import type { ManagerStart } from '../../../shared/manager-start.ts';
 import type { IdentityHolder } from '../../../shared/pki/identity.ts';
+import type { ManagerStart } from '../../../shared/process/manager-start.ts';
 import { clusterCredentials, openChannel, unary } from '../../../shared/rpc/io/client.ts';
 import { FEATURES } from '../../../shared/version-gates/table.ts';
 import type { ConsensusStart } from '../../raft/io/start.ts';

@@ -1,6 +1,6 @@
 import { rm } from 'node:fs/promises';
 import { ShoalError } from '../../../shared/errors.ts';
-import type { ManagerStart } from '../../../shared/manager-start.ts';
+import type { ManagerStart } from '../../../shared/process/manager-start.ts';
 import { readLogOwner } from '../../raft/io/log-owner.ts';
 import type { ConsensusStart } from '../../raft/io/start.ts';
 import {

@@ -6,6 +6,8 @@
 import { createHash, createHmac } from 'node:crypto';
 import { Readable } from 'node:stream';
 import { createGunzip, createGzip } from 'node:zlib';
+import { ShoalError } from '../../errors.ts';
+import { arrayOf } from '../../json/shape.ts';
 import {
   BackupFileError,
   damaged,
@@ -13,11 +15,7 @@ import {
   headerLength,
   PREAMBLE_BYTES,
   SCRYPT,
-} from '../../backup-format.ts';
-import { ShoalError } from '../../errors.ts';
-import { openSealedBackup } from '../../io/open-sealed-backup.ts';
-import { keyOf, sealBackup } from '../../io/sealed-backup.ts';
-import { arrayOf } from '../../json-shape.ts';
+} from '../format.ts';
 import {
   distinctBlobs,
   isBlobId,
@@ -26,6 +24,8 @@ import {
   type StoredBlob,
 } from '../image-list.ts';
 import { imageListName, type NamedImageList } from '../image-names.ts';
+import { openSealedBackup } from './open-sealed-backup.ts';
+import { keyOf, sealBackup } from './sealed-backup.ts';
 
 type Bytes = AsyncIterable<Uint8Array>;
 type Content = Pick<StoredBlob, 'digest' | 'size'>;

@@ -1,9 +1,9 @@
 import { pipeline } from 'node:stream/promises';
 import { createGunzip } from 'node:zlib';
-import { BackupFileError, damaged } from '../../backup-format.ts';
 import { BackupMessage } from '../../gen/shoal/v1/control.ts';
-import { openSealedBackup } from '../../io/open-sealed-backup.ts';
+import { BackupFileError, damaged } from '../format.ts';
 import { TarStructureCheck } from '../tar-structure.ts';
+import { openSealedBackup } from './open-sealed-backup.ts';
 
 /**
  * Reads a whole backup, and throws unless it can be decrypted, is complete and is what its name states. The archive of

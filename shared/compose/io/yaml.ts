@@ -7,7 +7,7 @@ import {
   SCALAR_STYLE,
   YAMLException,
 } from 'js-yaml';
-import { type YamlEvents, yamlEvents } from '../../io/yaml-events.ts';
+import { type YamlEvents, yamlEvents } from '../../yaml/io/yaml-events.ts';
 import { withHeadersAsWritten } from '../header-texts.ts';
 import { errorAt, type Mapping, type Node, type Place, type Scalar } from '../node.ts';
 import { scalarOf } from '../scalar.ts';

@@ -4,7 +4,7 @@ import type {
   AutoscaleSpec,
   ScalingRules,
 } from '../../gen/shoal/v1/autoscale.ts';
-import { nearest } from '../../nearest.ts';
+import { nearest } from '../../text/nearest.ts';
 import {
   address,
   COMMON_LEAVES,

@@ -1,7 +1,7 @@
 import { NS_PER_MS, NS_PER_SECOND } from '../../docker/units.ts';
 import { ShoalError } from '../../errors.ts';
 import { ClusterSpec, type ImagePolicy } from '../../gen/shoal/v1/objects.ts';
-import { DATA_PATH_PORT } from '../../manager-start.ts';
+import { DATA_PATH_PORT } from '../../process/manager-start.ts';
 import { checkAcmeSettings } from '../http/acme.ts';
 import { checkIngressSettings } from '../http/ingress-settings.ts';
 import { isImagePattern } from '../image/image-pattern.ts';

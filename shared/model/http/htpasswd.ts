@@ -1,5 +1,5 @@
 import { ShoalError } from '../../errors.ts';
-import { decodeText } from '../../text.ts';
+import { decodeText } from '../../text/text.ts';
 
 const MAX_USERS = 1000;
 const USER_NAME = /^[a-zA-Z0-9][\w.@+-]{0,63}$/;

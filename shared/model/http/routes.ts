@@ -2,7 +2,7 @@
 // The labels of a further route have its name before the option.
 
 import { HTTP_PREFIX } from '../../labels/names.ts';
-import { nearest } from '../../nearest.ts';
+import { nearest } from '../../text/nearest.ts';
 import { forwardAuthConflicts } from './forward-auth.ts';
 import { type HttpRoute, ROUTE_DEFAULTS } from './http-route.ts';
 import { optionConflicts } from './option-conflicts.ts';

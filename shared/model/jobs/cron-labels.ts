@@ -1,7 +1,7 @@
 import { parseLabelDuration } from '../../docker/duration.ts';
 import type { ServiceSpec } from '../../gen/shoal/v1/objects.ts';
 import { CRON_PREFIX, CRON_SCHEDULE_LABEL } from '../../labels/names.ts';
-import { nearest } from '../../nearest.ts';
+import { nearest } from '../../text/nearest.ts';
 import { nextTime, parseCron, type ZonedCron } from './cron.ts';
 import { isJob } from './jobs.ts';
 import { isTimeZone } from './time-zone.ts';

@@ -1,4 +1,4 @@
-import { compileLegacyPattern, compilePattern, type Pattern } from '../../pattern.ts';
+import { compileLegacyPattern, compilePattern, type Pattern } from '../../text/pattern.ts';
 
 const DAYS = 'Monday Tuesday Wednesday Thursday Friday Saturday Sunday'.split(' ');
 const MONTHS =

@@ -1,5 +1,5 @@
 import { ShoalError } from '../../errors.ts';
-import { compileLegacyPattern, compilePattern, type Pattern } from '../../pattern.ts';
+import { compileLegacyPattern, compilePattern, type Pattern } from '../../text/pattern.ts';
 import { eventPattern } from './log-event-pattern.ts';
 
 type Options = Readonly<Record<string, string>>;

@@ -1,4 +1,4 @@
-import { nearest } from '../../nearest.ts';
+import { nearest } from '../../text/nearest.ts';
 
 export const MTU_OPTION = 'com.docker.network.driver.mtu';
 export const ENCRYPTED_OPTION = 'encrypted';

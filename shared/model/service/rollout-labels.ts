@@ -8,7 +8,7 @@ import {
   UPDATE_DEADLINE_LABEL,
   UPDATE_PREFIX,
 } from '../../labels/names.ts';
-import { nearest } from '../../nearest.ts';
+import { nearest } from '../../text/nearest.ts';
 
 const SECOND_MS = 1000;
 const DAY_MS = 24 * 3600 * SECOND_MS;

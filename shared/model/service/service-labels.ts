@@ -8,7 +8,7 @@ import {
   REBALANCE_PREFIX,
   UPDATE_PREFIX,
 } from '../../labels/names.ts';
-import { nearest } from '../../nearest.ts';
+import { nearest } from '../../text/nearest.ts';
 
 /**
  * Shoal's service labels that do not belong to a group with a common prefix, such as `shoal.place-*`. Unknown labels

@@ -1,6 +1,5 @@
 import { access, readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { isObject } from '../../codec.ts';
 import { messageOf, ShoalError } from '../../errors.ts';
 import {
   type BufferedResponse,
@@ -10,7 +9,8 @@ import {
 } from '../../io/http-request.ts';
 import { systemClock } from '../../io/system.ts';
 import { readUserFile } from '../../io/user-paths.ts';
-import { textOf } from '../../json-fields.ts';
+import { isObject } from '../../json/codec.ts';
+import { textOf } from '../../json/fields.ts';
 import { PLUGIN_NAME, type PluginAddress, readPluginFile } from '../plugin-file.ts';
 
 const MEDIA_TYPE = 'application/vnd.docker.plugins.v1.2+json';

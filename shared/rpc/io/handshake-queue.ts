@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net';
+import { Pacer } from '../../async/pacer.ts';
 import type { Clock } from '../../clock.ts';
-import { Pacer } from '../../pacer.ts';
 
 /** Maximum number of waiting connections, each of which holds a file descriptor. */
 const MAX_WAITING = 4_096;

@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net';
 import type { MethodDefinition } from '@grpc/grpc-js';
-import { Channel } from '../../channel.ts';
+import { Channel } from '../../async/channel.ts';
 import { messageOf, ShoalError } from '../../errors.ts';
 import { drained } from '../../io/drained.ts';
 import { encodeCall, encodeCredit, LINK, type LinkFrame, LinkReader } from '../link-frames.ts';

@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net';
-import { Channel } from '../../channel.ts';
+import { Channel } from '../../async/channel.ts';
 import { ShoalError } from '../../errors.ts';
 import { drained } from '../../io/drained.ts';
 import type { Log } from '../../log.ts';

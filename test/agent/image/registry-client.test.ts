@@ -2,7 +2,7 @@
 import type { ServerResponse } from 'node:http';
 import { text } from 'node:stream/consumers';
 import test, { type ExecutionContext } from 'ava';
-import { registryAuth } from '../../../agent/api/engine/registry-auth.ts';
+import { registryAuth } from '../../../agent/api/engine/images/registry-auth.ts';
 import { PushRepository } from '../../../agent/image/io/push-repository.ts';
 import { Repository, type StoredDocuments } from '../../../agent/image/io/registry.ts';
 import type { RegistryOptions } from '../../../agent/image/io/registry-host.ts';

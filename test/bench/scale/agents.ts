@@ -5,13 +5,13 @@ import { managerLink } from '../../../agent/cluster/session/io/manager-link.ts';
 import type { ManagerLink, SessionStream } from '../../../agent/cluster/session/link.ts';
 import { type ManagerAddress, ManagerDirectory } from '../../../agent/cluster/session/managers.ts';
 import { AgentSession } from '../../../agent/cluster/session/session.ts';
+import { Limiter } from '../../../shared/async/limiter.ts';
 import {
   type AgentMessage,
   DispatcherService,
   type ManagerMessage,
 } from '../../../shared/gen/shoal/v1/dispatcher.ts';
 import { systemClock, systemRandom } from '../../../shared/io/system.ts';
-import { Limiter } from '../../../shared/limiter.ts';
 import { silentLog } from '../../../shared/log.ts';
 import { IdentityHolder } from '../../../shared/pki/identity.ts';
 import { tlsFacts } from '../../../shared/pki/io/trust.ts';

@@ -6,18 +6,18 @@ import { join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { createClusterIdentity, enroll } from '../../../agent/cluster/node/io/enroll.ts';
-import { bootstrapObjects } from '../../../manager/control/bootstrap.ts';
+import { bootstrapObjects } from '../../../manager/control/cluster/bootstrap.ts';
 import { Store } from '../../../manager/store/store.ts';
 import { createAction } from '../../../manager/store/tables.ts';
 import { isShoalError, messageOf } from '../../../shared/errors.ts';
 import { ControlService, UpdateRequest } from '../../../shared/gen/shoal/v1/control.ts';
 import { StoreObject } from '../../../shared/gen/shoal/v1/objects.ts';
 import { systemRandom } from '../../../shared/io/system.ts';
-import type { ClusterBootstrap, ManagerMode } from '../../../shared/manager-start.ts';
 import {
   DEFAULT_ADDRESS_POOLS,
   DEFAULT_CLUSTER_SPEC,
 } from '../../../shared/model/cluster/cluster-spec.ts';
+import type { ClusterBootstrap, ManagerMode } from '../../../shared/process/manager-start.ts';
 import { localCredentials, openChannel, serverStream } from '../../../shared/rpc/io/client.ts';
 import { nodeFixture } from '../../support/objects.ts';
 import { applyDirect } from '../../support/store.ts';

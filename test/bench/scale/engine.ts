@@ -17,7 +17,7 @@ import { empty, json } from '../../../agent/api/http/http.ts';
 import type { Route } from '../../../agent/api/http/router.ts';
 import { consoleLog } from '../../../shared/io/console-log.ts';
 import { systemClock } from '../../../shared/io/system.ts';
-import { metricsText } from '../../../shared/metrics.ts';
+import { metricsText } from '../../../shared/metrics/metrics.ts';
 
 const [, , managerSocket = '', socketPath = ''] = process.argv;
 const log = consoleLog('warn', {});

@@ -11,7 +11,7 @@ import { runScheduler } from '../../../manager/scheduler/runner.ts';
 import { Store } from '../../../manager/store/store.ts';
 import { createAction, updateAction } from '../../../manager/store/tables.ts';
 import { StoreWriter, writeInBatches } from '../../../manager/store/writer.ts';
-import { Channel } from '../../../shared/channel.ts';
+import { Channel } from '../../../shared/async/channel.ts';
 import type { AgentMessage } from '../../../shared/gen/shoal/v1/dispatcher.ts';
 import { NodeState, type Task, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
 import { newId } from '../../../shared/ids.ts';

@@ -8,8 +8,8 @@ import { openBackup, writeBackup } from '../../../cli/backup/io/backup-file.ts';
 import { passphrase } from '../../../cli/backup/io/passphrase.ts';
 import { passphraseOf } from '../../../cli/backup/passphrase-variants.ts';
 import type { Engine } from '../../../cli/engine/io/engine.ts';
-import { backupFrames } from '../../../shared/backup.ts';
-import { BackupFileError, encodePreamble, MAGIC } from '../../../shared/backup-format.ts';
+import { BackupFileError, encodePreamble, MAGIC } from '../../../shared/backups/format.ts';
+import { backupFrames } from '../../../shared/backups/wire.ts';
 import { BackupMessage } from '../../../shared/gen/shoal/v1/control.ts';
 import { partialFake } from '../../support/partial-fake.ts';
 

@@ -1,6 +1,6 @@
 import test from 'ava';
-import { managerMetrics } from '../../../manager/control/metrics.ts';
-import { METRICS, type MetricInfo } from '../../../shared/metric-table.ts';
+import { managerMetrics } from '../../../manager/control/reads/metrics.ts';
+import { METRICS, type MetricInfo } from '../../../shared/metrics/table.ts';
 import { containerConfig } from '../../support/container-config.ts';
 import { EngineHost } from '../../support/engine-host.ts';
 import { http, httpJson } from '../../support/engine-http.ts';

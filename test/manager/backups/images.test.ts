@@ -14,7 +14,7 @@ import type { NodeImages } from '../../../manager/backups/images/types.ts';
 import { DirectoryStore } from '../../../manager/backups/io/directory-store.ts';
 import { readSeries } from '../../../manager/backups/series.ts';
 import { runBackupVerification } from '../../../manager/backups/verification.ts';
-import { SCRYPT } from '../../../shared/backup-format.ts';
+import { SCRYPT } from '../../../shared/backups/format.ts';
 import {
   blobName,
   imageListFor,

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { restoredObjects } from '../../../manager/control/restored.ts';
+import { restoredObjects } from '../../../manager/control/backups/restored.ts';
 import { runAlerts } from '../../../manager/events/alerts.ts';
 import { unsupportedFeatureInUse } from '../../../manager/model/version-gates.ts';
 import { createAction, removeAction, updateAction } from '../../../manager/store/tables.ts';

@@ -7,10 +7,10 @@ import {
   type VerificationDeps,
 } from '../../../manager/backups/verification.ts';
 import { backupUnreadable } from '../../../manager/events/alert-rules.ts';
-import { damaged } from '../../../shared/backup-format.ts';
+import { damaged } from '../../../shared/backups/format.ts';
+import { sealBackup } from '../../../shared/backups/io/sealed-backup.ts';
 import { verifyBackup } from '../../../shared/backups/io/verify-backup.ts';
 import { verifyImages } from '../../../shared/backups/io/verify-images.ts';
-import { sealBackup } from '../../../shared/io/sealed-backup.ts';
 import { silentLog } from '../../../shared/log.ts';
 import { tar } from '../../fuzz/tar.ts';
 import { HOUR_MS, scheduledCluster } from './support.ts';

@@ -10,7 +10,7 @@ import { CertificateAuthority } from '../../../manager/ca/authority.ts';
 import { CfsslSigner } from '../../../manager/ca/io/cfssl-signer.ts';
 import { localRoots } from '../../../manager/ca/io/roots.ts';
 import { localSigner } from '../../../manager/ca/io/signer.ts';
-import { updateCluster } from '../../../manager/control/cluster.ts';
+import { updateCluster } from '../../../manager/control/cluster/cluster.ts';
 import { agentClusterInfo } from '../../../manager/model/agent-cluster-info.ts';
 import { finishRotation } from '../../../manager/model/trust.ts';
 import { unsupportedFeatureInUse } from '../../../manager/model/version-gates.ts';

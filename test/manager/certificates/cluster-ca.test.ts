@@ -9,8 +9,11 @@ import { connect } from 'node:tls';
 import { promisify } from 'node:util';
 import test, { type ExecutionContext } from 'ava';
 import { localRoots } from '../../../manager/ca/io/roots.ts';
-import { listCertificates, renewCertificate } from '../../../manager/control/certificates.ts';
-import { redact } from '../../../manager/control/redact.ts';
+import {
+  listCertificates,
+  renewCertificate,
+} from '../../../manager/control/ingress/certificates.ts';
+import { redact } from '../../../manager/control/reads/redact.ts';
 import { hostCertificateOf } from '../../../manager/model/certificates.ts';
 import { beginRotation, finishRotation } from '../../../manager/model/trust.ts';
 import { Store } from '../../../manager/store/store.ts';

@@ -1,6 +1,6 @@
 import test from 'ava';
 import { AcmeError } from '../../../manager/certificates/types.ts';
-import { renewCertificate } from '../../../manager/control/certificates.ts';
+import { renewCertificate } from '../../../manager/control/ingress/certificates.ts';
 import { runAlerts } from '../../../manager/events/alerts.ts';
 import { hostCertificateOf } from '../../../manager/model/certificates.ts';
 import { createAction } from '../../../manager/store/tables.ts';

@@ -2,8 +2,8 @@ import test from 'ava';
 import { LogBroker } from '../../../manager/logs/broker.ts';
 import { NODE_TIMEOUT_MS } from '../../../manager/logs/subscription.ts';
 import { createAction, updateAction } from '../../../manager/store/tables.ts';
-import { aborted } from '../../../shared/abort.ts';
-import { Channel } from '../../../shared/channel.ts';
+import { aborted } from '../../../shared/async/abort.ts';
+import { Channel } from '../../../shared/async/channel.ts';
 import { isShoalError, messageOf, ShoalError } from '../../../shared/errors.ts';
 import type { LogSubscriptionChange } from '../../../shared/gen/shoal/v1/dispatcher.ts';
 import {

@@ -2,7 +2,7 @@
 // loops run over the in-memory store with fake hosts and a manual clock.
 
 import test from 'ava';
-import { countTasks } from '../../../manager/control/list.ts';
+import { countTasks } from '../../../manager/control/reads/list.ts';
 import { createAction, taskStatusAction } from '../../../manager/store/tables.ts';
 import {
   NodeAvailability,

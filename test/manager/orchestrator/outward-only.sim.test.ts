@@ -2,7 +2,7 @@
 // hosts and a manual clock.
 
 import test from 'ava';
-import { explainService } from '../../../manager/control/explain-service.ts';
+import { explainService } from '../../../manager/control/services/explain-service.ts';
 import { agentClusterInfo } from '../../../manager/model/agent-cluster-info.ts';
 import { createAction } from '../../../manager/store/tables.ts';
 import {

@@ -1,6 +1,6 @@
 // Checks that a replacement task is placed on the node that has its slot's local volumes.
 import test from 'ava';
-import { stepVolumeMove } from '../../../manager/control/volume-move.ts';
+import { stepVolumeMove } from '../../../manager/control/volumes/volume-move.ts';
 import {
   NodeAvailability,
   type Service,

@@ -1,7 +1,7 @@
 import test from 'ava';
 import { credentialsOf, secretsToRedact } from '../../../manager/outbound/credentials.ts';
 import { SourceAuth } from '../../../shared/gen/shoal/v1/autoscale.ts';
-import { redact } from '../../../shared/redact.ts';
+import { redact } from '../../../shared/text/redact.ts';
 
 const SEED = `SU${'A'.repeat(56)}`;
 const SECRETS: Record<string, string> = {

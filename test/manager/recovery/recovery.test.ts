@@ -1,9 +1,9 @@
 // Runs a recovery on a simulated leader, with the real orchestrator and scheduler.
 import test, { type ExecutionContext } from 'ava';
+import { changeRecovery } from '../../../manager/control/backups/recovery.ts';
+import { restoredObjects } from '../../../manager/control/backups/restored.ts';
 import type { ControlDeps } from '../../../manager/control/deps.ts';
-import { explainService } from '../../../manager/control/explain-service.ts';
-import { changeRecovery } from '../../../manager/control/recovery.ts';
-import { restoredObjects } from '../../../manager/control/restored.ts';
+import { explainService } from '../../../manager/control/services/explain-service.ts';
 import { unsupportedFeatureInUse } from '../../../manager/model/version-gates.ts';
 import { beginRecovery } from '../../../manager/recovery/begin.ts';
 import { withNewNodes } from '../../../manager/recovery/constraints.ts';

@@ -7,7 +7,7 @@ import {
   finishForcedRecovery,
 } from '../../../manager/startup/io/forced-recovery.ts';
 import { Volume } from '../../../shared/gen/shoal/v1/objects.ts';
-import type { ManagerMode } from '../../../shared/manager-start.ts';
+import type { ManagerMode } from '../../../shared/process/manager-start.ts';
 import { storeFixture } from '../../support/store.ts';
 
 test('the volumes are marked once, even if the forced start crashes first', async (t) => {

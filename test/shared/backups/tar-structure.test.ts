@@ -1,5 +1,5 @@
 import test from 'ava';
-import { BackupFileError } from '../../../shared/backup-format.ts';
+import { BackupFileError } from '../../../shared/backups/format.ts';
 import { TarStructureCheck } from '../../../shared/backups/tar-structure.ts';
 import { Dice } from '../../fuzz/dice.ts';
 import { damaged, randomEntries, tar } from '../../fuzz/tar.ts';

@@ -21,9 +21,9 @@ import {
 import { runScheduler } from '../../../manager/scheduler/runner.ts';
 import { Store } from '../../../manager/store/store.ts';
 import { StoreWriter } from '../../../manager/store/writer.ts';
+import { within } from '../../../shared/async/within.ts';
 import { ShoalError } from '../../../shared/errors.ts';
 import type { RaftMember } from '../../../shared/gen/shoal/v1/peer.ts';
-import { within } from '../../../shared/within.ts';
 import type { Parcel } from '../manager.ts';
 import { NodeDisk } from '../node-disk.ts';
 import { call } from './wire.ts';

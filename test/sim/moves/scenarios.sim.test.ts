@@ -1,7 +1,7 @@
 // The rules for tasks with local volumes, one scenario each, with the real leader loops and model hosts.
 import test, { type ExecutionContext } from 'ava';
-import { removeNode } from '../../../manager/control/nodes.ts';
-import { listVolumeLocations } from '../../../manager/control/volume-locations.ts';
+import { removeNode } from '../../../manager/control/nodes/nodes.ts';
+import { listVolumeLocations } from '../../../manager/control/volumes/volume-locations.ts';
 import { dataLeftBehind, dataUnavailable } from '../../../manager/events/alert-rules.ts';
 import { removeAction } from '../../../manager/store/tables.ts';
 import {

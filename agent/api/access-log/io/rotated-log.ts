@@ -1,10 +1,14 @@
 import { appendFile, mkdir, readdir, rename, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { isObject } from '../../../../shared/codec.ts';
-import { parseJson } from '../../../../shared/json-fields.ts';
-import { BLOCK_BYTES, LogFile, readBlock } from '../../../containers/runtime/io/log-file.ts';
-import { openFiles } from '../../../containers/runtime/io/log-files.ts';
-import { oldestLogFile } from '../../../containers/runtime/logs.ts';
+import { isObject } from '../../../../shared/json/codec.ts';
+import { parseJson } from '../../../../shared/json/fields.ts';
+import {
+  BLOCK_BYTES,
+  LogFile,
+  readBlock,
+} from '../../../containers/runtime/streams/io/log-file.ts';
+import { openFiles } from '../../../containers/runtime/streams/io/log-files.ts';
+import { oldestLogFile } from '../../../containers/runtime/streams/logs.ts';
 import type { AccessRecord } from '../records.ts';
 
 const TIME_LENGTH = 30;

@@ -1,6 +1,6 @@
 import { existsSync } from 'node:fs';
 import { stat } from 'node:fs/promises';
-import { LogFile, readBlock } from '../../../containers/runtime/io/log-file.ts';
+import { LogFile, readBlock } from '../../../containers/runtime/streams/io/log-file.ts';
 
 export type SpoolPosition = Readonly<{ inode: number; offset: number }>;
 

@@ -1,8 +1,8 @@
+import { within } from '../../../../shared/async/within.ts';
 import type { Clock } from '../../../../shared/clock.ts';
 import type { SourceState, SourceStatesJson } from '../../../../shared/docker/api/bind-sources.ts';
 import { isShoalError } from '../../../../shared/errors.ts';
 import { lookUpPath, requireTreeResponding } from '../../../../shared/io/user-paths.ts';
-import { within } from '../../../../shared/within.ts';
 import { isWritten } from '../../../containers/shipped/io/seeded-volume.ts';
 import type { Volumes } from '../../../containers/volume/types.ts';
 

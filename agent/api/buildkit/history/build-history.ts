@@ -1,4 +1,4 @@
-import { Channel } from '../../../../shared/channel.ts';
+import { Channel } from '../../../../shared/async/channel.ts';
 import type { Clock } from '../../../../shared/clock.ts';
 import { ClockSteps } from '../../../../shared/clock-steps.ts';
 import { messageOf, ShoalError } from '../../../../shared/errors.ts';

@@ -7,10 +7,10 @@ import {
   NodeRole,
   NodeState,
 } from '../../../../shared/gen/shoal/v1/objects.ts';
-import { CONTROL_PORT } from '../../../../shared/manager-start.ts';
 import { splitHostPort } from '../../../../shared/model/network/host-port.ts';
 import type { NamedHostRoutes } from '../../../../shared/model/network/host-routes.ts';
 import type { TlsIdentity } from '../../../../shared/pki/identity.ts';
+import { CONTROL_PORT } from '../../../../shared/process/manager-start.ts';
 import { shoalVersionOf } from '../../../../shared/version-gates/support.ts';
 import type { ForwardingSettings } from '../../../network/kernel/forwarding.ts';
 import { InstalledHaproxy } from '../../../network/proxy/io/installed-haproxy.ts';

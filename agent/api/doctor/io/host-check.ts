@@ -1,5 +1,5 @@
 import { statfs } from 'node:fs/promises';
-import { cgroupMounts } from '../../../containers/runtime/io/cgroup-files.ts';
+import { cgroupMounts } from '../../../containers/runtime/cgroups/io/cgroup-files.ts';
 import { limitFacts } from '../../../containers/runtime/io/host.ts';
 import { hostModuleRemedy, missingModules } from '../../../host/kernel/io/modules.ts';
 import { run } from '../../../network/kernel/io/run.ts';

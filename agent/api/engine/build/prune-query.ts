@@ -1,7 +1,7 @@
 import type { PruneRequest } from '../../../builder/types.ts';
 import { HttpError, isTrue } from '../../http/http.ts';
-import { parseFilters } from '../filters.ts';
-import { parseTime } from '../times.ts';
+import { parseFilters } from '../query/filters.ts';
+import { parseTime } from '../query/times.ts';
 
 const FILTERS = ['id', 'parent', 'parents', 'type', 'description', 'inuse', 'shared', 'private'];
 

@@ -1,5 +1,5 @@
-import { isObject } from '../../../../shared/codec.ts';
 import { familiarName, parseReference } from '../../../../shared/docker/reference.ts';
+import { isObject } from '../../../../shared/json/codec.ts';
 import { buildLimits } from '../../../builder/limits.ts';
 import type { BuildLimits, BuildRequest } from '../../../builder/types.ts';
 import { parsePlatform } from '../../../image/manifest.ts';

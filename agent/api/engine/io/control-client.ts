@@ -19,7 +19,7 @@ import {
 import { LinkClient } from '../../../../shared/rpc/io/link-client.ts';
 import { linkPathOf } from '../../../../shared/rpc/io/link-socket.ts';
 import type { Reads } from '../../http/http.ts';
-import { type ListPart, splitChunk } from '../list-chunk.ts';
+import { type ListPart, splitChunk } from '../lists/list-chunk.ts';
 import type {
   ControlClient,
   ListFilters,

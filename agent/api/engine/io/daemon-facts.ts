@@ -1,7 +1,7 @@
 import { SHOAL_VERSION } from '../../../../shared/version.ts';
-import { cgroupMounts } from '../../../containers/runtime/io/cgroup-files.ts';
-import { hostConfinement } from '../../../containers/runtime/io/confinement.ts';
+import { cgroupMounts } from '../../../containers/runtime/cgroups/io/cgroup-files.ts';
 import { hostLimits } from '../../../containers/runtime/io/host.ts';
+import { hostConfinement } from '../../../containers/runtime/security/io/confinement.ts';
 import { isForwarding } from '../../../network/kernel/io/forwarding.ts';
 import type { AgentFlags } from '../../../settings/flags.ts';
 import { plainHostWarnings } from '../../../settings/tcp-host.ts';

@@ -14,11 +14,15 @@ import type { TcpHost } from '../../../settings/tcp-host.ts';
 import { revalidate } from '../../access/revalidate.ts';
 import { type Duplex, errorResponse, json, RAW_STREAM, type Reply } from '../../http/http.ts';
 import type { Http2Handler } from '../../http/io/http2.ts';
-import { BufferBudget } from '../buffer-budget.ts';
 import type { Client, Identify } from '../clients.ts';
 import type { Dispatch, RawRequest } from '../dispatch.ts';
 import { usesHosts } from '../permissions.ts';
-import { JSON_MIN_THROUGHPUT, STREAM_MIN_THROUGHPUT, withStallTimeout } from '../stall-timeout.ts';
+import { BufferBudget } from '../streams/buffer-budget.ts';
+import {
+  JSON_MIN_THROUGHPUT,
+  STREAM_MIN_THROUGHPUT,
+  withStallTimeout,
+} from '../streams/stall-timeout.ts';
 import { API_VERSION, ENGINE_VERSION } from '../version.ts';
 import { PacedConnection } from './paced-connection.ts';
 import { grantSocket } from './socket-access.ts';
@@ -110,7 +114,7 @@ export class EngineServer {
     this.#bufferBudget = new BufferBudget(options.mostHeldBytes ?? MAX_BUFFERED_BYTES);
     this.#server = createServer(
       {
-        requestTimeout: 0, // Image loads and imports can take any time while data keeps arriving (`stall-timeout.ts`).
+        requestTimeout: 0, // Image loads and imports can take any time while data keeps arriving (`streams/stall-timeout.ts`).
         headersTimeout: HEADERS_TIMEOUT_MS,
         keepAliveTimeout: KEEP_ALIVE_MS,
         noDelay: true,

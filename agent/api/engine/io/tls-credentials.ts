@@ -1,10 +1,10 @@
 import { createPrivateKey, X509Certificate } from 'node:crypto';
+import { within } from '../../../../shared/async/within.ts';
 import { messageOf, ShoalError } from '../../../../shared/errors.ts';
 import { canHang } from '../../../../shared/io/file-systems.ts';
 import { systemClock } from '../../../../shared/io/system.ts';
-import { fileReason } from '../../../../shared/io/text-file.ts';
 import { lookUpPath, readUserFile } from '../../../../shared/io/user-paths.ts';
-import { within } from '../../../../shared/within.ts';
+import { fileReason } from '../../../../shared/text/io/text-file.ts';
 import type { TlsFiles } from '../../../settings/tcp-host.ts';
 
 const RELOAD_WAIT_MS = 2_000;

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import type { IncomingMessage } from 'node:http';
 import type { Duplex } from '../../http/http.ts';
-import { ClientFrames, closeFrame, dataFrame } from '../websocket-frames.ts';
+import { ClientFrames, closeFrame, dataFrame } from '../streams/websocket-frames.ts';
 
 /** The GUID from RFC 6455 with which a server proves that it understood the WebSocket handshake. */
 const MAGIC = '258EAFA5-E914-47DA-95CA-C5AB0DC85B11';

@@ -1,17 +1,3 @@
-import {
-  type Codec,
-  exact,
-  type FieldTable,
-  flag,
-  int64,
-  list,
-  maybe,
-  ratio,
-  sparse,
-  text,
-  uint64,
-  via,
-} from '../../../../shared/codec.ts';
 import { ShoalError } from '../../../../shared/errors.ts';
 import type {
   AutoscaleMetric,
@@ -27,6 +13,20 @@ import type {
   SourceAuth,
   TaskTarget,
 } from '../../../../shared/gen/shoal/v1/autoscale.ts';
+import {
+  type Codec,
+  exact,
+  type FieldTable,
+  flag,
+  int64,
+  list,
+  maybe,
+  ratio,
+  sparse,
+  text,
+  uint64,
+  via,
+} from '../../../../shared/json/codec.ts';
 
 const resourceTarget = exact<ResourceTarget>({
   utilization: ['Utilization', maybe(ratio)],

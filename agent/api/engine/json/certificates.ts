@@ -1,8 +1,8 @@
-import { flag, struct, text } from '../../../../shared/codec.ts';
 import type {
   AcmeSettings,
   CertificateState,
 } from '../../../../shared/gen/shoal/v1/certificates.ts';
+import { flag, struct, text } from '../../../../shared/json/codec.ts';
 import { rfc3339 } from './meta.ts';
 
 export const acmeSettingsJson = struct<AcmeSettings>({

@@ -1,15 +1,3 @@
-import {
-  type Codec,
-  int64,
-  list,
-  maybe,
-  sparse,
-  struct,
-  text,
-  textMap,
-  texts,
-  via,
-} from '../../../../shared/codec.ts';
 import { ShoalError } from '../../../../shared/errors.ts';
 import type { Volume, VolumeClaim } from '../../../../shared/gen/shoal/v1/objects.ts';
 import type { Replication } from '../../../../shared/gen/shoal/v1/replication.ts';
@@ -24,6 +12,18 @@ import {
   type VolumeSnapshot,
   VolumeSpec,
 } from '../../../../shared/gen/shoal/v1/storage.ts';
+import {
+  type Codec,
+  int64,
+  list,
+  maybe,
+  sparse,
+  struct,
+  text,
+  textMap,
+  texts,
+  via,
+} from '../../../../shared/json/codec.ts';
 import { withoutCredentials } from '../../../containers/volume/mount-line.ts';
 import { metaFields, rfc3339 } from './meta.ts';
 

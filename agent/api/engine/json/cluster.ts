@@ -1,3 +1,11 @@
+import { NS_PER_MS } from '../../../../shared/docker/units.ts';
+import type { ClusterInfo } from '../../../../shared/gen/shoal/v1/control.ts';
+import type {
+  Cluster,
+  ClusterSpec,
+  ExternalCa,
+  LogDriver,
+} from '../../../../shared/gen/shoal/v1/objects.ts';
 import {
   type Codec,
   flag,
@@ -10,17 +18,9 @@ import {
   textMap,
   uint64,
   via,
-} from '../../../../shared/codec.ts';
-import { NS_PER_MS } from '../../../../shared/docker/units.ts';
-import type { ClusterInfo } from '../../../../shared/gen/shoal/v1/control.ts';
-import type {
-  Cluster,
-  ClusterSpec,
-  ExternalCa,
-  LogDriver,
-} from '../../../../shared/gen/shoal/v1/objects.ts';
-import { exactInteger } from '../../../../shared/json-integers.ts';
-import { asciiText } from '../../../../shared/text.ts';
+} from '../../../../shared/json/codec.ts';
+import { exactInteger } from '../../../../shared/json/integers.ts';
+import { asciiText } from '../../../../shared/text/text.ts';
 import { driverConfig } from '../../../containers/common/docker-json.ts';
 import { metaFields } from './meta.ts';
 import type { TlsInfo } from './node.ts';

@@ -1,7 +1,7 @@
 // The `HostConfig` and `Mounts` of a container.
 import { withLargeIntegers } from '../../../containers/common/large-integers.ts';
-import { MASKED_PATHS, READONLY_PATHS } from '../../../containers/runtime/defaults.ts';
-import { defaultSwapBytes } from '../../../containers/runtime/limits.ts';
+import { defaultSwapBytes } from '../../../containers/runtime/cgroups/limits.ts';
+import { MASKED_PATHS, READONLY_PATHS } from '../../../containers/runtime/spec/defaults.ts';
 import type { DockerJson } from '../../../containers/runtime/standalone-record.ts';
 import type { ContainerConfig, ContainerMount } from '../../../containers/runtime/types.ts';
 import { hostConfig } from '../../../containers/standalone/options/host-config.ts';

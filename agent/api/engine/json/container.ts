@@ -1,6 +1,6 @@
 import { humanDuration } from '../../../../shared/docker/duration.ts';
 import type { HealthView } from '../../../containers/common/health-store.ts';
-import { APPARMOR_PROFILE } from '../../../containers/runtime/apparmor.ts';
+import { APPARMOR_PROFILE } from '../../../containers/runtime/security/apparmor.ts';
 import type { ContainerConfig, ContainerState } from '../../../containers/runtime/types.ts';
 import type { ImageConfig } from '../../../image/types.ts';
 import type { Call } from '../../http/http.ts';

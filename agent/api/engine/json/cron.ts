@@ -1,10 +1,19 @@
 // The `Cron` field of a job. It is stored as `cron.*` labels, which clients and managers that do not support the field
 // preserve. A returned spec contains only the labels, so a client cannot send back two copies of the schedule that
 // disagree.
-import { type Codec, exact, flag, maybe, text, uint32, uint64 } from '../../../../shared/codec.ts';
+
 import { msToNs } from '../../../../shared/docker/units.ts';
 import { ShoalError } from '../../../../shared/errors.ts';
 import type { ServiceSpec } from '../../../../shared/gen/shoal/v1/objects.ts';
+import {
+  type Codec,
+  exact,
+  flag,
+  maybe,
+  text,
+  uint32,
+  uint64,
+} from '../../../../shared/json/codec.ts';
 import { CRON_PREFIX, CRON_SCHEDULE_LABEL } from '../../../../shared/labels/names.ts';
 import { cronOf, parseCronLabels } from '../../../../shared/model/jobs/cron-labels.ts';
 import { isJob } from '../../../../shared/model/jobs/jobs.ts';

@@ -1,10 +1,18 @@
-import { base64, type Codec, maybe, struct, text, textMap, via } from '../../../../shared/codec.ts';
 import type {
   Config,
   ConfigSpec,
   Secret,
   SecretSpec,
 } from '../../../../shared/gen/shoal/v1/objects.ts';
+import {
+  base64,
+  type Codec,
+  maybe,
+  struct,
+  text,
+  textMap,
+  via,
+} from '../../../../shared/json/codec.ts';
 import { driverConfig } from '../../../containers/common/docker-json.ts';
 import { metaFields } from './meta.ts';
 

@@ -1,5 +1,5 @@
-import { flag, int64, struct } from '../../../../shared/codec.ts';
 import type { Cluster, HostPoolSpec } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { flag, int64, struct } from '../../../../shared/json/codec.ts';
 import { DEFAULT_HOST_POOL } from '../../../../shared/model/cluster/host-pool.ts';
 import { rfc3339 } from './meta.ts';
 

@@ -1,5 +1,13 @@
-import { exact, flag, isObject, text, textMap, texts, whole } from '../../../../shared/codec.ts';
 import type { HttpIngressSettings } from '../../../../shared/gen/shoal/v1/ingress.ts';
+import {
+  exact,
+  flag,
+  isObject,
+  text,
+  textMap,
+  texts,
+  whole,
+} from '../../../../shared/json/codec.ts';
 
 const port = whole(0, 65_535);
 

@@ -1,3 +1,5 @@
+import { ShoalError } from '../../../../shared/errors.ts';
+import type { IpamConfig, Network, NetworkSpec } from '../../../../shared/gen/shoal/v1/objects.ts';
 import {
   type Codec,
   fieldNotSupported,
@@ -8,9 +10,7 @@ import {
   struct,
   text,
   textMap,
-} from '../../../../shared/codec.ts';
-import { ShoalError } from '../../../../shared/errors.ts';
-import type { IpamConfig, Network, NetworkSpec } from '../../../../shared/gen/shoal/v1/objects.ts';
+} from '../../../../shared/json/codec.ts';
 import { VXLAN_OPTION } from '../../../../shared/model/network/network-options.ts';
 import type { LocalDriver } from '../../../../shared/model/network/node-local.ts';
 import type { HostNetwork, HostNetworkSpec } from '../../../network/bridge/types.ts';

@@ -1,4 +1,12 @@
 import {
+  type Node,
+  NodeAvailability,
+  type NodeDescription,
+  NodeRole,
+  type NodeSpec,
+  NodeState,
+} from '../../../../shared/gen/shoal/v1/objects.ts';
+import {
   type Codec,
   flag,
   maybe,
@@ -8,15 +16,7 @@ import {
   textMap,
   uint64,
   words,
-} from '../../../../shared/codec.ts';
-import {
-  type Node,
-  NodeAvailability,
-  type NodeDescription,
-  NodeRole,
-  type NodeSpec,
-  NodeState,
-} from '../../../../shared/gen/shoal/v1/objects.ts';
+} from '../../../../shared/json/codec.ts';
 import { csiInfoJson } from './cluster-volume.ts';
 import { metaFields } from './meta.ts';
 import { platform, resources } from './task-spec.ts';

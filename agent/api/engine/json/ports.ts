@@ -1,6 +1,6 @@
 import type { ContainerConfig, ContainerPort } from '../../../containers/runtime/types.ts';
 import { HttpError } from '../../http/http.ts';
-import { type Filters, valuesIn } from '../filters.ts';
+import { type Filters, valuesIn } from '../query/filters.ts';
 
 /** The wildcard address. By default, published ports listen on all addresses of the host. */
 const ANY_ADDRESS = '0.0.0.0';

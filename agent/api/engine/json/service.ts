@@ -1,3 +1,14 @@
+import { ShoalError } from '../../../../shared/errors.ts';
+import type {
+  EndpointSpec,
+  PortConfig,
+  Service,
+  ServiceEndpoint,
+  ServiceSpec,
+  TaskSpec,
+  UpdateConfig,
+  UpdateStatus,
+} from '../../../../shared/gen/shoal/v1/objects.ts';
 import {
   type Codec,
   int64,
@@ -11,18 +22,7 @@ import {
   uint32,
   uint64,
   via,
-} from '../../../../shared/codec.ts';
-import { ShoalError } from '../../../../shared/errors.ts';
-import type {
-  EndpointSpec,
-  PortConfig,
-  Service,
-  ServiceEndpoint,
-  ServiceSpec,
-  TaskSpec,
-  UpdateConfig,
-  UpdateStatus,
-} from '../../../../shared/gen/shoal/v1/objects.ts';
+} from '../../../../shared/json/codec.ts';
 import { cronOf } from '../../../../shared/model/jobs/cron-labels.ts';
 import { nextRunMs } from '../../../../shared/model/jobs/cron-runs.ts';
 import { jobIterationOf } from '../../../../shared/model/jobs/jobs.ts';

@@ -1,4 +1,4 @@
-import { exactInteger } from '../../../../shared/json-integers.ts';
+import { exactInteger } from '../../../../shared/json/integers.ts';
 import type { ContainerConfig, ContainerStats } from '../../../containers/runtime/types.ts';
 import { ZERO_TIME } from './meta.ts';
 

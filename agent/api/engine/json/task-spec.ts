@@ -1,19 +1,3 @@
-import {
-  base64,
-  type Codec,
-  flag,
-  int64,
-  list,
-  maybe,
-  sparse,
-  struct,
-  text,
-  textMap,
-  texts,
-  uint32,
-  uint64,
-  via,
-} from '../../../../shared/codec.ts';
 import type {
   BindOptions,
   ConfigReference,
@@ -35,6 +19,22 @@ import type {
   TmpfsOptions,
   VolumeOptions,
 } from '../../../../shared/gen/shoal/v1/objects.ts';
+import {
+  base64,
+  type Codec,
+  flag,
+  int64,
+  list,
+  maybe,
+  sparse,
+  struct,
+  text,
+  textMap,
+  texts,
+  uint32,
+  uint64,
+  via,
+} from '../../../../shared/json/codec.ts';
 import { driverConfig, healthcheck, ulimit } from '../../../containers/common/docker-json.ts';
 import { withLargeIntegers } from '../../../containers/common/large-integers.ts';
 

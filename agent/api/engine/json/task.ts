@@ -1,11 +1,11 @@
-import type { Codec } from '../../../../shared/codec.ts';
-import { words } from '../../../../shared/codec.ts';
 import {
   type Network,
   type NetworkAttachment,
   type Task,
   TaskState,
 } from '../../../../shared/gen/shoal/v1/objects.ts';
+import type { Codec } from '../../../../shared/json/codec.ts';
+import { words } from '../../../../shared/json/codec.ts';
 import { shownDesiredState, shownSlot } from '../../../../shared/model/jobs/jobs.ts';
 import { isTerminal } from '../../../../shared/model/service/task-state.ts';
 import { leftDataText } from '../../../../shared/model/volume/left-data.ts';

@@ -1,8 +1,8 @@
 import { buildkitRoutes } from '../../buildkit/routes.ts';
 import type { Route } from '../../http/router.ts';
+import { ExecTable } from '../containers/exec-table.ts';
 import type { EngineDeps } from '../deps.ts';
 import { withDiskGuard } from '../disk-guard.ts';
-import { ExecTable } from '../exec-table.ts';
 import { archiveRoutes } from './archive.ts';
 import { attachRoutes } from './attach.ts';
 import { autoscaleRoutes } from './autoscale.ts';

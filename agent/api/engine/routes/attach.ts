@@ -1,5 +1,5 @@
+import { frame } from '../../../../shared/docker/stream-frames.ts';
 import { messageOf } from '../../../../shared/errors.ts';
-import { frame } from '../../../../shared/stream-frames.ts';
 import { containerEvent, doneBy } from '../../../containers/events/container-events.ts';
 import type {
   AttachedStreams,
@@ -18,7 +18,7 @@ import {
 } from '../../http/http.ts';
 import type { Route } from '../../http/router.ts';
 import type { EngineDeps } from '../deps.ts';
-import { detachKeys, forwardInput } from '../detach-keys.ts';
+import { detachKeys, forwardInput } from '../streams/detach-keys.ts';
 import { terminalSize } from './common.ts';
 import { findContainer } from './find-container.ts';
 import { containerChunks } from './logs.ts';

@@ -1,5 +1,5 @@
-import { struct, text } from '../../../../shared/codec.ts';
 import { isShoalError } from '../../../../shared/errors.ts';
+import { struct, text } from '../../../../shared/json/codec.ts';
 import { loginDomain } from '../../../image/registry-names.ts';
 import { type Call, HttpError, json, type Reply } from '../../http/http.ts';
 import type { EngineDeps } from '../deps.ts';

@@ -1,18 +1,18 @@
-import { exact, isObject, maybe, textMap, texts } from '../../../../shared/codec.ts';
 import { isShoalError, ShoalError } from '../../../../shared/errors.ts';
 import type { AutoscaleSpec } from '../../../../shared/gen/shoal/v1/autoscale.ts';
 import type { Service } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { exact, isObject, maybe, textMap, texts } from '../../../../shared/json/codec.ts';
 import { isKnownPrefix } from '../../../../shared/model/autoscale/keys.ts';
 import { parseAutoscaleLabels } from '../../../../shared/model/autoscale/labels.ts';
 import { parseSettings } from '../../../../shared/model/autoscale/settings.ts';
 import { settingsOf } from '../../../../shared/model/autoscale/settings-of.ts';
 import { type Call, HttpError, isTrue, json, type Reply } from '../../http/http.ts';
 import type { Route } from '../../http/router.ts';
-import { changedSettings } from '../autoscale-change.ts';
-import { autoscaleWarnings } from '../autoscale-warnings.ts';
 import type { EngineDeps } from '../deps.ts';
 import { autoscaleSpec } from '../json/autoscale.ts';
 import { autoscalingJson } from '../json/autoscaling.ts';
+import { changedSettings } from '../services/autoscale-change.ts';
+import { autoscaleWarnings } from '../services/autoscale-warnings.ts';
 
 type Deps = Pick<EngineDeps, 'access'>;
 

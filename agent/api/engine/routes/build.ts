@@ -13,8 +13,8 @@ import { parsePruneQuery } from '../build/prune-query.ts';
 import { type BuildQuery, parseBuildQuery } from '../build/query.ts';
 import { type StepLine, StepLines } from '../build/step-lines.ts';
 import type { EngineDeps } from '../deps.ts';
-import { primed } from '../primed.ts';
-import { registryAuths } from '../registry-auth.ts';
+import { registryAuths } from '../images/registry-auth.ts';
+import { primed } from '../streams/primed.ts';
 import { line, progress } from './progress.ts';
 
 export type BuildDeps = Pick<

@@ -1,9 +1,9 @@
-import { exact, flag, int64, maybe, struct, text, textMap } from '../../../../shared/codec.ts';
 import { EXISTING_LABELS, isExisting } from '../../../../shared/csi/existing-volume.ts';
 import { isShoalError } from '../../../../shared/errors.ts';
 import { UpdateRequest, type VolumeAction } from '../../../../shared/gen/shoal/v1/control.ts';
 import { Volume } from '../../../../shared/gen/shoal/v1/objects.ts';
 import type { VolumeSpec } from '../../../../shared/gen/shoal/v1/storage.ts';
+import { exact, flag, int64, maybe, struct, text, textMap } from '../../../../shared/json/codec.ts';
 import { sameValue } from '../../../../shared/model/equal.ts';
 import { type Call, empty, HttpError, json, type Reply } from '../../http/http.ts';
 import type { Route } from '../../http/router.ts';

@@ -1,16 +1,5 @@
-import { BACKUP_CONTENT_TYPE, backupFrame, backupFrames } from '../../../../shared/backup.ts';
 import { withAccepted } from '../../../../shared/backups/names.ts';
-import {
-  flag,
-  int64,
-  isObject,
-  maybe,
-  sparse,
-  struct,
-  text,
-  texts,
-  uint32,
-} from '../../../../shared/codec.ts';
+import { BACKUP_CONTENT_TYPE, backupFrame, backupFrames } from '../../../../shared/backups/wire.ts';
 import { UpdateClusterRequest } from '../../../../shared/gen/shoal/v1/control.ts';
 import {
   BackupSchedule,
@@ -23,6 +12,17 @@ import {
   type VolumeBackupSettings,
   type VolumeBackupStatus,
 } from '../../../../shared/gen/shoal/v1/objects.ts';
+import {
+  flag,
+  int64,
+  isObject,
+  maybe,
+  sparse,
+  struct,
+  text,
+  texts,
+  uint32,
+} from '../../../../shared/json/codec.ts';
 import { DEFAULT_HOST_POOL } from '../../../../shared/model/cluster/host-pool.ts';
 import { ingressSettingsOf } from '../../../../shared/model/http/ingress-settings.ts';
 import { publicKey } from '../../../image/trust/io/public-key.ts';

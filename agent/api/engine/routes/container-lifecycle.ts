@@ -3,8 +3,8 @@ import { rejectIfTask } from '../../../containers/standalone/containers.ts';
 import { type Call, empty, HttpError, isTrue, json, type Reply } from '../../http/http.ts';
 import type { Route } from '../../http/router.ts';
 import { checkLocalVolumes } from '../cluster-volumes.ts';
+import { bodyWithoutOldMacs } from '../containers/endpoint-mac.ts';
 import type { EngineDeps } from '../deps.ts';
-import { bodyWithoutOldMacs } from '../endpoint-mac.ts';
 import { orNull } from '../json/meta.ts';
 import { findContainer } from './find-container.ts';
 

@@ -4,11 +4,10 @@ import { isUp } from '../../../containers/standalone/container-status.ts';
 import type { Image } from '../../../image/types.ts';
 import { type Call, HttpError, isTrue, json, type Reply } from '../../http/http.ts';
 import type { Route } from '../../http/router.ts';
-import { containerSizes } from '../container-sizes.ts';
-import { checkCondition, untilCondition } from '../container-wait.ts';
+import { containerSizes } from '../containers/container-sizes.ts';
+import { checkCondition, untilCondition } from '../containers/container-wait.ts';
+import type { ExecTable } from '../containers/exec-table.ts';
 import type { EngineDeps } from '../deps.ts';
-import type { ExecTable } from '../exec-table.ts';
-import { anyOf, booleanIn, type Filters, labelsMatch, parseFilters, valuesIn } from '../filters.ts';
 import {
   containerJson,
   containerSummaryJson,
@@ -18,7 +17,15 @@ import {
 import { endpointsOf, networkMode } from '../json/container-networks.ts';
 import { portMatcher } from '../json/ports.ts';
 import { checkPsArgs, hasOwnColumns, psJson, topJson } from '../json/top.ts';
-import { filterByName } from '../name-filter.ts';
+import {
+  anyOf,
+  booleanIn,
+  type Filters,
+  labelsMatch,
+  parseFilters,
+  valuesIn,
+} from '../query/filters.ts';
+import { filterByName } from '../query/name-filter.ts';
 import { findContainer } from './find-container.ts';
 
 type Deps = Pick<

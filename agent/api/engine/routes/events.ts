@@ -1,5 +1,5 @@
 import type { Caller } from '../../../../shared/access/caller.ts';
-import { Channel } from '../../../../shared/channel.ts';
+import { Channel } from '../../../../shared/async/channel.ts';
 import { type Clock, sleep, sleepOrAbort } from '../../../../shared/clock.ts';
 import { isShoalError, messageOf } from '../../../../shared/errors.ts';
 import type { WatchChunk } from '../../../../shared/gen/shoal/v1/control.ts';
@@ -8,9 +8,9 @@ import { type EngineEvent, eventLine, stamp } from '../../../containers/events/e
 import { type Call, HttpError, type Reply } from '../../http/http.ts';
 import type { Route } from '../../http/router.ts';
 import type { EngineDeps } from '../deps.ts';
-import { anyOf, type Filters, labelsMatch, parseFilters, valuesIn } from '../filters.ts';
 import { usesHosts } from '../permissions.ts';
-import { isInRange, type TimeRange, timeRange } from '../times.ts';
+import { anyOf, type Filters, labelsMatch, parseFilters, valuesIn } from '../query/filters.ts';
+import { isInRange, type TimeRange, timeRange } from '../query/times.ts';
 import type { WatchedKind, WatchStart } from '../types.ts';
 
 type Deps = Pick<EngineDeps, 'access' | 'clock' | 'events' | 'log' | 'membership'>;

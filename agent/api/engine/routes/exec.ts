@@ -1,5 +1,7 @@
-import { aborted } from '../../../../shared/abort.ts';
+import { aborted } from '../../../../shared/async/abort.ts';
 import { sleepOrAbort } from '../../../../shared/clock.ts';
+import { frame } from '../../../../shared/docker/stream-frames.ts';
+import { messageOf } from '../../../../shared/errors.ts';
 import {
   type Codec,
   flag,
@@ -10,10 +12,8 @@ import {
   texts,
   uint32,
   via,
-} from '../../../../shared/codec.ts';
-import { messageOf } from '../../../../shared/errors.ts';
+} from '../../../../shared/json/codec.ts';
 import { SIGKILL, signalNumber } from '../../../../shared/model/container/signal.ts';
-import { frame } from '../../../../shared/stream-frames.ts';
 import { containerEvent, doneBy } from '../../../containers/events/container-events.ts';
 import { startFailureCode } from '../../../containers/runtime/record.ts';
 import type { ExecConfig, ExecProcess } from '../../../containers/runtime/types.ts';
@@ -29,9 +29,9 @@ import {
   type Reply,
 } from '../../http/http.ts';
 import type { Route } from '../../http/router.ts';
+import type { Exec, ExecTable } from '../containers/exec-table.ts';
 import type { EngineDeps } from '../deps.ts';
-import { detachKeys as detachKeysOf, forwardInput } from '../detach-keys.ts';
-import type { Exec, ExecTable } from '../exec-table.ts';
+import { detachKeys as detachKeysOf, forwardInput } from '../streams/detach-keys.ts';
 import { terminalSize } from './common.ts';
 import { findContainer } from './find-container.ts';
 

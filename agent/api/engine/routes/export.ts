@@ -1,7 +1,7 @@
 import { containerEvent } from '../../../containers/events/container-events.ts';
 import type { Route } from '../../http/router.ts';
 import type { EngineDeps } from '../deps.ts';
-import { primed } from '../primed.ts';
+import { primed } from '../streams/primed.ts';
 import { findContainer } from './find-container.ts';
 
 /** `docker export`. */

@@ -4,7 +4,7 @@ import { type Call, HttpError, json, type Reply } from '../../http/http.ts';
 import type { Route } from '../../http/router.ts';
 import type { EngineDeps } from '../deps.ts';
 import { failuresJson } from '../json/failures.ts';
-import { LogTail } from '../log-tail.ts';
+import { LogTail } from '../streams/log-tail.ts';
 import { withDeadline } from './common.ts';
 
 type Deps = Pick<EngineDeps, 'access' | 'clock'>;

@@ -4,9 +4,9 @@ import type { Reads } from '../../http/http.ts';
 import { type Call, empty, json, type Reply } from '../../http/http.ts';
 import type { Route } from '../../http/router.ts';
 import type { EngineDeps } from '../deps.ts';
-import { parseFilters, valuesIn } from '../filters.ts';
 import { configJson, configSpec, secretJson, secretSpec } from '../json/files.ts';
-import { elementsText, jsonList } from '../json-list.ts';
+import { elementsText, jsonList } from '../lists/json-list.ts';
+import { parseFilters, valuesIn } from '../query/filters.ts';
 import { checkVersionGates } from '../version-gates.ts';
 import { versionOf } from './common.ts';
 

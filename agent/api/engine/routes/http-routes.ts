@@ -1,8 +1,8 @@
 import { type Call, json, type Reply } from '../../http/http.ts';
 import type { Route } from '../../http/router.ts';
 import type { EngineDeps } from '../deps.ts';
-import { anyOf, parseFilters } from '../filters.ts';
 import { routesJson } from '../json/http-routes.ts';
+import { anyOf, parseFilters } from '../query/filters.ts';
 
 type Deps = Pick<EngineDeps, 'access' | 'clock'>;
 

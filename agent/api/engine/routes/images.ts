@@ -1,4 +1,4 @@
-import { Channel } from '../../../../shared/channel.ts';
+import { Channel } from '../../../../shared/async/channel.ts';
 import { familiarName, parseReference } from '../../../../shared/docker/reference.ts';
 import { isShoalError } from '../../../../shared/errors.ts';
 import { applyChanges } from '../../../builder/language/changes.ts';
@@ -17,15 +17,15 @@ import {
   type Reply,
 } from '../../http/http.ts';
 import type { Route } from '../../http/router.ts';
-import { resolveImage } from '../cluster-image.ts';
 import type { EngineDeps } from '../deps.ts';
-import { parseFilters } from '../filters.ts';
-import { filterImages, IMAGE_FILTERS } from '../image-filters.ts';
-import { availableImages, imageFor, parsePlatformQuery } from '../image-platforms.ts';
-import { filterFound, SEARCH_FILTERS, searchLimit } from '../image-search.ts';
+import { filterImages, IMAGE_FILTERS } from '../images/image-filters.ts';
+import { availableImages, imageFor, parsePlatformQuery } from '../images/image-platforms.ts';
+import { filterFound, SEARCH_FILTERS, searchLimit } from '../images/image-search.ts';
+import { registryAuth } from '../images/registry-auth.ts';
 import { historyJson, imageJson, imageSummaryJson, manifestsJson } from '../json/image.ts';
-import { primed } from '../primed.ts';
-import { registryAuth } from '../registry-auth.ts';
+import { parseFilters } from '../query/filters.ts';
+import { resolveImage } from '../services/cluster-image.ts';
+import { primed } from '../streams/primed.ts';
 import { withDeadline } from './common.ts';
 import { line, progress, progressLines, QUEUED_LINES } from './progress.ts';
 import { push } from './push.ts';

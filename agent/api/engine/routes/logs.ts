@@ -1,7 +1,7 @@
+import { frame } from '../../../../shared/docker/stream-frames.ts';
 import { messageOf } from '../../../../shared/errors.ts';
 import type { LogMessage } from '../../../../shared/gen/shoal/v1/logs.ts';
 import { NODE_ID_LABEL, SERVICE_ID_LABEL, TASK_ID_LABEL } from '../../../../shared/labels/names.ts';
-import { frame } from '../../../../shared/stream-frames.ts';
 import { detailsOf } from '../../../containers/log-drivers/origin.ts';
 import type { LogLine, LogQuery } from '../../../containers/runtime/types.ts';
 import {
@@ -15,8 +15,8 @@ import {
 } from '../../http/http.ts';
 import type { Route } from '../../http/router.ts';
 import type { EngineDeps } from '../deps.ts';
-import { LineJoiner } from '../log-lines.ts';
-import { isInRange, nanoseconds, type TimeRange, timeRange } from '../times.ts';
+import { isInRange, nanoseconds, type TimeRange, timeRange } from '../query/times.ts';
+import { LineJoiner } from '../streams/log-lines.ts';
 import { findContainer } from './find-container.ts';
 
 type Deps = Pick<EngineDeps, 'access' | 'clock' | 'host' | 'runtime'>;

@@ -1,6 +1,6 @@
 import { messageOf } from '../../../../shared/errors.ts';
 import type { Metric } from '../../../../shared/gen/shoal/v1/control.ts';
-import { metricsText } from '../../../../shared/metrics.ts';
+import { metricsText } from '../../../../shared/metrics/metrics.ts';
 import { diskMetrics } from '../../../containers/disk/metrics.ts';
 import { volumeSpaceMetrics } from '../../../containers/volume/metrics.ts';
 import type { Call, Reply } from '../../http/http.ts';

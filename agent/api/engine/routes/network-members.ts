@@ -1,4 +1,4 @@
-import { flag, struct, text } from '../../../../shared/codec.ts';
+import { flag, struct, text } from '../../../../shared/json/codec.ts';
 import { withEmbeddedServer } from '../../../containers/common/name-files.ts';
 import type { StandaloneRecord } from '../../../containers/runtime/standalone-record.ts';
 import type { Container, ContainerConfig } from '../../../containers/runtime/types.ts';
@@ -14,8 +14,8 @@ import { BRIDGE_ID } from '../../../network/bridge/definitions.ts';
 import { isOnParent } from '../../../network/bridge/options.ts';
 import { type Call, empty, HttpError, type Reply } from '../../http/http.ts';
 import type { Route } from '../../http/router.ts';
+import { bodyWithoutOldMacs } from '../containers/endpoint-mac.ts';
 import type { EngineDeps } from '../deps.ts';
-import { bodyWithoutOldMacs } from '../endpoint-mac.ts';
 import { findContainer } from './find-container.ts';
 import { findNetwork } from './find-network.ts';
 import { connectTask, disconnectTask } from './task-networks.ts';

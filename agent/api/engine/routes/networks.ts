@@ -10,7 +10,6 @@ import type { HostNetwork, HostNetworkSpec } from '../../../network/bridge/types
 import { type Call, empty, HttpError, isTrue, json, type Reply } from '../../http/http.ts';
 import type { Route } from '../../http/router.ts';
 import type { EngineDeps } from '../deps.ts';
-import { anyOf, type Filters, labelsMatch, parseFilters, valuesIn } from '../filters.ts';
 import { endpointsOf } from '../json/container-networks.ts';
 import {
   clusterNetworkSpec,
@@ -23,8 +22,9 @@ import {
   networkRequest,
 } from '../json/network.ts';
 import { type NetworkUsers, networkServicesJson, peersJson } from '../json/network-services.ts';
-import { filterByName } from '../name-filter.ts';
 import { checkHostUse, usesHosts } from '../permissions.ts';
+import { anyOf, type Filters, labelsMatch, parseFilters, valuesIn } from '../query/filters.ts';
+import { filterByName } from '../query/name-filter.ts';
 import type { ControlClient } from '../types.ts';
 import { checkVersionGates } from '../version-gates.ts';
 import { clusterNetworks, findNetwork } from './find-network.ts';

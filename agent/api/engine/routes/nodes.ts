@@ -3,10 +3,10 @@ import { Node } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { type Call, empty, isTrue, json, type Reply } from '../../http/http.ts';
 import type { Route } from '../../http/router.ts';
 import type { EngineDeps } from '../deps.ts';
-import { type Filters, parseFilters, valuesIn, wordsIn } from '../filters.ts';
 import { clusterTls } from '../json/cluster.ts';
 import { type ClusterTls, nodeJson, nodeSpec, role } from '../json/node.ts';
-import { elementsText, jsonList } from '../json-list.ts';
+import { elementsText, jsonList } from '../lists/json-list.ts';
+import { type Filters, parseFilters, valuesIn, wordsIn } from '../query/filters.ts';
 import { versionOf } from './common.ts';
 
 type Deps = Pick<EngineDeps, 'access' | 'clock'>;

@@ -1,5 +1,5 @@
 import { hasRole } from '../../../../shared/access/roles.ts';
-import { Channel } from '../../../../shared/channel.ts';
+import { Channel } from '../../../../shared/async/channel.ts';
 import { parseReference, withTag } from '../../../../shared/docker/reference.ts';
 import { ShoalError } from '../../../../shared/errors.ts';
 import { environmentOf, pluginName } from '../../../containers/plugins/names.ts';
@@ -7,9 +7,9 @@ import type { Plugin, Pull, Transfer } from '../../../containers/plugins/types.t
 import { type Call, empty, HttpError, isTrue, json, type Reply } from '../../http/http.ts';
 import type { Route } from '../../http/router.ts';
 import type { EngineDeps } from '../deps.ts';
-import { anyOf, booleanIn, parseFilters } from '../filters.ts';
+import { registryAuth } from '../images/registry-auth.ts';
 import { usesHosts } from '../permissions.ts';
-import { registryAuth } from '../registry-auth.ts';
+import { anyOf, booleanIn, parseFilters } from '../query/filters.ts';
 import { type ProgressLine, progress, progressLines, QUEUED_LINES } from './progress.ts';
 
 type Deps = Pick<EngineDeps, 'disk' | 'plugins'>;

@@ -1,4 +1,4 @@
-import { aborted } from '../../../../shared/abort.ts';
+import { aborted } from '../../../../shared/async/abort.ts';
 import { type Call, HttpError, RAW_STREAM, type Reply } from '../../http/http.ts';
 import type { Route } from '../../http/router.ts';
 import type { EngineDeps } from '../deps.ts';

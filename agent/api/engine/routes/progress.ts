@@ -1,4 +1,4 @@
-import type { Channel } from '../../../../shared/channel.ts';
+import type { Channel } from '../../../../shared/async/channel.ts';
 import { messageOf } from '../../../../shared/errors.ts';
 import { BuildError } from '../../../builder/errors.ts';
 import type { DiskMonitor } from '../../../containers/disk/monitor.ts';

@@ -8,9 +8,9 @@ import { isPredefined } from '../../../network/bridge/definitions.ts';
 import { type Call, HttpError, json, type Reply } from '../../http/http.ts';
 import type { Route } from '../../http/router.ts';
 import type { EngineDeps } from '../deps.ts';
-import { booleanIn, type Filters, labelsMatch, parseFilters, valuesIn } from '../filters.ts';
 import { orNull } from '../json/meta.ts';
-import { parseTime } from '../times.ts';
+import { booleanIn, type Filters, labelsMatch, parseFilters, valuesIn } from '../query/filters.ts';
+import { parseTime } from '../query/times.ts';
 import { publishRemoved, type Removed, removedJson } from './images.ts';
 import { volumeUsers } from './volumes.ts';
 

@@ -1,12 +1,12 @@
-import { Channel } from '../../../../shared/channel.ts';
+import { Channel } from '../../../../shared/async/channel.ts';
 import { familiarRepository, parseReference } from '../../../../shared/docker/reference.ts';
 import { ShoalError } from '../../../../shared/errors.ts';
 import type { PushedImage, RegistryAuth } from '../../../image/types.ts';
 import { platformText } from '../../../image/variants.ts';
 import { type Call, HttpError, type Reply } from '../../http/http.ts';
 import type { EngineDeps } from '../deps.ts';
-import { parsePlatformQuery } from '../image-platforms.ts';
-import { registryAuth } from '../registry-auth.ts';
+import { parsePlatformQuery } from '../images/image-platforms.ts';
+import { registryAuth } from '../images/registry-auth.ts';
 import {
   type ProgressLine,
   type ProgressLines,

@@ -1,5 +1,5 @@
 import { parseBackupName } from '../../../../shared/backups/names.ts';
-import type { RecoveryStart } from '../../../../shared/manager-start.ts';
+import type { RecoveryStart } from '../../../../shared/process/manager-start.ts';
 import { HttpError } from '../../http/http.ts';
 
 /** Parses the parameters with which a restore begins a disaster recovery. Returns undefined if it has none. */

@@ -1,4 +1,3 @@
-import { isObject } from '../../../../shared/codec.ts';
 import { messageOf } from '../../../../shared/errors.ts';
 import type {
   ListRequest,
@@ -11,6 +10,7 @@ import {
   type ServiceSpec,
   type StoreObject,
 } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { isObject } from '../../../../shared/json/codec.ts';
 import { effectiveAutoscale } from '../../../../shared/model/autoscale/labels.ts';
 import { endpointWarnings } from '../../../../shared/model/network/endpoint-options.ts';
 import { labelWarnings } from '../../../../shared/model/service/service-labels.ts';
@@ -25,21 +25,21 @@ import {
   type Reply,
 } from '../../http/http.ts';
 import type { Route } from '../../http/router.ts';
-import { autoscaleWarnings } from '../autoscale-warnings.ts';
-import { withPinnedImage } from '../cluster-image.ts';
 import type { EngineDeps } from '../deps.ts';
-import { type Filters, parseFilters, valuesIn } from '../filters.ts';
-import { ignoredSettingWarnings, withoutIgnoredSettings } from '../ignored-settings.ts';
 import { autoscaleStatusJson } from '../json/autoscaling.ts';
 import { orNull } from '../json/meta.ts';
 import { explanationJson, planJson } from '../json/placement.ts';
 import { serviceJson, serviceSpec } from '../json/service.ts';
 import { withStoredParts } from '../json/service-defaults.ts';
-import { JsonCache } from '../json-cache.ts';
-import { joinElements, jsonList } from '../json-list.ts';
-import { headOf } from '../list-chunk.ts';
-import { asRequested, comparesImages } from '../requested-image.ts';
-import { rollbackWarnings } from '../rollback-warnings.ts';
+import { JsonCache } from '../lists/json-cache.ts';
+import { joinElements, jsonList } from '../lists/json-list.ts';
+import { headOf } from '../lists/list-chunk.ts';
+import { type Filters, parseFilters, valuesIn } from '../query/filters.ts';
+import { autoscaleWarnings } from '../services/autoscale-warnings.ts';
+import { withPinnedImage } from '../services/cluster-image.ts';
+import { ignoredSettingWarnings, withoutIgnoredSettings } from '../services/ignored-settings.ts';
+import { asRequested, comparesImages } from '../services/requested-image.ts';
+import { rollbackWarnings } from '../services/rollback-warnings.ts';
 import { checkVersionGates } from '../version-gates.ts';
 import { versionOf, withDeadline } from './common.ts';
 import { proxyWarnings } from './proxy-warnings.ts';

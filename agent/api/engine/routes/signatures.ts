@@ -1,8 +1,8 @@
-import { struct, text, texts } from '../../../../shared/codec.ts';
+import { struct, text, texts } from '../../../../shared/json/codec.ts';
 import { type Call, HttpError, json, type Reply } from '../../http/http.ts';
 import type { Route } from '../../http/router.ts';
 import type { EngineDeps } from '../deps.ts';
-import { registryAuth } from '../registry-auth.ts';
+import { registryAuth } from '../images/registry-auth.ts';
 
 type Deps = Pick<EngineDeps, 'images' | 'trust'>;
 

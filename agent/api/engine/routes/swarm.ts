@@ -1,7 +1,7 @@
-import { type Codec, flag, struct, text, texts, uint32 } from '../../../../shared/codec.ts';
 import type { NodeAvailability } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { type Codec, flag, struct, text, texts, uint32 } from '../../../../shared/json/codec.ts';
 import { formatUnlockKey } from '../../../../shared/pki/unlock-key.ts';
-import { asciiText } from '../../../../shared/text.ts';
+import { asciiText } from '../../../../shared/text/text.ts';
 import {
   type Call,
   empty,

@@ -4,10 +4,10 @@ import { type Call, json, type Reply } from '../../http/http.ts';
 import type { Route } from '../../http/router.ts';
 import { idForFilter } from '../control-access.ts';
 import type { EngineDeps } from '../deps.ts';
-import { booleanIn, type Filters, parseFilters, valuesIn, wordsIn } from '../filters.ts';
 import { taskJson, taskState } from '../json/task.ts';
-import { jsonList } from '../json-list.ts';
-import { networkIdsOf, TaskTexts } from '../task-texts.ts';
+import { jsonList } from '../lists/json-list.ts';
+import { networkIdsOf, TaskTexts } from '../lists/task-texts.ts';
+import { booleanIn, type Filters, parseFilters, valuesIn, wordsIn } from '../query/filters.ts';
 import type { ControlClient } from '../types.ts';
 
 type Deps = Pick<EngineDeps, 'access'>;

@@ -1,4 +1,3 @@
-import { exact, flag, text, texts, uint64 } from '../../../../shared/codec.ts';
 import type {
   AuditLine,
   CreateCredentialRequest,
@@ -10,10 +9,11 @@ import {
   type User,
   UserSpec,
 } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { exact, flag, text, texts, uint64 } from '../../../../shared/json/codec.ts';
 import { type Call, empty, HttpError, json, type Reply } from '../../http/http.ts';
 import type { Route } from '../../http/router.ts';
 import type { EngineDeps } from '../deps.ts';
-import { parseTime } from '../times.ts';
+import { parseTime } from '../query/times.ts';
 
 type Deps = Pick<EngineDeps, 'clock' | 'people'>;
 

@@ -1,5 +1,5 @@
-import { exact, text } from '../../../../shared/codec.ts';
 import type { ChangeVolumeLocationRequest } from '../../../../shared/gen/shoal/v1/locations.ts';
+import { exact, text } from '../../../../shared/json/codec.ts';
 import { json } from '../../http/http.ts';
 import type { Route } from '../../http/router.ts';
 import type { EngineDeps } from '../deps.ts';

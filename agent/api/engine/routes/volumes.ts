@@ -1,9 +1,9 @@
-import { BACKUP_CONTENT_TYPE } from '../../../../shared/backup.ts';
 import { LONGEST_PAUSE_MS } from '../../../../shared/backups/volume-selection.ts';
-import { maybe, struct, text, textMap } from '../../../../shared/codec.ts';
+import { BACKUP_CONTENT_TYPE } from '../../../../shared/backups/wire.ts';
 import { messageOf } from '../../../../shared/errors.ts';
 import type { Volume } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { VolumeSpec } from '../../../../shared/gen/shoal/v1/storage.ts';
+import { maybe, struct, text, textMap } from '../../../../shared/json/codec.ts';
 import { REPLICATED_DRIVER } from '../../../../shared/model/volume/cluster-mounts.ts';
 import { framedArchive } from '../../../../shared/volumes/backup-stream.ts';
 import type { Container } from '../../../containers/runtime/types.ts';
@@ -22,11 +22,11 @@ import {
   listClusterVolumes,
 } from '../cluster-volumes.ts';
 import type { EngineDeps } from '../deps.ts';
-import { anyOf, booleanIn, labelsMatch, parseFilters } from '../filters.ts';
 import { clusterVolumeSpec } from '../json/cluster-volume.ts';
 import { volumeJson } from '../json/volume.ts';
-import { filterByName } from '../name-filter.ts';
 import { checkHostUse, usesHosts } from '../permissions.ts';
+import { anyOf, booleanIn, labelsMatch, parseFilters } from '../query/filters.ts';
+import { filterByName } from '../query/name-filter.ts';
 import { createClusterVolume } from './cluster-volumes.ts';
 
 type Deps = ClusterVolumeDeps &

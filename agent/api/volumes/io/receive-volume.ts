@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { type Duplex, PassThrough, Readable } from 'node:stream';
 import type { Clock } from '../../../../shared/clock.ts';
 import { isShoalError, messageOf, ShoalError } from '../../../../shared/errors.ts';
-import { isBoolean, isString, objectWith, recordOf } from '../../../../shared/json-shape.ts';
+import { isBoolean, isString, objectWith, recordOf } from '../../../../shared/json/shape.ts';
 import { unframedArchive } from '../../../../shared/volumes/backup-stream.ts';
 import type { CopyKey } from '../../../containers/volume/io/staged-copies.ts';
 import type { CopySpace, VolumeCopies } from '../../../containers/volume/io/volume-copies.ts';

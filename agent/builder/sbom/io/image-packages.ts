@@ -1,9 +1,9 @@
 import { randomUUID } from 'node:crypto';
 import { mkdirSync } from 'node:fs';
+import { Limiter } from '../../../../shared/async/limiter.ts';
 import type { Clock } from '../../../../shared/clock.ts';
 import { isShoalError, ShoalError } from '../../../../shared/errors.ts';
 import { SnapshotsService } from '../../../../shared/gen/containerd/snapshots.ts';
-import { Limiter } from '../../../../shared/limiter.ts';
 import type { ContainerdClient } from '../../../host/containerd/io/containerd.ts';
 import type { FileTool } from '../../../host/file-tool/io/file-tool.ts';
 import { ContentStore } from '../../../image/io/content.ts';

@@ -12,7 +12,7 @@ import { isShoalError, ShoalError } from '../../../../shared/errors.ts';
 import { newHexId } from '../../../../shared/ids.ts';
 import type { Random } from '../../../../shared/random.ts';
 import { unreachable } from '../../../../shared/unreachable.ts';
-import { readUserFiles, resolvePathIn } from '../../../containers/runtime/io/user-files.ts';
+import { readUserFiles, resolvePathIn } from '../../../containers/runtime/spec/io/user-files.ts';
 import { decompressed } from '../../../image/io/decompress.ts';
 import { sha256 } from '../../../image/io/digest.ts';
 import type { CopySource, CopyStep, FilesFrom, Step } from '../../plan-types.ts';

@@ -1,11 +1,11 @@
 import { mkdirSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
+import { Limiter } from '../../../../shared/async/limiter.ts';
 import { messageOf } from '../../../../shared/errors.ts';
 import { removeDurably } from '../../../../shared/io/disk-sync.ts';
 import { isTemporaryFile, replaceFile } from '../../../../shared/io/replace-file.ts';
-import { parseJson } from '../../../../shared/json-fields.ts';
-import { isNumber, isString, objectWith, optional } from '../../../../shared/json-shape.ts';
-import { Limiter } from '../../../../shared/limiter.ts';
+import { parseJson } from '../../../../shared/json/fields.ts';
+import { isNumber, isString, objectWith, optional } from '../../../../shared/json/shape.ts';
 import type { Log } from '../../../../shared/log.ts';
 import type { CacheEntry } from '../cache-table.ts';
 

@@ -1,7 +1,7 @@
 import { chmodSync, chownSync, existsSync, mkdirSync, rmSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { Limiter } from '../../../../shared/limiter.ts';
+import { Limiter } from '../../../../shared/async/limiter.ts';
 import { allocatedBytes } from '../../../host/disk/io/directory-size.ts';
 import { sha256 } from '../../../image/io/digest.ts';
 import type { RunMount } from '../../plan-types.ts';

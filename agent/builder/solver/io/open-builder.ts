@@ -1,12 +1,12 @@
 import { mkdirSync, statfsSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
+import { Limiter } from '../../../../shared/async/limiter.ts';
 import type { Clock } from '../../../../shared/clock.ts';
-import { Limiter } from '../../../../shared/limiter.ts';
 import type { Log } from '../../../../shared/log.ts';
 import type { ProxySettings } from '../../../../shared/model/network/http-proxy.ts';
 import type { Random } from '../../../../shared/random.ts';
-import { StoppedRoots } from '../../../containers/runtime/io/container-root.ts';
+import { StoppedRoots } from '../../../containers/runtime/mounts/io/container-root.ts';
 import type { OciRuntimeName } from '../../../containers/runtime/options.ts';
 import type { ContainerdClient } from '../../../host/containerd/io/containerd.ts';
 import { FileTool } from '../../../host/file-tool/io/file-tool.ts';

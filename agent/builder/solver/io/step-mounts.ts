@@ -2,8 +2,8 @@ import { chmodSync, chownSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } f
 import { join } from 'node:path';
 import { ShoalError } from '../../../../shared/errors.ts';
 import { unreachable } from '../../../../shared/unreachable.ts';
-import { resolvePathIn } from '../../../containers/runtime/io/user-files.ts';
-import type { OciMount } from '../../../containers/runtime/oci.ts';
+import { resolvePathIn } from '../../../containers/runtime/spec/io/user-files.ts';
+import type { OciMount } from '../../../containers/runtime/spec/oci.ts';
 import { orMissing } from '../../errors.ts';
 import type { FilesFrom, RunMount, RunStep } from '../../plan-types.ts';
 import type { StepWork } from '../types.ts';

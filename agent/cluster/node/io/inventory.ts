@@ -8,8 +8,8 @@ import {
   isListedDevice,
 } from '../../../../shared/model/container/devices.ts';
 import { canonicalHostAddress } from '../../../../shared/model/network/port-address.ts';
-import { cdiDeviceNames } from '../../../containers/runtime/cdi.ts';
-import { readCdiSpecs } from '../../../containers/runtime/io/devices.ts';
+import { cdiDeviceNames } from '../../../containers/runtime/spec/cdi.ts';
+import { readCdiSpecs } from '../../../containers/runtime/spec/io/devices.ts';
 import { isOwnBridge } from '../../../network/bridge/names.ts';
 
 /** Maximum length of each list, because node descriptions are stored in the Raft log. */

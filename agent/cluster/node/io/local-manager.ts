@@ -5,9 +5,9 @@ import { NodeRole } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { PeerService } from '../../../../shared/gen/shoal/v1/peer.ts';
 import { acceptsConnections } from '../../../../shared/io/unix-socket.ts';
 import type { Log } from '../../../../shared/log.ts';
-import type { ManagerMode, ManagerStart } from '../../../../shared/manager-start.ts';
 import type { IdentitySource } from '../../../../shared/pki/identity.ts';
 import { formatUnlockKey } from '../../../../shared/pki/unlock-key.ts';
+import type { ManagerMode, ManagerStart } from '../../../../shared/process/manager-start.ts';
 import {
   clusterCredentials,
   localCredentials,

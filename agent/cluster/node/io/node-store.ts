@@ -15,7 +15,7 @@ import {
   isString,
   objectWith,
   optional,
-} from '../../../../shared/json-shape.ts';
+} from '../../../../shared/json/shape.ts';
 import type { TlsIdentity } from '../../../../shared/pki/identity.ts';
 import {
   IDENTITY_FILE,

@@ -1,4 +1,4 @@
-import { aborted } from '../../../../shared/abort.ts';
+import { aborted } from '../../../../shared/async/abort.ts';
 import { sleepOrAbort } from '../../../../shared/clock.ts';
 import { CSI_RELAY_PROTOCOL } from '../../../../shared/csi/io/relay-frames.ts';
 import { messageOf } from '../../../../shared/errors.ts';
@@ -6,30 +6,30 @@ import { NodeDescription } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { listeningPorts } from '../../../../shared/io/listening-ports.ts';
 import { systemClock, systemRandom } from '../../../../shared/io/system.ts';
 import { silentLog } from '../../../../shared/log.ts';
-import {
-  CONTROL_PORT,
-  DATA_PATH_PORT,
-  type ManagerMode,
-} from '../../../../shared/manager-start.ts';
 import { sameValue } from '../../../../shared/model/equal.ts';
 import { joinHostPort, splitHostPort } from '../../../../shared/model/network/host-port.ts';
 import { IdentityHolder, type TlsIdentity } from '../../../../shared/pki/identity.ts';
 import { tlsFacts } from '../../../../shared/pki/io/trust.ts';
 import { createIdentity, isIssuedByAny, parseCertificate } from '../../../../shared/pki/io/x509.ts';
+import {
+  CONTROL_PORT,
+  DATA_PATH_PORT,
+  type ManagerMode,
+} from '../../../../shared/process/manager-start.ts';
 import { reportListeners } from '../../../api/access/listener-report.ts';
-import { registryAuth } from '../../../api/engine/registry-auth.ts';
-import { cgroupMounts } from '../../../containers/runtime/io/cgroup-files.ts';
+import { registryAuth } from '../../../api/engine/images/registry-auth.ts';
+import { cgroupMounts } from '../../../containers/runtime/cgroups/io/cgroup-files.ts';
 import { BlobStore } from '../../../containers/shipped/io/blob-store.ts';
 import type { PeerSignature } from '../../../image/peers/types.ts';
 import type { ImageTrust } from '../../../image/trust/image-trust.ts';
 import { hostRoutes } from '../../../network/host-routes/io/host-routes.ts';
 import { InstalledHaproxy } from '../../../network/proxy/io/installed-haproxy.ts';
+import { ContainerReader } from '../../load-metrics/io/container-reader.ts';
+import { LoadReporter } from '../../load-metrics/load-reporter.ts';
 import { LogPublisher } from '../../logs/publisher.ts';
 import { managerLink } from '../../session/io/manager-link.ts';
 import { ManagerDirectory } from '../../session/managers.ts';
 import { AgentSession } from '../../session/session.ts';
-import { ContainerReader } from '../../signals/io/container-reader.ts';
-import { Signals } from '../../signals/signals.ts';
 import { ClusterVolumes } from '../../volumes/cluster-volumes.ts';
 import { HostCsi } from '../../volumes/csi/io/host-csi.ts';
 import { pluginEndpoints } from '../../volumes/csi/plugin-endpoints.ts';
@@ -329,14 +329,14 @@ export async function startMember(
     dataPlane,
     lookup: (endpointId, question) => dataPlane.lookup(endpointId, question),
   });
-  const signals = new Signals({
+  const loadReporter = new LoadReporter({
     measured: () => tasks.measured(),
     reader: new ContainerReader(cgroupMounts(), (id) => parts.runtime.cgroupOf(id)),
     pidOf: async (id) => (await parts.runtime.get(id))?.state.pid || undefined,
     meter: dataPlane,
     send: (samples) => session.sample(samples),
     clock,
-    log: log.with({ part: 'signals' }),
+    log: log.with({ part: 'load-metrics' }),
   });
   const publisher = new LogPublisher({
     runtime: parts.runtime,
@@ -381,7 +381,7 @@ export async function startMember(
     inbound,
     clusterVolumeNames: (names) => clusterVolumeNames(directory.targets(), identity, names),
     publishLogs: (change) => publisher.handle(change),
-    signals,
+    loadReporter,
     renew,
     onRemoved: () => {
       parts.onRemoved().catch((error) =>

@@ -6,7 +6,7 @@ import { newHexId } from '../../../../shared/ids.ts';
 import { systemClock, systemRandom } from '../../../../shared/io/system.ts';
 import type { Log } from '../../../../shared/log.ts';
 import type { IdentitySource } from '../../../../shared/pki/identity.ts';
-import { registryAuth } from '../../../api/engine/registry-auth.ts';
+import { registryAuth } from '../../../api/engine/images/registry-auth.ts';
 import type { HealthStore } from '../../../containers/common/health-store.ts';
 import { hostNameFiles } from '../../../containers/common/io/name-files.ts';
 import type { VolumeClaims } from '../../../containers/common/volume-claims.ts';

@@ -2,10 +2,10 @@ import { constants } from 'node:fs';
 import { open, readFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { crc32 } from 'node:zlib';
+import { Limiter } from '../../../../shared/async/limiter.ts';
 import { Assignments } from '../../../../shared/gen/shoal/v1/dispatcher.ts';
 import { createDirectory } from '../../../../shared/io/disk-sync.ts';
 import { replaceFile } from '../../../../shared/io/replace-file.ts';
-import { Limiter } from '../../../../shared/limiter.ts';
 import type { AssignmentFile } from '../assignment-saver.ts';
 
 // The file is a sequence of records: one complete `Assignments` message, followed by incremental ones. Protobuf merges

@@ -1,7 +1,7 @@
+import { within } from '../../../../shared/async/within.ts';
 import { sleep, sleepOrAbort } from '../../../../shared/clock.ts';
 import { messageOf } from '../../../../shared/errors.ts';
 import type { AssignedVolume } from '../../../../shared/gen/shoal/v1/dispatcher.ts';
-import { within } from '../../../../shared/within.ts';
 import type { VolumeSpace } from '../../../containers/volume/cluster-mounts.ts';
 import type { VolumeBackend } from '../backend.ts';
 import { NodeVolume } from './node-volume.ts';

@@ -1,5 +1,5 @@
-import { aborted } from '../../../../shared/abort.ts';
-import { doubledMs } from '../../../../shared/backoff.ts';
+import { aborted } from '../../../../shared/async/abort.ts';
+import { doubledMs } from '../../../../shared/async/backoff.ts';
 import { sleepOrAbort } from '../../../../shared/clock.ts';
 import { redactError } from '../../../../shared/csi/requests.ts';
 import { messageOf } from '../../../../shared/errors.ts';

@@ -1,7 +1,7 @@
+import { within } from '../../../../shared/async/within.ts';
 import type { Clock } from '../../../../shared/clock.ts';
 import { IN_PROGRESS } from '../../../../shared/csi/requests.ts';
 import { CsiRelayResponse } from '../../../../shared/gen/shoal/v1/csi_relay.ts';
-import { within } from '../../../../shared/within.ts';
 
 /** A request waits only briefly, because the leader makes no other call for the volume meanwhile. */
 const MAX_WAIT_MS = 10_000;

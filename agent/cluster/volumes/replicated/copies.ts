@@ -1,8 +1,8 @@
+import { within } from '../../../../shared/async/within.ts';
 import type { Clock } from '../../../../shared/clock.ts';
 import type { AssignedVolume } from '../../../../shared/gen/shoal/v1/dispatcher.ts';
 import { ClaimState } from '../../../../shared/gen/shoal/v1/storage.ts';
 import type { Log } from '../../../../shared/log.ts';
-import { within } from '../../../../shared/within.ts';
 import type { VolumeBackend } from '../backend.ts';
 import { Copy } from './copy.ts';
 import type { KernelState } from './kernel-state.ts';

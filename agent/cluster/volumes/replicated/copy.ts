@@ -1,4 +1,5 @@
-import { doubledMs } from '../../../../shared/backoff.ts';
+import { doubledMs } from '../../../../shared/async/backoff.ts';
+import { within } from '../../../../shared/async/within.ts';
 import { type Clock, sleep, sleepOrAbort } from '../../../../shared/clock.ts';
 import { messageOf } from '../../../../shared/errors.ts';
 import { Replication } from '../../../../shared/gen/shoal/v1/replication.ts';
@@ -6,7 +7,6 @@ import type { Log } from '../../../../shared/log.ts';
 import { sameValue } from '../../../../shared/model/equal.ts';
 import { answerFence, decide, isUsable } from '../../../../shared/replication/decide.ts';
 import type { Action, Command, Situation } from '../../../../shared/replication/types.ts';
-import { within } from '../../../../shared/within.ts';
 import type { KernelState } from './kernel-state.ts';
 import type { CopyDevice, CopyState, Propose } from './ports.ts';
 

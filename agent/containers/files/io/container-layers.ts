@@ -3,7 +3,7 @@ import { ContainersService } from '../../../../shared/gen/containerd/containers.
 import { SnapshotsService } from '../../../../shared/gen/containerd/snapshots.ts';
 import type { ContainerdClient } from '../../../host/containerd/io/containerd.ts';
 import { layerDirectories } from '../../../host/containerd/io/snapshot-files.ts';
-import type { OciSpec } from '../../runtime/oci.ts';
+import type { OciSpec } from '../../runtime/spec/oci.ts';
 
 /** Looks up a container's layers and user in containerd. */
 export class ContainerLayers {

@@ -1,5 +1,5 @@
 import type { Log } from '../../../../shared/log.ts';
-import type { Pattern } from '../../../../shared/pattern.ts';
+import type { Pattern } from '../../../../shared/text/pattern.ts';
 import { textOf } from '../encoder.ts';
 import type { EventStarts } from '../line-joiner.ts';
 

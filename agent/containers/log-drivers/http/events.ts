@@ -1,5 +1,5 @@
 // Encodes log lines in the JSON formats of Docker's HTTP log drivers and groups them into batches.
-import { parseJson } from '../../../../shared/json-fields.ts';
+import { parseJson } from '../../../../shared/json/fields.ts';
 import { isOn } from '../../../../shared/model/logging/http-log-options.ts';
 import { bytesOf, type Encoder, STDERR, textOf } from '../encoder.ts';
 import type { Origin } from '../origin.ts';

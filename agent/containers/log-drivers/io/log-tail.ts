@@ -1,7 +1,7 @@
-import { Limiter } from '../../../../shared/limiter.ts';
-import { type LogFile, readBlock } from '../../runtime/io/log-file.ts';
-import { openFiles } from '../../runtime/io/log-files.ts';
-import { parseLogLine } from '../../runtime/logs.ts';
+import { Limiter } from '../../../../shared/async/limiter.ts';
+import { type LogFile, readBlock } from '../../runtime/streams/io/log-file.ts';
+import { openFiles } from '../../runtime/streams/io/log-files.ts';
+import { parseLogLine } from '../../runtime/streams/logs.ts';
 import type { LogLine } from '../../runtime/types.ts';
 
 /**

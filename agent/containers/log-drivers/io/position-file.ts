@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { replaceFileSync } from '../../../../shared/io/replace-file.ts';
-import { isNumber, isString, objectWith } from '../../../../shared/json-shape.ts';
+import { isNumber, isString, objectWith } from '../../../../shared/json/shape.ts';
 import type { LogPosition } from './log-tail.ts';
 
 /** Name of the file in a container's directory that stores how far its log has been forwarded. */

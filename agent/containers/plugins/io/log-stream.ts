@@ -1,12 +1,12 @@
 import { closeSync, constants, openSync, readSync, writeSync } from 'node:fs';
 import { lchown, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { Backoff } from '../../../../shared/backoff.ts';
+import { Backoff } from '../../../../shared/async/backoff.ts';
+import { Limiter } from '../../../../shared/async/limiter.ts';
 import { type Clock, sleep } from '../../../../shared/clock.ts';
 import { messageOf, ShoalError } from '../../../../shared/errors.ts';
 import { newId } from '../../../../shared/ids.ts';
 import { runChecked } from '../../../../shared/io/run-program.ts';
-import { Limiter } from '../../../../shared/limiter.ts';
 import type { Log } from '../../../../shared/log.ts';
 import { callPlugin } from '../../../../shared/plugins/io/plugin-client.ts';
 import type { Random } from '../../../../shared/random.ts';

@@ -14,8 +14,8 @@ import type { FileTool } from '../../../host/file-tool/io/file-tool.ts';
 import { decompressed } from '../../../image/io/decompress.ts';
 import { sha256 } from '../../../image/io/digest.ts';
 import { type Descriptor, DOCKER_MANIFEST } from '../../../image/manifest.ts';
-import { readBeneath } from '../../runtime/io/open-beneath.ts';
-import { resolveDirectoryIn } from '../../runtime/io/user-files.ts';
+import { readBeneath } from '../../runtime/mounts/io/open-beneath.ts';
+import { resolveDirectoryIn } from '../../runtime/spec/io/user-files.ts';
 import { MAX_CONFIG_BYTES, parsePluginConfig } from '../config.ts';
 import type { PluginRecord } from '../types.ts';
 

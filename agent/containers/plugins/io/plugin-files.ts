@@ -5,7 +5,7 @@ import { createDirectory, removeDurably } from '../../../../shared/io/disk-sync.
 import { replaceFile } from '../../../../shared/io/replace-file.ts';
 import { runChecked } from '../../../../shared/io/run-program.ts';
 import { readStateFile } from '../../../../shared/io/state-file.ts';
-import { isBoolean, isString, objectWith, recordOf } from '../../../../shared/json-shape.ts';
+import { isBoolean, isString, objectWith, recordOf } from '../../../../shared/json/shape.ts';
 import type { Log } from '../../../../shared/log.ts';
 import { isDeadFuseMount } from '../../../host/disk/io/fuse-mounts.ts';
 import { mountPoints } from '../../../host/disk/mountinfo.ts';

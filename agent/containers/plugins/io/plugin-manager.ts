@@ -1,8 +1,8 @@
+import { Limiter } from '../../../../shared/async/limiter.ts';
 import type { Clock } from '../../../../shared/clock.ts';
 import { normalizedName, parseReference, withTag } from '../../../../shared/docker/reference.ts';
 import { messageOf, ShoalError } from '../../../../shared/errors.ts';
 import { newHexId, newId } from '../../../../shared/ids.ts';
-import { Limiter } from '../../../../shared/limiter.ts';
 import type { Log } from '../../../../shared/log.ts';
 import type { Random } from '../../../../shared/random.ts';
 import type { FileTool } from '../../../host/file-tool/io/file-tool.ts';

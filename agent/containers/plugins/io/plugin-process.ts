@@ -1,6 +1,6 @@
 import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { backoffMs } from '../../../../shared/backoff.ts';
+import { backoffMs } from '../../../../shared/async/backoff.ts';
 import { type Clock, sleep, sleepOrAbort } from '../../../../shared/clock.ts';
 import { messageOf, ShoalError } from '../../../../shared/errors.ts';
 import { acceptsConnections } from '../../../../shared/io/unix-socket.ts';

@@ -15,11 +15,11 @@ import { syncDirectory } from '../../../../shared/io/disk-sync.ts';
 import { replaceFile } from '../../../../shared/io/replace-file.ts';
 import { syncTree } from '../../../host/disk/io/tree-sync.ts';
 import { namesIn, processIds, textOf } from '../../../host/process/io/processes.ts';
+import { MOUNT_ID_FILE } from '../mounts/io/docker-data-root.ts';
 import { decodeStatus, type StatusRecord, statusInBoot, survivesReboot } from '../record.ts';
-import type { ContainerPaths } from '../spec.ts';
+import type { ContainerPaths } from '../spec/spec.ts';
 import type { ContainerConfig } from '../types.ts';
 import { bootId } from './boot-id.ts';
-import { MOUNT_ID_FILE } from './docker-data-root.ts';
 
 const TMPFS_MAGIC = 0x01021994;
 const SMALL_LOG_BYTES = 16 << 20;

@@ -3,18 +3,18 @@ import { availableParallelism, release } from 'node:os';
 import { ShoalError } from '../../../../shared/errors.ts';
 import type { Log } from '../../../../shared/log.ts';
 import { namesIn, textOf } from '../../../host/process/io/processes.ts';
-import { capabilitiesIn } from '../capabilities.ts';
-import type { CgroupMounts } from '../cgroup.ts';
+import type { CgroupMounts } from '../cgroups/cgroup.ts';
 import {
   type CgroupLimits,
   type CgroupProbe,
   cgroupLimits,
   cgroupSupport,
   type LimitFacts,
-} from '../cgroup-limits.ts';
-import type { SelinuxContexts } from '../selinux.ts';
-import type { HostFacts } from '../spec.ts';
-import { hostDevices, readCdiSpecs } from './devices.ts';
+} from '../cgroups/cgroup-limits.ts';
+import { capabilitiesIn } from '../security/capabilities.ts';
+import type { SelinuxContexts } from '../security/selinux.ts';
+import { hostDevices, readCdiSpecs } from '../spec/io/devices.ts';
+import type { HostFacts } from '../spec/spec.ts';
 import { hasSystemd } from './systemd.ts';
 
 // Prefer static builds, because an image may not have the libc that the dynamic build needs.

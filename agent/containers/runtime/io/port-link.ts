@@ -1,7 +1,7 @@
 import { ShoalError } from '../../../../shared/errors.ts';
 import { startProcess } from '../../../../shared/io/run-program.ts';
+import { waitForDrain } from '../streams/io/writable.ts';
 import type { PortLink } from '../types.ts';
-import { waitForDrain } from './writable.ts';
 
 /** Connection timeout. A server that takes longer to accept a loopback connection is assumed to hang. */
 const CONNECT_TIMEOUT_MS = 10_000;

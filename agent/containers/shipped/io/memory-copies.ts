@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { CONTENT_PATH, type ShippedEntry } from '../../../../shared/shipped/archive.ts';
 import { detach, runMount } from '../../../host/disk/io/mount-commands.ts';
 import { namesIn } from '../../../host/process/io/processes.ts';
-import { isMounted } from '../../runtime/io/container-root.ts';
+import { isMounted } from '../../runtime/mounts/io/container-root.ts';
 import { writeEntries } from './write-entries.ts';
 
 /**

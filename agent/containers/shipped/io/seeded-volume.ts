@@ -17,8 +17,8 @@ import {
 } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { syncDirectory } from '../../../../shared/io/disk-sync.ts';
-import { parseJson } from '../../../../shared/json-fields.ts';
-import { arrayOf, isString, objectWith } from '../../../../shared/json-shape.ts';
+import { parseJson } from '../../../../shared/json/fields.ts';
+import { arrayOf, isString, objectWith } from '../../../../shared/json/shape.ts';
 import {
   CONTENT_PATH,
   MAX_SHIPPED_BYTES,

@@ -1,6 +1,6 @@
+import { Limiter } from '../../../../shared/async/limiter.ts';
 import { messageOf } from '../../../../shared/errors.ts';
 import { requireTreeResponding } from '../../../../shared/io/user-paths.ts';
-import { Limiter } from '../../../../shared/limiter.ts';
 import type { Log } from '../../../../shared/log.ts';
 import { CONTENT_PATH } from '../../../../shared/shipped/archive.ts';
 import { unpack } from '../../../../shared/shipped/io/package.ts';

@@ -1,8 +1,8 @@
 import { mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { syncDirectory } from '../../../../shared/io/disk-sync.ts';
-import { parseJson } from '../../../../shared/json-fields.ts';
-import { arrayOf, isString } from '../../../../shared/json-shape.ts';
+import { parseJson } from '../../../../shared/json/fields.ts';
+import { arrayOf, isString } from '../../../../shared/json/shape.ts';
 
 /** A container that is being created or removed, and its anonymous volumes. */
 export type PendingOperation = Readonly<{ id: string; volumes: readonly string[] }>;

@@ -18,9 +18,9 @@ import { isForwardingOption } from '../../../../shared/model/logging/log-options
 import { checkLogPatterns } from '../../../../shared/model/logging/log-patterns.ts';
 import { parseIp } from '../../../../shared/model/network/cidr.ts';
 import { HOST_GATEWAY } from '../../../../shared/model/network/host-gateway.ts';
-import { capabilities } from '../../runtime/capabilities.ts';
-import { parseDeviceRule } from '../../runtime/devices.ts';
 import { OCI_RUNTIMES } from '../../runtime/options.ts';
+import { capabilities } from '../../runtime/security/capabilities.ts';
+import { parseDeviceRule } from '../../runtime/spec/devices.ts';
 import type { RestartPolicy } from '../../runtime/standalone-record.ts';
 import type { ConfigRequest } from './config.ts';
 import type { HostConfigRequest } from './host-config.ts';

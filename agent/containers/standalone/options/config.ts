@@ -1,3 +1,4 @@
+import type { Healthcheck } from '../../../../shared/gen/shoal/v1/objects.ts';
 import {
   flag,
   int64,
@@ -7,8 +8,7 @@ import {
   text,
   textMap,
   texts,
-} from '../../../../shared/codec.ts';
-import type { Healthcheck } from '../../../../shared/gen/shoal/v1/objects.ts';
+} from '../../../../shared/json/codec.ts';
 import { healthcheck } from '../../common/docker-json.ts';
 import { command, nameSet } from './json.ts';
 

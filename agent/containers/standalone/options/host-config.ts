@@ -1,3 +1,4 @@
+import type { Ulimit } from '../../../../shared/gen/shoal/v1/objects.ts';
 import {
   type Codec,
   flag,
@@ -13,8 +14,7 @@ import {
   uint32,
   uint64,
   words,
-} from '../../../../shared/codec.ts';
-import type { Ulimit } from '../../../../shared/gen/shoal/v1/objects.ts';
+} from '../../../../shared/json/codec.ts';
 import { ulimit } from '../../common/docker-json.ts';
 import { RESTART_POLICIES, type RestartPolicy } from '../../runtime/standalone-record.ts';
 import { type MountRequest, mount, nullable } from './json.ts';

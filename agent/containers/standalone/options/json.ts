@@ -1,3 +1,4 @@
+import type { LogDriver } from '../../../../shared/gen/shoal/v1/objects.ts';
 import {
   type Codec,
   flag,
@@ -12,8 +13,7 @@ import {
   textMap,
   texts,
   uint32,
-} from '../../../../shared/codec.ts';
-import type { LogDriver } from '../../../../shared/gen/shoal/v1/objects.ts';
+} from '../../../../shared/json/codec.ts';
 import { driverConfig } from '../../common/docker-json.ts';
 import type { DockerJson } from '../../runtime/standalone-record.ts';
 

@@ -1,6 +1,6 @@
 import { ShoalError } from '../../../../shared/errors.ts';
-import type { LimitFacts } from '../../runtime/cgroup-limits.ts';
-import { enforceableLimits } from '../../runtime/enforceable-limits.ts';
+import type { LimitFacts } from '../../runtime/cgroups/cgroup-limits.ts';
+import { enforceableLimits } from '../../runtime/cgroups/enforceable-limits.ts';
 import type { BlockLimits } from '../../runtime/options.ts';
 import type { ContainerResources } from '../../runtime/types.ts';
 import type { LimitsRequest } from './host-config.ts';

@@ -4,7 +4,7 @@ import { tmpfsOptions } from '../../../../shared/model/volume/tmpfs-options.ts';
 import { isVolumeName } from '../../../../shared/model/volume/volume-name.ts';
 import type { VolumeOptions } from '../../../../shared/model/volume/volume-options.ts';
 import type { Image } from '../../../image/types.ts';
-import { submountsOf } from '../../runtime/mounts.ts';
+import { submountsOf } from '../../runtime/mounts/mounts.ts';
 import type { ContainerConfig, ContainerMount } from '../../runtime/types.ts';
 import type { HostConfigRequest } from './host-config.ts';
 import type { MountRequest } from './json.ts';

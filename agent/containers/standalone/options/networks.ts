@@ -1,3 +1,4 @@
+import { ShoalError } from '../../../../shared/errors.ts';
 import {
   type Codec,
   int64,
@@ -6,8 +7,7 @@ import {
   struct,
   text,
   textMap,
-} from '../../../../shared/codec.ts';
-import { ShoalError } from '../../../../shared/errors.ts';
+} from '../../../../shared/json/codec.ts';
 import { parseIp } from '../../../../shared/model/network/cidr.ts';
 import {
   checkEndpointOptions,

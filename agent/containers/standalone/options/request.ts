@@ -1,5 +1,5 @@
-import { isObject, struct } from '../../../../shared/codec.ts';
 import { ShoalError } from '../../../../shared/errors.ts';
+import { isObject, struct } from '../../../../shared/json/codec.ts';
 import { withLargeIntegers } from '../../common/large-integers.ts';
 import type { DockerJson, StandaloneRecord } from '../../runtime/standalone-record.ts';
 import { checkConfig, checkHostConfig } from './check.ts';

@@ -1,7 +1,7 @@
-import { type Codec, struct, text } from '../../../../shared/codec.ts';
 import { ShoalError } from '../../../../shared/errors.ts';
+import { type Codec, struct, text } from '../../../../shared/json/codec.ts';
 import { withLargeIntegers } from '../../common/large-integers.ts';
-import type { LimitFacts } from '../../runtime/cgroup-limits.ts';
+import type { LimitFacts } from '../../runtime/cgroups/cgroup-limits.ts';
 import type { RestartPolicy, StandaloneRecord } from '../../runtime/standalone-record.ts';
 import type { ContainerResources } from '../../runtime/types.ts';
 import { checkRestartPolicy } from './check.ts';

@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { replaceFile } from '../../../../shared/io/replace-file.ts';
 import { readStateFile } from '../../../../shared/io/state-file.ts';
-import type { CgroupMounts } from '../../runtime/cgroup.ts';
+import type { CgroupMounts } from '../../runtime/cgroups/cgroup.ts';
 import { type Counters, countersOf } from '../counters.ts';
 import { isProfiles } from '../profile.ts';
 import type { RecorderDeps, UsageProfiles } from '../recorder.ts';

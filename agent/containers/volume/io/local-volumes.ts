@@ -14,7 +14,7 @@ import {
   objectWith,
   optional,
   recordOf,
-} from '../../../../shared/json-shape.ts';
+} from '../../../../shared/json/shape.ts';
 import { sameValue } from '../../../../shared/model/equal.ts';
 import { checkVolumeOptions } from '../../../../shared/model/volume/volume-options.ts';
 import type { Random } from '../../../../shared/random.ts';

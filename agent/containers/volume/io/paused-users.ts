@@ -1,8 +1,8 @@
 import { readFile, rm } from 'node:fs/promises';
+import { Limiter } from '../../../../shared/async/limiter.ts';
 import type { Clock, Timer } from '../../../../shared/clock.ts';
 import { isShoalError, messageOf } from '../../../../shared/errors.ts';
 import { replaceFileSync } from '../../../../shared/io/replace-file.ts';
-import { Limiter } from '../../../../shared/limiter.ts';
 import type { Log } from '../../../../shared/log.ts';
 import type { Container, Runtime } from '../../runtime/types.ts';
 

@@ -1,8 +1,8 @@
 import { mkdir, readdir, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { replaceFile } from '../../../../shared/io/replace-file.ts';
-import { parseJson } from '../../../../shared/json-fields.ts';
-import { isBoolean, isString, objectWith, optional } from '../../../../shared/json-shape.ts';
+import { parseJson } from '../../../../shared/json/fields.ts';
+import { isBoolean, isString, objectWith, optional } from '../../../../shared/json/shape.ts';
 
 /** A `Mount` call that no `Unmount` call has ended yet. */
 export type PluginMountRecord = Readonly<{

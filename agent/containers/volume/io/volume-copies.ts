@@ -1,13 +1,13 @@
 import { existsSync } from 'node:fs';
 import { opendir } from 'node:fs/promises';
 import { join } from 'node:path';
+import { Limiter } from '../../../../shared/async/limiter.ts';
 import { type Clock, sleepOrAbort } from '../../../../shared/clock.ts';
 import { ClockSteps } from '../../../../shared/clock-steps.ts';
 import { isShoalError, messageOf, ShoalError } from '../../../../shared/errors.ts';
 import type { LocalVolumeUse } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { createDirectory, removeDurably } from '../../../../shared/io/disk-sync.ts';
 import { TASK_ID_LABEL } from '../../../../shared/labels/names.ts';
-import { Limiter } from '../../../../shared/limiter.ts';
 import type { Log } from '../../../../shared/log.ts';
 import type { VolumeFacts } from '../../../../shared/volumes/copy-protocol.ts';
 import type { FileTool } from '../../../host/file-tool/io/file-tool.ts';

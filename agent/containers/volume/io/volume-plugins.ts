@@ -1,8 +1,8 @@
 import { isAbsolute } from 'node:path';
-import { isObject } from '../../../../shared/codec.ts';
 import { isShoalError, messageOf, ShoalError } from '../../../../shared/errors.ts';
 import { newHexId } from '../../../../shared/ids.ts';
-import { textOf } from '../../../../shared/json-fields.ts';
+import { isObject } from '../../../../shared/json/codec.ts';
+import { textOf } from '../../../../shared/json/fields.ts';
 import type { VolumeOptions } from '../../../../shared/model/volume/volume-options.ts';
 import { type PluginClient, PluginRejection } from '../../../../shared/plugins/io/plugin-client.ts';
 import type { Random } from '../../../../shared/random.ts';

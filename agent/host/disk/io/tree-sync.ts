@@ -1,11 +1,11 @@
 import { constants } from 'node:fs';
 import { open, opendir, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
+import { SyncBatches } from '../../../../shared/async/sync-batches.ts';
 import { messageOf, ShoalError } from '../../../../shared/errors.ts';
 import { canHang } from '../../../../shared/io/file-systems.ts';
 import { runCheckedOnPath } from '../../../../shared/io/run-on-path.ts';
 import { lookUpPath } from '../../../../shared/io/user-paths.ts';
-import { SyncBatches } from '../../../../shared/sync-batches.ts';
 
 /**
  * For a tree with up to this many entries, one `fsync` per entry is faster than `syncfs`, which also waits for the

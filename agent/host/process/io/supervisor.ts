@@ -1,6 +1,6 @@
 import { closeSync, mkdirSync, openSync, readFileSync, rmSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { Backoff } from '../../../../shared/backoff.ts';
+import { Backoff } from '../../../../shared/async/backoff.ts';
 import { type Clock, sleep, sleepOrAbort } from '../../../../shared/clock.ts';
 import { isDiskFault } from '../../../../shared/disk-errors.ts';
 import { messageOf } from '../../../../shared/errors.ts';

@@ -1,7 +1,7 @@
 import { stat } from 'node:fs/promises';
 import { Worker } from 'node:worker_threads';
+import { Limiter } from '../../../../shared/async/limiter.ts';
 import { requireResponding } from '../../../../shared/io/user-paths.ts';
-import { Limiter } from '../../../../shared/limiter.ts';
 import type { SbomJson } from '../../../../shared/scan/scan.ts';
 import { SingleFlight } from '../../single-flight.ts';
 import type { ScanPolicy } from '../policy.ts';

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { createDirectory } from '../../../../shared/io/disk-sync.ts';
 import { replaceFile } from '../../../../shared/io/replace-file.ts';
 import { readStateFile } from '../../../../shared/io/state-file.ts';
-import { arrayOf, isString, objectWith } from '../../../../shared/json-shape.ts';
+import { arrayOf, isString, objectWith } from '../../../../shared/json/shape.ts';
 import type { Signature } from '../signature.ts';
 import type { LocalSignatures } from '../types.ts';
 

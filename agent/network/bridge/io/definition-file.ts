@@ -11,7 +11,7 @@ import {
   objectWith,
   optional,
   recordOf,
-} from '../../../../shared/json-shape.ts';
+} from '../../../../shared/json/shape.ts';
 import type { Log } from '../../../../shared/log.ts';
 import type { DefinitionStore } from '../network-table.ts';
 import type { HostNetwork } from '../types.ts';

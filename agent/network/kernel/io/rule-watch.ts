@@ -1,5 +1,5 @@
 import { createInterface } from 'node:readline';
-import { doubledMs } from '../../../../shared/backoff.ts';
+import { doubledMs } from '../../../../shared/async/backoff.ts';
 import type { Clock, Timer } from '../../../../shared/clock.ts';
 import { type ChildProcess, startProcess } from '../../../../shared/io/run-program.ts';
 import type { Log } from '../../../../shared/log.ts';

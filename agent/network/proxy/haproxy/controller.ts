@@ -1,8 +1,8 @@
-import { Backoff } from '../../../../shared/backoff.ts';
+import { Backoff } from '../../../../shared/async/backoff.ts';
+import { Limiter } from '../../../../shared/async/limiter.ts';
 import type { Clock, Timer } from '../../../../shared/clock.ts';
 import { messageOf, ShoalError } from '../../../../shared/errors.ts';
 import type { ProxySample } from '../../../../shared/gen/shoal/v1/ingress.ts';
-import { Limiter } from '../../../../shared/limiter.ts';
 import type { Log } from '../../../../shared/log.ts';
 import type { HeldConnections } from '../../model/types.ts';
 import type { ProxyUpdate } from '../types.ts';

@@ -1,8 +1,8 @@
+import { Limiter } from '../../../../shared/async/limiter.ts';
 import { entryTitle } from '../../../../shared/backups/image-list.ts';
 import { digestOfName } from '../../../../shared/docker/reference.ts';
 import { messageOf } from '../../../../shared/errors.ts';
-import { Limiter } from '../../../../shared/limiter.ts';
-import { printable } from '../../../../shared/text.ts';
+import { printable } from '../../../../shared/text/text.ts';
 import { type Engine, EngineError } from '../../../engine/io/engine.ts';
 import { clearProgress, printLine, showBytes, warn } from '../../../output/io/output.ts';
 import { type BackupImages, imagesOfBackup, restoreImages } from '../../images.ts';

@@ -1,6 +1,6 @@
 import type { ServiceJson, TaskJson } from '../../../../shared/docker/api/swarm.ts';
 import { RECOVERY_MOUNT_LABEL } from '../../../../shared/labels/names.ts';
-import { printable } from '../../../../shared/text.ts';
+import { printable } from '../../../../shared/text/text.ts';
 import type { Engine } from '../../../engine/io/engine.ts';
 import { printLine } from '../../../output/io/output.ts';
 import { waitFor } from './progress.ts';

@@ -4,7 +4,7 @@ import type { RecoveryJson } from '../../../../shared/docker/api/recovery.ts';
 import type { NodeJson, SwarmJson } from '../../../../shared/docker/api/swarm.ts';
 import { messageOf } from '../../../../shared/errors.ts';
 import { NodeRole, NodeState } from '../../../../shared/gen/shoal/v1/objects.ts';
-import { printable } from '../../../../shared/text.ts';
+import { printable } from '../../../../shared/text/text.ts';
 import type { Engine } from '../../../engine/io/engine.ts';
 import { printLine, warn } from '../../../output/io/output.ts';
 import { type Host, type LostHost, managerCount, type Pair } from '../replacements.ts';

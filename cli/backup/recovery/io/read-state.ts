@@ -1,4 +1,4 @@
-import { BackupFileError } from '../../../../shared/backup-format.ts';
+import { BackupFileError } from '../../../../shared/backups/format.ts';
 import { BackupMessage } from '../../../../shared/gen/shoal/v1/control.ts';
 import type { StoreObject } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { StoreSnapshotChunk } from '../../../../shared/gen/shoal/v1/store.ts';

@@ -1,6 +1,6 @@
 import { parseBackupName } from '../../../../shared/backups/names.ts';
 import type { RecoveryJson } from '../../../../shared/docker/api/recovery.ts';
-import { printable } from '../../../../shared/text.ts';
+import { printable } from '../../../../shared/text/text.ts';
 import { UsageError } from '../../../command-line/arguments.ts';
 import type { Engine } from '../../../engine/io/engine.ts';
 import { printLine, printText, warn } from '../../../output/io/output.ts';

@@ -3,7 +3,7 @@ import type { BindSourcesJson } from '../../../../shared/docker/api/bind-sources
 import type { FileJson, ServiceJson } from '../../../../shared/docker/api/swarm.ts';
 import { messageOf } from '../../../../shared/errors.ts';
 import { SHIPPED_BLOB_LABEL } from '../../../../shared/labels/names.ts';
-import { printable } from '../../../../shared/text.ts';
+import { printable } from '../../../../shared/text/text.ts';
 import { type Engine, NoDaemonError } from '../../../engine/io/engine.ts';
 import { printLine, warn } from '../../../output/io/output.ts';
 import { type Plan, shortImage } from '../plan-text.ts';

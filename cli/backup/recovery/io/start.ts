@@ -2,10 +2,10 @@
 import type { InfoJson } from '../../../../shared/docker/api/engine.ts';
 import type { RecoveryJson } from '../../../../shared/docker/api/recovery.ts';
 import type { NodeJson } from '../../../../shared/docker/api/swarm.ts';
-import { CONTROL_PORT, type RecoveryStart } from '../../../../shared/manager-start.ts';
 import { splitHostPort } from '../../../../shared/model/network/host-port.ts';
 import { rootDigest } from '../../../../shared/pki/io/x509.ts';
 import { formatJoinToken } from '../../../../shared/pki/join-token.ts';
+import { CONTROL_PORT, type RecoveryStart } from '../../../../shared/process/manager-start.ts';
 import { UsageError } from '../../../command-line/arguments.ts';
 import { type Engine, EngineError } from '../../../engine/io/engine.ts';
 import { clusterRestore, type RestoreOptions } from '../../cluster.ts';

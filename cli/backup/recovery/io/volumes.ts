@@ -1,6 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import { BackupFileError } from '../../../../shared/backup-format.ts';
-import { printable } from '../../../../shared/text.ts';
+import { BackupFileError } from '../../../../shared/backups/format.ts';
+import { printable } from '../../../../shared/text/text.ts';
 import { type Engine, EngineError } from '../../../engine/io/engine.ts';
 import { clearProgress, printLine, showBytes, warn } from '../../../output/io/output.ts';
 import { changeLocation } from '../../../volume/io/locations.ts';

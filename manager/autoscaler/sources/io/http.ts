@@ -1,10 +1,10 @@
-import { addressOf, parseHttpUrl } from '../../../../shared/address.ts';
 import { ShoalError } from '../../../../shared/errors.ts';
 import type {
   HttpMetric,
   PrometheusMetric,
   SourceAuth,
 } from '../../../../shared/gen/shoal/v1/autoscale.ts';
+import { addressOf, parseHttpUrl } from '../../../../shared/net/address.ts';
 import { numberAt, parseJsonPath } from '../../../model/json-path.ts';
 import type { Credentials } from '../../../outbound/credentials.ts';
 import type { Dialer } from '../../../outbound/io/dialer.ts';

@@ -1,8 +1,8 @@
 import type { JetStreamManager } from '@nats-io/jetstream';
 import type { NatsConnection as Client } from '@nats-io/transport-node';
-import { parseNatsUrls, type Server } from '../../../../shared/address.ts';
 import { messageOf, ShoalError } from '../../../../shared/errors.ts';
 import type { NatsMetric } from '../../../../shared/gen/shoal/v1/autoscale.ts';
+import { parseNatsUrls, type Server } from '../../../../shared/net/address.ts';
 import type { Credentials } from '../../../outbound/credentials.ts';
 import type { Dialer } from '../../../outbound/io/dialer.ts';
 import { connectNats } from '../../../outbound/io/nats.ts';

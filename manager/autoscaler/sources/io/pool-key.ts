@@ -1,5 +1,5 @@
 import { createHmac, randomBytes } from 'node:crypto';
-import type { Dial } from '../../../../shared/address.ts';
+import type { Dial } from '../../../../shared/net/address.ts';
 
 /** A per-process salt, so that keys reveal nothing outside this process. */
 const salt = randomBytes(16);

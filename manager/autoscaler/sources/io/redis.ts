@@ -1,15 +1,15 @@
+import { messageOf } from '../../../../shared/errors.ts';
+import type {
+  RedisListMetric,
+  RedisStreamMetric,
+} from '../../../../shared/gen/shoal/v1/autoscale.ts';
 import {
   isStackServiceName,
   parseRedisAddresses,
   REDIS_PORT,
   SENTINEL_PORT,
   type Server,
-} from '../../../../shared/address.ts';
-import { messageOf } from '../../../../shared/errors.ts';
-import type {
-  RedisListMetric,
-  RedisStreamMetric,
-} from '../../../../shared/gen/shoal/v1/autoscale.ts';
+} from '../../../../shared/net/address.ts';
 import type { Credentials } from '../../../outbound/credentials.ts';
 import type { Dialer } from '../../../outbound/io/dialer.ts';
 import { openRedis, type RedisCall, type RedisConnection } from '../../../outbound/io/redis.ts';

@@ -1,4 +1,4 @@
-import { BackupFileError } from '../../../../shared/backup-format.ts';
+import { BackupFileError } from '../../../../shared/backups/format.ts';
 import type { ListEntry } from '../../../../shared/backups/image-list.ts';
 import { blobsOf, lastImageList, NO_BLOBS } from '../../../../shared/backups/image-names.ts';
 import { openImageList, sealImageList } from '../../../../shared/backups/io/sealed-images.ts';

@@ -3,8 +3,8 @@ import type { Clock } from '../../../../shared/clock.ts';
 import { ImageTicket } from '../../../../shared/gen/shoal/v1/dispatcher.ts';
 import type { Node } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { readLimited, sendRequest } from '../../../../shared/io/http-request.ts';
-import { jsonFields, textOf } from '../../../../shared/json-fields.ts';
-import { arrayOf, isString, objectWith } from '../../../../shared/json-shape.ts';
+import { jsonFields, textOf } from '../../../../shared/json/fields.ts';
+import { arrayOf, isString, objectWith } from '../../../../shared/json/shape.ts';
 import type { IdentitySource } from '../../../../shared/pki/identity.ts';
 import { signImageTicket } from '../../../../shared/pki/io/image-ticket.ts';
 import {

@@ -7,7 +7,7 @@ import {
 import { type NodeLog, remoteLog } from '../../../../agent/api/access-log/node-route.ts';
 import type { AccessQuery } from '../../../../agent/api/access-log/query.ts';
 import type { Call } from '../../../../agent/api/http/http.ts';
-import { aborted } from '../../../../shared/abort.ts';
+import { aborted } from '../../../../shared/async/abort.ts';
 import type { Clock } from '../../../../shared/clock.ts';
 import { TaskContainer } from '../../../../shared/gen/shoal/v1/control.ts';
 import { systemClock } from '../../../../shared/io/system.ts';

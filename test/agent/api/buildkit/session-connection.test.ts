@@ -7,7 +7,7 @@ import test from 'ava';
 import { SessionConnection } from '../../../../agent/api/buildkit/io/session-connection.ts';
 import { callClient, Sessions } from '../../../../agent/api/buildkit/sessions.ts';
 import { EngineServer } from '../../../../agent/api/engine/io/server.ts';
-import { aborted } from '../../../../shared/abort.ts';
+import { aborted } from '../../../../shared/async/abort.ts';
 import { systemClock } from '../../../../shared/io/system.ts';
 import { silentLog } from '../../../../shared/log.ts';
 import { BuildClient, type OfferedService } from '../../../support/build-client.ts';

@@ -1,12 +1,12 @@
 import test from 'ava';
-import { ExecTable } from '../../../../agent/api/engine/exec-table.ts';
-import { labelsMatch, parseFilters, valuesIn } from '../../../../agent/api/engine/filters.ts';
-import { JsonCache } from '../../../../agent/api/engine/json-cache.ts';
-import { primed } from '../../../../agent/api/engine/primed.ts';
-import { registryAuth } from '../../../../agent/api/engine/registry-auth.ts';
+import { ExecTable } from '../../../../agent/api/engine/containers/exec-table.ts';
+import { registryAuth } from '../../../../agent/api/engine/images/registry-auth.ts';
+import { JsonCache } from '../../../../agent/api/engine/lists/json-cache.ts';
+import { labelsMatch, parseFilters, valuesIn } from '../../../../agent/api/engine/query/filters.ts';
+import { parseTime } from '../../../../agent/api/engine/query/times.ts';
 import { matches } from '../../../../agent/api/engine/routes/events.ts';
 import { messageDetails } from '../../../../agent/api/engine/routes/logs.ts';
-import { parseTime } from '../../../../agent/api/engine/times.ts';
+import { primed } from '../../../../agent/api/engine/streams/primed.ts';
 import { splitVersion } from '../../../../agent/api/engine/version.ts';
 import {
   errorResponse,

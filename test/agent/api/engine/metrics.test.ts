@@ -7,7 +7,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import anyTest, { type TestFn } from 'ava';
 import { load } from 'js-yaml';
 import { serveMetrics } from '../../../../agent/api/engine/io/metrics-server.ts';
-import { managerMetrics } from '../../../../manager/control/metrics.ts';
+import { managerMetrics } from '../../../../manager/control/reads/metrics.ts';
 import { routeMetrics } from '../../../../manager/traffic/metrics.ts';
 import { silentLog } from '../../../../shared/log.ts';
 import { containerConfig } from '../../../support/container-config.ts';

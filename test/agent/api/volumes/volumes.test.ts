@@ -3,7 +3,8 @@ import test from 'ava';
 import { volumeFindings } from '../../../../agent/api/doctor/volume-findings.ts';
 import { openVolumeBackup } from '../../../../cli/backup/io/volume-backup.ts';
 import { runVolumeAlerts } from '../../../../manager/events/volume-alerts.ts';
-import { BackupFileError } from '../../../../shared/backup-format.ts';
+import { BackupFileError } from '../../../../shared/backups/format.ts';
+import { sealBackup } from '../../../../shared/backups/io/sealed-backup.ts';
 import type { VolumeHealth } from '../../../../shared/docker/api/volume-overview.ts';
 import {
   CopyStart,
@@ -12,7 +13,6 @@ import {
   VolumeClaim,
   VolumeLocation,
 } from '../../../../shared/gen/shoal/v1/objects.ts';
-import { sealBackup } from '../../../../shared/io/sealed-backup.ts';
 import { EVENT_SINK_LABEL } from '../../../../shared/labels/names.ts';
 import { volumeHealth } from '../../../../shared/volumes/health.ts';
 import { collectReports } from '../../../../shared/volumes/node-report.ts';

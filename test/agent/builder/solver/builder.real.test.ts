@@ -22,7 +22,7 @@ import anyTest, { type TestFn } from 'ava';
 import type { EngineBuilder } from '../../../../agent/builder/solver/builder.ts';
 import { openBuilder } from '../../../../agent/builder/solver/io/open-builder.ts';
 import type { BuildEvent, BuildRequest } from '../../../../agent/builder/types.ts';
-import { cgroupMounts } from '../../../../agent/containers/runtime/io/cgroup-files.ts';
+import { cgroupMounts } from '../../../../agent/containers/runtime/cgroups/io/cgroup-files.ts';
 import { commandLine, processIds } from '../../../../agent/host/process/io/processes.ts';
 import { ContentStore } from '../../../../agent/image/io/content.ts';
 import { systemClock, systemRandom } from '../../../../shared/io/system.ts';

@@ -5,9 +5,9 @@ import type { StepKey } from '../../../../agent/builder/solver/keys.ts';
 import { type Job, Solver, type Steps } from '../../../../agent/builder/solver/solver.ts';
 import type { Files, StepWork } from '../../../../agent/builder/solver/types.ts';
 import type { BuildEvent } from '../../../../agent/builder/types.ts';
+import { Limiter } from '../../../../shared/async/limiter.ts';
 import { ShoalError } from '../../../../shared/errors.ts';
 import { systemClock } from '../../../../shared/io/system.ts';
-import { Limiter } from '../../../../shared/limiter.ts';
 import { buildRequest, copyStep, plan, runStep } from '../../../support/build-plans.ts';
 
 /** Fake steps that block until the test finishes them. A step's cache key consists of its base and its command. */

@@ -105,7 +105,7 @@ function sideOf(written: Role, certificate: Role) {
       releaseAll: async () => undefined,
       close: async () => undefined,
     },
-    signals: { refresh: () => undefined, close: async () => undefined },
+    loadReporter: { refresh: () => undefined, close: async () => undefined },
     certificates: partialFake({ run: async () => undefined, update: () => undefined }),
     remember: async ({ role }: { role: Role }) => {
       done.push(`remember ${role}`);

@@ -1,7 +1,7 @@
 import test from 'ava';
 import { withLargeIntegers } from '../../../../agent/containers/common/large-integers.ts';
-import { int64, list, struct } from '../../../../shared/codec.ts';
-import { nextForceUpdate, parseExactJson } from '../../../../shared/json-integers.ts';
+import { int64, list, struct } from '../../../../shared/json/codec.ts';
+import { nextForceUpdate, parseExactJson } from '../../../../shared/json/integers.ts';
 import fc from '../../../support/properties.ts';
 
 const codec = withLargeIntegers(struct<{ limits: number[] }>({ limits: ['Limits', list(int64)] }));

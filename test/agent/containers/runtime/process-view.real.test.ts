@@ -2,10 +2,10 @@
 import { readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import anyTest, { type TestFn } from 'ava';
-import { capabilities } from '../../../../agent/containers/runtime/capabilities.ts';
-import { seccompProfile } from '../../../../agent/containers/runtime/seccomp.ts';
-import { compileSeccomp } from '../../../../agent/containers/runtime/seccomp-bpf.ts';
-import { ABIS } from '../../../../agent/containers/runtime/system-call-numbers.ts';
+import { capabilities } from '../../../../agent/containers/runtime/security/capabilities.ts';
+import { seccompProfile } from '../../../../agent/containers/runtime/security/seccomp.ts';
+import { compileSeccomp } from '../../../../agent/containers/runtime/security/seccomp-bpf.ts';
+import { ABIS } from '../../../../agent/containers/runtime/security/system-call-numbers.ts';
 import { isShoalError } from '../../../../shared/errors.ts';
 import { soon, TestHost } from '../../../support/container-host.ts';
 import { runFilter } from '../../../support/seccomp-filter.ts';

@@ -2,9 +2,9 @@
 
 import { setTimeout as delay } from 'node:timers/promises';
 import anyTest, { type TestFn } from 'ava';
-import { watchLogHelper } from '../../../../agent/containers/runtime/io/log-helper-watch.ts';
+import { shimGroups } from '../../../../agent/containers/runtime/containerd/shim-group.ts';
 import type { RuntimeOptions } from '../../../../agent/containers/runtime/runtime.ts';
-import { shimGroups } from '../../../../agent/containers/runtime/shim-group.ts';
+import { watchLogHelper } from '../../../../agent/containers/runtime/streams/io/log-helper-watch.ts';
 import { EXEC, standaloneRecord } from '../../../support/container-config.ts';
 import { soon, TestHost } from '../../../support/container-host.ts';
 import { until } from '../../../support/until.ts';

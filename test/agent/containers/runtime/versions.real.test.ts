@@ -1,7 +1,7 @@
 // Tests containers under each supported containerd version, and checks that they keep running when the version changes.
 import { setTimeout as delay } from 'node:timers/promises';
 import anyTest, { type TestFn } from 'ava';
-import { checkTakeover } from '../../../../agent/containers/runtime/io/takeover.ts';
+import { checkTakeover } from '../../../../agent/containers/runtime/containerd/io/takeover.ts';
 import { soon, TestHost } from '../../../support/container-host.ts';
 import { containerdPath } from '../../../support/containerd.ts';
 

@@ -3,7 +3,7 @@ import type { ContainerConfig, RuntimeEvent } from '../../../../agent/containers
 import { type Counters, INITIAL_COUNTERS } from '../../../../agent/containers/usage/counters.ts';
 import { DAY_MS, isProfiles } from '../../../../agent/containers/usage/profile.ts';
 import { type UsageProfiles, UsageRecorder } from '../../../../agent/containers/usage/recorder.ts';
-import { Channel } from '../../../../shared/channel.ts';
+import { Channel } from '../../../../shared/async/channel.ts';
 import { MIB } from '../../../../shared/docker/units.ts';
 import { SERVICE_ID_LABEL } from '../../../../shared/labels/names.ts';
 import { silentLog } from '../../../../shared/log.ts';

@@ -1,6 +1,6 @@
 import test from 'ava';
 import { Lifetime } from '../../../../agent/host/process/lifetime.ts';
-import { aborted } from '../../../../shared/abort.ts';
+import { aborted } from '../../../../shared/async/abort.ts';
 import { silentLog } from '../../../../shared/log.ts';
 
 test('disposal stops background work and runs the cleanup steps in reverse order', async (t) => {

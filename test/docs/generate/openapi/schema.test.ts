@@ -19,7 +19,7 @@ import {
   text,
   textMap,
   whole,
-} from '../../../../shared/codec.ts';
+} from '../../../../shared/json/codec.ts';
 import { violations } from './violations.ts';
 
 const inner = struct({ name: ['Name', sparse(text)], on: ['On', flag] } as const);

@@ -2,7 +2,7 @@ import test from 'ava';
 import type { AutoscaleMetric } from '../../../../shared/gen/shoal/v1/autoscale.ts';
 import { parseSettings } from '../../../../shared/model/autoscale/settings.ts';
 import { metricKey, settingsOf } from '../../../../shared/model/autoscale/settings-of.ts';
-import { nearest } from '../../../../shared/nearest.ts';
+import { nearest } from '../../../../shared/text/nearest.ts';
 import { sensibleAutoscale } from '../../../support/autoscale.ts';
 import fc from '../../../support/properties.ts';
 

@@ -3,7 +3,7 @@ import type { LogDriverName } from '../../../../shared/model/logging/log-driver.
 import { checkLogDriver, logRetention } from '../../../../shared/model/logging/log-driver.ts';
 import { eventPattern } from '../../../../shared/model/logging/log-event-pattern.ts';
 import { logNumber } from '../../../../shared/model/logging/log-number.ts';
-import type { Pattern } from '../../../../shared/pattern.ts';
+import type { Pattern } from '../../../../shared/text/pattern.ts';
 import fc from '../../../support/properties.ts';
 
 const refusal = (name: string, options: Record<string, string> = {}) => {

@@ -3,7 +3,7 @@ import { connect, createServer, type Server, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import anyTest, { type TestFn } from 'ava';
-import { aborted } from '../../../../shared/abort.ts';
+import { aborted } from '../../../../shared/async/abort.ts';
 import { isShoalError, NotLeaderError, ShoalError } from '../../../../shared/errors.ts';
 import { silentLog } from '../../../../shared/log.ts';
 import { LinkClient } from '../../../../shared/rpc/io/link-client.ts';

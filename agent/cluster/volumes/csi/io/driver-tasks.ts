@@ -1,12 +1,12 @@
 import { chmod, mkdir, readFile, realpath, rm } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
+import { Limiter } from '../../../../../shared/async/limiter.ts';
 import { driverServiceOf } from '../../../../../shared/csi/driver-labels.ts';
 import { ShoalError } from '../../../../../shared/errors.ts';
 import type { Task } from '../../../../../shared/gen/shoal/v1/objects.ts';
 import { replaceFile } from '../../../../../shared/io/replace-file.ts';
 import { runChecked } from '../../../../../shared/io/run-program.ts';
-import { Limiter } from '../../../../../shared/limiter.ts';
-import { propagationProblem } from '../../../../containers/runtime/propagation.ts';
+import { propagationProblem } from '../../../../containers/runtime/mounts/propagation.ts';
 import type { ContainerConfig } from '../../../../containers/runtime/types.ts';
 import { namesIn } from '../../../../host/process/io/processes.ts';
 import { asDriverContainer } from '../driver-container.ts';

@@ -1,5 +1,5 @@
 import type { Duplex } from 'node:stream';
-import { aborted } from '../../../../../shared/abort.ts';
+import { aborted } from '../../../../../shared/async/abort.ts';
 import { messageOf } from '../../../../../shared/errors.ts';
 import { TASK_ID_LABEL } from '../../../../../shared/labels/names.ts';
 import { REPLICATED_DRIVER } from '../../../../../shared/model/volume/cluster-mounts.ts';

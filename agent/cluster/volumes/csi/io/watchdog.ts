@@ -1,8 +1,8 @@
 import { existsSync, mkdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { Limiter } from '../../../../../shared/async/limiter.ts';
 import { type Clock, sleep } from '../../../../../shared/clock.ts';
 import { replaceFileSync } from '../../../../../shared/io/replace-file.ts';
-import { Limiter } from '../../../../../shared/limiter.ts';
 import type { Log } from '../../../../../shared/log.ts';
 import { namesIn } from '../../../../host/process/io/processes.ts';
 import { Supervisor } from '../../../../host/process/io/supervisor.ts';

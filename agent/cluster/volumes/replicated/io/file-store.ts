@@ -5,7 +5,7 @@ import { createDirectory, removeDurably } from '../../../../../shared/io/disk-sy
 import { replaceFile } from '../../../../../shared/io/replace-file.ts';
 import { readStateFile } from '../../../../../shared/io/state-file.ts';
 import { lookUpPath, requireResponding, spaceAt } from '../../../../../shared/io/user-paths.ts';
-import { isNumber } from '../../../../../shared/json-shape.ts';
+import { isNumber } from '../../../../../shared/json/shape.ts';
 import { METADATA_BYTES, MIB, resourceName } from '../names.ts';
 import type { BackingDevices, BackingStore } from '../ports.ts';
 import { tool } from './tool.ts';

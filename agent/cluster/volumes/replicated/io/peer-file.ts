@@ -2,7 +2,7 @@ import { dirname } from 'node:path';
 import { createDirectory, removeDurably } from '../../../../../shared/io/disk-sync.ts';
 import { replaceFile } from '../../../../../shared/io/replace-file.ts';
 import { ifDamaged, readStateFile } from '../../../../../shared/io/state-file.ts';
-import { isNumber, isString, objectWith } from '../../../../../shared/json-shape.ts';
+import { isNumber, isString, objectWith } from '../../../../../shared/json/shape.ts';
 import type { LastPeer } from '../../../../../shared/replication/types.ts';
 
 const SHAPE = objectWith({ nodeId: isString, epoch: isNumber });

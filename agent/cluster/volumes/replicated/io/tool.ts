@@ -1,6 +1,6 @@
 import { messageOf, ShoalError } from '../../../../../shared/errors.ts';
 import { exitReason, runProgram } from '../../../../../shared/io/run-program.ts';
-import { redact } from '../../../../../shared/redact.ts';
+import { redact } from '../../../../../shared/text/redact.ts';
 import { TOOL_ENV } from '../../../../network/kernel/io/run.ts';
 
 type Options = Readonly<{

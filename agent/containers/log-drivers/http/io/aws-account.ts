@@ -1,8 +1,8 @@
-import { awsProfiles } from '../../../../../shared/aws-profiles.ts';
+import type { AwsKeys } from '../../../../../shared/aws/io/signature.ts';
+import { awsProfiles } from '../../../../../shared/aws/profiles.ts';
 import { messageOf, ShoalError } from '../../../../../shared/errors.ts';
-import type { AwsKeys } from '../../../../../shared/io/aws-signature.ts';
 import { lookUpPath, readUserText } from '../../../../../shared/io/user-paths.ts';
-import { textOf } from '../../../../../shared/json-fields.ts';
+import { textOf } from '../../../../../shared/json/fields.ts';
 import { appendPath } from '../addresses.ts';
 import { Expiring, type Lease } from '../expiring.ts';
 import type { CloudHost } from './cloud-host.ts';

@@ -1,7 +1,7 @@
 import { hash } from 'node:crypto';
+import { signed } from '../../../../../shared/aws/io/signature.ts';
 import type { ShoalError } from '../../../../../shared/errors.ts';
-import { signed } from '../../../../../shared/io/aws-signature.ts';
-import { textOf } from '../../../../../shared/json-fields.ts';
+import { textOf } from '../../../../../shared/json/fields.ts';
 import { isOn, withScheme } from '../../../../../shared/model/logging/http-log-options.ts';
 import { eventPattern } from '../../../../../shared/model/logging/log-event-pattern.ts';
 import type { Destination } from '../../io/destination.ts';

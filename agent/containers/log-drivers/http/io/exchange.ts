@@ -1,8 +1,8 @@
 import type { Clock } from '../../../../../shared/clock.ts';
 import { messageOf, ShoalError } from '../../../../../shared/errors.ts';
 import { withDeadline } from '../../../../../shared/io/http-request.ts';
-import { type JsonFields, jsonFields } from '../../../../../shared/json-fields.ts';
-import { redact } from '../../../../../shared/redact.ts';
+import { type JsonFields, jsonFields } from '../../../../../shared/json/fields.ts';
+import { redact } from '../../../../../shared/text/redact.ts';
 import {
   HttpClient,
   type HttpOptions,

@@ -1,7 +1,7 @@
 import { sign } from 'node:crypto';
 import { messageOf, ShoalError } from '../../../../../shared/errors.ts';
 import { lookUpPath, readUserText } from '../../../../../shared/io/user-paths.ts';
-import { type JsonFields, jsonFields, textOf } from '../../../../../shared/json-fields.ts';
+import { type JsonFields, jsonFields, textOf } from '../../../../../shared/json/fields.ts';
 import { appendPath } from '../addresses.ts';
 import { Expiring, type Lease } from '../expiring.ts';
 import type { CloudHost } from './cloud-host.ts';

@@ -3,9 +3,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { managerControl } from '../../../../../agent/api/engine/io/control-client.ts';
-import { aborted } from '../../../../../shared/abort.ts';
 import { SOCKET_CALLER } from '../../../../../shared/access/caller.ts';
 import { CLAIM_KEY, parseClaim } from '../../../../../shared/access/claim.ts';
+import { aborted } from '../../../../../shared/async/abort.ts';
 import { isShoalError, ShoalError } from '../../../../../shared/errors.ts';
 import {
   ClusterInfo,

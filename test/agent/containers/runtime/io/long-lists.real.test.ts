@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Server, ServerCredentials, type ServiceError, status } from '@grpc/grpc-js';
 import test from 'ava';
-import { ContainerStore } from '../../../../../agent/containers/runtime/io/container-store.ts';
+import { ContainerStore } from '../../../../../agent/containers/runtime/containerd/io/container-store.ts';
 import { ContainerdClient } from '../../../../../agent/host/containerd/io/containerd.ts';
 import { FileTool } from '../../../../../agent/host/file-tool/io/file-tool.ts';
 import { ContentStore } from '../../../../../agent/image/io/content.ts';

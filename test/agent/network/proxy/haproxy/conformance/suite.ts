@@ -1,7 +1,7 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { createSecureContext } from 'node:tls';
+import { Limiter } from '../../../../../../shared/async/limiter.ts';
 import type { RouteSample } from '../../../../../../shared/gen/shoal/v1/ingress.ts';
-import { Limiter } from '../../../../../../shared/limiter.ts';
 import { haproxyBinary, type TestedHaproxy } from '../../../../../support/haproxy.ts';
 import { freePort } from '../../../../../support/ports.ts';
 import { issue } from '../fixture.ts';

@@ -1,0 +1,225 @@
+import { lstatSync, readFileSync, readlinkSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import { isShoalError } from '../../../../../shared/errors.ts';
+import { SnapshotsService } from '../../../../../shared/gen/containerd/snapshots.ts';
+import { hangableMounts, hangableMountsIn } from '../../../../../shared/io/file-systems.ts';
+import { requireResponding } from '../../../../../shared/io/user-paths.ts';
+import type { ContainerdClient } from '../../../../host/containerd/io/containerd.ts';
+import { layerDirectories } from '../../../../host/containerd/io/snapshot-files.ts';
+import type { FileTool } from '../../../../host/file-tool/io/file-tool.ts';
+import { hostSources } from '../../mounts/io/container-root.ts';
+import { readBeneath } from '../../mounts/io/open-beneath.ts';
+import type { ContainerConfig } from '../../types.ts';
+import type { UserFiles } from '../user.ts';
+
+const MAX_CACHED = 64;
+const MAX_FILE_BYTES = 1 << 20;
+const MAX_LINKS = 16;
+
+/** Reads /etc/passwd and /etc/group from image snapshots and caches them by chain ID. */
+export class ImageUserFiles {
+  readonly #client: ContainerdClient;
+  readonly #snapshotter: string;
+  readonly #byChain = new Map<string, Promise<UserFiles>>();
+
+  constructor(client: ContainerdClient, snapshotter: string) {
+    this.#client = client;
+    this.#snapshotter = snapshotter;
+  }
+
+  get(chainId: string): Promise<UserFiles> {
+    if (chainId === '') return Promise.resolve({ passwd: '', group: '' });
+    const known = this.#byChain.get(chainId);
+    if (known !== undefined) return known;
+    const read = this.#read(chainId);
+    this.#byChain.set(chainId, read);
+    read.catch(() => this.#byChain.delete(chainId));
+    const [oldest] = this.#byChain.keys();
+    if (this.#byChain.size > MAX_CACHED && oldest !== undefined) this.#byChain.delete(oldest);
+    return read;
+  }
+
+  async #read(chainId: string): Promise<UserFiles> {
+    const snapshotter = this.#snapshotter;
+    const key = `shoal-users ${chainId}`;
+    const view = {
+      snapshotter,
+      key,
+      parent: chainId,
+      // Without this label, containerd could garbage collect the snapshot view before its files are read.
+      labels: { 'containerd.io/gc.root': 'reading user files' },
+    };
+    const { mounts } = await this.#client.call(SnapshotsService.view, view).catch((error) => {
+      // If the snapshot view already exists, it is left over from a shoald process that crashed. Reuse it.
+      if (!isShoalError(error, 'already-exists')) throw error;
+      return this.#client.call(SnapshotsService.mounts, { snapshotter, key });
+    });
+    try {
+      return readUserFiles(layerDirectories(mounts));
+    } finally {
+      await this.#client.call(SnapshotsService.remove, { snapshotter, key });
+    }
+  }
+}
+
+export function readUserFiles(layers: readonly string[]): UserFiles {
+  return { passwd: readIn(layers, '/etc/passwd'), group: readIn(layers, '/etc/group') };
+}
+
+/** Reads the user files of a running container. This is safe even if the container modifies the paths concurrently. */
+export async function runningUserFiles(
+  tool: FileTool,
+  config: Pick<ContainerConfig, 'mounts'>,
+  pid: number,
+  signal: AbortSignal,
+): Promise<UserFiles> {
+  const paths = ['/etc/passwd', '/etc/group'];
+  const sources = hostSources(config);
+  // The container keeps a mount that the host has unmounted, so only its own mount table is reliable.
+  const risks = sources.length > 0 && hasHangableMounts(pid) ? sources : [];
+  const [passwd = '', group = ''] = await readTexts(
+    tool,
+    risks,
+    `/proc/${pid}/root`,
+    paths,
+    signal,
+  );
+  return { passwd, group };
+}
+
+function hasHangableMounts(pid: number): boolean {
+  try {
+    return hangableMounts(pid).length > 0;
+  } catch {
+    return false; // The process has exited, so its files cannot be opened either.
+  }
+}
+
+/**
+ * Returns the text of the file that a bind, volume, config or secret puts at /etc/passwd, or undefined if there is none. `files` are the
+ * host paths of `config.files`.
+ */
+export async function mountedPasswd(
+  tool: FileTool,
+  config: Pick<ContainerConfig, 'mounts' | 'files'>,
+  files: readonly string[],
+  signal: AbortSignal,
+): Promise<string | undefined> {
+  const sources = new Map([
+    ...config.mounts.map(
+      (mount) => [resolve('/', mount.target), 'source' in mount ? mount.source : ''] as const,
+    ),
+    ...config.files.map(({ target }, index) => [resolve('/', target), files[index]] as const),
+  ]);
+  const [file, directory] = [sources.get('/etc/passwd'), sources.get('/etc')];
+  const source = file || directory;
+  if (!source) return undefined;
+  const risks = hangableMountsIn(source).length > 0 ? [source] : [];
+  const [root, path] = file ? ['/', file] : [source, 'passwd'];
+  return (await readTexts(tool, risks, root, [path], signal))[0];
+}
+
+/** Reads files below `root`. A child process reads them if a symlink could lead to `risks`, host paths that can hang. */
+async function readTexts(
+  tool: FileTool,
+  risks: readonly string[],
+  root: string,
+  paths: readonly string[],
+  signal: AbortSignal,
+): Promise<string[]> {
+  if (risks.length > 0 && tool.isInstalled) {
+    const args = ['read', root, String(MAX_FILE_BYTES), ...paths];
+    return (await tool.readAt(join(root, paths[0] ?? ''), args, signal)).split('\0');
+  }
+  await Promise.all(risks.map((path) => requireResponding(path, { signal })));
+  return paths.map((path) => readBeneath(root, path, MAX_FILE_BYTES));
+}
+
+/** Reads a file from the union of `layers`. Returns an empty string if it does not exist. */
+function readIn(layers: readonly string[], path: string): string {
+  const found = follow(layers, path);
+  return found?.kind === 'file' && found.sizeBytes <= MAX_FILE_BYTES
+    ? readFileSync(found.path, 'utf8')
+    : '';
+}
+
+/**
+ * Resolves the symlinks in a directory path within the union of `layers`. Returns undefined if there is no such
+ * directory.
+ */
+export function resolveDirectoryIn(layers: readonly string[], path: string): string | undefined {
+  const found = follow(layers, path);
+  return found?.kind === 'folder' ? found.inside : undefined;
+}
+
+/** Like `resolveDirectoryIn`, but also accepts a file. */
+export function resolvePathIn(layers: readonly string[], path: string): string | undefined {
+  return follow(layers, path)?.inside;
+}
+
+/**
+ * Resolves a path in the union of `layers`, one component at a time, so that an absolute symlink cannot escape to the
+ * host. Opaque directories are not detected, because Node cannot read extended attributes. A file in such a directory
+ * may therefore come from a lower layer.
+ */
+function follow(layers: readonly string[], path: string): (Found & { inside: string }) | undefined {
+  let left = path.split('/').filter(Boolean);
+  let done: string[] = [];
+  let links = 0;
+  while (left.length > 0) {
+    const [name = '', ...rest] = left;
+    left = rest;
+    if (name === '.') continue;
+    if (name === '..') {
+      done.pop();
+      continue;
+    }
+    const inside = [...done, name].join('/');
+    const found = find(layers, inside);
+    if (found === undefined) return undefined;
+    if (found.kind === 'link') {
+      links += 1;
+      if (links > MAX_LINKS) return undefined;
+      const target = readlinkSync(found.path);
+      if (target.startsWith('/')) done = [];
+      left = [...target.split('/').filter(Boolean), ...left];
+      continue;
+    }
+    if (left.length === 0) return { ...found, inside };
+    if (found.kind !== 'folder') return undefined;
+    done.push(name);
+  }
+  return undefined;
+}
+
+type Found = Readonly<{ kind: 'file' | 'folder' | 'link'; path: string; sizeBytes: number }>;
+
+function find(layers: readonly string[], relative: string): Found | undefined {
+  for (const layer of layers) {
+    const parents = parentsIn(layer, relative);
+    if (parents === 'absent') continue;
+    if (parents === 'hidden') return undefined;
+    const path = join(layer, relative);
+    const stat = lstatSync(path, { throwIfNoEntry: false });
+    if (stat === undefined) continue;
+    if (stat.isSymbolicLink()) return { kind: 'link', path, sizeBytes: 0 };
+    if (stat.isDirectory()) return { kind: 'folder', path, sizeBytes: 0 };
+    if (stat.isFile()) return { kind: 'file', path, sizeBytes: stat.size };
+    return undefined; // A whiteout (character device 0:0) or another special file.
+  }
+  return undefined;
+}
+
+/**
+ * Checks that all parents of a path are directories in this layer. Any other file type hides the path in this layer and
+ * all lower ones. If the kernel followed a symlink in a parent, it could escape to the host.
+ */
+function parentsIn(layer: string, relative: string): 'folders' | 'absent' | 'hidden' {
+  const parts = relative.split('/').slice(0, -1);
+  for (let length = 1; length <= parts.length; length += 1) {
+    const stat = lstatSync(join(layer, ...parts.slice(0, length)), { throwIfNoEntry: false });
+    if (stat === undefined) return 'absent';
+    if (!stat.isDirectory()) return 'hidden';
+  }
+  return 'folders';
+}

@@ -1,0 +1,89 @@
+// Tests the preparation of volumes on hosts whose helper binary or file systems lack a feature.
+import {
+  chownSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import test, { type ExecutionContext } from 'ava';
+import { Subpaths } from '../../../../../../agent/containers/runtime/mounts/io/subpaths.ts';
+import { VolumeContents } from '../../../../../../agent/containers/runtime/mounts/io/volume-contents.ts';
+import { FileTool } from '../../../../../../agent/host/file-tool/io/file-tool.ts';
+import { Mount } from '../../../../../../shared/gen/containerd/types.ts';
+
+const never = new AbortController().signal;
+const VOLUME = {
+  type: 'volume',
+  name: 'v',
+  target: '/v',
+  readOnly: false,
+  driver: 'local',
+} as const;
+
+function directories(t: ExecutionContext) {
+  const directory = mkdtempSync(join(tmpdir(), 'shoal-volumes-'));
+  t.teardown(() => rmSync(directory, { recursive: true }));
+  const data = join(directory, 'volume/_data');
+  mkdirSync(data, { recursive: true });
+  const script = (name: string, text: string) => {
+    writeFileSync(join(directory, name), `#!/bin/sh\n${text}\n`, { mode: 0o755 });
+    return join(directory, name);
+  };
+  return { directory, data, script };
+}
+
+test.serial('an outdated helper binary affects only the subpaths of cluster volumes', async (t) => {
+  const { directory, data, script } = directories(t);
+  writeFileSync(join(data, 'file'), 'content');
+  const outdated = script('tool', 'echo "invalid arguments: see main.c for usage" >&2; exit 1');
+  const subpaths = new Subpaths(join(directory, 'subpaths'), new FileTool(outdated));
+  const mount = { ...VOLUME, source: `${data}/file`, subpath: 'file' };
+  const { release } = await subpaths.pin({ id: 'c', mounts: [mount] }, never);
+  const content = readFileSync(join(directory, 'subpaths/c-0'), 'utf8');
+  await release();
+  t.is(content, 'content');
+  const clusterVolume = { id: 'v', name: 'v', path: data };
+  await t.throwsAsync(subpaths.pin({ id: 'c', mounts: [{ ...mount, clusterVolume }] }, never), {
+    message: /is outdated/,
+  });
+});
+
+test.serial('a volume is populated on a file system that cannot sync a directory', async (t) => {
+  const { directory, data, script } = directories(t);
+  const layer = join(directory, 'snapshots/1/fs');
+  mkdirSync(join(layer, 'v'), { recursive: true });
+  writeFileSync(join(layer, 'v/file'), 'content');
+  script('sync', '[ "$1" = -f ]');
+  const { PATH } = process.env;
+  process.env.PATH = `${directory}:${PATH}`;
+  t.teardown(() => {
+    process.env.PATH = PATH;
+  });
+  const root = [Mount.create({ type: 'bind', source: layer })];
+  const contents = new VolumeContents(join(directory, 'view'), join(directory, 'missing'));
+  await contents.populate(root, [{ ...VOLUME, source: data }], never);
+  t.is(readFileSync(join(data, 'file'), 'utf8'), 'content');
+});
+
+test.serial("a cluster volume with only an empty lost+found gets the image's owner", async (t) => {
+  for (const [content, expected] of [
+    ['lost+found', [999, []]],
+    ['lost+found/#12', [0, ['lost+found']]],
+  ] as const) {
+    const { directory, data } = directories(t);
+    const layer = join(directory, 'snapshots/1/fs');
+    for (const path of [join(layer, 'v'), join(data, content)])
+      mkdirSync(path, { recursive: true });
+    chownSync(join(layer, 'v'), 999, 999);
+    const mount = { ...VOLUME, source: data, clusterVolume: { id: 'v', name: 'v', path: data } };
+    const contents = new VolumeContents(join(directory, 'view'), join(directory, 'missing'));
+    await contents.populate([Mount.create({ type: 'bind', source: layer })], [mount], never);
+    t.deepEqual([statSync(data).uid, readdirSync(data)], [expected[0], [...expected[1]]]);
+  }
+});
