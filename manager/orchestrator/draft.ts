@@ -1,8 +1,8 @@
 import { type Service, type Task, TaskState } from '../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../shared/gen/shoal/v1/store.ts';
+import { newestFirst } from '../../shared/model/service/task-order.ts';
 import { isTerminal, isWanted } from '../../shared/model/service/task-state.ts';
 import type { Unit } from '../model/loop.ts';
-import { newestFirst } from '../model/task-order.ts';
 import {
   createAction,
   removeAction,

@@ -6,6 +6,7 @@ import {
 } from '../../shared/gen/shoal/v1/objects.ts';
 import { Recovery } from '../../shared/gen/shoal/v1/recovery.ts';
 import type { StoreAction } from '../../shared/gen/shoal/v1/store.ts';
+import { newestFirst } from '../../shared/model/service/task-order.ts';
 import type { RecoveryStart } from '../../shared/process/manager-start.ts';
 import { slotVolumes } from '../model/locations/slot-volumes.ts';
 import { isActive, locate } from '../model/locations/volume-set.ts';
@@ -78,10 +79,8 @@ function restartSlots(view: ReadView, service: Service, context: Context): Store
 
 /** Returns the tasks of each slot, newest first. */
 function slotsOf(view: ReadView, { id }: Service): Map<number, Task[]> {
-  const createdAtMs = ({ meta }: Task) => meta?.createdAtMs ?? 0;
   const tasks = [...view.tasksOfService(id)].filter(({ slot }) => slot > 0);
-  return Map.groupBy(
-    tasks.sort((a, b) => createdAtMs(b) - createdAtMs(a)),
-    ({ slot }) => slot,
-  );
+  const slots = Map.groupBy(tasks, ({ slot }) => slot);
+  for (const ofSlot of slots.values()) ofSlot.sort(newestFirst);
+  return slots;
 }

@@ -2,10 +2,10 @@
 
 import { type Mount, type Task, TaskState } from '../../shared/gen/shoal/v1/objects.ts';
 import { slotName } from '../../shared/model/service/task-name.ts';
+import { newestFirst } from '../../shared/model/service/task-order.ts';
 import { isWanted } from '../../shared/model/service/task-state.ts';
 import { clusterMounts, sourceOfGroup } from '../../shared/model/volume/cluster-mounts.ts';
 import type { StorageView } from '../model/claims.ts';
-import { newestFirst } from '../model/task-order.ts';
 
 export type Reservation = Readonly<{ task: Task; mount: Mount }>;
 

@@ -1,4 +1,5 @@
 // Decides which stored backup each volume of a lost cluster is restored from, and which services wait for it.
+
 import { type NamedBackup, seriesOf } from '../../../shared/backups/names.ts';
 import {
   type Mount,
@@ -7,6 +8,7 @@ import {
   TaskState,
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import { replicasOf } from '../../../shared/model/service/replicas.ts';
+import { newestFirst } from '../../../shared/model/service/task-order.ts';
 import {
   clusterMounts,
   REPLICATED_DRIVER,
@@ -53,8 +55,8 @@ export function planVolumes(
   backups: readonly StoredBackup[],
   { stateAtMs, recreated }: VolumePlanOptions,
 ): VolumePlan {
-  const newestFirst = backups.toSorted((a, b) => b.atMs - a.atMs);
-  const unclaimed = new Set(Map.groupBy(newestFirst, ({ name }) => seriesOf(name)).values());
+  const sorted = backups.toSorted((a, b) => b.atMs - a.atMs);
+  const unclaimed = new Set(Map.groupBy(sorted, ({ name }) => seriesOf(name)).values());
   const claim = (matches: (newest: StoredBackup) => boolean): StoredBackup[] => {
     const found = [...unclaimed].find(([newest]) => newest && matches(newest)) ?? [];
     unclaimed.delete(found);
@@ -210,15 +212,16 @@ function unplacedSlots(count: number): Pick<Task, 'slot' | 'nodeId'>[] {
 
 /** Returns the newest task that has had a container, for each slot or, for a global service, for each node. */
 function lastStarted(tasks: readonly Task[]): Task[] {
-  const started = tasks
-    .filter(({ nodeId, status }) => {
-      const state = status?.state ?? TaskState.NEW;
-      if (state === TaskState.SHUTDOWN || state === TaskState.ORPHANED)
-        return status?.container !== undefined;
-      return nodeId !== '' && state >= TaskState.STARTING && state !== TaskState.REJECTED;
-    })
-    .sort((a, b) => (a.meta?.createdAtMs ?? 0) - (b.meta?.createdAtMs ?? 0));
-  return [...new Map(started.map((task) => [task.slot || task.nodeId, task])).values()];
+  const started = tasks.filter(({ nodeId, status }) => {
+    const state = status?.state ?? TaskState.NEW;
+    if (state === TaskState.SHUTDOWN || state === TaskState.ORPHANED)
+      return status?.container !== undefined;
+    return nodeId !== '' && state >= TaskState.STARTING && state !== TaskState.REJECTED;
+  });
+  const slots = Map.groupBy(started, ({ slot, nodeId }) => slot || nodeId);
+  return [...slots.values()]
+    .flatMap((ofSlot) => ofSlot.sort(newestFirst).slice(0, 1))
+    .sort((a, b) => a.slot - b.slot);
 }
 
 function mountsOf({ spec }: Service): readonly Mount[] {

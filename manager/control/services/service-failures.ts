@@ -5,9 +5,9 @@ import type {
 import { type Service, type Task, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
 import { jobIterationOf } from '../../../shared/model/jobs/jobs.ts';
 import { slotName } from '../../../shared/model/service/task-name.ts';
+import { newestFirst } from '../../../shared/model/service/task-order.ts';
 import { isWanted } from '../../../shared/model/service/task-state.ts';
 import { displayName } from '../../model/find.ts';
-import { newestFirst } from '../../model/task-order.ts';
 import { stateOf } from '../../orchestrator/draft.ts';
 import { restartPolicyOf } from '../../orchestrator/policy.ts';
 import type { ReadView } from '../../store/types.ts';

@@ -7,13 +7,13 @@ import {
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import { PLACE_GROUP_LABEL, STACK_LABEL } from '../../../shared/labels/names.ts';
 import { meetsConstraints, parseConstraints } from '../../../shared/model/service/constraint.ts';
+import { newestFirst } from '../../../shared/model/service/task-order.ts';
 import { isTerminal, isWanted } from '../../../shared/model/service/task-state.ts';
 import { blockingNode } from '../../../shared/version-gates/support.ts';
 import { labelFilterKey } from '../../store/indexes.ts';
 import type { ReadView } from '../../store/types.ts';
 import { hostnameOf } from '../claims.ts';
 import { placementOf } from '../placement-labels.ts';
-import { newestFirst } from '../task-order.ts';
 import {
   hasOneSlot,
   hasPlainVolumes,

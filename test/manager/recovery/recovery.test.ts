@@ -9,6 +9,7 @@ import { beginRecovery } from '../../../manager/recovery/begin.ts';
 import { withNewNodes } from '../../../manager/recovery/constraints.ts';
 import { createAction, removeAction, updateAction } from '../../../manager/store/tables.ts';
 import {
+  Cluster,
   type Node,
   type ServiceSpec,
   TaskState,
@@ -18,8 +19,9 @@ import { ChangeRecoveryRequest } from '../../../shared/gen/shoal/v1/recovery.ts'
 import { newId } from '../../../shared/ids.ts';
 import { FEATURES } from '../../../shared/version-gates/table.ts';
 import { SimulatedCluster } from '../../support/leader.ts';
-import { nodeFixture, serviceFixture } from '../../support/objects.ts';
+import { nodeFixture, serviceFixture, taskOf } from '../../support/objects.ts';
 import { partialFake } from '../../support/partial-fake.ts';
+import { storeFixture } from '../../support/store.ts';
 import type { MessageInitShape } from '../../support/types.ts';
 
 const LOST = ['node000000000000000000000', 'node000000000000000000001'] as const;
@@ -144,6 +146,24 @@ for (const hasRecords of [true, false]) {
     t.is(unsupportedFeatureInUse(store, older), undefined);
   });
 }
+
+test('a new task follows the last task of its slot, even if the clock has stepped back', async (t) => {
+  const service = serviceFixture({ spec: { task: { container: DATA } } });
+  const { store, writer, clock } = await storeFixture({
+    cluster: [Cluster.fromPartial({ id: 'c' })],
+    service: [service],
+  });
+  // The tasks are created in reverse order, so the later one in the slot has the earlier time.
+  for (const sequence of [2, 1]) {
+    const status = { state: sequence === 2 ? TaskState.RUNNING : TaskState.FAILED };
+    const task = taskOf(service, { slot: 1, sequence, nodeId: `n${sequence}`, status });
+    await writer.write([createAction('task', task)]);
+    await clock.advance(1000);
+  }
+  const context = { nowMs: clock.now(), newId: () => 'next' };
+  await writer.write(beginRecovery(store, { backup: 'b', untilMs: 0, nodes: 2 }, context));
+  t.like(store.get('task', 'next'), { sequence: 3, volumeNodeId: 'n2' });
+});
 
 test('a replacement is rejected if it would merge two volumes, or if its node is up', async (t) => {
   const pinned = (id: string) => ({

@@ -1,8 +1,8 @@
-import { newestFirst } from '../../../manager/model/task-order.ts';
 import { Store } from '../../../manager/store/store.ts';
 import type { Change } from '../../../manager/store/types.ts';
 import { type Service, type Task, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
 import { slotName } from '../../../shared/model/service/task-name.ts';
+import { newestFirst } from '../../../shared/model/service/task-order.ts';
 import { taskStateName } from '../../../shared/model/service/task-state.ts';
 import type { Witness } from './containers.ts';
 import {

@@ -103,6 +103,21 @@ test('without records, the tasks show which copies are needed', (t) => {
   ]);
 });
 
+test('the last task of a slot shows its copy, even if the clock has stepped back', (t) => {
+  const { own } = service('db', { source: 'data' }, 'h1');
+  const ranOn = (node: string, sequence: number, createdAtMs: number) =>
+    taskOf(own, {
+      slot: 1,
+      sequence,
+      nodeId: idOf(node),
+      meta: { createdAtMs },
+      status: { state: TaskState.FAILED },
+    });
+  const state = stateOf([{ own, tasks: [ranOn('h1', 1, 2 * DAY_MS), ranOn('h2', 2, DAY_MS)] }]);
+  const files = [file(2, 'data', 'h1'), file(2, 'data', 'h2')];
+  t.deepEqual(summary(state, files), ['local data@h2 [db] h2/2']);
+});
+
 test('a CSI volume is restored only on request', (t) => {
   const volumes = [
     Volume.fromPartial({ spec: { name: 'disk', driver: 'csi', group: 'disks' } }),

@@ -1,4 +1,4 @@
-import type { Task } from '../../shared/gen/shoal/v1/objects.ts';
+import type { Task } from '../../gen/shoal/v1/objects.ts';
 
 /** Sorts the tasks of one slot, newest first. Creation times decide only for tasks that an older manager has written. */
 export function newestFirst(a: Task, b: Task): number {
