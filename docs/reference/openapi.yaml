@@ -1153,7 +1153,7 @@ paths:
       tags:
         - Cluster
       summary: Move the other nodes of an empty cluster to a cluster that is about to be restored
-      description: Each node tries for ten minutes to join, and leaves this cluster only after the other one has accepted it.
+      description: Each node tries for ten minutes to join, and leaves this cluster only after the other one has accepted it. Requires the admin role.
       x-shoal-permission:
         role: viewer
         scoped: false

@@ -1,6 +1,7 @@
+import { denialReason } from '../../../shared/access/can.ts';
 import { Limiter } from '../../../shared/async/limiter.ts';
 import type { Clock } from '../../../shared/clock.ts';
-import { messageOf } from '../../../shared/errors.ts';
+import { messageOf, ShoalError } from '../../../shared/errors.ts';
 import type { Node } from '../../../shared/gen/shoal/v1/objects.ts';
 import { exact, text } from '../../../shared/json/codec.ts';
 import { parseJoinToken } from '../../../shared/pki/join-token.ts';
@@ -45,6 +46,9 @@ export function nodeHandoverRoutes(membership: Pick<Membership, 'expectHandover'
 }
 
 async function handOver(deps: Deps, call: Call): Promise<Reply> {
+  // Only an administrator is allowed to move nodes, and the lists below are complete only for a caller without a scope.
+  const denial = denialReason(call.caller, 'change', { kind: 'cluster', name: '', labels: {} });
+  if (denial !== undefined) throw new ShoalError('permission-denied', denial);
   const handover = handoverJson.decode(await call.json(), '');
   parseJoinToken(handover.joinToken);
   if (handover.address === '') throw new HttpError(400, 'RemoteAddr is required');

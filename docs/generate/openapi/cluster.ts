@@ -250,7 +250,7 @@ export const CLUSTER: Section = {
       id: 'ClusterHandover',
       summary: 'Move the other nodes of an empty cluster to a cluster that is about to be restored',
       description:
-        'Each node tries for ten minutes to join, and leaves this cluster only after the other one has accepted it.',
+        'Each node tries for ten minutes to join, and leaves this cluster only after the other one has accepted it. Requires the admin role.',
       body: {
         schema: fromCodec(handoverJson, {
           RemoteAddr: 'The address of the new manager.',
