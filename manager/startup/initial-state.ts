@@ -27,7 +27,8 @@ export function bootstrapCluster(
 ): ConsensusStart {
   const { random } = deps;
   const raftId = newId(random);
-  apply(deps, BOOTSTRAP_INDEX, bootstrapObjects({ start, bootstrap, raftId, random }));
+  const objects = bootstrapObjects({ start, bootstrap, raftId, random });
+  apply(deps, 'create the cluster', BOOTSTRAP_INDEX, objects);
   return { kind: 'bootstrap', member: memberOf(start, raftId), index: BOOTSTRAP_INDEX };
 }
 
@@ -45,17 +46,21 @@ export function restoreCluster(
     chunks.map((chunk) => Buffer.from(chunk, 'base64')),
   );
   const raftId = newId(random);
-  apply(deps, index + 1, [
+  apply(deps, 'restore the cluster', index + 1, [
     ...restoredObjects(store, start, raftId, hostname),
     ...distrustActions(store, deps.clock.now()),
   ]);
-  if (drill) apply(deps, index + 2, drillActions(store, start.nodeId, drill.rootKeyPem));
+  if (drill)
+    apply(
+      deps,
+      'isolate the drill',
+      index + 2,
+      drillActions(store, start.nodeId, drill.rootKeyPem),
+    );
   if (recovery) {
     const context = { nowMs: deps.clock.now(), newId: () => newId(random) };
-    apply(deps, store.index + 1, beginRecovery(store, recovery, context));
-    // The store drops a rejected transaction, and the services would then start without their data.
-    if (store.cluster()?.recovery?.backup !== recovery.backup)
-      throw new Error('cannot hold the services of the restored cluster');
+    const actions = beginRecovery(store, recovery, context);
+    apply(deps, 'hold the services of the restored cluster', store.index + 1, actions);
   }
   return { kind: 'bootstrap', member: memberOf(start, raftId), index: store.index };
 }
@@ -70,8 +75,10 @@ export function memberOf(start: ManagerStart, raftId: string): RaftMember {
   };
 }
 
+/** Throws if the store rejects the transaction. Otherwise, a drill could start without its isolation, for example. */
 function apply(
   { store, clock, random }: InitialStateDeps,
+  purpose: string,
   index: number,
   actions: StoreTransaction['actions'],
 ): void {
@@ -80,5 +87,11 @@ function apply(
     atMs: clock.now(),
     actions,
   });
+  let rejection: string | undefined;
+  const unsubscribe = store.onOutcome((_id, outcome) => {
+    if (outcome.kind === 'rejected') rejection = outcome.message;
+  });
   store.apply(index, StoreTransaction.encode(transaction).finish());
+  unsubscribe();
+  if (rejection !== undefined) throw new Error(`cannot ${purpose}: ${rejection}`);
 }

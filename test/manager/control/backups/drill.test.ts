@@ -44,7 +44,7 @@ const OUTBOUND = {
 };
 
 /** Restores the backup of a cluster that uses every kind of other system. */
-async function restored(isDrill: boolean) {
+async function restored(isDrill: boolean, store = new Store()) {
   const logged = (id: string, name: string) =>
     taskFixture({
       id,
@@ -90,7 +90,6 @@ async function restored(isDrill: boolean) {
     ],
     task: [logged('splunk', 'splunk'), logged('plugin', 'loki:latest'), logged('local', 'local')],
   });
-  const store = new Store();
   const chunks = Array.from(original.snapshot(), (each) => Buffer.from(each).toString('base64'));
   const start = restoreCluster({ store, clock, random }, START as ManagerStart, {
     hostname: 'new',
@@ -121,6 +120,19 @@ test('a drill knows no address of the original nodes, and has no setting that na
   t.true(agentClusterInfo(store).drill);
   const older = FEATURES.filter((name) => name !== 'drills');
   t.is(unsupportedFeatureInUse(store, older), 'drills');
+});
+
+test('a restore fails if the store rejects the isolation of a drill', async (t) => {
+  /** Returns an outdated cluster as soon as the restore has added its own node. */
+  class OutdatedStore extends Store {
+    override cluster(): Cluster | undefined {
+      const cluster = super.cluster();
+      return cluster && this.get('node', START.nodeId) ? { ...cluster, meta: undefined } : cluster;
+    }
+  }
+  await t.throwsAsync(restored(true, new OutdatedStore()), {
+    message: 'cannot isolate the drill: update out of sequence',
+  });
 });
 
 test('a real restore keeps those settings', async (t) => {
