@@ -11,7 +11,7 @@ export type InboundDeps = Readonly<{
    * that port.
    */
   own: InboundCheck | undefined;
-  /** Asks a manager on another host to connect to this node. Resolves to undefined if no manager can do that. */
+  /** Asks a manager on another host to connect to this node. Resolves to undefined if the managers are too old for that. */
   ask: (own: InboundCheck, signal: AbortSignal) => Promise<boolean | undefined>;
   /** Reports whether the managers' probes arrive at the data path port. Resolves to undefined if none were sent. */
   probeOverlay: (signal: AbortSignal) => Promise<boolean | undefined>;
@@ -68,11 +68,12 @@ export class InboundMonitor {
     while (!signal.aborted) {
       const isSuspect = this.overlayReach === OverlayReach.SUSPECT;
       await sleep(this.#deps.clock, isSuspect ? SUSPECT_RECHECK_MS : RECHECK_MS, signal);
-      if (this.#problem !== undefined || this.#hasFailed) await this.check(signal);
+      const hasProblem = this.#problem !== undefined || this.overlayReach !== undefined;
+      if (hasProblem || this.#hasFailed) await this.check(signal);
     }
   }
 
-  /** Never throws. If no manager answers, the last result is kept. Concurrent calls share one check. */
+  /** Never throws. If no manager has a result, the last result is kept. Concurrent calls share one check. */
   check(signal: AbortSignal): Promise<void> {
     this.#checking ??= this.#check(signal).finally(() => {
       this.#checking = undefined;
@@ -93,8 +94,8 @@ export class InboundMonitor {
     };
     const [problem, reach] = [this.#problem, this.overlayReach];
     const isReachable = await ask(own, signal).catch(onError);
-    if (this.#hasFailed) return;
-    const isBlocked = isReachable === false;
+    if (isReachable === undefined) return;
+    const isBlocked = !isReachable;
     const hasOverlay = isBlocked ? await probeOverlay(signal).catch(onError) : true;
     if (hasOverlay === false) this.#overlayFailures += 1;
     else if (hasOverlay === true || reach === OverlayReach.SUSPECT) this.#overlayFailures = 0;

@@ -14,8 +14,8 @@ const MAX_MANAGERS = 2;
 const MAX_PROBING_MANAGERS = 3;
 
 /**
- * Asks the managers in turn to connect to this node. Resolves to undefined if there is no manager to ask, or if the
- * managers' version does not support the check.
+ * Asks the managers in turn to connect to this node. Resolves to undefined if the managers' version does not support the
+ * check. The only manager of a cluster counts as reachable, because no check could ever clear an earlier failure.
  */
 export async function checkInbound(
   managers: readonly string[],
@@ -23,6 +23,7 @@ export async function checkInbound(
   own: InboundCheck,
   signal: AbortSignal,
 ): Promise<boolean | undefined> {
+  if (managers.length === 0) return true;
   let failure: unknown;
   for (const target of managers.slice(0, MAX_MANAGERS)) {
     try {

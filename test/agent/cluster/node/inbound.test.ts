@@ -48,6 +48,34 @@ test('an unreachable node is reported until a later check succeeds', async (t) =
   t.deepEqual(counts, { checks: 3, changes: 2 });
 });
 
+test('a problem is kept while the managers are too old to check', async (t) => {
+  const { monitor, clock, counts } = await monitorWith(false, undefined, true);
+  await clock.advance(30_000);
+  t.is(counts.checks, 2);
+  t.not(monitor.problem, undefined);
+  await clock.advance(30_000);
+  t.is(monitor.problem, undefined);
+});
+
+test('a node that was unreachable before a restart is checked until a manager has a result', async (t) => {
+  const clock = new ManualClock();
+  const results = [undefined, true];
+  const monitor = new InboundMonitor({
+    own: { address: '10.0.5.3', port: 7947 },
+    ask: async () => results.shift(),
+    probeOverlay: async () => undefined,
+    wasUnreachable: true,
+    onChange: () => undefined,
+    clock,
+    log: silentLog,
+  });
+  void monitor.run(new AbortController().signal);
+  await monitor.checked;
+  t.is(monitor.overlayReach, OverlayReach.UNREACHABLE);
+  await clock.advance(30_000);
+  t.is(monitor.overlayReach, undefined);
+});
+
 test('a check that failed is repeated', async (t) => {
   const { monitor, clock } = await monitorWith(new Error('no manager'), false);
   t.is(monitor.problem, undefined);
