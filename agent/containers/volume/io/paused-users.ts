@@ -1,4 +1,5 @@
 import { readFile, rm } from 'node:fs/promises';
+import { doubledMs } from '../../../../shared/async/backoff.ts';
 import { Limiter } from '../../../../shared/async/limiter.ts';
 import type { Clock, Timer } from '../../../../shared/clock.ts';
 import { isShoalError, messageOf } from '../../../../shared/errors.ts';
@@ -8,7 +9,9 @@ import type { Container, Runtime } from '../../runtime/types.ts';
 
 const USER_STARTED =
   'a container that uses the volume was started or resumed during the backup or restore';
-const RESUME_RETRY_MS = 2_000;
+const RESUME_BACKOFF = { firstMs: 2_000, lastMs: 10_000 };
+/** Maximum number of attempts to resume a container. They take about an hour. */
+const MAX_RESUME_ATTEMPTS = 360;
 
 type Deps = Readonly<{
   runtime: Pick<Runtime, 'list' | 'pause' | 'unpause'>;
@@ -139,8 +142,8 @@ export class PausedUsers {
       .join();
   }
 
-  async #resume(ids: readonly string[]): Promise<void> {
-    const { runtime, marker, clock, log } = this.#deps;
+  async #resume(ids: readonly string[], attempt = 1): Promise<void> {
+    const { runtime, marker, log } = this.#deps;
     const failed: string[] = [];
     for (const container of new Set(ids)) {
       await runtime.unpause(container).catch((error: unknown) => {
@@ -156,13 +159,22 @@ export class PausedUsers {
     this.#leftPaused = failed;
     this.#retry?.cancel();
     if (failed.length === 0) return await rm(marker, { force: true });
-    this.#retry = clock.after(RESUME_RETRY_MS, () => {
+    if (attempt < MAX_RESUME_ATTEMPTS) this.#scheduleRetry(attempt);
+    else
+      log.error('containers are still paused after a volume backup: run "docker unpause"', {
+        containers: failed.join(),
+      });
+    replaceFileSync(marker, failed.join('\n'));
+  }
+
+  #scheduleRetry(failures: number): void {
+    const { clock, log } = this.#deps;
+    this.#retry = clock.after(doubledMs(failures, RESUME_BACKOFF), () => {
       this.#turns
-        .run(() => this.#resume(this.#leftPaused))
+        .run(() => this.#resume(this.#leftPaused, failures + 1))
         .catch((error: unknown) => {
           log.warn('cannot record the paused containers', { error: messageOf(error) });
         });
     });
-    replaceFileSync(marker, failed.join('\n'));
   }
 }
