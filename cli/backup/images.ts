@@ -29,8 +29,12 @@ export type BackupImages = Readonly<{
   warnings: readonly string[];
 }>;
 
-/** `loaded` and `present` have the titles of entries. `failures` has a message for each entry that was not restored. */
-export type RestoredImages = Readonly<{ loaded: string[]; present: string[]; failures: string[] }>;
+/** `loaded` and `present` have the titles of entries. `failures` has the error message of each entry that was not restored. */
+export type RestoredImages = Readonly<{
+  loaded: string[];
+  present: string[];
+  failures: Map<StoredEntry, string>;
+}>;
 
 type Read = (blob: StoredBlob) => AsyncIterable<Uint8Array>;
 
@@ -129,7 +133,7 @@ export async function restoreImages(
     if (entry.kind === 'image' && !(await hasImage(engine, entry.digest))) absent.push(entry);
   // One archive downloads shared layers once. If it fails, the loop below loads and reports each image separately.
   if (absent.length > 1) await loadImages(engine, absent, read).catch(() => undefined);
-  const result: RestoredImages = { loaded: [], present: [], failures: [] };
+  const result: RestoredImages = { loaded: [], present: [], failures: new Map() };
   for (const entry of entries) {
     try {
       if (entry.kind === 'image') await restoreImage(engine, entry, read);
@@ -137,7 +141,7 @@ export async function restoreImages(
         entry.kind === 'image' ? absent.includes(entry) : await restoreFiles(engine, entry, read);
       (isNew ? result.loaded : result.present).push(entryTitle(entry));
     } catch (error) {
-      result.failures.push(`${entryTitle(entry)}: ${messageOf(error)}`);
+      result.failures.set(entry, messageOf(error));
     }
   }
   return result;

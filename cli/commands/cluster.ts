@@ -4,17 +4,10 @@ import { oneArgument, UsageError } from '../command-line/arguments.ts';
 import { command, type Flags, type Group } from '../command-line/command.ts';
 import { inputFile } from '../files/io/input-file.ts';
 import { printLine, printOutput, showProgress } from '../output/io/output.ts';
+import { DRILL, PASSPHRASE } from './stored-backups.ts';
 
 // Imported lazily, because loading the backup format would account for a third of the startup time of `shoal --help`.
 const backups = () => import('../backup/cluster.ts');
-
-const PASSPHRASE = {
-  'passphrase-file': {
-    value: 'FILE',
-    about:
-      'Read the passphrase from the first line of a file (default: $SHOAL_PASSPHRASE, or prompt)',
-  },
-} as const satisfies Flags;
 
 const backup = command({
   name: 'backup',
@@ -40,7 +33,7 @@ const restore = command({
       value: 'ADDRESS',
       about: 'Address advertised to other nodes',
     },
-    drill: { about: 'Isolate the restored cluster from the systems that the original one uses' },
+    ...DRILL,
     'ca-key': {
       value: 'FILE',
       about: 'Private key of the root CA, for a cluster with an external CA. The key is not stored',

@@ -4,7 +4,7 @@ import { command } from '../command-line/command.ts';
 import { inputFile } from '../files/io/input-file.ts';
 import { printLine } from '../output/io/output.ts';
 import { confirm } from '../terminal/io/confirm.ts';
-import { PASSPHRASE, SOURCE, sourceOf } from './stored-backups.ts';
+import { DRILL, PASSPHRASE, SOURCE, sourceOf } from './stored-backups.ts';
 
 export const recover = command({
   name: 'recover',
@@ -16,7 +16,7 @@ export const recover = command({
     ...PASSPHRASE,
     plan: { about: 'Show the plan and change nothing' },
     yes: { short: 'y', about: 'Do not prompt for confirmation' },
-    drill: { about: 'Isolate the restored cluster from the systems that the original one uses' },
+    ...DRILL,
     at: {
       value: 'TIME',
       about: 'Use the newest backups up to this time, such as 2026-01-05T03:00:00Z',

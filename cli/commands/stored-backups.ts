@@ -9,6 +9,7 @@ import { messageOf } from '../../shared/errors.ts';
 import { printable } from '../../shared/text/text.ts';
 import type { BackupJson } from '../backup/backup.ts';
 import { passphrase } from '../backup/io/passphrase.ts';
+import { timeText } from '../backup/recovery/point-in-time.ts';
 import { oneArgument, UsageError } from '../command-line/arguments.ts';
 import { command, type Flags } from '../command-line/command.ts';
 import type { Engine } from '../engine/io/engine.ts';
@@ -44,6 +45,10 @@ export const PASSPHRASE = {
     about:
       'Read the passphrase from the first line of a file (default: $SHOAL_PASSPHRASE, or prompt)',
   },
+} as const satisfies Flags;
+
+export const DRILL = {
+  drill: { about: 'Isolate the restored cluster from the systems that the original one uses' },
 } as const satisfies Flags;
 
 type SourceFlags = Readonly<
@@ -111,7 +116,7 @@ export const ls = command({
         Volume: volume,
         Node: node,
         Images: imageLists.get(name) ?? '',
-        Time: new Date(atMs).toISOString().replace('.000', ''),
+        Time: timeText(atMs),
       }));
     printList(flags, found, {
       headings: ['TIME', 'CONTENT', 'NODE', 'NAME'],
@@ -191,7 +196,7 @@ export const restore = command({
       value: 'ADDRESS',
       about: 'Address that a restored cluster advertises to other nodes',
     },
-    drill: { about: 'Isolate the restored cluster from the systems that the original one uses' },
+    ...DRILL,
     'ca-key': {
       value: 'FILE',
       about: 'Private key of the root CA, for a cluster with an external CA',
@@ -212,9 +217,9 @@ export const restore = command({
     }
     if (output && (volume ?? node))
       throw new UsageError('--output cannot be combined with --volume or --node');
-    if (flags['images-only'] && (backup.volume || address || caKey)) {
+    if (flags['images-only'] && (backup.volume || address || caKey || drill)) {
       throw new UsageError(
-        '--images-only applies only to the backup of a cluster, and cannot be combined with --advertise-addr or --ca-key',
+        '--images-only applies only to the backup of a cluster, and cannot be combined with --advertise-addr, --ca-key or --drill',
       );
     }
     const source = await sourceOf(engine, flags);

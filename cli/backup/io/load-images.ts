@@ -1,3 +1,4 @@
+import { entryTitle } from '../../../shared/backups/image-list.ts';
 import type { NamedBackup } from '../../../shared/backups/names.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import { printable } from '../../../shared/text/text.ts';
@@ -19,10 +20,11 @@ export async function loadBackupImages(
     clearProgress();
     for (const title of restored.loaded) printLine(printable(`loaded ${title}`));
     for (const title of restored.present) printLine(printable(`already present: ${title}`));
-    for (const message of [...images.warnings, ...restored.failures]) warn(message);
+    for (const message of images.warnings) warn(message);
+    for (const [entry, message] of restored.failures) warn(`${entryTitle(entry)}: ${message}`);
     const { length } = images.entries;
-    if (restored.failures.length > 0)
-      throw new Error(`${restored.failures.length} of ${length} failed`);
+    if (restored.failures.size > 0)
+      throw new Error(`${restored.failures.size} of ${length} failed`);
     return length;
   } catch (error) {
     throw new Error(

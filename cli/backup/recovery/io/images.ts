@@ -73,12 +73,6 @@ export async function loadImages(
   const { loaded, failures } = await restoreImages(engine, source, images, showBytes('loaded'));
   clearProgress();
   for (const title of loaded) printLine(printable(`restored ${title}`));
-  for (const failure of failures) warn(`cannot restore ${failure}`);
-  return new Map(
-    images.entries.flatMap((entry) => {
-      const start = `${entryTitle(entry)}: `;
-      const failure = failures.find((text) => text.startsWith(start));
-      return failure === undefined ? [] : [[entry.name, failure.slice(start.length)] as const];
-    }),
-  );
+  for (const [entry, message] of failures) warn(`cannot restore ${entryTitle(entry)}: ${message}`);
+  return new Map([...failures].map(([{ name }, message]) => [name, message]));
 }
