@@ -10,7 +10,7 @@ import { verifyImages } from '../shared/backups/io/verify-images.ts';
 import { sleep } from '../shared/clock.ts';
 import { messageOf } from '../shared/errors.ts';
 import { consoleLog } from '../shared/io/console-log.ts';
-import { isLocked } from '../shared/io/directory-lock.ts';
+import { lockHolder } from '../shared/io/directory-lock.ts';
 import { systemClock, systemRandom } from '../shared/io/system.ts';
 import type { Log } from '../shared/log.ts';
 import { IdentityHolder } from '../shared/pki/identity.ts';
@@ -210,7 +210,7 @@ async function main(): Promise<void> {
     random: systemRandom,
     log,
     proxies: start.proxies,
-    isAgentAlive: () => isLocked(dirname(start.socketPath)),
+    agentProcess: () => lockHolder(dirname(start.socketPath)),
     tlsKeys: (signal) => logLock.tlsKeys(signal),
   });
   const mayRecover = (certificatePem: string) => services.authority.mayRecover(certificatePem);

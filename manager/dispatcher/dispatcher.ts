@@ -59,8 +59,8 @@ export type DispatcherDeps = Readonly<{
   leader: LeaderLink;
   /** Used to detect busy agents. If omitted, a busy agent is treated as lost. */
   connections?: Connections;
-  /** Reports whether a shoald process is running on this host, even if it is still starting and has no session. */
-  isAgentAlive?: () => boolean;
+  /** Identifies the shoald process that is running on this host, even if it is still starting and has no session. */
+  agentProcess?: () => string | undefined;
   clock: Clock;
   random: Random;
   log: Log;

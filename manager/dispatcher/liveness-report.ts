@@ -14,6 +14,7 @@ import type { Consensus } from '../raft/client/consensus.ts';
 import type { ReadView } from '../store/types.ts';
 import { BusyAgents, type Connections } from './busy-agents.ts';
 import { SeriesWriter } from './digest-series.ts';
+import { LocalAgent } from './local-agent.ts';
 import type { DispatcherSession } from './session.ts';
 import { ThreadLag } from './thread-lag.ts';
 
@@ -32,16 +33,6 @@ const DIGEST_SOON_MS = 20;
 /** Replaces `DIGEST_SOON_MS` during a surge of sessions, because each such digest causes a Raft entry. */
 const DIGEST_SURGE_MS = 100;
 const DIGEST_RETRY_MS = 100;
-/**
- * How long this manager reports its own node as alive after the local agent disconnects without a goodbye message. The
- * agent is assumed to be restarting while its containers keep running. If the host dies, this manager's liveness
- * digests stop as well.
- */
-const AGENT_RESTART_MS = 15_000;
-/**
- * Replaces `AGENT_RESTART_MS` while the agent's process exists, because startup takes longer on a slow or busy host.
- */
-const AGENT_START_MS = 120_000;
 
 export type LivenessReportDeps = Readonly<{
   /** Id of this manager's node. */
@@ -55,7 +46,7 @@ export type LivenessReportDeps = Readonly<{
   sessions: () => Iterable<DispatcherSession>;
   hasSession: (nodeId: string) => boolean;
   connections?: Connections;
-  isAgentAlive?: () => boolean;
+  agentProcess?: () => string | undefined;
   heartbeatPeriodMs: () => number;
   clock: Clock;
   log: Log;
@@ -77,17 +68,18 @@ export class LivenessReport {
   readonly #toLeader = new RoundTrip();
   readonly #series = new SeriesWriter();
   readonly #lag: ThreadLag;
+  readonly #localAgent: LocalAgent;
   #allAtMs = 0;
   /** Send time of the last periodic digest that the leader accepted. */
   #reportedAtMs = 0;
   #isAllDue = false;
   /** Timer for the next periodic liveness digest. It is set if an agent's heartbeat arrived too early to trigger one. */
   #behind: Timer | undefined;
-  #ownAgent: { address: string; endedAtMs: number } | undefined;
 
   constructor(deps: LivenessReportDeps) {
     this.#deps = deps;
     this.#lag = new ThreadLag(deps.clock);
+    this.#localAgent = new LocalAgent(() => deps.agentProcess?.());
     this.#busy = deps.connections && new BusyAgents(stallAwareClock(deps.clock), deps.connections);
   }
 
@@ -118,7 +110,6 @@ export class LivenessReport {
   /** Records that the node's agent has announced its shutdown with a goodbye message. */
   departed(nodeId: string): void {
     this.#departed.add(nodeId);
-    if (nodeId === this.#deps.nodeId) this.#ownAgent = undefined;
     this.#wakeup.notify();
   }
 
@@ -129,8 +120,8 @@ export class LivenessReport {
   /** Handles the end of a session that no newer session of the same node has replaced. */
   ended(session: DispatcherSession): void {
     const { nodeId, clock } = this.#deps;
-    if (session.nodeId !== nodeId || !session.hello || session.isDeparting) return;
-    this.#ownAgent = { address: session.hello.address, endedAtMs: clock.monotonicMs() };
+    if (session.nodeId !== nodeId || !session.hello) return;
+    this.#localAgent.disconnected(clock.monotonicMs(), session.isDeparting);
   }
 
   /** Sends digests to the leader until the signal aborts. */
@@ -242,11 +233,8 @@ export class LivenessReport {
         roundTripMs: Math.max(session.roundTripMs ?? 0, toLeaderMs) || undefined,
       });
     }
-    if (this.#ownAgent && this.#isRestarting(this.#ownAgent.endedAtMs)) {
-      const { address } = this.#ownAgent;
-      const vouched = { silentMs: 0, appliedRevision: 0, vouched: true };
-      sessions.push({ nodeId, address, description: undefined, ...vouched });
-    }
+    const restarting = this.#restartingAgent();
+    if (restarting !== undefined) sessions.push(restarting);
     const told = () => {
       for (const id of departed) this.#departed.delete(id);
       for (const [session, to] of descriptions) this.#described.set(session, to);
@@ -258,11 +246,14 @@ export class LivenessReport {
     return { digest, told };
   }
 
-  #isRestarting(endedAtMs: number): boolean {
-    const { nodeId, hasSession, isAgentAlive, clock } = this.#deps;
-    if (hasSession(nodeId)) return false;
-    const absentMs = clock.monotonicMs() - endedAtMs;
-    if (absentMs < AGENT_RESTART_MS) return true;
-    return absentMs < AGENT_START_MS && isAgentAlive?.() === true;
+  /** Returns the report that keeps this manager's own node up while its agent restarts. */
+  #restartingAgent(): NodeSession | undefined {
+    const { nodeId, hasSession, store, clock } = this.#deps;
+    if (hasSession(nodeId) || !this.#localAgent.isRestarting(clock.monotonicMs())) return undefined;
+    const status = store.get('node', nodeId)?.status;
+    if (status?.state !== NodeState.READY) return undefined;
+    const { address } = status;
+    const vouched = { silentMs: 0, appliedRevision: 0, vouched: true };
+    return { nodeId, address, description: undefined, ...vouched };
   }
 }

@@ -262,11 +262,12 @@ export class Liveness {
     // After a node switches managers, both list it until the old stream is detected as dead.
     if (known !== undefined && known.managerId !== managerId) {
       // A manager reports its own node as alive (`vouched`) while the local agent restarts. A real session on another
-      // manager takes precedence, even if the vouched report is newer.
-      if (session.vouched) return false;
+      // manager takes precedence for as long as it is reported, even if the vouched report is newer.
+      if (session.vouched && nowMs - known.reportedAtMs <= MANAGER_SILENT_MS) return false;
       if (!known.session.vouched && atMs <= known.atMs) return false;
     }
-    if (seen.departedAtMs !== undefined && atMs <= seen.departedAtMs) return false;
+    if (seen.departedAtMs !== undefined && (session.vouched || atMs <= seen.departedAtMs))
+      return false;
     seen.departedAtMs = undefined;
     if (atMs > seen.grantedAtMs) seen.isExcused = false;
     seen.heard = {

@@ -59,7 +59,7 @@ function takeLock(directory: string, inUse: string): () => void {
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code !== 'EEXIST') throw error;
     }
-    if (isHeld(path, ino)) break;
+    if (holderOf(path, ino) !== undefined) break;
     rmSync(path, { force: true });
   }
   throw new ShoalError('failed-precondition', inUse);
@@ -67,17 +67,22 @@ function takeLock(directory: string, inUse: string): () => void {
 
 /** Reports whether a running process holds the lock on the directory. */
 export function isLocked(directory: string): boolean {
+  return lockHolder(directory) !== undefined;
+}
+
+/** Returns the PID and start time of the running process that holds the lock on the directory. */
+export function lockHolder(directory: string): string | undefined {
   try {
-    return isHeld(join(directory, DIRECTORY_LOCK), statSync(directory).ino);
+    return holderOf(join(directory, DIRECTORY_LOCK), statSync(directory).ino);
   } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return false;
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined;
     throw error;
   }
 }
 
-function isHeld(path: string, ino: number): boolean {
+function holderOf(path: string, ino: number): string | undefined {
   const [pid = '', start = '', inode = ''] = readFileSync(path, 'utf8').trim().split(' ');
-  return Number(inode) === ino && startOf(Number(pid)) === start;
+  return Number(inode) === ino && startOf(Number(pid)) === start ? `${pid} ${start}` : undefined;
 }
 
 /** Returns the start time of a process, or an empty string if the process does not exist or is a zombie. */

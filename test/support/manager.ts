@@ -52,7 +52,7 @@ export async function startManager(
     writer,
     identity,
     control,
-    isAgentAlive: () => false,
+    agentProcess: () => undefined,
     audit: new AuditLog(memoryAudit(), systemClock, silentLog),
     tlsKeys,
   });

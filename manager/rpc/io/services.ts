@@ -58,8 +58,8 @@ export type ManagerServicesDeps = Readonly<{
   callPlugin: PluginCall;
   /** The host's outbound proxies. */
   proxies?: ProxySettings | undefined;
-  /** Reports whether shoald is running on this host. */
-  isAgentAlive: () => boolean;
+  /** Identifies the shoald process that is running on this host. */
+  agentProcess: () => string | undefined;
   /** Yields the unlock key for this host's TLS key, initially and after each change. Undefined means no encryption. */
   tlsKeys: (signal: AbortSignal) => AsyncIterable<Uint8Array | undefined>;
 }> &
@@ -147,7 +147,7 @@ export function createManagerServices(deps: ManagerServicesDeps): ManagerService
     consensus,
     leader: leaderLink(consensus, leader, channels),
     connections: tcpConnections,
-    isAgentAlive: deps.isAgentAlive,
+    agentProcess: deps.agentProcess,
     clock,
     random,
     log: log.with({ part: 'dispatcher' }),

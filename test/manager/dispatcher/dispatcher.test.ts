@@ -127,7 +127,7 @@ async function setUp(tasks: readonly Task[] = []) {
     request: AwaitAppliedRequest;
     answer: PromiseWithResolvers<AwaitAppliedResponse>;
   }[] = [];
-  const host = { isAgentAlive: false };
+  const host = { agentProcess: undefined as string | undefined };
   const leader = {
     digestError: undefined as Error | undefined,
     statusError: undefined as Error | undefined,
@@ -135,7 +135,7 @@ async function setUp(tasks: readonly Task[] = []) {
   const dispatcher = new Dispatcher({
     ...fixture,
     nodeId: 'm1',
-    isAgentAlive: () => host.isAgentAlive,
+    agentProcess: () => host.agentProcess,
     leader: {
       reportTaskStatuses: async ({ changes }) => {
         if (leader.statusError !== undefined) throw leader.statusError;
@@ -526,10 +526,26 @@ test('a manager reports its host as alive while the local agent restarts', async
   };
   t.true(await isVouched(13_000));
   t.false(await isVouched(5_000), 'nobody starts it');
-  host.isAgentAlive = true;
+  host.agentProcess = 'second';
   t.true(await isVouched(2_000), 'its process is there');
   t.true(await isVouched(95_000));
   t.false(await isVouched(10_000), 'it does not get anywhere');
+});
+
+test('a manager notices the restart of a local agent that is connected to another manager', async (t) => {
+  const { clock, digests, writer, host } = await setUp();
+  await writer.write([createAction('node', nodeFixture({ id: 'm1' }))]);
+  const isVouched = async (process: string | undefined, afterMs: number) => {
+    host.agentProcess = process;
+    await clock.advance(afterMs);
+    return digests.at(-1)?.sessions[0]?.vouched === true;
+  };
+  t.false(await isVouched('first', 5_000));
+  t.true(await isVouched(undefined, 13_000));
+  t.false(await isVouched(undefined, 5_000));
+  t.true(await isVouched('second', 60_000));
+  t.true(await isVouched('third', 30_000));
+  t.false(await isVouched('fourth', 20_000), 'a crash loop does not extend the time');
 });
 
 test('a new leader receives every node description, and a goodbye is resent until delivered', async (t) => {

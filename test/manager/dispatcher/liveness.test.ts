@@ -375,6 +375,23 @@ test("a description from a node's session is not overwritten when its own manage
   t.deepEqual(decided(600), ['second']);
 });
 
+test('a restarting agent stays up if its last session was on another manager, unless it sent a goodbye', (t) => {
+  const changesAfter = (departed: string[]) => {
+    const store = storeOf({ n1: NodeState.READY });
+    const liveness = new Liveness();
+    const sessions = [{ nodeId: 'n1', address: '10.0.0.1', vouched: true }];
+    liveness.digest(digest('m2', { n1: 0 }), store, 0);
+    liveness.digest(digest('m2', {}, departed), store, 100);
+    for (let atMs = 500; atMs <= 10_000; atMs += 500) {
+      liveness.digest(digest('m2', {}), store, atMs);
+      liveness.digest(LivenessDigest.fromPartial({ managerId: 'n1', sessions }), store, atMs);
+    }
+    return verdict(liveness, store, 10_000);
+  };
+  t.deepEqual(changesAfter([]), []);
+  t.deepEqual(changesAfter(['n1']), ['n1 DOWN']);
+});
+
 test('the only node is not marked down while its host is reachable', (t) => {
   const lostAt = (states: Record<string, NodeState>, atMs: number, answers: boolean) => {
     const liveness = new Liveness();
