@@ -13,6 +13,7 @@ import {
 import { sleep } from '../../../../shared/clock.ts';
 import { ManualClock, settle } from '../../../support/manual-clock.ts';
 import { taskFixture } from '../../../support/objects.ts';
+import { suspend } from '../../../support/suspend.ts';
 
 const HEAD =
   '  sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   uid  timeout inode\n';
@@ -272,7 +273,7 @@ test('a process has unread input while a connection is unaccepted or has unread 
   const port = String(await new Promise((resolve) => child.stdout.once('data', resolve)));
   const pid = child.pid ?? 0;
   t.is(await pendingInput(pid), 'none');
-  child.kill('SIGSTOP');
+  await suspend(pid);
   const client = spawn('nsenter', [
     ...['--target', String(pid), '--net', process.execPath, '-e'],
     `const s = require('net').connect(${port}, '127.0.0.1', () => { s.write('x'); console.log('sent') }); s.resume();`,

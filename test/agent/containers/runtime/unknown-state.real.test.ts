@@ -1,4 +1,5 @@
 // Checks that containers keep running when the runtime cannot interpret their state while listing them.
+
 import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -6,6 +7,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import anyTest, { type TestFn } from 'ava';
 import { ContainerDirectories } from '../../../../agent/containers/runtime/io/container-directories.ts';
 import { soon, TestHost } from '../../../support/container-host.ts';
+import { suspend } from '../../../support/suspend.ts';
 
 const test = anyTest as TestFn;
 let host: TestHost;
@@ -34,7 +36,7 @@ test.serial('a container with an unresponsive shim is assumed to be running', as
       .find((line) => line.includes(`-id ${id}`))
       ?.split(' ')[0],
   );
-  process.kill(shim, 'SIGSTOP');
+  await suspend(shim);
   try {
     // containerd times out on the shim after two seconds and reports the state as unknown.
     await reopen();

@@ -107,6 +107,8 @@ export class RealProxy implements ProxyProcess {
 
   async remove(): Promise<void> {
     await this.proxy.close();
+    // After SIGTERM, the master would wait forever for a worker that is suspended or hangs.
+    this.kill();
     await this.stop();
     rmSync(this.directory, { recursive: true });
   }

@@ -9,6 +9,7 @@ import { childrenOf } from '../../../../../agent/network/proxy/io/process-tree.t
 import { systemClock } from '../../../../../shared/io/system.ts';
 import { silentLog } from '../../../../../shared/log.ts';
 import { HAPROXY_VERSIONS, haproxyBinary } from '../../../../support/haproxy.ts';
+import { suspend } from '../../../../support/suspend.ts';
 import { until } from '../../../../support/until.ts';
 import { echoes, echoOf, fixture, issue, openWebSocket, SECRET_HASH } from './fixture.ts';
 import type { RealProxy } from './real-proxy.ts';
@@ -155,10 +156,8 @@ test.serial(
     t.false(await master.isSilent());
     await real.proxy.apply(updateOf({}, { complete: true }));
     await until('a response', async () => !(await master.isSilent()));
-    const [worker = Number.NaN] = childrenOf(real.activity()?.pid ?? 0);
-    process.kill(worker, 'SIGSTOP');
+    await suspend(childrenOf(real.activity()?.pid ?? Number.NaN)[0]);
     t.true(await master.isSilent());
-    real.kill();
   },
 );
 

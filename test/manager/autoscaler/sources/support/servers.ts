@@ -1,13 +1,14 @@
 // Starts Debian's redis-server and nats-server, each on a free port of 127.0.0.1 with its own temporary directory.
 
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
-import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import * as tls from 'node:tls';
 import { freePort } from '../../../../support/ports.ts';
+import { suspend } from '../../../../support/suspend.ts';
 
 const UP_WITHIN_MS = 100_000;
 
@@ -121,17 +122,8 @@ export class TestServer {
     await promise;
   }
 
-  /** Sends SIGSTOP and waits until every thread has stopped. */
-  async pause(): Promise<void> {
-    const child = this.#child;
-    if (child?.pid === undefined) throw new Error('it does not run');
-    const threads = `/proc/${child.pid}/task`;
-    child.kill('SIGSTOP');
-    await soon(() =>
-      readdirSync(threads).every((id) =>
-        /^State:\s+T/m.test(readFileSync(`${threads}/${id}/status`, 'utf8')),
-      ),
-    );
+  pause(): Promise<void> {
+    return suspend(this.#child?.pid);
   }
 
   resume(): void {

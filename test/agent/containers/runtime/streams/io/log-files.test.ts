@@ -9,6 +9,7 @@ import { Readable, Writable } from 'node:stream';
 import test, { type ExecutionContext } from 'ava';
 import { readLogFiles } from '../../../../../../agent/containers/runtime/streams/io/log-files.ts';
 import { sanitized } from '../../../../../support/c-programs.ts';
+import { suspend } from '../../../../../support/suspend.ts';
 
 const ALL = { stdout: true, stderr: true, follow: false, tail: -1, sinceMs: 0, untilMs: 0 };
 const LOGGER = await sanitized('shoal-logger');
@@ -162,7 +163,7 @@ test('a slow disk either blocks the container or drops output that overflows the
   const text = `${lines.slice(0, 20_000).join('\n')}\n`;
   const waiting = await logger(t, 0, 1);
   // Stop the process to simulate a blocked disk.
-  process.kill(waiting.child.pid ?? 0, 'SIGSTOP');
+  await suspend(waiting.child.pid);
   let isTaken = false;
   waiting.out.write(text, () => {
     isTaken = true;
@@ -179,7 +180,7 @@ test('a slow disk either blocks the container or drops output that overflows the
   const losing = await logger(t, 0, 1, { buffer: 100_000 });
   const { pid } = losing.child;
   const writer = Number(readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8'));
-  process.kill(writer, 'SIGSTOP');
+  await suspend(writer);
   // The input far exceeds the pipe and the buffer combined, so a completed write proves that the helper kept reading.
   await new Promise<void>((done) => losing.out.write(`${lines.join('\n')}\n`, () => done()));
   process.kill(writer, 'SIGCONT');
