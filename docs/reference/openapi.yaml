@@ -6333,6 +6333,9 @@ components:
             OutwardOnly:
               description: True if the node can only connect outward, for example behind NAT.
               type: boolean
+            DownRule:
+              description: The rule that set the deadline of a node that is down, such as `missed-heartbeats`.
+              type: string
           additionalProperties: true
       required:
         - Spec

@@ -158,7 +158,6 @@ export class LeaderLiveness {
   async #decideRepeatedly(liveness: Liveness, signal: AbortSignal): Promise<void> {
     const { store } = this.#deps;
     const clock = this.#stallAwareClock;
-    const answers = (nodeId: string) => this.#isResponding(nodeId);
     let sweptTiming: SessionTiming | undefined;
     let sweepAtMs = 0;
     while (!signal.aborted) {
@@ -170,7 +169,7 @@ export class LeaderLiveness {
       const isSweep = nowMs >= sweepAtMs || !sameValue(timing, sweptTiming);
       sweptTiming = timing;
       const { changes, nextCheckMs = Number.POSITIVE_INFINITY } = isSweep
-        ? liveness.decide(store, timing, nowMs, answers)
+        ? liveness.decide(store, timing, nowMs, this.#respondingHosts())
         : liveness.decideChanged(store, nowMs);
       const checkAtMs = Math.max(nextCheckMs, nowMs + SWEEP_MS_PER_NODE * store.count('node'));
       sweepAtMs = isSweep ? checkAtMs : Math.min(sweepAtMs, checkAtMs);
@@ -190,10 +189,10 @@ export class LeaderLiveness {
     this.#lostMs = lostMs;
   }
 
-  /** Reports whether the node's manager is active in Raft. Raft runs on its own thread, which is rarely blocked. */
-  #isResponding(nodeId: string): boolean {
+  /** Returns a test for nodes whose manager is active in Raft. Raft runs on its own thread, which is rarely blocked. */
+  #respondingHosts(): (nodeId: string) => boolean {
     const { members } = this.#deps.consensus.status();
-    return members.some(({ member, active }) => active && member.nodeId === nodeId);
+    return (nodeId) => members.some(({ member, active }) => active && member.nodeId === nodeId);
   }
 
   /**
@@ -205,7 +204,8 @@ export class LeaderLiveness {
     const actions = changedNodes(store, changes).map((node) => updateAction('node', node));
     if (actions.length === 0) return true;
     for (const { nodeId, status } of changes) {
-      log.info('node state changed', { nodeId, state: status.state, reason: status.message });
+      const { state, message: reason, downRule: rule } = status;
+      log.info('node state changed', { nodeId, state, reason, ...(rule && { rule }) });
     }
     try {
       await writeInBatches(writer, actions, signal);

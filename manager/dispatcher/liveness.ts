@@ -8,12 +8,18 @@ import {
 } from '../../shared/gen/shoal/v1/objects.ts';
 import type { LivenessDigest, NodeSession } from '../../shared/gen/shoal/v1/peer.ts';
 import { sameValue } from '../../shared/model/equal.ts';
-import { retransmissionMs } from '../../shared/net/round-trip.ts';
 import { DEFAULT_HEARTBEAT_MS, MISSED_HEARTBEATS, type SessionTiming } from '../model/heartbeat.ts';
 import type { ReadView } from '../store/types.ts';
 import { SeriesReader } from './digest-series.ts';
-import { FailureDetector, type Overdue } from './failure-detector.ts';
-import { type ClusterSize, Overload, reconnectMs } from './overload.ts';
+import {
+  type ClusterConditions,
+  type DeadlineRule,
+  MANAGER_SILENT_MS,
+  type NodeEvidence,
+  nodeDeadline,
+  RECONNECT_SPREADS,
+  type SessionReport,
+} from './node-deadline.ts';
 
 /** An update to write to a node object. */
 export type NodeChange = Readonly<{
@@ -29,87 +35,49 @@ export type LivenessDecision = Readonly<{
   nextCheckMs: number | undefined;
 }>;
 
-type Heard = Readonly<{
-  atMs: number;
-  managerId: string;
-  session: NodeSession;
-  /** Arrival time of the last digest that reported the session. */
-  reportedAtMs: number;
-  appliedRevision: number;
-  /** True if the session was steady. `atMs` is then only the earliest possible time of the last heartbeat. */
-  isSteady: boolean;
-}>;
+type Reporter = { id: string; digestAtMs: number; isLagging: boolean; series: SeriesReader };
+type Heard = SessionReport & Readonly<{ session: NodeSession; appliedRevision: number }>;
 
-type Reporter = {
-  /** Arrival time of the manager's last digest, or the time since which its first digest is expected. */
-  digestAtMs: number;
-  isLagging: boolean;
-  readonly series: SeriesReader;
-};
-
-type Seen = {
-  /** Monotonic time at which the node was last granted a full timeout. Earlier silence does not count. */
-  grantedAtMs: number;
-  /** The node's last heartbeat, or undefined if no manager's liveness digest has listed the node. */
+type Seen = NodeEvidence & {
   heard: Heard | undefined;
   /** When the node's agent announced its shutdown with a goodbye message. Earlier heartbeats no longer count. */
   departedAtMs: number | undefined;
   description: NodeDescription | undefined;
-  readonly rhythm: AdaptiveTimeout;
-  /**
-   * The node's last report of a slow round trip. The report is kept for a while, because a new session reports no round
-   * trip until its first heartbeat.
-   */
-  slowLink: { roundTripMs: number; atMs: number } | undefined;
   /** True if the node's timeout was restarted after a stall of the leader, and the node has sent no heartbeat since. */
   isExcused: boolean;
 };
 
 /**
- * A manager's liveness digest is overdue after this time, and the state of the nodes connected to that manager is then
- * unknown.
- */
-const DIGEST_LATE_MS = 650;
-/** A manager that has missed two digests is considered gone. */
-const MANAGER_SILENT_MS = 1_250;
-/**
  * Heartbeat periods after which a node counts as missing. This is longer than a healthy node's silence and shorter than
  * the timeout, so nodes that fail together are detected together.
  */
 const MISSING_PERIODS = 2;
-/**
- * Number of consecutive packet losses that a heartbeat on a slow link is allowed. The resulting time also covers an
- * agent that reconnects instead of waiting for retransmissions.
- */
-const TOLERATED_LOSSES = 4;
 const SLOW_LINK_TTL_MS = 10_000;
+/** Interval for rechecking a node whose timeout has expired, but that is not marked as down yet. */
+const RECHECK_MS = 250;
+/** During a mass failure, at most 1/SLICE of the nodes are marked as down per heartbeat period. */
+const SLICE = 10;
 
 /**
- * Decides on the leader which nodes are alive, based on the managers' digests.
- *
- * - A node's last heartbeat is `silentMs` before the arrival of the digest that lists it.
- * - A node is down after three heartbeat periods of silence, or up to six if its heartbeats have been late before.
- * - If a manager stops sending digests, the timeout of its nodes starts at its last digest and includes one more period
- *   to reconnect. This does not apply to the manager's own node.
- * - A node behind a slow link gets additional time for TCP retransmissions.
- * - A node that no manager can observe gets additional time while any manager is overloaded (`overload.ts`). A manager
- *   is overloaded if it reports so, or if it sends no digests although it is active in Raft.
- * - A doubtful decision is delayed and checked again (`failure-detector.ts`).
- * - A new leader gives every node the full timeout. Nodes that are down stay down until they send a heartbeat.
- * - A node that sends a goodbye is down immediately.
- *
- * Times count only the milliseconds in which the leader was running (`shared/stall-aware-clock.ts`), so a stall of the leader
- * does not count as silence of a node.
+ * Collects the managers' digests on the leader, and decides which nodes are up. A node is down when it sends a goodbye or
+ * reaches its deadline (`node-deadline.ts`), and stays down until it sends a heartbeat. Times count only the milliseconds
+ * in which the leader was running (`shared/stall-aware-clock.ts`).
  */
 export class Liveness {
   readonly #nodes = new Map<string, Seen>();
   readonly #managers = new Map<string, Reporter>();
   /** Nodes that `decideChanged` has to evaluate. */
   readonly #changed = new Set<string>();
-  readonly #overload = new Overload();
-  readonly #failureDetector = new FailureDetector();
-  #periodMs = DEFAULT_HEARTBEAT_MS;
-  #size: ClusterSize = { nodes: 0, reconnectSpreadMs: 0 };
+  /** The conditions at the last `decide`, and the latest overload. */
+  #cluster: ClusterConditions = {
+    heartbeatPeriodMs: DEFAULT_HEARTBEAT_MS,
+    reconnectSpreadMs: 0,
+    nodeCount: 0,
+    upCount: 0,
+    isMassFailure: false,
+    overload: { lastAtMs: Number.NEGATIVE_INFINITY, peakLagMs: 0 },
+  };
+  #slicedAtMs = Number.NEGATIVE_INFINITY;
 
   /**
    * Records a manager's liveness digest, which lists its connected agents. Returns true if `decideChanged` could now
@@ -127,7 +95,7 @@ export class Liveness {
       for (const nodeId of series.sessions.keys()) this.#known(nodeId);
     let hasChanged = false;
     for (const session of digest.sessions) {
-      if (!this.#named(session, managerId, view.get('node', session.nodeId), nowMs)) continue;
+      if (!this.#named(session, manager, view.get('node', session.nodeId), nowMs)) continue;
       this.#changed.add(session.nodeId);
       hasChanged = true;
     }
@@ -160,53 +128,55 @@ export class Liveness {
       const seen = this.#seen(nodeId, nowMs);
       if (seen.isExcused) continue;
       seen.isExcused = true;
-      seen.grantedAtMs = nowMs;
+      seen.restartedAtMs = nowMs;
     }
   }
 
   /** Evaluates every node in the store. `answers` reports whether a silent node's host is known to be running. */
   decide(
     view: ReadView,
-    { heartbeatPeriodMs: periodMs, reconnectSpreadMs }: SessionTiming,
+    timing: SessionTiming,
     nowMs: number,
     answers: (nodeId: string) => boolean = () => false,
   ): LivenessDecision {
-    this.#periodMs = periodMs;
-    this.#size = { nodes: view.count('node'), reconnectSpreadMs };
+    const periodMs = timing.heartbeatPeriodMs;
+    this.#cluster = { ...this.#cluster, ...timing, nodeCount: view.count('node') };
+    const nodes = Array.from(view.all('node'), (node) => {
+      const seen = this.#seen(node.id, nowMs);
+      return { node, seen, isUp: !isDown(node) && seen.departedAtMs === undefined };
+    });
+    const up = nodes.filter(({ isUp }) => isUp);
+    const missing = up.filter(({ seen }) => nowMs - lastSignMs(seen) >= MISSING_PERIODS * periodMs);
+    const isMassFailure = missing.length > 1 && missing.length * 2 > up.length;
+    this.#cluster = { ...this.#cluster, upCount: up.length, isMassFailure };
     this.#changed.clear();
     const isAnyStuck = this.#findStuckManagers(view, nowMs, answers);
-    const changes: NodeChange[] = [];
-    const overdue: Overdue[] = [];
+    const cluster = this.#cluster;
     let nextCheckMs = isAnyStuck ? nowMs + periodMs : Number.POSITIVE_INFINITY;
-    let upCount = 0;
-    let missingCount = 0;
-    for (const node of view.all('node')) {
-      const seen = this.#seen(node.id, nowMs);
-      const deadlineMs = this.#deadlineMs(node.id, seen, nowMs);
-      const isMonitored = node.status?.state !== NodeState.DOWN && seen.departedAtMs === undefined;
-      if (isMonitored) upCount++;
-      if (isMonitored && nowMs - lastSignMs(seen) >= MISSING_PERIODS * periodMs) missingCount++;
-      if (isMonitored && deadlineMs <= nowMs) {
-        overdue.push({ node, deadlineMs, answers: answers(node.id) });
-        continue;
-      }
-      const change = evaluateNode(node, seen, { deadlineMs, periodMs, nowMs });
+    const checkAt = (atMs: number) => {
+      nextCheckMs = Math.min(nextCheckMs, atMs);
+    };
+    const changes: NodeChange[] = [];
+    let lost: NodeChange[] = [];
+    for (const { node, seen, isUp } of nodes) {
+      const { atMs, rule, timeoutAtMs } = nodeDeadline(seen, answers(node.id), cluster, nowMs);
+      const change = evaluateNode(node, seen, { timeoutAtMs, periodMs, nowMs });
       if (change !== undefined) changes.push(change);
-      if (deadlineMs > nowMs && seen.departedAtMs === undefined) {
-        nextCheckMs = Math.min(nextCheckMs, this.#checkAtMs(deadlineMs, nowMs));
-      }
+      if (timeoutAtMs > nowMs) {
+        if (seen.departedAtMs === undefined) checkAt(this.#checkAtMs(timeoutAtMs, nowMs));
+      } else if (!isUp) continue;
+      else if (atMs <= nowMs) lost.push(heartbeatFailure(node, seen, rule, nowMs));
+      else checkAt(Math.min(atMs, nowMs + (rule === 'last-node' ? periodMs : RECHECK_MS)));
     }
-    const evaluation = this.#failureDetector.evaluate(overdue, {
-      upCount,
-      missingCount,
-      periodMs,
-      nowMs,
-    });
-    for (const node of evaluation.lost) {
-      const { heard, grantedAtMs } = this.#seen(node.id, nowMs);
-      changes.push(lost(node, nowMs - (heard?.atMs ?? grantedAtMs)));
+    if (isMassFailure && lost.length > 0) {
+      // Mark a few nodes at a time, so that the remaining nodes do not receive all tasks at once.
+      const isDue = nowMs >= this.#slicedAtMs + periodMs;
+      if (isDue) this.#slicedAtMs = nowMs;
+      const count = isDue ? Math.ceil(up.length / SLICE) : 0;
+      if (count < lost.length) checkAt(this.#slicedAtMs + periodMs);
+      lost = lost.slice(0, count);
     }
-    nextCheckMs = Math.min(nextCheckMs, evaluation.nextCheckMs);
+    changes.push(...lost);
     for (const nodeId of this.#nodes.keys()) {
       if (view.get('node', nodeId) === undefined) this.#nodes.delete(nodeId);
     }
@@ -224,11 +194,11 @@ export class Liveness {
       const node = view.get('node', nodeId);
       if (node === undefined) continue;
       const seen = this.#seen(nodeId, nowMs);
-      const deadlineMs = this.#deadlineMs(nodeId, seen, nowMs);
-      const change = evaluateNode(node, seen, { deadlineMs, periodMs: this.#periodMs, nowMs });
+      const { timeoutAtMs } = nodeDeadline(seen, false, this.#cluster, nowMs);
+      const change = evaluateNode(node, seen, { timeoutAtMs, periodMs: this.#periodMs, nowMs });
       if (change !== undefined) changes.push(change);
-      if (deadlineMs > nowMs || node.status?.state !== NodeState.DOWN) {
-        nextCheckMs = Math.min(nextCheckMs, this.#checkAtMs(deadlineMs, nowMs));
+      if (timeoutAtMs > nowMs || !isDown(node)) {
+        nextCheckMs = Math.min(nextCheckMs, this.#checkAtMs(timeoutAtMs, nowMs));
       }
     }
     this.#changed.clear();
@@ -255,12 +225,12 @@ export class Liveness {
     return loads;
   }
 
-  #named(session: NodeSession, managerId: string, node: Node | undefined, nowMs: number): boolean {
+  #named(session: NodeSession, manager: Reporter, node: Node | undefined, nowMs: number): boolean {
     const atMs = nowMs - Math.max(0, session.silentMs);
     const seen = this.#seen(session.nodeId, nowMs);
     const known = seen.heard;
     // After a node switches managers, both list it until the old stream is detected as dead.
-    if (known !== undefined && known.managerId !== managerId) {
+    if (known !== undefined && known.manager !== manager) {
       // A manager reports its own node as alive (`vouched`) while the local agent restarts. A real session on another
       // manager takes precedence for as long as it is reported, even if the vouched report is newer.
       if (session.vouched && nowMs - known.reportedAtMs <= MANAGER_SILENT_MS) return false;
@@ -269,16 +239,16 @@ export class Liveness {
     if (seen.departedAtMs !== undefined && (session.vouched || atMs <= seen.departedAtMs))
       return false;
     seen.departedAtMs = undefined;
-    if (atMs > seen.grantedAtMs) seen.isExcused = false;
+    if (atMs > seen.restartedAtMs) seen.isExcused = false;
     seen.heard = {
       atMs: Math.max(atMs, known?.atMs ?? atMs),
-      managerId,
+      manager,
       session,
       reportedAtMs: nowMs,
       appliedRevision: session.appliedRevision,
       isSteady: false,
     };
-    if (known?.isSteady && known.managerId === managerId)
+    if (known?.isSteady && known.manager === manager)
       seen.rhythm.punctualUntil(seen.heard.atMs, this.#periodMs);
     seen.rhythm.heard(seen.heard.atMs, this.#periodMs);
     const { roundTripMs } = session;
@@ -312,46 +282,30 @@ export class Liveness {
     return isFound;
   }
 
+  /** Records an overload. `lagMs` is 0 for a surge of connections. An overload continues a recent one. */
   #overloaded(lagMs: number, nowMs: number): void {
-    const recoveryMs = 2 * MISSED_HEARTBEATS * this.#periodMs + reconnectMs(this.#size);
-    this.#overload.record(lagMs, nowMs, recoveryMs);
+    const { overload, reconnectSpreadMs } = this.#cluster;
+    const recoveryMs =
+      2 * MISSED_HEARTBEATS * this.#periodMs + RECONNECT_SPREADS * reconnectSpreadMs;
+    const isContinued = nowMs - overload.lastAtMs <= recoveryMs;
+    const peakLagMs = Math.max(lagMs, isContinued ? overload.peakLagMs : 0);
+    this.#cluster = { ...this.#cluster, overload: { lastAtMs: nowMs, peakLagMs } };
   }
 
-  /** An extended deadline is checked earlier, because it moves back if a manager observes the node again. */
-  #checkAtMs(deadlineMs: number, nowMs: number): number {
-    return Math.min(deadlineMs, nowMs + MISSED_HEARTBEATS * this.#periodMs);
+  get #periodMs(): number {
+    return this.#cluster.heartbeatPeriodMs;
   }
 
-  #deadlineMs(nodeId: string, seen: Seen, nowMs: number): number {
-    const periodMs = this.#periodMs;
-    const { heard } = seen;
-    const windowMs =
-      seen.rhythm.timeoutMs(MISSED_HEARTBEATS * periodMs, periodMs) +
-      retransmissionMs(seen.slowLink?.roundTripMs, TOLERATED_LOSSES);
-    let deadlineMs = lastSignMs(seen) + windowMs;
-    if (heard === undefined) return this.#overload.extend(deadlineMs, windowMs, this.#size);
-    const { digestAtMs, isLagging } = this.#manager(heard.managerId, nowMs);
-    const digestAgeMs = heard.managerId === nodeId ? 0 : nowMs - digestAtMs;
-    if (digestAgeMs > MANAGER_SILENT_MS) {
-      deadlineMs = Math.max(deadlineMs, digestAtMs + windowMs + periodMs);
-    } else if (digestAgeMs > DIGEST_LATE_MS) {
-      deadlineMs = Math.max(deadlineMs, digestAtMs + MANAGER_SILENT_MS + 1);
-    }
-    const observedUntilMs = heard.reportedAtMs + MANAGER_SILENT_MS;
-    // A session that is steady or still being probed has not been reported as lost.
-    if (heard.isSteady || heard.session.probing)
-      deadlineMs = Math.max(deadlineMs, observedUntilMs + 1);
-    const isObserved = nowMs <= observedUntilMs && !isLagging;
-    return isObserved ? deadlineMs : this.#overload.extend(deadlineMs, windowMs, this.#size);
+  /** An extended timeout is checked earlier, because it moves back if a manager observes the node again. */
+  #checkAtMs(timeoutAtMs: number, nowMs: number): number {
+    return Math.min(timeoutAtMs, nowMs + MISSED_HEARTBEATS * this.#periodMs);
   }
 
-  #manager(managerId: string, nowMs: number): Reporter {
-    const manager = this.#managers.get(managerId) ?? {
-      digestAtMs: nowMs,
-      isLagging: false,
-      series: new SeriesReader(),
-    };
-    this.#managers.set(managerId, manager);
+  /** Returns the manager's record. The first digest of a manager without one is expected from now on. */
+  #manager(id: string, nowMs: number): Reporter {
+    let manager = this.#managers.get(id);
+    manager ??= { id, digestAtMs: nowMs, isLagging: false, series: new SeriesReader() };
+    this.#managers.set(id, manager);
     return manager;
   }
 
@@ -359,23 +313,22 @@ export class Liveness {
   #known(nodeId: string): Seen | undefined {
     const seen = this.#nodes.get(nodeId);
     if (seen === undefined || seen.departedAtMs !== undefined) return seen;
-    for (const [managerId, { series }] of this.#managers) {
+    for (const manager of this.#managers.values()) {
+      const { series } = manager;
       const listing = series.sessions.get(nodeId);
       if (listing === undefined) continue;
       const { heard } = seen;
       const { heardAtMs, arrivedAtMs: reportedAtMs } = series.summary;
       const isNewer =
         heard === undefined ||
-        (heard.managerId === managerId
-          ? reportedAtMs >= heard.reportedAtMs
-          : heardAtMs > heard.atMs);
+        (heard.manager === manager ? reportedAtMs >= heard.reportedAtMs : heardAtMs > heard.atMs);
       if (!isNewer) continue;
       const atMs = Math.max(heardAtMs, heard?.atMs ?? heardAtMs);
       const { listed: session, isCurrent } = listing;
       const { appliedRevision } = isCurrent ? series.summary : session;
-      seen.heard = { atMs, managerId, session, reportedAtMs, appliedRevision, isSteady: true };
+      seen.heard = { atMs, manager, session, reportedAtMs, appliedRevision, isSteady: true };
       seen.rhythm.punctualUntil(atMs, this.#periodMs);
-      if (atMs > seen.grantedAtMs) seen.isExcused = false;
+      if (atMs > seen.restartedAtMs) seen.isExcused = false;
     }
     return seen;
   }
@@ -384,7 +337,7 @@ export class Liveness {
     const present = this.#known(nodeId);
     if (present !== undefined) return present;
     const created: Seen = {
-      grantedAtMs: nowMs,
+      restartedAtMs: nowMs,
       heard: undefined,
       departedAtMs: undefined,
       description: undefined,
@@ -400,16 +353,16 @@ export class Liveness {
 function evaluateNode(
   node: Node,
   seen: Seen,
-  at: { deadlineMs: number; periodMs: number; nowMs: number },
+  at: { timeoutAtMs: number; periodMs: number; nowMs: number },
 ): NodeChange | undefined {
-  const isDown = node.status?.state === NodeState.DOWN;
   if (seen.departedAtMs !== undefined) {
-    return isDown ? undefined : down(node, 'the node shut down gracefully');
+    return isDown(node) ? undefined : down(node, 'left', 'the node shut down gracefully');
   }
-  if (at.nowMs >= at.deadlineMs || seen.heard === undefined) return undefined;
+  if (at.nowMs >= at.timeoutAtMs || seen.heard === undefined) return undefined;
   // A down node needs a recent heartbeat to become ready. It is not enough that a new leader has restarted the node's
   // timeout.
-  if (isDown && at.nowMs - seen.heard.atMs >= MISSED_HEARTBEATS * at.periodMs) return undefined;
+  if (isDown(node) && at.nowMs - seen.heard.atMs >= MISSED_HEARTBEATS * at.periodMs)
+    return undefined;
   const address = seen.heard.session.address;
   const status: NodeStatus = { state: NodeState.READY, message: '', address };
   const hasChanged =
@@ -422,17 +375,20 @@ function evaluateNode(
 
 /** Returns the time from which the node's silence is measured. */
 function lastSignMs(seen: Seen): number {
-  return Math.max(seen.grantedAtMs, seen.heard?.atMs ?? seen.grantedAtMs);
+  return Math.max(seen.restartedAtMs, seen.heard?.atMs ?? seen.restartedAtMs);
 }
 
-function lost(node: Node, silentMs: number): NodeChange {
+function isDown(node: Node): boolean {
+  return node.status?.state === NodeState.DOWN;
+}
+
+function heartbeatFailure(node: Node, seen: Seen, rule: DeadlineRule, nowMs: number): NodeChange {
   const name = node.description?.hostname || node.id;
-  const silence = `no heartbeat for ${Math.round(silentMs)} ms`;
-  return down(node, `heartbeat failure for node ${name}: ${silence}`);
+  const silentMs = Math.round(nowMs - (seen.heard?.atMs ?? seen.restartedAtMs));
+  return down(node, rule, `heartbeat failure for node ${name}: no heartbeat for ${silentMs} ms`);
 }
 
-function down(node: Node, message: string): NodeChange {
-  const address = node.status?.address ?? '';
-  const status = { state: NodeState.DOWN, message, address };
+function down(node: Node, downRule: DeadlineRule | 'left', message: string): NodeChange {
+  const status = { state: NodeState.DOWN, message, address: node.status?.address ?? '', downRule };
   return { nodeId: node.id, status, description: undefined };
 }

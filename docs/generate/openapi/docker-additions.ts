@@ -109,6 +109,9 @@ export const DOCKER_ADDITIONS: Section = {
         'OutwardOnly?': boolean(
           'True if the node can only connect outward, for example behind NAT.',
         ),
+        'DownRule?': string(
+          'The rule that set the deadline of a node that is down, such as `missed-heartbeats`.',
+        ),
       }),
     }),
     Task: openObject({

@@ -23,6 +23,7 @@ export type NodeJson = SwarmObjectJson &
       Message?: string;
       DiskPressure?: boolean;
       OutwardOnly?: boolean;
+      DownRule?: string;
     }>;
     ManagerStatus?: Readonly<{ Leader?: boolean; Reachability: string; Addr?: string }>;
   }>;

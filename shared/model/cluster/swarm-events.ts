@@ -206,7 +206,9 @@ function differences(
     return isNewResult ? { ...all, reason: 'canary-analysis', message: result } : all;
   }
   if (now.$case === 'node' && before?.$case === 'node') {
-    return changed(nodeFacts(before.value), nodeFacts(now.value));
+    const all = changed(nodeFacts(before.value), nodeFacts(now.value));
+    const { downRule: rule, message = '' } = now.value.status ?? {};
+    return all['state.new'] === 'down' && rule ? { ...all, rule, message } : all;
   }
   return {};
 }

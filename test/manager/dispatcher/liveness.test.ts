@@ -344,6 +344,24 @@ test('the down message includes the host and how long it has been silent', (t) =
   t.is(change?.status.message, 'heartbeat failure for node host-n1: no heartbeat for 3000 ms');
 });
 
+test('the status of a node has the rule that set its deadline only while the node is down', (t) => {
+  const store = storeOf({ m1: READY, n1: READY, n2: READY, n3: READY, n4: READY });
+  const liveness = new Liveness();
+  const rules = (atMs: number) =>
+    liveness.decide(store, TIMING, atMs).changes.map(({ nodeId, status }) => {
+      const node = store.get('node', nodeId);
+      if (node !== undefined) applyDirect(store, [updateAction('node', { ...node, status })]);
+      return `${nodeId} ${status.downRule}`;
+    });
+  liveness.digest(digest('m1', { m1: 0, n1: 0 }), store, 0);
+  liveness.digest(digest('m2', { n2: 0, n3: 0, n4: 0 }), store, 0);
+  liveness.digest(digest('m2', { n2: 0, n3: 0, n4: 0 }), store, 3_000);
+  t.deepEqual(rules(3_000), ['m1 missed-heartbeats']);
+  t.deepEqual(rules(4_000), ['n1 manager-lost']);
+  liveness.digest(digest('m2', { n1: 0 }, ['n2']), store, 4_500);
+  t.deepEqual(rules(4_500), ['n1 undefined', 'n2 left']);
+});
+
 test("a description from a node's session is not overwritten when its own manager reports it alive", (t) => {
   const store = storeOf({ n1: NodeState.READY });
   const liveness = new Liveness();

@@ -86,6 +86,7 @@ export function nodeJson(node: Node, tls?: ClusterTls) {
       // compare the state with fixed values.
       ...(pressure && { DiskPressure: true }),
       ...(description?.inboundProblem && { OutwardOnly: true }),
+      ...(node.status?.downRule && { DownRule: node.status.downRule }),
       Addr: node.status?.address ?? '',
     },
     ...(manager && {

@@ -861,6 +861,8 @@ export interface NodeStatus {
   state: NodeState;
   message: string;
   address: string;
+  /** The rule that set the deadline of a node that is down, or `left`. Absent before version 0.3.0. */
+  downRule?: string | undefined;
 }
 
 export interface ManagerStatus {
@@ -8568,7 +8570,7 @@ export const NodeTls: MessageFns<NodeTls> = {
 };
 
 function createBaseNodeStatus(): NodeStatus {
-  return { state: 0, message: "", address: "" };
+  return { state: 0, message: "", address: "", downRule: undefined };
 }
 
 export const NodeStatus: MessageFns<NodeStatus> = {
@@ -8581,6 +8583,9 @@ export const NodeStatus: MessageFns<NodeStatus> = {
     }
     if (message.address !== "") {
       writer.uint32(26).string(message.address);
+    }
+    if (message.downRule !== undefined) {
+      writer.uint32(34).string(message.downRule);
     }
     return writer;
   },
@@ -8622,6 +8627,14 @@ export const NodeStatus: MessageFns<NodeStatus> = {
             message.address = reader.string();
             continue;
           }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.downRule = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -8642,6 +8655,7 @@ export const NodeStatus: MessageFns<NodeStatus> = {
     message.state = object.state ?? 0;
     message.message = object.message ?? "";
     message.address = object.address ?? "";
+    message.downRule = object.downRule ?? undefined;
     return message;
   },
 };

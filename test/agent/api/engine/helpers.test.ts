@@ -246,14 +246,15 @@ test('swarmEvents() reports the changed attributes of a service and a node', (t)
     { name: 'web', 'replicas.new': '3', 'replicas.old': '1' },
   );
   const node = nodeFixture();
-  const down = { ...node, status: { state: 1, message: '', address: '' } } as const;
+  const status = { state: 1, message: 'silent', address: '', downRule: 'slow-link' } as const;
+  const down = { ...node, status } as const;
   t.like(
     swarmEvents({
       action: 'update',
       object: { kind: { $case: 'node', value: down } },
       previous: { kind: { $case: 'node', value: node } },
     })[0]?.attributes,
-    { 'state.new': 'down', 'state.old': 'ready' },
+    { 'state.new': 'down', 'state.old': 'ready', rule: 'slow-link', message: 'silent' },
   );
 });
 

@@ -78,7 +78,9 @@ test("the task history limit defaults to Swarm's value, and 0 stays 0", (t) => {
 test("a node shows its manager status, and its TLS info if it matches the cluster's", (t) => {
   const info = { TrustRoot: 'PEM', CertIssuerSubject: 's', CertIssuerPublicKey: 'k' };
   const node = {
-    ...nodeFixture({ status: { state: NodeState.DOWN, address: '10.0.0.1' } }),
+    ...nodeFixture({
+      status: { state: NodeState.DOWN, address: '10.0.0.1', downRule: 'overload' },
+    }),
     managerStatus: {
       raftId: '1',
       address: '10.0.0.1:2377',
@@ -94,7 +96,7 @@ test("a node shows its manager status, and its TLS info if it matches the cluste
   const done = reporting({ issuerDigest: 'new', rootDigests: ['new'], keyDigest: 'k' }, node);
   const shown = nodeJson(done, tls);
   t.like(wire(shown), {
-    Status: { State: 'down', Addr: '10.0.0.1' },
+    Status: { State: 'down', Addr: '10.0.0.1', DownRule: 'overload' },
     ManagerStatus: { Leader: true, Reachability: 'unreachable', Addr: '10.0.0.1:2377' },
     Spec: { Role: 'worker', Availability: 'active' },
     Description: { Hostname: node.description?.hostname },
