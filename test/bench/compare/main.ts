@@ -1,25 +1,19 @@
 /**
- * Usage: npm run bench:compare -- COMMIT [--runs 3] [--only SCENARIO,...]
- * Measures this checkout and an earlier commit alternately, each on a new cluster of three managers, and prints the
- * medians and their ratios. Requires root.
+ * Usage: npm run bench:compare -- swarm|COMMIT [--runs 3] [--only SCENARIO,...]
+ * Measures this checkout and either Docker Swarm or an earlier commit alternately, each on a new cluster of three
+ * managers, and prints the medians and their ratios. Requires root.
  */
-import { execFileSync, spawnSync } from 'node:child_process';
-import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { messageOf } from '../../../shared/errors.ts';
-import { TestCluster } from '../../e2e/support/cluster.ts';
 import { median } from '../scale/measure.ts';
-import { SCENARIOS, type Scenario } from './scenarios.ts';
-import { Session } from './session.ts';
+import { FAILURE_SCENARIOS, SCENARIOS, type Scenario } from './scenarios.ts';
+import { type System, start, systemsOf, THIS_CHECKOUT } from './systems.ts';
 
-const ROOT = fileURLToPath(new URL('../../..', import.meta.url));
-const USAGE = `usage: npm run bench:compare -- COMMIT [--runs 3] [--only ${Object.keys(SCENARIOS).join(',')}]`;
+const USAGE = `usage: npm run bench:compare -- swarm|COMMIT [--runs 3] [--only ${Object.keys(SCENARIOS).join(',')}]`;
 /** `churn` takes several minutes, so it runs only on request. */
 const DEFAULT_SCENARIOS = Object.keys(SCENARIOS).filter((name) => name !== 'churn');
 
-type Version = Readonly<{ name: string; root: string; figures: Map<string, number[]> }>;
-
-const cluster = new TestCluster('b-cmp');
+type Column = Readonly<{ system: System; figures: Map<string, number[]> }>;
 
 function readArguments() {
   const { values, positionals } = parseArgs({
@@ -29,7 +23,7 @@ function readArguments() {
       only: { type: 'string', default: DEFAULT_SCENARIOS.join(',') },
     },
   });
-  const [revision, ...rest] = positionals;
+  const [baseline, ...rest] = positionals;
   const runs = Number(values.runs);
   const names = values.only.split(',');
   const isValid =
@@ -37,59 +31,65 @@ function readArguments() {
     Number.isInteger(runs) &&
     runs > 0 &&
     names.every((name) => Object.hasOwn(SCENARIOS, name));
-  if (revision === undefined || !isValid) throw new Error(USAGE);
+  if (baseline === undefined || !isValid) throw new Error(USAGE);
   const scenarios = Object.entries(SCENARIOS).filter(([name]) => names.includes(name));
-  return { revision, runs, scenarios };
-}
-
-function extract(revision: string): Version {
-  const args = ['rev-parse', '--verify', '--quiet', '--short=8', `${revision}^{commit}`];
-  const name = spawnSync('git', args, { cwd: ROOT, encoding: 'utf8' }).stdout.trim();
-  if (name === '') throw new Error(`${revision} is not a commit of this repository`);
-  execFileSync('bash', ['test/support/released-version.sh', name], { cwd: ROOT, stdio: 'inherit' });
-  return { name, root: `${ROOT}.cache/versions/${name}`, figures: new Map() };
+  return { baseline, runs, scenarios };
 }
 
 async function measure(
-  { name, root, figures }: Version,
+  { system, figures }: Column,
   scenarios: readonly [string, Scenario][],
 ): Promise<void> {
-  await cluster.down();
-  await cluster.up(3, 3, '--root', root);
-  const session = new Session(cluster, root);
-  for (const [, scenario] of scenarios) {
+  const selected = scenarios.filter(
+    ([name]) => system.heartbeat === undefined || Object.hasOwn(FAILURE_SCENARIOS, name),
+  );
+  if (selected.length === 0) return;
+  const session = await start(system);
+  for (const [, scenario] of selected) {
     await scenario(session, (title, value) => {
-      console.error(`${name}: ${title}: ${value.toFixed(2)}`);
+      console.error(`${system.name}: ${title}: ${value.toFixed(2)}`);
       figures.set(title, [...(figures.get(title) ?? []), value]);
     });
   }
 }
 
-function printTable(current: Version, earlier: Version): void {
-  console.log(`| lower is better | ${current.name} | ${earlier.name} | ratio |\n|---|---|---|---|`);
+function printTable(current: Column, others: readonly Column[]): void {
+  const printRow = (cells: readonly string[]) => console.log(`| ${cells.join(' | ')} |`);
+  const text = (value: number) => value.toFixed(value < 10 ? 2 : 0);
+  const names = others.flatMap(({ system }) => [system.name, 'ratio']);
+  const header = ['lower is better', current.system.name, ...names];
+  printRow(header);
+  printRow(header.map(() => '---'));
   for (const [title, values] of current.figures) {
-    const [now, before] = [median(values), median(earlier.figures.get(title) ?? [])];
-    const text = (value: number) => value.toFixed(value < 10 ? 2 : 0);
-    console.log(`| ${title} | ${text(now)} | ${text(before)} | ${(now / before).toFixed(2)} |`);
+    const own = median(values);
+    const cells = others.flatMap(({ figures }) => {
+      const other = figures.get(title);
+      return other ? [text(median(other)), (own / median(other)).toFixed(2)] : ['', ''];
+    });
+    printRow([title, text(own), ...cells]);
   }
 }
 
 async function main(): Promise<void> {
-  const { revision, runs, scenarios } = readArguments();
-  const earlier = extract(revision);
-  const current: Version = { name: 'this checkout', root: ROOT, figures: new Map() };
-  process.once('SIGINT', () => void cluster.down().finally(() => process.exit(130)));
+  const { baseline, runs, scenarios } = readArguments();
+  const columnOf = (system: System): Column => ({ system, figures: new Map() });
+  const current = columnOf(THIS_CHECKOUT);
+  const others = systemsOf(baseline).map(columnOf);
+  const columns = [current, ...others];
+  // All systems use the same cluster name, so this removes whichever one is running.
+  const down = () => THIS_CHECKOUT.cluster.down();
+  process.once('SIGINT', () => void down().finally(() => process.exit(130)));
   try {
     for (let run = 0; run < runs; run++) {
-      // Alternate the order, so that a drift in the machine's speed affects both versions.
-      for (const version of run % 2 === 0 ? [current, earlier] : [earlier, current]) {
-        await measure(version, scenarios);
+      // Alternate the order, so that a drift in the machine's speed affects all systems.
+      for (const column of run % 2 === 0 ? columns : columns.toReversed()) {
+        await measure(column, scenarios);
       }
     }
   } finally {
-    await cluster.down();
+    await down();
   }
-  printTable(current, earlier);
+  printTable(current, others);
 }
 
 await main().catch((error) => {

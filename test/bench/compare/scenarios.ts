@@ -1,5 +1,4 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { IMAGE } from '../../e2e/support/cluster.ts';
 import { median } from '../scale/measure.ts';
 import { elapsedMs, poll, repeat, type Session } from './session.ts';
 
@@ -10,19 +9,39 @@ export type Scenario = (session: Session, record: Recorder) => Promise<void>;
 const SETTLE_MS = 1_500;
 /** Long enough for the daemons' idle garbage collection. */
 const IDLE_MS = 20_000;
+const IDLE_CPU_WINDOW_MS = 10_000;
 const CHURNED_CONTAINERS = 1_100;
+/** Matches every process of a host except its init process and the processes in containers. */
+const DAEMONS = /^(?!init |workload )/;
 
 const memory: Scenario = async (session, record) => {
   await sleep(IDLE_MS);
-  const daemons = /^(?!init |workload )/;
   const hosts = await Promise.all(
-    session.cluster.hosts.map((host) => session.memoryMiB(host, daemons)),
+    session.cluster.hosts.map((host) => session.memoryMiB(host, DAEMONS)),
   );
   record('memory of an idle manager host, MiB', median(hosts));
+  const before = await session.cpuSeconds();
+  await sleep(IDLE_CPU_WINDOW_MS);
+  const usedMs = ((await session.cpuSeconds()) - before) * 1000;
+  record('CPU usage of the idle cluster, % of a core', (usedMs / IDLE_CPU_WINDOW_MS) * 100);
+};
+
+const density: Scenario = async (session, record) => {
+  const host = await session.follower();
+  const service = await session.createService(50, `node.hostname==${host.name}`);
+  await session.awaitRunning(service, 50);
+  await sleep(IDLE_MS);
+  record('memory of a host with 50 containers, MiB', await session.memoryMiB(host, DAEMONS));
+  await session.removeService(service);
+};
+
+const run: Scenario = async ({ cluster, manager, image }, record) => {
+  const durationsMs = await repeat(15, 1, () => cluster.ok(manager, 'run --rm', image, 'true'));
+  record('docker run --rm, ms', median(durationsMs));
 };
 
 const tasks: Scenario = async (session, record) => {
-  for (const count of [1, 10, 50]) {
+  for (const count of [1, 10, 50, 100]) {
     await sleep(SETTLE_MS);
     let service = '';
     const create = async () => {
@@ -78,11 +97,11 @@ const api: Scenario = async (session, record) => {
   );
 };
 
-/** Runs containers through three operations each, and measures how much memory shoald still holds afterwards. */
+/** Runs containers through three operations each, and measures how much memory the daemon still holds afterwards. */
 const churn: Scenario = async (session, record) => {
   await repeat(CHURNED_CONTAINERS, 4, async () => {
     const { Id } = await session.call<{ Id: string }>('POST', '/containers/create', {
-      Image: IMAGE,
+      Image: session.image,
       Cmd: ['true'],
     });
     await session.call('POST', `/containers/${Id}/start`);
@@ -90,9 +109,43 @@ const churn: Scenario = async (session, record) => {
   });
   await sleep(IDLE_MS);
   record(
-    'memory of shoald after 3,300 container operations, MiB',
-    await session.memoryMiB(session.manager, /^shoald /),
+    'memory of the daemon after 3,300 container operations, MiB',
+    await session.memoryMiB(session.manager, /^(shoald|dockerd) /),
   );
+};
+
+/** Kills a follower that runs 10 of a service's 30 tasks. */
+const failover: Scenario = async (session, record) => {
+  const service = await session.createService(30);
+  await session.awaitRunning(service, 30);
+  await sleep(SETTLE_MS);
+  const host = await session.follower();
+  const node = await session.nodeId(host);
+  const fail = async () => {
+    await session.cluster.local('kill', '--host', host.name);
+    await session.awaitReplaced(session.manager, service, 30, node);
+  };
+  record('a host fails, until its tasks run elsewhere, ms', await elapsedMs(fail));
+  await session.revive(host);
+  await session.removeService(service);
+};
+
+/** Kills the leader, which runs 3 of a service's 9 tasks. */
+const election: Scenario = async (session, record) => {
+  const { cluster } = session;
+  const service = await session.createService(9);
+  await session.awaitRunning(service, 9);
+  await sleep(SETTLE_MS);
+  const leader = await cluster.leader(session.manager);
+  const node = await session.nodeId(leader);
+  const killedAtMs = performance.now();
+  await cluster.local('kill', '--host', leader.name);
+  const writtenAtMs = await session.firstWriteAtMs(cluster.hosts.filter((host) => host !== leader));
+  record('the leader fails, until the next write, ms', writtenAtMs - killedAtMs);
+  await session.awaitReplaced(cluster.host(leader === session.manager ? 2 : 1), service, 9, node);
+  record('the leader fails, until its tasks run elsewhere, ms', performance.now() - killedAtMs);
+  await session.revive(leader);
+  await session.removeService(service);
 };
 
 const join: Scenario = async (session, record) => {
@@ -126,5 +179,18 @@ const join: Scenario = async (session, record) => {
   }
 };
 
+/** The scenarios whose results depend on the heartbeat period. */
+export const FAILURE_SCENARIOS = { failover, election };
+
 /** The scenarios in the order in which they run. `join` is last, because its hosts stay in the cluster. */
-export const SCENARIOS = { memory, tasks, rolling, api, churn, join };
+export const SCENARIOS = {
+  memory,
+  density,
+  tasks,
+  run,
+  rolling,
+  api,
+  churn,
+  ...FAILURE_SCENARIOS,
+  join,
+};

@@ -1,9 +1,11 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type Host, IMAGE, type TestCluster } from '../../e2e/support/cluster.ts';
+import type { Host, TestCluster } from '../../e2e/support/cluster.ts';
 import { pssMiB, sum } from '../scale/measure.ts';
 
 const POLL_MS = 20;
 const TIMEOUT_MS = 120_000;
+const WRITE_INTERVAL_MS = 100;
+const WRITE_TIMEOUT_MS = 2_000;
 
 /** Polls more often than the tests' `until`, because the interval is part of the measured time. */
 export async function poll(what: string, isDone: () => Promise<boolean>): Promise<void> {
@@ -38,13 +40,16 @@ export async function repeat(
 /** The Engine API of one cluster that is being measured. */
 export class Session {
   readonly cluster: TestCluster;
-  /** The checkout that the cluster's hosts run. */
+  /** The `--root` option of the cluster's hosts. */
   readonly root: string;
+  /** The ID of an image that every host has. With a tag, the engines would query a registry. */
+  readonly image: string;
   #names = 0;
 
-  constructor(cluster: TestCluster, root: string) {
+  constructor(cluster: TestCluster, root: string, image: string) {
     this.cluster = cluster;
     this.root = root;
+    this.image = image;
   }
 
   get manager(): Host {
@@ -62,20 +67,27 @@ export class Session {
   }
 
   /** Returns the spec of a service whose tasks sleep and exit promptly on SIGTERM. */
-  serviceSpec(name: string, replicas: number, env = 'V=1') {
+  serviceSpec(name: string, replicas: number, env = 'V=1', constraints: readonly string[] = []) {
     const Command = ['sh', '-c', 'trap "exit 0" TERM; sleep 1000000 & wait'];
     return {
       Name: name,
-      TaskTemplate: { ContainerSpec: { Image: IMAGE, Command, Env: [env] } },
+      TaskTemplate: {
+        ContainerSpec: { Image: this.image, Command, Env: [env] },
+        Placement: { Constraints: constraints },
+      },
       Mode: { Replicated: { Replicas: replicas } },
       UpdateConfig: { Parallelism: 2, Order: 'stop-first' },
     };
   }
 
   /** Creates a service and returns its name. */
-  async createService(replicas: number): Promise<string> {
+  async createService(replicas: number, ...constraints: string[]): Promise<string> {
     const name = this.newName();
-    await this.call('POST', '/services/create', this.serviceSpec(name, replicas));
+    await this.call(
+      'POST',
+      '/services/create',
+      this.serviceSpec(name, replicas, 'V=1', constraints),
+    );
     return name;
   }
 
@@ -86,6 +98,62 @@ export class Session {
       );
       return running.length === count;
     });
+  }
+
+  /** Waits until `observer` reports `count` running tasks on nodes other than `lostNode`. */
+  awaitReplaced(observer: Host, service: string, count: number, lostNode: string): Promise<void> {
+    return poll(`${count} tasks on the remaining nodes`, async () => {
+      // Reads fail while there is no leader.
+      const tasks = await this.cluster.tasks(observer, service).catch(() => []);
+      const running = tasks.filter(
+        ({ Status, NodeID }) => Status.State === 'running' && NodeID !== lostNode,
+      );
+      return running.length === count;
+    });
+  }
+
+  /**
+   * Sends writes to `hosts` until one succeeds, and returns the `performance.now()` of that response. The attempts
+   * overlap, because a manager can hold a request for a lost leader until after the election.
+   */
+  async firstWriteAtMs(hosts: readonly Host[]): Promise<number> {
+    const acceptedAtMs: number[] = [];
+    const attempt = async (host: Host) => {
+      const config = { Name: this.newName(), Data: 'eA==' };
+      const answer = await this.cluster
+        .api(host, 'POST', '/configs/create', config, { timeoutMs: WRITE_TIMEOUT_MS })
+        .catch(() => undefined);
+      if (answer?.status === 201) acceptedAtMs.push(performance.now());
+    };
+    await poll('a write to succeed', async () => {
+      for (const host of hosts) void attempt(host);
+      await sleep(WRITE_INTERVAL_MS - POLL_MS);
+      return acceptedAtMs.length > 0;
+    });
+    return Math.min(...acceptedAtMs);
+  }
+
+  async nodeId(host: Host): Promise<string> {
+    const info = await this.call<{ Swarm: { NodeID: string } }>('GET', '/info', undefined, host);
+    return info.Swarm.NodeID;
+  }
+
+  /** Returns a manager that is neither the leader nor the host that receives the API calls. */
+  async follower(): Promise<Host> {
+    const leader = await this.cluster.leader(this.manager);
+    return this.cluster.host(leader === this.cluster.host(3) ? 2 : 3);
+  }
+
+  /** Starts a host that was killed, and waits until all nodes are ready. */
+  async revive(host: Host): Promise<void> {
+    await this.cluster.local('start', '--host', host.name);
+    await this.cluster.ready(this.manager, this.cluster.hosts.length);
+  }
+
+  /** Returns the CPU time that all hosts have used, including their containers. */
+  async cpuSeconds(): Promise<number> {
+    const read = async ({ name }: Host) => Number(await this.cluster.local('cpu', '--host', name));
+    return sum(await Promise.all(this.cluster.hosts.map(read)));
   }
 
   /** Removes a service, and waits until no host has a container. */
