@@ -146,7 +146,7 @@ export const verify = command({
     const names = needsListing ? (await source.list()).sort() : [];
     if (rest.length === 0) {
       const stored = names.flatMap((name) => parseBackupName(name) ?? []);
-      backups = flags.all ? stored : newestBackups(stored);
+      backups = flags.all ? stored : newestBackups(stored, Date.now());
     }
     if (backups.length === 0) throw new Error('the target contains no backups');
     const { value } = await passphrase(flags['passphrase-file'], false);

@@ -1,6 +1,5 @@
-import { backupName, timeOf } from '../../shared/backups/names.ts';
+import { backupName, MAX_SKEW_MS, timeOf } from '../../shared/backups/names.ts';
 import type { BackupAttempt } from '../../shared/gen/shoal/v1/objects.ts';
-import { MAX_SKEW_MS } from './due.ts';
 
 /** `continues` is set if an earlier attempt for the same scheduled time can have stored some of the backups. */
 export type Attempt = BackupAttempt & Readonly<{ continues: boolean }>;

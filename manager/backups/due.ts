@@ -1,3 +1,4 @@
+import { MAX_SKEW_MS } from '../../shared/backups/names.ts';
 import type { BackupSchedule, BackupStatus } from '../../shared/gen/shoal/v1/objects.ts';
 import { lastTime, nextTime, parseCron } from '../../shared/model/jobs/cron.ts';
 
@@ -13,8 +14,6 @@ export type NextBackup =
 
 /** Delay before retrying a failed backup. */
 export const RETRY_MS = 10 * 60_000;
-/** A stored time that is further ahead than this shows that the clock was set back, and not that two leaders differ. */
-export const MAX_SKEW_MS = 60_000;
 
 /**
  * Returns when the next backup is due. If several scheduled times were missed without a leader, only the last counts.

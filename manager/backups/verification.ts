@@ -88,8 +88,9 @@ async function verifyNewest(
     hasMadeOne && states.length === 0 ? ["the target has no backup of the cluster's state"] : [];
   const stored = new Set([...states, ...volumes].map(({ name }) => name));
   const damaged = new Set(knownDamaged.filter((name) => stored.has(name)));
+  const nowMs = deps.clock.now();
   let passed = 0;
-  for (const backup of newestBackups([...states, ...volumes]).filter(isCurrent)) {
+  for (const backup of newestBackups([...states, ...volumes], nowMs).filter(isCurrent)) {
     try {
       await deps.verify(backup, await files.read(backup.name, signal), passphrase);
       damaged.delete(backup.name);
@@ -104,7 +105,8 @@ async function verifyNewest(
   }
   const names = async () =>
     (await files.list(backupsOf(clusterId), signal)).map(({ name }) => name);
-  const [newest] = newestBackups(states);
+  // A backup with a past date comes first, and has the current images.
+  const [newest] = newestBackups(states, nowMs);
   const images = newest && imageListFor(await names(), newest);
   if (images !== undefined && isCurrent(images)) {
     try {

@@ -2,6 +2,8 @@
 export type StoredFile = Readonly<{ name: string; bytes: number | undefined }>;
 
 const SUFFIX = '.backup';
+/** A stored time that is further ahead than this shows that the clock was set back, and not that two hosts differ. */
+export const MAX_SKEW_MS = 60_000;
 
 /** Returns the backup name for a time, to the second. */
 export function backupName(clusterId: string, forMs: number): string {
@@ -80,8 +82,17 @@ export function withAccepted(accepted: readonly string[], name: string): string[
   return [...accepted.filter((one) => seriesOf(one) !== seriesOf(name)), name].slice(-MAX_ACCEPTED);
 }
 
-/** Returns the newest backup of each series. */
-export function newestBackups(backups: readonly NamedBackup[]): NamedBackup[] {
+/** Reports whether a backup has a future date. The backups after the correction of a clock have earlier dates. */
+export function isFutureBackup({ atMs }: Pick<NamedBackup, 'atMs'>, nowMs: number): boolean {
+  return atMs > nowMs + MAX_SKEW_MS;
+}
+
+/**
+ * Returns the newest backup of each series. A series with both past and future dates gets the newest of each, because
+ * either can have been written last.
+ */
+export function newestBackups(backups: readonly NamedBackup[], nowMs: number): NamedBackup[] {
   const oldestFirst = backups.toSorted((a, b) => a.atMs - b.atMs);
-  return [...new Map(oldestFirst.map((one) => [seriesOf(one.name), one])).values()];
+  const keyOf = (one: NamedBackup) => `${seriesOf(one.name)} ${isFutureBackup(one, nowMs)}`;
+  return [...new Map(oldestFirst.map((one) => [keyOf(one), one])).values()];
 }

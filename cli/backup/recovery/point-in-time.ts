@@ -1,4 +1,4 @@
-import { parseBackupName, type StoredFile } from '../../../shared/backups/names.ts';
+import { isFutureBackup, parseBackupName, type StoredFile } from '../../../shared/backups/names.ts';
 import { UsageError } from '../../command-line/arguments.ts';
 import type { StoredBackup } from './volume-plan.ts';
 
@@ -37,6 +37,20 @@ export function usableBackups(
   if (untilMs > 0 && oldest.atMs > untilMs)
     throw new UsageError(`invalid --at: the oldest backup is from ${timeText(oldest.atMs)}`);
   return all.filter((one) => one.clusterId === id && (untilMs === 0 || one.atMs <= untilMs));
+}
+
+/**
+ * Throws if the dates do not show which backup was written last. A backup from a clock that was ahead would otherwise
+ * be preferred to all backups since the correction. `backups` has the newest first.
+ */
+export function requireKnownOrder(backups: readonly StoredBackup[], nowMs: number): void {
+  const future = backups.find((one) => isFutureBackup(one, nowMs));
+  const past = backups.filter((one) => !isFutureBackup(one, nowMs));
+  if (future === undefined || !past.some(({ volume }) => volume === '')) return;
+  const [futureTime, pastTime] = [future, past[0]].map((one) => timeText(one?.atMs ?? 0));
+  throw new UsageError(
+    `cannot determine the newest backup, because ${future.name} is dated in the future. If the cluster's clock was ahead and has been corrected since, add --at ${pastTime}. If it was never corrected, or this host's clock is behind, add --at ${futureTime}`,
+  );
 }
 
 export function timeText(atMs: number): string {

@@ -11,6 +11,7 @@ import { damaged } from '../../../shared/backups/format.ts';
 import { sealBackup } from '../../../shared/backups/io/sealed-backup.ts';
 import { verifyBackup } from '../../../shared/backups/io/verify-backup.ts';
 import { verifyImages } from '../../../shared/backups/io/verify-images.ts';
+import { backupName } from '../../../shared/backups/names.ts';
 import { silentLog } from '../../../shared/log.ts';
 import { tar } from '../../fuzz/tar.ts';
 import { HOUR_MS, scheduledCluster } from './support.ts';
@@ -118,6 +119,25 @@ test('retention keeps the last good backups while the newer ones are damaged', a
     seen.push(`${hoursOf(files.keys())}/${hoursOf(status()?.verification?.damaged ?? [])}`);
   }
   t.deepEqual(seen, ['1/', '12/2', '123/23', '134/3', '45/']);
+  stop.abort();
+  await ended;
+});
+
+test('a backup with a future date does not keep the latest one from being verified', async (t) => {
+  const the = await scheduledCluster({ verifySchedule: '30 * * * *' });
+  const { store, clock, files } = the;
+  const nameAt = (hours: number) =>
+    backupName(store.cluster()?.id ?? '', clock.now() + hours * HOUR_MS);
+  const [latest, future] = [nameAt(0), nameAt(9)];
+  for (const name of [nameAt(-1), latest, nameAt(8), future]) files.set(name, Buffer.alloc(1));
+  const verified: string[] = [];
+  const verify: VerificationDeps['verify'] = async ({ name }) => void verified.push(name);
+  const stop = new AbortController();
+  const deps = { ...the, log: silentLog, openStore: () => the.target, verify, verifyImages };
+  const ended = runBackupVerification(deps, stop.signal);
+  await clock.advance(HOUR_MS / 2);
+  await the.until(() => store.cluster()?.backupStatus?.verification?.doneUntilMs === clock.now());
+  t.deepEqual(verified, [latest, future]);
   stop.abort();
   await ended;
 });

@@ -8,7 +8,7 @@ import type { RestoreOptions } from '../../cluster.ts';
 import type { SizedBackupSource } from '../../io/backup-source.ts';
 import type { Passphrase } from '../../passphrase-variants.ts';
 import { collisionText, expectedPairs, type Plan, pairsText, planText } from '../plan-text.ts';
-import { timeText, usableBackups } from '../point-in-time.ts';
+import { requireKnownOrder, timeText, usableBackups } from '../point-in-time.ts';
 import { checkChoices, chooseReplacements, type Pair, parseChoices } from '../replacements.ts';
 import { serviceName } from '../state.ts';
 import { collisionsOf } from '../volume-placement.ts';
@@ -59,6 +59,7 @@ export async function recoverCluster(engine: Engine, options: RecoverOptions): P
   const clusterId = begun ? parseBackupName(begun.Backup)?.clusterId : options.clusterId;
   const untilMs = begun?.UntilMs ?? options.untilMs;
   const backups = usableBackups(await options.source.files(), clusterId, untilMs);
+  if (begun === undefined && untilMs === 0) requireKnownOrder(backups, Date.now());
   const states = backups.filter(({ name, volume }) => (begun ? name === begun.Backup : !volume));
   if (states.length === 0) throw new Error(`the target no longer contains ${begun?.Backup}`);
   const passphrase = await options.passphrase();

@@ -1,6 +1,10 @@
 import test from 'ava';
 import { planText } from '../../../../cli/backup/recovery/plan-text.ts';
-import { parseUntilMs, usableBackups } from '../../../../cli/backup/recovery/point-in-time.ts';
+import {
+  parseUntilMs,
+  requireKnownOrder,
+  usableBackups,
+} from '../../../../cli/backup/recovery/point-in-time.ts';
 import {
   checkChoices,
   chooseReplacements,
@@ -232,6 +236,15 @@ test('usableBackups() selects a cluster and a point in time', (t) => {
   t.throws(() => usableBackups([file(1, 'v')], undefined, 0), {
     message: /no backup of a cluster/,
   });
+});
+
+test('the user chooses between past backups and those with a future date', (t) => {
+  const backups = usableBackups([file(1), file(2), file(2, 'v'), file(9)], undefined, 0);
+  t.throws(() => requireKnownOrder(backups, 3 * DAY_MS), {
+    message: /dated in the future.* --at 1970-01-03T00:00:00Z\. .* --at 1970-01-10T00:00:00Z$/,
+  });
+  t.notThrows(() => requireKnownOrder(backups, 9 * DAY_MS - 5_000), 'the clocks differ slightly');
+  t.notThrows(() => requireKnownOrder(backups, 0), 'the clock of this host has not been set');
 });
 
 test('--node cannot change a replacement that an earlier run has made', (t) => {
