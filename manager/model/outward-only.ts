@@ -6,6 +6,7 @@ import {
   type Service,
   type Task,
 } from '../../shared/gen/shoal/v1/objects.ts';
+import { CSI_TYPE_LABEL } from '../../shared/labels/names.ts';
 import { routesOfTask } from '../../shared/model/http/service-routes.ts';
 import { isNodeLocal } from '../../shared/model/network/node-local.ts';
 import { meetsConstraints, parseConstraints } from '../../shared/model/service/constraint.ts';
@@ -35,7 +36,9 @@ export function needsInbound(view: View, service: Service | undefined, task: Tas
   if (service === undefined || outwardOnlyNodes(view).length === 0) return false;
   if (service.spec?.mode?.$case.startsWith('global')) return false;
   const isPublished = task.ports.some(({ publishMode }) => publishMode !== 'host');
-  if (isPublished || routesOfTask(task).length > 0) return hasReachableNode(view, () => true);
+  const isController = service.spec?.labels[CSI_TYPE_LABEL] === 'controller';
+  if (isPublished || isController || routesOfTask(task).length > 0)
+    return hasReachableNode(view, () => true);
   return (task.spec?.networks ?? []).some(({ target }) => {
     const network = view.get('network', target);
     if (network === undefined || isNodeLocal(network.spec)) return false;

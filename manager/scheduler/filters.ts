@@ -238,7 +238,7 @@ function inboundFilter(homeNodeId = ''): Filter {
     passes: ({ node }) => !isOutwardOnly(node) || node.id === homeNodeId,
     explain: (count) => `${nodes(count)} can only connect outward`,
     detail: () =>
-      'can only connect outward, but the routing mesh, HTTP routes and overlay networks need inbound traffic',
+      'can only connect outward, but the routing mesh, HTTP routes, overlay networks and CSI controllers need inbound traffic',
   };
 }
 

@@ -41,12 +41,14 @@ export function controllersOf(view: ReadView, volume: Volume): Instance[] {
   const running = (isLocal ? atHome : instances).filter(
     ({ node, driver }) => driver.controller && node.status?.state === NodeState.READY,
   );
+  // The leader connects to the controller's node, so a node that can only connect outward is the last choice.
+  const reachable = running.filter(({ node }) => !node.description?.inboundProblem);
   // Each volume starts at another controller, which spreads node-local volumes over the nodes.
   const offset = [...volume.id].reduce((sum, char) => sum + char.charCodeAt(0), 0);
-  const start = offset % Math.max(1, running.length);
-  const rotated = [...running.slice(start), ...running.slice(0, start)];
+  const start = offset % Math.max(1, reachable.length);
+  const ordered = [...reachable.slice(start), ...reachable.slice(0, start), ...running];
   const topologies = [volume.info ? home : [], volume.spec?.preferred, home];
-  return [...new Set([...topologies.flatMap((allowed) => within(rotated, allowed)), ...rotated])];
+  return [...new Set([...topologies.flatMap((allowed) => within(ordered, allowed)), ...ordered])];
 }
 
 /** Reports whether only the driver's node service is deployed, as opposed to a controller that is not running. */

@@ -62,6 +62,7 @@ for (const [what, spec, expected] of [
   ['a published port', PUBLISHED, [0, 2]],
   ['an HTTP route', { labels: { 'shoal.http.host': 'a.test', 'shoal.http.port': '80' } }, [0, 2]],
   ['an overlay network', { task: { networks } }, [0, 2]],
+  ['a CSI controller', { labels: { 'shoal.csi.id': 'd', 'shoal.csi.type': 'controller' } }, [0, 2]],
   ['no network', {}, [1, 1]],
   ['a host-mode port', { endpoint: { ports: [{ ...PORT, publishMode: 'host' }] } }, [1, 1]],
   ['the global mode', { ...PUBLISHED, mode: { $case: 'global', value: {} } }, [1, 1]],

@@ -9,13 +9,14 @@ const at = (host: string) => ({ segments: { host } });
 const ON_A = { info: { accessible: [at('a')] } };
 const SOURCE = Volume.fromPartial({ id: 'source', spec: { name: 'source' }, ...ON_A });
 
-/** Each node is its own topology. Its parts are `c` for a controller and `n` for a node service. */
+/** Each node is its own topology. Its parts are `c` for a controller, `n` for a node service and `o` if it is outward only. */
 async function cluster(parts: Readonly<Record<string, string>>, types: readonly string[]) {
   const node = Object.entries(parts).map(([id, has]) => {
     const service = has.includes('n') ? { nodeId: id, topology: at(id) } : undefined;
     const csi = has ? [{ name: 'd', controller: has.includes('c'), node: service }] : [];
     const status = { state: NodeState.READY };
-    return Node.fromPartial({ ...nodeFixture({ id, status }), description: { storage: { csi } } });
+    const description = { storage: { csi }, inboundProblem: has.includes('o') ? 'NAT' : undefined };
+    return Node.fromPartial({ ...nodeFixture({ id, status }), description });
   });
   const service = types.map((text) => {
     const [type = '', mode, ...constraints] = text.split(' ');
@@ -50,6 +51,19 @@ test('only a central controller receives the calls for a volume on another node'
       t.deepEqual(ids, [...expected], JSON.stringify([parts, services, pending]));
     }
   }
+});
+
+test('a controller on an outward-only node is called last, unless its node has the volume', async (t) => {
+  const store = await cluster({ a: 'cno', b: 'cn', c: 'cn' }, ['monolith global']);
+  const orderOf = (id: string, more = {}) =>
+    controllersOf(store, Volume.fromPartial({ id, spec: { driver: 'd' }, ...more }))
+      .map(({ node }) => node.id)
+      .join('');
+  t.deepEqual(
+    ['0', '1', '2'].map((id) => orderOf(id)),
+    ['bca', 'cba', 'bca'],
+  );
+  t.is(orderOf('0', ON_A), 'a');
 });
 
 test('a volume that is attached by its id needs a controller only if one is deployed', async (t) => {
