@@ -25,12 +25,17 @@ process.on('uncaughtExceptionMonitor', ({ code }: NodeJS.ErrnoException) => {
   if (code === 'EPIPE') process.exit(ENDED_BY_SIGPIPE);
 });
 
-try {
-  await run(process.argv.slice(2));
-} catch (error) {
+function report(error: unknown): void {
   const isUsage = error instanceof UsageError;
   warn(errorText(error));
   if (isUsage && !(error instanceof UnknownFlagError))
     process.stderr.write('See "shoal --help".\n');
   process.exitCode ??= isUsage ? 2 : 1;
 }
+
+// A bundle cannot use top-level await. Without it, Node exits with 0 if a command waits for an event that cannot occur.
+const reportUnfinished = (): void => report(new Error('the command stopped before it finished'));
+process.once('beforeExit', reportUnfinished);
+void run(process.argv.slice(2))
+  .catch(report)
+  .finally(() => process.off('beforeExit', reportUnfinished));

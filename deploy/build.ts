@@ -9,6 +9,8 @@ import { stripSources } from './strip.ts';
 
 const [, , directory] = process.argv;
 if (directory === undefined) throw new Error('usage: build.ts DIRECTORY');
-// The CLI and the dashboard load their modules individually.
-stripSources(['cli', 'shared', 'web'], directory);
-await bundlePrograms(fileURLToPath(new URL('..', import.meta.url)), 'agent/main.ts', directory);
+// The browser loads the dashboard's modules individually.
+stripSources(['shared', 'web'], directory);
+const root = fileURLToPath(new URL('..', import.meta.url));
+for (const program of ['agent/main.ts', 'cli/main.ts'])
+  await bundlePrograms(root, program, directory);

@@ -35,3 +35,27 @@ node_flags=(--use-openssl-ca)
 
 # Builds a checkout's JavaScript into the directory $1.
 build_into() { "$node" "${node_flags[@]}" --disable-warning=ExperimentalWarning "$root/deploy/build.ts" "$1"; }
+
+# Sets $build to the directory of the bundled programs (see build.ts).
+find_build() {
+  build=$root/dist
+  # Earlier versions use `compiled`. After a downgrade, they could not run from a directory that contains bundles.
+  ! is_checkout || build=$root/node_modules/.cache/shoal/build
+}
+# Reports whether no source file or npm package has changed since the build. It uses ctime, because copied files can keep an old mtime.
+is_build_current() {
+  is_checkout || return 0
+  [ -e "$build/.fresh" ] && ! [ "$root/node_modules/.package-lock.json" -nt "$build/.fresh" ] &&
+    [ -z "$(find "$root"/{agent,cli,manager,shared,web,deploy} \( -name '*.ts' -o -name common.sh \) -cnewer "$build/.fresh" -print -quit)" ]
+}
+# Rebuilds a checkout that has changed. The lock ensures that hosts that start at the same time build it only once.
+update_build() {
+  ! is_build_current || return 0
+  mkdir -p "$build"
+  (
+    flock 9
+    ! is_build_current || exit 0
+    touch "$build/.fresh.new"
+    build_into "$build" && mv "$build/.fresh.new" "$build/.fresh"
+  ) 9>"$build/.lock"
+}

@@ -55,6 +55,10 @@ trap 'exit 130' INT TERM
 bash deploy/setup.sh --test || { echo "set-up failed"; echo "0 passed, 1 failed"; exit 1; }
 export PATH="$PWD/node_modules/.bin:$PATH:/usr/sbin:/sbin"
 node test/runner/select.ts "$out/selected" "$@" || { echo "0 passed, 1 failed"; exit 1; }
+# The tests of the CLI run its bundle.
+SHOAL_TEST_CLI=$(program=test && . deploy/common.sh && need_node && find_build && update_build >&2 && echo "$build/cli/main.js") ||
+  { echo "the build failed"; echo "0 passed, 1 failed"; exit 1; }
+export SHOAL_TEST_CLI
 
 sed 's/^/skipped: /' "${SHOAL_TEST_CACHE:-/var/cache/shoal}/docker-clients/current/skipped" 2>/dev/null
 

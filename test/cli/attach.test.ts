@@ -2,10 +2,8 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { fileURLToPath } from 'node:url';
 import test from 'ava';
-
-const MAIN = fileURLToPath(new URL('../../cli/main.ts', import.meta.url));
+import { CLI } from '../support/cli.ts';
 
 test('Ctrl-C detaches from a task without an error, and the task keeps running', async (t) => {
   const container = {
@@ -27,7 +25,7 @@ test('Ctrl-C detaches from a task without an error, and the task keeps running',
   await once(server.listen(0, '127.0.0.1'), 'listening');
   t.teardown(() => server.close());
   const { port } = server.address() as AddressInfo;
-  const child = spawn(process.execPath, [MAIN, '-H', `tcp://127.0.0.1:${port}`, 'attach', 'web']);
+  const child = spawn(process.execPath, [CLI, '-H', `tcp://127.0.0.1:${port}`, 'attach', 'web']);
   let said = '';
   child.stdout.once('data', () => child.kill('SIGINT'));
   for (const stream of [child.stdout, child.stderr]) {

@@ -1,17 +1,17 @@
 // Runs the commands for cluster volumes against the real control plane. The tests record the driver's results.
+
 import { execFile } from 'node:child_process';
 import { writeFile } from 'node:fs/promises';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import anyTest, { type TestFn } from 'ava';
+import { CLI } from '../support/cli.ts';
 import { EngineHost } from '../support/engine-host.ts';
 import { httpJson } from '../support/engine-http.ts';
 import { until } from '../support/until.ts';
 import { provision, storedVolume } from '../support/volumes.ts';
 
-const MAIN = fileURLToPath(new URL('../../cli/main.ts', import.meta.url));
 const GIB = 2 ** 30;
 
 const test = anyTest as TestFn<{ host: EngineHost }>;
@@ -22,7 +22,7 @@ test.afterEach.always((t) => t.context.host.close());
 
 async function shoal({ folder, socketPath }: EngineHost, line: string): Promise<string> {
   const env = { ...process.env, DOCKER_HOST: `unix://${socketPath}`, DOCKER_CONFIG: folder };
-  const args = [MAIN, ...line.split(' ')];
+  const args = [CLI, ...line.split(' ')];
   const { stdout, stderr } = await promisify(execFile)(process.execPath, args, {
     cwd: folder,
     env,

@@ -2,10 +2,8 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { fileURLToPath } from 'node:url';
 import test from 'ava';
-
-const MAIN = fileURLToPath(new URL('../../cli/main.ts', import.meta.url));
+import { CLI } from '../support/cli.ts';
 
 test('cp exits when the destination rejects its files, however many remain', async (t) => {
   const task = {
@@ -23,7 +21,7 @@ test('cp exits when the destination rejects its files, however many remain', asy
   t.teardown(() => server.close());
   const { port } = server.address() as AddressInfo;
   const address = `tcp://127.0.0.1:${port}`;
-  const child = spawn(process.execPath, [MAIN, '-H', address, 'cp', '-', 'web:/x']);
+  const child = spawn(process.execPath, [CLI, '-H', address, 'cp', '-', 'web:/x']);
   t.teardown(() => child.kill('SIGKILL'));
   let said = '';
   child.stderr.on('data', (data) => {

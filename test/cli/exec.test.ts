@@ -4,13 +4,12 @@
 import { spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
-import { fileURLToPath } from 'node:url';
 import anyTest, { type TestFn } from 'ava';
 import { ShoalError } from '../../shared/errors.ts';
 import { until } from '../e2e/support/cluster.ts';
+import { CLI } from '../support/cli.ts';
 import { EngineHost } from '../support/engine-host.ts';
 
-const MAIN = fileURLToPath(new URL('../../cli/main.ts', import.meta.url));
 const test = anyTest as TestFn<{ host: EngineHost; far: string }>;
 
 test.before(async (t) => {
@@ -38,7 +37,7 @@ test.before(async (t) => {
 test.after.always((t) => t.context.host?.close());
 
 function start({ socketPath }: EngineHost, ...args: string[]) {
-  return spawn(process.execPath, [MAIN, '--host', `unix://${socketPath}`, 'exec', ...args]);
+  return spawn(process.execPath, [CLI, '--host', `unix://${socketPath}`, 'exec', ...args]);
 }
 
 async function run(host: EngineHost, args: readonly string[], input?: Uint8Array) {

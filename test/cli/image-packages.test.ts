@@ -2,12 +2,10 @@ import { execFile } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import test from 'ava';
 import type { Package } from '../../agent/builder/sbom/types.ts';
+import { CLI } from '../support/cli.ts';
 import { EngineHost } from '../support/engine-host.ts';
-
-const MAIN = fileURLToPath(new URL('../../cli/main.ts', import.meta.url));
 
 let host: EngineHost;
 test.before(async () => {
@@ -34,7 +32,7 @@ function shoal(...args: string[]) {
   return new Promise<{ code: number; stdout: string; stderr: string }>((resolve) => {
     const child = execFile(
       process.execPath,
-      [MAIN, '--host', `unix://${host.socketPath}`, ...args],
+      [CLI, '--host', `unix://${host.socketPath}`, ...args],
       (_, stdout, stderr) => resolve({ code: child.exitCode ?? -1, stdout, stderr }),
     );
   });

@@ -1,16 +1,14 @@
 import { execFile } from 'node:child_process';
-import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import test from 'ava';
+import { CLI } from '../support/cli.ts';
 import { EngineHost } from '../support/engine-host.ts';
-
-const MAIN = fileURLToPath(new URL('../../cli/main.ts', import.meta.url));
 
 test('ingress acme enables ACME only with accepted terms, and disables it', async (t) => {
   const host = await EngineHost.start();
   t.teardown(() => host.close());
   const acme = async (...args: string[]) => {
-    const command = [MAIN, '--host', `unix://${host.socketPath}`, 'ingress', 'acme', ...args];
+    const command = [CLI, '--host', `unix://${host.socketPath}`, 'ingress', 'acme', ...args];
     return (await promisify(execFile)(process.execPath, command)).stdout;
   };
   // The test host has a fake in place of the connection to the directory.

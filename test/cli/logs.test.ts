@@ -1,17 +1,15 @@
 import { execFile } from 'node:child_process';
-import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import test from 'ava';
 import { ShoalError } from '../../shared/errors.ts';
+import { CLI } from '../support/cli.ts';
 import { EngineHost } from '../support/engine-host.ts';
-
-const MAIN = fileURLToPath(new URL('../../cli/main.ts', import.meta.url));
 
 test('service logs exits with an error if the logs are incomplete', async (t) => {
   const host = await EngineHost.start();
   t.teardown(() => host.close());
   const shoal = (...args: string[]) =>
-    promisify(execFile)(process.execPath, [MAIN, '--host', `unix://${host.socketPath}`, ...args]);
+    promisify(execFile)(process.execPath, [CLI, '--host', `unix://${host.socketPath}`, ...args]);
   await shoal('service', 'create', '--name', 'web', 'web:1');
   await shoal('service', 'logs', 'web');
   host.logsEnd = new ShoalError('unknown-outcome', 'warning: incomplete log stream. node x');

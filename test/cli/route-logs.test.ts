@@ -1,7 +1,6 @@
 // Runs `shoal route logs` against the API with the real control plane and the logs of two nodes.
 
 import { execFile } from 'node:child_process';
-import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import test, { type ExecutionContext } from 'ava';
 import { Engine } from '../../cli/engine/io/engine.ts';
@@ -11,10 +10,10 @@ import { updateAction } from '../../manager/store/tables.ts';
 import { SOCKET_CALLER } from '../../shared/access/caller.ts';
 import { loggingNode } from '../agent/api/access-log/fixture.ts';
 import { violations } from '../docs/generate/openapi/violations.ts';
+import { CLI } from '../support/cli.ts';
 import { EngineHost } from '../support/engine-host.ts';
 import { http } from '../support/engine-http.ts';
 
-const MAIN = fileURLToPath(new URL('../../cli/main.ts', import.meta.url));
 const START_MS = Date.parse('2026-01-02T03:04:05Z');
 
 async function twoNodes(t: ExecutionContext) {
@@ -35,7 +34,7 @@ async function twoNodes(t: ExecutionContext) {
   own.request('/c\n\x1b[2J', { atMs: START_MS + 2000, status: 404 });
   const address = `unix://${host.socketPath}`;
   const shoal = (...args: string[]) =>
-    promisify(execFile)(process.execPath, [MAIN, '--host', address, ...args]);
+    promisify(execFile)(process.execPath, [CLI, '--host', address, ...args]);
   return { host, own, far, shoal, engine: new Engine(address) };
 }
 

@@ -1,7 +1,6 @@
 // Runs `shoal route ls` against the API with the real control plane.
 
 import { execFile } from 'node:child_process';
-import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import anyTest, { type TestFn } from 'ava';
 import { Engine } from '../../cli/engine/io/engine.ts';
@@ -9,14 +8,14 @@ import { routeRows } from '../../cli/output/route-rows.ts';
 import { createAction } from '../../manager/store/tables.ts';
 import type { RoutesJson } from '../../shared/docker/api/routes.ts';
 import { RouteCertificate } from '../../shared/gen/shoal/v1/objects.ts';
+import { CLI } from '../support/cli.ts';
 import { EngineHost } from '../support/engine-host.ts';
 import { measuredTraffic, routeSample } from '../support/traffic.ts';
 
-const MAIN = fileURLToPath(new URL('../../cli/main.ts', import.meta.url));
 const test = anyTest as TestFn<{ host: EngineHost; engine: Engine }>;
 
 const shoal = ({ socketPath }: EngineHost, ...args: string[]) =>
-  promisify(execFile)(process.execPath, [MAIN, '--host', `unix://${socketPath}`, ...args]);
+  promisify(execFile)(process.execPath, [CLI, '--host', `unix://${socketPath}`, ...args]);
 
 test.before(async (t) => {
   const host = await EngineHost.start();

@@ -1,15 +1,14 @@
 // Tests files with Windows encodings and line endings, through both the shoal command and the Engine API.
+
 import { execFile } from 'node:child_process';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { request } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import test from 'ava';
+import { CLI } from '../support/cli.ts';
 import { EngineHost } from '../support/engine-host.ts';
-
-const MAIN = fileURLToPath(new URL('../../cli/main.ts', import.meta.url));
 
 test('env files, Compose files and JSON bodies are read regardless of how an editor encoded them', async (t) => {
   const host = await EngineHost.start();
@@ -21,7 +20,7 @@ test('env files, Compose files and JSON bodies are read regardless of how an edi
   const file = join(folder, 'file');
   const socket = `unix://${host.socketPath}`;
   const shoal = (...args: string[]) =>
-    promisify(execFile)(process.execPath, [MAIN, '--host', socket, ...args]);
+    promisify(execFile)(process.execPath, [CLI, '--host', socket, ...args]);
 
   await writeFile(file, '\uFEFFA=1\r\nB=two words\r\n');
   await shoal('service', 'create', '-d', '--name', 'web', '--env-file', file, '-e', 'C=3', 'web:1');

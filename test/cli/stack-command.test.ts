@@ -1,15 +1,15 @@
 // Tests `shoal stack` and the docker CLI taking turns on one stack, and secret rotation, with the real control plane.
+
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import test from 'ava';
+import { CLI } from '../support/cli.ts';
 import { EngineHost } from '../support/engine-host.ts';
 
-const MAIN = fileURLToPath(new URL('../../cli/main.ts', import.meta.url));
 const run = promisify(execFile);
 
 let host: EngineHost;
@@ -26,7 +26,7 @@ test.after.always(async () => {
 });
 
 const shoal = async (...args: string[]) =>
-  (await run(process.execPath, [MAIN, ...args], { cwd: folder, env })).stdout;
+  (await run(process.execPath, [CLI, ...args], { cwd: folder, env })).stdout;
 const docker = async (...args: string[]) =>
   (await run('docker', args, { cwd: folder, env })).stdout;
 
@@ -219,7 +219,7 @@ test.serial('rotating a secret updates all services, even after an interruption'
       'web:1',
     );
   }
-  const child = spawn(process.execPath, [MAIN, 'secret', 'rotate', 'pw', second], { env });
+  const child = spawn(process.execPath, [CLI, 'secret', 'rotate', 'pw', second], { env });
   child.stdout.on('data', (part) => {
     if (String(part).includes('Updating')) child.kill('SIGINT');
   });
@@ -356,7 +356,7 @@ test.serial(
     await docker('secret', 'create', 'phrase', 'phrase');
     await shoal('backup', 'schedule', '0 3 1 1 *', '--to', folder, '--passphrase-secret', 'phrase');
     await writeFile(join(folder, 'phrase'), 'the second passphrase');
-    const args = [MAIN, 'secret', 'rotate', 'phrase', 'phrase'];
+    const args = [CLI, 'secret', 'rotate', 'phrase', 'phrase'];
     const { stdout, stderr } = await run(process.execPath, args, { cwd: folder, env });
     t.regex(stdout, /secret phrase is now phrase\.\w+ in the backup schedule/);
     t.regex(stderr, /existing backups open only with the previous passphrase/);

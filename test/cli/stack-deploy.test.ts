@@ -1,14 +1,14 @@
 // Tests what `shoal stack deploy` checks and keeps before it changes a stack, with the real control plane.
+
 import { execFile } from 'node:child_process';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import test from 'ava';
+import { CLI } from '../support/cli.ts';
 import { EngineHost } from '../support/engine-host.ts';
 
-const MAIN = fileURLToPath(new URL('../../cli/main.ts', import.meta.url));
 const run = promisify(execFile);
 
 let host: EngineHost;
@@ -26,7 +26,7 @@ test.after.always(async () => {
 
 const NEVER = ['--resolve-image', 'never'];
 const stack = (verb: 'deploy' | 'diff', ...args: string[]) =>
-  run(process.execPath, [MAIN, 'stack', verb, ...NEVER, ...args], { cwd, env });
+  run(process.execPath, [CLI, 'stack', verb, ...NEVER, ...args], { cwd, env });
 const docker = (...args: string[]) => run('docker', args, { cwd, env });
 const dockerDeploy = (name: string) =>
   docker('stack', 'deploy', '--detach=true', ...NEVER, '-c', 'compose.yaml', name);

@@ -1,18 +1,16 @@
 import { execFile } from 'node:child_process';
-import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import test from 'ava';
 import { ShoalError } from '../../shared/errors.ts';
+import { CLI } from '../support/cli.ts';
 import { EngineHost } from '../support/engine-host.ts';
-
-const MAIN = fileURLToPath(new URL('../../cli/main.ts', import.meta.url));
 
 test('--stale reads state without a leader, and only list commands accept it', async (t) => {
   const host = await EngineHost.start();
   t.teardown(() => host.close());
   host.consensus.barrierError = new ShoalError('unavailable', 'no leader');
   const shoal = (...args: string[]) =>
-    promisify(execFile)(process.execPath, [MAIN, '--host', `unix://${host.socketPath}`, ...args]);
+    promisify(execFile)(process.execPath, [CLI, '--host', `unix://${host.socketPath}`, ...args]);
   const { stdout } = await shoal('network', 'ls', '--stale');
   t.regex(stdout, /ingress/);
   t.regex((await shoal('service', 'ls', '--stale')).stdout, /^ID/);

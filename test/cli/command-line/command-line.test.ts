@@ -1,11 +1,9 @@
 import { execFile } from 'node:child_process';
-import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import test from 'ava';
 import { readCommandLine } from '../../../cli/command-line/io/command-line.ts';
 import { COMMANDS } from '../../../cli/commands/all.ts';
-
-const MAIN = fileURLToPath(new URL('../../../cli/main.ts', import.meta.url));
+import { CLI } from '../../support/cli.ts';
 
 /**
  * Every command, flag and short flag of the released versions, with positional arguments after `|`. Never remove a
@@ -265,7 +263,7 @@ test('every example in the help is a valid command line', (t) => {
 
 test('a usage error exits with code 2, and an invalid flag prints a single line', async (t) => {
   const refusal = (...args: string[]) =>
-    promisify(execFile)(process.execPath, [MAIN, ...args]).then(
+    promisify(execFile)(process.execPath, [CLI, ...args]).then(
       () => t.fail(),
       (error) => error,
     );

@@ -4,7 +4,6 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import test from 'ava';
 import { Engine } from '../../../cli/engine/io/engine.ts';
 import { openMigration } from '../../../cli/migrate/io/open.ts';
@@ -12,12 +11,12 @@ import { Migration } from '../../../cli/migrate/io/run.ts';
 import { itemsOf } from '../../../cli/migrate/plan-types.ts';
 import type { FileJson, ServiceJson } from '../../../shared/docker/api/swarm.ts';
 import { MIGRATE_HELPER_LABEL } from '../../../shared/labels/names.ts';
+import { CLI } from '../../support/cli.ts';
 import { EngineHost } from '../../support/engine-host.ts';
 import { FakeDocker } from '../../support/fake-docker.ts';
 
 const STOP = { only: [], stopOld: true, live: false, volumesCopied: false };
 const IMAGE = 'web:1';
-const MAIN = fileURLToPath(new URL('../../../cli/main.ts', import.meta.url));
 
 async function setUp(t: { teardown(end: () => Promise<void>): void }) {
   const host = await EngineHost.start();
@@ -157,7 +156,7 @@ test("the old service restarts when the migration's terminal is closed", async (
   const { host, docker } = await setUp(t);
   const socket = `unix://${host.socketPath}`;
   const words = ['--host', socket, 'migrate', '--from', docker.address, '--stop-old', '--yes'];
-  const child = spawn(process.execPath, [MAIN, ...words], { stdio: 'pipe' });
+  const child = spawn(process.execPath, [CLI, ...words], { stdio: 'pipe' });
   docker.onArchive = () => {
     child.stdout.destroy();
     child.stderr.destroy();

@@ -1,15 +1,15 @@
 // Runs the commands that meet an outdated copy or a cancelled drain against a daemon with fixed responses.
+
 import { execFile } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtemp, readdir, rm } from 'node:fs/promises';
 import { createServer } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import test, { type ExecutionContext } from 'ava';
+import { CLI } from '../../support/cli.ts';
 
-const MAIN = fileURLToPath(new URL('../../../cli/main.ts', import.meta.url));
 const NODE = {
   ID: 'n2',
   Version: { Index: 1 },
@@ -38,7 +38,7 @@ async function daemon(t: ExecutionContext, responses: Readonly<Record<string, un
   });
   const env = { ...process.env, DOCKER_HOST: `unix://${socket}`, DOCKER_CONFIG: directory };
   const shoal = (line: string) =>
-    promisify(execFile)(process.execPath, [MAIN, ...line.split(' ')], { cwd: directory, env });
+    promisify(execFile)(process.execPath, [CLI, ...line.split(' ')], { cwd: directory, env });
   return { shoal, directory, removed };
 }
 
