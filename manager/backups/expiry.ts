@@ -1,4 +1,5 @@
 import { backupName, type StoredFile, timeOf } from '../../shared/backups/names.ts';
+import { isMuchSmaller } from '../../shared/backups/shrinkage.ts';
 import type { BackupSchedule } from '../../shared/gen/shoal/v1/objects.ts';
 import { nextTime, parseCron } from '../../shared/model/jobs/cron.ts';
 
@@ -20,8 +21,6 @@ export type Expiry = Readonly<{ expired: string[]; hasShrunk: boolean }>;
 
 type Backup = StoredFile & Readonly<{ atMs: number }>;
 
-/** A backup is suspiciously small if an earlier one is more than this many times as large. */
-const SHRINK_FACTOR = 4;
 /** The backups of an empty volume differ by less than this, and one file adds more. */
 const EMPTY_VARIANCE_BYTES = 16;
 
@@ -79,7 +78,7 @@ function suspiciouslySmall(
   let largest = 0;
   for (const { name, bytes, atMs } of backups) {
     if (bytes === undefined || atMs < acceptedMs) continue;
-    if (bytes * SHRINK_FACTOR < largest || (bytes <= emptyBytes && largest > emptyBytes))
+    if (isMuchSmaller(bytes, largest) || (bytes <= emptyBytes && largest > emptyBytes))
       small.add(name);
     largest = Math.max(largest, bytes);
   }

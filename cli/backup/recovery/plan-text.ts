@@ -1,3 +1,4 @@
+import { isMuchSmaller } from '../../../shared/backups/shrinkage.ts';
 import { humanSize } from '../../../shared/docker/size.ts';
 import { printable } from '../../../shared/text/text.ts';
 import { table } from '../../terminal/table.ts';
@@ -31,9 +32,6 @@ export type Plan = VolumePlan &
     skipped: readonly string[];
     isDrill: boolean;
   }>;
-
-/** The same threshold as in retention. */
-const SHRUNK_FACTOR = 4;
 
 const DRILL = `This is a drill. The cluster contacts no event sinks, log servers, certificate authorities or storage systems, and its
 tasks have no outbound network. Services that need CSI, plugin or network volumes, or the host's network, do not start.`;
@@ -142,7 +140,7 @@ function warningsOf(plan: Plan): string[] {
     }
     if (newest.atMs < backup.atMs)
       warnings.push(`the backup of ${title} is older than that of the cluster`);
-    const larger = earlier.find(({ bytes = 0 }) => bytes > SHRUNK_FACTOR * (newest.bytes ?? bytes));
+    const larger = earlier.find(({ bytes = 0 }) => isMuchSmaller(newest.bytes ?? bytes, bytes));
     if (larger !== undefined) {
       warnings.push(
         `the backup of ${title} is much smaller than an earlier one. To use that one, add --at ${timeText(larger.atMs)}`,
