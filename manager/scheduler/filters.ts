@@ -65,8 +65,10 @@ export function filtersOf(task: Task, options: FilterOptions = {}): Filter[] {
   const { constraints = [], platforms = [], maxReplicasPerNode = 0 } = task.spec?.placement ?? {};
   const { plugins = [], networkNeeds = [] } = options;
   const filters: Filter[] = options.ignoresDrain ? [upFilter] : [readyFilter, diskFilter];
-  if (options.drillObstacle !== undefined) filters.unshift(drillFilter(options.drillObstacle));
-  if (options.hold !== undefined) filters.unshift(holdFilter);
+  const { drillObstacle: obstacle, hold } = options;
+  if (obstacle !== undefined)
+    filters.unshift(rejectAll(`drill ${obstacle}`, `a drill does not run a task with ${obstacle}`));
+  if (hold !== undefined) filters.unshift(rejectAll('hold', 'held for recovery'));
   if (claim.nanoCpus > 0 || claim.memoryBytes > 0) filters.push(resourceFilter(claim));
   for (const [kind, needed] of claim.generic) filters.push(genericFilter(kind, needed));
   for (const name of reservedNames(task)) filters.push(namedFilter(name));
@@ -90,10 +92,9 @@ export function filtersOf(task: Task, options: FilterOptions = {}): Filter[] {
   return filters;
 }
 
-function drillFilter(obstacle: string): Filter {
-  const reason = `a drill does not run a task with ${obstacle}`;
+function rejectAll(key: string, reason: string): Filter {
   return {
-    key: `drill ${obstacle}`,
+    key,
     isStatic: true,
     changes: false,
     passes: () => false,
@@ -123,15 +124,6 @@ const upFilter: Filter = {
   ...readyFilter,
   key: 'up',
   passes: ({ node }) => node.status?.state === NodeState.READY,
-};
-
-const holdFilter: Filter = {
-  key: 'hold',
-  isStatic: true,
-  changes: false,
-  passes: () => false,
-  explain: () => 'held for recovery',
-  detail: () => 'held for recovery',
 };
 
 const diskFilter: Filter = {
