@@ -4,6 +4,7 @@ import { driverServiceOf } from '../../shared/csi/driver-labels.ts';
 import type { ClusterSpec, Mount, Task } from '../../shared/gen/shoal/v1/objects.ts';
 import { sameValue } from '../../shared/model/equal.ts';
 import { isForwarding, isLogPlugin } from '../../shared/model/logging/log-driver.ts';
+import { usesHostNetwork } from '../../shared/model/network/host-network.ts';
 import { isNodeLocal } from '../../shared/model/network/node-local.ts';
 import { isClusterMount } from '../../shared/model/volume/cluster-mounts.ts';
 import type { ReadView } from '../store/types.ts';
@@ -58,9 +59,7 @@ export function drillTask(task: Task): Task {
 /** Names what a task uses that the firewall of a drill cannot contain. Returns undefined if the task can run. */
 export function drillObstacle(view: ReadView, task: Task): string | undefined {
   if (driverServiceOf(task.serviceLabels) !== undefined) return 'a CSI driver';
-  for (const { target } of task.spec?.networks ?? []) {
-    if (target === 'host') return "the host's network";
-  }
+  if (usesHostNetwork(task.spec)) return "the host's network";
   for (const { networkId } of task.networks) {
     const spec = view.get('network', networkId)?.spec;
     if (isNodeLocal(spec) && !spec?.internal) return `the node-local network ${spec?.name}`;

@@ -3,6 +3,7 @@
 import type { Network, Service, ServiceSpec, Task } from '../../shared/gen/shoal/v1/objects.ts';
 import { ALLOW_FROM_LABEL, STACK_LABEL } from '../../shared/labels/names.ts';
 import { withoutPrefix } from '../../shared/model/network/cidr.ts';
+import { usesHostNetwork } from '../../shared/model/network/host-network.ts';
 import { type Address, isStackServiceName } from '../../shared/net/address.ts';
 import { allowedServices } from '../model/allow-from.ts';
 import { endpointOf, isIngress, takesTraffic } from '../model/items.ts';
@@ -97,7 +98,7 @@ export function readyTasks(view: TaskView, { service, network }: Neighbor): Task
   return (
     [...view.tasksOfService(service.id)]
       // The ports of a task on the host network are those of its host.
-      .filter(({ spec }) => !spec?.networks.some(({ target }) => target === 'host'))
+      .filter(({ spec }) => !usesHostNetwork(spec))
       .filter(
         (task) => endpointOf(task, network.id, takesTraffic(view.get('node', task.nodeId)))?.ready,
       )

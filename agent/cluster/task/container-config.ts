@@ -24,6 +24,7 @@ import {
   storedLogOptions,
 } from '../../../shared/model/logging/log-driver.ts';
 import { isAlsoOnBridge } from '../../../shared/model/network/bridged.ts';
+import { usesHostNetwork } from '../../../shared/model/network/host-network.ts';
 import {
   hasHostAddress,
   hostAddressesOf,
@@ -208,7 +209,7 @@ export function containerConfig(inputs: ConfigInputs): ContainerConfig {
     ulimits: spec.ulimits,
     oomScoreAdj: spec.oomScoreAdj,
     ...(spec.privileges === undefined ? {} : { security: securityOf(spec.privileges) }),
-    network: usesHostNetwork(task)
+    network: usesHostNetwork(task.spec)
       ? { mode: 'host' }
       : wiring === undefined
         ? { mode: 'none' }
@@ -244,7 +245,7 @@ export function containerConfig(inputs: ConfigInputs): ContainerConfig {
       hostname,
       host.address,
       wiring,
-      usesHostNetwork(task) ? inputs.names : undefined,
+      usesHostNetwork(task.spec) ? inputs.names : undefined,
     ),
     ...devicesOf(task, blockVolumesOf(inputs, context)),
     ...logOf(task),
@@ -263,7 +264,7 @@ function hostnameOf(task: Task, host: HostFacts, containerId: string): string {
   if (requested !== '') return expand(requested, templateData(task, host));
   // CSI drivers use the hostname as their node id and topology, which must not change with each task.
   const isDriver = driverServiceOf(task.serviceLabels) !== undefined;
-  return usesHostNetwork(task) || isDriver ? host.hostname : containerId.slice(0, 12);
+  return usesHostNetwork(task.spec) || isDriver ? host.hostname : containerId.slice(0, 12);
 }
 
 function swarmLabels(task: Task, nodeId: string): Record<string, string> {
@@ -413,8 +414,4 @@ function logOf(task: Task) {
     ...logRetention(logDriver, options),
     ...storedLogOptions(logDriver, options),
   };
-}
-
-export function usesHostNetwork(task: Task): boolean {
-  return task.spec?.networks.some(({ target }) => target === 'host') ?? false;
 }

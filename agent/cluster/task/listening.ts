@@ -3,8 +3,8 @@ import { type Clock, sleepOrAbort } from '../../../shared/clock.ts';
 import type { Task } from '../../../shared/gen/shoal/v1/objects.ts';
 import { routePorts } from '../../../shared/model/http/routes.ts';
 import { routesOfTask } from '../../../shared/model/http/service-routes.ts';
+import { usesHostNetwork } from '../../../shared/model/network/host-network.ts';
 import { PROXY_ADDRESS } from '../../network/model/names.ts';
-import { usesHostNetwork } from './container-config.ts';
 
 /** Returns the ports that a process listens on, such as "80/tcp". The set is empty if the process has exited. */
 export type ReadPorts = (scope?: PortScope) => Promise<ReadonlySet<string>>;
@@ -66,7 +66,7 @@ const FROM_PROXY = new RegExp(
  * nothing can connect to the task.
  */
 export function expectedPorts(task: Task, exposed: readonly string[]): ExpectedPorts | undefined {
-  if (usesHostNetwork(task)) return undefined;
+  if (usesHostNetwork(task.spec)) return undefined;
   const routed = routePorts(routesOfTask(task)).map((port) => `${port}/tcp`);
   if (routed.length > 0) return { ports: new Set(routed), arePublished: true };
   const published = task.ports.map(

@@ -1,6 +1,8 @@
 // Settings that Swarm accepts although they have no effect. Shoal accepts them too, so that the same stack files deploy, and
 // returns a warning for each.
+
 import type { ServiceSpec, TaskSpec } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { usesHostNetwork } from '../../../../shared/model/network/host-network.ts';
 import { parseSpreadSubject } from '../../../../shared/model/service/constraint.ts';
 
 /** Returns a warning for each setting of the request that has no effect. */
@@ -24,7 +26,7 @@ export function ignoredSettingWarnings({ task, rollback, endpoint }: ServiceSpec
   if (rollback?.failureAction === 'rollback') {
     warnings.push('rollback failure action "rollback" has no effect: a failed rollback pauses');
   }
-  if (endpoint?.ports.length && task?.networks.some(({ target }) => target === 'host')) {
+  if (endpoint?.ports.length && usesHostNetwork(task)) {
     warnings.push(
       'published ports have no effect on the host network: tasks listen on their target ports',
     );
