@@ -1,10 +1,11 @@
 // Determines whether a path can hang, without accessing any file system that can.
+
 import { lstatSync, readFileSync, readlinkSync, realpathSync } from 'node:fs';
 import { join } from 'node:path';
+import { contains, type MountEntry, parseMountinfo } from '../model/volume/mountinfo.ts';
 
 /** A mount that can stop responding. `id` changes if the file system is mounted again. */
 export type HangableMount = Readonly<{ id: string; point: string }>;
-type MountEntry = HangableMount & Readonly<{ device: string; type: string }>;
 
 /** File systems that have neither a server nor a disk. */
 const IN_MEMORY = new Set(
@@ -15,6 +16,7 @@ const MAX_LINKS = 40;
 
 /** The devices of the root file system and of the state directory. If they hang, a daemon cannot work anyway. */
 let ownDevices: Set<string> | undefined;
+let ownTable: Readonly<{ text: string; mounts: readonly MountEntry[] }> | undefined;
 
 /** Declares that this process depends on the file systems that lead to `directory`, so it can access them directly. */
 export function dependOnDirectory(directory: string): void {
@@ -90,10 +92,6 @@ function linkTarget(path: string): string | undefined {
   }
 }
 
-function contains(directory: string, path: string): boolean {
-  return directory === '/' || path === directory || path.startsWith(`${directory}/`);
-}
-
 function trustedDevices(): Set<string> {
   ownDevices ??= new Set(
     mountTable('self').flatMap(({ point, device }) => (point === '/' ? device : [])),
@@ -101,14 +99,10 @@ function trustedDevices(): Set<string> {
   return ownDevices;
 }
 
-function mountTable(pid: number | 'self'): MountEntry[] {
-  const lines = readFileSync(`/proc/${pid}/mountinfo`, 'utf8').split('\n');
-  return lines.filter(Boolean).map((line) => {
-    const fields = line.split(' ');
-    const [id = '', , device = '', , escaped = ''] = fields;
-    const point = escaped.replace(/\\(\d{3})/g, (_, code) =>
-      String.fromCharCode(Number.parseInt(code, 8)),
-    );
-    return { id, point, device, type: fields[fields.indexOf('-') + 1] ?? '' };
-  });
+/** Reads the table on every call, because a stale one would miss a mount that can hang. Only the parsing is cached. */
+function mountTable(pid: number | 'self'): readonly MountEntry[] {
+  const text = readFileSync(`/proc/${pid}/mountinfo`, 'utf8');
+  if (pid !== 'self') return parseMountinfo(text);
+  if (ownTable?.text !== text) ownTable = { text, mounts: parseMountinfo(text) };
+  return ownTable.mounts;
 }

@@ -15,6 +15,8 @@ export class VolumePlugin {
   readonly mounts = new Map<string, Set<string>>();
   /** If true, the plugin accepts requests but never responds. */
   isHanging = false;
+  /** If undefined, the plugin does not implement `Capabilities`. */
+  scope: string | undefined;
   readonly #folder: string;
   readonly #server: Server;
 
@@ -52,6 +54,8 @@ export class VolumePlugin {
     const path = join(this.#folder, name);
     const shown = (one: string) => ({ Name: one, CreatedAt: '2026-01-02T03:04:05Z' });
     if (method === 'Plugin.Activate') return { Implements: ['VolumeDriver'] };
+    if (method === 'VolumeDriver.Capabilities' && this.scope !== undefined)
+      return { Capabilities: { Scope: this.scope } };
     if (method === 'VolumeDriver.List') return { Volumes: [...this.options.keys()].map(shown) };
     if (method === 'VolumeDriver.Create') {
       if (Opts?.size === 'huge') throw new Error('no room for that');

@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { ShoalError } from '../../../shared/errors.ts';
 import { IntrospectionService } from '../../../shared/gen/containerd/introspection.ts';
 import { syncDirectory } from '../../../shared/io/disk-sync.ts';
+import { ifNotFound } from '../../../shared/io/if-not-found.ts';
 import type { ContainerdClient } from '../../host/containerd/io/containerd.ts';
 
 /**
@@ -21,12 +22,12 @@ export class BlobFiles {
   async sync(): Promise<void> {
     const root = await this.#rootDirectory();
     const directories = [root, join(root, 'blobs'), join(root, 'blobs', 'sha256')];
-    await Promise.all(directories.map((path) => syncDirectory(path).catch(ifMissing)));
+    await Promise.all(directories.map((path) => syncDirectory(path).catch(ifNotFound(undefined))));
   }
 
   /** Returns undefined if the blob has no file. */
   async sizeOf(digest: string): Promise<number | undefined> {
-    return (await stat(await this.#path(digest)).catch(ifMissing))?.size;
+    return (await stat(await this.#path(digest)).catch(ifNotFound(undefined)))?.size;
   }
 
   async remove(digest: string): Promise<void> {
@@ -49,8 +50,4 @@ export class BlobFiles {
     if (this.#root !== undefined) return this.#root;
     throw new ShoalError('internal', 'containerd did not report its content store directory');
   }
-}
-
-function ifMissing(error: NodeJS.ErrnoException): undefined {
-  if (error.code !== 'ENOENT') throw error;
 }

@@ -4,6 +4,7 @@ import { dirname, join } from 'node:path';
 import { Limiter } from '../../../shared/async/limiter.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import { createDirectory, syncDirectory } from '../../../shared/io/disk-sync.ts';
+import { ifNotFound } from '../../../shared/io/if-not-found.ts';
 import type { Log } from '../../../shared/log.ts';
 import type { AuditFile } from '../audit-log.ts';
 import type { Category } from '../entries.ts';
@@ -136,22 +137,9 @@ async function endLastLine(handle: FileHandle, sizeBytes: number): Promise<void>
 }
 
 async function sizeOf(path: string): Promise<number | undefined> {
-  try {
-    return (await stat(path)).size;
-  } catch (error) {
-    return ifMissing(error, undefined);
-  }
+  return (await stat(path).catch(ifNotFound(undefined)))?.size;
 }
 
 async function textOf(path: string): Promise<string> {
-  try {
-    return await readFile(path, 'utf8');
-  } catch (error) {
-    return ifMissing(error, '');
-  }
-}
-
-function ifMissing<T>(error: unknown, value: T): T {
-  if (error instanceof Error && 'code' in error && error.code === 'ENOENT') return value;
-  throw error;
+  return await readFile(path, 'utf8').catch(ifNotFound(''));
 }

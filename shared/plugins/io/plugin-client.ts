@@ -7,6 +7,7 @@ import {
   type HttpRoute,
   withDeadline,
 } from '../../io/http-request.ts';
+import { ifNotFound } from '../../io/if-not-found.ts';
 import { systemClock } from '../../io/system.ts';
 import { readUserFile } from '../../io/user-paths.ts';
 import { isObject } from '../../json/codec.ts';
@@ -178,10 +179,7 @@ function fieldsOf(text: string): Record<string, unknown> | undefined {
 }
 
 async function entriesOf(directory: string): Promise<string[]> {
-  return readdir(directory).catch((error: NodeJS.ErrnoException) => {
-    if (error.code === 'ENOENT' || error.code === 'ENOTDIR') return [];
-    throw error;
-  });
+  return readdir(directory).catch(ifNotFound([]));
 }
 
 function exists(path: string): Promise<boolean> {

@@ -1,3 +1,5 @@
+import { parseMountinfo } from '../../../../shared/model/volume/mountinfo.ts';
+
 /** Mount points of the host's cgroups. v2 has a single hierarchy, and v1 has one per controller. */
 export type CgroupMounts =
   | Readonly<{ version: 2; root: string }>
@@ -10,14 +12,10 @@ export type CgroupMounts =
 export function parseCgroupMounts(mountinfo: string): CgroupMounts {
   const roots: Record<string, string> = {};
   let unified: string | undefined;
-  for (const line of mountinfo.split('\n')) {
-    const [left, right] = line.split(' - ');
-    const point = left?.split(' ')[4];
-    const [type, , options] = right?.split(' ') ?? [];
-    if (point === undefined) continue;
+  for (const { point, type, superOptions } of parseMountinfo(mountinfo)) {
     if (type === 'cgroup2') unified ??= point;
     if (type !== 'cgroup') continue;
-    for (const option of options?.split(',') ?? []) {
+    for (const option of superOptions.split(',')) {
       if (CONTROLLERS.has(option)) roots[option] ??= point;
     }
   }

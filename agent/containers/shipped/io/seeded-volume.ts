@@ -1,6 +1,7 @@
 // Keeps shipped files in a local volume. The files are under `content`, and a record next to them lists what was
 // shipped, so that the record moves with the volume. Containers can replace any file with a link at any time, so every
 // directory is opened without following links, and its children are accessed through that descriptor.
+
 import { constants, type Stats } from 'node:fs';
 import {
   type FileHandle,
@@ -17,6 +18,7 @@ import {
 } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { syncDirectory } from '../../../../shared/io/disk-sync.ts';
+import { ifNotFound } from '../../../../shared/io/if-not-found.ts';
 import { parseJson } from '../../../../shared/json/fields.ts';
 import { arrayOf, isString, objectWith } from '../../../../shared/json/shape.ts';
 import {
@@ -211,8 +213,5 @@ async function inDirectory<T>(
 }
 
 function statOf(path: string): Promise<Stats | undefined> {
-  return lstat(path).catch((error: NodeJS.ErrnoException) => {
-    if (error.code === 'ENOENT' || error.code === 'ENOTDIR') return undefined;
-    throw error;
-  });
+  return lstat(path).catch(ifNotFound(undefined));
 }

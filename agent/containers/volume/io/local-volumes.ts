@@ -4,6 +4,7 @@ import type { Clock } from '../../../../shared/clock.ts';
 import { ShoalError } from '../../../../shared/errors.ts';
 import { newHexId } from '../../../../shared/ids.ts';
 import { createDirectory, removeDurably, syncDirectory } from '../../../../shared/io/disk-sync.ts';
+import { ifNotFound } from '../../../../shared/io/if-not-found.ts';
 import { replaceFile } from '../../../../shared/io/replace-file.ts';
 import { ifDamaged, readStateFile } from '../../../../shared/io/state-file.ts';
 import { PROBE_TIMEOUT_MS, requireTreeResponding } from '../../../../shared/io/user-paths.ts';
@@ -19,7 +20,7 @@ import { sameValue } from '../../../../shared/model/equal.ts';
 import { checkVolumeOptions } from '../../../../shared/model/volume/volume-options.ts';
 import type { Random } from '../../../../shared/random.ts';
 import { allocatedBytes, apparentBytes } from '../../../host/disk/io/directory-size.ts';
-import { isDeadFuseMount } from '../../../host/disk/io/fuse-mounts.ts';
+import { isDeadFuseMount } from '../../../host/disk/io/mount-probe.ts';
 import { removeTree } from '../../../host/disk/io/remove-tree.ts';
 import { type MountRequest, mountRequest } from '../mount-line.ts';
 import { checkVolumeName, LOCAL_DRIVER } from '../names.ts';
@@ -388,12 +389,4 @@ export function isPlainDirectory({ driver, options }: Pick<Volume, 'driver' | 'o
 /** Returns the volume.json metadata for a plugin volume that was not created through this host. */
 function externalRecord(volume: PluginVolume): Stored {
   return { ...volume, labels: {}, anonymous: false };
-}
-
-/** Returns a `catch` handler that yields `fallback` for a missing file or directory and rethrows other errors. */
-export function ifNotFound<T>(fallback: T): (error: NodeJS.ErrnoException) => T {
-  return (error) => {
-    if (error.code === 'ENOENT' || error.code === 'ENOTDIR') return fallback;
-    throw error;
-  };
 }

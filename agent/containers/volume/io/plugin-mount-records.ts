@@ -1,5 +1,6 @@
 import { mkdir, readdir, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import { ifNotFound } from '../../../../shared/io/if-not-found.ts';
 import { replaceFile } from '../../../../shared/io/replace-file.ts';
 import { parseJson } from '../../../../shared/json/fields.ts';
 import { isBoolean, isString, objectWith, optional } from '../../../../shared/json/shape.ts';
@@ -40,11 +41,11 @@ export class PluginMountRecords {
   }
 
   async names(): Promise<readonly string[]> {
-    return (await readdir(this.#directory).catch(ifMissing)) ?? [];
+    return await readdir(this.#directory).catch(ifNotFound([]));
   }
 
   async get(name: string): Promise<PluginMountRecord | undefined> {
-    const text = await readFile(join(this.#directory, name), 'utf8').catch(ifMissing);
+    const text = await readFile(join(this.#directory, name), 'utf8').catch(ifNotFound(undefined));
     if (text === undefined) return undefined;
     const json = parseJson(text);
     // Versions up to 0.2.0 stored only the driver's name, and derived the ID from the volume's name.
@@ -59,9 +60,4 @@ export class PluginMountRecords {
   delete(name: string): Promise<void> {
     return rm(join(this.#directory, name), { force: true });
   }
-}
-
-function ifMissing(error: NodeJS.ErrnoException): undefined {
-  if (error.code === 'ENOENT') return undefined;
-  throw error;
 }

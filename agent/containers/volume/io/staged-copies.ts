@@ -2,10 +2,11 @@ import { lstat, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { ShoalError } from '../../../../shared/errors.ts';
 import { createDirectory, removeDurably } from '../../../../shared/io/disk-sync.ts';
+import { ifNotFound } from '../../../../shared/io/if-not-found.ts';
 import type { FileTool } from '../../../host/file-tool/io/file-tool.ts';
 import type { FoundCopies } from '../copy-choice.ts';
 import { checkVolumeName } from '../names.ts';
-import { ifNotFound, METADATA_FILE } from './local-volumes.ts';
+import { METADATA_FILE } from './local-volumes.ts';
 
 /** Identifies a copy. Volumes that move together have the same id. */
 export type CopyKey = Readonly<{ name: string; copyId: string }>;

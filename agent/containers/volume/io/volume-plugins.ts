@@ -6,7 +6,7 @@ import { textOf } from '../../../../shared/json/fields.ts';
 import type { VolumeOptions } from '../../../../shared/model/volume/volume-options.ts';
 import { type PluginClient, PluginRejection } from '../../../../shared/plugins/io/plugin-client.ts';
 import type { Random } from '../../../../shared/random.ts';
-import { isDeadFuseMount, mountKindAt } from '../../../host/disk/io/fuse-mounts.ts';
+import { isDeadFuseMount, mountKindAt } from '../../../host/disk/io/mount-probe.ts';
 import { type PluginMountRecord, PluginMountRecords } from './plugin-mount-records.ts';
 
 /** The same timeout as Docker's. Some plugins have to provision a disk first. */
@@ -45,6 +45,11 @@ export class VolumePlugins {
   readonly #random: Random;
   /** Caches whether each plugin is a volume driver. A plugin that did not respond is queried again. */
   readonly #kinds = new Map<string, boolean>();
+  /** Caches the scope that each plugin has reported. A managed plugin is queried again after a restart. */
+  readonly #scopes = new Map<
+    string,
+    Readonly<{ instance: string | undefined; isGlobal: boolean }>
+  >();
 
   constructor(client: VolumePluginClient, directory: string, random: Random) {
     this.#client = client;
@@ -55,7 +60,8 @@ export class VolumePlugins {
   /** Returns the names of the plugins that implement the volume driver API. */
   async drivers(): Promise<readonly string[]> {
     const names = await this.#client.names();
-    for (const name of this.#kinds.keys()) if (!names.includes(name)) this.#kinds.delete(name);
+    for (const cache of [this.#kinds, this.#scopes])
+      for (const name of cache.keys()) if (!names.includes(name)) cache.delete(name);
     const isDriver = await Promise.all(
       names.map((name) => this.#isDriver(name).catch(() => false)),
     );
@@ -82,11 +88,22 @@ export class VolumePlugins {
 
   /** Reports whether a plugin's volumes are the same on every host. As in Docker, an error means that they are not. */
   async isGlobal(driver: string): Promise<boolean> {
-    const response = await this.#call(driver, 'Capabilities', {}, SHORT_TIMEOUT_MS).catch(
-      () => undefined, // The call is optional.
-    );
-    const capabilities = response?.Capabilities;
-    return isObject(capabilities) && textOf(capabilities.Scope).toLowerCase() === 'global';
+    try {
+      const instance = await this.#client.instanceOf?.(driver);
+      const known = this.#scopes.get(driver);
+      if (known !== undefined && known.instance === instance) return known.isGlobal;
+      const { Capabilities: found } = await this.#call(
+        driver,
+        'Capabilities',
+        {},
+        SHORT_TIMEOUT_MS,
+      );
+      const isGlobal = isObject(found) && textOf(found.Scope).toLowerCase() === 'global';
+      this.#scopes.set(driver, { instance, isGlobal });
+      return isGlobal;
+    } catch {
+      return false; // The call is optional.
+    }
   }
 
   /** Mounts a volume, unless it still has a working mount, and returns the path of its files. */

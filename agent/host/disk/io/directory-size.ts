@@ -2,6 +2,7 @@ import type { Stats } from 'node:fs';
 import { lstat, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { hangableMountsIn } from '../../../../shared/io/file-systems.ts';
+import { ifNotFound } from '../../../../shared/io/if-not-found.ts';
 import { runCheckedOnPath } from '../../../../shared/io/run-on-path.ts';
 import { PROBE_TIMEOUT_MS, requireTreeResponding } from '../../../../shared/io/user-paths.ts';
 
@@ -34,13 +35,8 @@ async function* filesIn(directory: string): AsyncGenerator<FileSize> {
   if (hangableMountsIn(directory).length > 0) return yield* await findFiles(directory);
   for (const entry of await readdir(directory, { recursive: true, withFileTypes: true })) {
     if (!entry.isFile()) continue;
-    const stats = await lstat(join(entry.parentPath, entry.name)).catch(
-      (error: NodeJS.ErrnoException) => {
-        // A running container can remove the file in the meantime.
-        if (error.code === 'ENOENT' || error.code === 'ENOTDIR') return undefined;
-        throw error;
-      },
-    );
+    // A running container can remove the file in the meantime.
+    const stats = await lstat(join(entry.parentPath, entry.name)).catch(ifNotFound(undefined));
     if (stats !== undefined) yield stats;
   }
 }

@@ -64,6 +64,30 @@ test('a plugin volume is created, mounted while in use, and removed', async (t) 
   t.deepEqual([plugin.options.size, await next.list()], [0, []]);
 });
 
+test('the scope of a plugin is queried until it responds, and again after a restart', async (t) => {
+  const { at, plugin } = await host(t);
+  const client = new PluginClient({ sockets: at('sockets'), files: [] });
+  let instance = 'first';
+  const plugins = new VolumePlugins(
+    {
+      names: () => client.names(),
+      call: (...call) => client.call(...call),
+      instanceOf: async () => instance,
+    },
+    at('mounted'),
+    new SeededRandom(1),
+  );
+  const isGlobal = async () => (await plugins.find('data'))?.isGlobal;
+  plugin.options.set('data', {});
+  t.false(await isGlobal());
+  plugin.scope = 'global';
+  t.true(await isGlobal());
+  t.like(await plugins.list(), { volumes: [{ isGlobal: true }] });
+  t.is(plugin.calls.filter((call) => call === 'Capabilities').length, 2);
+  [instance, plugin.scope] = ['second', 'local'];
+  t.false(await isGlobal());
+});
+
 test('a mount after a power loss has a new ID', async (t) => {
   const { at, plugin, open, volumes } = await host(t);
   const { mountpoint } = await volumes.ensure('data', { driver: 'disks' });

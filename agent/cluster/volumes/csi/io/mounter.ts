@@ -4,13 +4,13 @@ import { capabilityOf } from '../../../../../shared/csi/requests.ts';
 import { NodeService } from '../../../../../shared/gen/csi/csi.ts';
 import type { AssignedVolume } from '../../../../../shared/gen/shoal/v1/dispatcher.ts';
 import { runChecked } from '../../../../../shared/io/run-program.ts';
+import { mountAt, mountPoints } from '../../../../../shared/model/volume/mountinfo.ts';
 import type { VolumeSpace } from '../../../../containers/volume/cluster-mounts.ts';
-import { mountAt, mountPoints } from '../../../../host/disk/mountinfo.ts';
+import { probeMount } from '../../../../host/disk/io/mount-probe.ts';
 import { namesIn } from '../../../../host/process/io/processes.ts';
 import type { CsiDrivers } from '../drivers.ts';
 import type { Mounter, MountPaths, MountRecord, MountState } from '../types.ts';
 import { callDriver } from './driver-client.ts';
-import { MountProbe } from './mount-probe.ts';
 
 /** Staging can include formatting or checking a file system. */
 const CALL_TIMEOUT_MS = 120_000;
@@ -21,7 +21,6 @@ const UNMOUNT_TIMEOUT_MS = 30_000;
 /** Calls the node service of drivers, and checks their results against the host's mount table. */
 export class DriverMounter implements Mounter {
   readonly #drivers: Pick<CsiDrivers, 'find'>;
-  readonly #probe = new MountProbe();
 
   constructor(drivers: Pick<CsiDrivers, 'find'>) {
     this.#drivers = drivers;
@@ -40,14 +39,14 @@ export class DriverMounter implements Mounter {
   }
 
   async stateOf(record: MountRecord): Promise<MountState> {
-    if ((await this.deviceOf(record)) !== undefined) return this.#probe.probe(record.target);
+    if ((await this.deviceOf(record)) !== undefined) return probeMount(record.target);
     const [staged] = await mountsBelow(record.staging);
     // A driver that still lists the volume as staged would publish the empty staging directory.
     if (staged === undefined) {
       const isStaged = namesIn(dirname(record.staging)).includes(basename(record.staging));
       return isStaged ? 'dead' : 'unpublished';
     }
-    const state = await this.#probe.probe(staged);
+    const state = await probeMount(staged);
     return state === 'mounted' ? 'unpublished' : state;
   }
 

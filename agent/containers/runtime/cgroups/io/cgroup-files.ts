@@ -3,6 +3,7 @@ import { readdir } from 'node:fs/promises';
 import { totalmem } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
+import { parseMountinfo } from '../../../../../shared/model/volume/mountinfo.ts';
 import { killProcess, textOf } from '../../../../host/process/io/processes.ts';
 import type { ContainerStats } from '../../types.ts';
 import { type CgroupMounts, parseCgroupMounts, parseOomKills } from '../cgroup.ts';
@@ -186,8 +187,7 @@ async function processesBelow(directory: string): Promise<number[]> {
  * container's cgroup in each of them.
  */
 function cgroupV1Roots(): string[] {
-  return readFileSync('/proc/self/mountinfo', 'utf8')
-    .split('\n')
-    .filter((line) => / - cgroup2? /.test(line))
-    .flatMap((line) => line.split(' ')[4] ?? []);
+  return parseMountinfo(readFileSync('/proc/self/mountinfo', 'utf8'))
+    .filter(({ type }) => type === 'cgroup' || type === 'cgroup2')
+    .map(({ point }) => point);
 }

@@ -10,8 +10,8 @@ import {
 import { dirname, join, relative } from 'node:path';
 import type { Mount } from '../../../../../shared/gen/containerd/types.ts';
 import { canHang, hangableMountOf, hangableMounts } from '../../../../../shared/io/file-systems.ts';
+import { hasMountAt } from '../../../../../shared/model/volume/mountinfo.ts';
 import { detach, runMount } from '../../../../host/disk/io/mount-commands.ts';
-import { hasMountAt } from '../../../../host/disk/mountinfo.ts';
 import type { FileTool } from '../../../../host/file-tool/io/file-tool.ts';
 import type { OciMount } from '../../spec/oci.ts';
 import type { ContainerConfig, ContainerMount } from '../../types.ts';

@@ -31,3 +31,9 @@ test('restrictionsOf() returns the restrictions of the innermost mount', (t) => 
   t.deepEqual(restrictionsOf('/data/x', MOUNTINFO), ['nosuid', 'noexec']);
   t.deepEqual(restrictionsOf('/data/in/x', MOUNTINFO), []);
 });
+
+test('a mount point can contain a space', (t) => {
+  const mountinfo = `${MOUNTINFO}\n32 22 8:4 / /my\\040disk rw,nodev shared:8 - ext4 /dev/sda4 rw\n`;
+  t.is(propagationProblem('/my disk/x', 'rshared', mountinfo), undefined);
+  t.deepEqual(restrictionsOf('/my disk/x', mountinfo), ['nodev']);
+});
