@@ -1,9 +1,7 @@
 import { type Node, NodeRole } from '../gen/shoal/v1/objects.ts';
 import { FEATURES, type Feature, type NetworkCapability, VERSION_GATES } from './table.ts';
 
-/**
- * The version that is assumed for a node that reports no version. The field was added during the development of 0.1.0.
- */
+/** The version of release faa161a, whose nodes report no version. */
 const FIRST_VERSION = '0.1.0';
 
 export function shoalVersionOf({ description }: Pick<Node, 'description'>): string {

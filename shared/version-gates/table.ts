@@ -71,7 +71,7 @@ export type VersionGate = Readonly<{
   title: string;
   /** How a user turns the feature on, in Markdown. */
   usage: string;
-  /** The first version in which every build announces the feature. */
+  /** The first version in which every release announces the feature. */
   since: string;
   /**
    * One function per kind of object, which returns a falsy value if the object does not use the feature. Otherwise it
@@ -84,8 +84,8 @@ export type VersionGate = Readonly<{
    */
   requiredInLog: boolean;
   /**
-   * The name of another feature whose announcement proves support. It covers builds that had this feature but did not
-   * announce it yet.
+   * The name of another feature whose announcement proves support. It covers a release that has this feature but does
+   * not announce it.
    */
   impliedBy?: string;
   /** Set if workers must also support the feature before it is accepted. Managers always must. */
@@ -100,9 +100,8 @@ export type VersionGate = Readonly<{
 }>;
 
 /**
- * Settings for features that some builds of 0.1.0 support but do not announce. `users` was the first feature name to be
- * announced and was added after these features, so every build that announces `users` supports them. Raft entries must
- * not require these features, because such a build would stop at a required name that it does not recognize.
+ * Settings for features that release b03e9246 supports but does not announce. That release announces `users`. Raft
+ * entries must not require these features, because its managers would stop at a name that they do not recognize.
  */
 const OLDER_THAN_USERS = { since: '0.2.0', impliedBy: 'users', requiredInLog: false } as const;
 

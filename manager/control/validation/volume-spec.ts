@@ -2,7 +2,7 @@ import { labeledConsistency } from '../../../shared/backups/volume-selection.ts'
 import { EXISTING_LABELS, isExisting } from '../../../shared/csi/existing-volume.ts';
 import { parseSize } from '../../../shared/docker/size.ts';
 import type { VolumeAccessMode, VolumeSpec } from '../../../shared/gen/shoal/v1/storage.ts';
-import { VOLUME_BACKUP_LABEL, VOLUME_WATCHDOG_LABEL } from '../../../shared/labels/names.ts';
+import { VOLUME_WATCHDOG_LABEL } from '../../../shared/labels/names.ts';
 import { checkLabels } from '../../../shared/model/labels.ts';
 import { REPLICATED_DRIVER } from '../../../shared/model/volume/cluster-mounts.ts';
 import { leaseError } from '../../../shared/model/volume/lease.ts';
@@ -47,10 +47,7 @@ export function checkVolumeSpec(spec: VolumeSpec, stored?: VolumeSpec): void {
   checkLabels('labels', spec.labels);
   const error = leaseError(spec.labels);
   if (error !== undefined) throw invalid(error);
-  // An earlier version stored this label without validation, so an unchanged value is accepted.
-  if (spec.labels[VOLUME_BACKUP_LABEL] !== stored?.labels[VOLUME_BACKUP_LABEL]) {
-    labeledConsistency(spec.labels);
-  }
+  labeledConsistency(spec.labels);
   if (driver === '' || driver === 'local') {
     throw invalid(
       `the local driver cannot create cluster volumes: use the driver ${REPLICATED_DRIVER} or a CSI driver`,

@@ -1,7 +1,7 @@
 import test from 'ava';
 import { AuditLog } from '../../../../manager/audit/audit-log.ts';
 import { AuthorizedControl } from '../../../../manager/control/authorized-control.ts';
-import { createAction, removeAction, updateAction } from '../../../../manager/store/tables.ts';
+import { createAction, removeAction } from '../../../../manager/store/tables.ts';
 import { type Caller, SOCKET_CALLER } from '../../../../shared/access/caller.ts';
 import {
   GetRequest,
@@ -112,22 +112,13 @@ test('the required topology of a replicated volume reaches its placement', async
   await t.throwsAsync(the.create(volume('data', spec)), { message: /needs two nodes/ });
 });
 
-test('an invalid backup label that is already stored does not block an update', async (t) => {
+test('an update cannot set an invalid backup label', async (t) => {
   const the = await setUp();
   await the.create(volume('data'));
-  const created = storedVolume(the, 'data');
-  const spec = { ...created.spec, labels: { 'shoal.backup': 'true' } };
-  await the.writer.write([updateAction('volume', Volume.fromPartial({ ...created, spec }))]);
-  const update = (change: object) =>
-    the.control.update(
-      UpdateRequest.fromPartial({
-        id: 'data',
-        version: storedVolume(the, 'data').meta?.version ?? 0,
-        object: storeObject('volume', { spec: { ...spec, ...change } }),
-      }),
-    );
-  await t.notThrowsAsync(update({ availability: 'drain' }));
-  await t.throwsAsync(update({ labels: { 'shoal.backup': 'yes' } }), { message: /live or off/ });
+  const { spec, meta } = storedVolume(the, 'data');
+  const object = storeObject('volume', { spec: { ...spec, labels: { 'shoal.backup': 'yes' } } });
+  const request = UpdateRequest.fromPartial({ id: 'data', version: meta?.version ?? 0, object });
+  await t.throwsAsync(the.control.update(request), { message: /live or off/ });
 });
 
 test('a team can include its volume in the backups', async (t) => {
