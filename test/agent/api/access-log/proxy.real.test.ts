@@ -3,7 +3,9 @@
 import { once } from 'node:events';
 import { readFileSync, statSync, writeFileSync } from 'node:fs';
 import { Agent } from 'node:http';
+import { syncBuiltinESMExports } from 'node:module';
 import { connect } from 'node:net';
+import os from 'node:os';
 import test, { type ExecutionContext } from 'ava';
 import type { ProxyUpdate } from '../../../../agent/network/proxy/types.ts';
 import type { AccessEntryJson } from '../../../../shared/docker/api/access-log.ts';
@@ -20,6 +22,11 @@ import {
 } from '../../network/proxy/haproxy/fixture.ts';
 import { routeOf, serviceOf, updateOf } from '../../network/proxy/haproxy/updates.ts';
 import { LOGGING, openAccessLog, readAll } from './fixture.ts';
+
+// HAProxy drops a line if another of its threads is preempted while it writes one. These tests need every line, so the
+// proxy gets only one thread.
+os.availableParallelism = () => 1;
+syncBuiltinESMExports();
 
 const USERS = { secret: 'users', hashes: { ann: SECRET_HASH } };
 
@@ -125,6 +132,7 @@ for (const version of HAPROXY_VERSIONS) {
     const route = serviceOf([routeOf('a.test', port)]);
     const off = { settings: HttpIngressSettings.create() };
     await apply({ first: route }, { complete: true, ...off });
+    t.regex(await real.command('show info'), /^Nbthread: 1$/m);
     await real.send('a.test', '/off');
     t.is(readFileSync(real.requestsFile, 'latin1'), '');
 

@@ -47,16 +47,17 @@ async function setUp(
       serviceName: 'sso_auth',
       ...more,
     });
-  const app = serviceOf([
-    routeOf('app.test', port, guard),
-    routeOf('mixed.test', port, { ...guard, name: 'admin', path: '/admin' }),
-    routeOf('mixed.test', port, { name: 'public' }),
-  ]);
+  const app = (more: Partial<HttpRoute> = {}) =>
+    serviceOf([
+      routeOf('app.test', port, { ...guard, ...more }),
+      routeOf('mixed.test', port, { ...guard, name: 'admin', path: '/admin' }),
+      routeOf('mixed.test', port, { name: 'public' }),
+    ]);
   const { ca, certificates } = issue('app.test');
   await real.proxy.apply(
-    updateOf({ app, auth: auth() }, { complete: true, certificates, settings }),
+    updateOf({ app: app(), auth: auth() }, { complete: true, certificates, settings }),
   );
-  return { real, port, target, auth, ca };
+  return { real, port, target, auth, app, ca };
 }
 
 test.serial('the target sees the request, and the task sees only its identity', async (t) => {
@@ -153,7 +154,7 @@ test.serial('a denial or redirect reaches the client with its cookies', async (t
 });
 
 test.serial('every failure of the target denies the request', async (t) => {
-  const { real, port, target, auth } = await setUp(t, { timeoutMs: 1000 });
+  const { real, port, target, auth, app } = await setUp(t);
   const isRefused = async (name: string) =>
     t.like(await real.send('app.test'), { status: 503, body: UNAVAILABLE }, name);
   const raw = (bytes: string): Handler => {
@@ -161,7 +162,6 @@ test.serial('every failure of the target denies the request', async (t) => {
   };
   const failures: Record<string, Handler> = {
     'server error': (response) => response.writeHead(500).end('details'),
-    silence: () => undefined,
     reset: ({ socket }) => socket?.resetAndDestroy(),
     'no response': raw(''),
     'not HTTP': raw('200 OK\r\n\r\n'),
@@ -177,6 +177,11 @@ test.serial('every failure of the target denies the request', async (t) => {
   }
   target.handler = admit;
   t.is((await real.send('app.test')).status, 200);
+  // Only the requests that must fail get a short timeout, because a busy machine can exceed it.
+  await real.proxy.apply(updateOf({ app: app({ timeoutMs: 200 }) }));
+  target.handler = () => undefined;
+  await isRefused('silence');
+  target.handler = admit;
   const other = serviceOf([routeOf('auth.test', port)], [1], { serviceName: 'sso_auth' });
   for (const [name, service] of Object.entries({
     'refused connections': auth([2]),
@@ -198,8 +203,9 @@ test.serial(
     for (const status of [500, 403, 404, 200]) {
       target.handler = (response) => response.writeHead(status).end();
       await real.send('app.test');
+      // The line is written after the response, and another thread could drop or overtake it with the next one.
+      await real.settle();
     }
-    await real.settle();
     const { routes } = await real.proxy.sample();
     t.like(
       routes.find(({ serviceId }) => serviceId === 'app'),

@@ -45,7 +45,8 @@ function service(port: number, ...options: Options[]) {
 /** Starts task 1 on another port. */
 async function serve(t: ExecutionContext, listener: RequestListener): Promise<number> {
   const port = await freePort();
-  const server = createServer(listener).listen(port, '127.0.0.1');
+  // Without the timeout, the task cannot close an idle connection just as the proxy reuses it.
+  const server = createServer({ keepAliveTimeout: 0 }, listener).listen(port, '127.0.0.1');
   t.teardown(() => server.close().closeAllConnections());
   await once(server, 'listening');
   return port;
