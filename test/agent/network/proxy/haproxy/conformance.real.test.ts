@@ -2,24 +2,36 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { connect } from 'node:tls';
 import test from 'ava';
-import { HAPROXY_VERSIONS, haproxyBinary } from '../../../../support/haproxy.ts';
+import {
+  HAPROXY_VERSIONS,
+  haproxyBinary,
+  type TestedHaproxy,
+} from '../../../../support/haproxy.ts';
 import { freePort } from '../../../../support/ports.ts';
-import { SCENARIOS } from './conformance/rows.ts';
+import { isTimed, SCENARIOS, type Scenario } from './conformance/rows.ts';
 import { runScenarios } from './conformance/suite.ts';
 import { issue } from './fixture.ts';
 import { RealProxy } from './real-proxy.ts';
 import { routeOf, serviceOf, updateOf } from './updates.ts';
 
+async function failuresOf(version: TestedHaproxy, scenarios: readonly Scenario[]) {
+  return (await runScenarios(version, scenarios)).flatMap(({ scenario, variant, problems }) =>
+    problems.map(
+      (problem) => `${scenario.name} (${Object.values(variant).join(', ')}): ${problem}`,
+    ),
+  );
+}
+
 for (const version of HAPROXY_VERSIONS) {
-  test.serial(`HAProxy ${version} conforms in every row`, async (t) => {
+  // These tests mostly wait. They run together after the serial tests, whose load could make a row exceed its timeout.
+  test(`HAProxy ${version} conforms in every row with a timeout`, async (t) => {
+    t.deepEqual(await failuresOf(version, SCENARIOS.filter(isTimed)), []);
+  });
+
+  test.serial(`HAProxy ${version} conforms in every other row`, async (t) => {
     t.timeout(300_000);
-    const trials = await runScenarios(version, SCENARIOS);
-    const failures = trials.flatMap(({ scenario, variant, problems }) =>
-      problems.map(
-        (problem) => `${scenario.name} (${Object.values(variant).join(', ')}): ${problem}`,
-      ),
-    );
-    t.deepEqual(failures, []);
+    const scenarios = SCENARIOS.filter((scenario) => !isTimed(scenario));
+    t.deepEqual(await failuresOf(version, scenarios), []);
   });
 
   test.serial(`HAProxy ${version} replays a GET whose connection breaks`, async (t) => {

@@ -21,7 +21,7 @@ export type Step =
   | ('close' | 'reset' | 'cancel')
   /** Waits for a part of the other side's message. */
   | ('await-continue' | 'await-body' | 'await-end')
-  /** Waits until the other side has received everything that was sent, for a part of the short timeout, or for twice that timeout. */
+  /** Waits until the other side has received everything that was sent, for a part of the short timeout, or for longer than that timeout. */
   | ('sync' | 'delay' | 'pause');
 
 /** A status stands for a complete response. With `aborted`, the client sees that the response is incomplete. */
@@ -54,7 +54,8 @@ export type Scenario = Readonly<{
   isClientSlow?: boolean;
 }>;
 
-export const SHORT_TIMEOUT_MS = 1500;
+/** Some rows fail if the test process is suspended for more than half of this time. */
+export const SHORT_TIMEOUT_MS = 4500;
 
 const SEND: Step[] = ['head', 'half', 'half', 'end'];
 const RESPOND: Step[] = ['await-end', ...SEND];
@@ -560,6 +561,11 @@ export const SCENARIOS = [
   ...QUIET_STREAMS,
   ...UNUSUAL,
 ];
+
+/** Reports whether a scenario depends on the short timeout. */
+export function isTimed({ route, isClientSlow = false }: Scenario): boolean {
+  return isClientSlow || route?.timeoutMs !== undefined;
+}
 
 const VARIANTS = (['h1', 'h2'] as const).flatMap((client) =>
   (['http', 'h2c'] as const).flatMap((task) =>

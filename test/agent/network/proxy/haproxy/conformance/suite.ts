@@ -69,13 +69,13 @@ async function runOnProxy(
     // Like shoald, the suite reads the counters before their entries expire.
     const timer = setInterval(sample, SAMPLE_INTERVAL_MS);
     try {
-      // Rows with short timeouts run last and start one by one, so that other rows do not delay them.
-      const isTimed = ({ scenario }: Trial) => scenario.route?.timeoutMs !== undefined;
-      await Promise.all(
-        trials.filter((trial) => !isTimed(trial)).map((trial) => limiter.run(() => run(trial))),
-      );
       const running: Promise<void>[] = [];
-      for (const trial of trials.filter(isTimed)) {
+      for (const trial of trials) {
+        if (trial.scenario.route?.timeoutMs === undefined) {
+          running.push(limiter.run(() => run(trial)));
+          continue;
+        }
+        // Rows with a short timeout start one by one, so that they do not delay each other.
         running.push(run(trial));
         await trial.untilReceived();
       }
@@ -105,10 +105,7 @@ function changeTimeouts(real: RealProxy, isClientSlow: boolean): void {
     const path = `${real.directory}/haproxy.cfg`;
     const config = readFileSync(path, 'utf8').replace(/(timeout connect) .*/g, '$1 20s');
     const clients = /(timeout (client|http-request)) .*/g;
-    writeFileSync(
-      path,
-      isClientSlow ? config.replace(clients, `$1 ${3 * SHORT_TIMEOUT_MS}`) : config,
-    );
+    writeFileSync(path, isClientSlow ? config.replace(clients, `$1 ${SHORT_TIMEOUT_MS}`) : config);
     return start(args);
   };
 }

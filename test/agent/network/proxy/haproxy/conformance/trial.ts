@@ -96,6 +96,11 @@ export class Trial {
     const client: Side = { exchange: connection.open(), sent: '', steps: new Set() };
     this.#client = client;
     await this.#play(client, this.scenario.client);
+    if (this.#resultDeadlineMs === BRIEF_DEADLINE_MS) {
+      // The brief deadline must not expire while the request is still on its way, or the task is still responding.
+      await this.#until(() => this.#runs.length > 0 || client.exchange.received.state !== 'open');
+      await Promise.all(this.#scripts);
+    }
     await this.#checkClient(client);
     await this.#checkTask();
     await Promise.all(this.#scripts);
@@ -286,7 +291,7 @@ export class Trial {
       'await-end': () => wait(() => received.state !== 'open'),
       sync: () => wait(() => this.#hasArrived(side)),
       delay: () => sleep(0.35 * SHORT_TIMEOUT_MS),
-      pause: () => sleep(2 * SHORT_TIMEOUT_MS),
+      pause: () => sleep(1.4 * SHORT_TIMEOUT_MS),
     };
     // A task's parser finishes the current input first.
     await Promise.resolve();
