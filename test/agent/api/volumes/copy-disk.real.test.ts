@@ -36,7 +36,8 @@ function smallDisk(t: ExecutionContext) {
   return { live, afterPowerLoss };
 }
 
-test('a finished copy survives a power loss', async (t) => {
+// Mounting blocks the event loop, which could make the connection of a concurrent test time out.
+test.serial('a finished copy survives a power loss', async (t) => {
   const { live, afterPowerLoss } = smallDisk(t);
   const { a, from, stage, pass } = await volumeNodes(t, { destinationParent: live });
   const tree = new TreeMutator(from, new SeededRandom(1), await fileEditor(a.directory));

@@ -1,11 +1,13 @@
 import { execFileSync, spawn } from 'node:child_process';
+import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import fs from 'node:fs';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Readable, Transform } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { setImmediate, setTimeout } from 'node:timers/promises';
-import test, { type ExecutionContext } from 'ava';
+import anyTest, { type ExecutionContext } from 'ava';
 import { CopyStart } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { issueIdentity } from '../../../support/identity.ts';
 import { ManualClock } from '../../../support/manual-clock.ts';
@@ -20,13 +22,20 @@ import {
 } from '../../../support/volume-nodes.ts';
 import { TreeMutator } from './tree-mutator.ts';
 
+// The tests block the event loop while they change files, which could make the connections of other tests time out.
+const test = anyTest.serial;
+
 const never = new AbortController().signal;
 const BLOCK = 1 << 16;
 const COPY = { nodeId: 'b', volume: 'data', copyId: 'c2' };
 const FIRST_SEED = Number(process.env.SHOAL_TEST_SEED ?? 1);
 const SEEDS = Number(process.env.SHOAL_TEST_CASES ?? 8);
 
-const noise = (bytes: number) => Buffer.from(new SeededRandom(bytes).bytes(bytes));
+const programs = fs.mkdtempSync(join(tmpdir(), 'shoal-editor-'));
+const editor = await fileEditor(programs);
+test.after.always(() => fs.rmSync(programs, { recursive: true }));
+
+const noise = (bytes: number) => createHash('shake128', { outputLength: bytes }).digest();
 const isFinished = (stage: string) => fs.existsSync(join(stage, 'volume/volume.json'));
 /** Waits for a tick of the kernel's coarse clock, so that the next pass relies on the timestamps of existing files. */
 const settle = () => setTimeout(25);
@@ -56,9 +65,9 @@ function after(bytes: number, act: () => 'cut' | 'hold' | undefined): () => Tran
 
 for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed++) {
   test(`a final pass gives an equal tree after changes and interrupted passes, seed ${seed}`, async (t) => {
-    const { a, from, to, pass, link, stage } = await volumeNodes(t);
+    const { from, to, pass, link, stage } = await volumeNodes(t);
     const random = new SeededRandom(seed);
-    const tree = new TreeMutator(from, random, await fileEditor(a.directory));
+    const tree = new TreeMutator(from, random, editor);
     tree.mutate(40);
     for (let round = 0; round < 3; round++) {
       await settle();
@@ -83,8 +92,8 @@ for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed++) {
 }
 
 test('a live pass tolerates a tree that changes while it is read', async (t) => {
-  const { a, from, to, pass } = await volumeNodes(t);
-  const tree = new TreeMutator(from, new SeededRandom(FIRST_SEED), await fileEditor(a.directory));
+  const { from, to, pass } = await volumeNodes(t);
+  const tree = new TreeMutator(from, new SeededRandom(FIRST_SEED), editor);
   tree.mutate(100);
   let isCopying = true;
   const changing = (async () => {
@@ -147,9 +156,9 @@ test('the final pass finds a change that kept the size and the modification time
 
 for (const sourceParent of ['/var/tmp', '/dev/shm']) {
   test(`the final pass finds a store to a mapped page that was already dirty, in ${sourceParent}`, async (t) => {
-    const { b, from, to, pass } = await volumeNodes(t, { sourceParent });
+    const { from, to, pass } = await volumeNodes(t, { sourceParent });
     fs.writeFileSync(join(from, 'file'), '0');
-    const mapper = spawn(await fileEditor(b.directory), ['map', join(from, 'file')]);
+    const mapper = spawn(editor, ['map', join(from, 'file')]);
     t.teardown(() => void mapper.kill());
     const store = (byte: string) =>
       Promise.all([once(mapper.stdout, 'data'), mapper.stdin.write(byte)]);
@@ -284,12 +293,12 @@ test('a stalled source ends the pass with an error', async (t) => {
 });
 
 test('corrupt operations never crash the receiver or leave its directory', async (t) => {
-  const { a, b, from, stage, pass } = await volumeNodes(t);
+  const { b, from, stage, pass } = await volumeNodes(t);
   const random = new SeededRandom(FIRST_SEED);
   execFileSync('sh', ['-c', 'mkdir d; echo a >d/f; ln d/f g; ln -s ../.. s; mkfifo p'], {
     cwd: from,
   });
-  execFileSync(await fileEditor(a.directory), ['set', join(from, 'g'), 'user.a', '01']);
+  execFileSync(editor, ['set', join(from, 'g'), 'user.a', '01']);
   await pass(false);
   fs.renameSync(join(from, 'd'), join(from, 'e'));
   const index = fs.readFileSync(join(stage, 'index'));
