@@ -30,6 +30,9 @@ const shoal = async (...args: string[]) =>
 const docker = async (...args: string[]) =>
   (await run('docker', args, { cwd: folder, env })).stdout;
 
+/** Without this setting, each command that updates a service waits for 5 s. */
+const UNMONITORED = 'deploy: {update_config: {monitor: 1ms}}';
+
 const FILE = `
 services:
   web:
@@ -79,7 +82,10 @@ test.serial(
     await writeFile(own, 'by hand');
     await docker('secret', 'create', 'token', own);
     const secrets = '{token: {name: token, file: ./token}}';
-    await writeFile(file, `services: {a: {image: a, secrets: [token]}}\nsecrets: ${secrets}`);
+    await writeFile(
+      file,
+      `services: {a: {image: a, secrets: [token], ${UNMONITORED}}}\nsecrets: ${secrets}`,
+    );
     const names = async () =>
       (await docker('secret', 'ls', '--format', '{{.Name}}'))
         .split('\n')
@@ -147,7 +153,7 @@ test.serial('a rollback restores a rotated config, and keeps the rotated secret'
   const file = '{file: ./content}';
   await writeFile(
     join(folder, 'back.yaml'),
-    `services: {a: {image: a, configs: [page], secrets: [key]}}\nconfigs: {page: ${file}}\nsecrets: {key: ${file}}`,
+    `services: {a: {image: a, configs: [page], secrets: [key], ${UNMONITORED}}}\nconfigs: {page: ${file}}\nsecrets: {key: ${file}}`,
   );
   const deploy = async (content: string) => {
     await write(content);

@@ -37,7 +37,11 @@ const envOf = (name: string) => service(name)?.spec?.task?.container?.env;
 test.serial('an existing service keeps its settings until the change is accepted', async (t) => {
   await write('app.env', 'PASSWORD="hunter2"\n');
   const file = `services:
-  app: {image: app, env_file: app.env, container_name: application}
+  app:
+    image: app
+    env_file: app.env
+    container_name: application
+    deploy: {update_config: {monitor: 1ms}, rollback_config: {monitor: 1ms}}
   plain: {image: plain}
 `;
   await write('compose.yaml', file);
@@ -59,10 +63,12 @@ test.serial('an existing service keeps its settings until the change is accepted
   t.deepEqual(envOf('held_app'), ['PASSWORD=hunter2']);
   t.like(await stack('diff', 'held'), { stdout: 'No changes.\n', stderr: '' });
 
+  await host.untilUpdated('held_app');
   await docker('service', 'rollback', '--detach', 'held_app');
   await stack('deploy', '-d', 'held');
   t.deepEqual(envOf('held_app'), ['PASSWORD="hunter2"'], 'a rollback restores the meaning');
 
+  await host.untilUpdated('held_app');
   await dockerDeploy('held');
   t.regex((await stack('diff', 'held')).stderr, /held_added: environment.PASSWORD/);
 });

@@ -125,6 +125,7 @@ import { LIMIT_FACTS, OPTIONS_HOST } from './options-host.ts';
 import { signedByServerRoot } from './server-root.ts';
 import { InMemoryConsensus } from './store.ts';
 import { TrustParts } from './trust-parts.ts';
+import { until } from './until.ts';
 import { volumeBackupDeps } from './volume-backup-deps.ts';
 
 const FACTS: HostFacts = {
@@ -509,6 +510,17 @@ export class EngineHost {
     this.#stop.abort(new Error('the test is over'));
     await Promise.allSettled(this.#running);
     await rm(this.folder, { recursive: true, force: true });
+  }
+
+  /**
+   * Waits until a service has no update in progress. The orchestrator records the progress in the service, so the docker
+   * CLI can fail with "update out of sequence" before then.
+   */
+  async untilUpdated(name: string): Promise<void> {
+    await until(`the update of ${name}`, async () => {
+      const { state = 'completed' } = this.store.byName('service', name)?.updateStatus ?? {};
+      return state.endsWith('completed');
+    });
   }
 
   /** Runs the docker CLI against this host and kills it after `limitMs`. `by` replaces the default connection flags. */

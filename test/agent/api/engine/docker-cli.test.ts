@@ -194,6 +194,8 @@ test('scale, update and rollback change the running tasks', async (t) => {
     'A=b',
     '--update-parallelism',
     '0',
+    '--update-monitor',
+    '1ms',
     'web',
   );
   const env = () =>
@@ -206,6 +208,7 @@ test('scale, update and rollback change the running tasks', async (t) => {
       '{{json .Spec.TaskTemplate.ContainerSpec.Env}}',
     );
   t.is((await env()).trim(), '["A=b"]');
+  await t.context.host.untilUpdated('web');
   await docker(t, 'service', 'rollback', '-d', 'web');
   t.is((await env()).trim(), 'null');
 });
