@@ -34,6 +34,11 @@ import type { ManagerDirectory } from '../../session/managers.ts';
  */
 const LOCATE_TIMEOUT_MS = 3_000;
 const RESPONSE_TIMEOUT_MS = 2_000;
+/**
+ * Timeout for looking up a tag on a node. It is longer, because a service keeps the wrong image or no digest if a busy
+ * node's build is missed. The connection to a host that is down fails earlier.
+ */
+const NAME_TIMEOUT_MS = 10_000;
 /** Timeout for a search, for which the manager queries all nodes. */
 const SEARCH_TIMEOUT_MS = 10_000;
 
@@ -82,6 +87,7 @@ export class ImageSharing {
           signal,
           (limited) => this.#client.named(address, name, limited),
           undefined,
+          NAME_TIMEOUT_MS,
         ),
       signatures: (address, digest, signal) =>
         this.#queryWithTimeout(
