@@ -7,6 +7,8 @@ if [ ! -e sentinel.conf ]; then
   [ "$name" = redis1 ] || echo 'replicaof redis1 6379' >>redis.conf
   printf '%s\n' 'protected-mode no' 'sentinel resolve-hostnames yes' 'sentinel announce-hostnames yes' "sentinel announce-ip $name" \
     'sentinel monitor shop redis1 6379 2' 'sentinel down-after-milliseconds shop 5000' 'sentinel failover-timeout shop 5000' >sentinel.conf
+  # Sentinel discovers replicas only every 10 s, and an earlier failover would not reconfigure an undiscovered one.
+  printf 'sentinel known-replica shop %s 6379\n' redis2 redis3 >>sentinel.conf
   sync
 fi
 trap 'kill $server $sentinel; wait; exit' TERM
