@@ -165,7 +165,11 @@ compare('the commands after image prune -a and system prune match Docker', async
 compare("the commands after a prune of a task's container match Docker", async (engine) => {
   const flags = '-d --no-resolve-image --restart-condition none --entrypoint echo';
   await engine.ok(`service create --name once ${flags} ${IMAGE} hello`);
-  await taskIn(engine, 'once', 'complete');
+  const task = await taskIn(engine, 'once', 'complete');
+  await until(
+    'the orchestrator to handle the exit',
+    async () => (await engine.request(`GET /tasks/${task}`)).body.DesiredState === 'shutdown',
+  );
   await observe(
     engine,
     `container prune -f --filter label=com.docker.swarm.service.name=once

@@ -1,6 +1,7 @@
 // Tests that the autoscaler reads a metric from a service that publishes no port, wherever that service's task runs.
 
 import test from 'ava';
+import type { ServiceJson } from '../../shared/docker/api/swarm.ts';
 import { TestCluster, until } from './support/cluster.ts';
 
 const cluster = new TestCluster('e2e-src');
@@ -14,11 +15,8 @@ test('a service scales from zero on an unpublished source, which moves and loses
   const [h1, h2] = [cluster.host(1), cluster.host(2)];
   const scalesTo = (count: number) =>
     until(`${count} workers`, async () => {
-      const replicas = await cluster.ok(
-        h1,
-        'service inspect worker -f {{.Spec.Mode.Replicated.Replicas}}',
-      );
-      return Number(replicas) === count;
+      const { body } = await cluster.api(h1, 'GET', '/services/worker');
+      return (body as ServiceJson).Spec.Mode.Replicated?.Replicas === count;
     });
   await cluster.ok(h1, 'network create -d overlay jobs');
   const labels = `--label autoscale.min=0 --label autoscale.max=5 --label autoscale.http.per-replica=100

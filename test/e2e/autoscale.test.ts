@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import test from 'ava';
 import type { AutoscalingJson } from '../../shared/docker/api/extensions.ts';
-import { IMAGE, OVERTAKEN, TestCluster, until } from './support/cluster.ts';
+import { IMAGE, TestCluster, until } from './support/cluster.ts';
 
 const cluster = new TestCluster('e2e-auto');
 const ended: (() => Promise<void>)[] = [];
@@ -119,7 +119,7 @@ test.serial(
     const { Records } = await state('app_web');
     t.true(Records?.some(({ From, To, Message }) => To > From && /cpu/.test(Message)));
     // Redeploying the same file must keep the autoscaler's replica count, even while it is still scaling up.
-    await cluster.okOnceLet(h1, [OVERTAKEN], deploy);
+    await cluster.ok(h1, deploy);
     t.true((await replicasOf('app_web')) >= 3);
     const said = new Set<string>();
     await until('answers by three tasks', async () => {

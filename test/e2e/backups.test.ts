@@ -7,6 +7,9 @@ import test from 'ava';
 import { digestOf } from '../../shared/shipped/io/package.ts';
 import { type Host, IMAGE, TestCluster, until } from './support/cluster.ts';
 
+/** A schedule that is not due during a test, so that only `backup now` writes files. */
+const RARELY = '0 3 29 2 *';
+
 const cluster = new TestCluster('e2e-back');
 let folder = '';
 let restoredHost: Host | undefined;
@@ -45,7 +48,7 @@ test.serial('scheduled backups copy the volumes of all nodes at one point in tim
       manager,
       'backup',
       'schedule',
-      '0 3 1 1 *',
+      RARELY,
       '--to',
       target,
       '--passphrase-secret',
@@ -149,7 +152,7 @@ test.serial('a scheduled backup restores the cluster on a new host', async (t) =
       first,
       'backup',
       'schedule',
-      '0 3 * * *',
+      RARELY,
       '--to',
       to,
       '--passphrase-secret',
@@ -164,7 +167,7 @@ test.serial('a scheduled backup restores the cluster on a new host', async (t) =
   await t.throwsAsync(cluster.ok(first, 'secret rm backup-key'), { message: /backup schedule/ });
   await cluster.exec(first, 'mkdir', target);
   await cluster.shoal(first, 'backup', 'now');
-  t.regex(await cluster.shoal(first, 'backup', 'status'), /0 3 \* \* \*.*4 stored, 0 failed/s);
+  t.regex(await cluster.shoal(first, 'backup', 'status'), /0 3 29 2 \*.*4 stored, 0 failed/s);
   const stored = await readdir(target);
   const [name = '', ...more] = stored.filter((one) => one.endsWith('.backup'));
   t.deepEqual(more, []);
@@ -196,7 +199,7 @@ test.serial('a scheduled backup restores the cluster on a new host', async (t) =
 
   t.regex(restored, /backups are suspended/);
   t.regex(await cluster.shoal(second, 'backup', 'status'), /^SUSPENDED/);
-  const again = ['@daily', '--to', target, '--passphrase-secret', 'backup-key'];
+  const again = [RARELY, '--to', target, '--passphrase-secret', 'backup-key'];
   t.regex(await cluster.shoal(second, 'backup', 'schedule', ...again), /suspended/);
   await t.throwsAsync(cluster.shoal(second, 'backup', 'now'), { message: /backup resume/ });
   t.deepEqual(await readdir(target), stored);
@@ -237,11 +240,10 @@ test.serial('a drill serves its ports, and its tasks reach nothing outside', asy
     t.truthy(await cluster.fetchFrom(drill, outside));
     // The tasks of `site` are on the ingress network, and those of `web` have no network.
     for (const service of ['site', 'web']) {
-      const id = await until(`a task of ${service}`, () =>
-        cluster.ok(
-          drill,
-          `ps -qn1 -f status=running -f label=com.docker.swarm.service.name=${service}`,
-        ),
+      const list = `ps -qn1 -f status=running -f label=com.docker.swarm.service.name=${service}`;
+      const id = await until(
+        `a task of ${service}`,
+        async () => (await cluster.ok(drill, list)) || undefined,
       );
       const { stderr } = await cluster.docker(drill, `exec ${id} wget -q -O- ${outside}`);
       t.regex(stderr, /Connection refused/, service);

@@ -14,7 +14,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import test from 'ava';
-import { OVERTAKEN, TestCluster, until } from './support/cluster.ts';
+import { TestCluster, until } from './support/cluster.ts';
 import { machineMounts } from './support/machine-mounts.ts';
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
@@ -26,7 +26,7 @@ const storage = mkdtempSync(join(tmpdir(), 'shoal-csi-'));
 const ids = new Map<string, string>();
 
 const docker = (command: string, ...args: string[]) =>
-  cluster.okOnceLet(cluster.host(1), [OVERTAKEN], command, ...args);
+  cluster.ok(cluster.host(1), command, ...args);
 const shoal = (command: string) => cluster.shoal(cluster.host(1), ...command.split(' '));
 const read = (path: string) => (existsSync(path) ? readFileSync(path, 'utf8') : '');
 const fileOf = (volume: string, name: string) =>
@@ -187,7 +187,7 @@ test.serial('a mounted volume is backed up, and restored into another volume', a
   await docker('secret create backup-key', passphrase);
   await cluster.shoal(
     cluster.host(1),
-    ...['backup', 'schedule', '0 3 1 1 *', '--to', target],
+    ...['backup', 'schedule', '0 3 29 2 *', '--to', target],
     ...['--passphrase-secret', 'backup-key', '--volume', 'plain'],
   );
   await shoal('backup now');

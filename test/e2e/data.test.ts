@@ -4,7 +4,7 @@ import { execFile } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import test, { type ExecutionContext } from 'ava';
-import { type Host, IMAGE_TAR, OVERTAKEN, TestCluster, until } from './support/cluster.ts';
+import { type Host, IMAGE_TAR, TestCluster, until } from './support/cluster.ts';
 
 const SUPPORT = fileURLToPath(new URL('support/', import.meta.url));
 const ROOTFS = IMAGE_TAR.replace(/[^/]*$/, 'databases.tar');
@@ -83,7 +83,7 @@ async function checkWrites(t: ExecutionContext): Promise<void> {
 }
 
 const activate = ({ name }: Host) =>
-  cluster.okOnceLet(cluster.host(1), [OVERTAKEN], 'node update --availability active', name);
+  cluster.ok(cluster.host(1), 'node update --availability active', name);
 const otherThan = (host: Host) => cluster.hosts.find((each) => each !== host) as Host;
 
 test.serial('draining each node in turn loses no acknowledged write', async (t) => {
@@ -104,8 +104,11 @@ test.serial(
     const script = '[ -s /data/id ] || hostname >/data/id; exec serve';
     const flags = `-d --constraint node.hostname==${host.name} --mount src=legacy,dst=/data`;
     await cluster.create(manager, 'legacy', flags, 'sh', '-c', script);
-    const readId = async () =>
-      (await cluster.execIn((await taskOf('legacy', manager)).task, 'cat /data/id')).stdout;
+    const readId = async () => {
+      const { task } = await taskOf('legacy', manager);
+      // The task can be running before it has written the file.
+      return (await cluster.execIn(task, 'cat /data/id')).stdout || undefined;
+    };
     const id = await until('the first id', readId);
     await cluster.ok(
       manager,

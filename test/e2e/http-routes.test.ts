@@ -11,15 +11,7 @@ import { promisify } from 'node:util';
 import test from 'ava';
 import { openBrowser } from '../support/browser.ts';
 import { type Pebble, startPebble } from '../support/pebble.ts';
-import {
-  type Host,
-  IMAGE,
-  OVERTAKEN,
-  PAGE,
-  type TaskView,
-  TestCluster,
-  until,
-} from './support/cluster.ts';
+import { type Host, IMAGE, PAGE, type TaskView, TestCluster, until } from './support/cluster.ts';
 import { type AppAnswer, createApp } from './support/http-service.ts';
 import {
   openWebSocket,
@@ -230,8 +222,7 @@ test.serial('every host asks the target of forward-auth, and denies without it',
   const manager = cluster.host(1);
   const route = { host: SHOP, path: '/admin', port: 8080, 'forward-auth': 'http://sso:8080/' };
   const labels = Object.entries(route).map(([key, value]) => `shoal.http.admin.${key}=${value}`);
-  const update = (flags: string) =>
-    cluster.okOnceLet(manager, [OVERTAKEN], `service update -d ${flags} shop_web`);
+  const update = (flags: string) => cluster.ok(manager, `service update -d ${flags} shop_web`);
   const untilStatus = async (status: number) => {
     for (const { name, address } of cluster.hosts) {
       await until(`status ${status} on ${name}`, async () => {
@@ -260,8 +251,7 @@ test.serial('every host asks the target of forward-auth, and denies without it',
 
 test.serial('a request to a service at zero is held until a task is ready', async (t) => {
   const manager = cluster.host(1);
-  const setLabels = (change: string) =>
-    cluster.okOnceLet(manager, [OVERTAKEN], `service update -d ${change} shop_web`);
+  const setLabels = (change: string) => cluster.ok(manager, `service update -d ${change} shop_web`);
   await setLabels(
     '--label-add autoscale.cooldown-to-zero=5s --label-add autoscale.down.stabilize=1s',
   );
@@ -297,11 +287,7 @@ test.serial('with the defaults, an update and a broken version lose no request',
 test.serial('a wrong port is explained, and a correction needs no new task', async (t) => {
   const manager = cluster.host(1);
   const setPort = (port: number) =>
-    cluster.okOnceLet(
-      manager,
-      [OVERTAKEN],
-      `service update -d --label-add shoal.http.port=${port} shop_web`,
-    );
+    cluster.ok(manager, `service update -d --label-add shoal.http.port=${port} shop_web`);
   const problem = /uses port 80, but the container listens on port 8080/;
   await setPort(80);
   await until('the explanation', async () =>
@@ -341,7 +327,7 @@ test.serial('no request is lost and no WebSocket is closed by any change', async
   };
   const update = async (version: number, flags = '') => {
     const command = `service update -d --env-add VERSION=${version} ${flags} api`;
-    await cluster.okOnceLet(manager, [OVERTAKEN], command);
+    await cluster.ok(manager, command);
     await until(`all tasks to have version ${version}`, async () => {
       const running = (await cluster.tasks(manager, 'api', [])).filter(
         ({ Status }) => Status.State === 'running',
@@ -352,7 +338,7 @@ test.serial('no request is lost and no WebSocket is closed by any change', async
     });
   };
   const scale = async (replicas: number) => {
-    await cluster.okOnceLet(manager, [OVERTAKEN], `service scale -d api=${replicas}`);
+    await cluster.ok(manager, `service scale -d api=${replicas}`);
     await cluster.running(manager, 'api', replicas);
   };
 
@@ -364,7 +350,7 @@ test.serial('no request is lost and no WebSocket is closed by any change', async
   await step('scale up', () => scale(5));
   await step('change the route', async () => {
     const labels = `shoal.http.timeout=20s --label-add shoal.http.host=${api},api2.example.com`;
-    await cluster.okOnceLet(manager, [OVERTAKEN], `service update -d --label-add ${labels} api`);
+    await cluster.ok(manager, `service update -d --label-add ${labels} api`);
     await untilServed('api2.example.com');
   });
   await step('scale down', () => scale(1));
@@ -374,7 +360,7 @@ test.serial('no request is lost and no WebSocket is closed by any change', async
   await step('restart shoald', async () => {
     // As for an upgrade, the heartbeat timeout must outlast the restart. Otherwise the node's tasks are replaced.
     const setHeartbeat = (period: string) =>
-      cluster.okOnceLet(manager, [OVERTAKEN], `swarm update --dispatcher-heartbeat ${period}`);
+      cluster.ok(manager, `swarm update --dispatcher-heartbeat ${period}`);
     await setHeartbeat('20s');
     t.teardown(() => setHeartbeat('1s'));
     await cluster.local('restart', '--host', 'h2');

@@ -6,7 +6,7 @@ import { copyFileSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSyn
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
-import { type Host, OVERTAKEN, TestCluster, until } from './support/cluster.ts';
+import { type Host, TestCluster, until } from './support/cluster.ts';
 
 const cluster = new TestCluster('e2e-imgs');
 /** Nothing listens on this port, so the image's registry is unreachable. */
@@ -110,8 +110,7 @@ test.serial(
         return ids.every((id) => present.includes(id));
       });
     const prune = (host: Host) => cluster.ok(host, 'system prune -af --filter label=app');
-    const update = (line: string) =>
-      cluster.okOnceLet(manager, [OVERTAKEN], `service ${line} -d app`);
+    const update = (line: string) => cluster.ok(manager, `service ${line} -d app`);
 
     const first = await build('701');
     const flags = `--replicas 0 --stop-grace-period 0s --constraint node.hostname==${worker.name}`;

@@ -60,7 +60,8 @@ test.before(async () => {
   folder = await mkdtemp(join(tmpdir(), 'shoal-options-'));
   await cluster.up(2, 1);
   [first, second] = [cluster.host(1), cluster.host(2)];
-  await cluster.ok(first, 'swarm update --dispatcher-heartbeat 5s');
+  // The timeout must outlast a restart of the worker's daemon on a busy machine. Otherwise its tasks are replaced.
+  await cluster.ok(first, 'swarm update --dispatcher-heartbeat 1m');
   await writeFile(join(folder, 'password'), PASSWORD);
   await writeFile(join(folder, 'cdi.json'), JSON.stringify(CDI));
   await cluster.exec(second, 'install', '-D', join(folder, 'cdi.json'), '/run/cdi/gpu.json');
@@ -87,7 +88,7 @@ test.before(async () => {
       user: '1000',
       read_only: true,
       secrets: [{ source: 'password', 'x-env': 'PASSWORD' }],
-      healthcheck: { test: 'test -n "$$PASSWORD"', interval: '1s' },
+      healthcheck: { test: 'test -n "$$PASSWORD"', start_period: '5m', start_interval: '1s' },
       deploy: on('h1'),
     },
   });
@@ -112,7 +113,12 @@ test.serial('a port on 127.0.0.1 answers on every host, and never on the network
     ({ Addresses }) => Addresses[0]?.split('/')[0],
   );
   const reach = `for a in ${addresses?.join(' ')}; do timeout 2 wget -qO- http://$a${PAGE} >/dev/null 2>&1 && echo $a; done`;
-  t.is((await printed('public', reach)).split('\n').filter(Boolean).length, 1);
+  // On a busy machine, the permitted request can time out too.
+  const reached = await until(
+    'an answer of the database',
+    async () => (await printed('public', reach)) || undefined,
+  );
+  t.is(reached.split('\n').length, 1);
 });
 
 test.serial(

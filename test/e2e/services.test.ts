@@ -3,15 +3,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
-import {
-  IMAGE,
-  OVERTAKEN,
-  PAGE,
-  spread,
-  type TaskView,
-  TestCluster,
-  until,
-} from './support/cluster.ts';
+import { IMAGE, PAGE, spread, type TaskView, TestCluster, until } from './support/cluster.ts';
 
 const cluster = new TestCluster('e2e-svc');
 test.before(() => cluster.up());
@@ -363,7 +355,7 @@ test.serial('an update is paused, resumed, stopped by its deadline and aborted',
   }
   await t.throwsAsync(rollout('resume'), { message: /shoal: service stuck has no paused update/ });
 
-  await cluster.okOnceLet(manager, [OVERTAKEN], `${update} --reserve-memory 900t stuck`);
+  await cluster.ok(manager, `${update} --reserve-memory 900t stuck`);
   await says(/no suitable node/);
   await rollout('pause');
   await says(/paused by request/);
@@ -429,7 +421,7 @@ test.serial('a stack runs on all hosts, and its secret and config can be rotated
   for (const task of await cluster.running(manager, 'shop_app', 3)) {
     t.is((await cluster.execIn(task, 'cat /run/secrets/key /page')).stdout, 'newnew');
   }
-  await cluster.okOnceLet(manager, [OVERTAKEN], 'service rollback -d shop_app');
+  await cluster.ok(manager, 'service rollback -d shop_app');
   const config = '{{(index .Spec.TaskTemplate.ContainerSpec.Configs 0).ConfigName}}';
   const name = await cluster.ok(manager, 'service inspect shop_app -f', config);
   t.is(await cluster.ok(manager, 'config inspect -f', '{{printf "%s" .Spec.Data}}', name), 'old');

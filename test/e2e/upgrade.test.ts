@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import test, { type ExecutionContext } from 'ava';
 import { askHosts } from './support/ask-hosts.ts';
-import { type Host, IMAGE, OVERTAKEN, PAGE, TestCluster, until } from './support/cluster.ts';
+import { type Host, IMAGE, PAGE, TestCluster, until } from './support/cluster.ts';
 
 const ROOT = fileURLToPath(new URL('../../', import.meta.url));
 
@@ -157,7 +157,7 @@ async function createDatabase(cluster: TestCluster) {
   const h1 = cluster.host(1);
   const setOthers = async (availability: string) => {
     for (const name of ['h1', 'h3'])
-      await cluster.okOnceLet(h1, [OVERTAKEN], `node update --availability ${availability}`, name);
+      await cluster.ok(h1, `node update --availability ${availability}`, name);
   };
   await setOthers('pause');
   await cluster.create(h1, 'db', '-d --mount type=volume,src=db,dst=/data', 'sh', '-c', DATABASE);

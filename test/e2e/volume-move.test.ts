@@ -31,7 +31,7 @@ test.serial('a volume move copies all files intact, and the task resumes with th
     'db',
     '-d --no-resolve-image --constraint node.role==worker --mount type=volume,source=data,target=/data',
     ...['sh', '-c'],
-    'trap "echo stopped >>/data/log; exit" TERM; echo started >>/data/log; while :; do sleep 0.1; done',
+    'trap "echo stopped >>/data/log; exit" TERM; echo started >>/data/log; sleep 1d & wait',
   );
   const [first] = await cluster.running(manager, 'db', 1);
   const nodes = await cluster.nodes(manager);

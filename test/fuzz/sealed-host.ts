@@ -51,11 +51,7 @@ export class SealedHost {
     // One task runs for the routes that need one. Pausing the node then keeps fuzzed services from starting containers.
     await this.#cluster.create(this.host, 'running', '-d --no-resolve-image --stop-signal KILL');
     await this.#cluster.running(this.host, 'running', 1);
-    await this.#cluster.okOnceLet(
-      this.host,
-      [/out of sequence/],
-      `node update --availability pause ${node?.ID}`,
-    );
+    await this.#cluster.ok(this.host, `node update --availability pause ${node?.ID}`);
   }
 
   down(): Promise<void> {

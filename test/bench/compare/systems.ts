@@ -2,7 +2,7 @@ import { execFileSync, spawnSync } from 'node:child_process';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { DOCKERD, hasReferenceVersion } from '../../differential/support/reference.ts';
-import { IMAGE, OVERTAKEN, TestCluster } from '../../e2e/support/cluster.ts';
+import { IMAGE, TestCluster } from '../../e2e/support/cluster.ts';
 import { Session } from './session.ts';
 
 const ROOT = fileURLToPath(new URL('../../..', import.meta.url));
@@ -48,7 +48,7 @@ export async function start({ cluster, heartbeat }: System): Promise<Session> {
   const manager = cluster.host(1);
   await cluster.ready(manager, 3);
   if (heartbeat !== undefined) {
-    await cluster.okOnceLet(manager, [OVERTAKEN], 'swarm update --dispatcher-heartbeat', heartbeat);
+    await cluster.ok(manager, 'swarm update --dispatcher-heartbeat', heartbeat);
     await sleep(HEARTBEAT_CHANGE_MS);
   }
   const image = await cluster.ok(manager, 'image inspect --format {{.Id}}', IMAGE);

@@ -136,13 +136,15 @@ export class ProjectRun {
     const before = this.#containers(container.service).length;
     const sinceMs = Date.now();
     await exit(container, code);
-    let lastActive = Date.now();
+    let stoppedAtMs: number | undefined;
     let next: Container | undefined;
     await this.#poll(`${container.service} to restart or stop`, async () => {
+      const askedAtMs = Date.now();
       const state = await this.#platform.restartState(this.#project, container, sinceMs);
       next = state === 'restarted' ? container : this.#containers(container.service)[before];
-      if (state !== 'stopped') lastActive = Date.now();
-      return next !== undefined || Date.now() - lastActive > STOPPED_MS;
+      // One slow request is not enough, because it can fall between a task's exit and the creation of its replacement.
+      stoppedAtMs = state === 'stopped' ? (stoppedAtMs ?? Date.now()) : undefined;
+      return next !== undefined || askedAtMs - (stoppedAtMs ?? askedAtMs) > STOPPED_MS;
     });
     return next;
   }

@@ -17,7 +17,7 @@ export const PAGE = '/cgi-bin/index.cgi';
 /** Limits for each command. The timeout only stops a broken test and is not a performance assertion. */
 const BOUNDS = { maxBuffer: 1 << 24, timeout: 600_000 };
 /** The error for a CLI update that lost a race with another write. The update had no effect. */
-export const OVERTAKEN = /update out of sequence/;
+const OVERTAKEN = /update out of sequence/;
 /**
  * The error when another manager has been silent for a second and so does not count toward the quorum. A slow disk can
  * cause this.
@@ -137,14 +137,17 @@ export class TestCluster {
     ]);
   }
 
-  /** Like `docker`, but throws if the command fails. */
-  async ok(host: Host, command: string, ...args: string[]): Promise<string> {
-    return saidBy(host, [command, ...args], await this.docker(host, command, ...args));
+  /**
+   * Like `docker`, but throws if the command fails. An update is sent again if a manager changed the object, such as the
+   * status of a rolling update, between the CLI's read and its write.
+   */
+  ok(host: Host, command: string, ...args: string[]): Promise<string> {
+    return this.okOnceLet(host, [], command, ...args);
   }
 
   /**
-   * Like `ok`, but retries while the error matches `passing`. List only transient errors after which the command had no
-   * effect.
+   * Like `ok`, but also retries while the error matches `passing`. List only transient errors after which the command had
+   * no effect.
    */
   async okOnceLet(
     host: Host,
@@ -152,9 +155,10 @@ export class TestCluster {
     command: string,
     ...args: string[]
   ): Promise<string> {
+    const transient = [OVERTAKEN, ...passing];
     const last = await until(`docker ${command} to be let`, async () => {
       const said = await this.docker(host, command, ...args);
-      const willPass = said.code !== 0 && passing.some((words) => words.test(said.stderr));
+      const willPass = said.code !== 0 && transient.some((words) => words.test(said.stderr));
       if (willPass) throw new Error(said.stderr);
       return said;
     });
@@ -163,7 +167,7 @@ export class TestCluster {
 
   /** Runs `docker node promote` or `demote` with retries. Both commands are idempotent. */
   async giveRole(by: Host, change: 'promote' | 'demote', ...nodes: string[]): Promise<void> {
-    await this.okOnceLet(by, [OVERTAKEN, OTHERS_UNHEARD], `node ${change}`, ...nodes);
+    await this.okOnceLet(by, [OTHERS_UNHEARD], `node ${change}`, ...nodes);
   }
 
   /** Runs the shoal CLI. Throws if it fails. */
@@ -319,7 +323,8 @@ export class TestCluster {
 
   async anyAlive(): Promise<Host> {
     for (const host of this.hosts) {
-      if ((await this.docker(host, 'node', 'ls', '-q')).code === 0) return host;
+      const answer = await this.api(host, 'GET', '/nodes').catch(() => undefined);
+      if (answer?.status === 200) return host;
     }
     throw new Error('no manager answers');
   }
