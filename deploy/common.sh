@@ -18,14 +18,16 @@ find_node() {
 }
 need_node() { find_node || die "Node 24 is not installed, because npm install scripts were disabled: run \"shoal setup\" as root"; }
 
-# Sets $lib to the directory of the compiled C helpers (such as the logger and the memory addon), which setup.sh or the
-# package build creates.
+# Sets $lib to the directory of the compiled native code. A package includes that code only for the architecture that it was
+# built on. Elsewhere, it is compiled into $state_lib.
 find_lib() {
   lib=$root/node_modules/.cache/shoal
   is_checkout && return 0
   lib=$root/dist/$(uname -m)
-  [ -x "$lib/shoal-logger" ] || lib=$state_lib
+  [ -x "$lib/shoal-native" ] || lib=$state_lib
 }
+# Reports whether the package includes the native code for this machine. Call find_lib first.
+is_prebuilt() { ! is_checkout && [ "$lib" != "$state_lib" ]; }
 
 # The Node flags of shoald and the manager.
 # --use-openssl-ca uses the system's root certificates, as Docker does, and loads them on demand. Node's bundled roots and

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# npm's `prepare` script. Builds dist/, which holds the package's compiled JavaScript and the C helpers for this machine's
-# architecture. On other architectures, `shoal setup` compiles the helpers. npm also runs this script after an install in a
+# npm's `prepare` script. Builds dist/, which holds the package's compiled JavaScript and the native code for this machine's
+# architecture. On other architectures, `shoal setup` compiles that code. npm also runs this script after an install in a
 # checkout, and can run it for an installed package. In those cases it does nothing.
 set -eu
 cd "$(dirname "$0")/.."
@@ -28,8 +28,10 @@ program=package.sh
 . deploy/common.sh
 need_node
 build_into dist
+command -v cc >/dev/null || exit 0
 native=dist/$(uname -m)
-if command -v cc >/dev/null; then sh deploy/native.sh "$native"; fi
-# Do not ship the shell fallback of the logger, because its presence would stop `shoal setup` from compiling the C version.
-cmp -s agent/containers/runtime/logger/logger.sh "$native/shoal-logger" && rm "$native/shoal-logger"
-exit 0
+sh native/build.sh "$native"
+# npm omits links from a package, so each program name becomes a copy.
+for file in "$native"/*; do
+  if [ -L "$file" ]; then cp --remove-destination "$native/shoal-native" "$file"; fi
+done

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Installs Shoal's dependencies on a Debian machine: Debian packages, npm packages and the C helpers. Prints nothing if
+# Installs Shoal's dependencies on a Debian machine: Debian packages, npm packages and the native code. Prints nothing if
 # everything is up to date. Installing Debian packages requires root.
 #   setup.sh [--demo|--test]   sets up a checkout
 #   setup.sh --host            sets up a host and its shoald service, from a checkout or the package (`shoal setup`)
@@ -17,9 +17,9 @@ if [ "${1:-}" = --host ]; then
   [ "$(id -u)" = 0 ] || die "must run as root: use sudo"
   is_host=yes
 fi
-# The package includes compiled C helpers only for the architecture that it was built on.
+find_lib
 needs_cc=yes
-if ! is_checkout && [ -x "dist/$(uname -m)/shoal-logger" ]; then needs_cc=''; fi
+if is_prebuilt; then needs_cc=''; fi
 
 missing='' commands=''
 need() { # need COMMAND PACKAGE
@@ -102,16 +102,13 @@ elif ! find_node; then
   echo "setup: installing Node $version" >&2
   npm install --prefix "$state_lib" --global=false --fetch-retries=5 --no-audit --no-fund --loglevel=error "node-linux-$arch@$version" >/dev/null
 fi
-find_lib
-if is_checkout; then
-  if [ "${1:-}" = --test ]; then SHOAL_C_BUILD=strict sh deploy/native.sh "$lib"; else sh deploy/native.sh "$lib"; fi
-elif [ -n "$needs_cc" ]; then
-  # Always recompile. All files in an npm package have the same mtime, so timestamps do not reveal an upgrade.
-  rm -rf "$lib/new"
-  sh deploy/native.sh "$lib/new"
-  mv -f "$lib/new"/* "$lib"
-fi
-if [ "${1:-}" = --test ]; then
+if [ "${1:-}" != --test ]; then
+  is_prebuilt || sh native/build.sh "$lib"
+else
+  # Build the sanitized variant here too, so that no test spends its timeout waiting for the compiler.
+  SHOAL_C_BUILD=sanitized sh native/build.sh "$lib-sanitized" &
+  SHOAL_C_BUILD=strict sh native/build.sh "$lib"
+  wait $!
   bash test/support/containerd-versions.sh
   bash test/support/haproxy-versions.sh
   bash test/support/docker-clients.sh

@@ -47,7 +47,6 @@ export type AgentFlags = Readonly<{
   ociRuntime: OciRuntimeName;
   /** Socket of an external containerd. If empty, shoald starts a private one. */
   containerd: string;
-  loggerPath: string;
   /** Registries that use plain HTTP, as host:port or as subnets. Loopback registries do not need to be listed. */
   insecureRegistries: readonly string[];
   /** Mirrors that are tried before Docker Hub. */
@@ -82,7 +81,6 @@ export type DashboardAddress = TcpAddress &
 
 export type FlagDefaults = Readonly<{
   hostname: string;
-  loggerPath: string;
   proxies: ProxySettings;
   /** Default directory of ca.pem, cert.pem and key.pem, as in dockerd. */
   certificatesDir: string;
@@ -191,7 +189,6 @@ function validateFlags(
     cgroupParent,
     ociRuntime,
     containerd: path('containerd', ''),
-    loggerPath: path('logger', defaults.loggerPath),
     insecureRegistries: list('insecure-registry', settings.insecureRegistries),
     registryMirrors: settings.registryMirrors ?? [],
     credentialHelpers: settings.credentialHelpers ?? {},

@@ -30,7 +30,6 @@ export async function openSettings(values: RawFlags): Promise<DaemonContext> {
   const { path, ...config } = await readHostConfig(typeof named === 'string' ? named : undefined);
   const defaults = {
     hostname: hostname(),
-    loggerPath: join(LIB_DIRECTORY, 'shoal-logger'),
     proxies: proxiesOfEnvironment(process.env),
     certificatesDir:
       process.env.DOCKER_CERT_PATH || process.env.DOCKER_CONFIG || join(homedir(), '.docker'),

@@ -8,7 +8,7 @@ export type HostPaths = ReturnType<typeof hostPaths>;
  * must not change between versions, because an upgraded shoald adopts the state and the processes of the previous one.
  */
 export function hostPaths(
-  flags: Pick<AgentFlags, 'stateDir' | 'runDir' | 'socket' | 'containerd' | 'loggerPath'>,
+  flags: Pick<AgentFlags, 'stateDir' | 'runDir' | 'socket' | 'containerd'>,
   libDir: string,
 ) {
   const state = (...names: string[]) => join(flags.stateDir, ...names);
@@ -67,7 +67,7 @@ export function hostPaths(
     datagramProgram: join(libDir, 'shoal-datagram'),
     drbdHelper: join(libDir, 'shoal-drbd'),
     fileTool: join(libDir, 'shoal-files'),
-    logger: flags.loggerPath,
+    logger: join(libDir, 'shoal-logger'),
     portLinkProgram: join(libDir, 'shoal-port-link'),
     proxyLauncher: join(libDir, 'shoal-proxy'),
     ruleWatchProgram: join(libDir, 'shoal-rule-watch'),

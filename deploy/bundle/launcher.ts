@@ -25,7 +25,7 @@ function readIndex(): BundleIndex {
 
 /**
  * Maps the source into memory. V8 keeps a script's source in order to compile functions on their first call, and the
- * kernel can reclaim a mapping, unlike a copy. Returns undefined if the optional addon is not available.
+ * kernel can reclaim a mapping, unlike a copy. Returns undefined without the addon, which `shoald --help` does not need.
  */
 function mapSource(length: number): string | undefined {
   const lib = process.env.SHOAL_LIB;
@@ -34,7 +34,7 @@ function mapSource(length: number): string | undefined {
     exports: {},
   };
   try {
-    process.dlopen(addon, join(lib, 'malloc-trim.node'));
+    process.dlopen(addon, join(lib, 'shoal-native.node'));
   } catch {
     return undefined;
   }

@@ -29,11 +29,10 @@ mkdir -p "$lib" "$tree"/{DEBIAN,usr/bin,etc/shoal,lib/systemd/system,usr/share/{
 # Start from the contents of the npm package, and remove the files that only an npm installation needs.
 [ -n "${SHOAL_DEB_TARBALL:-}" ] || npm pack --silent --pack-destination "$work" >/dev/null
 tar -xf "${SHOAL_DEB_TARBALL:-$work/shoal-$version.tgz}" -C "$lib" --strip-components=1
-rm -rf "$lib"/dist/{x86_64,aarch64} "$lib"/deploy/{package.sh,debian}
-mkdir "$work/bin"
-ln -s "$(command -v "$compiler")" "$work/bin/cc"
-PATH="$work/bin:$PATH" sh deploy/native.sh "$lib/dist/$machine"
-[ -x "$lib/dist/$machine/shoal-files" ] || die "cannot compile the C helpers with $compiler: is its C library installed (libc6-dev)?"
+for other in x86_64 aarch64; do [ $other = $machine ] || rm -rf "${lib:?}/dist/$other"; done
+# For the architecture of the npm package, this only replaces the copies of the binary with links.
+SHOAL_CC=$compiler sh "$lib/native/build.sh" "$lib/dist/$machine"
+rm -rf "$lib"/deploy/{package.sh,debian}
 npm pack --silent --pack-destination "$work" "node-linux-$node_arch@$node_version" >/dev/null
 mkdir -p "$lib/node_modules/node"
 tar -xf "$work"/node-linux-*.tgz -C "$lib/node_modules/node" --strip-components=1

@@ -1,18 +1,22 @@
 import { join } from 'node:path';
+import { messageOf, ShoalError } from '../errors.ts';
 import { LIB_DIRECTORY } from './lib-directory.ts';
 
-/** Loads one of Shoal's C addons and returns its exports. Throws if the addon is missing or cannot be loaded. */
-export function loadAddon<Exports>(name: string): Exports {
-  const addon = { exports: {} };
-  process.dlopen(addon, join(LIB_DIRECTORY, `${name}.node`));
-  return addon.exports as Exports;
+let loaded: unknown;
+
+/** Returns the exports of the C addon in `native/addon`. Throws `failed-precondition` if the addon cannot be loaded. */
+export function loadAddon<Exports>(): Exports {
+  loaded ??= open();
+  return loaded as Exports;
 }
 
-/** Like `loadAddon`, but returns no exports if the addon cannot be loaded, for example because it was not built. */
-export function loadOptionalAddon<Exports>(name: string): Partial<Exports> {
+function open(): object {
+  const addon = { exports: {} };
   try {
-    return loadAddon<Exports>(name);
-  } catch {
-    return {};
+    process.dlopen(addon, join(LIB_DIRECTORY, 'shoal-native.node'));
+  } catch (cause) {
+    const message = `${messageOf(cause)}: run "shoal setup", or native/build.sh in a checkout`;
+    throw new ShoalError('failed-precondition', message, { cause });
   }
+  return addon.exports;
 }

@@ -61,15 +61,15 @@ test('non-ASCII text survives, with and without the addon that maps the source',
     'agent/main.ts': `import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 const addon = { exports: {} };
-if (process.env.SHOAL_LIB) process.dlopen(addon, join(process.env.SHOAL_LIB, 'malloc-trim.node'));
+if (process.env.SHOAL_LIB) process.dlopen(addon, join(process.env.SHOAL_LIB, 'shoal-native.node'));
 addon.exports.mallocTrim?.();
 // V8 compiles this function from the source after its pages were released.
 function late() { return ['µs → 🐟', /^[µ🐟]+$/u.test('🐟µ')]; }
 console.log(...late(), readFileSync('/proc/self/maps', 'utf8').includes('main.bundle'));`,
   });
   t.is(run().stdout, 'µs → 🐟 true false\n');
-  const SHOAL_LIB = dirname(await sanitized('malloc-trim.node'));
-  const mapped = run({ ...(await sanitizedAddonEnv('malloc-trim.node')), SHOAL_LIB });
+  const SHOAL_LIB = dirname(await sanitized('shoal-native.node'));
+  const mapped = run({ ...(await sanitizedAddonEnv()), SHOAL_LIB });
   t.is(mapped.stdout, 'µs → 🐟 true true\n', mapped.stderr);
 });
 

@@ -3,8 +3,8 @@
 // checkout can help.
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdir, mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { mkdir, mkdtemp, readdir, readlink, rm, writeFile } from 'node:fs/promises';
+import { machine, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
@@ -61,6 +61,19 @@ test.serial('a release has the two packages and their checksums', async (t) => {
   t.deepEqual(
     verified.trim().split('\n').sort(),
     artifacts.slice(1).map((name) => `${name}: OK`),
+  );
+});
+
+test.serial('the native code compiles from the tarball, as on another architecture', async (t) => {
+  const [installed, built] = [join(prefix, 'lib/node_modules/shoal'), join(folder, 'native')];
+  // Optimization would only make the test slower.
+  await run('sh', [join(installed, 'native/build.sh'), built], { SHOAL_CFLAGS: '-O0' });
+  t.deepEqual(await readdir(built), await readdir(join(installed, 'dist', machine())));
+  t.regex(await run(join(built, 'shoal-files'), ['usage', built]), /^ *[1-9]\d*$/m);
+  const load = 'const m = { exports: {} }; process.dlopen(m, process.argv[1]); m.exports';
+  t.regex(
+    await run(process.execPath, ['-p', load, join(built, 'shoal-native.node')]),
+    /openSockets/,
   );
 });
 
@@ -131,6 +144,10 @@ test.serial(
     ]) {
       t.true(files.split('\n').includes(path), path);
     }
+    t.is(
+      await readlink(join(unpacked, 'usr/lib/shoal/dist', machine(), 'shoal-logger')),
+      'shoal-native',
+    );
     const completions = join(unpacked, 'usr/share/bash-completion/completions/shoal');
     const script = `. "$1"; COMP_WORDS=(shoal service au); COMP_CWORD=2; _shoal; echo "\${COMPREPLY[@]}"`;
     t.is((await run('bash', ['-c', script, 'bash', completions])).trim(), 'autoscale');

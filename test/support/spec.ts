@@ -31,7 +31,7 @@ export const SPEC_HOST: HostFacts = {
   thermalPaths: [],
   cgroupParent: '/shoal',
   initPath: '/usr/bin/tini-static',
-  secretEnvPath: () => '/usr/lib/shoal/shoal-secret-env',
+  secretEnvPath: '/usr/lib/shoal/shoal-secret-env',
   capabilities: capabilities(['ALL'], []),
   devices: { at: (path) => DEVICES[path], all: () => [device('/dev/kvm', 10, 232)] },
   cdiSpecs: () => [],

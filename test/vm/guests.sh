@@ -71,9 +71,9 @@ pack() {
   need_node
   mkdir -p "$stage/dist/$(uname -m)"
   build_into "$stage/dist"
-  sh "$root/deploy/native.sh"
-  find "$root/node_modules/.cache/shoal" -maxdepth 1 -type f -exec cp -t "$stage/dist/$(uname -m)" {} +
-  tar --owner=0 --group=0 --exclude='*.ts' --exclude='*.md' -cf "$dir/shoal.tar" -C "$stage" dist -C "$root" package.json deploy agent
+  sh "$root/native/build.sh"
+  cp -P "$root"/node_modules/.cache/shoal/shoal-* "$stage/dist/$(uname -m)"
+  tar --owner=0 --group=0 --exclude='*.ts' --exclude='*.md' -cf "$dir/shoal.tar" -C "$stage" dist -C "$root" package.json deploy
 }
 
 install() {

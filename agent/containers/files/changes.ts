@@ -4,7 +4,7 @@ export type Change = Readonly<{ kind: 'changed' | 'added' | 'deleted'; path: str
 const KINDS: Readonly<Record<string, Change['kind']>> = { C: 'changed', A: 'added', D: 'deleted' };
 
 /**
- * Parses the output of the `changes` command of the helper binary in `agent/host/file-tool`. Each record consists of a
+ * Parses the output of the `changes` command of the helper binary in `native/file-tool`. Each record consists of a
  * letter for the kind of change, the path and a NUL byte.
  */
 export function parseChanges(text: string): Change[] {

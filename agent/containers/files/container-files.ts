@@ -119,7 +119,7 @@ export class ContainerFiles {
   }
 
   /**
-   * Runs the helper binary in `agent/host/file-tool` and returns the result of `open`. The container's root stays
+   * Runs the helper binary in `native/file-tool` and returns the result of `open`. The container's root stays
    * mounted until all output has been read.
    */
   async #stream<T>(

@@ -26,7 +26,7 @@ const GO_BITS = [
 ] as const;
 
 /**
- * Parses the stat output of the helper binary in `agent/host/file-tool`. The format is `MODE SIZE SECONDS NANOSECONDS
+ * Parses the stat output of the helper binary in `native/file-tool`. The format is `MODE SIZE SECONDS NANOSECONDS
  * TARGET`.
  */
 export function parsePathStat(line: string): PathStat {

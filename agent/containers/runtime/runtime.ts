@@ -85,15 +85,15 @@ export type RuntimeOptions = Readonly<{
    * during a start. Undefined for an external containerd.
    */
   containerdState?: string | undefined;
-  /** Absolute path of the log helper built by `logger/build.sh`. */
+  /** Absolute path of the log helper, `shoal-logger`. */
   loggerPath: string;
-  /** Absolute path of the helper binary that accesses files in containers, built by `agent/host/file-tool/build.sh`. */
+  /** Absolute path of `shoal-files`, which accesses files in containers. */
   fileToolPath: string;
   /** The OCI runtime for new containers. The default is crun, and runc replaces a crun that is missing or too old. */
   ociRuntime?: OciRuntimeName;
   /** Path of tini, for containers with `init`. Defaults to the first installed copy. */
   initPath?: string;
-  /** Absolute path of the launcher built by `secret-env/build.sh`. Without it, containers cannot use `secretEnv`. */
+  /** Absolute path of `shoal-secret-env`. Without it, containers cannot use `secretEnv`. */
   secretEnvPath?: string;
   /**
    * Blocks 32-bit binaries, which Docker's seccomp profile allows. This saves 12 ms of CPU per start. Defaults to
@@ -172,12 +172,7 @@ export class ContainerdRuntime implements Runtime {
       );
     const fifos = new Fifos(`${runDir}/fifos`);
     const logHelper = new LogHelper(options.loggerPath);
-    const ociRuntime = chooseOciRuntime(
-      options.ociRuntime,
-      hierarchies,
-      `${stateDir}/bin`,
-      logHelper,
-    );
+    const ociRuntime = chooseOciRuntime(options.ociRuntime, `${stateDir}/bin`, options.loggerPath);
     this.ociRuntime = ociRuntime.slice(ociRuntime.lastIndexOf('/') + 1);
     const fileTool = new FileTool(options.fileToolPath);
     this.#store = new ContainerStore(client, {

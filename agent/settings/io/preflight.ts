@@ -1,6 +1,7 @@
 import { accessSync, constants } from 'node:fs';
 import { join } from 'node:path';
 import { ShoalError } from '../../../shared/errors.ts';
+import { loadAddon } from '../../../shared/io/addon.ts';
 import { acceptsConnections } from '../../../shared/io/unix-socket.ts';
 
 /** Commands that shoald requires. Optional ones are not listed. */
@@ -18,6 +19,7 @@ export async function preflight(flags: Readonly<{ socket: string; containerd: st
   if (missing.length > 0) {
     throw preflightError(`cannot find ${missing.join(', ')}: run "shoal setup", or install them`);
   }
+  loadAddon(); // Fails unless the native code is built.
   // Check this early. A second daemon would adopt the first one's manager and containerd before it found the socket in
   // use.
   if (await acceptsConnections(flags.socket)) {

@@ -1,12 +1,13 @@
 import { getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { isMainThread } from 'node:worker_threads';
-import { loadOptionalAddon } from '../../io/addon.ts';
+import { loadAddon } from '../../io/addon.ts';
 import { checksUntilNext, decideTrim, TRIM_START } from '../idle-trim.ts';
 
 const CHECK_MS = 3_000;
 
-type Addon = { mallocTrim(): void; collect(): void };
+/** `collect` is missing if this build of Node does not export the V8 functions that it calls. */
+type Addon = { mallocTrim(): void; collect?(): void };
 
 /**
  * Releases memory while this thread is idle. V8 collects garbage only when something allocates, so the garbage from
@@ -19,7 +20,7 @@ type Addon = { mallocTrim(): void; collect(): void };
  * uses little CPU on this thread. A collection during such work would discard compiled code that is about to run again.
  */
 export function trimWhenIdle(isAtWork: () => boolean = () => false): void {
-  const { collect = collectTwice, mallocTrim } = loadOptionalAddon<Addon>('malloc-trim');
+  const { collect = collectTwice, mallocTrim } = loadAddon<Addon>();
   const trimMalloc = isMainThread ? mallocTrim : undefined;
   let state = TRIM_START;
   let seen = cpuAndTimeMs();

@@ -8,7 +8,6 @@ const read = (json: string, isOwn = false) =>
 const DEFAULTS = {
   certificatesDir: '/c',
   hostname: 'h1',
-  loggerPath: '/logger',
   proxies: NO_PROXIES,
 };
 

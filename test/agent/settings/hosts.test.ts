@@ -6,7 +6,6 @@ import { NO_PROXIES } from '../../../shared/model/network/http-proxy.ts';
 
 const DEFAULTS = {
   hostname: 'h',
-  loggerPath: '/l',
   proxies: NO_PROXIES,
   certificatesDir: '/root/.docker',
 };

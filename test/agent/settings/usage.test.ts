@@ -14,7 +14,6 @@ test("the help lists every flag, and each flag reaches shoald's settings", (t) =
   const { values } = parseArgs({ args, options: FLAG_OPTIONS });
   const defaults = {
     hostname: 'h',
-    loggerPath: '/l',
     proxies: NO_PROXIES,
     certificatesDir: '/c',
   };

@@ -9,7 +9,6 @@ import { NO_PROXIES } from '../../../shared/model/network/http-proxy.ts';
 const DEFAULTS = {
   certificatesDir: '/c',
   hostname: 'h1',
-  loggerPath: '/logger',
   proxies: NO_PROXIES,
 };
 let folder = '';

@@ -41,10 +41,8 @@ export function buildStandIn(projects: readonly Project[], directory: string) {
   const services = projects.flatMap((project) => Object.values(project.services));
 
   const probe = place('/.probe/bin/probe');
-  const compile = [here('../../../deploy/compile.sh'), probe, 'Compose files cannot be compared'];
-  execFileSync('sh', [...compile, '-static', here('probe/probe.c')], {
-    env: { ...process.env, SHOAL_C_BUILD: 'strict' },
-  });
+  const flags = ['-O2', '-s', '-Wall', '-Wextra', '-Werror', '-static'];
+  execFileSync('cc', [...flags, '-o', probe, here('probe/probe.c')]);
   // These are hard links, because a bind over a symbolic link would replace the probe itself.
   const programs = [...CONFIG.Entrypoint, ...INTERPRETERS, ...services.flatMap(programsOf)];
   for (const path of new Set(programs)) linkSync(probe, place(path));

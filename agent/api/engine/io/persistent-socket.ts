@@ -1,7 +1,7 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { rename, writeFile } from 'node:fs/promises';
 import { createServer, type Server } from 'node:net';
-import { loadOptionalAddon } from '../../../../shared/io/addon.ts';
+import { loadAddon } from '../../../../shared/io/addon.ts';
 import { startProcess } from '../../../../shared/io/run-program.ts';
 import { grantSocket } from './socket-access.ts';
 
@@ -17,6 +17,9 @@ const KEEPER = 'while [ -S "$0" ]; do sleep 60; done';
 /** File descriptor number of the API socket in the keeper process that holds it open. */
 const KEPT_FD = 3;
 
+/** `takeDescriptor` duplicates a file descriptor of another process. It returns a negative number on failure. */
+type Addon = { takeDescriptor(pid: number, fd: number): number };
+
 export type KeeperOptions = Readonly<{
   /**
    * Wraps the command of the keeper process, which holds the socket open, so that a restart of the daemon does not kill
@@ -27,14 +30,13 @@ export type KeeperOptions = Readonly<{
 
 /**
  * Returns the descriptor of the listening socket at `path`. It takes over the socket from the keeper process, or
- * creates a new one. Returns undefined if the native addon that takes over descriptors is unavailable.
+ * creates a new one. Returns undefined if the kernel cannot duplicate the descriptor of another process.
  */
 export async function openPersistentSocket(
   path: string,
   options: KeeperOptions,
 ): Promise<number | undefined> {
-  const take = loadTakeDescriptor();
-  if (take === undefined) return undefined;
+  const take = loadAddon<Addon>().takeDescriptor;
   const known = keeperOf(path);
   const inheritedFd = known === undefined ? -1 : take(known, KEPT_FD);
   if (inheritedFd >= 0) {
@@ -94,13 +96,4 @@ function keeperOf(path: string): number | undefined {
   } catch {
     return undefined; // The pid file or the process does not exist.
   }
-}
-
-/**
- * Loads a function that duplicates another process's file descriptor into this process. It returns a negative number on
- * failure.
- */
-function loadTakeDescriptor(): ((pid: number, fd: number) => number) | undefined {
-  type Addon = { takeDescriptor(pid: number, fd: number): number };
-  return loadOptionalAddon<Addon>('malloc-trim').takeDescriptor;
 }

@@ -29,7 +29,6 @@ import { readUserFiles, resolvePathIn } from '../../../containers/runtime/spec/i
 import { type OciMount, type OciSpec, ociJson } from '../../../containers/runtime/spec/oci.ts';
 import { buildSpec, type HostFacts } from '../../../containers/runtime/spec/spec.ts';
 import { plainExecError, startErrorMessage } from '../../../containers/runtime/start-errors.ts';
-import { LogHelper } from '../../../containers/runtime/streams/io/log-helper.ts';
 import type { ContainerNetwork } from '../../../containers/runtime/types.ts';
 import type { HostNetworkStatus, HostNetworks } from '../../../network/bridge/types.ts';
 import type { RunStep } from '../../plan-types.ts';
@@ -343,11 +342,10 @@ export class StepRuntime {
     if (this.#host !== undefined) return this.#host;
     const { log, loggerPath, stateDir } = this.#options;
     const mounts = cgroupMounts();
-    const helper = new LogHelper(loggerPath);
     this.#host = {
       facts: hostFacts(mounts, { selinux: selinuxHost(log), log }),
       apparmor: new ApparmorHost(log),
-      ociRuntime: chooseOciRuntime(this.#options.ociRuntime, mounts, join(stateDir, 'bin'), helper),
+      ociRuntime: chooseOciRuntime(this.#options.ociRuntime, join(stateDir, 'bin'), loggerPath),
       filters: new CompiledFilters(process.arch),
     };
     return this.#host;

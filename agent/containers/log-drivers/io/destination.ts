@@ -38,7 +38,7 @@ export type DestinationHost = Readonly<{
   /** Socket paths of the local syslog daemon and journal. */
   syslogSocket: string;
   journalSocket: string;
-  /** Path of the binary that `datagram/build.sh` compiles. */
+  /** Path of `shoal-datagram`. */
   datagramProgram: string;
   random: Random;
 }>;

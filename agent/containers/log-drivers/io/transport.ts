@@ -154,7 +154,7 @@ export function tlsTransport(
 }
 
 /**
- * Sends datagrams to a Unix socket through `datagram/datagram.c`, because Node does not support Unix datagram sockets.
+ * Sends datagrams to a Unix socket through `native/datagram.c`, because Node does not support Unix datagram sockets.
  */
 export function datagramTransport(program: string, path: string): Transport {
   let sender: ReturnType<typeof startSender> | undefined;
@@ -190,7 +190,7 @@ function startSender(program: string, path: string) {
     if (waiting <= 0) finish.resolve();
   });
   const fail = (why: string) => finish.reject(new ShoalError('unavailable', why));
-  child.once('error', () => fail(`${program} is missing: install gcc, then run "shoal setup"`));
+  child.once('error', (error) => fail(`cannot run ${program}: ${error.message}`));
   child.once('close', () => fail(stderr || `cannot connect to ${path}`));
   finish.promise.catch(() => undefined);
   return {

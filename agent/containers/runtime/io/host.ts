@@ -1,6 +1,5 @@
 import { existsSync, globSync, readFileSync } from 'node:fs';
 import { availableParallelism, release } from 'node:os';
-import { ShoalError } from '../../../../shared/errors.ts';
 import type { Log } from '../../../../shared/log.ts';
 import { namesIn, textOf } from '../../../host/process/io/processes.ts';
 import type { CgroupMounts } from '../cgroups/cgroup.ts';
@@ -40,14 +39,7 @@ export function hostFacts(
     thermalPaths: globSync('/sys/devices/system/cpu/cpu*/thermal_throttle'),
     nativeSystemCallsOnly: options.nativeSystemCallsOnly ?? false,
     initPath: options.initPath ?? INITS.find((path) => existsSync(path)) ?? '/usr/bin/tini',
-    secretEnvPath: () => {
-      const { secretEnvPath: path = '' } = options;
-      if (existsSync(path)) return path;
-      throw new ShoalError(
-        'failed-precondition',
-        `${path} is missing: run "shoal setup" on this host`,
-      );
-    },
+    secretEnvPath: options.secretEnvPath ?? '',
     capabilities: capabilitiesIn(
       /^CapEff:\s*([0-9a-f]+)$/m.exec(textOf('/proc/self/status'))?.[1] ?? '0',
     ),

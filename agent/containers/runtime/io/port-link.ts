@@ -8,7 +8,7 @@ const CONNECT_TIMEOUT_MS = 10_000;
 
 /**
  * Connects to a loopback port in the network namespace of `pid`. Node cannot enter a namespace, so each connection uses
- * a small child process (`../port-link/`). Throws `failed-precondition` if nothing listens on the port.
+ * a small child process (`native/port-link.c`). Throws `failed-precondition` if nothing listens on the port.
  */
 export async function linkToPort(program: string, pid: number, port: number): Promise<PortLink> {
   const argv = [`/proc/${pid}/ns/net`, String(port)];
@@ -24,12 +24,9 @@ export async function linkToPort(program: string, pid: number, port: number): Pr
     child.kill('SIGKILL');
   }, CONNECT_TIMEOUT_MS);
   const connected = Promise.withResolvers<void>();
-  child.once('error', () =>
+  child.once('error', (cause) =>
     connected.reject(
-      new ShoalError(
-        'failed-precondition',
-        `${program} is missing: run "shoal setup" on this host`,
-      ),
+      new ShoalError('internal', `cannot run ${program}: ${cause.message}`, { cause }),
     ),
   );
   child.once('close', () =>

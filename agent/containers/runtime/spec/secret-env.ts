@@ -1,5 +1,5 @@
 // containerd writes a container's OCI spec and record to disk, so they cannot contain the value of a secret. A process that
-// needs secrets as environment variables starts as the launcher in `secret-env/`, which reads the secrets' files from the
+// needs secrets as environment variables starts as the launcher in `native/secret-env.c`, which reads the secrets' files from the
 // container's tmpfs and then executes the command.
 import type { SecretVariable } from '../../../../shared/model/container/container-options.ts';
 import type { ContainerMount } from '../types.ts';

@@ -40,8 +40,8 @@ export type HostFacts = Readonly<{
   nativeSystemCallsOnly: boolean;
   /** Path of a statically linked tini. */
   initPath: string;
-  /** Returns the path of the launcher that sets variables from secrets. Throws if it is not installed. */
-  secretEnvPath: () => string;
+  /** Path of the launcher that sets variables from secrets. */
+  secretEnvPath: string;
   /** Capabilities available to shoald. It cannot grant any others. */
   capabilities: readonly string[];
   devices: HostDevices;
@@ -86,7 +86,7 @@ export function buildSpec(
   // In a shared PID namespace, the init process would not be PID 1 and would reap nothing.
   const hasInit = config.init && requested.pid === undefined;
   const init = hasInit ? { source: host.initPath, target: INIT_TARGET } : undefined;
-  const launcher = config.secretEnv === undefined ? [] : [launcherMount(host.secretEnvPath())];
+  const launcher = config.secretEnv === undefined ? [] : [launcherMount(host.secretEnvPath)];
   const allMounts = mounts(
     { ...config, mounts: [...config.mounts, ...launcher] },
     { ...paths, init },

@@ -43,8 +43,8 @@ export class LogSupervisor {
    * helper.
    */
   async supervise(id: string): Promise<void> {
-    const { logHelper, clock, log } = this.#deps;
-    if (this.#isClosed || !logHelper.servesClients) return;
+    const { clock, log } = this.#deps;
+    if (this.#isClosed) return;
     this.#supervised.get(id)?.stop.abort();
     const supervision: Supervision = { stop: new AbortController(), keepsStdin: true };
     const held = Promise.withResolvers<void>();

@@ -44,7 +44,7 @@ export class ContainerStreams {
    */
   runtimeFor({ id, openStdin, tty }: ContainerConfig): string {
     const { folders, logHelper, ociRuntime } = this.#deps;
-    const isPiped = openStdin && !tty && logHelper.servesClients;
+    const isPiped = openStdin && !tty;
     return isPiped ? logHelper.runtimeWithStdin(folders.directory(id)) : ociRuntime;
   }
 
@@ -65,7 +65,7 @@ export class ContainerStreams {
       compress: config.logCompress ?? false,
       bufferBytes: config.logBufferBytes ?? 0,
     });
-    if (!openStdin || !logHelper.servesClients) return create({ output, tty, stdin: '' });
+    if (!openStdin) return create({ output, tty, stdin: '' });
     const pipe = await fifos.acquire();
     try {
       logHelper.linkStdin(directory, pipe, ociRuntime, tty);
@@ -78,14 +78,7 @@ export class ContainerStreams {
 
   async attach(id: string, streams: StreamChoice, signal: AbortSignal): Promise<AttachedStreams> {
     signal.throwIfAborted();
-    const { table, logHelper } = this.#deps;
-    const entry = table.need(id);
-    if (!logHelper.servesClients) {
-      throw new ShoalError(
-        'unimplemented',
-        'attach requires the compiled log helper: install a C compiler, then run "shoal setup"',
-      );
-    }
+    const entry = this.#deps.table.need(id);
     const client = new Attachment(streams, (width, height) => this.resize(id, width, height));
     const leave = () => {
       entry.waiting.delete(client);

@@ -42,7 +42,7 @@ const UNFINISHED = '.restore-';
 const DISCARD_TIMEOUT_MS = 60_000;
 
 /**
- * Exports and restores volumes as tar streams. The helper binary in `agent/host/file-tool` chroots into the volume
+ * Exports and restores volumes as tar streams. The helper binary in `native/file-tool` chroots into the volume
  * before it reads or writes, so neither symlinks nor archive paths can escape the volume.
  */
 export class VolumeArchives {

@@ -1,4 +1,3 @@
-import { existsSync } from 'node:fs';
 import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { type ErrorCode, ShoalError } from '../../../../shared/errors.ts';
@@ -11,7 +10,7 @@ import {
 } from '../../../../shared/io/run-program.ts';
 import { watchedFor } from '../watched-source.ts';
 
-/** Maps the helper binary's exit codes, which `../tool.h` defines, to ShoalError codes. */
+/** Maps the helper binary's exit codes, which `native/file-tool/tool.h` defines, to ShoalError codes. */
 const CODES: Readonly<Record<number, ErrorCode>> = {
   3: 'not-found',
   4: 'invalid-argument',
@@ -38,20 +37,15 @@ export type ToolRun = Readonly<{
 }>;
 
 /**
- * Runs the helper binary in `agent/host/file-tool`, which reads and writes a container's files from inside the
+ * Runs the helper binary in `native/file-tool`, which reads and writes a container's files from inside the
  * container's root.
  */
 export class FileTool {
   readonly #path: string;
 
-  /** `path` is the binary that `../build.sh` builds. */
+  /** `path` is the path of `shoal-files`. */
   constructor(path: string) {
     this.#path = path;
-  }
-
-  /** False on a host that has no C compiler. */
-  get isInstalled(): boolean {
-    return existsSync(this.#path);
   }
 
   /** Starts the file-tool binary. `input` is its entire stdin. If that stream fails, the run fails with its error. */
@@ -80,7 +74,6 @@ export class FileTool {
 
   /** Runs a short command that accesses a user's `path`, with the limits of `runOnPath`. Returns its output as text. */
   async readAt(path: string, args: readonly string[], signal?: AbortSignal): Promise<string> {
-    if (!this.isInstalled) throw toolMissingError();
     const { status, stdout, stderr } = await runOnPath(path, this.#path, args, { signal });
     if (status !== 0) throw failure(status, stderr);
     return stdout;
@@ -170,8 +163,8 @@ function waitForExit(
   };
   signal.addEventListener('abort', stop, { once: true });
   const code = new Promise<number | null>((resolve, reject) => {
-    child.once('error', (error: NodeJS.ErrnoException) => {
-      reject(error.code === 'ENOENT' ? toolMissingError() : error);
+    child.once('error', (cause) => {
+      reject(new ShoalError('internal', `cannot run shoal-files: ${cause.message}`, { cause }));
     });
     // Use 'exit', because 'close' waits until all output has been read.
     child.once('exit', resolve);
@@ -191,22 +184,9 @@ function waitForExit(
 }
 
 function failure(code: number | null, stderr: string): ShoalError {
-  if (stderr.startsWith('invalid arguments: see main.c')) {
-    return new ShoalError(
-      'unimplemented',
-      'the shoal-files helper on this host is outdated: install gcc and libc6-dev, then run "shoal setup"',
-    );
-  }
   const known = code === null ? undefined : CODES[code];
   return new ShoalError(
     known ?? 'internal',
     stderr || `the shoal-files helper exited with code ${code}`,
-  );
-}
-
-function toolMissingError(): ShoalError {
-  return new ShoalError(
-    'unimplemented',
-    'cannot access container files: the shoal-files helper is not built on this host: install gcc and libc6-dev, then run "shoal setup"',
   );
 }

@@ -1,11 +1,11 @@
 import { Socket } from 'node:net';
 import { getSystemErrorMessage } from 'node:util';
-import { messageOf, ShoalError } from '../../../../shared/errors.ts';
+import { ShoalError } from '../../../../shared/errors.ts';
 import { loadAddon } from '../../../../shared/io/addon.ts';
 
 /**
  * The kinds of socket that the native addon can open, in the order of `enum kind` in
- * ../namespace-sockets/namespace-sockets.c.
+ * `native/addon/namespace-sockets.c`.
  */
 const KINDS = [
   'udp-listener',
@@ -27,7 +27,6 @@ type Addon = Readonly<{
   watchNftables(fd: number): number;
 }>;
 
-let loaded: Addon | undefined;
 let listeners: Map<number, () => void> | undefined;
 
 /**
@@ -43,7 +42,7 @@ export function openSockets<const Kinds extends readonly Kind[]>(
   { address, port } = { address: '0.0.0.0', port: 0 },
 ): { [Index in keyof Kinds]: number } {
   const numbers = kinds.map((kind) => KINDS.indexOf(kind));
-  const result = addon().openSockets(path, address, port, ...numbers);
+  const result = loadAddon<Addon>().openSockets(path, address, port, ...numbers);
   if (typeof result === 'number') throw systemError(`create a socket in ${path}`, result);
   return result as { [Index in keyof Kinds]: number };
 }
@@ -54,7 +53,7 @@ export function openSockets<const Kinds extends readonly Kind[]>(
  */
 export function onNftablesChange(fd: number, listener: () => void): () => void {
   listeners ??= startWatcher();
-  const result = addon().watchNftables(fd);
+  const result = loadAddon<Addon>().watchNftables(fd);
   if (result < 0) throw systemError('watch nftables', result);
   listeners.set(fd, listener);
   return () => {
@@ -68,7 +67,7 @@ export function systemError(action: string, errno: number): ShoalError {
 }
 
 function startWatcher(): Map<number, () => void> {
-  const fd = addon().startWatcher();
+  const fd = loadAddon<Addon>().startWatcher();
   if (fd < 0) throw systemError('watch nftables', fd);
   const waiting = new Map<number, () => void>();
   new Socket({ fd, readable: true, writable: false }).unref().on('data', (reports: Buffer) => {
@@ -80,14 +79,4 @@ function startWatcher(): Map<number, () => void> {
     }
   });
   return waiting;
-}
-
-function addon(): Addon {
-  try {
-    loaded ??= loadAddon<Addon>('namespace-sockets');
-  } catch (cause) {
-    const message = `${messageOf(cause)}: run "shoal setup" on this host`;
-    throw new ShoalError('failed-precondition', message, { cause });
-  }
-  return loaded;
 }

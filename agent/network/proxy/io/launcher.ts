@@ -133,8 +133,6 @@ export class ProxyLauncher {
   ): Promise<void> {
     const { program } = this.#options;
     const binary = this.#installed.path();
-    if (!existsSync(program))
-      throw refusal(`${program} is missing: run "shoal setup" on this host`);
     const { root, config, sockets, log, pid } = this.#paths;
     replaceFileSync(this.#paths.binding, JSON.stringify(binding));
     const sandbox = [netnsPath, root, config, sockets, PROXY_USER];

@@ -1,6 +1,6 @@
 // Tests containers that an earlier version started with runc and a log helper without attach support, on a private
 // containerd.
-import { copyFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import anyTest, { type TestFn } from 'ava';
 import { soon, TestHost } from '../../../support/container-host.ts';
@@ -15,16 +15,20 @@ test.after.always('nothing is left', async (t) => {
 });
 
 const ALL = { stdin: true, stdout: true, stderr: true, stdinOnce: true };
+/** Like the earliest log helpers, this script only writes the log. */
+const EARLIER_LOGGER = `#!/bin/sh
+trap '' TERM
+exec 5>&-
+while read -r line <&3; do echo "$(date -u +%FT%T.%NZ) stdout F $line" >>"\${2##*,}/log"; done`;
 
 test('containers with an older log helper keep working and support attach after a restart', async (t) => {
   await host.runtime.close();
   const loggerPath = join(host.daemon.folder, 'bin/earlier-logger');
-  copyFileSync('agent/containers/runtime/logger/logger.sh', loggerPath);
+  writeFileSync(loggerPath, EARLIER_LOGGER, { mode: 0o755 });
   host.runtime = await host.daemon.runtime({ ociRuntime: 'runc', loggerPath });
   const script = 'echo turn; [ -e /count ] && exec cat; echo x > /count; exec sleep 600';
   const id = await host.run(script, { openStdin: true, tty: true });
   const plain = await host.run('echo a; exec sleep 600');
-  await t.throwsAsync(host.runtime.attach(plain, ALL, soon()), { message: /C compiler/ });
   await host.runtime.close();
 
   host.runtime = await host.daemon.runtime();

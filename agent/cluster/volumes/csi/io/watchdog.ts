@@ -22,7 +22,7 @@ type Deps = Readonly<{
   log: Log;
 }>;
 
-/** Passes leases to shoal-watchdog through the files that `../watchdog/watchdog.c` describes. */
+/** Passes leases to shoal-watchdog through the files that `native/watchdog.c` describes. */
 export class WatchdogProcess implements Watchdog {
   readonly #deps: Deps;
   readonly #leases: string;

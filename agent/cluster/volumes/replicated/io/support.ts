@@ -39,8 +39,6 @@ export function hostProblem(settings: StoreSettings, paths: ReplicationPaths): s
   const missing = Object.entries(tools).find(([name]) => !hasTool(name));
   if (missing !== undefined)
     return `${missing[0]} was not found: install the package ${missing[1]}`;
-  if (!existsSync(paths.drbdHelper))
-    return 'shoal-drbd was not found: install gcc and libc6-dev, then run shoal setup';
   return moduleProblem(paths);
 }
 

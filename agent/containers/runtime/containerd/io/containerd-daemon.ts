@@ -1,4 +1,4 @@
-import { mkdirSync, rmSync } from 'node:fs';
+import { mkdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { messageOf, ShoalError } from '../../../../../shared/errors.ts';
@@ -6,7 +6,7 @@ import { VersionService } from '../../../../../shared/gen/containerd/version.ts'
 import { replaceFileSync } from '../../../../../shared/io/replace-file.ts';
 import { acceptsConnections } from '../../../../../shared/io/unix-socket.ts';
 import { ContainerdClient, MAX_MESSAGE_BYTES } from '../../../../host/containerd/io/containerd.ts';
-import { LogHelper, link } from '../../streams/io/log-helper.ts';
+import { link } from '../../streams/io/log-helper.ts';
 
 export type ContainerdPaths = Readonly<{
   /** On-disk directory for images, snapshots and records. */
@@ -55,9 +55,8 @@ export function containerdCommand(
   }
   const programs = join(paths.root, 'bin');
   mkdirSync(programs, { recursive: true, mode: 0o711 });
-  // The log helper binary also serves as a wrapper for containerd's shim. See logger/as-shim.c.
-  if (new LogHelper(loggerPath).servesClients) link(loggerPath, join(programs, SHIM));
-  else rmSync(join(programs, SHIM), { force: true });
+  // Under this name, the binary wraps containerd's shim. See native/wrappers/shim.c.
+  link(loggerPath, join(programs, SHIM));
   const text = [
     'version = 2',
     `root = ${JSON.stringify(paths.root)}`,

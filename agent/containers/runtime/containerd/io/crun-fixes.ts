@@ -4,7 +4,7 @@ import { replaceFileSync } from '../../../../../shared/io/replace-file.ts';
 import { textOf } from '../../../../host/process/io/processes.ts';
 import { type OciSpec, ociJson } from '../../spec/oci.ts';
 
-// Workarounds for crun 1.8 (Debian 12) that cannot be done in its wrapper, `logger/with-crun.c`. They do not affect
+// Workarounds for crun 1.8 (Debian 12) that cannot be done in its wrapper, `native/wrappers/crun.c`. They do not affect
 // other runtimes.
 
 const NULL_DEVICE = 0x103;

@@ -62,7 +62,7 @@ export class StoppedRoots {
     try {
       for (const mount of root) await mountLayers(mount, directory);
       for (const { source, destination, options } of binds) {
-        // Mount through the helper binary in `agent/host/file-tool`, which resolves the mount destination safely.
+        // Mount through the helper binary in `native/file-tool`, which resolves the mount destination safely.
         // Running containers that share a volume with this container can insert symlinks into that path.
         const mode = options.includes('ro') ? 'ro' : 'rw';
         await this.#tool.readAt(source, ['mount', directory, source, destination, mode]);

@@ -68,7 +68,7 @@ export class Subpaths {
         await unmount(mountPoint);
         mountPoints.push(mountPoint);
         // A child process looks up the subpath if the file system can be frozen.
-        if (mount.type === 'volume' && canFreeze(mount, whole.root) && this.#tool.isInstalled)
+        if (mount.type === 'volume' && canFreeze(mount, whole.root))
           await this.#bindWithTool(whole, mountPoint, signal);
         else {
           await requireResponding(whole.root, { signal });

@@ -26,7 +26,7 @@ const COPY_TIMEOUT_MS = 3_600_000;
  * The volume's root gets the owner and mode from the image.
  *
  * Containers that share the volume can insert symlinks. Top-level entries are therefore renamed into place. If the
- * volume is on another file system, the helper binary in `agent/host/file-tool` unpacks them instead. Afterwards, only
+ * volume is on another file system, the helper binary in `native/file-tool` unpacks them instead. Afterwards, only
  * the attributes of the root directory are changed. Files are synced before they are moved, because a non-empty volume
  * is never populated again. Some network and FUSE file systems cannot sync a directory, so they are synced as a whole.
  */
@@ -44,7 +44,6 @@ if [ "$(stat -c %d "$6")" = "$(stat -c %d "$5")" ]; then
   [ -z "$(ls -A "$6")" ] || sync -f "$6"
   find "$6" -mindepth 1 -maxdepth 1 -exec mv -n -t "$5" {} +
 else
-  [ -x "$7" ] || { echo "copying to another file system requires the shoal-files helper: install gcc and libc6-dev, then run shoal setup" >&2; exit 1; }
   "$7" export "$6" 0 | "$7" unpack "$5" / k -
   sync -f "$5"
 fi
@@ -68,7 +67,7 @@ export class VolumeContents {
 
   /**
    * Takes exclusive ownership of `directory`, which is only used as a mount point. `tool` is the path of the binary
-   * built from `agent/host/file-tool`.
+   * built from `native/file-tool`.
    */
   constructor(directory: string, tool: string) {
     this.#view = directory;

@@ -3,7 +3,6 @@ import { join, resolve } from 'node:path';
 import { isShoalError } from '../../../../../shared/errors.ts';
 import { SnapshotsService } from '../../../../../shared/gen/containerd/snapshots.ts';
 import { hangableMounts, hangableMountsIn } from '../../../../../shared/io/file-systems.ts';
-import { requireResponding } from '../../../../../shared/io/user-paths.ts';
 import type { ContainerdClient } from '../../../../host/containerd/io/containerd.ts';
 import { layerDirectories } from '../../../../host/containerd/io/snapshot-files.ts';
 import type { FileTool } from '../../../../host/file-tool/io/file-tool.ts';
@@ -127,11 +126,10 @@ async function readTexts(
   paths: readonly string[],
   signal: AbortSignal,
 ): Promise<string[]> {
-  if (risks.length > 0 && tool.isInstalled) {
+  if (risks.length > 0) {
     const args = ['read', root, String(MAX_FILE_BYTES), ...paths];
     return (await tool.readAt(join(root, paths[0] ?? ''), args, signal)).split('\0');
   }
-  await Promise.all(risks.map((path) => requireResponding(path, { signal })));
   return paths.map((path) => readBeneath(root, path, MAX_FILE_BYTES));
 }
 

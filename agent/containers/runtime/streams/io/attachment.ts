@@ -7,7 +7,7 @@ import { OutputBuffer } from '../output-buffer.ts';
 import { connectToLogHelper } from './log-helper-watch.ts';
 import { waitForDrain } from './writable.ts';
 
-/** Flags in the first byte that a client sends to the log helper. See `logger/attach.c`. */
+/** Flags in the first byte that a client sends to the log helper. See `native/logger/attach.c`. */
 const STDIN = 1;
 const STDOUT = 2;
 const STDERR = 4;

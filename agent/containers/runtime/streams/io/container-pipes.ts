@@ -5,7 +5,7 @@ import { startProcess } from '../../../../../shared/io/run-program.ts';
 import { commandLine } from '../../../../host/process/io/processes.ts';
 import type { LogHelperProcess } from './log-helper-watch.ts';
 
-/** The descriptor numbers on which the log helper process reads the container's output. See `logger/logger.c`. */
+/** The descriptor numbers on which the log helper process reads the container's output. See `native/logger/logger.c`. */
 const STDOUT = 3;
 const STDERR = 4;
 

@@ -33,7 +33,7 @@ export class LogFile {
     if (plain !== undefined) return new LogFile(directory, plain, (await plain.stat()).ino);
     const packed = await open(`${path}.gz`, 'r').catch(() => undefined);
     if (packed === undefined) return undefined;
-    // When the log helper (`logger/files.c`) compresses a log file, it stores the original inode and the first line's
+    // When the log helper (`native/logger/files.c`) compresses a log file, it stores the original inode and the first line's
     // timestamp in the name field of the gzip header.
     const head = Buffer.alloc(GZIP_HEAD + 64);
     await packed.read(head, 0, head.length, 0);

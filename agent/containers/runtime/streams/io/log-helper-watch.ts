@@ -3,7 +3,7 @@ import { connect, type Socket } from 'node:net';
 import { FrameReader } from '../../../../../shared/docker/stream-frames.ts';
 
 /**
- * Protocol values from `logger/attach.c`. A client that only monitors the log helper sends WATCHES as its first byte.
+ * Protocol values from `native/logger/attach.c`. A client that only monitors the log helper sends WATCHES as its first byte.
  * The other values are the types of the frames that it receives.
  */
 const WATCHES = 32;

@@ -81,5 +81,5 @@ test('a link to a port without a listener fails with the reason', async (t) => {
   t.true(isShoalError(error, 'failed-precondition'));
   t.is(error.message, `cannot connect to port ${port}: Connection refused`);
   const missing = await t.throwsAsync(() => linkToPort('/missing', process.pid, 1));
-  t.regex(missing.message, /^\/missing is missing: run "shoal setup"/);
+  t.regex(missing.message, /^cannot run \/missing: .*ENOENT/);
 });

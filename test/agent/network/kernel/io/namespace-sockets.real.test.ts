@@ -30,7 +30,7 @@ run('nft', 'add', 'table', 'ip', 'test');
 `;
 
 test('the addon opens sockets, reports errors and watches nftables without a sanitizer report', async (t) => {
-  const { LD_PRELOAD, ...env } = await sanitizedAddonEnv('namespace-sockets.node');
+  const { LD_PRELOAD, ...env } = await sanitizedAddonEnv();
   const node = [
     'env',
     `LD_PRELOAD=${LD_PRELOAD}`,

@@ -19,7 +19,7 @@ async function temporaryDirectory(t: ExecutionContext): Promise<string> {
 }
 
 test('the handler keeps asking until shoald answers', async (t) => {
-  const handler = join(await temporaryDirectory(t), 'handler');
+  const handler = join(await temporaryDirectory(t), 'drbd-handler');
   await symlink(PROGRAM, handler);
   const exitCode = async (...args: string[]) => (await once(spawn(handler, args), 'exit'))[0];
   const waiting = exitCode('fence-peer', 'shoal-abc');

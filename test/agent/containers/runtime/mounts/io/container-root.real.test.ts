@@ -25,17 +25,18 @@ const OPTIONS = { id: 'c', readOnly: false };
 
 /** Builds of the file tool, with and without the newer system calls that old kernels lack. */
 const TOOLS = { today: '', 'an old kernel': 'FOR_OLD_KERNELS' };
+const toolPaths = new Map<string, string>();
 
 test.before(async () => {
   execFileSync('cc', ['-O2', 'test/agent/containers/runtime/mounts/io/swap.c', '-o', here('swap')]);
   for (const [name, define] of Object.entries(TOOLS)) {
-    symlinkSync(await sanitized('shoal-files', define), here(name));
+    toolPaths.set(name, await sanitized('shoal-files', define));
   }
 });
 test.after.always(() => rmSync(folder, { recursive: true }));
 
 function rootsBy(name: string): StoppedRoots {
-  return new StoppedRoots(here(`${name} roots`), new FileTool(here(name)));
+  return new StoppedRoots(here(`${name} roots`), new FileTool(toolPaths.get(name) ?? ''));
 }
 
 function bind(source: string, destination: string, option = 'rw') {

@@ -1,4 +1,4 @@
-// Tests the preparation of volumes on hosts whose helper binary or file systems lack a feature.
+// Tests the preparation of volumes on hosts whose file systems lack a feature.
 import {
   chownSync,
   mkdirSync,
@@ -12,9 +12,7 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { Subpaths } from '../../../../../../agent/containers/runtime/mounts/io/subpaths.ts';
 import { VolumeContents } from '../../../../../../agent/containers/runtime/mounts/io/volume-contents.ts';
-import { FileTool } from '../../../../../../agent/host/file-tool/io/file-tool.ts';
 import { Mount } from '../../../../../../shared/gen/containerd/types.ts';
 
 const never = new AbortController().signal;
@@ -37,22 +35,6 @@ function directories(t: ExecutionContext) {
   };
   return { directory, data, script };
 }
-
-test.serial('an outdated helper binary affects only the subpaths of cluster volumes', async (t) => {
-  const { directory, data, script } = directories(t);
-  writeFileSync(join(data, 'file'), 'content');
-  const outdated = script('tool', 'echo "invalid arguments: see main.c for usage" >&2; exit 1');
-  const subpaths = new Subpaths(join(directory, 'subpaths'), new FileTool(outdated));
-  const mount = { ...VOLUME, source: `${data}/file`, subpath: 'file' };
-  const { release } = await subpaths.pin({ id: 'c', mounts: [mount] }, never);
-  const content = readFileSync(join(directory, 'subpaths/c-0'), 'utf8');
-  await release();
-  t.is(content, 'content');
-  const clusterVolume = { id: 'v', name: 'v', path: data };
-  await t.throwsAsync(subpaths.pin({ id: 'c', mounts: [{ ...mount, clusterVolume }] }, never), {
-    message: /is outdated/,
-  });
-});
 
 test.serial('a volume is populated on a file system that cannot sync a directory', async (t) => {
   const { directory, data, script } = directories(t);

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join, resolve } from 'node:path';
+import { join } from 'node:path';
 import { Readable, Writable } from 'node:stream';
 import test, { type ExecutionContext } from 'ava';
 import { readLogFiles } from '../../../../../../agent/containers/runtime/streams/io/log-files.ts';
@@ -27,12 +27,12 @@ async function logger(
   t: ExecutionContext,
   maxBytes: number,
   maxFiles: number,
-  { command = LOGGER, compress = 0, buffer = 0 } = {},
+  { compress = 0, buffer = 0 } = {},
 ): Promise<Logger> {
   const folder = mkdtempSync(join(tmpdir(), 'shoal-log-'));
   const more = compress + buffer > 0 ? `${compress},${buffer},` : '';
   const value = `${maxBytes},${maxFiles},${more}${folder}`;
-  const child = spawn(command, ['to', value], {
+  const child = spawn(LOGGER, ['to', value], {
     stdio: ['ignore', 'ignore', 'inherit', 'pipe', 'pipe', 'pipe'],
     env: { CONTAINER_ID: 'x' },
   });
@@ -261,17 +261,4 @@ test('a full disk drops whole log lines and does not stop the container', async 
   t.true(text.length <= 2048 && text.length > 0, `${text.length} bytes`);
   t.true(text.endsWith('\n'));
   t.true((await read(folder)).every((line, n) => line === `1Fline ${n}`));
-});
-
-test('the shell log helper for hosts without a compiler writes the same lines', async (t) => {
-  const command = resolve('agent/containers/runtime/logger/logger.sh');
-  const { folder, out, err, end } = await logger(t, 3000, 2, { command });
-  out.write('one\ntwo');
-  err.write('bad\n');
-  for (let n = 0; n < 60; n += 1) err.write(`line ${n}\n`);
-  await end();
-  const lines = await read(folder);
-  t.true(lines.includes('2Fline 59'));
-  t.true(lines.includes('1Etwo'));
-  t.true(readdirSync(folder).includes('log.1'));
 });
