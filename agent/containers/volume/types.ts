@@ -28,6 +28,8 @@ export type Volume = CopyMarks &
     isGlobal?: boolean | undefined;
     /** Set by `list` if the volume's metadata cannot be read. Only `name` is valid in that case. */
     damage?: string;
+    /** Set by `list` if the volume's plugin is missing, is disabled or does not respond. */
+    driverProblem?: string;
   }>;
 
 export type VolumeChange = Readonly<{ action: 'create' | 'destroy'; volume: Volume }>;

@@ -96,7 +96,13 @@ export class LocalVolumes implements Volumes, VolumeMounts {
     const theirs = await this.#plugins?.list();
     this.#warnings = [...own.flatMap(({ damage }) => damage ?? []), ...(theirs?.warnings ?? [])];
     const others = (theirs?.volumes ?? []).filter(({ name }) => !names.has(name));
-    return [...own, ...others.map((one) => this.#volume(externalRecord(one)))];
+    const available = [LOCAL_DRIVER, ...(theirs?.drivers ?? [])];
+    const checked = own.map((one) =>
+      available.includes(one.driver) || available.includes(this.#driverName(one.driver))
+        ? one
+        : { ...one, driverProblem: `plugin "${one.driver}" is not available` },
+    );
+    return [...checked, ...others.map((one) => this.#volume(externalRecord(one)))];
   }
 
   async drivers(): Promise<readonly string[]> {

@@ -31,6 +31,8 @@ export type VolumePluginClient = Pick<PluginClient, 'names' | 'call'> &
 
 export type PluginVolumeList = Readonly<{
   volumes: readonly PluginVolume[];
+  /** The plugins that have listed their volumes. */
+  drivers: readonly string[];
   /** One message for each plugin that failed to respond. */
   warnings: readonly string[];
 }>;
@@ -164,12 +166,14 @@ export class VolumePlugins {
 
   /** Lists the volumes of all plugins, including those that were not created through this host. */
   async list(): Promise<PluginVolumeList> {
+    const drivers: string[] = [];
     const warnings: string[] = [];
     const lists = await Promise.all(
       (await this.#client.names()).map(async (driver) => {
         try {
           if (!(await this.#isDriver(driver))) return [];
           const { Volumes: found } = await this.#call(driver, 'List', {}, SHORT_TIMEOUT_MS);
+          drivers.push(driver);
           return await this.#volumesOf(driver, Array.isArray(found) ? found : []);
         } catch (error) {
           warnings.push(`list ${driver}: ${messageOf(error)}`);
@@ -177,7 +181,7 @@ export class VolumePlugins {
         }
       }),
     );
-    return { volumes: lists.flat(), warnings };
+    return { volumes: lists.flat(), drivers, warnings };
   }
 
   /** Returns the volume with this name from any plugin. */

@@ -76,12 +76,12 @@ export class VolumeUsage {
       .filter((one) => !one.damage && isPlainDirectory(one))
       .map((one) => one.mountpoint);
     const sizes = detail === 'sizes' ? await this.#directories.of(paths) : undefined;
-    return volumes.map(({ name, driver, labels, mountpoint, damage = '', ...marks }) => ({
+    return volumes.map(({ name, driver, labels, mountpoint, damage, driverProblem, ...marks }) => ({
       name,
       driver,
       labels,
       usedBytes: sizes?.get(mountpoint),
-      problem: damage,
+      problem: damage ?? driverProblem ?? '',
       ...(isOutdated(marks) && { isOutdated: true }),
     }));
   }

@@ -168,7 +168,10 @@ test('the error for a failing, stopped or missing plugin names it, and no volume
   t.regex(volumes.warnings.join(), /^list tapes: plugin "tapes" did not respond/);
 
   await make('disks');
+  const problems = async () => (await volumes.list()).map(({ driverProblem }) => driverProblem);
+  t.deepEqual(await problems(), [undefined]);
   await plugin.close();
+  t.deepEqual(await problems(), ['plugin "disks" is not available']);
   await t.throwsAsync(volumes.mount('data'), {
     message: /plugin "disks" (did not respond|not found)/,
   });
