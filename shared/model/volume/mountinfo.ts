@@ -58,6 +58,18 @@ export function mountKind(mountinfo: string, path: string): 'fuse' | 'other' | '
   return /^fuse(blk)?(\.|$)/.test(type) ? 'fuse' : 'other';
 }
 
+/**
+ * Reports whether a writable mount has a disk file system that rejects writes, as ext4 and Btrfs do after an I/O error.
+ * Recent kernels mark ext4 with `emergency_ro` instead of `ro`.
+ */
+export function isWriteDisabled({ type, options, superOptions }: MountEntry): boolean {
+  return (
+    /^(ext[234]|btrfs)$/.test(type) &&
+    options.split(',').includes('rw') &&
+    superOptions.split(',').some((option) => option === 'ro' || option === 'emergency_ro')
+  );
+}
+
 /** Reports whether `path` is `directory` or is inside it. */
 export function contains(directory: string, path: string): boolean {
   return directory === '/' || path === directory || path.startsWith(`${directory}/`);

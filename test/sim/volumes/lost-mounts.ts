@@ -104,6 +104,7 @@ class SimulatedNode {
         pathsOf: () => ({ staging: '/staged', target: '/published' }),
         deviceOf: async () => this.mount?.device,
         stateOf: async () => this.mount?.state ?? 'unpublished',
+        isWriteDisabled: async () => false,
         mount: async ({ generation }) => {
           const { claim } = this;
           const isAttached =

@@ -26,6 +26,8 @@ const PROBLEMS: Readonly<Record<Fault, string>> = {
   dead: 'the mount of the volume no longer works',
   unresponsive: 'the file system of the volume does not respond',
 };
+const WRITE_DISABLED =
+  'the file system of the volume has become read-only: check the kernel log, then stop its tasks to unmount it';
 
 /** Mounts, repairs and unmounts one CSI volume as its claim requires. At most one call to the driver is in flight. */
 export class NodeVolume {
@@ -175,8 +177,11 @@ export class NodeVolume {
       await mounter.expand(record, assigned, bytes);
       await this.#report(claim, { $case: 'expandedBytes', value: bytes });
     }
+    // Tasks can still read such a volume, so it is only reported.
+    const isWriteDisabled = await mounter.isWriteDisabled(record);
     if (!this.#isReady) return 0;
-    this.#problem = '';
+    if (isWriteDisabled) this.#note(WRITE_DISABLED);
+    else this.#problem = '';
     await this.#reportProblem();
     return claim.leaseMs > 0 ? POLL_MS : CHECK_MS;
   }

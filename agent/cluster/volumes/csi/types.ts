@@ -80,6 +80,8 @@ export interface Mounter {
   deviceOf(record: MountRecord): Promise<string | undefined>;
   /** Also queries the file system, with a timeout. */
   stateOf(record: MountRecord): Promise<MountState>;
+  /** Reports whether the kernel has disabled writes to the file system after an error. Reads only the mount table. */
+  isWriteDisabled(record: MountRecord): Promise<boolean>;
   mount(record: MountRecord, assigned: AssignedVolume): Promise<void>;
   expand(record: MountRecord, assigned: AssignedVolume, bytes: number): Promise<void>;
   /** Returns undefined if the driver does not report usage in bytes. */

@@ -1,5 +1,11 @@
 import test from 'ava';
-import { hasMountAt, mountAt, mountKind } from '../../../../shared/model/volume/mountinfo.ts';
+import {
+  hasMountAt,
+  isWriteDisabled,
+  mountAt,
+  mountKind,
+  parseMountinfo,
+} from '../../../../shared/model/volume/mountinfo.ts';
 
 test("hasMountAt() decodes the kernel's escaping of paths", (t) => {
   const mountinfo = '187 27 0:48 / /srv/my\\040data rw,relatime - tmpfs tmpfs rw\n';
@@ -27,4 +33,16 @@ test('mountKind() recognizes FUSE file systems', (t) => {
   for (const type of ['fuse', 'fuse.sshfs', 'fuseblk']) t.is(kindOf(type), 'fuse');
   for (const type of ['fusectl', 'ext4']) t.is(kindOf(type), 'other');
   t.is(kindOf('fuse', '/b'), 'none');
+});
+
+test('isWriteDisabled() distinguishes a failed file system from one that was mounted read-only', (t) => {
+  for (const [rest, expected] of [
+    ['rw,relatime - ext4 /dev/sdb rw,errors=remount-ro', false],
+    ['rw,relatime - ext4 /dev/sdb ro,errors=remount-ro', true],
+    ['rw,relatime - ext4 /dev/sdb rw,errors=remount-ro,emergency_ro', true],
+    ['ro,relatime - ext4 /dev/sdb ro', false],
+    ['rw,relatime - nfs4 nas:/export ro', false],
+  ] as const) {
+    t.deepEqual(parseMountinfo(`1 0 8:16 / /v ${rest}`).map(isWriteDisabled), [expected], rest);
+  }
 });

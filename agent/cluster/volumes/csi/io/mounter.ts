@@ -4,7 +4,11 @@ import { capabilityOf } from '../../../../../shared/csi/requests.ts';
 import { NodeService } from '../../../../../shared/gen/csi/csi.ts';
 import type { AssignedVolume } from '../../../../../shared/gen/shoal/v1/dispatcher.ts';
 import { runChecked } from '../../../../../shared/io/run-program.ts';
-import { mountAt, mountPoints } from '../../../../../shared/model/volume/mountinfo.ts';
+import {
+  isWriteDisabled,
+  mountAt,
+  mountPoints,
+} from '../../../../../shared/model/volume/mountinfo.ts';
 import type { VolumeSpace } from '../../../../containers/volume/cluster-mounts.ts';
 import { probeMount } from '../../../../host/disk/io/mount-probe.ts';
 import { namesIn } from '../../../../host/process/io/processes.ts';
@@ -48,6 +52,11 @@ export class DriverMounter implements Mounter {
     }
     const state = await probeMount(staged);
     return state === 'mounted' ? 'unpublished' : state;
+  }
+
+  async isWriteDisabled({ target }: MountRecord): Promise<boolean> {
+    const mount = mountAt(await readFile('/proc/self/mountinfo', 'utf8'), target);
+    return mount !== undefined && isWriteDisabled(mount);
   }
 
   async mount(record: MountRecord, assigned: AssignedVolume): Promise<void> {

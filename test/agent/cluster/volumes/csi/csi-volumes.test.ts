@@ -27,7 +27,12 @@ const UNMOUNT = ['unmount', 'forget'];
 function host(record?: MountRecord) {
   const steps: string[] = [];
   const running = new Set<string>();
-  const disk = { state: 'mounted' as MountState, device: '8:1', nextDevice: '8:1' };
+  const disk = {
+    state: 'mounted' as MountState,
+    device: '8:1',
+    nextDevice: '8:1',
+    isReadOnly: false,
+  };
   const step = async (name: string) => void steps.push(name);
   const ignore = () => undefined;
   const deps: CsiVolumeDeps = {
@@ -36,6 +41,7 @@ function host(record?: MountRecord) {
       pathsOf: () => PATHS,
       deviceOf: async () => (disk.state === 'unpublished' ? undefined : disk.device),
       stateOf: async () => disk.state,
+      isWriteDisabled: async () => disk.isReadOnly,
       mount: async () => {
         Object.assign(disk, { state: 'mounted', device: disk.nextDevice });
         await step('mount');
@@ -151,4 +157,13 @@ test('a mount of an earlier release is adopted without killing its containers', 
   const { running, assign } = host(earlier);
   running.add('c');
   t.deepEqual(await assign(ClaimState.PUBLISHED), ['save']);
+});
+
+test('a file system that has become read-only is reported, and its containers keep running', async (t) => {
+  const { volumes, running, disk, assign } = host(RECORD);
+  running.add('c');
+  t.deepEqual(await assign(ClaimState.PUBLISHED), []);
+  disk.isReadOnly = true;
+  t.deepEqual(await assign(ClaimState.PUBLISHED), ['report problem']);
+  t.true('path' in volumes.mountpoint('v'));
 });
