@@ -1,5 +1,6 @@
 import { ShoalError } from '../../shared/errors.ts';
-import { parseJson, record, text } from './manifest.ts';
+import { asObject, asString } from '../../shared/json/fields.ts';
+import { parseJson } from './manifest.ts';
 
 /** One image in manifest.json. `config` and `layers` are paths in the archive. */
 export type DockerItem = Readonly<{
@@ -13,7 +14,7 @@ export function parseDockerList(bytes: Uint8Array): readonly DockerItem[] {
   const items = parseJson(bytes, 'manifest.json');
   if (!Array.isArray(items)) throw invalid('manifest.json is not a list');
   return items.map((item: unknown, at) => {
-    const { Config: config, RepoTags: names, Layers: layers } = record(item);
+    const { Config: config, RepoTags: names, Layers: layers } = asObject(item);
     if (typeof config !== 'string' || !isStringArray(names ?? []) || !isStringArray(layers ?? [])) {
       throw invalid(
         `manifest.json, image ${at + 1}: expected {"Config": "...", "RepoTags": ["..."], "Layers": ["..."]}`,
@@ -30,7 +31,7 @@ export function parseDockerList(bytes: Uint8Array): readonly DockerItem[] {
 export function parseRepositories(bytes: Uint8Array): ReadonlyMap<string, readonly string[]> {
   const names = new Map<string, string[]>();
   for (const [repository, tags] of Object.entries(parseJson(bytes, '"repositories" file'))) {
-    for (const [tag, id] of Object.entries(record(tags))) {
+    for (const [tag, id] of Object.entries(asObject(tags))) {
       if (typeof id !== 'string') throw invalid(`repositories: ${repository}:${tag} has no id`);
       names.set(id, [...(names.get(id) ?? []), `${repository}:${tag}`]);
     }
@@ -43,8 +44,8 @@ export function parseRepositories(bytes: Uint8Array): ReadonlyMap<string, readon
 export type LegacyStep = Readonly<{ parent: string; raw: Readonly<Record<string, unknown>> }>;
 
 export function parseLegacyStep(bytes: Uint8Array): LegacyStep {
-  const raw = record(parseJson(bytes, 'layer metadata'));
-  return { parent: text(raw.parent), raw };
+  const raw = asObject(parseJson(bytes, 'layer metadata'));
+  return { parent: asString(raw.parent), raw };
 }
 
 /** Converts the per-layer metadata of a legacy image, lowest layer first, to a current configuration document. */
@@ -58,7 +59,7 @@ export function legacyConfig(steps: readonly LegacyStep[], diffIds: readonly str
     config,
     rootfs: { type: 'layers', diff_ids: diffIds },
     history: steps.map(({ raw }) => {
-      const command = record(raw.container_config).Cmd;
+      const command = asObject(raw.container_config).Cmd;
       const created_by = isStringArray(command) ? command.join(' ') : '';
       return { created: raw.created, created_by, comment: raw.comment };
     }),

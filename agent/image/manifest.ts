@@ -1,4 +1,5 @@
 import { ShoalError } from '../../shared/errors.ts';
+import { asArray, asNumber, asObject, asString } from '../../shared/json/fields.ts';
 import type { Descriptor, Platform } from './descriptor.ts';
 import type { Image, ImageConfig } from './types.ts';
 
@@ -49,7 +50,7 @@ export function parseManifest(bytes: Uint8Array): Manifest | Index {
  */
 export function mediaTypeOf(bytes: Uint8Array, contentType = ''): string {
   const fallback = isIndexDocument(parseManifest(bytes)) ? OCI_INDEX : OCI_MANIFEST;
-  const { mediaType } = record(parseJson(bytes, 'manifest'));
+  const { mediaType } = asObject(parseJson(bytes, 'manifest'));
   if (typeof mediaType === 'string') return mediaType;
   const [type = ''] = contentType.split(';');
   return type.startsWith('application/vnd.') ? type.trim() : fallback;
@@ -131,38 +132,38 @@ export type ConfigDocument = Readonly<{
  * layer digests are still verified against the configuration.
  */
 export function parseConfig(bytes: Uint8Array): ConfigDocument {
-  const raw = record(parseJson(bytes, 'image configuration'));
-  const config = record(raw.config);
+  const raw = asObject(parseJson(bytes, 'image configuration'));
+  const config = asObject(raw.config);
   return {
-    diffIds: stringArray(record(raw.rootfs).diff_ids),
-    parent: text(raw.parent),
+    diffIds: stringArray(asObject(raw.rootfs).diff_ids),
+    parent: asString(raw.parent),
     image: {
-      architecture: text(raw.architecture),
-      ...(text(raw.variant) !== '' && { variant: text(raw.variant) }),
-      os: text(raw.os),
-      createdAt: text(raw.created),
-      author: text(raw.author),
-      history: list(raw.history)
-        .map(record)
+      architecture: asString(raw.architecture),
+      ...(asString(raw.variant) !== '' && { variant: asString(raw.variant) }),
+      os: asString(raw.os),
+      createdAt: asString(raw.created),
+      author: asString(raw.author),
+      history: asArray(raw.history)
+        .map(asObject)
         .map((step) => ({
-          createdAt: text(step.created),
-          createdBy: text(step.created_by),
+          createdAt: asString(step.created),
+          createdBy: asString(step.created_by),
           emptyLayer: step.empty_layer === true,
-          comment: text(step.comment),
+          comment: asString(step.comment),
         })),
       config: {
         env: stringArray(config.Env),
         entrypoint: stringArray(config.Entrypoint),
         cmd: stringArray(config.Cmd),
-        workingDir: text(config.WorkingDir),
-        user: text(config.User),
-        exposedPorts: Object.keys(record(config.ExposedPorts)),
-        volumes: Object.keys(record(config.Volumes)),
+        workingDir: asString(config.WorkingDir),
+        user: asString(config.User),
+        exposedPorts: Object.keys(asObject(config.ExposedPorts)),
+        volumes: Object.keys(asObject(config.Volumes)),
         labels: Object.fromEntries(
-          Object.entries(record(config.Labels)).map(([name, value]) => [name, text(value)]),
+          Object.entries(asObject(config.Labels)).map(([name, value]) => [name, asString(value)]),
         ),
-        stopSignal: text(config.StopSignal),
-        healthcheck: parseHealthcheck(record(config.Healthcheck)),
+        stopSignal: asString(config.StopSignal),
+        healthcheck: parseHealthcheck(asObject(config.Healthcheck)),
         ...(stringArray(config.Shell).length > 0 && { shell: stringArray(config.Shell) }),
         ...(stringArray(config.OnBuild).length > 0 && { onBuild: stringArray(config.OnBuild) }),
         ...(config.ArgsEscaped === true && { argsEscaped: true }),
@@ -176,33 +177,16 @@ function parseHealthcheck(raw: Readonly<Record<string, unknown>>): ImageConfig['
   if (test.length === 0) return undefined;
   return {
     test: [...test],
-    intervalNs: number(raw.Interval),
-    timeoutNs: number(raw.Timeout),
-    startPeriodNs: number(raw.StartPeriod),
-    startIntervalNs: number(raw.StartInterval),
-    retries: number(raw.Retries),
+    intervalNs: asNumber(raw.Interval),
+    timeoutNs: asNumber(raw.Timeout),
+    startPeriodNs: asNumber(raw.StartPeriod),
+    startIntervalNs: asNumber(raw.StartInterval),
+    retries: asNumber(raw.Retries),
   };
 }
 
-export function record(value: unknown): Readonly<Record<string, unknown>> {
-  const isRecord = typeof value === 'object' && value !== null && !Array.isArray(value);
-  return isRecord ? (value as Record<string, unknown>) : {};
-}
-
-function list(value: unknown): readonly unknown[] {
-  return Array.isArray(value) ? value : [];
-}
-
 function stringArray(value: unknown): readonly string[] {
-  return list(value).filter((each) => typeof each === 'string');
-}
-
-export function text(value: unknown): string {
-  return typeof value === 'string' ? value : '';
-}
-
-function number(value: unknown): number {
-  return typeof value === 'number' ? value : 0;
+  return asArray(value).filter((each) => typeof each === 'string');
 }
 
 export function parseJson(bytes: Uint8Array, what: string): object {

@@ -2,6 +2,7 @@ import { parseDuration } from '../../shared/docker/duration.ts';
 import { parseSize } from '../../shared/docker/size.ts';
 import { messageOf, ShoalError } from '../../shared/errors.ts';
 import type { GenericResource } from '../../shared/gen/shoal/v1/objects.ts';
+import { isObject } from '../../shared/json/fields.ts';
 import { isImagePattern } from '../../shared/model/image/image-pattern.ts';
 import { isLogDriver } from '../../shared/model/logging/log-driver.ts';
 import { isForwardingOption } from '../../shared/model/logging/log-options.ts';
@@ -303,10 +304,6 @@ function hasWrongToken(json: string): boolean {
 function reasonOf(message: string): string {
   const reason = message.replace(/ in JSON at position.*| at position.*|, (\.\.\.)?".*/s, '');
   return `not valid JSON: ${reason.charAt(0).toLowerCase()}${reason.slice(1)}`;
-}
-
-function isObject(value: unknown): value is Record<string, unknown> {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
 /** Merges network settings. Several keys contribute to the options of the default bridge. */

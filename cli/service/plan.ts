@@ -1,5 +1,5 @@
 import type { ServiceJson } from '../../shared/docker/api/swarm.ts';
-import { isObject } from '../../shared/json/codec.ts';
+import { isObject } from '../../shared/json/fields.ts';
 import { UsageError } from '../command-line/arguments.ts';
 import { type Engine, EngineError } from '../engine/io/engine.ts';
 import type { PlanJson } from './placement.ts';

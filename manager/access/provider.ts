@@ -2,6 +2,7 @@ import { isShoalError, ShoalError } from '../../shared/errors.ts';
 import type { ProviderAnswer, ProviderRequest } from '../../shared/gen/shoal/v1/access.ts';
 import type { ProviderAccount, UserSpec } from '../../shared/gen/shoal/v1/objects.ts';
 import { exact, flag, list, text, texts } from '../../shared/json/codec.ts';
+import { isObject } from '../../shared/json/fields.ts';
 import { SIGN_IN_LABEL } from '../../shared/labels/names.ts';
 import { decodeJsonText } from '../../shared/text/text.ts';
 import { precondition } from '../model/errors.ts';
@@ -236,9 +237,7 @@ export function isLoopback({ protocol, hostname }: URL): boolean {
 function parseObject(data: Uint8Array): Readonly<Record<string, unknown>> {
   try {
     const value: unknown = JSON.parse(decodeJsonText(data));
-    if (typeof value === 'object' && value !== null && !Array.isArray(value)) {
-      return value as Readonly<Record<string, unknown>>;
-    }
+    if (isObject(value)) return value;
   } catch (cause) {
     if (isShoalError(cause)) throw cause;
     throw new ShoalError('invalid-argument', 'sign-in: the config is not valid JSON', { cause });

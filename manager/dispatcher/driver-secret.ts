@@ -1,7 +1,7 @@
 import { isShoalError, messageOf, ShoalError } from '../../shared/errors.ts';
 import type { DriverSecret, DriverSecretRequest } from '../../shared/gen/shoal/v1/dispatcher.ts';
 import type { SecretSpec, Task } from '../../shared/gen/shoal/v1/objects.ts';
-import { type JsonFields, textOf } from '../../shared/json/fields.ts';
+import { asString, type JsonFields } from '../../shared/json/fields.ts';
 import { VERSION_OF_LABEL } from '../../shared/labels/names.ts';
 import { taskName } from '../../shared/model/service/task-name.ts';
 import { isWanted } from '../../shared/model/service/task-state.ts';
@@ -73,12 +73,12 @@ async function callDriver(
   const { Implements: kinds } = await call(plugin, 'Plugin.Activate', {}, ACTIVATE_MS);
   if (
     !Array.isArray(kinds) ||
-    !kinds.some((kind) => textOf(kind).toLowerCase() === 'secretprovider')
+    !kinds.some((kind) => asString(kind).toLowerCase() === 'secretprovider')
   ) {
     throw refused('is not a secret provider');
   }
   const answer = await call(plugin, 'SecretProvider.GetSecret', request, RESPONSE_TIMEOUT_MS);
-  const text = textOf(answer.Value).replaceAll(/[\r\n]/g, '');
+  const text = asString(answer.Value).replaceAll(/[\r\n]/g, '');
   const value = Buffer.from(text, 'base64');
   if (value.toString('base64') !== text) throw refused('returned a value that is not base64');
   if (value.length === 0 || value.length >= MAX_DATA_BYTES.secret) {

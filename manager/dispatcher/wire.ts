@@ -5,6 +5,7 @@ import {
   TopicFrame,
   type TopicUpdate,
 } from '../../shared/gen/shoal/v1/dispatcher.ts';
+import { varintSize, writeVarint } from '../../shared/protobuf/varint.ts';
 
 // Builds `Assignments` messages from parts that are already encoded and shared between sessions. This works on raw
 // bytes because the records of a repeated protobuf field can be concatenated anywhere in a message.
@@ -111,12 +112,6 @@ function numberSize(value: number): number {
   return value === 0 ? 0 : 1 + varintSize(value);
 }
 
-function varintSize(value: number): number {
-  let size = 1;
-  for (let left = value; left >= 0x80; left = Math.floor(left / 0x80)) size += 1;
-  return size;
-}
-
 function writeParts(out: Uint8Array, at: number, parts: readonly Uint8Array[]): number {
   let next = at;
   for (const part of parts) {
@@ -132,10 +127,6 @@ function writeNumber(out: Uint8Array, at: number, tag: number, value: number): n
 
 /** Writes a tag and a varint, and returns the offset after them. */
 function writeTagged(out: Uint8Array, at: number, tag: number, value: number): number {
-  let next = at;
-  out[next++] = tag;
-  let left = value;
-  for (; left >= 0x80; left = Math.floor(left / 0x80)) out[next++] = (left % 0x80) | 0x80;
-  out[next++] = left;
-  return next;
+  out[at] = tag;
+  return writeVarint(out, at + 1, value);
 }

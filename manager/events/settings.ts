@@ -1,6 +1,7 @@
 import { isShoalError, ShoalError } from '../../shared/errors.ts';
 import type { SourceAuth } from '../../shared/gen/shoal/v1/autoscale.ts';
 import type { Config } from '../../shared/gen/shoal/v1/objects.ts';
+import { isObject } from '../../shared/json/fields.ts';
 import { EVENT_SINK_LABEL } from '../../shared/labels/names.ts';
 import { parseHttpUrl, parseNatsUrls, parseRedisAddresses } from '../../shared/net/address.ts';
 import { decodeJsonText } from '../../shared/text/text.ts';
@@ -135,13 +136,13 @@ function parseObject(data: Uint8Array): Readonly<Record<string, unknown>> {
       cause: error,
     });
   }
-  if (typeof value !== 'object' || value === null || Array.isArray(value)) {
+  if (!isObject(value)) {
     throw new ShoalError(
       'invalid-argument',
       'event sink: the config must be a JSON object with "type" and "url"',
     );
   }
-  return value as Readonly<Record<string, unknown>>;
+  return value;
 }
 
 function invalidSetting(key: string, why: string): ShoalError {

@@ -32,7 +32,7 @@ export function credentialsOf(auth: SourceAuth | undefined, secret: SecretLookup
         `secret ${name} not found: create it, or correct the name in auth`,
       );
     }
-    return textOf(data).replace(/\r?\n$/, '');
+    return decodeSecret(data).replace(/\r?\n$/, '');
   };
   return {
     username: auth?.username ?? '',
@@ -45,7 +45,7 @@ export function credentialsOf(auth: SourceAuth | undefined, secret: SecretLookup
 }
 
 /** Decodes a secret as text. It may come from a file in any common encoding. */
-function textOf(data: Uint8Array): string {
+function decodeSecret(data: Uint8Array): string {
   try {
     return decodeText(data).text;
   } catch {

@@ -1,4 +1,5 @@
 import { AUTOSCALE_PREFIX } from '../labels/names.ts';
+import { isTree, type Tree } from './reader.ts';
 
 /** The extension key of a Compose service or its `deploy` section. It holds the `autoscale.*` settings as a tree. */
 const KEY = 'x-autoscale';
@@ -65,7 +66,6 @@ export function labelsOfCompose(file: unknown): Record<string, Record<string, st
 }
 
 type Put = (key: string, value: string, path: string) => void;
-type Tree = Readonly<Record<string, unknown>>;
 
 /** External metric sources, which have several settings. Other metrics have a single value. */
 const SOURCES = ['redis-list', 'redis-stream', 'nats', 'prometheus', 'http'];
@@ -142,10 +142,6 @@ function leaf(value: unknown, path: string): string {
     return String(value);
   }
   throw new Error(`${path} must be a string or a number`);
-}
-
-function isTree(value: unknown): value is Tree {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
 function entriesOf(value: unknown, path: string): [string, unknown][] {

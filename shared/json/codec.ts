@@ -1,4 +1,5 @@
 import { ShoalError } from '../errors.ts';
+import { isObject } from './fields.ts';
 
 /**
  * Converts between a JSON shape and a value, with decoding and encoding defined in one place. Clients read a spec,
@@ -255,10 +256,6 @@ export function exact<T extends object>(table: FieldTable<T>): Codec<T> {
     },
     encode: inner.encode,
   };
-}
-
-export function isObject(json: unknown): json is Record<string, unknown> {
-  return typeof json === 'object' && json !== null && !Array.isArray(json);
 }
 
 function isEmpty(value: unknown): boolean {

@@ -1,10 +1,16 @@
-/** A JSON object from another program, in which any field can be missing or have any type. */
+// Reads JSON that another program wrote. A value of the wrong type reads as empty. To reject it instead, use `codec.ts`.
+
+/** A JSON object in which any field can be missing or have any type. */
 export type JsonFields = Readonly<Record<string, unknown>>;
 
-/** Returns the value if it is a string, and otherwise an empty string. */
-export function textOf(value: unknown): string {
-  return typeof value === 'string' ? value : '';
+export function isObject(value: unknown): value is Record<string, unknown> {
+  return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
+
+export const asObject = (value: unknown): JsonFields => (isObject(value) ? value : {});
+export const asArray = (value: unknown): readonly unknown[] => (Array.isArray(value) ? value : []);
+export const asString = (value: unknown): string => (typeof value === 'string' ? value : '');
+export const asNumber = (value: unknown): number => (typeof value === 'number' ? value : 0);
 
 /**
  * Parses JSON, or returns undefined if it is invalid. The parser's error is discarded, because it quotes the input,
@@ -20,6 +26,5 @@ export function parseJson(text: string): unknown {
 
 /** Parses a JSON object, or returns an empty object for any other input. */
 export function jsonFields(text: string): JsonFields {
-  const value = parseJson(text);
-  return typeof value === 'object' && !Array.isArray(value) ? { ...value } : {};
+  return asObject(parseJson(text));
 }

@@ -1,4 +1,4 @@
-import { isObject } from './codec.ts';
+import { isObject } from './fields.ts';
 
 /** Reports whether a parsed JSON value has the expected type. */
 export type Shape = (json: unknown) => boolean;

@@ -1,6 +1,5 @@
 import { ShoalError } from '../errors.ts';
-import { isObject } from '../json/codec.ts';
-import { textOf } from '../json/fields.ts';
+import { asString, isObject, parseJson } from '../json/fields.ts';
 
 export const PLUGIN_NAME = /^[a-zA-Z0-9][a-zA-Z0-9_.-]*$/;
 
@@ -27,19 +26,10 @@ export type PluginTls = Readonly<{
  */
 export function readPluginFile(path: string, text: string): PluginAddress {
   if (!path.endsWith('.json')) return addressOf(path, text.trim(), undefined);
-  const fields = parse(path, text);
+  const fields = parseJson(text);
+  if (!isObject(fields)) throw unreadable(path, 'the content is not a JSON object');
   const { TLSConfig: tls } = fields;
-  return addressOf(path, textOf(fields.Addr), isObject(tls) ? tlsOf(tls) : undefined);
-}
-
-function parse(path: string, text: string): Record<string, unknown> {
-  try {
-    const fields: unknown = JSON.parse(text);
-    if (isObject(fields)) return fields;
-  } catch {
-    // Invalid JSON gets the same error below as JSON that is not an object.
-  }
-  throw unreadable(path, 'the content is not a JSON object');
+  return addressOf(path, asString(fields.Addr), isObject(tls) ? tlsOf(tls) : undefined);
 }
 
 function addressOf(path: string, address: string, tls: PluginTls | undefined): PluginAddress {
@@ -63,9 +53,9 @@ function addressOf(path: string, address: string, tls: PluginTls | undefined): P
 function tlsOf(fields: Record<string, unknown>): PluginTls {
   return {
     insecureSkipVerify: fields.InsecureSkipVerify === true,
-    caFile: textOf(fields.CAFile),
-    certFile: textOf(fields.CertFile),
-    keyFile: textOf(fields.KeyFile),
+    caFile: asString(fields.CAFile),
+    certFile: asString(fields.CertFile),
+    keyFile: asString(fields.KeyFile),
   };
 }
 

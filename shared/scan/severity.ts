@@ -1,4 +1,4 @@
-import { isObject } from '../json/codec.ts';
+import { asArray, asObject, isObject } from '../json/fields.ts';
 import { isRpm, splitEcosystem } from './ecosystems.ts';
 import type { OsvAffected, OsvRecord, OsvSeverity } from './osv.ts';
 
@@ -46,10 +46,8 @@ function named(names: readonly unknown[]): Severity[] {
 
 /** Returns the severities of the CVEs that an Ubuntu Security Notice fixes in one package. */
 function cveSeverities({ database_specific }: OsvAffected): OsvSeverity[] {
-  const listIn = (value: unknown, key: string): unknown[] =>
-    isObject(value) && Array.isArray(value[key]) ? value[key] : [];
-  return listIn(database_specific?.cves_map, 'cves')
-    .flatMap((cve) => listIn(cve, 'severity'))
+  return asArray(asObject(database_specific?.cves_map).cves)
+    .flatMap((cve) => asArray(asObject(cve).severity))
     .filter((each): each is OsvSeverity => isObject(each) && typeof each.score === 'string');
 }
 

@@ -9,7 +9,7 @@ import {
   parseTemplate,
   type Template,
 } from './parse.ts';
-import { Fields, fieldOf, isTrue, sortedEntries, textOf, type Value } from './values.ts';
+import { defaultFormat, Fields, fieldOf, isTrue, sortedEntries, type Value } from './values.ts';
 
 // Templates run in the daemon, so these limits keep them from exhausting its CPU or memory.
 const MAX_STEPS = 200_000;
@@ -101,7 +101,7 @@ class Evaluation {
       switch (node.kind) {
         case 'output': {
           const value = this.#pipe(node.pipe, dot);
-          return node.pipe.variables.length > 0 ? 'on' : this.#write(textOf(value));
+          return node.pipe.variables.length > 0 ? 'on' : this.#write(defaultFormat(value));
         }
         case 'template':
           return this.#include(node.name, node.pipe && this.#pipe(node.pipe, dot));
@@ -274,7 +274,7 @@ function* entriesOf(value: Value): Iterable<[Value, Value]> {
   else if (typeof value === 'number') for (let i = 0; i < value; i++) yield [i, i];
   else if (value !== undefined) {
     throw templateError(
-      `range can't iterate over ${value instanceof Fields ? 'a struct' : textOf(value)}`,
+      `range can't iterate over ${value instanceof Fields ? 'a struct' : defaultFormat(value)}`,
     );
   }
 }

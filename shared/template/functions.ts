@@ -1,6 +1,6 @@
 import { templateError } from './error.ts';
 import { printf } from './printf.ts';
-import { isTrue, textOf, typeOf, type Value } from './values.ts';
+import { defaultFormat, isTrue, typeOf, type Value } from './values.ts';
 
 export type Functions = Readonly<Record<string, (...args: Value[]) => Value>>;
 
@@ -29,9 +29,9 @@ export const FUNCTIONS: Functions = {
   print: (...args) =>
     args.reduce<string>((text, value, i) => {
       const needsSpace = i > 0 && typeof value !== 'string' && typeof args[i - 1] !== 'string';
-      return `${text}${needsSpace ? ' ' : ''}${textOf(value)}`;
+      return `${text}${needsSpace ? ' ' : ''}${defaultFormat(value)}`;
     }, ''),
-  println: (...args) => `${args.map(textOf).join(' ')}\n`,
+  println: (...args) => `${args.map(defaultFormat).join(' ')}\n`,
   printf: (format, ...args) => printf(textArgument('printf', format), args),
   html: (...args) => concatText(args).replace(/[<>&"'\p{Cc}]/gu, (each) => HTML[each] ?? each),
   js: (...args) =>
@@ -93,7 +93,7 @@ function entryOf(value: Value, key: Value): Value {
 }
 
 function concatText(args: readonly Value[]): string {
-  return args.map(textOf).join('');
+  return args.map(defaultFormat).join('');
 }
 
 function isEqual(a: Value, b: Value): boolean {

@@ -1,5 +1,5 @@
 import { templateError } from './error.ts';
-import { textOf, typeOf, type Value } from './values.ts';
+import { defaultFormat, typeOf, type Value } from './values.ts';
 
 const VERB = /%([-+# 0]*)(\d*)(?:\.(\d*))?([\s\S]|$)/g;
 /** Maximum sum of the widths in one format string, which keeps padding from exhausting memory. */
@@ -20,22 +20,24 @@ export function printf(format: string, args: readonly Value[]): string {
       const value = args[next++];
       const digits = precision === undefined ? undefined : Math.min(Number(precision), 100);
       const shown = formatValue(verb, value, flags, digits);
-      if (shown === undefined) return `%!${verb}(${typeOf(value)}=${textOf(value)})`;
+      if (shown === undefined) return `%!${verb}(${typeOf(value)}=${defaultFormat(value)})`;
       return pad(shown, Number(width), flags, typeof value === 'number');
     },
   );
-  const extra = args.slice(next).map((value) => `${typeOf(value)}=${textOf(value)}`);
+  const extra = args.slice(next).map((value) => `${typeOf(value)}=${defaultFormat(value)}`);
   return extra.length === 0 ? text : `${text}%!(EXTRA ${extra.join(', ')})`;
 }
 
 /** Formats one value, or returns undefined if the verb does not apply to its type. */
 function formatValue(verb: string, value: Value, flags: string, precision: number | undefined) {
   if (verb === 'v')
-    return typeof value === 'number' ? withSign(String(value), value, flags) : textOf(value);
+    return typeof value === 'number' ? withSign(String(value), value, flags) : defaultFormat(value);
   if (verb === 't') return typeof value === 'boolean' ? String(value) : undefined;
   if (typeof value === 'string') return formatString(verb, value, precision);
   if (typeof value === 'number') return formatNumber(verb, value, flags, precision);
-  return verb === 's' && (value instanceof Map || Array.isArray(value)) ? textOf(value) : undefined;
+  return verb === 's' && (value instanceof Map || Array.isArray(value))
+    ? defaultFormat(value)
+    : undefined;
 }
 
 function formatString(

@@ -29,13 +29,14 @@ export function isTrue(value: Value): boolean {
 }
 
 /** Formats a value like Go's %v verb. */
-export function textOf(value: Value): string {
+export function defaultFormat(value: Value): string {
   if (value === undefined) return '<no value>';
   if (Array.isArray(value)) return `[${value.join(' ')}]`;
-  if (value instanceof Fields) return `{${[...value.values.values()].map(textOf).join(' ')}}`;
+  if (value instanceof Fields)
+    return `{${[...value.values.values()].map(defaultFormat).join(' ')}}`;
   if (value instanceof Map) {
     return `map[${sortedEntries(value)
-      .map(([key, each]) => `${key}:${textOf(each)}`)
+      .map(([key, each]) => `${key}:${defaultFormat(each)}`)
       .join(' ')}]`;
   }
   return String(value);

@@ -1,5 +1,6 @@
 import { ShoalError } from '../errors.ts';
 import { isId } from '../ids.ts';
+import { MAX_VARINT_BYTES, writeVarint } from '../protobuf/varint.ts';
 
 // An object id has 25 digits in base 36 and is packed into 17 bytes. The first byte holds the first digit, and each
 // further pair of bytes holds three digits. An id of any other form is written as `LITERAL_ID` and a string.
@@ -27,9 +28,8 @@ export class ByteWriter {
 
   /** Writes a non-negative safe integer in protobuf's variable-length encoding. */
   varint(value: number): void {
-    let left = value;
-    for (; left >= 0x80; left = Math.floor(left / 0x80)) this.byte((left % 0x80) | 0x80);
-    this.byte(left);
+    this.#reserve(MAX_VARINT_BYTES);
+    this.#length = writeVarint(this.#buffer, this.#length, value);
   }
 
   /** Writes an integer of either sign in zigzag encoding, which keeps small magnitudes short. */

@@ -4,7 +4,7 @@ import { isShoalError, messageOf, ShoalError } from '../errors.ts';
 import type { TaskContainer } from '../gen/shoal/v1/control.ts';
 import type { Node } from '../gen/shoal/v1/objects.ts';
 import { flag, int64, list, maybe, struct, text, textMap, texts } from '../json/codec.ts';
-import { jsonFields, parseJson, textOf } from '../json/fields.ts';
+import { asString, jsonFields, parseJson } from '../json/fields.ts';
 import { joinHostPort } from '../model/network/host-port.ts';
 import { isDown } from './health.ts';
 
@@ -133,7 +133,7 @@ export async function collectReports(
 /** Throws unless the request succeeded. The volume routes never respond with 404, so that status means an older node. */
 export async function checkResponse(response: NodeResponse): Promise<void> {
   if (response.status === 200) return;
-  const message = textOf(jsonFields(await bodyOf(response)).message);
+  const message = asString(jsonFields(await bodyOf(response)).message);
   if (response.status === 404) throw new ShoalError('unimplemented', TOO_OLD);
   throw new Error(message || `the node responded with status ${response.status}`);
 }

@@ -1,4 +1,4 @@
-import { isObject } from '../../shared/json/codec.ts';
+import { isObject } from '../../shared/json/fields.ts';
 import type { Dice } from './dice.ts';
 
 /**

@@ -3,8 +3,7 @@
 
 import { messageOf, ShoalError } from '../../../shared/errors.ts';
 import type { TaskContainer } from '../../../shared/gen/shoal/v1/control.ts';
-import { isObject } from '../../../shared/json/codec.ts';
-import { parseJson } from '../../../shared/json/fields.ts';
+import { isObject, parseJson } from '../../../shared/json/fields.ts';
 import type { Call } from '../http/http.ts';
 import type { Route } from '../http/router.ts';
 import { type TaskHosts, toRelayedCall } from '../relay/relayed-routes.ts';

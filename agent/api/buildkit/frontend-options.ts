@@ -1,5 +1,5 @@
 import { ShoalError } from '../../../shared/errors.ts';
-import { isObject } from '../../../shared/json/codec.ts';
+import { isObject } from '../../../shared/json/fields.ts';
 import { buildLimits } from '../../builder/limits.ts';
 import type { BuildRequest } from '../../builder/types.ts';
 import { notSupported } from '../http/http.ts';

@@ -1,4 +1,5 @@
 import { ShoalError } from '../../../shared/errors.ts';
+import { varintSize, writeVarint } from '../../../shared/protobuf/varint.ts';
 
 /** Packet types of the file transfer protocol (`fsutil.types.Packet`). */
 export const PacketType = { STAT: 0, REQUEST: 1, DATA: 2, FINISHED: 3, ERROR: 4 } as const;
@@ -50,13 +51,13 @@ export function readStat(bytes: Uint8Array): Stat {
   const stat = { path: '', mode: 0, uid: 0, gid: 0, size: 0, modTimeNs: 0, linkname: '' };
   const fields = new Fields(bytes);
   while (fields.next()) {
-    if (fields.is(1, BYTES)) stat.path = textOf(fields.bytes);
+    if (fields.is(1, BYTES)) stat.path = decodeFileName(fields.bytes);
     else if (fields.is(2, VARINT)) stat.mode = fields.number;
     else if (fields.is(3, VARINT)) stat.uid = fields.number;
     else if (fields.is(4, VARINT)) stat.gid = fields.number;
     else if (fields.is(5, VARINT)) stat.size = fields.number;
     else if (fields.is(6, VARINT)) stat.modTimeNs = fields.number;
-    else if (fields.is(7, BYTES)) stat.linkname = textOf(fields.bytes);
+    else if (fields.is(7, BYTES)) stat.linkname = decodeFileName(fields.bytes);
   }
   return stat;
 }
@@ -166,27 +167,24 @@ class Fields {
 }
 
 function numberField(field: number, value: number): Buffer[] {
-  return value === 0 ? [] : [Buffer.from([field * 8 + VARINT, ...varint(value)])];
+  return value === 0 ? [] : [tagged(field * 8 + VARINT, value < 0 ? 2 ** 64 + value : value)];
 }
 
 function bytesField(field: number, value: Uint8Array): Uint8Array[] {
   if (value.length === 0) return [];
-  return [Buffer.from([field * 8 + BYTES, ...varint(value.length)]), value];
+  return [tagged(field * 8 + BYTES, value.length), value];
 }
 
-function varint(value: number): number[] {
-  const bytes: number[] = [];
-  let rest = value < 0 ? 2 ** 64 + value : value;
-  while (rest >= 128) {
-    bytes.push((rest % 128) + 128);
-    rest = Math.floor(rest / 128);
-  }
-  bytes.push(rest);
+/** Encodes a one-byte tag and a varint. */
+function tagged(tag: number, value: number): Buffer {
+  const bytes = Buffer.allocUnsafe(1 + varintSize(value));
+  bytes[0] = tag;
+  writeVarint(bytes, 1, value);
   return bytes;
 }
 
 /** Decodes a file name. Rejects invalid UTF-8, because two different invalid names could decode to the same string. */
-function textOf(bytes: Uint8Array): string {
+function decodeFileName(bytes: Uint8Array): string {
   const text = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('utf8');
   if (text.includes('\ufffd') && !Buffer.from(text).equals(bytes)) {
     throw new ShoalError('invalid-argument', `file name is not valid UTF-8: "${text}"`);

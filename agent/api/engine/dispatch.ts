@@ -94,7 +94,7 @@ async function readJson(request: RawRequest): Promise<unknown> {
   if (announced > JSON_MAX_BYTES) throw tooLarge();
   const body = request.completeBody?.() ?? (await collectBody(request));
   if (body.length > JSON_MAX_BYTES) throw tooLarge();
-  const text = textOf(body);
+  const text = decodeBody(body);
   return text.trim() === '' ? undefined : parseJson(text);
 }
 
@@ -110,7 +110,7 @@ async function collectBody(request: RawRequest): Promise<Uint8Array> {
   return Buffer.concat(chunks);
 }
 
-function textOf(body: Uint8Array): string {
+function decodeBody(body: Uint8Array): string {
   try {
     return decodeJsonText(body);
   } catch (cause) {

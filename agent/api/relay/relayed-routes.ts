@@ -60,7 +60,10 @@ async function atExec(
   const location = execs.locationOf(id);
   if (location === undefined) return handler(call);
   const body = call.method === 'POST' ? await call.optionalJson() : undefined;
-  const reply = await hosts.send(location, toRelayedCall(call, pattern, call.path, textOf(body)));
+  const reply = await hosts.send(
+    location,
+    toRelayedCall(call, pattern, call.path, encodeBody(body)),
+  );
   if (reply.kind !== 'hijack') return reply;
   // Protect the exec from eviction, because an attached client will later resize it and request its exit code.
   const release = execs.hold(id);
@@ -90,7 +93,7 @@ async function atContainer(
     .catch((error: unknown) => withoutLocation(deps, here, action, error));
   if (here !== undefined || found === undefined) return handler(call);
   const path = `/containers/${found.containerId}${call.path.replace(/^\/containers\/[^/]+/, '')}`;
-  const sent = pattern.startsWith('PUT ') ? call.body : textOf(body);
+  const sent = pattern.startsWith('PUT ') ? call.body : encodeBody(body);
   const reply = await deps.hosts.send(found, toRelayedCall(call, pattern, path, sent));
   return action === 'exec' ? recordExec(execs, found, reply) : reply;
 }
@@ -144,7 +147,7 @@ export function toRelayedCall(
   return { caller, method, target, body, isStream: STREAM_CALLS.has(pattern), signal };
 }
 
-const textOf = (body: unknown) => (body === undefined ? undefined : JSON.stringify(body));
+const encodeBody = (body: unknown) => (body === undefined ? undefined : JSON.stringify(body));
 
 /** Returns the detail for the audit log, which is the exec command, the copy path or the port. */
 function detailOf({ params, query }: Call, body: unknown): string {

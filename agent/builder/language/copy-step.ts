@@ -1,6 +1,6 @@
 import { parseGitUrl } from '../context/git-url.ts';
 import type { CopySource, CopyStep, FilesFrom } from '../plan-types.ts';
-import { fileName, textOf } from './heredocs.ts';
+import { fileName, heredocText } from './heredocs.ts';
 import type { InstructionOf } from './instructions.ts';
 import { copyTarget, insideRoot } from './paths.ts';
 import { dockerfileError } from './source.ts';
@@ -29,7 +29,7 @@ export function copyStep(
   const sources = [
     ...names.map((name) => sourceOf(name, { ...instruction, checksum }, from)),
     ...texts.map((heredoc): CopySource => {
-      const content = textOf(heredoc);
+      const content = heredocText(heredoc);
       const name = fileName(heredoc);
       return { kind: 'text', name, content: heredoc.isLiteral ? content : filled.content(content) };
     }),

@@ -39,7 +39,7 @@ export function fileName({ name }: HeredocMark): string {
   return name;
 }
 
-export const textOf = ({ content, stripsTabs }: Heredoc) =>
+export const heredocText = ({ content, stripsTabs }: Heredoc) =>
   stripsTabs ? content.replace(/^\t+/gm, '') : content;
 
 function marksIn(text: string): HeredocMark[] {

@@ -1,6 +1,6 @@
 import type { RunMount, RunStep } from '../plan-types.ts';
 import { withShell } from './configure.ts';
-import { fileName, type Heredoc, heredocWord, textOf } from './heredocs.ts';
+import { fileName, type Heredoc, heredocText, heredocWord } from './heredocs.ts';
 import type { InstructionOf } from './instructions.ts';
 import { type StageState, workingDirOf } from './stage-state.ts';
 
@@ -56,7 +56,7 @@ function withHeredocs({ command, heredocs }: InstructionOf<'run'>): {
       scripts: [],
     };
   }
-  const content = textOf(first);
+  const content = heredocText(first);
   if (!content.startsWith('#!')) return { command: { kind: 'shell', text: content }, scripts: [] };
   const path = `${SCRIPTS}/${fileName(first)}`;
   return { command: { kind: 'shell', text: path }, scripts: [{ path, content }] };

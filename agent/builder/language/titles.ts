@@ -1,6 +1,6 @@
 import { normalizedName, parseReference } from '../../../shared/docker/reference.ts';
 import { expand, type Lookup } from './expand.ts';
-import { heredocWord, textOf } from './heredocs.ts';
+import { heredocText, heredocWord } from './heredocs.ts';
 import type { Instruction } from './instructions.ts';
 import type { Stage } from './stages.ts';
 
@@ -62,6 +62,6 @@ function summary(instruction: Instruction): string {
   if (instruction.kind !== 'run' || instruction.command.kind === 'words') return '';
   const [heredoc] = instruction.heredocs;
   if (heredoc === undefined || heredocWord(instruction.command.text) === undefined) return '';
-  const [first = '', ...more] = textOf(heredoc).trim().split('\n');
+  const [first = '', ...more] = heredocText(heredoc).trim().split('\n');
   return ` (${first}${more.length > 0 ? '...' : ''})`;
 }

@@ -28,7 +28,7 @@ export async function inventoryOf(files: AsyncIterable<FoundFile>): Promise<Inve
     }
     try {
       if (OS_RELEASE.includes(file.path)) {
-        const release = distributionOf(textOf(contentOf(file)));
+        const release = distributionOf(decodeTextFile(contentOf(file)));
         if (release !== undefined) releases.set(file.path, release);
       } else for (const one of packagesIn(file)) add(found, one, file.path);
     } catch (error) {
@@ -56,7 +56,7 @@ function packagesIn(file: FoundFile): readonly Package[] {
   if (reader === undefined || file.sizeBytes === 0) return [];
   if (reader.kind === 'none') throw new Error(reader.reason);
   const content = contentOf(file);
-  return reader.kind === 'bytes' ? reader.read(content) : reader.read(textOf(content));
+  return reader.kind === 'bytes' ? reader.read(content) : reader.read(decodeTextFile(content));
 }
 
 function contentOf({ content, sizeBytes }: FoundFile): Uint8Array {
@@ -64,7 +64,7 @@ function contentOf({ content, sizeBytes }: FoundFile): Uint8Array {
   return content;
 }
 
-function textOf(bytes: Uint8Array): string {
+function decodeTextFile(bytes: Uint8Array): string {
   if (bytes.length > MAX_TEXT_BYTES) throw new Error(`file is too large (${bytes.length} bytes)`);
   if (bytes.includes(0)) throw new Error('not a text file');
   return new TextDecoder().decode(bytes).replaceAll('\r\n', '\n');

@@ -1,23 +1,24 @@
-import { fieldsIn, parsedFields, textIn } from './json-fields.ts';
+import { asObject, asString, type JsonFields } from '../../../shared/json/fields.ts';
+import { parsePackageFile } from './package-file.ts';
 import type { Package } from './types.ts';
 
 /** Parses any version of `package-lock.json`, including npm's `node_modules/.package-lock.json`. */
 export function npmLock(text: string): Package[] {
-  const lock = parsedFields(text);
+  const lock = parsePackageFile(text);
   if (lock.packages !== undefined) {
-    return Object.entries(fieldsIn(lock.packages)).flatMap(([path, value]) => {
-      const entry = fieldsIn(value);
+    return Object.entries(asObject(lock.packages)).flatMap(([path, value]) => {
+      const entry = asObject(value);
       const marker = path.lastIndexOf('node_modules/');
       // Skip links and entries outside node_modules, which are the project's own directories.
       if (marker < 0 || entry.link === true) return [];
-      return npmPackage(textIn(entry.name) ?? path.slice(marker + 13), entry);
+      return npmPackage(asString(entry.name) || path.slice(marker + 13), entry);
     });
   }
   const found: Package[] = [];
   const left = [lock.dependencies];
   while (left.length > 0) {
-    for (const [name, value] of Object.entries(fieldsIn(left.pop()))) {
-      const entry = fieldsIn(value);
+    for (const [name, value] of Object.entries(asObject(left.pop()))) {
+      const entry = asObject(value);
       found.push(...npmPackage(name, entry));
       left.push(entry.dependencies);
     }
@@ -27,21 +28,19 @@ export function npmLock(text: string): Package[] {
 
 /** Parses the `package.json` of an installed package. */
 export function installedNpmPackage(text: string): Package[] {
-  const entry = parsedFields(text);
-  return npmPackage(textIn(entry.name), entry);
+  const entry = parsePackageFile(text);
+  return npmPackage(asString(entry.name), entry);
 }
 
-function npmPackage(name: string | undefined, entry: Readonly<Record<string, unknown>>): Package[] {
-  const version = textIn(entry.version);
-  if (name === undefined || version === undefined) return [];
+function npmPackage(name: string, entry: JsonFields): Package[] {
+  const version = asString(entry.version);
+  if (name === '' || version === '') return [];
   // `npm:other@1.2.3` is an alias for another package. `file:` and `git+` versions are not registry packages.
   const [, alias, aliasVersion] = /^npm:(.+)@([^@]+)$/.exec(version) ?? [];
   const real = aliasVersion ?? version;
   if (!/^v?\d/.test(real)) return [];
-  const license = textIn(entry.license) ?? textIn(fieldsIn(entry.license).type);
-  return [
-    { type: 'npm', name: alias ?? name, version: real, ...(license !== undefined && { license }) },
-  ];
+  const license = asString(entry.license) || asString(asObject(entry.license).type);
+  return [{ type: 'npm', name: alias ?? name, version: real, ...(license !== '' && { license }) }];
 }
 
 /** Parses `yarn.lock` in the v1 format or the later YAML format. */

@@ -1,4 +1,5 @@
-import { fieldsIn, listIn, parsedFields, textIn } from './json-fields.ts';
+import { asArray, asObject, asString } from '../../../shared/json/fields.ts';
+import { parsePackageFile } from './package-file.ts';
 import type { Package } from './types.ts';
 
 /** Returns a parser for the `[[package]]` tables of Cargo.lock or poetry.lock. */
@@ -37,15 +38,15 @@ export function gemfileLock(text: string): Package[] {
 
 /** Parses `composer.lock` or Composer's list of installed packages. */
 export function composerLock(text: string): Package[] {
-  const lock = parsedFields(text);
+  const lock = parsePackageFile(text);
   const all = Array.isArray(lock)
     ? lock
-    : [...listIn(lock.packages), ...listIn(lock['packages-dev'])];
+    : [...asArray(lock.packages), ...asArray(lock['packages-dev'])];
   return all.flatMap((value) => {
-    const entry = fieldsIn(value);
-    const [name, version] = [textIn(entry.name), textIn(entry.version)];
-    const licenses = listIn(entry.license).filter((each) => typeof each === 'string');
-    if (name === undefined || version === undefined) return [];
+    const entry = asObject(value);
+    const [name, version] = [asString(entry.name), asString(entry.version)];
+    const licenses = asArray(entry.license).filter((each) => typeof each === 'string');
+    if (name === '' || version === '') return [];
     // In Composer, multiple licenses are alternatives.
     const license = licenses.length > 0 && { license: licenses.join(' OR ') };
     return [{ type: 'composer', name, version, ...license }];

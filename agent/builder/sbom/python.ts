@@ -1,4 +1,5 @@
-import { fieldsIn, parsedFields, textIn } from './json-fields.ts';
+import { asObject, asString } from '../../../shared/json/fields.ts';
+import { parsePackageFile } from './package-file.ts';
 import type { Package } from './types.ts';
 
 function pypi(name: string, version: string, license?: string): Package {
@@ -17,10 +18,10 @@ export function pythonMetadata(text: string): Package[] {
 }
 
 export function pipfileLock(text: string): Package[] {
-  const lock = parsedFields(text);
+  const lock = parsePackageFile(text);
   return [lock.default, lock.develop].flatMap((group) =>
-    Object.entries(fieldsIn(group)).flatMap(([name, value]) => {
-      const version = /^===?(.+)$/.exec(textIn(fieldsIn(value).version) ?? '')?.[1];
+    Object.entries(asObject(group)).flatMap(([name, value]) => {
+      const version = /^===?(.+)$/.exec(asString(asObject(value).version))?.[1];
       return version === undefined ? [] : [pypi(name, version)];
     }),
   );

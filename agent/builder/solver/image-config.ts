@@ -1,4 +1,5 @@
-import { type Platform, parsePlatform, record } from '../../image/manifest.ts';
+import { asObject } from '../../../shared/json/fields.ts';
+import { type Platform, parsePlatform } from '../../image/manifest.ts';
 import type { Plan } from '../plan-types.ts';
 import { stepsField } from './imported-steps.ts';
 
@@ -23,9 +24,9 @@ export function imageConfig(
   layers: readonly BuiltLayer[],
   host: Platform,
 ): object {
-  const old = record(base);
+  const old = asObject(base);
   const oldHistory = Array.isArray(old.history) ? old.history : [];
-  const oldDiffIds = record(old.rootfs).diff_ids;
+  const oldDiffIds = asObject(old.rootfs).diff_ids;
   const created = new Map(layers.map(({ step, createdMs }) => [step, createdMs]));
   const baseCreatedMs = Date.parse(typeof old.created === 'string' ? old.created : '') || 0;
   // Instructions before the first new layer get the time of that layer, as in BuildKit.
@@ -68,9 +69,9 @@ export function imageConfig(
  * image cannot be used as a cache.
  */
 export function squashedConfig(document: object, base: object | undefined, diffId: string): object {
-  const { created, history, ...rest } = record(document);
-  const below = record(record(base).rootfs).diff_ids;
-  const oldHistory = record(base).history;
+  const { created, history, ...rest } = asObject(document);
+  const below = asObject(asObject(base).rootfs).diff_ids;
+  const oldHistory = asObject(base).history;
   const oldCount = Array.isArray(oldHistory) ? oldHistory.length : 0;
   const all = Array.isArray(history) ? history : [];
   return {
@@ -79,7 +80,7 @@ export function squashedConfig(document: object, base: object | undefined, diffI
     rootfs: { type: 'layers', diff_ids: [...(Array.isArray(below) ? below : []), diffId] },
     history: [
       ...all.slice(0, oldCount),
-      ...all.slice(oldCount).map((step) => ({ ...record(step), empty_layer: true })),
+      ...all.slice(oldCount).map((step) => ({ ...asObject(step), empty_layer: true })),
       { created, created_by: '', comment: 'squashed' },
     ],
     ...stepsField(0, []),

@@ -1,4 +1,4 @@
-import { record, text } from '../../image/manifest.ts';
+import { asObject, asString } from '../../../shared/json/fields.ts';
 import type { ImportedStep } from './types.ts';
 
 /**
@@ -31,11 +31,11 @@ export function importedSteps({
   diffIds,
   layers,
 }: Image): [string, ImportedStep][] {
-  const { history, ...fields } = record(document);
-  const { from, inputs } = record(fields[FIELD]);
+  const { history, ...fields } = asObject(document);
+  const { from, inputs } = asObject(fields[FIELD]);
   if (typeof from !== 'number' || !Array.isArray(inputs)) return [];
   const created = (Array.isArray(history) ? history : [])
-    .map(record)
+    .map(asObject)
     .filter((step) => step.empty_layer !== true);
   return inputs.flatMap((each, index): [string, ImportedStep][] => {
     const at = from + index;
@@ -43,8 +43,8 @@ export function importedSteps({
     if (chainId === undefined || diffId === undefined || layer === undefined) return [];
     const { digest, size: sizeBytes, mediaType } = layer;
     const below = at === 0 ? 'scratch' : (chainIds[at - 1] ?? '');
-    const createdMs = Date.parse(text(created[at]?.created)) || 0;
+    const createdMs = Date.parse(asString(created[at]?.created)) || 0;
     const step = { chainId, createdMs, layer: { diffId, digest, sizeBytes, mediaType } };
-    return [[importKey(below, text(each)), step]];
+    return [[importKey(below, asString(each)), step]];
   });
 }

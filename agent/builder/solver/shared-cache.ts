@@ -1,14 +1,8 @@
+import { asObject, asString } from '../../../shared/json/fields.ts';
 import type { ContainerdImages } from '../../image/images.ts';
 import { chainIds } from '../../image/io/digest.ts';
 import type { LayerWork } from '../../image/io/image-store.ts';
-import {
-  type Descriptor,
-  MAX_LAYERS,
-  type Manifest,
-  parseJson,
-  record,
-  text,
-} from '../../image/manifest.ts';
+import { type Descriptor, MAX_LAYERS, type Manifest, parseJson } from '../../image/manifest.ts';
 import type { LayersTarget } from '../../image/source.ts';
 import { importKey } from './imported-steps.ts';
 import type { ImportedStep } from './types.ts';
@@ -59,20 +53,21 @@ export function sharedSteps(
   config: Uint8Array,
   fetch: (work: Omit<LayerWork, 'lease'>) => ImportedStep['fetch'],
 ): readonly [string, ImportedStep][] {
-  const { steps } = record(parseJson(config, 'build cache'));
+  const { steps } = asObject(parseJson(config, 'build cache'));
   return (Array.isArray(steps) ? steps : []).flatMap((step, index): [string, ImportedStep][] => {
-    const { below, inputs, diffId, createdMs } = record(step);
+    const { below, inputs, diffId, createdMs } = asObject(step);
     const layer = layers[index];
-    const parent = text(below);
-    if (layer === undefined || text(diffId) === '') return [];
-    const name = chainIds(parent === '' ? [text(diffId)] : [parent, text(diffId)]).at(-1) ?? '';
+    const parent = asString(below);
+    if (layer === undefined || asString(diffId) === '') return [];
+    const name =
+      chainIds(parent === '' ? [asString(diffId)] : [parent, asString(diffId)]).at(-1) ?? '';
     const { digest, size: sizeBytes, mediaType } = layer;
     const found = {
       chainId: name,
       createdMs: Number(createdMs) || 0,
-      layer: { diffId: text(diffId), digest, sizeBytes, mediaType },
-      fetch: fetch({ name, parent, layer, diffId: text(diffId) }),
+      layer: { diffId: asString(diffId), digest, sizeBytes, mediaType },
+      fetch: fetch({ name, parent, layer, diffId: asString(diffId) }),
     };
-    return [[importKey(parent || 'scratch', text(inputs)), found]];
+    return [[importKey(parent || 'scratch', asString(inputs)), found]];
   });
 }

@@ -1,4 +1,4 @@
-import { type Clock, sleep } from '../../../shared/clock.ts';
+import { type Clock, sleepOrAbort } from '../../../shared/clock.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import type { Knock, TaskSamples } from '../../../shared/gen/shoal/v1/autoscale.ts';
 import type { Log } from '../../../shared/log.ts';
@@ -59,11 +59,7 @@ export class HeldConnectionWatcher {
           error: messageOf(error),
         });
       }
-      try {
-        await sleep(clock, POLL_MS, signal);
-      } catch {
-        break; // close() was called.
-      }
+      await sleepOrAbort(clock, POLL_MS, signal);
     }
     this.#totals = new Map();
   }

@@ -1,4 +1,4 @@
-import { type Clock, sleep } from '../../../shared/clock.ts';
+import { type Clock, sleep, sleepOrAbort } from '../../../shared/clock.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import type { TaskSample, TaskSamples } from '../../../shared/gen/shoal/v1/autoscale.ts';
 import type { Log } from '../../../shared/log.ts';
@@ -63,11 +63,7 @@ export class Sampler {
       const nowMs = clock.monotonicMs();
       // If a sample was late, do not take a burst of samples to catch up.
       dueMs = Math.max(dueMs + PERIOD_MS, nowMs);
-      try {
-        await sleep(clock, dueMs - nowMs, signal);
-      } catch {
-        break; // close() was called.
-      }
+      await sleepOrAbort(clock, dueMs - nowMs, signal);
     }
     this.#series.clear();
     this.#deps.reader.keepOnly(new Set());

@@ -1,4 +1,4 @@
-import { type Clock, sleep } from '../../../shared/clock.ts';
+import { type Clock, sleepOrAbort } from '../../../shared/clock.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import type { UnlockKey } from '../../../shared/gen/shoal/v1/control.ts';
 import type { Log } from '../../../shared/log.ts';
@@ -35,10 +35,6 @@ export async function followUnlockKey(deps: UnlockKeyDeps, signal: AbortSignal):
           error: messageOf(error),
         });
     }
-    try {
-      await sleep(clock, RETRY_MS, signal);
-    } catch {
-      return; // The sleep rejects only when `signal` aborts.
-    }
+    await sleepOrAbort(clock, RETRY_MS, signal);
   }
 }

@@ -1,5 +1,5 @@
 import { within } from '../../../shared/async/within.ts';
-import { type Clock, sleep } from '../../../shared/clock.ts';
+import { type Clock, sleepOrAbort } from '../../../shared/clock.ts';
 import { nsToMs } from '../../../shared/docker/units.ts';
 import type { Healthcheck } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { Runtime } from '../runtime/types.ts';
@@ -113,7 +113,8 @@ export async function* monitorHealth(options: {
     }
     const leftMs = Math.max(0, dueMs - clock.monotonicMs());
     const isEarly = pauseMs < leftMs;
-    if (!(await sleepUnlessAborted(clock, Math.min(pauseMs, leftMs), signal))) return;
+    await sleepOrAbort(clock, Math.min(pauseMs, leftMs), signal);
+    if (signal.aborted) return;
     if (!isEarly) dueMs = undefined;
     if ((await options.runtime.get(containerId))?.state.status === 'paused') continue;
     const startedAtMs = clock.now();
@@ -157,20 +158,6 @@ function commandOf(test: readonly string[]): readonly string[] | undefined {
   if (kind === 'CMD' && rest.length > 0) return rest;
   if (kind === 'CMD-SHELL' && rest[0] !== undefined) return ['/bin/sh', '-c', rest[0]];
   return undefined;
-}
-
-async function sleepUnlessAborted(
-  clock: Clock,
-  delayMs: number,
-  signal: AbortSignal,
-): Promise<boolean> {
-  try {
-    await sleep(clock, delayMs, signal);
-    return true;
-  } catch {
-    // The wait for the next probe was aborted, because the container has exited or is being stopped.
-    return false;
-  }
 }
 
 async function runProbe(

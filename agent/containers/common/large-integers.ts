@@ -4,7 +4,8 @@
 
 import { ShoalError } from '../../../shared/errors.ts';
 import type { LargeIntegers } from '../../../shared/gen/shoal/v1/objects.ts';
-import { type Codec, isObject } from '../../../shared/json/codec.ts';
+import type { Codec } from '../../../shared/json/codec.ts';
+import { isObject } from '../../../shared/json/fields.ts';
 import { exactInteger } from '../../../shared/json/integers.ts';
 
 type WithLargeIntegers<T> = T & { largeIntegers?: LargeIntegers | undefined };

@@ -10,7 +10,7 @@ export const severityOf = ({ stream }: LogLine): number => (stream === STDERR ? 
 
 const decoder = new TextDecoder();
 const encoder = new TextEncoder();
-export const textOf = (bytes: Uint8Array): string => decoder.decode(bytes);
+export const decodeUtf8 = (bytes: Uint8Array): string => decoder.decode(bytes);
 export const bytesOf = (text: string): Uint8Array => encoder.encode(text);
 
 export function concatBytes(...parts: readonly Uint8Array[]): Uint8Array {

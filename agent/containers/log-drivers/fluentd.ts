@@ -1,5 +1,5 @@
 import { logTimeMs } from '../runtime/streams/logs.ts';
-import { bytesOf, concatBytes, type Encoder, STDERR, textOf } from './encoder.ts';
+import { bytesOf, concatBytes, decodeUtf8, type Encoder, STDERR } from './encoder.ts';
 import type { Origin } from './origin.ts';
 
 /** Length of a chunk id, which is 16 bytes encoded as base64. */
@@ -45,7 +45,7 @@ export function fluentdEncoder(
 
 /** Returns the chunk id by which Fluentd acknowledges a message. The id is in the message's last bytes. */
 export function chunkOf(packet: Uint8Array): string {
-  return textOf(packet.subarray(-CHUNK_CHARS));
+  return decodeUtf8(packet.subarray(-CHUNK_CHARS));
 }
 
 /** Encodes bytes as a MessagePack string, without validating that they are UTF-8. */

@@ -1,6 +1,6 @@
 import type { Random } from '../../../shared/random.ts';
 import { logTimeMs } from '../runtime/streams/logs.ts';
-import { bytesOf, concatBytes, type Encoder, severityOf, textOf } from './encoder.ts';
+import { bytesOf, concatBytes, decodeUtf8, type Encoder, severityOf } from './encoder.ts';
 import type { Origin } from './origin.ts';
 
 /** Maximum payload of one chunk, chosen to avoid IP fragmentation. Docker uses the same size. */
@@ -37,7 +37,7 @@ export function gelfEncoder(origin: Origin, { transport, compress, random }: Gel
     ...Object.fromEntries(extra),
   };
   return (line) => {
-    const short_message = textOf(line.data);
+    const short_message = decodeUtf8(line.data);
     // GELF receivers reject empty messages.
     if (short_message === '') return [];
     const timestamp = Math.round(logTimeMs(line.at)) / 1_000;

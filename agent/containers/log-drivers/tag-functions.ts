@@ -1,7 +1,7 @@
 import { templateError } from '../../../shared/template/error.ts';
 import { FUNCTIONS, type Functions, textArgument } from '../../../shared/template/functions.ts';
 import { Fields, sortedEntries, typeOf, type Value } from '../../../shared/template/values.ts';
-import { bytesOf, textOf } from './encoder.ts';
+import { bytesOf, decodeUtf8 } from './encoder.ts';
 
 /**
  * Upper limit for the count arguments of template functions, and for the total length of the separators that `join`
@@ -33,7 +33,9 @@ export const TAG_FUNCTIONS: Functions = {
     return text && `${spaces(before)}${text}${spaces(after)}`;
   },
   truncate: (value, length) =>
-    textOf(bytesOf(textArgument('truncate', value)).subarray(0, countArgument('truncate', length))),
+    decodeUtf8(
+      bytesOf(textArgument('truncate', value)).subarray(0, countArgument('truncate', length)),
+    ),
 };
 
 /** Go maps each character to one character, so it leaves `ß` unchanged. */

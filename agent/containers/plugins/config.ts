@@ -1,6 +1,5 @@
 import { ShoalError } from '../../../shared/errors.ts';
-import { isObject } from '../../../shared/json/codec.ts';
-import { parseJson } from '../../../shared/json/fields.ts';
+import { isObject, parseJson } from '../../../shared/json/fields.ts';
 import type { PluginConfig, Setting } from './types.ts';
 
 export const MAX_CONFIG_BYTES = 1 << 20;

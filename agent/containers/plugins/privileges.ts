@@ -1,5 +1,5 @@
 import { ShoalError } from '../../../shared/errors.ts';
-import { isObject } from '../../../shared/json/codec.ts';
+import { isObject } from '../../../shared/json/fields.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
 import type { PluginConfig, Privilege } from './types.ts';
 

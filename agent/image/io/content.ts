@@ -1,4 +1,5 @@
 import { createHash } from 'node:crypto';
+import { setTimeout as delay } from 'node:timers/promises';
 import { isShoalError, ShoalError } from '../../../shared/errors.ts';
 import {
   ContentService,
@@ -165,7 +166,7 @@ export class ContentStore {
         if (!isLocked(error) || performance.now() > endMs) throw error;
       }
       const pauseMs = LOCKED_BACKOFF_MS[Math.min(tries, LOCKED_BACKOFF_MS.length - 1)];
-      await new Promise((resolve) => setTimeout(resolve, pauseMs));
+      await delay(pauseMs);
     }
   }
 
@@ -245,7 +246,7 @@ export class ContentStore {
         (error) => isShoalError(error, 'not-found'),
       );
       if (aborted) return;
-      await new Promise((resolve) => setTimeout(resolve, 25));
+      await delay(25);
     }
   }
 }

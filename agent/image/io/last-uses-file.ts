@@ -1,7 +1,7 @@
 import { readFile } from 'node:fs/promises';
 import { replaceFile } from '../../../shared/io/replace-file.ts';
+import { asObject } from '../../../shared/json/fields.ts';
 import type { LastUsesFile } from '../collector.ts';
-import { record } from '../manifest.ts';
 
 /**
  * Persists the last-use times of images. A missing or unreadable file is treated as empty, which restarts every image's
@@ -11,7 +11,7 @@ export function lastUsesFile(path: string): LastUsesFile {
   return {
     async load() {
       try {
-        const entries = Object.entries(record(JSON.parse(await readFile(path, 'utf8'))));
+        const entries = Object.entries(asObject(JSON.parse(await readFile(path, 'utf8'))));
         return new Map(
           entries.filter((entry): entry is [string, number] => Number.isFinite(entry[1])),
         );

@@ -1,6 +1,7 @@
 import { ShoalError } from '../../../shared/errors.ts';
+import { asArray, asObject, asString } from '../../../shared/json/fields.ts';
 import { readBody } from '../../host/http/io/http.ts';
-import { MAX_DOCUMENT_BYTES, parseJson, record, text } from '../manifest.ts';
+import { MAX_DOCUMENT_BYTES, parseJson } from '../manifest.ts';
 import type { FoundRepository, RegistryAuth } from '../types.ts';
 import { credentialSources } from './registry.ts';
 import { type RegistryOptions, registryHost } from './registry-host.ts';
@@ -71,12 +72,14 @@ function splitTerm(term: string): { domain: string; words: string } {
 }
 
 function resultsIn(body: Buffer): readonly FoundRepository[] {
-  const { results } = record(parseJson(body, "registry's response"));
-  return (Array.isArray(results) ? results : []).map(record).map((found) => ({
-    name: text(found.name),
-    description: text(found.description),
-    stars: typeof found.star_count === 'number' ? found.star_count : 0,
-    isOfficial: found.is_official === true,
-    isAutomated: found.is_automated === true,
-  }));
+  const { results } = asObject(parseJson(body, "registry's response"));
+  return asArray(results)
+    .map(asObject)
+    .map((found) => ({
+      name: asString(found.name),
+      description: asString(found.description),
+      stars: typeof found.star_count === 'number' ? found.star_count : 0,
+      isOfficial: found.is_official === true,
+      isAutomated: found.is_automated === true,
+    }));
 }

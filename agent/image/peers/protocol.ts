@@ -1,5 +1,5 @@
+import { asObject, asString } from '../../../shared/json/fields.ts';
 import type { FoundImage } from '../found-image.ts';
-import { record, text } from '../manifest.ts';
 import type { PeerSignature } from './types.ts';
 
 // The image transfer protocol between nodes, which is HTTP/1.1 over mutual TLS. The leader also uses it for backups, so
@@ -51,16 +51,16 @@ export function reachedIn(body: string): number {
 
 export function foundImageIn(body: string): FoundImage | undefined {
   const { digest, mediaType, sizeBytes, architecture, os, createdAt, isPulled } = parseBody(body);
-  if (!/^sha256:[0-9a-f]{64}$/.test(text(digest)) || !Number.isSafeInteger(sizeBytes)) {
+  if (!/^sha256:[0-9a-f]{64}$/.test(asString(digest)) || !Number.isSafeInteger(sizeBytes)) {
     return undefined;
   }
   return {
-    digest: text(digest),
-    mediaType: text(mediaType),
+    digest: asString(digest),
+    mediaType: asString(mediaType),
     sizeBytes: sizeBytes as number,
-    architecture: text(architecture),
-    os: text(os),
-    createdAt: text(createdAt),
+    architecture: asString(architecture),
+    os: asString(os),
+    createdAt: asString(createdAt),
     isPulled: isPulled === true,
   };
 }
@@ -68,9 +68,9 @@ export function foundImageIn(body: string): FoundImage | undefined {
 export function signaturesIn(body: string): readonly PeerSignature[] {
   const { signatures } = parseBody(body);
   if (!Array.isArray(signatures)) return [];
-  return signatures.map(record).map(({ payload, signature }) => ({
-    payload: Buffer.from(text(payload), 'base64'),
-    signature: text(signature),
+  return signatures.map(asObject).map(({ payload, signature }) => ({
+    payload: Buffer.from(asString(payload), 'base64'),
+    signature: asString(signature),
   }));
 }
 
@@ -91,7 +91,7 @@ export function signaturesBody(all: readonly PeerSignature[]): object {
 
 function parseBody(body: string): Readonly<Record<string, unknown>> {
   try {
-    return record(JSON.parse(body));
+    return asObject(JSON.parse(body));
   } catch {
     return {};
   }

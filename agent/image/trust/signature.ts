@@ -1,5 +1,5 @@
 import { ShoalError } from '../../../shared/errors.ts';
-import { isObject } from '../../../shared/json/codec.ts';
+import { isObject } from '../../../shared/json/fields.ts';
 import { SIGNATURE_TYPE } from '../../../shared/model/image/simple-signing.ts';
 import {
   type Descriptor,

@@ -1,3 +1,4 @@
+import { asArray, asObject, type JsonFields } from '../../../shared/json/fields.ts';
 import { IPV4, IPV6 } from '../model/family.ts';
 import { GATEWAY_LINK, HOST_LINK_PREFIX, VXLAN_LINK } from '../model/names.ts';
 import { LEGACY_RULE } from './legacy-flows.ts';
@@ -24,8 +25,6 @@ export type Dump = Readonly<{
   /** The IPv6 routes, routing rules and nftables table, if they were requested. */
   ipv6?: Readonly<{ routes: string; rules: string; table: string; ruleCount: number }>;
 }>;
-
-type Json = Readonly<Record<string, unknown>>;
 
 /** Parses a network's namespace. Shoal owns everything in it except what the kernel creates. */
 export function parseNetwork(dump: Dump, rules: number): NamespaceState {
@@ -81,9 +80,9 @@ function parseLinks(json: string, ours: (device: string) => boolean): Map<string
   for (const { ifname, flags, mtu, address, linkinfo } of list(json)) {
     const name = text(ifname);
     if (!ours(name)) continue;
-    const info = object(linkinfo);
-    const vxlan = object(info.info_data);
-    const up = array(flags).includes('UP');
+    const info = asObject(linkinfo);
+    const vxlan = asObject(info.info_data);
+    const up = asArray(flags).includes('UP');
     const facts = { up, mtu: Number(mtu), mac: text(address) };
     if (info.info_kind === 'vxlan') {
       const local = text(vxlan.local);
@@ -104,8 +103,8 @@ function parseAddresses(json: string, ours: (device: string) => boolean): Set<st
   for (const { ifname, addr_info } of list(json)) {
     const name = text(ifname);
     if (!ours(name)) continue;
-    for (const entry of array(addr_info)) {
-      const { local, prefixlen, scope } = object(entry);
+    for (const entry of asArray(addr_info)) {
+      const { local, prefixlen, scope } = asObject(entry);
       // The kernel assigns IPv6 link-local addresses. Shoal never does.
       if (scope === 'link' && text(local).includes(':')) continue;
       addresses.add(`${name} ${text(local)}/${Number(prefixlen)}`);
@@ -125,7 +124,7 @@ function parseRoutes(json: string, ours: (device: string) => boolean): Map<strin
       // Shoal has no unreachable routes in the host's namespace.
       if (ours(GATEWAY_LINK)) routes.set(key, 'unreachable');
     } else if (ours(device)) {
-      const onlink = array(route.flags).includes('onlink') ? ' onlink' : '';
+      const onlink = asArray(route.flags).includes('onlink') ? ' onlink' : '';
       routes.set(
         key,
         route.gateway === undefined
@@ -166,16 +165,16 @@ function parseRules(json: string): Set<string> {
  */
 export function parseTable(json: string, rulesExpected: number): TableState | undefined {
   if (json.trim() === '') return undefined;
-  const items = array(object(JSON.parse(json)).nftables).map(object);
+  const items = asArray(asObject(JSON.parse(json)).nftables).map(asObject);
   const sets = new Map<string, Map<string, string>>();
   const slots = new Map<string, string[]>();
   let rules = 0;
   for (const item of items) {
     if (item.rule !== undefined) rules += 1;
-    const set = object(item.set ?? item.map);
+    const set = asObject(item.set ?? item.map);
     if (set.name === undefined) continue;
     const name = text(set.name);
-    const entries = array(set.elem).map((entry): [string, string] =>
+    const entries = asArray(set.elem).map((entry): [string, string] =>
       Array.isArray(entry)
         ? [elementText(entry[0]), elementText(entry[1])]
         : [elementText(entry), ''],
@@ -206,11 +205,11 @@ export function parseTable(json: string, rulesExpected: number): TableState | un
 /** Returns packet counts by element, from the output of `nft -j list set`. */
 export function parseCounters(json: string): Map<string, number> {
   const counters = new Map<string, number>();
-  for (const item of array(object(JSON.parse(json)).nftables)) {
-    for (const element of array(object(object(item).set).elem)) {
-      const { counter } = object(object(element).elem);
+  for (const item of asArray(asObject(JSON.parse(json)).nftables)) {
+    for (const element of asArray(asObject(asObject(item).set).elem)) {
+      const { counter } = asObject(asObject(element).elem);
       if (counter !== undefined)
-        counters.set(elementText(element), Number(object(counter).packets));
+        counters.set(elementText(element), Number(asObject(counter).packets));
     }
   }
   return counters;
@@ -219,29 +218,21 @@ export function parseCounters(json: string): Map<string, number> {
 /** Formats a set element in the syntax of `add element`. */
 function elementText(value: unknown): string {
   if (typeof value !== 'object' || value === null) return String(value);
-  const { concat, prefix, goto, elem } = object(value);
-  if (elem !== undefined) return elementText(object(elem).val);
-  if (concat !== undefined) return array(concat).map(elementText).join(' . ');
+  const { concat, prefix, goto, elem } = asObject(value);
+  if (elem !== undefined) return elementText(asObject(elem).val);
+  if (concat !== undefined) return asArray(concat).map(elementText).join(' . ');
   if (prefix !== undefined) {
-    const { addr, len } = object(prefix);
+    const { addr, len } = asObject(prefix);
     return `${text(addr)}/${Number(len)}`;
   }
-  if (goto !== undefined) return `goto ${text(object(goto).target)}`;
+  if (goto !== undefined) return `goto ${text(asObject(goto).target)}`;
   // Shoal never writes any other form of set element. The JSON text matches no desired element, so the element is
   // removed or the nftables table is replaced.
   return JSON.stringify(value);
 }
 
-function list(json: string): Json[] {
-  return json.trim() === '' ? [] : array(JSON.parse(json)).map(object);
-}
-
-function array(value: unknown): unknown[] {
-  return Array.isArray(value) ? value : [];
-}
-
-function object(value: unknown): Json {
-  return typeof value === 'object' && value !== null ? (value as Json) : {};
+function list(json: string): JsonFields[] {
+  return json.trim() === '' ? [] : asArray(JSON.parse(json)).map(asObject);
 }
 
 function text(value: unknown): string {

@@ -7,7 +7,7 @@ import {
   sign,
 } from 'node:crypto';
 import { secretbox } from '@noble/ciphers/salsa.js';
-import { isObject } from '../../../shared/json/codec.ts';
+import { asObject } from '../../../shared/json/fields.ts';
 
 /** Matches an encrypted private key in cosign's format. Older cosign versions wrote COSIGN instead of SIGSTORE. */
 const ENCRYPTED_KEY =
@@ -84,12 +84,12 @@ function decrypt(body: string, passphrase: string): Buffer {
 }
 
 function parseEncryptedKey(body: string): EncryptedKey {
-  const { kdf, cipher, ciphertext } = fields(JSON.parse(Buffer.from(body, 'base64').toString()));
-  const { name, params, salt } = fields(kdf);
-  const { name: cipherName, nonce } = fields(cipher);
+  const { kdf, cipher, ciphertext } = asObject(JSON.parse(Buffer.from(body, 'base64').toString()));
+  const { name, params, salt } = asObject(kdf);
+  const { name: cipherName, nonce } = asObject(cipher);
   if (name !== 'scrypt' || cipherName !== 'nacl/secretbox')
     throw new Error('unsupported encryption algorithm');
-  const { N, r, p } = fields(params);
+  const { N, r, p } = asObject(params);
   const requiredBytes = 128 * Number(N) * Number(r);
   // Check the memory limit before calling scrypt. If OpenSSL's own check failed, its error would be reported for the
   // next key that is read.
@@ -105,8 +105,4 @@ function parseEncryptedKey(body: string): EncryptedKey {
     nonce: bytes(nonce),
     ciphertext: bytes(ciphertext),
   };
-}
-
-function fields(value: unknown): Readonly<Record<string, unknown>> {
-  return isObject(value) ? value : {};
 }

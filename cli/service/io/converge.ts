@@ -1,3 +1,4 @@
+import { setTimeout as delay } from 'node:timers/promises';
 import type { ServiceJson } from '../../../shared/docker/api/swarm.ts';
 import type { Engine } from '../../engine/io/engine.ts';
 import { completions } from '../../jobs/job-progress.ts';
@@ -36,7 +37,7 @@ export async function converge(engine: Engine, id: string, signal?: AbortSignal)
       throw new Error(
         `timed out after ${CONVERGE_TIMEOUT_MS / 1000} s with ${text}: see "shoal service ps ${service.Spec.Name}"`,
       );
-    await new Promise((resolve) => setTimeout(resolve, POLL_MS));
+    await delay(POLL_MS);
   }
   if (process.stderr.isTTY) process.stderr.write('\n');
 }

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { json } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
 import { messageOf } from '../../../shared/errors.ts';
-import { isObject } from '../../../shared/json/codec.ts';
+import { isObject } from '../../../shared/json/fields.ts';
 import type { Engine } from '../../engine/io/engine.ts';
 import type { PlanJson } from '../placement.ts';
 

@@ -1,3 +1,4 @@
+import { setTimeout as delay } from 'node:timers/promises';
 import type { TaskJson } from '../../../shared/docker/api/swarm.ts';
 import type { Engine } from '../../engine/io/engine.ts';
 
@@ -50,7 +51,7 @@ async function untilNone(withinMs: number, count: () => Promise<number>): Promis
     if (left === 0) break;
     if (performance.now() > end)
       throw new Error(`timed out after ${withinMs / 1000} s with ${left} tasks still running`);
-    await new Promise((resolve) => setTimeout(resolve, POLL_MS));
+    await delay(POLL_MS);
   }
   if (process.stderr.isTTY) process.stderr.write('\n');
 }

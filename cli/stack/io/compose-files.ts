@@ -87,7 +87,10 @@ export async function readProject(
       profiles: [...profiles, ...(variables.COMPOSE_PROFILES ?? '').split(',')]
         .map((profile) => profile.trim())
         .filter(Boolean),
-      files: { parse: (path, base) => parseYaml(textOf(path), path, base), text: optionalText },
+      files: {
+        parse: (path, base) => parseYaml(readComposeText(path), path, base),
+        text: optionalText,
+      },
       unset: (variable, location) => {
         const text = `variable ${variable} is not set: defaulting to an empty string`;
         if (!unset.has(variable)) unset.set(variable, { place: location, path: '', text });
@@ -116,7 +119,7 @@ function variablesIn(directory: string, envFiles: readonly string[], meaning: Me
     statSync(`${directory}/.env`, { throwIfNoEntry: false })?.isDirectory() === false;
   let found: Variables = {};
   for (const path of named.length === 0 && hasDefault ? [`${directory}/.env`] : named) {
-    const text = textOf(path);
+    const text = readComposeText(path);
     const earlier = found;
     found = {
       ...found,
@@ -139,10 +142,10 @@ function defaultFiles(): readonly string[] {
 }
 
 function optionalText(path: string): string | undefined {
-  return existsSync(path) ? textOf(path) : undefined;
+  return existsSync(path) ? readComposeText(path) : undefined;
 }
 
-function textOf(path: string): string {
+function readComposeText(path: string): string {
   return withPathInError(path, () => decodeText(readFileSync(path)).text);
 }
 

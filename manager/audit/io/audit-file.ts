@@ -35,7 +35,7 @@ export function auditFile(directory: string, log: Log, maxBytes?: number): Audit
     },
     async read(category) {
       const path = pathOf(category);
-      const texts = [await textOf(`${path}.1`), await textOf(path)];
+      const texts = [await readIfPresent(`${path}.1`), await readIfPresent(path)];
       return texts.flatMap((text) => text.split('\n')).filter((line) => line !== '');
     },
     async flush() {
@@ -140,6 +140,6 @@ async function sizeOf(path: string): Promise<number | undefined> {
   return (await stat(path).catch(ifNotFound(undefined)))?.size;
 }
 
-async function textOf(path: string): Promise<string> {
+async function readIfPresent(path: string): Promise<string> {
   return await readFile(path, 'utf8').catch(ifNotFound(''));
 }

@@ -1,4 +1,5 @@
 import { ShoalError } from '../../../shared/errors.ts';
+import { asObject } from '../../../shared/json/fields.ts';
 
 /**
  * Extracts the value from an instant query's response (Prometheus HTTP API, `/api/v1/query`). It accepts a scalar or a
@@ -6,7 +7,7 @@ import { ShoalError } from '../../../shared/errors.ts';
  * server's message if the query was rejected.
  */
 export function valueOfResponse(answer: unknown): number {
-  const body = fieldsOf(answer);
+  const body = asObject(answer);
   if (body.status !== 'success') {
     const message = body.error;
     throw refused(
@@ -15,7 +16,7 @@ export function valueOfResponse(answer: unknown): number {
         : 'the response is not a valid Prometheus response',
     );
   }
-  const data = fieldsOf(body.data);
+  const data = asObject(body.data);
   const result: unknown = data.result;
   if (data.resultType === 'scalar') return sampleValue(result);
   if (data.resultType !== 'vector' || !Array.isArray(result)) {
@@ -27,7 +28,7 @@ export function valueOfResponse(answer: unknown): number {
       `the query returned ${result.length} series: aggregate them into one, for example with sum()`,
     );
   }
-  return sampleValue(fieldsOf(result[0]).value);
+  return sampleValue(asObject(result[0]).value);
 }
 
 /** Returns the request path of an instant query. `basePath` supports servers behind a path prefix. */
@@ -44,10 +45,6 @@ function sampleValue(sample: unknown): number {
   const value = Number(text);
   if (!Number.isFinite(value)) throw refused(`the query returned ${text}`);
   return value;
-}
-
-function fieldsOf(value: unknown): Record<string, unknown> {
-  return typeof value === 'object' && value !== null ? (value as Record<string, unknown>) : {};
 }
 
 function refused(message: string): ShoalError {

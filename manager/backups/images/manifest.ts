@@ -1,5 +1,5 @@
 import { isDigest, isSize, type StoredBlob } from '../../../shared/backups/image-list.ts';
-import { jsonFields, textOf } from '../../../shared/json/fields.ts';
+import { asString, jsonFields } from '../../../shared/json/fields.ts';
 import { arrayOf, objectWith } from '../../../shared/json/shape.ts';
 
 export type Content = Pick<StoredBlob, 'digest' | 'size'>;
@@ -20,7 +20,7 @@ export function parseImageDocument(digest: string, bytes: Uint8Array): ImageDocu
     digest,
     size: bytes.length,
     mediaType:
-      textOf(mediaType) || `application/vnd.oci.image.${isIndex ? 'index' : 'manifest'}.v1+json`,
+      asString(mediaType) || `application/vnd.oci.image.${isIndex ? 'index' : 'manifest'}.v1+json`,
     isIndex,
     parts: parts as Content[],
   };

@@ -6,8 +6,7 @@ import type { Clock } from '../../../shared/clock.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import type { ExternalCa } from '../../../shared/gen/shoal/v1/objects.ts';
 import { createAgent, fetchText, withDeadline } from '../../../shared/io/http-request.ts';
-import { isObject } from '../../../shared/json/codec.ts';
-import { jsonFields, textOf } from '../../../shared/json/fields.ts';
+import { asString, isObject, jsonFields } from '../../../shared/json/fields.ts';
 import type { IdentitySource } from '../../../shared/pki/identity.ts';
 import {
   createKeyAndCsr,
@@ -190,7 +189,7 @@ export class CfsslSigner implements ExternalSigner {
       fetchText({ ...request, signal }, MAX_RESPONSE_BYTES),
     );
     const { result } = jsonFields(text);
-    const pem = isObject(result) ? textOf(result.certificate) : '';
+    const pem = isObject(result) ? asString(result.certificate) : '';
     if (status !== 200 || pem === '') throw precondition(`status ${status}: ${text}`);
     return new X509Certificate(pem);
   }

@@ -1,6 +1,6 @@
 import { repositoryOf } from '../../../shared/docker/reference.ts';
 import type { ContainerSpec } from '../../../shared/gen/shoal/v1/objects.ts';
-import { isObject } from '../../../shared/json/codec.ts';
+import { asString, jsonFields } from '../../../shared/json/fields.ts';
 
 /**
  * Returns the stored registry credentials that an update to `image` inherits, or an empty string. `isConfined` means
@@ -23,15 +23,7 @@ export function inheritedLogin(
 }
 
 function namesRegistry(login: string): boolean {
-  try {
-    const fields: unknown = JSON.parse(Buffer.from(login, 'base64url').toString());
-    if (!isObject(fields)) return false;
-    const address = Object.entries(fields).findLast(
-      ([key]) => key.toLowerCase() === 'serveraddress',
-    );
-    return typeof address?.[1] === 'string' && address[1] !== '';
-  } catch (error) {
-    if (error instanceof SyntaxError) return false;
-    throw error;
-  }
+  const fields = jsonFields(Buffer.from(login, 'base64url').toString());
+  const address = Object.entries(fields).findLast(([key]) => key.toLowerCase() === 'serveraddress');
+  return asString(address?.[1]) !== '';
 }

@@ -80,7 +80,7 @@ export class Dialer {
    */
   errorFor(error: unknown, address: Address, credentials: Credentials | undefined): ShoalError {
     const message = redact(
-      textOf(error),
+      describeDialError(error),
       credentials === undefined ? [] : secretsToRedact(credentials),
     );
     const hint = this.hintFor(address);
@@ -105,7 +105,7 @@ const UNTRUSTED = new Set([
 ]);
 
 /** Returns an error's message, or its code if it has none, as happens when a socket has tried several addresses. */
-function textOf(error: unknown): string {
+function describeDialError(error: unknown): string {
   const message = messageOf(error);
   const code = error instanceof Error && 'code' in error ? String(error.code) : '';
   if (message.includes('wrong version number')) return 'the server does not use TLS on this port';

@@ -1,5 +1,6 @@
 import { ShoalError } from '../../../shared/errors.ts';
 import { isId } from '../../../shared/ids.ts';
+import { writeVarint } from '../../../shared/protobuf/varint.ts';
 import type { RaftId } from './types.ts';
 
 /** First byte of everything that codec.ts and conf-codec.ts write. */
@@ -52,13 +53,7 @@ export class Writer {
   /** Writes an unsigned integer up to 2^53 - 1 in groups of 7 bits, least significant first. */
   varint(value: number): void {
     this.#reserve(MAX_VARINT_BYTES);
-    let rest = value;
-    // Use division, because shifts truncate to 32 bits.
-    while (rest >= HIGH) {
-      this.#bytes[this.#length++] = (rest % HIGH) | HIGH;
-      rest = Math.floor(rest / HIGH);
-    }
-    this.#bytes[this.#length++] = rest;
+    this.#length = writeVarint(this.#bytes, this.#length, value);
   }
 
   raw(data: Uint8Array): void {

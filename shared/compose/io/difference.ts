@@ -15,11 +15,11 @@ export function differenceOf(
   after: Stack,
   stack: string,
 ): readonly DifferenceLine[] {
-  const textOf = (side: Stack | undefined) =>
+  const stackYaml = (side: Stack | undefined) =>
     side === undefined
       ? ''
       : yamlText(sorted(writeStack(side.services, stack, (id) => id, side.volumes)));
-  const parts = diffLines(textOf(before), textOf(after));
+  const parts = diffLines(stackYaml(before), stackYaml(after));
   if (!parts.some(({ added, removed }) => added || removed)) return [];
   return parts.flatMap((part, at): readonly DifferenceLine[] => {
     const kind = part.added ? 'added' : part.removed ? 'removed' : 'same';

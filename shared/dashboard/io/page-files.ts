@@ -44,8 +44,8 @@ export async function pageFile(
   const type = TYPES[extname(name)] ?? 'text/plain';
   const isPage = name.endsWith('.html');
   const text = isPage
-    ? await textOf(new URL(`web/${name}`, ROOT))
-    : ((await textOf(urlOf(name))) ?? (await sourceOf(name)));
+    ? await readIfPresent(new URL(`web/${name}`, ROOT))
+    : ((await readIfPresent(urlOf(name))) ?? (await sourceOf(name)));
   if (text === undefined) return undefined;
   if (!isPage) return { type, text, headers: {} };
   const nonce = randomBytes(16).toString('base64');
@@ -79,7 +79,7 @@ const imports = new Map<string, Promise<readonly string[]>>();
 async function findImports(start: string): Promise<readonly string[]> {
   const found = new Set([start]);
   for (const name of found) {
-    const text = (await textOf(urlOf(name))) ?? (await sourceOf(name)) ?? '';
+    const text = (await readIfPresent(urlOf(name))) ?? (await sourceOf(name)) ?? '';
     for (const [, path = ''] of text.matchAll(IMPORT)) {
       found.add(new URL(path, `file:///${name}`).pathname.slice(1));
     }
@@ -106,7 +106,7 @@ const compiled = new Map<string, Readonly<{ source: string; text: string }>>();
 
 /** Compiles a TypeScript source and caches the result. A checkout has no precompiled files. */
 async function sourceOf(name: string): Promise<string | undefined> {
-  const source = await textOf(new URL(name.replace(/js$/, 'ts'), ROOT));
+  const source = await readIfPresent(new URL(name.replace(/js$/, 'ts'), ROOT));
   if (source === undefined) return undefined;
   const known = compiled.get(name);
   if (known?.source === source) return known.text;
@@ -115,7 +115,7 @@ async function sourceOf(name: string): Promise<string | undefined> {
   return text;
 }
 
-async function textOf(url: URL): Promise<string | undefined> {
+async function readIfPresent(url: URL): Promise<string | undefined> {
   try {
     return await readFile(fileURLToPath(url), 'utf8');
   } catch (error) {

@@ -10,8 +10,7 @@ import {
 import { ifNotFound } from '../../io/if-not-found.ts';
 import { systemClock } from '../../io/system.ts';
 import { readUserFile } from '../../io/user-paths.ts';
-import { isObject } from '../../json/codec.ts';
-import { textOf } from '../../json/fields.ts';
+import { asString, isObject, parseJson } from '../../json/fields.ts';
 import { PLUGIN_NAME, type PluginAddress, readPluginFile } from '../plugin-file.ts';
 
 const MEDIA_TYPE = 'application/vnd.docker.plugins.v1.2+json';
@@ -115,8 +114,10 @@ export async function callPlugin(
     const message = `plugin "${name}" did not respond to ${method}: ${messageOf(error)}`;
     throw new ShoalError('unavailable', message, { cause: error });
   }
-  const fields = fieldsOf(response.text);
-  const pluginError = textOf(fields?.Err);
+  // Some plugins send an empty body if they have nothing to return.
+  const json = parseJson(response.text.trim() || '{}');
+  const fields = isObject(json) ? json : undefined;
+  const pluginError = asString(fields?.Err);
   if (pluginError !== '' || response.status !== 200 || fields === undefined) {
     const quoted = isSecret ? 'invalid response' : response.text.slice(0, 200).trim();
     const reason = pluginError || `status ${response.status}: ${quoted}`;
@@ -166,16 +167,6 @@ async function routeOf(address: PluginAddress): Promise<HttpRoute> {
       ...(tls.insecureSkipVerify && { rejectUnauthorized: false }),
     },
   };
-}
-
-function fieldsOf(text: string): Record<string, unknown> | undefined {
-  try {
-    // Some plugins send an empty body if they have nothing to return.
-    const value: unknown = JSON.parse(text.trim() || '{}');
-    return isObject(value) ? value : undefined;
-  } catch {
-    return undefined; // The caller reports the invalid body.
-  }
 }
 
 async function entriesOf(directory: string): Promise<string[]> {

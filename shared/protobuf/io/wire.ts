@@ -4,11 +4,11 @@ import {
   BinaryReader as LibraryReader,
   BinaryWriter as LibraryWriter,
 } from '@bufbuild/protobuf/wire';
+import { MAX_VARINT_BYTES, writeVarint } from '../varint.ts';
 
 const INITIAL_BYTES = 4 << 10;
 /** A larger buffer is not kept for the next message, because such messages are rare. */
 const MAX_KEPT_BYTES = 64 << 10;
-const MAX_VARINT_BYTES = 10;
 /** Longer strings are faster to encode natively. The length of a shorter string fits in one byte. */
 const MAX_COPIED_CHARACTERS = 100;
 const NO_BUFFER = Buffer.alloc(0);
@@ -178,15 +178,4 @@ export class BinaryWriter {
     if (this.#length > 0) this.#buffer.copy(grown, 0, 0, this.#length);
     this.#buffer = grown;
   }
-}
-
-/** Writes a non-negative safe integer in groups of seven bits, and returns the offset after it. */
-function writeVarint(buffer: Uint8Array, offset: number, value: number): number {
-  let at = offset;
-  let rest = value;
-  // Shifts work on 32 bits only. A mask is exact for any safe integer, because it needs only the low bits.
-  for (; rest > 0x7fff_ffff; rest = Math.floor(rest / 0x80)) buffer[at++] = (rest & 0x7f) | 0x80;
-  for (; rest > 0x7f; rest >>>= 7) buffer[at++] = (rest & 0x7f) | 0x80;
-  buffer[at++] = rest;
-  return at;
 }

@@ -1,7 +1,6 @@
 import { appendFile, mkdir, readdir, rename, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { isObject } from '../../../../shared/json/codec.ts';
-import { parseJson } from '../../../../shared/json/fields.ts';
+import { isObject, parseJson } from '../../../../shared/json/fields.ts';
 import {
   BLOCK_BYTES,
   LogFile,
@@ -95,7 +94,7 @@ export class RotatedLog {
           const block = await readBlock(await file.text(), offset);
           if (block.length === 0) break;
           offset += block.length;
-          const lines = (rest + textOf(block)).split('\n');
+          const lines = (rest + decodeLatin1(block)).split('\n');
           rest = (lines.pop() ?? '').slice(-BLOCK_BYTES);
           yield recordsIn(lines, after, until);
         }
@@ -114,7 +113,9 @@ export class RotatedLog {
         let rest = '';
         for (let end = (await handle.stat()).size; end > 0; ) {
           const start = Math.max(end - BLOCK_BYTES, 0);
-          const lines = (textOf(await readBlock(handle, start, end - start)) + rest).split('\n');
+          const lines = (decodeLatin1(await readBlock(handle, start, end - start)) + rest).split(
+            '\n',
+          );
           rest = start === 0 ? '' : (lines.shift() ?? '').slice(0, BLOCK_BYTES);
           end = start;
           yield recordsIn(lines, after(), until);
@@ -144,7 +145,7 @@ function pathOf(directory: string, index: number): string {
   return join(directory, index === 0 ? 'log' : `log.${index}`);
 }
 
-function textOf(block: Uint8Array): string {
+function decodeLatin1(block: Uint8Array): string {
   return Buffer.from(block.buffer, block.byteOffset, block.length).toString('latin1');
 }
 

@@ -1,6 +1,6 @@
 import type { RpcStatus } from '../../../../shared/gen/buildkit/common.ts';
 import { BuildHistoryRecord, type SolveRequest } from '../../../../shared/gen/buildkit/control.ts';
-import { isObject } from '../../../../shared/json/codec.ts';
+import { isObject } from '../../../../shared/json/fields.ts';
 import { isSecretName } from '../../../builder/language/secret-name.ts';
 import { timestamp } from '../progress-log.ts';
 import type { SecretRedactor } from './secret-redactor.ts';

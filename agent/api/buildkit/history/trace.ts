@@ -24,8 +24,8 @@ export function traceOf(
       Name: name,
       SpanContext: context(idOf(`${build.name} ${id}`, SPAN_DIGITS)),
       Parent: context(root),
-      StartTime: textOf(started),
-      EndTime: textOf(completed),
+      StartTime: isoTime(started),
+      EndTime: isoTime(completed),
       Status: { Code: error === '' ? OK : FAILED, Description: error },
     };
   });
@@ -42,6 +42,6 @@ export function traceOf(
   return Buffer.from(`${lines.join('\n')}\n`);
 }
 
-function textOf({ seconds, nanos }: Timestamp): string {
+function isoTime({ seconds, nanos }: Timestamp): string {
   return new Date(seconds * 1_000 + nanos / 1e6).toISOString();
 }

@@ -1,5 +1,5 @@
 import { familiarName, parseReference } from '../../../../shared/docker/reference.ts';
-import { isObject } from '../../../../shared/json/codec.ts';
+import { isObject } from '../../../../shared/json/fields.ts';
 import { buildLimits } from '../../../builder/limits.ts';
 import type { BuildLimits, BuildRequest } from '../../../builder/types.ts';
 import { parsePlatform } from '../../../image/manifest.ts';

@@ -1,4 +1,4 @@
-import { isObject } from '../../../../shared/json/codec.ts';
+import { isObject } from '../../../../shared/json/fields.ts';
 import type { Platform } from '../../../image/manifest.ts';
 import type { Image, Images } from '../../../image/types.ts';
 import { matchesPlatform, noSuchPlatform } from '../../../image/variants.ts';

@@ -1,4 +1,4 @@
-import { isObject } from '../../../../shared/json/codec.ts';
+import { asObject, asString, isObject, parseJson } from '../../../../shared/json/fields.ts';
 import { loginDomain } from '../../../image/registry-names.ts';
 import type { RegistryAuth } from '../../../image/types.ts';
 
@@ -15,9 +15,8 @@ export function registryAuth(header: string | undefined): RegistryAuth | undefin
  * `registry.example:5000`.
  */
 export function registryAuths(header: string | undefined): ReadonlyMap<string, RegistryAuth> {
-  const config = parseHeader(header);
   const auths = new Map<string, RegistryAuth>();
-  for (const [address, value] of isObject(config) ? Object.entries(config) : []) {
+  for (const [address, value] of Object.entries(asObject(parseHeader(header)))) {
     const auth = credentialsOf(value);
     if (auth !== undefined) auths.set(loginDomain(address), { ...auth, serverAddress: address });
   }
@@ -25,22 +24,14 @@ export function registryAuths(header: string | undefined): ReadonlyMap<string, R
 }
 
 function parseHeader(header: string | undefined): unknown {
-  if (header === undefined || header === '') return undefined;
-  try {
-    return JSON.parse(Buffer.from(header, 'base64url').toString('utf8'));
-  } catch {
-    return undefined;
-  }
+  return header ? parseJson(Buffer.from(header, 'base64url').toString('utf8')) : undefined;
 }
 
 function credentialsOf(value: unknown): RegistryAuth | undefined {
   if (!isObject(value)) return undefined;
   // Docker matches keys case-insensitively, and SDKs send `IdentityToken` or `serverAddress`.
   const fields = new Map(Object.entries(value).map(([key, each]) => [key.toLowerCase(), each]));
-  const field = (name: string) => {
-    const found = fields.get(name);
-    return typeof found === 'string' ? found : '';
-  };
+  const field = (name: string) => asString(fields.get(name));
   const [registryToken, serverAddress] = [field('registrytoken'), field('serveraddress')];
   const [user = '', ...rest] = Buffer.from(field('auth'), 'base64').toString('utf8').split(':');
   const auth = {

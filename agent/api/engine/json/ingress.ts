@@ -1,13 +1,6 @@
 import type { HttpIngressSettings } from '../../../../shared/gen/shoal/v1/ingress.ts';
-import {
-  exact,
-  flag,
-  isObject,
-  text,
-  textMap,
-  texts,
-  whole,
-} from '../../../../shared/json/codec.ts';
+import { exact, flag, text, textMap, texts, whole } from '../../../../shared/json/codec.ts';
+import { isObject } from '../../../../shared/json/fields.ts';
 
 const port = whole(0, 65_535);
 

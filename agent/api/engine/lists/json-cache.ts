@@ -21,11 +21,11 @@ export class JsonCache<T extends Versioned> {
     this.#render = render;
   }
 
-  textOf(object: T): Buffer {
+  serialize(object: T): Buffer {
     return this.text({ id: object.id, version: object.meta?.version ?? 0 }, () => object);
   }
 
-  /** Like `textOf`, but calls `object` to obtain the object only on a cache miss. */
+  /** Like `serialize`, but calls `object` to obtain the object only on a cache miss. */
   text({ id, version }: Head, object: () => T): Buffer {
     const known = this.#entries.get(id);
     if (known?.version === version) return known.text;

@@ -1,5 +1,5 @@
 import { ShoalError } from '../../../../shared/errors.ts';
-import { isObject } from '../../../../shared/json/codec.ts';
+import { isObject } from '../../../../shared/json/fields.ts';
 import { HttpError } from '../../http/http.ts';
 
 /**

@@ -1,7 +1,8 @@
 import { isShoalError, ShoalError } from '../../../../shared/errors.ts';
 import type { AutoscaleSpec } from '../../../../shared/gen/shoal/v1/autoscale.ts';
 import type { Service } from '../../../../shared/gen/shoal/v1/objects.ts';
-import { exact, isObject, maybe, textMap, texts } from '../../../../shared/json/codec.ts';
+import { exact, maybe, textMap, texts } from '../../../../shared/json/codec.ts';
+import { isObject } from '../../../../shared/json/fields.ts';
 import { isKnownPrefix } from '../../../../shared/model/autoscale/keys.ts';
 import { parseAutoscaleLabels } from '../../../../shared/model/autoscale/labels.ts';
 import { parseSettings } from '../../../../shared/model/autoscale/settings.ts';

@@ -1,7 +1,7 @@
 import { isShoalError } from '../../../../shared/errors.ts';
 import { CheckedChange } from '../../../../shared/gen/shoal/v1/control.ts';
 import { StoreObject } from '../../../../shared/gen/shoal/v1/objects.ts';
-import { isObject } from '../../../../shared/json/codec.ts';
+import { isObject } from '../../../../shared/json/fields.ts';
 import { type Call, HttpError, json, type Reply } from '../../http/http.ts';
 import type { Route } from '../../http/router.ts';
 import type { EngineDeps } from '../deps.ts';

@@ -15,7 +15,6 @@ import {
 import {
   flag,
   int64,
-  isObject,
   maybe,
   sparse,
   struct,
@@ -23,6 +22,7 @@ import {
   texts,
   uint32,
 } from '../../../../shared/json/codec.ts';
+import { isObject } from '../../../../shared/json/fields.ts';
 import { DEFAULT_HOST_POOL } from '../../../../shared/model/cluster/host-pool.ts';
 import { ingressSettingsOf } from '../../../../shared/model/http/ingress-settings.ts';
 import { publicKey } from '../../../image/trust/io/public-key.ts';

@@ -1,9 +1,9 @@
 import { isShoalError } from '../../../../shared/errors.ts';
+import { asObject } from '../../../../shared/json/fields.ts';
 import { committedConfig } from '../../../builder/language/committed-config.ts';
 import { containerEvent } from '../../../containers/events/container-events.ts';
 import type { DockerJson } from '../../../containers/runtime/standalone-record.ts';
 import { config as containerConfig } from '../../../containers/standalone/options/config.ts';
-import { record } from '../../../image/manifest.ts';
 import { type Call, isTrue, json, type Reply } from '../../http/http.ts';
 import type { Route } from '../../http/router.ts';
 import type { EngineDeps } from '../deps.ts';
@@ -27,7 +27,7 @@ async function commit(deps: CommitDeps, call: Call): Promise<Reply> {
   const image = await deps.images.get(config.imageId);
   const shown: DockerJson = containerJson(container, image.config).Config;
   const volumes = Object.fromEntries(image.config.volumes.map((path) => [path, {}]));
-  const own = { ...shown, Volumes: { ...volumes, ...record(shown.Volumes) } };
+  const own = { ...shown, Volumes: { ...volumes, ...asObject(shown.Volumes) } };
   const changes = query.getAll('changes');
   const repository = query.get('repo') ?? '';
   const tag = query.get('tag') ?? '';

@@ -109,10 +109,7 @@ function eventStream(deps: Deps, query: Query, clientSignal: AbortSignal): Async
 
   /** Returns the past cluster events, or none if the manager does not respond in time. */
   function inTime(past: Promise<readonly EngineEvent[]>): Promise<readonly EngineEvent[]> {
-    const late = sleep(clock, CLUSTER_PAST_MS, signal).then(
-      () => [],
-      () => [],
-    );
+    const late = sleepOrAbort(clock, CLUSTER_PAST_MS, signal).then(() => []);
     return Promise.race([past, late]);
   }
 }

@@ -10,7 +10,7 @@ import {
   type ServiceSpec,
   type StoreObject,
 } from '../../../../shared/gen/shoal/v1/objects.ts';
-import { isObject } from '../../../../shared/json/codec.ts';
+import { isObject } from '../../../../shared/json/fields.ts';
 import { effectiveAutoscale } from '../../../../shared/model/autoscale/labels.ts';
 import { endpointWarnings } from '../../../../shared/model/network/endpoint-options.ts';
 import { labelWarnings } from '../../../../shared/model/service/service-labels.ts';
@@ -129,7 +129,7 @@ async function inspect(deps: Deps, rendered: JsonCache<Service>, call: Call): Pr
       ...(status && { AutoscaleStatus: status }),
     });
   }
-  const text = rendered.textOf(service);
+  const text = rendered.serialize(service);
   return jsonText(
     status === undefined ? text : withField(text, `"AutoscaleStatus":${JSON.stringify(status)}`),
   );

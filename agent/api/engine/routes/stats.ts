@@ -1,4 +1,4 @@
-import { sleep } from '../../../../shared/clock.ts';
+import { sleep, sleepOrAbort } from '../../../../shared/clock.ts';
 import type { Container, ContainerStats } from '../../../containers/runtime/types.ts';
 import { type Call, isTrue, json, type Reply } from '../../http/http.ts';
 import type { Route } from '../../http/router.ts';
@@ -51,10 +51,6 @@ async function* samples(
     const now = await sample(deps, config.id);
     yield `${JSON.stringify(statsJson(config, now, before))}\n`;
     before = now ?? before;
-    const aborted = await sleep(deps.clock, SAMPLE_MS, signal).then(
-      () => false,
-      () => true,
-    );
-    if (aborted) return;
+    await sleepOrAbort(deps.clock, SAMPLE_MS, signal);
   }
 }

@@ -74,7 +74,7 @@ export class FetchedContexts implements Contexts {
     }
     const { isArchive, bytes } = await detectArchive(this.#options.download(url, signal));
     if (isArchive) return { kind: 'files', files: await this.archive(bytes, signal) };
-    return { kind: 'dockerfile', content: await textOf(bytes, url) };
+    return { kind: 'dockerfile', content: await readDockerfile(bytes, url) };
   }
 
   #repository(url: string, signal: AbortSignal, client?: ClientSecrets): Promise<FetchedContext> {
@@ -191,7 +191,7 @@ async function detectArchive(
   return { isArchive: compressionOf(head) !== 'none' || head.includes(0), bytes: rest };
 }
 
-async function textOf(bytes: AsyncIterable<Uint8Array>, url: string): Promise<Uint8Array> {
+async function readDockerfile(bytes: AsyncIterable<Uint8Array>, url: string): Promise<Uint8Array> {
   const chunks: Uint8Array[] = [];
   let size = 0;
   for await (const chunk of bytes) {

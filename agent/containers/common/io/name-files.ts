@@ -1,4 +1,4 @@
-import { textOf } from '../../../host/process/io/processes.ts';
+import { readTextOrEmpty } from '../../../host/process/io/processes.ts';
 import { hostResolvers } from '../../../network/dns/io/host-resolvers.ts';
 import type { HostNameFiles } from '../name-files.ts';
 
@@ -7,5 +7,5 @@ import type { HostNameFiles } from '../name-files.ts';
  * The reads are synchronous, which is faster than the thread pool for such small files. A missing file reads as empty.
  */
 export async function hostNameFiles(): Promise<HostNameFiles> {
-  return { ...hostResolvers(), hosts: textOf('/etc/hosts') };
+  return { ...hostResolvers(), hosts: readTextOrEmpty('/etc/hosts') };
 }

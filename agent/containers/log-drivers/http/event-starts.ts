@@ -1,6 +1,6 @@
 import type { Log } from '../../../../shared/log.ts';
 import type { Pattern } from '../../../../shared/text/pattern.ts';
-import { textOf } from '../encoder.ts';
+import { decodeUtf8 } from '../encoder.ts';
 import type { EventStarts } from '../line-joiner.ts';
 
 /**
@@ -11,7 +11,7 @@ export function eventStarts(pattern: Pattern, log: Log): EventStarts {
   let isTooSlow = false;
   return (lines) => {
     if (!isTooSlow) {
-      const starts = pattern(lines.map(({ data }) => textOf(data)));
+      const starts = pattern(lines.map(({ data }) => decodeUtf8(data)));
       if (starts !== undefined) return starts;
       isTooSlow = true;
       log.warn(

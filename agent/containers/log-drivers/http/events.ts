@@ -1,7 +1,7 @@
 // Encodes log lines in the JSON formats of Docker's HTTP log drivers and groups them into batches.
 import { parseJson } from '../../../../shared/json/fields.ts';
 import { isOn } from '../../../../shared/model/logging/http-log-options.ts';
-import { bytesOf, type Encoder, STDERR, textOf } from '../encoder.ts';
+import { bytesOf, decodeUtf8, type Encoder, STDERR } from '../encoder.ts';
 import type { Origin } from '../origin.ts';
 
 export type Options = Readonly<Record<string, string>>;
@@ -29,7 +29,7 @@ export function splunkEncoder({ tag: given, extra, hostname }: Origin, options: 
     index: options['splunk-index'] || undefined,
   };
   return ({ data, at, stream }) => {
-    const text = textOf(data);
+    const text = decodeUtf8(data);
     const time = `${Math.floor(Date.parse(at) / 1_000)}.${at.slice(20, 26)}`;
     const packet = (event: string) => [bytesOf(withField('event', event, { time, ...common }))];
     // Splunk's HTTP Event Collector rejects blank events.
@@ -55,12 +55,12 @@ function withField(name: string, json: string, rest: object): string {
  * UTF-8 decoding, which replaces each invalid byte with a three-byte character.
  */
 export const awsEncoder: Encoder = ({ data, at }) => {
-  const bytes = bytesOf(textOf(data));
+  const bytes = bytesOf(decodeUtf8(data));
   const events: AwsEvent[] = [];
   for (let from = 0; from < bytes.length; ) {
     let to = from + AWS_EVENT_BYTES;
     while (((bytes[to] ?? 0) & 0xc0) === 0x80) to -= 1; // Do not split a UTF-8 character.
-    events.push({ timestamp: Date.parse(at), message: textOf(bytes.subarray(from, to)) });
+    events.push({ timestamp: Date.parse(at), message: decodeUtf8(bytes.subarray(from, to)) });
     from = to;
   }
   return events
@@ -70,7 +70,7 @@ export const awsEncoder: Encoder = ({ data, at }) => {
 
 /** Groups events into batches for PutLogEvents. Each batch is in chronological order and spans less than 24 hours. */
 export function awsBatches(packets: readonly Uint8Array[]): AwsEvent[][] {
-  const events = packets.map((packet): AwsEvent => JSON.parse(textOf(packet)));
+  const events = packets.map((packet): AwsEvent => JSON.parse(decodeUtf8(packet)));
   return batches(
     events.sort((a, b) => a.timestamp - b.timestamp),
     ({ message }) => Buffer.byteLength(message) + AWS_OVERHEAD_BYTES,
@@ -97,7 +97,7 @@ export function gcpEncoder(origin: Origin, options: Options, idPrefix: string): 
   return ({ data, at }) => {
     count += 1;
     const insertId = `${idPrefix}-${count.toString(36).padStart(10, '0')}`;
-    const jsonPayload = { container, message: textOf(data) };
+    const jsonPayload = { container, message: decodeUtf8(data) };
     return [bytesOf(JSON.stringify({ timestamp: at, insertId, jsonPayload }))];
   };
 }

@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import { join } from 'node:path';
 import { replaceFileSync } from '../../../../shared/io/replace-file.ts';
-import { textOf } from '../../../host/process/io/processes.ts';
+import { readTextOrEmpty } from '../../../host/process/io/processes.ts';
 
 /**
  * Returns an ID that stays the same across daemon restarts and changes when the host reboots. It combines the kernel's
@@ -10,10 +10,10 @@ import { textOf } from '../../../host/process/io/processes.ts';
  */
 export function bootId(
   runDir: string,
-  kernelBootId = textOf('/proc/sys/kernel/random/boot_id').trim(),
+  kernelBootId = readTextOrEmpty('/proc/sys/kernel/random/boot_id').trim(),
 ): string {
   const path = join(runDir, 'boot-id');
-  const stored = textOf(path);
+  const stored = readTextOrEmpty(path);
   if (stored.startsWith(`${kernelBootId}/`)) return stored;
   const id = `${kernelBootId}/${randomUUID()}`;
   replaceFileSync(path, id);

@@ -14,7 +14,7 @@ import { ShoalError } from '../../../../shared/errors.ts';
 import { syncDirectory } from '../../../../shared/io/disk-sync.ts';
 import { replaceFile } from '../../../../shared/io/replace-file.ts';
 import { syncTree } from '../../../host/disk/io/tree-sync.ts';
-import { namesIn, processIds, textOf } from '../../../host/process/io/processes.ts';
+import { namesIn, processIds, readTextOrEmpty } from '../../../host/process/io/processes.ts';
 import { MOUNT_ID_FILE } from '../mounts/io/docker-data-root.ts';
 import { decodeStatus, type StatusRecord, statusInBoot, survivesReboot } from '../record.ts';
 import type { ContainerPaths } from '../spec/spec.ts';
@@ -110,7 +110,11 @@ export class ContainerDirectories {
     const path = this.paths(config).resolvConf;
     // The container can make resolv.conf arbitrarily large, so check the size before reading the file.
     const size = statSync(path, { throwIfNoEntry: false })?.size;
-    if (size !== Buffer.byteLength(config.resolvConf) || textOf(path) !== config.resolvConf) return;
+    if (
+      size !== Buffer.byteLength(config.resolvConf) ||
+      readTextOrEmpty(path) !== config.resolvConf
+    )
+      return;
     writeFileSync(path, text);
   }
 
@@ -152,14 +156,14 @@ export class ContainerDirectories {
     const names = [this.#stateDir, this.#runDir].flatMap((directory) => readdirSync(directory));
     const others = [...new Set(names)].filter((id) => !known.has(id));
     if (others.length === 0) return [];
-    const cgroups = processIds().map((pid) => textOf(`/proc/${pid}/cgroup`));
+    const cgroups = processIds().map((pid) => readTextOrEmpty(`/proc/${pid}/cgroup`));
     const running = others.filter((id) => cgroups.some((text) => text.includes(id)));
     for (const id of others) if (!running.includes(id)) await this.remove(id);
     return running;
   }
 
   readStatus(config: ContainerConfig): StatusRecord {
-    const stored = decodeStatus(textOf(this.#statusPath(config.id)));
+    const stored = decodeStatus(readTextOrEmpty(this.#statusPath(config.id)));
     return statusInBoot(stored, config, this.bootId);
   }
 

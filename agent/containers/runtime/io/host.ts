@@ -1,7 +1,7 @@
 import { existsSync, globSync, readFileSync } from 'node:fs';
 import { availableParallelism, release } from 'node:os';
 import type { Log } from '../../../../shared/log.ts';
-import { namesIn, textOf } from '../../../host/process/io/processes.ts';
+import { namesIn, readTextOrEmpty } from '../../../host/process/io/processes.ts';
 import type { CgroupMounts } from '../cgroups/cgroup.ts';
 import {
   type CgroupLimits,
@@ -41,7 +41,7 @@ export function hostFacts(
     initPath: options.initPath ?? INITS.find((path) => existsSync(path)) ?? '/usr/bin/tini',
     secretEnvPath: options.secretEnvPath ?? '',
     capabilities: capabilitiesIn(
-      /^CapEff:\s*([0-9a-f]+)$/m.exec(textOf('/proc/self/status'))?.[1] ?? '0',
+      /^CapEff:\s*([0-9a-f]+)$/m.exec(readTextOrEmpty('/proc/self/status'))?.[1] ?? '0',
     ),
     devices: hostDevices,
     cdiSpecs: () => readCdiSpecs(options.log),

@@ -3,7 +3,6 @@ import {
   type Codec,
   flag,
   int64,
-  isObject,
   list,
   mapOf,
   maybe,
@@ -14,6 +13,7 @@ import {
   texts,
   uint32,
 } from '../../../../shared/json/codec.ts';
+import { isObject } from '../../../../shared/json/fields.ts';
 import { driverConfig } from '../../common/docker-json.ts';
 import type { DockerJson } from '../../runtime/standalone-record.ts';
 

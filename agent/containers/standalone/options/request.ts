@@ -1,5 +1,6 @@
 import { ShoalError } from '../../../../shared/errors.ts';
-import { isObject, struct } from '../../../../shared/json/codec.ts';
+import { struct } from '../../../../shared/json/codec.ts';
+import { isObject } from '../../../../shared/json/fields.ts';
 import { withLargeIntegers } from '../../common/large-integers.ts';
 import type { DockerJson, StandaloneRecord } from '../../runtime/standalone-record.ts';
 import { checkConfig, checkHostConfig } from './check.ts';

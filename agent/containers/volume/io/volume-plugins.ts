@@ -1,8 +1,7 @@
 import { isAbsolute } from 'node:path';
 import { isShoalError, messageOf, ShoalError } from '../../../../shared/errors.ts';
 import { newHexId } from '../../../../shared/ids.ts';
-import { isObject } from '../../../../shared/json/codec.ts';
-import { textOf } from '../../../../shared/json/fields.ts';
+import { asString, isObject } from '../../../../shared/json/fields.ts';
 import type { VolumeOptions } from '../../../../shared/model/volume/volume-options.ts';
 import { type PluginClient, PluginRejection } from '../../../../shared/plugins/io/plugin-client.ts';
 import type { Random } from '../../../../shared/random.ts';
@@ -100,7 +99,7 @@ export class VolumePlugins {
         {},
         SHORT_TIMEOUT_MS,
       );
-      const isGlobal = isObject(found) && textOf(found.Scope).toLowerCase() === 'global';
+      const isGlobal = isObject(found) && asString(found.Scope).toLowerCase() === 'global';
       this.#scopes.set(driver, { instance, isGlobal });
       return isGlobal;
     } catch {
@@ -218,12 +217,12 @@ export class VolumePlugins {
   }
 
   async #volumesOf(driver: string, values: readonly unknown[]): Promise<PluginVolume[]> {
-    const named = values.filter(isObject).filter(({ Name }) => textOf(Name) !== '');
+    const named = values.filter(isObject).filter(({ Name }) => asString(Name) !== '');
     const isGlobal = named.length > 0 && (await this.isGlobal(driver));
     return named.map(({ Name, CreatedAt }) => ({
       driver,
-      name: textOf(Name),
-      createdAtMs: Date.parse(textOf(CreatedAt)) || 0,
+      name: asString(Name),
+      createdAtMs: Date.parse(asString(CreatedAt)) || 0,
       isGlobal,
     }));
   }

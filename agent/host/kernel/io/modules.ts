@@ -1,6 +1,6 @@
 import { existsSync } from 'node:fs';
 import { release } from 'node:os';
-import { textOf } from '../../process/io/processes.ts';
+import { readTextOrEmpty } from '../../process/io/processes.ts';
 import { moduleRemedy } from '../module-remedy.ts';
 
 const indexPath = (name: string) => `/lib/modules/${release()}/modules.${name}`;
@@ -8,7 +8,9 @@ const indexPath = (name: string) => `/lib/modules/${release()}/modules.${name}`;
 /** Reports whether the kernel has a module, without loading it. */
 export function hasModule(module: string): boolean {
   if (existsSync(`/sys/module/${module}`)) return true;
-  return ['dep', 'builtin'].some((name) => textOf(indexPath(name)).includes(`/${module}.ko`));
+  return ['dep', 'builtin'].some((name) =>
+    readTextOrEmpty(indexPath(name)).includes(`/${module}.ko`),
+  );
 }
 
 /**
@@ -21,6 +23,6 @@ export function missingModules(modules: readonly string[]): string[] {
 
 /** Returns the instruction for installing a missing module on this host. */
 export function hostModuleRemedy(): string {
-  const osRelease = textOf('/etc/os-release');
+  const osRelease = readTextOrEmpty('/etc/os-release');
   return moduleRemedy({ osRelease, kernelRelease: release(), architecture: process.arch });
 }

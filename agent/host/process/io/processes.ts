@@ -7,7 +7,7 @@ export function processIds(): number[] {
 
 /** Returns a process's arguments, or undefined if it has exited. */
 export function commandLine(pid: number): string[] | undefined {
-  const text = textOf(`/proc/${pid}/cmdline`);
+  const text = readTextOrEmpty(`/proc/${pid}/cmdline`);
   return text === '' ? undefined : text.split('\0');
 }
 
@@ -40,7 +40,7 @@ export function descendants(roots: readonly number[]): number[] {
 
 /** Reports whether a process is running. A zombie counts as exited. */
 export function isAlive(pid: number): boolean {
-  return /^State:\s+[^ZX]/m.test(textOf(`/proc/${pid}/status`));
+  return /^State:\s+[^ZX]/m.test(readTextOrEmpty(`/proc/${pid}/status`));
 }
 
 /**
@@ -48,7 +48,7 @@ export function isAlive(pid: number): boolean {
  * Returns false if the process does not exist or is not visible.
  */
 export function signalMember(pid: number, id: string, signal: number): boolean {
-  if (pid === 0 || !textOf(`/proc/${pid}/cgroup`).includes(id)) return false;
+  if (pid === 0 || !readTextOrEmpty(`/proc/${pid}/cgroup`).includes(id)) return false;
   try {
     process.kill(pid, signal);
     return true;
@@ -68,14 +68,14 @@ export function killProcess(pid: number): void {
 /** Returns a process's start time, or `nowMs` if it cannot be determined. */
 export function processStartMs(pid: number, nowMs: number): number {
   const ticks = Number(statFields(pid)[19]); // Start time, in 10 ms ticks since boot.
-  const uptimeMs = Number(textOf('/proc/uptime').split(' ')[0]) * 1000;
+  const uptimeMs = Number(readTextOrEmpty('/proc/uptime').split(' ')[0]) * 1000;
   return Number.isFinite(ticks) && uptimeMs > 0 ? Math.round(nowMs - uptimeMs + ticks * 10) : nowMs;
 }
 
 /** Returns the paths of the Unix sockets that a process has open. */
 export function socketPaths(pid: number): string[] {
   const byInode = new Map<string, string>();
-  for (const line of textOf('/proc/net/unix').split('\n')) {
+  for (const line of readTextOrEmpty('/proc/net/unix').split('\n')) {
     const [, , , , , , inode, path] = line.trim().split(/\s+/);
     if (inode !== undefined && path !== undefined) byInode.set(inode, path);
   }
@@ -93,7 +93,7 @@ export function namesIn(directory: string): string[] {
   }
 }
 
-export function textOf(path: string): string {
+export function readTextOrEmpty(path: string): string {
   try {
     return readFileSync(path, 'utf8');
   } catch {
@@ -114,6 +114,6 @@ export function linkOf(path: string): string {
  * spaces.
  */
 function statFields(pid: number): string[] {
-  const stat = textOf(`/proc/${pid}/stat`);
+  const stat = readTextOrEmpty(`/proc/${pid}/stat`);
   return stat.slice(stat.lastIndexOf(')') + 2).split(' ');
 }

@@ -82,16 +82,16 @@ export class PeerClient implements Peers {
         return { kind: 'data', from, sizeBytes, data: bodyOf(response) };
       }
       case 202:
-        return { kind: 'wait', reachedBytes: reachedIn(await textOf(response)) };
+        return { kind: 'wait', reachedBytes: reachedIn(await readBodyText(response)) };
       case 300:
-        return { kind: 'elsewhere', peers: peersIn(await textOf(response)) };
+        return { kind: 'elsewhere', peers: peersIn(await readBodyText(response)) };
       case 404:
         response.body.resume();
         return { kind: 'none' };
       default:
         throw new ShoalError(
           'unavailable',
-          `${address} responded with status ${response.status}: ${await textOf(response)}`,
+          `${address} responded with status ${response.status}: ${await readBodyText(response)}`,
         );
     }
   }
@@ -99,7 +99,7 @@ export class PeerClient implements Peers {
   /** Looks up an image by name on a node. Only manager nodes can call this. */
   async named(address: string, name: string, signal: AbortSignal): Promise<FoundImage | undefined> {
     const response = await this.#get(address, NAMES + encodeURIComponent(name), {}, signal);
-    const text = await textOf(response);
+    const text = await readBodyText(response);
     return response.status === 200 ? foundImageIn(text) : undefined;
   }
 
@@ -122,7 +122,7 @@ export class PeerClient implements Peers {
   ): Promise<readonly PeerSignature[]> {
     const headers = ticket === '' ? {} : { [TICKET_HEADER]: ticket };
     const response = await this.#get(address, SIGNATURES + digest, headers, signal);
-    const text = await textOf(response, MAX_SIGNATURES_BYTES);
+    const text = await readBodyText(response, MAX_SIGNATURES_BYTES);
     return response.status === 200 ? signaturesIn(text) : [];
   }
 
@@ -159,6 +159,9 @@ export class PeerClient implements Peers {
   }
 }
 
-async function textOf(response: HttpResponse, limitBytes = MAX_RESPONSE_BYTES): Promise<string> {
+async function readBodyText(
+  response: HttpResponse,
+  limitBytes = MAX_RESPONSE_BYTES,
+): Promise<string> {
   return (await readBody(response, limitBytes)).toString();
 }

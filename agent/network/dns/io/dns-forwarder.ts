@@ -2,7 +2,7 @@ import { randomInt } from 'node:crypto';
 import { createSocket } from 'node:dgram';
 import { connect, Socket } from 'node:net';
 import type { Clock } from '../../../../shared/clock.ts';
-import { textOf } from '../../../host/process/io/processes.ts';
+import { readTextOrEmpty } from '../../../host/process/io/processes.ts';
 import { openSockets } from '../../kernel/io/namespace-sockets.ts';
 import { MessageCache } from '../cache.ts';
 import { hostUpstreams, type Upstream } from '../upstreams.ts';
@@ -77,7 +77,7 @@ export class DnsForwarder {
     if (servers !== undefined) return servers.map((address) => ({ address }));
     const nowMs = clock.monotonicMs();
     if (this.#host === undefined || nowMs >= this.#host.untilMs) {
-      const upstreams = hostUpstreams(textOf('/etc/resolv.conf'));
+      const upstreams = hostUpstreams(readTextOrEmpty('/etc/resolv.conf'));
       this.#host = { upstreams, untilMs: nowMs + RELOAD_MS };
     }
     return this.#host.upstreams;

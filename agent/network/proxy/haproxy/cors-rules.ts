@@ -5,7 +5,7 @@ import type { RouteOption } from '../../../../shared/model/http/route-options.ts
 import type { RuleEffect } from './effect.ts';
 import type { Layout } from './layout.ts';
 import { field, found, has } from './rule-syntax.ts';
-import { encodeText, textOf } from './texts.ts';
+import { encodeText, optionTextExpression } from './texts.ts';
 
 const DEFAULT_METHODS = 'GET, HEAD, POST, PUT, PATCH, DELETE';
 
@@ -111,7 +111,7 @@ function headerOption(
     encode: (route, context) => encodeText(option, valueIn(route), context),
     rules: {
       response: (layout) => [
-        `http-after-response set-header ${header} %[${textOf(option, layout)}] if ${applies}`,
+        `http-after-response set-header ${header} %[${optionTextExpression(option, layout)}] if ${applies}`,
         ...(all
           ? [
               `http-after-response set-header ${header} %[${all}] if ${applies} { res.hdr(${header}) -m str * }`,

@@ -3,14 +3,14 @@
 import type { HeaderChange } from '../../../../shared/gen/shoal/v1/ingress.ts';
 import type { RuleEffect } from './effect.ts';
 import { found, has } from './rule-syntax.ts';
-import { encodeText, textOf } from './texts.ts';
+import { encodeText, optionTextExpression } from './texts.ts';
 
 export const REQUEST_HEADERS: RuleEffect = {
   kind: 'rules',
   encode: (route, context) => encodeText('request-headers', linesOf(route.requestHeaders), context),
   rules: {
     prepare: (layout) => [
-      `http-request set-var(txn.request_headers) ${textOf('request-headers', layout)} if ${has('request-headers')}`,
+      `http-request set-var(txn.request_headers) ${optionTextExpression('request-headers', layout)} if ${has('request-headers')}`,
     ],
     request: () => [
       `http-request lua.change-request-headers if ${found('var(txn.request_headers)')}`,
@@ -37,7 +37,7 @@ export const RESPONSE_HEADERS: RuleEffect = {
     encodeText('response-headers', linesOf(route.responseHeaders), context),
   rules: {
     prepare: (layout) => [
-      `http-request set-var(txn.response_headers) ${textOf('response-headers', layout)} if ${has('response-headers')}`,
+      `http-request set-var(txn.response_headers) ${optionTextExpression('response-headers', layout)} if ${has('response-headers')}`,
     ],
     response: () => [
       `http-response lua.change-response-headers if ${found('var(txn.response_headers)')}`,
@@ -58,7 +58,7 @@ export const HSTS: RuleEffect = {
   rules: {
     // RFC 6797 forbids the header in responses over plain HTTP.
     prepare: (layout) => [
-      `http-request set-var(txn.hsts) ${textOf('hsts', layout)} if ${has('hsts')} { req.hdr(x-forwarded-proto) -m str https }`,
+      `http-request set-var(txn.hsts) ${optionTextExpression('hsts', layout)} if ${has('hsts')} { req.hdr(x-forwarded-proto) -m str https }`,
     ],
     response: () => [
       `http-after-response set-header strict-transport-security %[var(txn.hsts)] if ${found('var(txn.hsts)')}`,

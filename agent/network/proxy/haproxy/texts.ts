@@ -19,5 +19,5 @@ export function encodeText(
 }
 
 /** Returns the sample expression for an option's text. */
-export const textOf = (option: RouteOption, layout: Layout) =>
+export const optionTextExpression = (option: RouteOption, layout: Layout) =>
   `${field(option)},map(${layout.map('texts')}),b64dec`;

@@ -3,7 +3,7 @@ import type { Clock } from '../../../../shared/clock.ts';
 import { ImageTicket } from '../../../../shared/gen/shoal/v1/dispatcher.ts';
 import type { Node } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { readLimited, sendRequest } from '../../../../shared/io/http-request.ts';
-import { jsonFields, textOf } from '../../../../shared/json/fields.ts';
+import { asString, jsonFields } from '../../../../shared/json/fields.ts';
 import { arrayOf, isString, objectWith } from '../../../../shared/json/shape.ts';
 import type { IdentitySource } from '../../../../shared/pki/identity.ts';
 import { signImageTicket } from '../../../../shared/pki/io/image-ticket.ts';
@@ -46,7 +46,7 @@ export function nodeImages(identity: IdentitySource, clock: Clock): NodeImages {
       const { message } = jsonFields((await readLimited(body, MAX_RESPONSE_BYTES)).toString());
       // The status 202 means that the node is still receiving the image.
       if (status === 404 || status === 202) return undefined;
-      throw new Error(`node ${location.nodeName}: ${textOf(message) || `status ${status}`}`);
+      throw new Error(`node ${location.nodeName}: ${asString(message) || `status ${status}`}`);
     } catch (error) {
       socket.destroy();
       throw error;
@@ -61,7 +61,9 @@ export function nodeImages(identity: IdentitySource, clock: Clock): NodeImages {
       const named = (one: string) => getJson(node, NAMES + encodeURIComponent(one), signal);
       // The hold outlasts the tag, and also exists for an id. Earlier versions resolve only the plain name.
       const { digest, isPulled } = (await named(HOLD + name)) ?? (await named(name)) ?? {};
-      return isDigest(digest) ? { digest: textOf(digest), isPulled: isPulled === true } : undefined;
+      return isDigest(digest)
+        ? { digest: asString(digest), isPulled: isPulled === true }
+        : undefined;
     },
     blob(node, image, digest, signal) {
       const own = identity.current();

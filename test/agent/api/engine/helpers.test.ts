@@ -338,14 +338,14 @@ test('the render cache renders each version once and evicts the oldest when it i
   });
   const at = (version: number, allocationError = '') =>
     serviceFixture({ id: 'a', meta: { version }, allocationError });
-  t.is(rendered.textOf(at(1)).toString(), '{"id":"a","allocationError":""}');
-  rendered.textOf(at(1));
+  t.is(rendered.serialize(at(1)).toString(), '{"id":"a","allocationError":""}');
+  rendered.serialize(at(1));
   t.is(renderings, 1);
-  t.is(rendered.textOf(at(2, 'no room')).toString(), '{"id":"a","allocationError":"no room"}');
+  t.is(rendered.serialize(at(2, 'no room')).toString(), '{"id":"a","allocationError":"no room"}');
   t.is(renderings, 2);
   for (let i = 0; i < 5; i++) {
-    rendered.textOf(serviceFixture({ id: `b${i}`, allocationError: 'x'.repeat(1 << 20) }));
+    rendered.serialize(serviceFixture({ id: `b${i}`, allocationError: 'x'.repeat(1 << 20) }));
   }
-  rendered.textOf(at(2, 'no room'));
+  rendered.serialize(at(2, 'no room'));
   t.is(renderings, 8); // it was pushed out
 });

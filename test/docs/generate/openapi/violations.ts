@@ -1,6 +1,6 @@
 import { SCHEMAS } from '../../../../docs/generate/openapi/document.ts';
 import type { Schema } from '../../../../docs/generate/openapi/schema.ts';
-import { isObject } from '../../../../shared/json/codec.ts';
+import { isObject } from '../../../../shared/json/fields.ts';
 
 /**
  * Returns the ways in which a value differs from a schema. Unlike JSON Schema, this also reports a field that is not

@@ -1,7 +1,7 @@
 // Checks the host's requirements. Every cluster member loads this file, so it starts no process and loads no module.
 import { existsSync, readdirSync } from 'node:fs';
 import { hasModule, hostModuleRemedy } from '../../../../host/kernel/io/modules.ts';
-import { textOf } from '../../../../host/process/io/processes.ts';
+import { readTextOrEmpty } from '../../../../host/process/io/processes.ts';
 import { hasTool } from '../../../../network/kernel/io/network-features.ts';
 import type { StoreSettings } from '../ports.ts';
 
@@ -44,13 +44,13 @@ export function hostProblem(settings: StoreSettings, paths: ReplicationPaths): s
 
 /** Returns why the loaded module cannot be used, or an empty string. */
 export function moduleProblem({ drbdHandler }: ReplicationPaths): string {
-  const version = textOf('/sys/module/drbd/version').trim();
+  const version = readTextOrEmpty('/sys/module/drbd/version').trim();
   if (version !== '' && !version.startsWith('8.4.')) {
     return `DRBD ${version} is loaded, but Shoal requires the kernel's own DRBD 8.4`;
   }
   if (drbdHandler.length >= 80)
     return `the path ${drbdHandler} is too long for DRBD: use a shorter run-dir`;
-  const handler = textOf(HANDLER_PARAMETER).trim();
+  const handler = readTextOrEmpty(HANDLER_PARAMETER).trim();
   if (handler === '' || handler === drbdHandler) return '';
   const hasDevices = readdirSync('/sys/block').some((name) => name.startsWith('drbd'));
   if (handler === DEFAULT_HANDLER && !hasDevices) return '';

@@ -2,7 +2,7 @@ import type { AwsKeys } from '../../../../../shared/aws/io/signature.ts';
 import { awsProfiles } from '../../../../../shared/aws/profiles.ts';
 import { messageOf, ShoalError } from '../../../../../shared/errors.ts';
 import { lookUpPath, readUserText } from '../../../../../shared/io/user-paths.ts';
-import { textOf } from '../../../../../shared/json/fields.ts';
+import { asString } from '../../../../../shared/json/fields.ts';
 import { appendPath } from '../addresses.ts';
 import { Expiring, type Lease } from '../expiring.ts';
 import type { CloudHost } from './cloud-host.ts';
@@ -109,13 +109,13 @@ async function instanceMetadata({ addresses, metadata }: CloudHost, path: string
 }
 
 function leaseOf({ clock }: CloudHost, { status, fields }: Answer): Lease<AwsKeys> {
-  const [id, secret] = [textOf(fields.AccessKeyId), textOf(fields.SecretAccessKey)];
+  const [id, secret] = [asString(fields.AccessKeyId), asString(fields.SecretAccessKey)];
   if (id === '' || secret === '') {
     throw new ShoalError(
       'unavailable',
       `the credentials endpoint responded with status ${status} and no keys`,
     );
   }
-  const validMs = Date.parse(textOf(fields.Expiration)) - clock.now() || VALID_MS;
-  return { value: { id, secret, sessionToken: textOf(fields.Token) }, validMs };
+  const validMs = Date.parse(asString(fields.Expiration)) - clock.now() || VALID_MS;
+  return { value: { id, secret, sessionToken: asString(fields.Token) }, validMs };
 }

@@ -1,7 +1,7 @@
 import { hash } from 'node:crypto';
 import { signed } from '../../../../../shared/aws/io/signature.ts';
 import type { ShoalError } from '../../../../../shared/errors.ts';
-import { textOf } from '../../../../../shared/json/fields.ts';
+import { asString } from '../../../../../shared/json/fields.ts';
 import { isOn, withScheme } from '../../../../../shared/model/logging/http-log-options.ts';
 import { eventPattern } from '../../../../../shared/model/logging/log-event-pattern.ts';
 import type { Destination } from '../../io/destination.ts';
@@ -104,7 +104,7 @@ class LogStream {
       log.warn(REJECTED, {
         error: 'the log event timestamps are too far in the past or in the future',
       });
-    const type = textOf(__type).replace(/^.*#/, '');
+    const type = asString(__type).replace(/^.*#/, '');
     if (answer.status === 200 || type === EXISTS) return undefined;
     if (answer.status === 403 || /Token|Signature|Client|Denied/.test(type))
       this.#account.keys.forget();

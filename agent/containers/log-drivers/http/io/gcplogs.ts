@@ -1,5 +1,5 @@
 import { ShoalError } from '../../../../../shared/errors.ts';
-import { textOf } from '../../encoder.ts';
+import { decodeUtf8 } from '../../encoder.ts';
 import type { Destination } from '../../io/destination.ts';
 import type { Origin } from '../../origin.ts';
 import { appendPath } from '../addresses.ts';
@@ -68,7 +68,7 @@ async function requestOf(
       : { type: 'global', labels: { project_id: project } },
     partialSuccess: true,
     entries: packets.map((packet) => {
-      const entry: { jsonPayload: object } = JSON.parse(textOf(packet));
+      const entry: { jsonPayload: object } = JSON.parse(decodeUtf8(packet));
       return { ...entry, jsonPayload: { instance, ...entry.jsonPayload } };
     }),
   };

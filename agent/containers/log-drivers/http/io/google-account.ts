@@ -1,7 +1,7 @@
 import { sign } from 'node:crypto';
 import { messageOf, ShoalError } from '../../../../../shared/errors.ts';
 import { lookUpPath, readUserText } from '../../../../../shared/io/user-paths.ts';
-import { type JsonFields, jsonFields, textOf } from '../../../../../shared/json/fields.ts';
+import { asString, type JsonFields, jsonFields } from '../../../../../shared/json/fields.ts';
 import { appendPath } from '../addresses.ts';
 import { Expiring, type Lease } from '../expiring.ts';
 import type { CloudHost } from './cloud-host.ts';
@@ -54,7 +54,7 @@ async function findToken(host: CloudHost): Promise<Lease<string>> {
     const { fields } = await (path
       ? tokenFromFile(host, path)
       : instanceMetadata(host, 'instance/service-accounts/default/token'));
-    const value = textOf(fields.access_token);
+    const value = asString(fields.access_token);
     if (value === '')
       throw new ShoalError('unavailable', 'the OAuth response contains no access token');
     return { value, validMs: (Number(fields.expires_in) || HOUR_S) * 1_000 };
@@ -71,7 +71,7 @@ async function tokenFromFile(
   path: string,
 ): Promise<Answer> {
   const file = jsonFields((await readUserText(path)).text);
-  const url = textOf(file.token_uri) || addresses.googleToken;
+  const url = asString(file.token_uri) || addresses.googleToken;
   const grant = grantOf(file, url, Math.floor(clock.now() / 1_000));
   const answer = await remote(url, {
     method: 'POST',
@@ -94,9 +94,9 @@ function grantOf(file: JsonFields, aud: string, iat: number): Record<string, str
   if (file.type === 'authorized_user') {
     return {
       grant_type: 'refresh_token',
-      client_id: textOf(file.client_id),
-      client_secret: textOf(file.client_secret),
-      refresh_token: textOf(file.refresh_token),
+      client_id: asString(file.client_id),
+      client_secret: asString(file.client_secret),
+      refresh_token: asString(file.refresh_token),
     };
   }
   if (file.type !== 'service_account') {
@@ -111,7 +111,7 @@ function grantOf(file: JsonFields, aud: string, iat: number): Record<string, str
   ]
     .map((part) => Buffer.from(JSON.stringify(part)).toString('base64url'))
     .join('.');
-  const signature = sign('sha256', Buffer.from(content), textOf(file.private_key));
+  const signature = sign('sha256', Buffer.from(content), asString(file.private_key));
   return {
     grant_type: 'urn:ietf:params:oauth:grant-type:jwt-bearer',
     assertion: `${content}.${signature.toString('base64url')}`,

@@ -3,8 +3,10 @@ import { readdir } from 'node:fs/promises';
 import { totalmem } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
+
 import { parseMountinfo } from '../../../../../shared/model/volume/mountinfo.ts';
-import { killProcess, textOf } from '../../../../host/process/io/processes.ts';
+import { killProcess, readTextOrEmpty } from '../../../../host/process/io/processes.ts';
+
 import type { ContainerStats } from '../../types.ts';
 import { type CgroupMounts, parseCgroupMounts, parseOomKills } from '../cgroup.ts';
 import type { CgroupWrite } from '../limit-change.ts';
@@ -163,7 +165,7 @@ function removeOrKill(directory: string): boolean {
 }
 
 function processesIn(directory: string): number[] {
-  const pids = textOf(join(directory, 'cgroup.procs')).split('\n').map(Number);
+  const pids = readTextOrEmpty(join(directory, 'cgroup.procs')).split('\n').map(Number);
   // PID 0 represents a process outside this PID namespace. Passing it to kill would signal shoald's own process group.
   return pids.filter((pid) => pid > 0);
 }

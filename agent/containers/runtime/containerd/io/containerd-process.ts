@@ -5,7 +5,7 @@ import { acceptsConnections } from '../../../../../shared/io/unix-socket.ts';
 import type { Log } from '../../../../../shared/log.ts';
 import type { ContainerdClient } from '../../../../host/containerd/io/containerd.ts';
 import { cpuDemandMs } from '../../../../host/process/io/cpu-demand.ts';
-import { linkOf, textOf } from '../../../../host/process/io/processes.ts';
+import { linkOf, readTextOrEmpty } from '../../../../host/process/io/processes.ts';
 import { Supervisor } from '../../../../host/process/io/supervisor.ts';
 import { containersParent, inContainersScope } from '../../cgroups/containers-scope.ts';
 import { cgroupMounts } from '../../cgroups/io/cgroup-files.ts';
@@ -134,7 +134,9 @@ export class ContainerdProcess {
 
   /** Returns the parent cgroup of a new container. It can change, because containerd may restart in another cgroup. */
   cgroupParent(): string {
-    return this.#options.cgroupParent || containersParent(textOf(`/proc/${this.#pid}/cgroup`));
+    return (
+      this.#options.cgroupParent || containersParent(readTextOrEmpty(`/proc/${this.#pid}/cgroup`))
+    );
   }
 
   /** Returns the CPU time that containerd has used or waited for. */

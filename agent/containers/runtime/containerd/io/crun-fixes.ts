@@ -1,7 +1,7 @@
 import { existsSync, lchownSync, lstatSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { replaceFileSync } from '../../../../../shared/io/replace-file.ts';
-import { textOf } from '../../../../host/process/io/processes.ts';
+import { readTextOrEmpty } from '../../../../host/process/io/processes.ts';
 import { type OciSpec, ociJson } from '../../spec/oci.ts';
 
 // Workarounds for crun 1.8 (Debian 12) that cannot be done in its wrapper, `native/wrappers/crun.c`. They do not affect
@@ -28,7 +28,7 @@ export function correctFirstProcess(pid: number, oomScoreAdj: number): void {
     lchownSync(path, 0, 0);
   }
   const score = `/proc/${pid}/oom_score_adj`;
-  if (Number(textOf(score)) !== oomScoreAdj) writeFileSync(score, String(oomScoreAdj));
+  if (Number(readTextOrEmpty(score)) !== oomScoreAdj) writeFileSync(score, String(oomScoreAdj));
 }
 
 /**
@@ -38,7 +38,7 @@ export function correctFirstProcess(pid: number, oomScoreAdj: number): void {
  */
 export function setTerminalOwner(directory: string, uid: number): void {
   const path = join(directory, SAVED_SPEC);
-  const text = textOf(path);
+  const text = readTextOrEmpty(path);
   if (text === '') return;
   const spec = JSON.parse(text) as OciSpec;
   if (spec.process.user.uid === uid) return;

@@ -13,8 +13,8 @@ import {
   linkOf,
   processIds,
   processStartMs,
+  readTextOrEmpty,
   socketPaths,
-  textOf,
   workingDirectory,
 } from '../../../../host/process/io/processes.ts';
 import { type Bundle, bundlesIn, TASKS } from './bundles.ts';
@@ -85,7 +85,7 @@ export async function cleanUpTask(bundle: Bundle, owner: TaskOwner): Promise<voi
   const { id, path, shim } = bundle;
   if (shim.kind === 'unknown') throw new ShoalError('failed-precondition', shim.why);
   const [running] = processIds().filter(
-    (pid) => textOf(`/proc/${pid}/cgroup`).includes(id) && isStarted(pid, owner),
+    (pid) => readTextOrEmpty(`/proc/${pid}/cgroup`).includes(id) && isStarted(pid, owner),
   );
   if (running !== undefined) {
     throw new ShoalError('failed-precondition', `container process ${running} is still running`);
@@ -100,7 +100,7 @@ export async function cleanUpTask(bundle: Bundle, owner: TaskOwner): Promise<voi
   // Errors from the following `delete` and `umount` commands are ignored, because there may be nothing to clean up.
   const remove = ['--root', owner.root, 'delete', '--force', id];
   // Use the OCI runtime that containerd recorded, because containers from an earlier version may use a different one.
-  const command = textOf(join(path, 'runtime')).trim() || owner.command;
+  const command = readTextOrEmpty(join(path, 'runtime')).trim() || owner.command;
   await runChecked(command, remove, options).catch(() => undefined);
   await runChecked('umount', ['-l', join(path, 'rootfs')], options).catch(() => undefined);
   const work = linkOf(join(path, 'work'));

@@ -1,5 +1,5 @@
 import { runChecked } from '../../../../../shared/io/run-program.ts';
-import { isAlive, textOf } from '../../../../host/process/io/processes.ts';
+import { isAlive, readTextOrEmpty } from '../../../../host/process/io/processes.ts';
 import type { OciProcess } from '../oci.ts';
 
 const TIMEOUT_MS = 5_000;
@@ -10,7 +10,7 @@ export type FileLimits = Readonly<{ soft: number; hard: number }>;
 /** Returns a process's limits on open files, or undefined if it has exited. */
 export function fileLimits(pid: number): FileLimits | undefined {
   const [, soft, hard] =
-    /^Max open files\s+(\d+)\s+(\d+)/m.exec(textOf(`/proc/${pid}/limits`)) ?? [];
+    /^Max open files\s+(\d+)\s+(\d+)/m.exec(readTextOrEmpty(`/proc/${pid}/limits`)) ?? [];
   return hard === undefined ? undefined : { soft: Number(soft), hard: Number(hard) };
 }
 
@@ -36,7 +36,8 @@ export async function restoreHardLimit(pid: number, { soft, hard }: FileLimits):
 export async function limitFileSize(pid: number, { soft, hard }: FileLimits): Promise<void> {
   const args = ['--pid', String(pid), `--fsize=${soft}:${hard < 0 ? '' : hard}`];
   // Changing the limits of another user's process requires CAP_SYS_RESOURCE, which root lacks on some hosts.
-  const [, uid, gid] = /^Uid:\s+(\d+).*\nGid:\s+(\d+)/m.exec(textOf(`/proc/${pid}/status`)) ?? [];
+  const [, uid, gid] =
+    /^Uid:\s+(\d+).*\nGid:\s+(\d+)/m.exec(readTextOrEmpty(`/proc/${pid}/status`)) ?? [];
   const user = { uid: Number(uid ?? 0), gid: Number(gid ?? 0), env: { PATH: process.env.PATH } };
   await runChecked('prlimit', args, { ...user, timeoutMs: TIMEOUT_MS });
 }

@@ -4,7 +4,7 @@ import { availableParallelism } from 'node:os';
 import { dirname } from 'node:path';
 import type { Clock } from '../../../../../shared/clock.ts';
 import type { Log } from '../../../../../shared/log.ts';
-import { textOf } from '../../../../host/process/io/processes.ts';
+import { readTextOrEmpty } from '../../../../host/process/io/processes.ts';
 import { HaproxyController } from '../controller.ts';
 import { layoutOf } from '../layout.ts';
 import { MAX_FILES } from '../share-rules.ts';
@@ -40,7 +40,9 @@ export function openHaproxy(options: Options): Haproxy {
 }
 
 function fileLimit(): number {
-  return Number(/^Max open files +\S+ +(\d+)/m.exec(textOf('/proc/self/limits'))?.[1] ?? MAX_FILES);
+  return Number(
+    /^Max open files +\S+ +(\d+)/m.exec(readTextOrEmpty('/proc/self/limits'))?.[1] ?? MAX_FILES,
+  );
 }
 
 /** The proxy's user can write to the directory, so these functions never follow a symbolic link in it. */

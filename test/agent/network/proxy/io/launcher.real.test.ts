@@ -7,7 +7,11 @@ import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import test, { type ExecutionContext } from 'ava';
-import { descendants, isAlive, textOf } from '../../../../../agent/host/process/io/processes.ts';
+import {
+  descendants,
+  isAlive,
+  readTextOrEmpty,
+} from '../../../../../agent/host/process/io/processes.ts';
 import { PROXY_USER } from '../../../../../agent/network/proxy/io/launcher.ts';
 import { sanitized } from '../../../../support/c-programs.ts';
 import { sh } from '../../support/underlay.ts';
@@ -47,7 +51,7 @@ async function createHost(t: ExecutionContext) {
   await writeFile(config, CONFIG);
   const netns = `/run/netns/${name}-p`;
   const start = (...argv: string[]) => call('start', netns, ...argv);
-  const launcher = () => Number.parseInt(textOf(join(directory, 'launcher.pid')), 10);
+  const launcher = () => Number.parseInt(readTextOrEmpty(join(directory, 'launcher.pid')), 10);
   return {
     directory,
     netns,
@@ -97,7 +101,7 @@ test('a proxy that dies is restarted without refusing a connection, and dies wit
   process.kill(first[0] ?? Number.NaN, 'SIGKILL');
   await until(() => !first.some(isAlive));
   t.is(await host.get('127.0.0.1'), '127.0.0.1 80');
-  t.regex(textOf(join(host.directory, 'proxy.log')), /the proxy was killed by signal 9/);
+  t.regex(readTextOrEmpty(join(host.directory, 'proxy.log')), /the proxy was killed by signal 9/);
   const second = host.processes();
   process.kill(host.launcher(), 'SIGKILL');
   await until(() => !second.some(isAlive));
@@ -119,7 +123,7 @@ test('the ports are freed if the proxy rejects its first configuration', async (
   await host.start('/usr/sbin/haproxy', '-f', '/missing.cfg');
   await until(() => !isAlive(host.launcher()));
   t.is(await host.listeners(), '');
-  t.regex(textOf(join(host.directory, 'proxy.log')), /missing\.cfg/);
+  t.regex(readTextOrEmpty(join(host.directory, 'proxy.log')), /missing\.cfg/);
 });
 
 test('the ports are freed if the network namespace is removed, as an older shoald does', async (t) => {
@@ -141,10 +145,10 @@ test('both logs are rotated, and a program that ignores the stop signal is kille
     'head -c 10000000 /dev/urandom; echo last; (head -c 5000000 /dev/urandom; echo; echo done) >&2; exec sleep 1000',
   );
   const log = join(host.directory, 'proxy.log');
-  await until(() => textOf(log).endsWith('done\n'));
+  await until(() => readTextOrEmpty(log).endsWith('done\n'));
   for (const path of [log, `${log}.1`]) t.true((await stat(path)).size <= (1 << 20) + (1 << 16));
   const requests = `${log}.requests`;
-  await until(() => textOf(requests).endsWith('last\n'));
+  await until(() => readTextOrEmpty(requests).endsWith('last\n'));
   for (const path of [requests, `${requests}.1`])
     t.true((await stat(path)).size <= (8 << 20) + (1 << 16));
   const processes = host.processes();
