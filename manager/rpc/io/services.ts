@@ -25,6 +25,7 @@ import { Dispatcher } from '../../dispatcher/dispatcher.ts';
 import type { PluginCall } from '../../dispatcher/driver-secret.ts';
 import { tcpConnections } from '../../dispatcher/io/tcp-connections.ts';
 import { LeaderLiveness } from '../../dispatcher/leader-liveness.ts';
+import type { LeaderLoop } from '../../leader/leadership.ts';
 import { LogBroker } from '../../logs/broker.ts';
 import { runMembers } from '../../members/loop.ts';
 import { Members } from '../../members/members.ts';
@@ -64,8 +65,6 @@ export type ManagerServicesDeps = Readonly<{
   tlsKeys: (signal: AbortSignal) => AsyncIterable<Uint8Array | undefined>;
 }> &
   ExternalDeps;
-
-type LeaderLoop = Readonly<{ name: string; run: (signal: AbortSignal) => Promise<void> }>;
 
 export type ManagerServices = Readonly<{
   /** Registers all services. Call it before the server listens. */

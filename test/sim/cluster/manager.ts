@@ -3,7 +3,7 @@ import { localRoots } from '../../../manager/ca/io/roots.ts';
 import { Control } from '../../../manager/control/control.ts';
 import { Dispatcher } from '../../../manager/dispatcher/dispatcher.ts';
 import { LeaderLiveness } from '../../../manager/dispatcher/leader-liveness.ts';
-import { superviseLeadership } from '../../../manager/leadership.ts';
+import { superviseLeadership } from '../../../manager/leader/leadership.ts';
 import { runCron } from '../../../manager/orchestrator/cron-runner.ts';
 import { runOrchestrator } from '../../../manager/orchestrator/runner.ts';
 import { ConsensusClient } from '../../../manager/raft/client/consensus-client.ts';
@@ -50,7 +50,7 @@ type Replica = Readonly<{ process: Process; store: Store; consensus: ConsensusCl
 export type Serving = Replica &
   Readonly<{ control: Control; dispatcher: Dispatcher; side: LeaderHandlers }>;
 
-/** The production components of a manager, assembled as in `manager/main.ts`, with a simulated disk and network. */
+/** The production components of a manager, assembled as in its `open.ts` files, with a simulated disk and network. */
 export class Manager {
   readonly member: RaftMember;
   /** Undefined while the manager is down or starting. */

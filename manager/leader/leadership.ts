@@ -1,8 +1,8 @@
-import { aborted } from '../shared/async/abort.ts';
-import { type Clock, sleepOrAbort } from '../shared/clock.ts';
-import { messageOf } from '../shared/errors.ts';
-import type { Log } from '../shared/log.ts';
-import type { Consensus, ConsensusStatus } from './raft/client/consensus.ts';
+import { aborted } from '../../shared/async/abort.ts';
+import { type Clock, sleepOrAbort } from '../../shared/clock.ts';
+import { messageOf } from '../../shared/errors.ts';
+import type { Log } from '../../shared/log.ts';
+import type { Consensus, ConsensusStatus } from '../raft/client/consensus.ts';
 
 const RESTART_AFTER_MS = 1_000;
 
