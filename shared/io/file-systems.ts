@@ -2,7 +2,7 @@
 
 import { lstatSync, readFileSync, readlinkSync, realpathSync } from 'node:fs';
 import { join } from 'node:path';
-import { contains, type MountEntry, parseMountinfo } from '../model/volume/mountinfo.ts';
+import { contains, type MountEntry, parseMountinfo } from '../linux/mountinfo.ts';
 
 /** A mount that can stop responding. `id` changes if the file system is mounted again. */
 export type HangableMount = Readonly<{ id: string; point: string }>;

@@ -1,4 +1,4 @@
-import { parseMountinfo } from '../../../../shared/model/volume/mountinfo.ts';
+import { parseMountinfo } from '../../../../shared/linux/mountinfo.ts';
 
 /** Mount points of the host's cgroups. v2 has a single hierarchy, and v1 has one per controller. */
 export type CgroupMounts =

@@ -1,8 +1,4 @@
-import {
-  contains,
-  type MountEntry,
-  parseMountinfo,
-} from '../../../../shared/model/volume/mountinfo.ts';
+import { contains, type MountEntry, parseMountinfo } from '../../../../shared/linux/mountinfo.ts';
 
 /**
  * Maps each propagation mode to mountinfo tags. To support the mode, the host mount of the source must have at least

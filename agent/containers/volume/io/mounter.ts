@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { isShoalError, messageOf, ShoalError } from '../../../../shared/errors.ts';
 import { runProgram } from '../../../../shared/io/run-program.ts';
 import { requireResponding } from '../../../../shared/io/user-paths.ts';
-import { hasMountAt } from '../../../../shared/model/volume/mountinfo.ts';
+import { hasMountAt } from '../../../../shared/linux/mountinfo.ts';
 import {
   type MountRequest,
   mountFailure,

@@ -1,7 +1,7 @@
 import { readFile } from 'node:fs/promises';
 import { basename } from 'node:path';
 import { ShoalError } from '../../../../shared/errors.ts';
-import { mountAt } from '../../../../shared/model/volume/mountinfo.ts';
+import { mountAt } from '../../../../shared/linux/mountinfo.ts';
 import type { ClusterMount } from '../cluster-mounts.ts';
 
 /**

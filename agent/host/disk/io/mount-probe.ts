@@ -1,7 +1,7 @@
 import { readFile } from 'node:fs/promises';
 import { isShoalError } from '../../../../shared/errors.ts';
 import { runProgram } from '../../../../shared/io/run-program.ts';
-import { mountKind } from '../../../../shared/model/volume/mountinfo.ts';
+import { mountKind } from '../../../../shared/linux/mountinfo.ts';
 
 export type ProbeResult = 'mounted' | 'dead' | 'unresponsive';
 

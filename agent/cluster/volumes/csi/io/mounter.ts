@@ -4,11 +4,7 @@ import { capabilityOf } from '../../../../../shared/csi/requests.ts';
 import { NodeService } from '../../../../../shared/gen/csi/csi.ts';
 import type { AssignedVolume } from '../../../../../shared/gen/shoal/v1/dispatcher.ts';
 import { runChecked } from '../../../../../shared/io/run-program.ts';
-import {
-  isWriteDisabled,
-  mountAt,
-  mountPoints,
-} from '../../../../../shared/model/volume/mountinfo.ts';
+import { isWriteDisabled, mountAt, mountPoints } from '../../../../../shared/linux/mountinfo.ts';
 import type { VolumeSpace } from '../../../../containers/volume/cluster-mounts.ts';
 import { probeMount } from '../../../../host/disk/io/mount-probe.ts';
 import { namesIn } from '../../../../host/process/io/processes.ts';

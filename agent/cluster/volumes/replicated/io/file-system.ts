@@ -1,6 +1,6 @@
 import { existsSync, mkdirSync, readFileSync, rmdirSync, symlinkSync, unlinkSync } from 'node:fs';
 import { join } from 'node:path';
-import { hasMountAt } from '../../../../../shared/model/volume/mountinfo.ts';
+import { hasMountAt } from '../../../../../shared/linux/mountinfo.ts';
 import { tool } from './tool.ts';
 
 const DRBD_MAJOR = 147;

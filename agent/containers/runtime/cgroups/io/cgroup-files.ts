@@ -3,7 +3,7 @@ import { readdir } from 'node:fs/promises';
 import { totalmem } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { parseMountinfo } from '../../../../../shared/model/volume/mountinfo.ts';
+import { parseMountinfo } from '../../../../../shared/linux/mountinfo.ts';
 import { killProcess, readTextOrEmpty } from '../../../../host/process/io/processes.ts';
 import type { ContainerStats } from '../../types.ts';
 import { type CgroupMounts, parseCgroupMounts, parseOomKills } from '../cgroup.ts';

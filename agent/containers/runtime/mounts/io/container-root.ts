@@ -10,7 +10,7 @@ import {
 import { dirname, join, relative } from 'node:path';
 import type { Mount } from '../../../../../shared/gen/containerd/types.ts';
 import { canHang, hangableMountOf, hangableMounts } from '../../../../../shared/io/file-systems.ts';
-import { hasMountAt } from '../../../../../shared/model/volume/mountinfo.ts';
+import { hasMountAt } from '../../../../../shared/linux/mountinfo.ts';
 import { detach, runMount } from '../../../../host/disk/io/mount-commands.ts';
 import type { FileTool } from '../../../../host/file-tool/io/file-tool.ts';
 import type { OciMount } from '../../spec/oci.ts';

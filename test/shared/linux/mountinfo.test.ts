@@ -5,7 +5,7 @@ import {
   mountAt,
   mountKind,
   parseMountinfo,
-} from '../../../../shared/model/volume/mountinfo.ts';
+} from '../../../shared/linux/mountinfo.ts';
 
 test("hasMountAt() decodes the kernel's escaping of paths", (t) => {
   const mountinfo = '187 27 0:48 / /srv/my\\040data rw,relatime - tmpfs tmpfs rw\n';
