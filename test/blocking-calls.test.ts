@@ -31,7 +31,7 @@ const SYNCHRONOUS = [
   'agent/containers/open.ts',
   'agent/containers/plugins/io/log-stream.ts',
   'agent/containers/runtime/cgroups/io/cgroup-files.ts',
-  'agent/containers/runtime/containerd/io/{bundles,containerd-daemon,crun-fixes,oci-runtime}.ts',
+  'agent/containers/runtime/containerd/io/{bundles,containerd-daemon,crun-fixes,wrappers}.ts',
   'agent/containers/runtime/containerd/io/takeover.ts',
   'agent/containers/runtime/exec/io/fifos.ts',
   'agent/containers/runtime/io/{container-directories,host}.ts',
@@ -45,7 +45,6 @@ const SYNCHRONOUS = [
   'agent/containers/standalone/io/pending-operations.ts',
   'agent/containers/usage/io/host-usage.ts',
   'agent/containers/volume/io/volume-copies.ts',
-  'agent/host/file-tool/io/file-tool.ts',
   'agent/host/kernel/io/modules.ts',
   'agent/host/process/io/{cpu-demand,processes,supervisor}.ts',
   'agent/image/io/trust.ts',
@@ -55,7 +54,7 @@ const SYNCHRONOUS = [
   'agent/network/overlay/io/wireguard.ts',
   'agent/network/proxy/haproxy/io/open-haproxy.ts',
   'agent/network/proxy/io/{installed-haproxy,launcher,process-tree}.ts',
-  'agent/settings/io/{directory-locks,host-config-file,preflight}.ts',
+  'agent/settings/io/{directory-locks,host-config-file}.ts',
   'manager/audit/io/audit-file.ts',
   'manager/raft/io/directory-disk.ts',
   'manager/startup/io/forced-recovery.ts',
@@ -66,9 +65,8 @@ const SYNCHRONOUS = [
 /** The files that may block on a program, which they run once to query or configure the host. */
 const BLOCKING_PROGRAMS = [
   'agent/cluster/node/io/description.ts',
-  'agent/containers/runtime/containerd/io/oci-runtime.ts',
+  'agent/containers/runtime/containerd/io/wrappers.ts',
   'agent/containers/runtime/security/io/confinement.ts',
-  'agent/containers/runtime/streams/io/log-helper.ts',
   'agent/network/overlay/io/wireguard.ts',
   'shared/io/run-program.ts',
 ];

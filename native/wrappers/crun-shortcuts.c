@@ -48,21 +48,28 @@ static int open_in_path(const char *name) {
   return -1;
 }
 
+int open_tested_crun(const char *wrapper) {
+  struct stat binary;
+  int crun = open_in_path("crun");
+  if (crun < 0 || (fstat(crun, &binary) == 0 && is_tested(wrapper, &binary))) return crun;
+  close(crun);
+  return -1;
+}
+
 /* To keep containers from overwriting its binary (CVE-2019-5736), crun executes itself a second time from a copy that cannot be
  * written, unless it already runs from a sealed memory file. crun checks the seals itself, so the protection does not depend
  * on this function. */
-void exec_sealed_copy(char **argv) {
+void exec_sealed_copy(int original, char **argv) {
   enum { SEALS = F_SEAL_SEAL | F_SEAL_SHRINK | F_SEAL_GROW | F_SEAL_WRITE };
   char magic[4];
   struct stat binary;
-  int original, copy;
+  int copy;
   /* SELinux derives the domain of a process from the label of its binary, which a copy does not have. */
-  if (access("/sys/fs/selinux/enforce", F_OK) == 0 || (original = open_in_path(argv[0])) < 0) return;
+  if (access("/sys/fs/selinux/enforce", F_OK) == 0) return;
   copy = memfd_create(argv[0], MFD_CLOEXEC | MFD_ALLOW_SEALING);
   if (copy >= 0 && pread(original, magic, sizeof magic, 0) == sizeof magic && memcmp(magic, "\177ELF", sizeof magic) == 0 &&
       fstat(original, &binary) == 0 && sendfile(copy, original, NULL, (size_t)binary.st_size) == binary.st_size &&
       fcntl(copy, F_ADD_SEALS, SEALS) == 0)
     fexecve(copy, argv, environ);
   if (copy >= 0) close(copy);
-  close(original);
 }

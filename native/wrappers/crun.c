@@ -73,13 +73,14 @@ int crun_main(int argc, char **argv) {
   static char process[1 << 22];
   const char *process_path = option(argv, "--process");
   int creates = has_word(argv, "create") || has_word(argv, "run"), execs = has_word(argv, "exec");
-  if (start_without_crun(argv)) return 0;
+  int tested = open_tested_crun(argv[0]);
+  if (tested >= 0 && start_without_crun(argv)) return 0;
   if (creates && !hide_unified()) return perror("crun: cannot hide the cgroup v2 hierarchy"), 127;
   if (execs && process_path != NULL) read_text(process_path, process, sizeof process);
   if (creates || execs) set_oom_score(process);
   if (execs) protect_null(process);
   argv[0] = "crun";
-  exec_sealed_copy(argv);
+  if (tested >= 0) exec_sealed_copy(tested, argv);
   execvp(argv[0], argv);
   return perror("crun"), 127;
 }

@@ -2,8 +2,8 @@
  *
  * containerd runs the shim binary twice per task. `start` returns the shim's address, even if that shim is already
  * running. `delete` runs after the task exits, to clean up in case the shim died. When there is nothing to do, this
- * wrapper answers directly at a tenth of the CPU cost. It passes all other calls to the next binary of that name in the
- * PATH. */
+ * wrapper answers directly at a tenth of the CPU cost. It passes all other calls, and every call for a shim whose version
+ * is not tested, to the next binary of that name in the PATH. */
 #define _GNU_SOURCE
 #include "wrappers.h"
 #include <errno.h>
@@ -18,6 +18,8 @@
 #include <sys/un.h>
 #include <sys/wait.h>
 #include <unistd.h>
+
+#define SHIM "containerd-shim-runc-v2"
 
 /* Reports whether the bundle's rootfs is unmounted and the OCI runtime has no state for the task. options.json names
  * the runtime's state directory. */
@@ -132,24 +134,31 @@ static int start_shim(const char *program, char **argv, const char *path, const 
   return 0;
 }
 
-int shim_main(int argc, char **argv) {
-  char path[PATH_MAX], file[64], group[512], *paths = getenv("PATH"), *folder, *rest = NULL;
-  const char *name = strrchr(argv[0], '/');
-  struct stat self, found;
-  int last = argc - 1, is_grouped;
-  if (strcmp(argv[last], "delete") == 0 && is_clean(argv)) return 0;
-  is_grouped = strcmp(argv[last], "start") == 0 && group_file(file, sizeof file, group, sizeof group);
-  if (is_grouped) lock_group(file);
-  if (is_grouped && name_shim(file, group)) return 0;
-  if (paths == NULL || stat("/proc/self/exe", &self) != 0) return 127;
-  paths = strdup(paths);
-  for (folder = strtok_r(paths, ":", &rest); folder != NULL; folder = strtok_r(NULL, ":", &rest)) {
-    snprintf(path, sizeof path, "%s/%s", folder, name == NULL ? argv[0] : name + 1);
-    if (stat(path, &found) != 0 || (found.st_ino == self.st_ino && found.st_dev == self.st_dev)) continue;
-    argv[0] = path;
-    if (is_grouped) return start_shim(path, argv, file, group);
-    execv(path, argv);
+/* Finds the first shim in the PATH that is not this binary. Returns 0 if there is none. */
+static int find_shim(char path[static PATH_MAX], struct stat *found) {
+  struct stat self;
+  if (stat("/proc/self/exe", &self) != 0) return 0;
+  for (const char *directory = getenv("PATH"), *end; directory != NULL; directory = *end == 0 ? NULL : end + 1) {
+    end = strchrnul(directory, ':');
+    snprintf(path, PATH_MAX, "%.*s/" SHIM, (int)(end - directory), directory);
+    if (access(path, X_OK) == 0 && stat(path, found) == 0 && (found->st_ino != self.st_ino || found->st_dev != self.st_dev)) return 1;
   }
-  fprintf(stderr, "%s: not found in $PATH\n", name == NULL ? argv[0] : name + 1);
-  return 127;
+  return 0;
+}
+
+int shim_main(int argc, char **argv) {
+  char path[PATH_MAX], file[64], group[512];
+  const char *wrapper = argv[0], *action = argv[argc - 1];
+  struct stat shim;
+  if (!find_shim(path, &shim)) return fputs(SHIM ": not found in $PATH\n", stderr), 127;
+  argv[0] = path;
+  if (is_tested(wrapper, &shim)) {
+    if (strcmp(action, "delete") == 0 && is_clean(argv)) return 0;
+    if (strcmp(action, "start") == 0 && group_file(file, sizeof file, group, sizeof group)) {
+      lock_group(file);
+      return name_shim(file, group) ? 0 : start_shim(path, argv, file, group);
+    }
+  }
+  execv(path, argv);
+  return perror(path), 127;
 }

@@ -70,11 +70,14 @@ export class TestContainerd {
 
   /** Starts containerd. `version` has the same meaning as in `containerdPath`. */
   async startDaemon(version = ''): Promise<void> {
-    const { argv, env } = containerdCommand(this.paths, join(this.folder, 'bin/shoal-logger'));
+    const { argv, env } = containerdCommand(
+      this.paths,
+      join(this.folder, 'bin/shoal-logger'),
+      containerdPath(version),
+    );
     const [command = '', ...args] = argv;
     this.#process = spawn(command, args, {
-      // Keep Shoal's helper directory first in PATH, so that the shims still find its executable.
-      env: { ...env, PATH: `${env.PATH.split(':')[0]}:${containerdPath(version, env.PATH)}` },
+      env,
       stdio: ['ignore', 'ignore', process.env.SHOAL_TEST_DEBUG ? 'inherit' : 'ignore'],
       detached: true,
     });

@@ -1,8 +1,7 @@
-import { accessSync, constants } from 'node:fs';
-import { join } from 'node:path';
 import { ShoalError } from '../../../shared/errors.ts';
 import { loadAddon } from '../../../shared/io/addon.ts';
 import { acceptsConnections } from '../../../shared/io/unix-socket.ts';
+import { findProgram } from '../../host/process/io/processes.ts';
 
 /** Commands that shoald requires. Optional ones are not listed. */
 const TOOLS = ['containerd', 'runc', 'ip', 'nft', 'nsenter'];
@@ -15,7 +14,7 @@ export async function preflight(flags: Readonly<{ socket: string; containerd: st
   if (process.getuid?.() !== 0)
     throw preflightError('must run as root: use sudo, or start the shoald service');
   const needed = flags.containerd === '' ? TOOLS : TOOLS.filter((tool) => tool !== 'containerd');
-  const missing = needed.filter((tool) => !isOnPath(tool));
+  const missing = needed.filter((tool) => findProgram(tool, process.env.PATH ?? '') === undefined);
   if (missing.length > 0) {
     throw preflightError(`cannot find ${missing.join(', ')}: run "shoal setup", or install them`);
   }
@@ -25,17 +24,6 @@ export async function preflight(flags: Readonly<{ socket: string; containerd: st
   if (await acceptsConnections(flags.socket)) {
     throw preflightError(`another daemon is listening on ${flags.socket}: stop it first`);
   }
-}
-
-function isOnPath(command: string): boolean {
-  return (process.env.PATH ?? '').split(':').some((directory) => {
-    try {
-      accessSync(join(directory, command), constants.X_OK);
-      return true;
-    } catch {
-      return false; // Try the next directory in PATH.
-    }
-  });
 }
 
 function preflightError(why: string): ShoalError {

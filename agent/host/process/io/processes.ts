@@ -1,4 +1,4 @@
-import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
+import { accessSync, constants, readdirSync, readFileSync, readlinkSync } from 'node:fs';
 
 /** Returns the PIDs listed in /proc. */
 export function processIds(): number[] {
@@ -116,4 +116,17 @@ export function linkOf(path: string): string {
 function statFields(pid: number): string[] {
   const stat = readTextOrEmpty(`/proc/${pid}/stat`);
   return stat.slice(stat.lastIndexOf(')') + 2).split(' ');
+}
+
+/** Returns the path of the first executable with this name in `searchPath`, which has the format of PATH. */
+export function findProgram(name: string, searchPath: string): string | undefined {
+  const candidates = searchPath.split(':').map((directory) => `${directory || '.'}/${name}`);
+  return candidates.find((path) => {
+    try {
+      accessSync(path, constants.X_OK);
+      return true;
+    } catch {
+      return false; // Try the next directory.
+    }
+  });
 }

@@ -6,7 +6,7 @@ import { VersionService } from '../../../../../shared/gen/containerd/version.ts'
 import { replaceFileSync } from '../../../../../shared/io/replace-file.ts';
 import { acceptsConnections } from '../../../../../shared/io/unix-socket.ts';
 import { ContainerdClient, MAX_MESSAGE_BYTES } from '../../../../host/containerd/io/containerd.ts';
-import { link } from '../../streams/io/log-helper.ts';
+import { installedProgram, installWrapper, SHIM } from './wrappers.ts';
 
 export type ContainerdPaths = Readonly<{
   /** On-disk directory for images, snapshots and records. */
@@ -17,7 +17,6 @@ export type ContainerdPaths = Readonly<{
   address: string;
 }>;
 
-const SHIM = 'containerd-shim-runc-v2';
 // Each of these plugins costs memory and startup time, needs a missing tool, or takes a socket that belongs to the
 // host's own containerd (nri). containerd ignores unknown names.
 const DISABLED_PLUGINS = [
@@ -46,6 +45,7 @@ const DISABLED_PLUGINS = [
 export function containerdCommand(
   paths: ContainerdPaths,
   loggerPath: string,
+  searchPath = process.env.PATH ?? '/usr/bin:/bin',
 ): {
   argv: [string, ...string[]];
   env: Record<string, string> & { PATH: string };
@@ -54,9 +54,9 @@ export function containerdCommand(
     mkdirSync(directory, { recursive: true, mode: 0o711 });
   }
   const programs = join(paths.root, 'bin');
-  mkdirSync(programs, { recursive: true, mode: 0o711 });
-  // Under this name, the binary wraps containerd's shim. See native/wrappers/shim.c.
-  link(loggerPath, join(programs, SHIM));
+  // containerd finds the shim through PATH, and the shim finds runc the same way. Debian installs runc in /usr/sbin.
+  const hostPath = `${searchPath}:/usr/local/sbin:/usr/sbin:/sbin`;
+  installWrapper(SHIM, installedProgram(SHIM, hostPath), programs, loggerPath);
   const text = [
     'version = 2',
     `root = ${JSON.stringify(paths.root)}`,
@@ -85,9 +85,7 @@ export function containerdCommand(
   return {
     argv: ['containerd', '--config', config],
     env: {
-      // containerd finds the shim through PATH, and the shim finds runc the same way. Debian installs runc in
-      // /usr/sbin.
-      PATH: `${programs}:${process.env.PATH ?? '/usr/bin:/bin'}:/usr/local/sbin:/usr/sbin:/sbin`,
+      PATH: `${programs}:${hostPath}`,
       // Run Go's garbage collector as often as the shims do. This reduces containerd's memory by 1.8 MiB after an image
       // import, and by 2.8 MiB with 50 containers.
       GOGC: process.env.GOGC ?? '40',

@@ -1,8 +1,5 @@
-import { mkdirSync } from 'node:fs';
-import { join } from 'node:path';
-import { runCheckedSync } from '../../../../../shared/io/run-program.ts';
 import type { OciRuntimeName } from '../../options.ts';
-import { link } from '../../streams/io/log-helper.ts';
+import { installedProgram, installWrapper } from './wrappers.ts';
 
 /** Minimum crun version, as shipped in Debian 12. Earlier versions lack options that containerd's shim passes. */
 const OLDEST = [1, 8] as const;
@@ -19,20 +16,8 @@ export function chooseOciRuntime(
   loggerPath: string,
 ): string {
   if (configured === 'runc') return 'runc';
-  const [major = 0, minor = 0] = crunVersion();
+  const crun = installedProgram('crun', PATH);
+  const { major = 0, minor = 0 } = crun ?? {};
   if (major < OLDEST[0] || (major === OLDEST[0] && minor < OLDEST[1])) return 'runc';
-  mkdirSync(directory, { recursive: true, mode: 0o711 });
-  const path = join(directory, 'crun');
-  link(loggerPath, path);
-  return path;
-}
-
-/** Returns crun's major and minor version, or an empty array if crun is not installed. */
-function crunVersion(): number[] {
-  try {
-    const text = runCheckedSync('crun', ['--version'], { env: { PATH } });
-    return (/version (\d+)\.(\d+)/.exec(text) ?? []).slice(1).map(Number);
-  } catch {
-    return [];
-  }
+  return installWrapper('crun', crun, directory, loggerPath);
 }

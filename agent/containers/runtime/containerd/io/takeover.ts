@@ -5,8 +5,7 @@ import { runChecked } from '../../../../../shared/io/run-program.ts';
 import { acceptsConnections } from '../../../../../shared/io/unix-socket.ts';
 import { shimIncompatibility } from '../shim-endpoint.ts';
 import { allBundles } from './bundles.ts';
-
-const SHIM = 'containerd-shim-runc-v2';
+import { SHIM } from './wrappers.ts';
 
 /**
  * Throws `failed-precondition` if starting the containerd on the search path `path` would harm running containers. On
