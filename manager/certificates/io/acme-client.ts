@@ -1,5 +1,6 @@
 // The requests of RFC 8555, with renewal information (RFC 9773) and profiles. Retries are left to the stored backoff.
 import type { Clock } from '../../../shared/clock.ts';
+import { asArray, asObject, asString } from '../../../shared/json/fields.ts';
 import type { ProxySettings } from '../../../shared/model/network/http-proxy.ts';
 import { retryAfterMs } from '../../../shared/net/retry-after.ts';
 import { csrOfHost } from '../../../shared/pki/io/x509.ts';
@@ -14,15 +15,7 @@ import {
   type RenewalInfo,
 } from '../types.ts';
 import { AccountKey } from './jws.ts';
-import {
-  type AcmeResponse,
-  AcmeTransport,
-  checkedUrl,
-  fieldOf,
-  listOf,
-  problemOf,
-  textOf,
-} from './transport.ts';
+import { type AcmeResponse, AcmeTransport, checkedUrl, problemOf } from './transport.ts';
 
 /** Limits for the search for a lost order. */
 const MAX_ORDER_PAGES = 100;
@@ -78,7 +71,7 @@ export class HttpAcmeClient implements AcmeClient {
     try {
       const request = { onlyReturnExisting: true };
       const { data } = await this.#post(endpoint, request, { jwk: this.#key.jwk });
-      return ['deactivated', 'revoked'].includes(textOf(data, 'status'));
+      return ['deactivated', 'revoked'].includes(asString(asObject(data).status));
     } catch (error) {
       if (error instanceof AcmeError && error.type === 'accountDoesNotExist') return false;
       if (error instanceof AcmeError && error.type === 'unauthorized') return true;
@@ -90,9 +83,10 @@ export class HttpAcmeClient implements AcmeClient {
     const urls = await this.#orderUrls();
     for (const url of urls.slice(-MAX_ORDERS_READ).reverse()) {
       const { data } = await this.#readOptional(url);
-      const [identifier, ...others] = listOf(data, 'identifiers');
-      const isOpen = ['pending', 'ready'].includes(textOf(data, 'status'));
-      if (isOpen && others.length === 0 && textOf(identifier, 'value') === host) return url;
+      const [identifier, ...others] = asArray(asObject(data).identifiers);
+      const isOpen = ['pending', 'ready'].includes(asString(asObject(data).status));
+      if (isOpen && others.length === 0 && asString(asObject(identifier).value) === host)
+        return url;
     }
     return undefined;
   }
@@ -116,11 +110,11 @@ export class HttpAcmeClient implements AcmeClient {
   async order(url: string): Promise<RemoteOrder> {
     const { data, headers } = await this.#post(url);
     return {
-      status: textOf(data, 'status'),
-      authorizationUrl: String(listOf(data, 'authorizations')[0]),
-      finalizeUrl: textOf(data, 'finalize'),
-      certificateUrl: textOf(data, 'certificate'),
-      error: textOf(fieldOf(data, 'error'), 'detail'),
+      status: asString(asObject(data).status),
+      authorizationUrl: String(asArray(asObject(data).authorizations)[0]),
+      finalizeUrl: asString(asObject(data).finalize),
+      certificateUrl: asString(asObject(data).certificate),
+      error: asString(asObject(asObject(data).error).detail),
       retryAfterMs: retryAfterMs(headers, this.#clock.now()) ?? 0,
     };
   }
@@ -128,19 +122,19 @@ export class HttpAcmeClient implements AcmeClient {
   async authorization(url: string): Promise<RemoteAuthorization> {
     const { data } = await this.#post(url);
     const challenges: RemoteChallenge[] = [];
-    for (const one of listOf(data, 'challenges')) {
-      const [type, token] = [textOf(one, 'type'), textOf(one, 'token')];
+    for (const one of asArray(asObject(data).challenges)) {
+      const [type, token] = [asString(asObject(one).type), asString(asObject(one).token)];
       if ((type !== 'http-01' && type !== 'dns-01') || !TOKEN.test(token)) continue;
       challenges.push({
         type,
         token,
-        url: checkedUrl(textOf(one, 'url')).href,
-        status: textOf(one, 'status'),
+        url: checkedUrl(asString(asObject(one).url)).href,
+        status: asString(asObject(one).status),
         response: this.#key.challengeResponse(type, token),
-        error: textOf(fieldOf(one, 'error'), 'detail'),
+        error: asString(asObject(asObject(one).error).detail),
       });
     }
-    return { status: textOf(data, 'status'), challenges };
+    return { status: asString(asObject(data).status), challenges };
   }
 
   async validate(url: string): Promise<void> {
@@ -166,7 +160,7 @@ export class HttpAcmeClient implements AcmeClient {
     const base = (await this.#endpoint('renewalInfo')).replace(/\/$/, '');
     const { data, headers } = await this.#send('GET', `${base}/${id}`);
     const timeOf = (name: string) => {
-      const text = textOf(fieldOf(data, 'suggestedWindow'), name);
+      const text = asString(asObject(asObject(data).suggestedWindow)[name]);
       return RFC_3339.test(text) ? Date.parse(text) : Number.NaN;
     };
     const [startMs, endMs] = [timeOf('start'), timeOf('end')];
@@ -174,7 +168,7 @@ export class HttpAcmeClient implements AcmeClient {
     return {
       startMs,
       endMs,
-      explanationUrl: URL.parse(textOf(data, 'explanationURL').slice(0, 500))?.href ?? '',
+      explanationUrl: URL.parse(asString(asObject(data).explanationURL).slice(0, 500))?.href ?? '',
       retryAfterMs: retryAfterMs(headers, this.#clock.now()) ?? 0,
     };
   }
@@ -182,10 +176,10 @@ export class HttpAcmeClient implements AcmeClient {
   /** Returns the URLs of the account's orders. The list is empty if the CA does not provide it. */
   async #orderUrls(): Promise<string[]> {
     const urls: string[] = [];
-    let page = textOf((await this.#readOptional(this.#account.url)).data, 'orders');
+    let page = asString(asObject((await this.#readOptional(this.#account.url)).data).orders);
     for (let pages = 0; page !== '' && pages < MAX_ORDER_PAGES; pages++) {
       const { data, headers } = await this.#readOptional(page);
-      urls.push(...listOf(data, 'orders').slice(-MAX_ORDERS_READ).map(String));
+      urls.push(...asArray(asObject(data).orders).slice(-MAX_ORDERS_READ).map(String));
       page = /<([^<>]+)>;\s*rel="?next/.exec(String(headers.link))?.[1] ?? '';
     }
     return urls;
@@ -211,7 +205,7 @@ export class HttpAcmeClient implements AcmeClient {
   /** Returns a URL from the directory, or an empty string if the directory does not have it. */
   async #endpoint(name: 'newNonce' | 'newAccount' | 'newOrder' | 'renewalInfo'): Promise<string> {
     this.#directory ??= await this.#send('GET', this.#account.settings.directory);
-    return textOf(this.#directory.data, name);
+    return asString(asObject(this.#directory.data)[name]);
   }
 
   /** Sends a signed request, again if the CA rejects its nonce. Without a payload, it reads the resource. */

@@ -1,8 +1,9 @@
 import { messageOf, ShoalError } from '../../../shared/errors.ts';
 import type { AcmeDirectory, AcmeSettings } from '../../../shared/gen/shoal/v1/certificates.ts';
+import { asObject, asString } from '../../../shared/json/fields.ts';
 import { isProfileName } from '../../../shared/model/http/acme.ts';
 import type { ProxySettings } from '../../../shared/model/network/http-proxy.ts';
-import { AcmeTransport, fieldOf, problemOf, textOf } from './transport.ts';
+import { AcmeTransport, problemOf } from './transport.ts';
 
 /** Shorter than the deadline of the call, so that the user receives the cause. */
 const TIMEOUT_MS = 8_000;
@@ -22,13 +23,13 @@ export async function readDirectory(
       TIMEOUT_MS,
     );
     if (response.status !== 200) throw problemOf(response, 0);
-    if (textOf(response.data, 'newOrder') === '')
+    if (asString(asObject(response.data).newOrder) === '')
       throw new Error('the URL is not an ACME directory');
-    const meta = fieldOf(response.data, 'meta');
+    const meta = asObject(response.data).meta;
     return {
-      termsUrl: URL.parse(textOf(meta, 'termsOfService'))?.href ?? '',
-      requiresEab: fieldOf(meta, 'externalAccountRequired') === true,
-      profiles: Object.keys(fieldOf(meta, 'profiles') ?? {})
+      termsUrl: URL.parse(asString(asObject(meta).termsOfService))?.href ?? '',
+      requiresEab: asObject(meta).externalAccountRequired === true,
+      profiles: Object.keys(asObject(meta).profiles ?? {})
         .filter(isProfileName)
         .slice(0, MAX_PROFILES),
     };

@@ -2,6 +2,7 @@ import type { Agent, IncomingHttpHeaders } from 'node:http';
 import { messageOf } from '../../../shared/errors.ts';
 import { CONNECT_LIMITS, openConnection } from '../../../shared/io/connect.ts';
 import { createAgent, readLimited, sendRequest } from '../../../shared/io/http-request.ts';
+import { asObject, asString } from '../../../shared/json/fields.ts';
 import { type ProxySettings, proxyFor } from '../../../shared/model/network/http-proxy.ts';
 import { retryAfterMs } from '../../../shared/net/retry-after.ts';
 import { SHOAL_VERSION } from '../../../shared/version.ts';
@@ -101,28 +102,11 @@ export function checkedUrl(address: string): URL {
   throw new Error('the ACME server sent a URL that is not a valid https URL');
 }
 
-/** Returns a field of an untrusted JSON value, or undefined if the value is not an object. */
-export function fieldOf(value: unknown, name: string): unknown {
-  return typeof value === 'object' && value !== null
-    ? (value as Record<string, unknown>)[name]
-    : undefined;
-}
-
-export function textOf(value: unknown, name: string): string {
-  const field = fieldOf(value, name);
-  return typeof field === 'string' ? field : '';
-}
-
-export function listOf(value: unknown, name: string): readonly unknown[] {
-  const field = fieldOf(value, name);
-  return Array.isArray(field) ? field : [];
-}
-
 /** Converts an error response, which normally has a problem document (RFC 7807). */
 export function problemOf(response: AcmeResponse, nowMs: number): AcmeError {
   const { status, headers, data } = response;
-  const type = textOf(data, 'type').replace('urn:ietf:params:acme:error:', '');
-  const detail = [type, textOf(data, 'detail')].filter((part) => part !== '').join(': ');
+  const type = asString(asObject(data).type).replace('urn:ietf:params:acme:error:', '');
+  const detail = [type, asString(asObject(data).detail)].filter((part) => part !== '').join(': ');
   const message = `the ACME server returned status ${status}${detail && `: ${detail}`}`;
   return new AcmeError(message, { status, type, retryAfterMs: retryAfterMs(headers, nowMs) ?? 0 });
 }
