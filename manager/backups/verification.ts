@@ -80,15 +80,16 @@ async function verifyNewest(
     (await files.list(start, signal)).flatMap(({ name }) => parseBackupName(name) ?? []);
   const states = await list(backupsOf(clusterId));
   const volumes = schedule.volumes ? await list(backupsOf(`volume-${clusterId}`)) : [];
-  // Backups that are older than the secret can have another passphrase.
-  const sinceMs = deps.store.byName('secret', schedule.passphraseSecret)?.meta?.createdAtMs ?? 0;
+  const nowMs = deps.clock.now();
+  // Backups that are older than the secret can have another passphrase. A future date does not show which ones are older.
+  const secretMs = deps.store.byName('secret', schedule.passphraseSecret)?.meta?.createdAtMs ?? 0;
+  const sinceMs = secretMs > nowMs ? 0 : secretMs;
   const isCurrent = ({ atMs }: Pick<NamedBackup, 'atMs'>) => atMs >= sinceMs - (sinceMs % 1_000);
   const hasMadeOne = Boolean(deps.store.cluster()?.backupStatus?.madeAtMs);
   const errors =
     hasMadeOne && states.length === 0 ? ["the target has no backup of the cluster's state"] : [];
   const stored = new Set([...states, ...volumes].map(({ name }) => name));
   const damaged = new Set(knownDamaged.filter((name) => stored.has(name)));
-  const nowMs = deps.clock.now();
   let passed = 0;
   for (const backup of newestBackups([...states, ...volumes], nowMs).filter(isCurrent)) {
     try {

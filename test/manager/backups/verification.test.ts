@@ -7,6 +7,7 @@ import {
   type VerificationDeps,
 } from '../../../manager/backups/verification.ts';
 import { backupUnreadable } from '../../../manager/events/alert-rules.ts';
+import { createAction } from '../../../manager/store/tables.ts';
 import { damaged } from '../../../shared/backups/format.ts';
 import { sealBackup } from '../../../shared/backups/io/sealed-backup.ts';
 import { verifyBackup } from '../../../shared/backups/io/verify-backup.ts';
@@ -14,6 +15,7 @@ import { verifyImages } from '../../../shared/backups/io/verify-images.ts';
 import { backupName } from '../../../shared/backups/names.ts';
 import { silentLog } from '../../../shared/log.ts';
 import { tar } from '../../fuzz/tar.ts';
+import { secretFixture } from '../../support/objects.ts';
 import { HOUR_MS, scheduledCluster } from './support.ts';
 
 const NAMED = { name: '', clusterId: 'c1', volume: 'data', node: '', atMs: 0 };
@@ -123,9 +125,14 @@ test('retention keeps the last good backups while the newer ones are damaged', a
   await ended;
 });
 
-test('a backup with a future date does not keep the latest one from being verified', async (t) => {
+test('future dates of backups and of the passphrase do not keep the latest backup from being verified', async (t) => {
   const the = await scheduledCluster({ verifySchedule: '30 * * * *' });
   const { store, clock, files } = the;
+  const secret = secretFixture({ spec: { name: 'later', data: Buffer.from('passphrase') } });
+  clock.step(7 * HOUR_MS);
+  await the.writer.write([createAction('secret', secret)]);
+  clock.step(-7 * HOUR_MS);
+  await the.change({ passphraseSecret: 'later' });
   const nameAt = (hours: number) =>
     backupName(store.cluster()?.id ?? '', clock.now() + hours * HOUR_MS);
   const [latest, future] = [nameAt(0), nameAt(9)];
