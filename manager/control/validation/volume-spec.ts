@@ -7,6 +7,7 @@ import { checkLabels } from '../../../shared/model/labels.ts';
 import { REPLICATED_DRIVER } from '../../../shared/model/volume/cluster-mounts.ts';
 import { leaseError } from '../../../shared/model/volume/lease.ts';
 import { isVolumeName } from '../../../shared/model/volume/volume-name.ts';
+import { nearest } from '../../../shared/text/nearest.ts';
 import { invalid } from '../../model/errors.ts';
 
 const SCOPES = ['single', 'multi'];
@@ -118,6 +119,12 @@ function checkReplicated(spec: VolumeSpec, access: VolumeAccessMode | undefined)
 }
 
 function checkExisting(spec: VolumeSpec, stored: VolumeSpec | undefined): void {
+  // A misspelled label would give the service an empty volume instead of its data.
+  for (const label of stored === undefined ? Object.keys(spec.labels) : []) {
+    const suggestion = nearest(label, EXISTING_LABELS);
+    if (suggestion === undefined || suggestion === label) continue;
+    throw invalid(`the label ${label} is unknown: did you mean ${suggestion}?`);
+  }
   const given = EXISTING_LABELS.filter((label) => spec.labels[label] !== undefined);
   if (given.length > 1) throw invalid(`specify only one of the labels ${given.join(' and ')}`);
   if (given.length > 0 && spec.source !== undefined) {

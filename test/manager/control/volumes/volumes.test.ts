@@ -420,6 +420,7 @@ test('an existing volume is attached only once, and only with the permission to 
     [{ ...byName('swarm'), driver: 'disk:latest' }, /already attached as old/],
     [byName(id), /already attached as plain/],
     [byId(' '), /requires a value/],
+    [{ labels: { 'shoal.volume.existing_id': 'a' } }, /did you mean shoal.volume.existing-id\?/],
     [{ labels: { ...byId('a').labels, ...byName('a').labels } }, /only one of the labels/],
     [{ ...byId('a'), source: { volume: 'plain' } }, /from a snapshot/],
     [{ ...byId('a'), ...REPLICATED }, /cannot attach an existing volume/],
