@@ -1,6 +1,6 @@
 // Enforces the layering rules. Core files must not import Node modules or npm packages. Every file is a core file except
 // those matched here: io/ directories, composition roots and generated code.
-const roots = ['(^|/)main\\.ts$', '^(agent|manager)/[^/]+/open\\.ts$'];
+const roots = ['(^|/)main\\.ts$', '^(agent|manager|shared)/[^/]+/open\\.ts$'];
 const edge = [...roots, '/io/', '^shared/gen/'];
 // This core file may import node:path, and nothing else from Node.
 const PATHS = '^agent/settings/paths\\.ts$';

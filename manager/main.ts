@@ -25,8 +25,8 @@ async function main(): Promise<void> {
 
   await using replica = await openReplica({ start, log, stop, fatal: die });
   await replica.catchUp();
-  const rpc = openRpc({ start, log }, replica);
-  const leader = openLeader({ start, log }, replica, rpc.services);
+  const rpc = openRpc({ start, log });
+  const leader = openLeader({ start, log });
 
   const shutdown = new AbortController();
   const running = Promise.all([

@@ -34,7 +34,7 @@ const innerModuleOf: ModuleOf = (file) => {
 
 /** Reports whether a file is a composition root. Only other composition roots import it. */
 const isCompositionRoot = (file: string): boolean =>
-  file.endsWith('/main.ts') || /^(agent|manager)\/[^/]+\/open\.ts$/.test(file);
+  file.endsWith('/main.ts') || /^(agent|manager|shared)\/[^/]+\/open\.ts$/.test(file);
 
 /** Maps each source file to the files that it imports. */
 const FILE_IMPORTS = new Map(

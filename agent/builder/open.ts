@@ -2,10 +2,11 @@
 
 import { systemClock as clock, systemRandom as random } from '../../shared/io/system.ts';
 import type { ProxySettings } from '../../shared/model/network/http-proxy.ts';
+import { provide, resolve, token } from '../../shared/process/open.ts';
 import type { TaskDefaults } from '../containers/common/task-defaults.ts';
 import { CONTAINERD_PROCESS } from '../containers/open.ts';
 import type { OciRuntimeName } from '../containers/runtime/options.ts';
-import { CONTAINERD, FILE_TOOL, type OpenContext, provide, resolve, token } from '../host/open.ts';
+import { CONTAINERD, FILE_TOOL, type OpenContext } from '../host/open.ts';
 import { IMAGES, TRUST } from '../image/open.ts';
 import { HOST_NETWORKS } from '../network/open.ts';
 import { FetchedContexts } from './context/io/fetched-contexts.ts';

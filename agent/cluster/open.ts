@@ -4,6 +4,7 @@
 import { fileURLToPath } from 'node:url';
 import { DamagedFileError, ifDamaged } from '../../shared/io/state-file.ts';
 import { systemClock as clock, systemRandom as random } from '../../shared/io/system.ts';
+import { provide, resolve, token } from '../../shared/process/open.ts';
 import { TASKS_PROTOCOL } from '../../shared/rpc/tasks-protocol.ts';
 import { VOLUME_COPY_PROTOCOL } from '../../shared/volumes/copy-protocol.ts';
 import { ACCESS_LOG, type NodePorts, TASK_SERVER, VOLUME_SENDER } from '../api/open.ts';
@@ -18,7 +19,6 @@ import {
   VOLUME_COPIES,
   VOLUMES,
 } from '../containers/open.ts';
-import { provide, resolve, token } from '../host/open.ts';
 import { Supervisor } from '../host/process/io/supervisor.ts';
 import { IMAGES, TRUST } from '../image/open.ts';
 import {

@@ -4,8 +4,9 @@ import type { ImagePolicy as ClusterImagePolicy } from '../../shared/gen/shoal/v
 import { systemClock as clock } from '../../shared/io/system.ts';
 import { readUserFile } from '../../shared/io/user-paths.ts';
 import type { ProxySettings } from '../../shared/model/network/http-proxy.ts';
+import { provide, resolve, token } from '../../shared/process/open.ts';
 import type { SbomJson } from '../../shared/scan/scan.ts';
-import { CONTAINERD, type OpenContext, provide, resolve, token } from '../host/open.ts';
+import { CONTAINERD, type OpenContext } from '../host/open.ts';
 import { ImageCollector, type ImageCollectorDeps } from './collector.ts';
 import type { CredentialHelper } from './credentials.ts';
 import type { GarbageSettings } from './garbage.ts';

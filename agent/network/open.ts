@@ -1,7 +1,8 @@
 // Registers the networks that exist with or without a cluster. The cluster subsystem creates the overlay data plane.
 
 import { systemClock as clock, systemRandom as random } from '../../shared/io/system.ts';
-import { type OpenContext, provide, resolve, token } from '../host/open.ts';
+import { provide, resolve, token } from '../../shared/process/open.ts';
+import type { OpenContext } from '../host/open.ts';
 import { ContainerNames } from './bridge/container-names.ts';
 import type { NetworkSettings } from './bridge/definitions.ts';
 import { LinuxHostNetworks } from './bridge/io/linux-host-networks.ts';

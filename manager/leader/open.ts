@@ -5,6 +5,7 @@ import { verifyImages } from '../../shared/backups/io/verify-images.ts';
 import { messageOf } from '../../shared/errors.ts';
 import { systemClock as clock, systemRandom as random } from '../../shared/io/system.ts';
 import { rootDigest } from '../../shared/pki/io/x509.ts';
+import { resolve } from '../../shared/process/open.ts';
 import { runAllocator } from '../allocator/runner.ts';
 import { imageBackups } from '../backups/images/io/image-backups.ts';
 import { nodeImages } from '../backups/images/io/node-images.ts';
@@ -27,9 +28,9 @@ import { runConfigCollector } from '../orchestrator/superseded-configs.ts';
 import { nodeClient } from '../outbound/io/node-get.ts';
 import { operatorProgram } from '../outbound/io/operator-program.ts';
 import { runRebalancer } from '../rebalancer/runner.ts';
-import type { ManagerServices } from '../rpc/io/services.ts';
+import { SERVICES } from '../rpc/open.ts';
 import { runScheduler } from '../scheduler/runner.ts';
-import type { ManagerContext, Replica } from '../startup/open.ts';
+import { CONSENSUS, IDENTITY, type ManagerContext, STORE, WRITER } from '../startup/open.ts';
 import { relayedController } from '../volumes/io/relayed-controller.ts';
 import { runReplication } from '../volumes/replicated/runner.ts';
 import { runVolumes } from '../volumes/runner.ts';
@@ -38,11 +39,12 @@ import { type LeaderLoop, superviseLeadership } from './leadership.ts';
 const TRANSFER_TIMEOUT_MS = 2_000;
 
 /** Creates the control loops that run while this manager is the leader. */
-export function openLeader(
-  { start, log }: ManagerContext,
-  { identity, store, writer, consensus }: Replica,
-  services: Pick<ManagerServices, 'leaderLoops' | 'liveness'>,
-) {
+export function openLeader({ start, log }: ManagerContext) {
+  const identity = resolve(IDENTITY);
+  const store = resolve(STORE);
+  const writer = resolve(WRITER);
+  const consensus = resolve(CONSENSUS);
+  const services = resolve(SERVICES);
   const deps: LeaderDeps = { store, writer, clock, random, log };
   const controller = relayedController({ identity, node: (id) => store.get('node', id) });
   const program =

@@ -2,6 +2,7 @@ import { dirname, join } from 'node:path';
 import { lockHolder } from '../../shared/io/directory-lock.ts';
 import { systemClock as clock, systemRandom as random } from '../../shared/io/system.ts';
 import { rootDigest } from '../../shared/pki/io/x509.ts';
+import { provide, resolve, token } from '../../shared/process/open.ts';
 import { RpcServer } from '../../shared/rpc/io/server.ts';
 import { AuditLog } from '../audit/audit-log.ts';
 import { auditFile } from '../audit/io/audit-file.ts';
@@ -10,12 +11,24 @@ import { Control } from '../control/control.ts';
 import { announceAddresses } from '../members/announce.ts';
 import type { ExternalSigner } from '../model/external-signer.ts';
 import { joinAt } from '../startup/io/join.ts';
-import type { ManagerContext, Replica } from '../startup/open.ts';
-import { createManagerServices } from './io/services.ts';
+import {
+  CONSENSUS,
+  IDENTITY,
+  LOG_LOCK,
+  type ManagerContext,
+  STORE,
+  WRITER,
+} from '../startup/open.ts';
+import { createManagerServices, type ManagerServices } from './io/services.ts';
+
+export const SERVICES = token<ManagerServices>('Services');
 
 /** Creates the RPC services and their server. */
-export function openRpc({ start, log }: ManagerContext, replica: Replica) {
-  const { identity, store, writer, consensus, logLock } = replica;
+export function openRpc({ start, log }: ManagerContext) {
+  const identity = resolve(IDENTITY);
+  const store = resolve(STORE);
+  const writer = resolve(WRITER);
+  const consensus = resolve(CONSENSUS);
   let cfssl: Promise<ExternalSigner> | undefined;
   const external = () => {
     cfssl ??= import('../ca/io/cfssl-signer.ts').then(
@@ -39,8 +52,9 @@ export function openRpc({ start, log }: ManagerContext, replica: Replica) {
     },
     proxies: start.proxies,
     agentProcess: () => lockHolder(dirname(start.socketPath)),
-    tlsKeys: (signal) => logLock.tlsKeys(signal),
+    tlsKeys: (signal) => resolve(LOG_LOCK).tlsKeys(signal),
   });
+  provide(SERVICES, () => services);
   const mayRecover = (certificatePem: string) => services.authority.mayRecover(certificatePem);
   const server = new RpcServer({ identity, log, mayRecover });
   services.register(server);

@@ -8,8 +8,10 @@ import { IdentityHolder } from '../../shared/pki/identity.ts';
 import { isIdentityLockedBy, readIdentity } from '../../shared/pki/io/identity-files.ts';
 import { parseUnlockKey } from '../../shared/pki/unlock-key.ts';
 import type { ManagerStart } from '../../shared/process/manager-start.ts';
+import { provide, resolve, token } from '../../shared/process/open.ts';
 import { followCompaction } from '../compaction.ts';
 import { LogLock } from '../log-lock.ts';
+import type { Consensus } from '../raft/client/consensus.ts';
 import { logOpens } from '../raft/io/log-owner.ts';
 import { startWorkerConsensus } from '../raft/io/start.ts';
 import { Store } from '../store/store.ts';
@@ -29,9 +31,13 @@ const CATCH_UP_TIMEOUT_MS = 10_000;
 /** What `main.ts` passes to every subsystem. */
 export type ManagerContext = Readonly<{ start: ManagerStart; log: Log }>;
 
-export type Replica = Awaited<ReturnType<typeof openReplica>>;
+export const IDENTITY = token<IdentityHolder>('Identity');
+export const STORE = token<Store>('Store');
+export const CONSENSUS = token<Consensus>('Consensus');
+export const WRITER = token<StoreWriter>('Writer');
+export const LOG_LOCK = token<LogLock>('LogLock');
 
-/** Loads the node's identity, starts Raft and returns this manager's replica of the store. Disposing it stops Raft. */
+/** Loads the node's identity, starts Raft and registers this manager's replica of the store. Disposing the result stops Raft. */
 export async function openReplica(
   context: ManagerContext & Readonly<{ stop: AbortController; fatal: (error: Error) => never }>,
 ) {
@@ -60,23 +66,26 @@ export async function openReplica(
     // role.
     if (removed) stop.abort(new Error('this manager was removed from the cluster'));
   });
-  const writer = new StoreWriter({ consensus, store, clock, random });
-  const logLock = new LogLock(
-    { store, consensus, clock },
-    {
-      logOpens: (key) => logOpens(raftDir, key),
-      setKek: (key) => consensus.setKek(key),
-      isTlsLockedBy: (key) => isIdentityLockedBy(start.certificateDir, key),
-    },
-    kek,
+  provide(IDENTITY, () => identity);
+  provide(STORE, () => store);
+  provide(CONSENSUS, () => consensus);
+  provide(WRITER, () => new StoreWriter({ consensus, store, clock, random }));
+  provide(
+    LOG_LOCK,
+    () =>
+      new LogLock(
+        { store, consensus, clock },
+        {
+          logOpens: (key) => logOpens(raftDir, key),
+          setKek: (key) => consensus.setKek(key),
+          isTlsLockedBy: (key) => isIdentityLockedBy(start.certificateDir, key),
+        },
+        kek,
+      ),
   );
+  const [writer, logLock] = [resolve(WRITER), resolve(LOG_LOCK)];
 
   return {
-    identity,
-    store,
-    consensus,
-    writer,
-    logLock,
     /** Catches up with the cluster. Call it before the RPC services read from this replica. */
     async catchUp(): Promise<void> {
       await consensus
