@@ -14,7 +14,7 @@ test('shoald rebuilds a checkout after npm has changed the installed packages', 
     writeFileSync(join(root, name), text, { mode: 0o755 });
   };
   const installed = 'node_modules/.package-lock.json';
-  for (const name of ['agent/main.ts', installed]) write(name);
+  for (const name of ['agent/main.ts', 'native/build.sh', installed]) write(name);
   write('node_modules/.bin/node', '#!/bin/sh\necho "$@"\n');
   for (const name of ['shoald', 'common.sh'])
     cpSync(join(import.meta.dirname, '../../deploy', name), join(root, 'deploy', name));
