@@ -98,7 +98,7 @@ async function keepAsking(netns: string, ...targets: string[]): Promise<() => Pr
 test.after.always(() => (underlay.hosts.length > 0 ? underlay.down() : undefined));
 
 (existsSync(OLD_HOST) ? test : test.skip)(
-  'hosts that routed overlay subnets are converted without losing a request',
+  'hosts that routed overlay subnets are converted without an outage',
   async (t) => {
     await underlay.up(2, OLD_HOST);
     for (const host of underlay.hosts) {
