@@ -245,13 +245,16 @@ export class EngineHost {
   userAdministration: UserAdministration | undefined;
   readonly #server: EngineServer;
 
-  static async start(tcpHosts: readonly TcpHost[] = []): Promise<EngineHost> {
-    const host = new EngineHost(await mkdtemp(join(tmpdir(), 'shoal-engine-')), tcpHosts);
+  static async start(
+    tcpHosts: readonly TcpHost[] = [],
+    facts: Partial<HostFacts> = {},
+  ): Promise<EngineHost> {
+    const host = new EngineHost(await mkdtemp(join(tmpdir(), 'shoal-engine-')), tcpHosts, facts);
     await host.#open();
     return host;
   }
 
-  private constructor(folder: string, tcpHosts: readonly TcpHost[]) {
+  private constructor(folder: string, tcpHosts: readonly TcpHost[], facts: Partial<HostFacts>) {
     this.folder = folder;
     this.socketPath = join(folder, 'shoal.sock');
     const { consensus } = this;
@@ -392,7 +395,7 @@ export class EngineHost {
         clock: systemClock,
         log: silentLog,
       }),
-      host: { ...FACTS, warnings: plainHostWarnings(tcpHosts) },
+      host: { ...FACTS, ...facts, warnings: plainHostWarnings(tcpHosts) },
       processes: processTable(),
       cdiDevices: () => ['nvidia.com/gpu=0'],
       ownMetrics: () => processMetrics('shoald'),

@@ -23,6 +23,7 @@ export const LIMIT_FACTS: LimitFacts = {
     CpuRealtime: true,
     BlkioWeight: true,
     BlkioWeightDevice: true,
+    AppliesDeviceWeights: true,
     BlkioThrottle: true,
   },
 };

@@ -36,7 +36,7 @@ function inRuncWording(message: string, program: string): string {
  * the errno description.
  */
 const BAD_PROGRAM =
-  /^(?:executable file `.*` not found[^:]*|cannot find `` in \$PATH|open executable|open `(?:.*)`|the path `.*` (?:exists but it is not executable|is not a regular file)): ([^:]*)$/s;
+  /^(?:executable file `.*` not found[^:]*|cannot find `` in \$PATH|open executable|(?:cannot )?open `.*`|the path `.*` (?:exists but it is not executable|is not a regular file)): ([^:]*)$/s;
 
 /** Returns undefined for a message that needs no translation. */
 function crunReason(reason: string, program: string): string | undefined {
@@ -48,9 +48,8 @@ function crunReason(reason: string, program: string): string | undefined {
   const errno = BAD_PROGRAM.exec(reason)?.[1]?.trim().toLowerCase();
   // crun uses the same message for any file that it cannot open, so check that the message names the program.
   const name = program.split('/').at(-1);
-  if (errno === undefined || (reason.startsWith('open `') && !reason.includes(`${name}\``))) {
-    return undefined;
-  }
+  const isOtherFile = /^(cannot )?open `/.test(reason) && !reason.includes(`${name}\``);
+  if (errno === undefined || isOtherFile) return undefined;
   const quoted = `exec: ${JSON.stringify(program)}`;
   if (!program.includes('/')) return `${quoted}: executable file not found in $PATH`;
   if (/^(permission denied|operation not permitted)$/.test(errno)) {

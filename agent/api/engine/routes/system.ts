@@ -206,6 +206,7 @@ async function infoJson(deps: Deps, call: Call) {
       ...(host.confinement?.apparmor ? ['name=apparmor'] : []),
       'name=seccomp,profile=builtin',
       ...(host.confinement?.selinux ? ['name=selinux'] : []),
+      ...(host.cgroupVersion === 2 ? ['name=cgroupns'] : []),
       ...(host.confinement?.noNewPrivileges ? ['name=no-new-privileges'] : []),
     ],
     CDISpecDirs: CDI_DIRS,

@@ -20,6 +20,8 @@ export type CgroupSupport = CgroupLimits &
     CpuRealtime: boolean;
     BlkioWeight: boolean;
     BlkioWeightDevice: boolean;
+    /** Whether weights for single devices take effect. On v2, they require the BFQ scheduler, but Docker accepts them without it. */
+    AppliesDeviceWeights: boolean;
     BlkioThrottle: boolean;
   }>;
 
@@ -83,7 +85,8 @@ export function cgroupLimits(mounts: CgroupMounts, probe: CgroupProbe): CgroupLi
 export function cgroupSupport(mounts: CgroupMounts, probe: CgroupProbe): CgroupSupport {
   const limits = cgroupLimits(mounts, probe);
   if (mounts.version === 2) {
-    const hasIo = probe.controllers(mounts.root).split(/\s+/).includes('io');
+    const { root } = mounts;
+    const hasIo = probe.controllers(root).split(/\s+/).includes('io');
     return {
       ...limits,
       MemoryReservation: limits.MemoryLimit,
@@ -91,12 +94,16 @@ export function cgroupSupport(mounts: CgroupMounts, probe: CgroupProbe): CgroupS
       CpuRealtime: false,
       BlkioWeight: hasIo,
       BlkioWeightDevice: hasIo,
+      AppliesDeviceWeights: probe
+        .groups(root)
+        .some((name) => probe.exists(`${root}/${name}/io.bfq.weight`)),
       BlkioThrottle: hasIo,
     };
   }
   const { roots } = mounts;
   const has = (controller: string, ...files: string[]) =>
     files.some((file) => probe.exists(`${roots[controller] ?? '/nonexistent'}/${file}`));
+  const hasDeviceWeights = has('blkio', 'blkio.weight_device', 'blkio.bfq.weight_device');
   return {
     ...limits,
     MemoryReservation: has('memory', 'memory.soft_limit_in_bytes'),
@@ -104,7 +111,8 @@ export function cgroupSupport(mounts: CgroupMounts, probe: CgroupProbe): CgroupS
     CpuRealtime: has('cpu', 'cpu.rt_runtime_us'),
     // The file name depends on the I/O scheduler, which is CFQ before Linux 5.0 and BFQ since.
     BlkioWeight: has('blkio', 'blkio.weight', 'blkio.bfq.weight'),
-    BlkioWeightDevice: has('blkio', 'blkio.weight_device', 'blkio.bfq.weight_device'),
+    BlkioWeightDevice: hasDeviceWeights,
+    AppliesDeviceWeights: hasDeviceWeights,
     BlkioThrottle: has('blkio', 'blkio.throttle.read_bps_device'),
   };
 }

@@ -23,7 +23,9 @@ export function ociLimits(
     ...(isEmpty(memory) ? {} : { memory }),
     ...(isEmpty(cpu) ? {} : { cpu }),
     ...(limits.pids > 0 ? { pids: { limit: limits.pids } } : {}),
-    ...(limits.block === undefined ? {} : { blockIO: blockLimits(limits.block, host.devices) }),
+    ...(limits.block === undefined
+      ? {}
+      : { blockIO: blockLimits(limits.block, host.devices, host.abilities) }),
   };
 }
 
@@ -73,7 +75,11 @@ export function limitedDevices({ block }: ContainerResources): string[] {
 }
 
 /** Converts block I/O limits. Throws `invalid-argument` if a path is not a device. */
-function blockLimits(limits: BlockLimits, devices: HostDevices): OciBlockIo {
+function blockLimits(
+  limits: BlockLimits,
+  devices: HostDevices,
+  abilities: CgroupSupport,
+): OciBlockIo {
   const perDevice = <Field extends string>(
     byPath: Readonly<Record<string, number>> = {},
     field: Field,
@@ -89,9 +95,11 @@ function blockLimits(limits: BlockLimits, devices: HostDevices): OciBlockIo {
         number
       >;
     });
+  const weights = perDevice(limits.weights, 'weight');
   return {
     ...(limits.weight ? { weight: limits.weight } : {}),
-    weightDevice: perDevice(limits.weights, 'weight'),
+    // runc ignores weights that cannot take effect, but crun fails to start the container.
+    weightDevice: abilities.AppliesDeviceWeights ? weights : [],
     throttleReadBpsDevice: perDevice(limits.readBytes, 'rate'),
     throttleWriteBpsDevice: perDevice(limits.writeBytes, 'rate'),
     throttleReadIOPSDevice: perDevice(limits.readOperations, 'rate'),

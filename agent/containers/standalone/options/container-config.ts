@@ -261,7 +261,10 @@ function withDefaults(
     shmSize: requested.shmSize || (host.defaults.shmBytes ?? SHM_BYTES),
     runtime: requested.runtime || host.ociRuntime,
     memorySwap: requested.memorySwap || defaultSwapBytes(requested.memory),
-    memorySwappiness: requested.memorySwappiness === -1 ? undefined : requested.memorySwappiness,
+    memorySwappiness:
+      requested.memorySwappiness === -1 || !host.limits.abilities.MemorySwappiness
+        ? undefined
+        : requested.memorySwappiness,
     pidsLimit: (requested.pidsLimit ?? 0) > 0 ? requested.pidsLimit : undefined,
   };
 }

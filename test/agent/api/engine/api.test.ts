@@ -438,6 +438,17 @@ test("info warns about host problems that need the administrator's attention", a
   t.deepEqual(await warnings(), ['WARNING: a filter drops it']);
 });
 
+test('info lists cgroup namespaces as a security option only on cgroup v2', async (t) => {
+  const optionsOn = async (cgroupVersion: 1 | 2) => {
+    const host = await EngineHost.start([], { cgroupVersion });
+    t.teardown(() => host.close());
+    const { json } = await httpJson(host.socketPath, 'GET', '/info');
+    return (json as { SecurityOptions: readonly string[] }).SecurityOptions;
+  };
+  t.deepEqual(await optionsOn(1), ['name=seccomp,profile=builtin']);
+  t.deepEqual(await optionsOn(2), ['name=seccomp,profile=builtin', 'name=cgroupns']);
+});
+
 test("init and join forward the client's options", async (t) => {
   const host = await EngineHost.start();
   t.teardown(() => host.close());

@@ -77,6 +77,13 @@ test("startErrorMessage() preserves runc's messages and unknown messages", (t) =
   );
 });
 
+test("startErrorMessage() preserves crun's error about a file other than the program", (t) => {
+  for (const verb of ['open', 'cannot open']) {
+    const message = `${CREATE}${verb} \`/dev/tty\`: No such device: unknown`;
+    t.is(startErrorMessage(message, '/a/x'), message);
+  }
+});
+
 test("startErrorMessage() translates exec failures to runc's exec message", (t) => {
   t.is(
     startErrorMessage('OCI runtime exec failed: open executable: Permission denied: unknown', '/x'),
@@ -85,10 +92,12 @@ test("startErrorMessage() translates exec failures to runc's exec message", (t) 
 });
 
 test('errors about the type of a file get the suffixes that dockerd adds', (t) => {
-  t.regex(
-    startErrorMessage(`${CREATE}open \`/a/x\`: Not a directory`, '/a/x'),
-    /exec: "\/a\/x": stat \/a\/x: not a directory: unknown: Are you trying to mount a directory/,
-  );
+  for (const verb of ['open', 'cannot open']) {
+    t.regex(
+      startErrorMessage(`${CREATE}${verb} \`/a/x\`: Not a directory`, '/a/x'),
+      /exec: "\/a\/x": stat \/a\/x: not a directory: unknown: Are you trying to mount a directory/,
+    );
+  }
   const directory = `${RUNC}exec: "/etc": is a directory: unknown`;
   t.is(startErrorMessage(directory, '/etc'), `${directory}: permission denied`);
 });

@@ -63,7 +63,7 @@ test('each cgroup version lacks features that the other has', (t) => {
     Object.entries(cgroupSupport(mounts, look(files, controllers)))
       .filter(([, able]) => !able)
       .map(([name]) => name);
-  const v2 = ['/cg/system.slice/memory.swap.max'];
+  const v2 = ['/cg/system.slice/memory.swap.max', '/cg/system.slice/io.bfq.weight'];
   t.deepEqual(lacking(V2, v2, 'cpuset cpu io memory pids'), [
     'OomKillDisable',
     'MemorySwappiness',
@@ -83,5 +83,12 @@ test('each cgroup version lacks features that the other has', (t) => {
     'blkio/blkio.throttle.read_bps_device',
     'blkio/blkio.bfq.weight',
   ].map((file) => `/cg/${file}`);
-  t.deepEqual(lacking(v1, files), ['CpuRealtime', 'BlkioWeightDevice']);
+  t.deepEqual(lacking(v1, files), ['CpuRealtime', 'BlkioWeightDevice', 'AppliesDeviceWeights']);
+});
+
+test('cgroup v2 without BFQ accepts weights for devices, but does not apply them', (t) => {
+  t.like(cgroupSupport(V2, look([], 'io')), {
+    BlkioWeightDevice: true,
+    AppliesDeviceWeights: false,
+  });
 });

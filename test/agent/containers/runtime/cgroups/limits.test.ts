@@ -61,6 +61,12 @@ test('block devices are identified by their device numbers', (t) => {
   });
 });
 
+test('weights for devices are omitted if the host does not apply them', (t) => {
+  const block = { weight: 300, weights: { '/dev/sda': 10 } };
+  const { blockIO } = of({ block }, { AppliesDeviceWeights: false });
+  t.deepEqual([blockIO?.weight, blockIO?.weightDevice], [300, []]);
+});
+
 const BY_CONTROLLER: Record<string, Partial<ContainerResources>> = {
   memory: { memoryBytes: 64 * MIB, memoryReservationBytes: 32 * MIB, memorySwapBytes: 96 * MIB },
   cpu: { cpuShares: 512, cpuQuotaUs: 5_000, cpuPeriodUs: 20_000 },

@@ -288,6 +288,8 @@ test('a limit that the host cannot enforce is left out with a warning', async (t
     'Your kernel does not support OomKillDisable. OomKillDisable discarded.',
   ]);
   t.is(config.resources.memorySwappiness, undefined);
+  const record = JSON.parse(JSON.stringify(config.standalone));
+  t.is(requestOf(record).hostConfig.memorySwappiness, undefined);
   t.is(config.namespaces?.cgroup, 'private');
 });
 
