@@ -1,4 +1,5 @@
 // Compares inspect and list for each row of the table of `docker run` flags, and for seeded combinations of the flags.
+import { existsSync } from 'node:fs';
 import { IMAGE } from '../e2e/support/cluster.ts';
 import {
   cleanUpFlagHost,
@@ -60,12 +61,26 @@ async function lifeWith(engine: Engine, flags: readonly string[]): Promise<boole
   return true;
 }
 
+/** Cgroup v2 has no real-time CPU budgets, so both engines must reject these flags there. */
+const hasRealtime = existsSync('/sys/fs/cgroup/cpu/cpu.rt_runtime_us');
+const isSupported = ([flag = '']: string[]) => hasRealtime || !flag.startsWith('--cpu-rt-');
+
 for (const [title, flags] of rows) {
   compare(`docker run: ${title}`, async (engine) => {
-    if (!(await lifeWith(engine, flags.flat())))
+    if (!(await lifeWith(engine, flags.filter(isSupported).flat())))
       throw new Error(`${engine.running.name} refused the row`);
+    if (!flags.every(isSupported)) await lifeWith(engine, flags.flat());
   });
 }
+
+compare('docker run: a missing device fails as in Docker', async (engine) => {
+  for (const flag of ['--device=/dev/nosuch', '--device-write-bps=/dev/nosuch:1mb']) {
+    const args = ['--network', 'none', flag, IMAGE, 'true'];
+    await engine.observeCli('missing-device-run', ['run', '--rm', ...args]);
+    const { code, stdout } = await engine.observeCli('missing-device-create', ['create', ...args]);
+    if (code === 0) await remove(engine, stdout.trim());
+  }
+});
 
 compare('docker run: flags that Shoal rejects are compared with Docker', async (engine) => {
   for (const [flag, [value]] of Object.entries(REFUSED)) {

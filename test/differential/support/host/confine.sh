@@ -21,7 +21,8 @@ expose() { mkdir -p "$root${2:-$1}"; mount --bind "$1" "$root${2:-$1}"; }
 for path in /proc /sys /run /dev/pts; do mount --rbind "$path" "$root$path"; done
 expose "$directory"
 # An overlay does not include the file systems that are mounted below its lower directory.
-for path in "$ENGINE_CHECKOUT" "$(realpath "$(dirname "$0")/../../../..")" "${SHOAL_TEST_CACHE:-/var/cache/shoal}"; do
+tests=$(realpath "$(dirname "$0")/../../../..")
+for path in "$ENGINE_CHECKOUT" "$tests" "$(realpath "$ENGINE_CHECKOUT/node_modules")" "${SHOAL_TEST_CACHE:-/var/cache/shoal}"; do
   [ "$(stat -c %m "$path")" = / ] || { expose "$path"; mount -o remount,bind,ro "$root$path"; }
 done
 if [ -n "$source" ]; then
