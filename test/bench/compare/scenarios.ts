@@ -14,17 +14,22 @@ const CHURNED_CONTAINERS = 1_100;
 /** Matches every process of a host except its init process and the processes in containers. */
 const DAEMONS = /^(?!init |workload )/;
 
-const memory: Scenario = async (session, record) => {
-  await sleep(IDLE_MS);
-  const hosts = await Promise.all(
-    session.cluster.hosts.map((host) => session.memoryMiB(host, DAEMONS)),
-  );
-  record('memory of an idle manager host, MiB', median(hosts));
-  const before = await session.cpuSeconds();
-  await sleep(IDLE_CPU_WINDOW_MS);
-  const usedMs = ((await session.cpuSeconds()) - before) * 1000;
-  record('CPU usage of the idle cluster, % of a core', (usedMs / IDLE_CPU_WINDOW_MS) * 100);
-};
+const idle =
+  (when: string): Scenario =>
+  async (session, record) => {
+    await sleep(IDLE_MS);
+    const hosts = await Promise.all(
+      session.cluster.hosts.map((host) => session.memoryMiB(host, DAEMONS)),
+    );
+    record(`memory of an idle manager host ${when}, MiB`, median(hosts));
+    const before = await session.cpuSeconds();
+    await sleep(IDLE_CPU_WINDOW_MS);
+    const usedMs = ((await session.cpuSeconds()) - before) * 1000;
+    record(
+      `CPU usage of the idle cluster ${when}, % of a core`,
+      (usedMs / IDLE_CPU_WINDOW_MS) * 100,
+    );
+  };
 
 const density: Scenario = async (session, record) => {
   const host = await session.follower();
@@ -184,11 +189,12 @@ export const FAILURE_SCENARIOS = { failover, election };
 
 /** The scenarios in the order in which they run. `join` is last, because its hosts stay in the cluster. */
 export const SCENARIOS = {
-  memory,
+  memory: idle('when new'),
   density,
   tasks,
   run,
   rolling,
+  rested: idle('after activity'),
   api,
   churn,
   ...FAILURE_SCENARIOS,
