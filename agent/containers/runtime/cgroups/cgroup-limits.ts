@@ -46,6 +46,11 @@ export interface CgroupProbe {
   groups(root: string): readonly string[];
 }
 
+/** The root cgroup has no files for limits, so this checks its children. */
+function hasV2File(probe: CgroupProbe, root: string, file: string): boolean {
+  return probe.groups(root).some((name) => probe.exists(`${root}/${name}/${file}`));
+}
+
 /**
  * Detects the supported limits. On v2, a controller provides all of its limits. On v1, the kernel may be built without
  * some of them.
@@ -57,8 +62,7 @@ export function cgroupLimits(mounts: CgroupMounts, probe: CgroupProbe): CgroupLi
     const cpu = controllers.has('cpu');
     return {
       MemoryLimit: controllers.has('memory'),
-      // The root cgroup has no memory.swap.max file, so check its children.
-      SwapLimit: probe.groups(root).some((name) => probe.exists(`${root}/${name}/memory.swap.max`)),
+      SwapLimit: hasV2File(probe, root, 'memory.swap.max'),
       OomKillDisable: false,
       CpuCfsPeriod: cpu,
       CpuCfsQuota: cpu,
@@ -94,9 +98,7 @@ export function cgroupSupport(mounts: CgroupMounts, probe: CgroupProbe): CgroupS
       CpuRealtime: false,
       BlkioWeight: hasIo,
       BlkioWeightDevice: hasIo,
-      AppliesDeviceWeights: probe
-        .groups(root)
-        .some((name) => probe.exists(`${root}/${name}/io.bfq.weight`)),
+      AppliesDeviceWeights: hasV2File(probe, root, 'io.bfq.weight'),
       BlkioThrottle: hasIo,
     };
   }
