@@ -113,6 +113,7 @@ else
   bash test/support/haproxy-versions.sh
   bash test/support/docker-clients.sh
   bash test/support/docker-daemon.sh
+  bash test/support/openssh.sh
   bash test/support/pebble.sh
   bash test/support/prometheus.sh
   printf '%s\n' faa161a b03e9246 2ad154a9 | xargs -n 1 -P 3 bash test/support/released-version.sh
