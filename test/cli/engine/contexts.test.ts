@@ -39,7 +39,7 @@ test('contexts of the docker CLI can be listed, changed and removed', async (t) 
   t.is(currentContext(directory), 'prod');
   t.like(listContexts(directory), [{ name: 'prod', managers: ['ssh://h1'], isShoal: false }]);
   await writeContext('prod', ['ssh://h2'], directory);
-  t.is(docker('context inspect --format {{.Metadata.Description}}'), 'mine');
+  t.is(JSON.parse(docker('context inspect'))[0].Metadata.Description, 'mine');
   await removeContext('prod', directory);
   t.is(docker('context show'), 'default');
   t.deepEqual(listContexts(directory), []);

@@ -1,6 +1,6 @@
 import test from 'ava';
-import fc from 'fast-check';
 import { parseSshTarget, sshAddress, sshArguments } from '../../../cli/engine/io/ssh.ts';
+import fc from '../../support/properties.ts';
 
 test('parseSshTarget() accepts each form, and sshAddress() formats it', (t) => {
   for (const [text, target] of [
@@ -48,7 +48,7 @@ test('an accepted address survives formatting and contains no option or shell sy
     const isSame = JSON.stringify(parseSshTarget(sshAddress(target))) === JSON.stringify(target);
     return isSame && [target.host, target.user ?? 'u'].every((name) => !/^-|[ $`/]/.test(name));
   });
-  t.notThrows(() => fc.assert(property, { seed: 1, numRuns: 5_000 }));
+  t.notThrows(() => fc.assert(property, { numRuns: 5_000 }));
 });
 
 test('sshArguments() leaves authentication and host keys to the configuration', (t) => {
