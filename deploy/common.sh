@@ -9,14 +9,14 @@ is_checkout() { [ -e "$root/agent/main.ts" ]; }
 package_version() { sed -n 's/^ *"version": "\(.*\)",*$/\1/p' "$root/package.json"; }
 
 # Sets $node to the Node version that the lock file pins. npm installs it inside or next to the package, but only if install
-# scripts are enabled. The fallbacks are the copy that `shoal setup` installs, then the system's Node if it is 24 or later.
+# scripts and optional dependencies are enabled. The fallbacks are the copy that `shoal setup` installs, then the system's Node if it is 24 or later.
 find_node() {
   for node in "$root/node_modules/.bin/node" "$root/node_modules/node/bin/node" "$root/../node/bin/node" "$state_lib/node_modules/.bin/node"; do
     [ ! -x "$node" ] || return 0
   done
   node=$(command -v node) && "$node" -e 'process.exit(parseInt(process.versions.node) < 24)' 2>/dev/null
 }
-need_node() { find_node || die "Node 24 is not installed, because npm install scripts were disabled: run \"shoal setup\" as root"; }
+need_node() { find_node || die "Node 24 is not installed, because npm skipped its optional download: run \"shoal setup\" as root"; }
 
 # Sets $lib to the directory of the compiled native code. A package includes that code only for the architecture that it was
 # built on. Elsewhere, it is compiled into $state_lib.
@@ -29,14 +29,25 @@ find_lib() {
 # Reports whether the package includes the native code for this machine. Call find_lib first.
 is_prebuilt() { ! is_checkout && [ "$lib" != "$state_lib" ]; }
 
+# Sets $compiler to the C compiler for the Debian architecture $1.
+find_compiler() {
+  local package=crossbuild-essential-$1
+  case $1 in
+  "$(dpkg --print-architecture)") compiler=cc package=build-essential ;;
+  amd64) compiler=x86_64-linux-gnu-gcc ;;
+  arm64) compiler=aarch64-linux-gnu-gcc ;;
+  esac
+  command -v "$compiler" >/dev/null || die "the package for $1 needs $compiler: run \"apt-get install $package\""
+}
+
 # The Node flags of shoald and the manager.
 # --use-openssl-ca uses the system's root certificates, as Docker does, and loads them on demand. Node's bundled roots and
 # NODE_EXTRA_CA_CERTS would be parsed at startup and kept in memory (1.5 MiB each in shoald and the manager).
 # Do not add V8 flags here. They invalidate the code cache of Node's built-in modules.
 node_flags=(--use-openssl-ca)
 
-# Builds a checkout's JavaScript into the directory $1.
-build_into() { "$node" "${node_flags[@]}" --disable-warning=ExperimentalWarning "$root/deploy/build.ts" "$1"; }
+# Builds a checkout's JavaScript into the directory $1. Further arguments are flags of build.ts.
+build_into() { "$node" "${node_flags[@]}" --disable-warning=ExperimentalWarning "$root/deploy/build.ts" "$@"; }
 
 # Sets $build to the directory of the bundled programs (see build.ts).
 find_build() {

@@ -1,15 +1,22 @@
 #!/usr/bin/env bash
-# release.sh [--snapshot] [DIRECTORY]
-# Builds the npm tarball, the Debian package for this machine's architecture and SHA256SUMS in DIRECTORY (default:
+# release.sh [--snapshot] [--arch amd64|arm64] [DIRECTORY]
+# Builds the client, the npm package for hosts, the Debian packages for amd64 and arm64, and SHA256SUMS in DIRECTORY (default:
 # dist-release). The working tree must be clean, and CHANGELOG.md must have a section for the version. --snapshot skips
-# both checks, for test builds.
+# both checks, for test builds. --arch builds only one Debian package.
 program=release
 . "$(dirname "$(readlink -f "${BASH_SOURCE[0]}")")/common.sh"
 set -euo pipefail
 cd "$root"
-snapshot=''
-if [ "${1:-}" = --snapshot ]; then snapshot=yes; shift; fi
-[[ $# -le 1 && ${1:-} != -* ]] || die "usage: npm run release -- [--snapshot] [DIRECTORY]"
+usage="usage: npm run release -- [--snapshot] [--arch amd64|arm64] [DIRECTORY]"
+snapshot='' architectures=(amd64 arm64)
+while [[ ${1:-} == -* ]]; do
+  case "$1 ${2:-}" in
+  '--snapshot '*) snapshot=yes; shift ;;
+  '--arch amd64' | '--arch arm64') architectures=("$2"); shift 2 ;;
+  *) die "$usage" ;;
+  esac
+done
+[ $# -le 1 ] || die "$usage"
 out=${1:-dist-release}
 version=$(package_version)
 
@@ -20,12 +27,18 @@ if [ -z "$snapshot" ]; then
 fi
 # Files from another build would not be covered by SHA256SUMS.
 [ ! -e "$out" ] || [ -z "$(ls -A "$out")" ] || die "$out is not an empty directory: remove it, or name another directory"
+for arch in "${architectures[@]}"; do find_compiler "$arch"; done
+need_node
 
 # Build in a temporary directory, so that a failure leaves no partial release.
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
-npm pack --loglevel=error --pack-destination "$work" >/dev/null
-SHOAL_DEB_TARBALL=$work/shoal-$version.tgz bash deploy/debian/build.sh '' "$work" >/dev/null
+"$node" --disable-warning=ExperimentalWarning deploy/client/build.ts "$work/client"
+npm pack --loglevel=error --pack-destination "$work" . "$work/client" >/dev/null
+rm -r "$work/client"
+for arch in "${architectures[@]}"; do
+  SHOAL_DEB_TARBALL=$work/shoal-$version.tgz bash deploy/debian/build.sh "$arch" "$work" >/dev/null
+done
 (cd "$work" && sha256sum shoal* >SHA256SUMS)
 mkdir -p "$out"
 mv "$work"/* "$out"

@@ -91,12 +91,12 @@ if is_checkout; then
     if [ ! -e "$stamp" ] || ! cmp -s <(names package-lock.json) <(names "$stamp"); then
       echo "setup: installing npm packages" >&2
       # The build needs esbuild, which npm would omit with NODE_ENV=production.
-      npm ci --include=dev --fetch-retries=5 --no-audit --no-fund --loglevel=error >&2
+      npm ci --include=dev --include=optional --fetch-retries=5 --no-audit --no-fund --loglevel=error >&2
     fi
     cp package-lock.json "$stamp"
   fi
 elif ! find_node; then
-  # npm ran with install scripts disabled, so Node is missing. The platform-specific Node package needs no install script.
+  # npm ran without install scripts or optional dependencies, so Node is missing. The platform-specific Node package needs no install script.
   case $(uname -m) in x86_64) arch=x64 ;; aarch64) arch=arm64 ;; *) arch=$(uname -m) ;; esac
   version=$(sed -n 's/^ *"node": "\([0-9.]*\)",*$/\1/p' package.json)
   echo "setup: installing Node $version" >&2

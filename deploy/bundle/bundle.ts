@@ -5,7 +5,7 @@ import { fileURLToPath } from 'node:url';
 import { Script } from 'node:vm';
 import { type BuildOptions, build, type Plugin } from 'esbuild';
 import { writeOutput } from '../output.ts';
-import { type BundleIndex, packOrigin, WORD_BYTES } from './format.ts';
+import { type BundleIndex, OWN_TARGET, packOrigin, WORD_BYTES } from './format.ts';
 
 /** Packages that only optional features load. They stay in `node_modules`, so that they cost nothing until then. */
 const EXTERNAL = ['@grpc/proto-loader', '@nats-io/*', 'ioredis', 'openid-client'];
@@ -54,6 +54,8 @@ async function bundleProgram(
   const { outputFiles } = await build({
     ...COMMON,
     absWorkingDir: root,
+    // The client package runs on the user's Node.
+    ...(program.startsWith('cli/') && { target: 'node22' }),
     entryPoints: [program],
     outfile: 'bundle.js',
     external: EXTERNAL,
@@ -116,7 +118,7 @@ function bundleFile(source: string, sourceMap: string): Buffer {
     sourceBytes: source.length,
     lineTableBytes: lineTable.length,
     codeCacheBytes: codeCache.length,
-    arch: process.arch,
+    target: OWN_TARGET,
     files,
   };
   const indexBytes = Buffer.from(JSON.stringify(index));

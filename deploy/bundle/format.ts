@@ -11,12 +11,13 @@ export type BundleIndex = Readonly<{
   sourceBytes: number;
   lineTableBytes: number;
   codeCacheBytes: number;
-  /** The `process.arch` for which the code cache was created. */
-  arch: string;
+  /** The system and architecture for which the code cache was created. */
+  target: string;
   /** The original files, relative to the repository's root. */
   files: readonly string[];
 }>;
 
+export const OWN_TARGET = `${process.platform}-${process.arch}`;
 export const WORD_BYTES = 4;
 const LINE_BITS = 18;
 

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { Script } from 'node:vm';
 import { isMainThread } from 'node:worker_threads';
-import { type BundleIndex, unpackOrigin, WORD_BYTES } from './format.ts';
+import { type BundleIndex, OWN_TARGET, unpackOrigin, WORD_BYTES } from './format.ts';
 
 const path = __filename.replace(/js$/, 'bundle');
 // The file stays open, so that stack traces remain correct after an upgrade has replaced it.
@@ -53,10 +53,10 @@ function describeFrame(frame: NodeJS.CallSite, { sourceBytes, files }: BundleInd
   return text.replace(`${path}:${line}:${frame.getColumnNumber()}`, () => `${file}:${origin.line}`);
 }
 
-function compile({ sourceBytes, lineTableBytes, codeCacheBytes, arch }: BundleIndex): Script {
+function compile({ sourceBytes, lineTableBytes, codeCacheBytes, target }: BundleIndex): Script {
   const source = mapSource(sourceBytes) ?? read(0, sourceBytes).toString('latin1');
   // V8 ignores a code cache from another version or for other flags.
-  const cache = arch === process.arch && read(sourceBytes + lineTableBytes, codeCacheBytes);
+  const cache = target === OWN_TARGET && read(sourceBytes + lineTableBytes, codeCacheBytes);
   return new Script(source, { filename: path, ...(cache && { cachedData: cache }) });
 }
 

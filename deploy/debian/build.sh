@@ -1,47 +1,50 @@
 #!/usr/bin/env bash
 # build.sh [amd64|arm64] [DIRECTORY]
 # Builds shoal_VERSION_ARCH.deb, which bundles Node, in DIRECTORY (default: dist-debian). Building for another architecture
-# requires a cross-compiler, for example gcc-aarch64-linux-gnu for arm64. If $SHOAL_DEB_TARBALL is the absolute path of this
+# requires a cross-compiler, for example crossbuild-essential-arm64. If $SHOAL_DEB_TARBALL is the absolute path of this
 # checkout's npm tarball, the script uses it instead of packing again.
 program=build.sh
 . "$(dirname "$(readlink -f "${BASH_SOURCE[0]}")")/../common.sh"
 set -euo pipefail
 cd "$root"
 is_checkout || die "this script must run in a clone of the repository"
-own=$(dpkg --print-architecture)
-arch=${1:-$own}
+arch=${1:-$(dpkg --print-architecture)}
 out=$(mkdir -p "${2:-dist-debian}" && cd "${2:-dist-debian}" && pwd)
 case $arch in
-amd64) machine=x86_64 node_arch=x64 compiler=x86_64-linux-gnu-gcc ;;
-arm64) machine=aarch64 node_arch=arm64 compiler=aarch64-linux-gnu-gcc ;;
+amd64) machine=x86_64 node_arch=x64 ;;
+arm64) machine=aarch64 node_arch=arm64 ;;
 *) die "unknown architecture \"$arch\": use amd64 or arm64" ;;
 esac
-[ "$arch" != "$own" ] || compiler=cc
-command -v "$compiler" >/dev/null || die "$compiler is missing: install gcc-${compiler%-gcc}"
+find_compiler "$arch"
 version=$(package_version)
 node_version=$(sed -n 's/^ *"node": "\([0-9.]*\)",*$/\1/p' package.json)
-export PATH="$root/node_modules/.bin:$PATH"
+need_node
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 tree=$work/tree lib=$work/tree/usr/lib/shoal
 mkdir -p "$lib" "$tree"/{DEBIAN,usr/bin,etc/shoal,lib/systemd/system,usr/share/{doc/shoal,man/man1,man/man8}}
 
 # Start from the contents of the npm package, and remove the files that only an npm installation needs.
-[ -n "${SHOAL_DEB_TARBALL:-}" ] || npm pack --silent --pack-destination "$work" >/dev/null
+[ -n "${SHOAL_DEB_TARBALL:-}" ] || npm pack --loglevel=error --pack-destination "$work" >/dev/null
 tar -xf "${SHOAL_DEB_TARBALL:-$work/shoal-$version.tgz}" -C "$lib" --strip-components=1
 for other in x86_64 aarch64; do [ $other = $machine ] || rm -rf "${lib:?}/dist/$other"; done
 # For the architecture of the npm package, this only replaces the copies of the binary with links.
 SHOAL_CC=$compiler sh "$lib/native/build.sh" "$lib/dist/$machine"
-rm -rf "$lib"/deploy/{package.sh,debian}
-npm pack --silent --pack-destination "$work" "node-linux-$node_arch@$node_version" >/dev/null
+rm -rf "$lib"/deploy/{package.sh,prepare.js,debian}
+# The checkout already has Node for its own architecture.
+runtime=node_modules/node/node_modules/node-linux-$node_arch
+if ! grep -qs "\"version\": *\"v\?$node_version\"" "$runtime/package.json"; then
+  npm pack --loglevel=error --pack-destination "$work" "node-linux-$node_arch@$node_version" >/dev/null
+  tar -xf "$work"/node-linux-*.tgz -C "$work"
+  runtime=$work/package
+fi
 mkdir -p "$lib/node_modules/node"
-tar -xf "$work"/node-linux-*.tgz -C "$lib/node_modules/node" --strip-components=1
-rm -rf "$lib"/node_modules/node/{include,share,CHANGELOG.md}
+cp -r "$runtime"/{bin,LICENSE,README.md,package.json} "$lib/node_modules/node"
 for name in shoal shoald; do ln -s "../lib/shoal/deploy/$name" "$tree/usr/bin/$name"; done
 
 sh deploy/systemd/unit.sh /usr/lib/shoal >"$tree/lib/systemd/system/shoald.service"
 cp deploy/debian/shoald.yaml "$tree/etc/shoal/shoald.yaml"
-node --disable-warning=ExperimentalWarning deploy/debian/manual.ts "$tree/usr/share"
+"$node" --disable-warning=ExperimentalWarning deploy/debian/manual.ts "$tree/usr/share"
 gzip -9n "$tree"/usr/share/man/man*/*
 gzip -9nc CHANGELOG.md >"$tree/usr/share/doc/shoal/changelog.gz"
 {

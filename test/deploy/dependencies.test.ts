@@ -9,9 +9,7 @@ test('every runtime dependency is bundled, because the Debian package contains n
     dependencies: Record<string, string>;
     bundleDependencies: string[];
   };
-  // Node depends on the architecture. npm installs it, and the Debian build adds it.
-  const expected = Object.keys(dependencies).filter((name) => name !== 'node');
-  t.deepEqual(bundleDependencies.toSorted(), expected.toSorted());
+  t.deepEqual(bundleDependencies.toSorted(), Object.keys(dependencies).toSorted());
 });
 
 test("the Debian package neither requires nor recommends a package with Docker's daemon", (t) => {

@@ -28,6 +28,7 @@ const CASES: Readonly<Record<string, Case>> = {
     args: ['out'],
     error: /out is not an empty directory/,
   },
+  'an unknown architecture': { args: ['--snapshot', '--arch', 'mips'], error: /usage/ },
   'an unknown flag': { args: ['--force'], error: /usage/ },
 };
 

@@ -44,7 +44,8 @@ test.before(async () => {
   prefix = join(folder, 'prefix');
   release = join(folder, 'release');
   const fast = { SHOAL_DEB_COMPRESSION: 'none' };
-  await run('npm', ['run', 'release', '--', '--snapshot', release], fast);
+  const arch = (await run('dpkg', ['--print-architecture'])).trim();
+  await run('npm', ['run', 'release', '--', '--snapshot', '--arch', arch, release], fast);
   artifacts = (await readdir(release)).sort();
   const [, tarball = ''] = artifacts;
   const quiet = ['--no-audit', '--no-fund', '--fetch-retries=5'];
@@ -55,8 +56,11 @@ test.after.always(async () => {
   await rm(folder, { recursive: true, force: true });
 });
 
-test.serial('a release has the two packages and their checksums', async (t) => {
-  t.regex(artifacts.join(' '), /^SHA256SUMS shoal-([0-9.]+)\.tgz shoal_\1_\w+\.deb$/);
+test.serial('a release has the packages and their checksums', async (t) => {
+  t.regex(
+    artifacts.join(' '),
+    /^SHA256SUMS shoal-([0-9.]+)\.tgz shoal-client-\1\.tgz shoal_\1_\w+\.deb$/,
+  );
   const verified = await run('env', ['-C', release, 'LC_ALL=C', 'sha256sum', '-c', 'SHA256SUMS']);
   t.deepEqual(
     verified.trim().split('\n').sort(),
@@ -120,7 +124,7 @@ test.serial(
   'the Debian package contains working binaries, man pages, completions and its own settings',
   async (t) => {
     unpacked = join(folder, 'unpacked');
-    const [, , name = ''] = artifacts;
+    const [, , , name = ''] = artifacts;
     t.regex(name, /^shoal_[0-9.]+_(amd64|arm64)\.deb$/);
     const deb = join(release, name);
     await run('dpkg-deb', ['--extract', deb, unpacked]);

@@ -1,0 +1,24 @@
+#!/usr/bin/env node
+// The `shoal` command of the client package, in place of the shell script deploy/shoal.
+const { engines } = require('../package.json');
+
+const versionOf = (text) => text.match(/\d+/g).map(Number);
+const [major, minor] = versionOf(process.versions.node);
+const [minMajor, minMinor] = versionOf(engines.node);
+const command = process.argv[2];
+
+function fail(message) {
+  console.error(`shoal: ${message}`);
+  process.exitCode = 1;
+}
+
+if ((major - minMajor || minor - minMinor) < 0) {
+  fail(`this is Node ${process.versions.node}: install Node ${minMajor}.${minMinor} or later`);
+} else if (command === 'setup' || command === 'local') {
+  fail(
+    `"shoal ${command}" runs only on a Linux host with the server package, and this is the client. ` +
+      'To set up a server, run "shoal cluster init USER@HOST".',
+  );
+} else {
+  require('../dist/cli/main.js');
+}
