@@ -1,4 +1,5 @@
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
+import { glob, readFile } from 'node:fs/promises';
 import { request } from 'node:http';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
@@ -10,6 +11,7 @@ export { until };
 
 const ROOT = fileURLToPath(new URL('../../../', import.meta.url));
 const LOCAL_CLUSTER = `${ROOT}deploy/local-cluster`;
+const STATE = process.env.SHOAL_LOCAL_STATE ?? '/var/lib/shoal-local';
 export const IMAGE_TAR = `${ROOT}node_modules/.cache/shoal/web.tar`;
 export const IMAGE = 'shoal-web:1';
 /** A page in the test image that identifies the responding task. */
@@ -23,6 +25,8 @@ const OVERTAKEN = /update out of sequence/;
  * cause this.
  */
 const OTHERS_UNHEARD = /can't remove member from the raft/;
+/** The report of a failed check in V8 or Node, or of an exhausted heap. */
+const ABORT = /^(# Fatal error in |FATAL ERROR: | {2}# {2}Assertion failed: )(.*\n){0,12}/m;
 
 export type Host = Readonly<{ name: string; address: string; socket: string }>;
 export type Answer = Readonly<{ status: number; body: unknown; text: string }>;
@@ -93,8 +97,18 @@ export class TestCluster {
     if (code !== 0) throw new Error(`image load on ${host.name}: ${stderr}`);
   }
 
+  /** Removes the cluster. Throws if a daemon has aborted, which a test would otherwise miss because it is restarted. */
   async down(): Promise<void> {
-    await this.local('down');
+    const aborts: string[] = [];
+    try {
+      for await (const log of glob(`${STATE}/${this.name}/h*/shoald.log`)) {
+        const [report] = ABORT.exec(await readFile(log, 'utf8')) ?? [];
+        if (report !== undefined) aborts.push(`${log}:\n${report}`);
+      }
+    } finally {
+      await this.local('down');
+    }
+    if (aborts.length > 0) throw new Error(`a daemon aborted\n${aborts.join('\n')}`);
   }
 
   /** Provisions hosts for node autoscaling until the returned process is killed. */
