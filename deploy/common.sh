@@ -43,8 +43,10 @@ find_compiler() {
 # The Node flags of shoald and the manager.
 # --use-openssl-ca uses the system's root certificates, as Docker does, and loads them on demand. Node's bundled roots and
 # NODE_EXTRA_CA_CERTS would be parsed at startup and kept in memory (1.5 MiB each in shoald and the manager).
-# Do not add V8 flags here. They invalidate the code cache of Node's built-in modules.
-node_flags=(--use-openssl-ca)
+# --no-memory-reducer leaves idle garbage collection to shared/process/idle-trim.ts. Changing the reducer's flags at
+# run time instead can abort the process.
+# Most other V8 flags would invalidate the code cache of Node's built-in modules.
+node_flags=(--use-openssl-ca --no-memory-reducer)
 
 # Builds a checkout's JavaScript into the directory $1. Further arguments are flags of build.ts.
 build_into() { "$node" "${node_flags[@]}" --disable-warning=ExperimentalWarning "$root/deploy/build.ts" "$@"; }

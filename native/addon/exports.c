@@ -9,7 +9,10 @@ static void export_function(napi_env env, napi_value exports, const char *name, 
 __attribute__((visibility("default"))) int32_t node_api_module_get_api_version_v1(void) { return 8; }
 
 __attribute__((visibility("default"))) napi_value napi_register_module_v1(napi_env env, napi_value exports) {
-  if (can_collect()) export_function(env, exports, "collect", collect_garbage);
+  if (can_collect()) {
+    export_function(env, exports, "collect", collect_garbage);
+    export_function(env, exports, "startCollection", start_collection);
+  }
   export_function(env, exports, "mallocTrim", trim_memory);
   export_function(env, exports, "mapSource", map_source);
   export_function(env, exports, "takeDescriptor", take_descriptor);

@@ -4,7 +4,8 @@
  * image import buffers) as long as one allocation above them is in use. In shoald, that was 13 MiB after an import of 2
  * MiB.
  *
- * collect() triggers a garbage collection by reporting critical memory pressure to V8.
+ * collect() runs a garbage collection by reporting critical memory pressure to V8. startCollection() reports moderate
+ * pressure, which starts an incremental one.
  *
  * mapSource(fd, length) returns the start of an ASCII file as a string that is backed by a mapping of the file, or
  * undefined. It works once per process. mallocTrim() also releases the resident pages of that mapping. */
@@ -20,13 +21,23 @@ enum { PRESSURE_NONE, PRESSURE_MODERATE, PRESSURE_CRITICAL };
 
 bool can_collect(void) { return current_isolate != NULL && set_pressure != NULL; }
 
+static napi_value report_pressure(int level) {
+  void *isolate = current_isolate();
+  set_pressure(isolate, level);
+  set_pressure(isolate, PRESSURE_NONE);
+  return NULL;
+}
+
 napi_value collect_garbage(napi_env env, napi_callback_info info) {
   (void)env;
   (void)info;
-  void *isolate = current_isolate();
-  set_pressure(isolate, PRESSURE_CRITICAL);
-  set_pressure(isolate, PRESSURE_NONE);
-  return NULL;
+  return report_pressure(PRESSURE_CRITICAL);
+}
+
+napi_value start_collection(napi_env env, napi_callback_info info) {
+  (void)env;
+  (void)info;
+  return report_pressure(PRESSURE_MODERATE);
 }
 
 static char *source;

@@ -1,125 +1,83 @@
-/** CPU usage, as a fraction of a core, up to which a thread counts as idle. An idle manager stays below 0.03. */
-const IDLE_RATIO = 0.1;
-/**
- * Number of consecutive checks at which a thread must be idle before the first garbage collection, so that a pause
- * between two requests does not trigger one.
- */
-const IDLE_CHECKS = 2;
-/**
- * Factor by which the required idle time grows before each further garbage collection. A collection costs about 0.1 s
- * of CPU.
- */
-const BACKOFF_FACTOR = 4;
-const MAX_IDLE_CHECKS = 256;
-/** Factor by which idle checks become less frequent after the first garbage collection of an idle period. */
-const RESTED_CHECKS = 3;
+// Decides when a thread releases its unused memory. It does so as soon as a burst of work has ended, and within a budget
+// that is proportional to its CPU time. This replaces V8's memory reducer, which would repeat every collection twice.
+
+export const CHECK_MS = 2_000;
+/** CPU time between two checks above which a thread is busy. The manager of a small, idle cluster uses about 5 ms. */
+const BUSY_CPU_MS = 60;
+/** CPU time that earns one collection. This limits collections to about a sixth of the thread's CPU time. */
+const CPU_MS_PER_COLLECTION = 500;
+/** Number of collections that a thread can save up. It starts with that many. */
+const MAX_BUDGET = 5;
 /** Minimum amount of potentially reclaimable memory that justifies the pause of a collection. */
 const MIN_RECLAIMABLE_BYTES = 3 * 2 ** 20;
 /**
- * Growth between two checks that indicates a burst of work, even if it used little CPU. An image import is an example.
- * Memory from a burst is released without waiting for the backoff.
- */
-const BURST_BYTES = 6 * 2 ** 20;
-/**
- * Maximum number of bursts that skip the backoff until the memory stays low after a collection. Under a light but steady
- * load, memory grows back after every collection, which would otherwise cause a pause at every check.
- */
-const MAX_BURSTS = 2;
-/**
- * Above this live heap size, garbage collection is left to V8, because the pause would delay incoming requests for too
- * long. Garbage adds little to the pause, so a heap that a burst has inflated is collected regardless of its total
- * size.
+ * Above this live heap size, the pause of a full collection would delay incoming requests for too long. Garbage adds
+ * little to the pause, so a heap that a burst has inflated is collected regardless of its total size.
  */
 const MAX_LIVE_BYTES = 96 * 2 ** 20;
-
 /**
- * A measurement of one thread. `busyRatio` is its CPU usage as a fraction of a core. `heldBytes` is the memory that it
- * holds, possibly unused. This exceeds `heapBytes` if it includes buffers.
+ * A thread that is never idle or has a large heap collects incrementally instead: at most every `checks` checks, after
+ * its heap has grown by the factor `growth`, and not during heavy work.
  */
-export type MemorySample = Readonly<{
-  busyRatio: number;
-  heapBytes: number;
-  heldBytes: number;
-  /** Number of intervals of the periodic idle check that this sample covers. */
-  checks?: number;
-}>;
+const INCREMENTAL = { checks: 50, growth: 1.25, maxCpuMs: CHECK_MS / 4 } as const;
 
-/**
- * The state that is kept between a thread's periodic idle checks:
- * - `collections`: the number of garbage collections since the thread was last busy.
- * - `bursts`: the number of bursts that skipped the backoff since the memory was last near `settledBytes`.
- * - `idleChecks`: the number of consecutive idle checks since the last collection.
- * - `settledBytes`: the memory held after the last collection, or 0 before the first.
- * - `previousBytes`: the memory held at the previous check, or undefined if that check collected.
- * - `liveBytes`: the heap size after the last collection, or undefined before the first.
- */
+/** `heldBytes` is the memory that a thread holds, possibly unused. It exceeds `heapBytes` if it includes buffers. */
+export type MemoryUsage = Readonly<{ heapBytes: number; heldBytes: number }>;
+
+/** `cpuMs` is the CPU time since the previous check. `isAtWork` reports work that uses little CPU on this thread. */
+export type Sample = MemoryUsage & Readonly<{ cpuMs: number; isAtWork: boolean }>;
+
+/** A full collection pauses the thread for about 0.1 s. An incremental one runs between its other tasks. */
+export type Collection = 'full' | 'incremental';
+
 export type TrimState = Readonly<{
-  idleChecks: number;
-  collections: number;
-  bursts: number;
-  settledBytes: number;
-  previousBytes: number | undefined;
-  liveBytes: number | undefined;
+  /** Number of collections that the thread can run now. */
+  budget: number;
+  /** Number of consecutive checks since the last collection at which the thread could not pause for a full one. */
+  checks: number;
+  /** Whether the thread has been busy since the last collection. */
+  hasWorked: boolean;
+  /** The lowest usage since the last collection. */
+  settled: MemoryUsage;
 }>;
 
 export const TRIM_START: TrimState = {
-  idleChecks: 0,
-  collections: 0,
-  bursts: 0,
-  settledBytes: 0,
-  previousBytes: undefined,
-  liveBytes: undefined,
+  budget: MAX_BUDGET,
+  checks: 0,
+  hasWorked: true,
+  settled: { heapBytes: Infinity, heldBytes: 0 },
 };
 
-/** Returns the number of check intervals to sleep before the next check. */
-export function checksUntilNext({ collections }: TrimState): number {
-  return collections === 0 ? 1 : RESTED_CHECKS;
-}
+const isBusy = ({ cpuMs, isAtWork }: Sample): boolean => isAtWork || cpuMs > BUSY_CPU_MS;
 
-/**
- * Decides whether to run a garbage collection now. The thread must have been idle for long enough, and its memory must
- * have grown since the last collection.
- */
-export function decideTrim(
-  state: TrimState,
-  { busyRatio, heapBytes, heldBytes, checks = 1 }: MemorySample,
-): Readonly<{ state: TrimState; collect: boolean }> {
-  if (busyRatio > IDLE_RATIO) {
-    return { state: { ...state, idleChecks: 0, collections: 0 }, collect: false };
-  }
-  const { settledBytes } = state;
-  const { collections, bursts } = backoffAfter(state, heldBytes);
-  const idleChecks = state.idleChecks + checks;
-  const due = Math.min(MAX_IDLE_CHECKS, IDLE_CHECKS * BACKOFF_FACTOR ** collections);
-  const isWorthTrimming = heldBytes >= settledBytes + MIN_RECLAIMABLE_BYTES;
-  const liveBytes = Math.min(state.liveBytes ?? heapBytes, heapBytes);
-  if (idleChecks < due || liveBytes > MAX_LIVE_BYTES || !isWorthTrimming) {
-    return {
-      state: { ...state, idleChecks, collections, bursts, previousBytes: heldBytes },
-      collect: false,
-    };
-  }
+const canPause = ({ settled }: TrimState, sample: Sample): boolean =>
+  !isBusy(sample) && Math.min(settled.heapBytes, sample.heapBytes) <= MAX_LIVE_BYTES;
+
+export function afterCheck(state: TrimState, sample: Sample): TrimState {
   return {
-    state: {
-      ...state,
-      idleChecks: 0,
-      collections: collections + 1,
-      bursts,
-      previousBytes: undefined,
+    budget: Math.min(MAX_BUDGET, state.budget + sample.cpuMs / CPU_MS_PER_COLLECTION),
+    checks: canPause(state, sample) ? 0 : state.checks + 1,
+    hasWorked: state.hasWorked || isBusy(sample),
+    settled: {
+      heapBytes: Math.min(state.settled.heapBytes, sample.heapBytes),
+      heldBytes: Math.min(state.settled.heldBytes, sample.heldBytes),
     },
-    collect: true,
   };
 }
 
-/** Returns the backoff counters after an idle check. A burst resets the backoff. */
-function backoffAfter(
-  state: TrimState,
-  heldBytes: number,
-): Pick<TrimState, 'collections' | 'bursts'> {
-  const { collections, bursts, settledBytes, previousBytes = settledBytes } = state;
-  if (heldBytes - settledBytes < MIN_RECLAIMABLE_BYTES) return { collections, bursts: 0 };
-  const isBurst = heldBytes - previousBytes >= BURST_BYTES;
-  return isBurst && collections > 0 && bursts < MAX_BURSTS
-    ? { collections: 0, bursts: bursts + 1 }
-    : { collections, bursts };
+export function afterCollection({ budget }: TrimState, settled: MemoryUsage): TrimState {
+  return { budget: budget - 1, checks: 0, hasWorked: false, settled };
+}
+
+export function dueCollection(state: TrimState, sample: Sample): Collection | undefined {
+  const { budget, checks, hasWorked, settled } = state;
+  // The garbage of heartbeats and timers is collected only from a full budget, so that the next burst finds some left.
+  if (budget < (hasWorked ? 1 : MAX_BUDGET)) return undefined;
+  if (sample.heldBytes - settled.heldBytes < MIN_RECLAIMABLE_BYTES) return undefined;
+  if (canPause(state, sample)) return 'full';
+  const isDue =
+    checks >= INCREMENTAL.checks &&
+    sample.heapBytes >= settled.heapBytes * INCREMENTAL.growth &&
+    sample.cpuMs <= INCREMENTAL.maxCpuMs;
+  return isDue ? 'incremental' : undefined;
 }

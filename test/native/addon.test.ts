@@ -28,3 +28,30 @@ test("the addon collects a thread's garbage in one pass and releases the memory"
   t.true(after < before / 2, `${before} -> ${after} bytes`);
   t.is(collections, 1);
 });
+
+/** Prints the resident heap size before an incremental collection and once it has halved. */
+const INCREMENTAL_SCRIPT = `
+const addon = { exports: {} };
+process.dlopen(addon, process.argv[1]);
+const heapBytes = () => require('node:v8').getHeapStatistics().total_physical_size;
+let garbage = Array.from({ length: 600_000 }, (_, i) => ({ i }));
+addon.exports.collect();
+garbage = undefined;
+const before = heapBytes();
+addon.exports.startCollection();
+const started = heapBytes();
+const timer = setInterval(() => {
+  if (heapBytes() > before / 2) return;
+  clearInterval(timer);
+  console.log(before, started);
+}, 50);
+`;
+
+test('the addon starts a collection that finishes while the thread is idle', async (t) => {
+  const addon = await sanitized('shoal-native.node');
+  const options = { env: await sanitizedAddonEnv(), timeout: 60_000 };
+  const args = ['--no-memory-reducer', '-e', INCREMENTAL_SCRIPT, addon];
+  const { stdout } = await promisify(execFile)(process.execPath, args, options);
+  const [before = 0, started = 0] = stdout.trim().split(' ').map(Number);
+  t.true(started > before / 2, `${before} -> ${started} bytes`);
+});

@@ -25,7 +25,7 @@ const ROOT = fileURLToPath(new URL('../../..', import.meta.url));
 const COMPILED = join(ROOT, 'node_modules/.cache/shoal/scale');
 const PROBE = fileURLToPath(new URL('probe.mjs', import.meta.url));
 /** The Node flags of deploy/shoald. */
-const FLAGS = ['--use-openssl-ca'];
+const FLAGS = ['--use-openssl-ca', '--no-memory-reducer'];
 
 export function compile(): void {
   const strip = join(ROOT, 'deploy/strip.ts');

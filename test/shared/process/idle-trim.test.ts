@@ -1,112 +1,91 @@
 import test from 'ava';
 import {
-  checksUntilNext,
-  decideTrim,
+  afterCheck,
+  afterCollection,
+  CHECK_MS,
+  dueCollection,
   TRIM_START,
-  type TrimState,
 } from '../../../shared/process/idle-trim.ts';
 
 const MIB = 2 ** 20;
-const idle = { busyRatio: 0.02, heapBytes: 28 * MIB, heldBytes: 90 * MIB };
+const HOUR = 3_600_000 / CHECK_MS;
+const IDLE = { cpuMs: 4, garbageMib: 0 };
+const BURST = { cpuMs: 70, garbageMib: 10 };
+type Check = { cpuMs: number; garbageMib: number; isAtWork?: boolean; live?: number };
+const repeat = (count: number, ...checks: Check[]): Check[] => Array(count).fill(checks).flat();
 
-test('decideTrim() collects after two idle checks, but not after one', (t) => {
-  const first = decideTrim(TRIM_START, idle);
-  t.false(first.collect);
-  t.true(decideTrim(first.state, idle).collect);
-});
-
-test('decideTrim() resets the idle count after a busy check', (t) => {
-  const first = decideTrim(TRIM_START, idle);
-  const busy = decideTrim(first.state, { ...idle, busyRatio: 0.5 });
-  t.false(busy.collect);
-  const again = decideTrim(busy.state, idle);
-  t.false(again.collect);
-  t.true(decideTrim(again.state, idle).collect);
-});
-
-test('decideTrim() skips a thread whose memory has barely grown since the last collection', (t) => {
-  const settled: TrimState = { ...TRIM_START, idleChecks: 2, settledBytes: 88 * MIB };
-  t.false(decideTrim(settled, idle).collect);
-  t.true(decideTrim(settled, { ...idle, heldBytes: 92 * MIB }).collect);
-});
-
-/**
- * Returns the checks at which an idle thread collects garbage. `heldBytes` returns the memory held after a number of
- * collections.
- */
-function collectionsOf(checks: number, heldBytes: (collections: number) => number): number[] {
-  const at: number[] = [];
-  let state = TRIM_START;
-  for (let check = 1; check <= checks; check++) {
-    const sample = { ...idle, heldBytes: heldBytes(at.length) };
-    const judged = decideTrim(state, sample);
-    state = judged.state;
-    if (!judged.collect) continue;
-    at.push(check);
-    state = { ...state, settledBytes: sample.heldBytes };
-  }
-  return at;
+/** Returns the numbers of the checks at which a thread collects. The first check has the garbage of startup. */
+function collections(checks: readonly Check[], liveMib = 28) {
+  let [state, garbage] = [TRIM_START, 10];
+  const usage = (live: number) => ({
+    heapBytes: (live + garbage) * MIB,
+    heldBytes: (live + garbage + 60) * MIB,
+  });
+  return checks.flatMap(({ cpuMs, garbageMib, isAtWork = false, live = liveMib }, index) => {
+    garbage += garbageMib;
+    const sample = { ...usage(live), cpuMs, isAtWork };
+    state = afterCheck(state, sample);
+    const collection = dueCollection(state, sample);
+    if (collection === undefined) return [];
+    garbage = 0;
+    // An incremental collection has not freed anything when it returns.
+    state = afterCollection(state, collection === 'full' ? usage(live) : sample);
+    return [collection === 'full' ? index + 1 : `incremental ${index + 1}`];
+  });
 }
 
-test('decideTrim() collects only once while memory use stays low', (t) => {
-  t.deepEqual(
-    collectionsOf(1_000, () => 90 * MIB),
-    [2],
-  );
+for (const [title, checks, expected] of [
+  ['collects the garbage of startup once', repeat(HOUR * 10, IDLE), [1]],
+  ['waits for the end of a burst', [IDLE, BURST, BURST, IDLE, IDLE], [1, 4]],
+  ['waits for work that uses little CPU', [{ ...IDLE, isAtWork: true }, IDLE], [2]],
+  ['skips a burst that left little garbage', [IDLE, { ...BURST, garbageMib: 2 }, IDLE], [1]],
+  ['stops when its budget is spent', repeat(7, BURST, IDLE), [2, 4, 6, 8, 10]],
+  [
+    'earns a collection with longer work',
+    [...repeat(5, BURST, IDLE), BURST, IDLE, ...repeat(3, BURST), IDLE],
+    [2, 4, 6, 8, 10, 16],
+  ],
+  [
+    'collects a large heap that is mostly garbage',
+    [IDLE, { ...BURST, garbageMib: 200 }, IDLE],
+    [1, 3],
+  ],
+  ['leaves a large heap alone while it does not grow', repeat(HOUR, { ...IDLE, live: 150 }), []],
+  [
+    'collects a large heap incrementally after a burst',
+    [IDLE, { ...BURST, garbageMib: 100 }, ...repeat(HOUR, IDLE)].map((check) => ({
+      ...check,
+      live: 150,
+    })),
+    ['incremental 50'],
+  ],
+  [
+    'collects incrementally during light work that never ends',
+    repeat(120, { cpuMs: 100, garbageMib: 1 }),
+    ['incremental 50', 'incremental 100'],
+  ],
+  ['leaves heavy work to V8', repeat(HOUR, { cpuMs: 1_500, garbageMib: 1 }), []],
+  [
+    'stops pausing once a collection has found the heap large',
+    [IDLE, ...repeat(3, { ...BURST, live: 150 }, { ...IDLE, live: 150 })],
+    [1, 3],
+  ],
+] as const) {
+  test(`an idle thread ${title}`, (t) => t.deepEqual(collections(checks), [...expected]));
+}
+
+test('slow growth is collected rarely, and leaves a budget for the next burst', (t) => {
+  const at = collections([...repeat(HOUR, { ...IDLE, garbageMib: 0.05 }), BURST, IDLE]);
+  t.is(at.length, 16);
+  t.is(at.at(-1), HOUR + 2);
 });
 
-test('decideTrim() quadruples the interval between collections, up to 256 checks', (t) => {
-  t.deepEqual(
-    collectionsOf(1_000, (collections) => (90 + 4 * collections) * MIB),
-    [2, 10, 42, 170, 426, 682, 938],
-  );
-});
-
-test('decideTrim() shortens the interval again after activity', (t) => {
-  const long: TrimState = {
-    ...TRIM_START,
-    idleChecks: 100,
-    collections: 9,
-    settledBytes: 88 * MIB,
-  };
-  const { state } = decideTrim(long, { ...idle, busyRatio: 0.5 });
-  const more = { ...idle, heldBytes: 95 * MIB };
-  t.true(decideTrim(decideTrim(state, more).state, more).collect);
-});
-
-test('decideTrim() skips the backoff after a sudden growth, but not after a gradual one', (t) => {
-  const rested: TrimState = { ...TRIM_START, collections: 3, settledBytes: 90 * MIB };
-  const holding = (mib: number) => ({ ...idle, heldBytes: mib * MIB, checks: 3 });
-  t.true(decideTrim(rested, holding(98)).collect);
-  t.false(decideTrim(decideTrim(rested, holding(94)).state, holding(98)).collect);
-});
-
-test('decideTrim() backs off if the memory grows back after every collection', (t) => {
-  t.deepEqual(
-    collectionsOf(500, (collections) => (90 + 8 * collections) * MIB),
-    [2, 4, 6, 14, 46, 174, 430],
-  );
-});
-
-test('decideTrim() skips the backoff again after the memory has stayed low', (t) => {
-  const rested: TrimState = { ...TRIM_START, collections: 3, bursts: 2, settledBytes: 90 * MIB };
-  const burst = { ...idle, heldBytes: 98 * MIB, checks: 3 };
-  t.false(decideTrim(rested, burst).collect);
-  t.true(decideTrim(decideTrim(rested, idle).state, burst).collect);
-});
-
-test('decideTrim() leaves a large heap to V8, unless most of it is garbage from a burst', (t) => {
-  const { state } = decideTrim(TRIM_START, idle);
-  const large = { ...idle, heapBytes: 200 * MIB, heldBytes: 300 * MIB };
-  t.false(decideTrim(state, large).collect);
-  t.false(decideTrim({ ...state, liveBytes: 150 * MIB }, large).collect);
-  t.true(decideTrim({ ...state, liveBytes: 28 * MIB }, large).collect);
-});
-
-test('an idle thread is checked less often until it becomes busy again', (t) => {
-  const rested: TrimState = { ...TRIM_START, collections: 1, settledBytes: 90 * MIB };
-  t.is(checksUntilNext(TRIM_START), 1);
-  t.is(checksUntilNext(rested), 3);
-  t.is(decideTrim(rested, { ...idle, checks: 5 }).state.idleChecks, 5);
-  t.is(checksUntilNext(decideTrim(rested, { ...idle, busyRatio: 0.5 }).state), 1);
+test('collections stay proportional to the CPU time under any periodic load', (t) => {
+  for (const cpuMs of [10, 50, 100, 1_000]) {
+    for (const pause of [0, 1, 7]) {
+      const checks = repeat(1_000, { cpuMs, garbageMib: 8 }, ...repeat(pause, IDLE));
+      const totalMs = checks.reduce((sum, check) => sum + check.cpuMs, 0);
+      t.true(collections(checks).length <= 5 + totalMs / 500, `${cpuMs} ms, pause ${pause}`);
+    }
+  }
 });
