@@ -50,7 +50,7 @@ const SYNCHRONOUS = [
   'agent/image/io/trust.ts',
   'agent/network/dns/io/{dns-redirect,dns-resolvers}.ts',
   'agent/network/host-routes/io/host-routes.ts',
-  'agent/network/kernel/io/{change-detection,forwarding,network-features,pin-flows}.ts',
+  'agent/network/kernel/io/{change-detection,forwarding,network-features,pin-flows,wireguard-device}.ts',
   'agent/network/overlay/io/wireguard.ts',
   'agent/network/proxy/haproxy/io/open-haproxy.ts',
   'agent/network/proxy/io/{installed-haproxy,launcher,process-tree}.ts',

@@ -101,6 +101,7 @@ export type NodePorts = Readonly<{
   /** Reads the node's certificate and key from disk. */
   storedIdentity: () => Promise<TlsIdentity | undefined>;
   inboundProblem: ExamineDeps['inboundProblem'];
+  meshPeers: ExamineDeps['meshPeers'];
   /** Returns the usage that the driver of a mounted cluster volume reports, if any. */
   volumeUsage: (volumeId: string) => Promise<VolumeSpace | undefined>;
 }>;
@@ -310,6 +311,7 @@ async function engineDeps(
     dnsServers: flags.taskDefaults.nameservers,
     hostRoutes: namedRoutes,
     inboundProblem: node.inboundProblem,
+    meshPeers: node.meshPeers,
     objects: async (signal) => {
       const control = access.controlIfManager(SOCKET_CALLER);
       return (

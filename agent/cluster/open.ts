@@ -92,6 +92,7 @@ async function resume(context: DaemonContext, saved: SavedMembership): Promise<N
     identity: () => membership.member?.identity,
     volumeUsage: async (volumeId) => membership.member?.volumeUsage(volumeId),
     storedIdentity: async () => (await store.load())?.identity,
+    meshPeers: () => membership.member?.meshPeers(),
     inboundProblem: (signal) => membership.member?.inboundProblem(signal),
   };
 }

@@ -5,6 +5,7 @@ import { oneArgument, positiveInteger, UsageError } from '../command-line/argume
 import { command, type Flags, type Group } from '../command-line/command.ts';
 import { readToken } from '../files/io/input-file.ts';
 import { printLine, warn } from '../output/io/output.ts';
+import { update } from './swarm-update.ts';
 
 const ADVERTISE = {
   'advertise-addr': {
@@ -31,10 +32,12 @@ const init = command({
       value: 'PORT',
       about: 'UDP port for overlay network (VXLAN) traffic (default: 4789)',
     },
+    mesh: { about: 'Encrypt the traffic between nodes with a WireGuard mesh' },
   },
   examples: [
     'shoal swarm init',
     'shoal swarm init --advertise-addr 10.0.0.1',
+    'shoal swarm init --mesh',
     'shoal swarm init --listen-addr 0.0.0.0:3377 --data-path-port 4790',
   ],
   async run({ engine, flags }) {
@@ -42,6 +45,7 @@ const init = command({
       ListenAddr: flags['listen-addr'] ?? LISTEN_ADDRESS,
       AdvertiseAddr: flags['advertise-addr'] ?? '',
       DataPathPort: positiveInteger('--data-path-port', flags['data-path-port']),
+      ...(flags.mesh && { Spec: { Mesh: { Enabled: true } } }),
     });
     printLine(
       `This node (${id}) is the first manager of a new cluster. To add nodes, run "shoal swarm join-token worker|manager".`,
@@ -163,5 +167,5 @@ const leave = command({
 export const swarm: Group = {
   name: 'swarm',
   about: 'Manage cluster membership',
-  commands: [init, join, joinToken, unlockKey, unlock, leave],
+  commands: [init, update, join, joinToken, unlockKey, unlock, leave],
 };

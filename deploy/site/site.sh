@@ -40,13 +40,13 @@ host_zone() {
 
 set_zone() { # set_zone HOST=ZONE
   local h=${1%%=*} zone=${1#*=}
-  [[ $h =~ ^h[1-9][0-9]?$ && $zone =~ ^(lan|rack|nat|slow|outbound)$ ]] ||
-    die "invalid --zone '$1': expected HOST=ZONE with the zone lan, rack, nat, slow or outbound"
+  [[ $h =~ ^h[1-9][0-9]?$ && $zone =~ ^(lan|rack|nat|slow|outbound|outbound2)$ ]] ||
+    die "invalid --zone '$1': expected HOST=ZONE with the zone lan, rack, nat, slow, outbound or outbound2"
   [ ! -e "/run/netns/$(host_ns "$h")" ] || [ "$(host_zone "$h")" = "$zone" ] || die "stop host $h before you change its zone"
   echo "$zone" >"$site_dir/$h.zone"
 }
 
-zone_number() { case $1 in services) echo 0 ;; lan) echo 1 ;; rack) echo 2 ;; nat) echo 3 ;; slow) echo 4 ;; outbound) echo 5 ;; esac; }
+zone_number() { case $1 in services) echo 0 ;; lan) echo 1 ;; rack) echo 2 ;; nat) echo 3 ;; slow) echo 4 ;; outbound) echo 5 ;; outbound2) echo 6 ;; esac; }
 zone_router() { if [ "$1" = slow ]; then echo "$branch"; else echo "$router"; fi; }
 has_ipv6() { [[ $1 =~ ^(services|lan|rack)$ ]]; }
 machine_ns() { if [ "$1" = router ]; then echo "$router"; else host_ns "$1"; fi; }
@@ -86,7 +86,7 @@ create_routers() {
     in_machine $machine sysctl -qew net.ipv4.ip_forward=1 net.ipv6.conf.all.forwarding=1 net.ipv6.conf.default.accept_dad=0 \
       net.bridge.bridge-nf-call-iptables=0 net.bridge.bridge-nf-call-ip6tables=0
   done
-  for zone in services lan rack nat slow outbound; do
+  for zone in services lan rack nat slow outbound outbound2; do
     z=$(zone_number $zone)
     {
       # Without an address of its own, a bridge changes its MAC address when a host stops.
@@ -145,13 +145,14 @@ table ip site {
     type nat hook postrouting priority srcnat
     iifname "nat" snat ip prefix to $public_prefix.0/24
     iifname "outbound" snat to 198.51.100.1
+    iifname "outbound2" snat to 198.51.100.2
   }
   chain transit {
     type filter hook forward priority filter
     ct state established,related accept
     ip saddr . ip daddr { $(seq 253 | sed 's/.*/10.0.3.& . 10.0.3.&,/' | xargs) } drop
     oifname "nat" ct status dnat accept
-    oifname { "nat", "outbound" } drop
+    oifname { "nat", "outbound", "outbound2" } drop
   }
 }
 END

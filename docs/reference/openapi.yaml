@@ -6333,6 +6333,26 @@ components:
             OutwardOnly:
               description: True if the node can only connect outward, for example behind NAT.
               type: boolean
+            Mesh:
+              description: Present while the cluster uses the mesh, or switches to or from it.
+              type: object
+              properties:
+                Addr:
+                  description: The node's address inside the mesh.
+                  type: string
+                Phase:
+                  description: 'The step of a switch that the node has applied: `off`, `prepared`, `sending` or `enforced`.'
+                  type: string
+                MeshProblem:
+                  description: Why a switch to the mesh waits for the node.
+                  type: string
+                UnderlayProblem:
+                  description: Why the node cannot do without the mesh.
+                  type: string
+              required:
+                - Addr
+                - Phase
+              additionalProperties: true
             DownRule:
               description: The rule that set the deadline of a node that is down, such as `missed-heartbeats`.
               type: string

@@ -85,6 +85,7 @@ export class AssignmentIndex implements TopicContent {
   readonly #tasksOn = new Map<string, ShortIds>();
   readonly #hosts = new ShortIds();
   readonly #ingress = new Set<string>();
+  #meshNodes = 0;
   readonly #samplings: Samplings;
   readonly #proxy: ProxyItems;
   readonly #encoded = new EncodedItems();
@@ -113,7 +114,10 @@ export class AssignmentIndex implements TopicContent {
     for (const network of view.all('network')) {
       if (isIngress(network)) this.#ingress.add(network.id);
     }
-    for (const node of view.all('node')) if (hostOf(node) !== undefined) this.#hosts.add(node.id);
+    for (const node of view.all('node')) {
+      if (hostOf(node) !== undefined) this.#hosts.add(node.id);
+      if (node.mesh !== undefined) this.#meshNodes += 1;
+    }
     for (const service of view.all('service')) {
       for (const id of networksWithVip(service)) member(this.#servicesOn, id, service.id);
       this.#samplings.changed(service.id, undefined, service);
@@ -155,14 +159,14 @@ export class AssignmentIndex implements TopicContent {
     for (const id of this.#configs.objectsOf(nodeId)) yield keyOf.config(id);
     for (const id of this.#samplings.servicesOf(nodeId)) yield keyOf.sampling(id);
     yield* volumeKeysOf(this.#view, nodeId);
-    if (this.#ingress.size === 0) for (const id of this.#peersOf(nodeId)) yield keyOf.host(id);
+    if (!this.#sharesHosts) for (const id of this.#peersOf(nodeId)) yield keyOf.host(id);
   }
 
   /** Returns the topics that the node follows, with the hosts topic first. */
   topicsOf(nodeId: string): readonly string[] {
     const networks = new Set([...this.#ingress, ...this.#networks.objectsOf(nodeId)]);
     const topics = Array.from(networks, keyOf.network);
-    return this.#ingress.size > 0 ? [HOSTS_TOPIC, ...topics] : topics;
+    return this.#sharesHosts ? [HOSTS_TOPIC, ...topics] : topics;
   }
 
   /** `features` are those of the node's session, which can be fewer than the stored ones after a downgrade. */
@@ -174,7 +178,7 @@ export class AssignmentIndex implements TopicContent {
   /** Returns the nodes that follow a topic, or undefined if all nodes do. */
   followersOfTopic(topic: string): Iterable<string> | undefined {
     if (topic === PROXY_TOPIC) return this.#proxy.followers;
-    if (topic === HOSTS_TOPIC) return this.#ingress.size > 0 ? undefined : [];
+    if (topic === HOSTS_TOPIC) return this.#sharesHosts ? undefined : [];
     return this.isIngressTopic(topic) ? undefined : this.#networks.nodesOf(networkOfTopic(topic));
   }
 
@@ -216,7 +220,7 @@ export class AssignmentIndex implements TopicContent {
   }
 
   followedHosts(): ShortIds | undefined {
-    return this.#ingress.size > 0 ? this.#hosts : undefined;
+    return this.#sharesHosts ? this.#hosts : undefined;
   }
 
   tasksOfTopic(topic: string): ShortIds | undefined {
@@ -275,6 +279,11 @@ export class AssignmentIndex implements TopicContent {
 
   // ---- Assignment items: decide whether a node receives an item, and build it ----
 
+  /** Whether every node receives all hosts, which the ingress network and the mesh require. */
+  get #sharesHosts(): boolean {
+    return this.#ingress.size > 0 || this.#meshNodes > 0;
+  }
+
   #isSeenBy(nodeId: string, { kind, first, second }: ParsedKey): boolean {
     switch (kind) {
       case 'volume':
@@ -288,7 +297,7 @@ export class AssignmentIndex implements TopicContent {
       case 'sampling':
         return this.#samplings.has(nodeId, first);
       case 'host':
-        return this.#ingress.size > 0 || this.#networks.share(nodeId, first);
+        return this.#sharesHosts || this.#networks.share(nodeId, first);
       default:
         return this.#ingress.has(first) || this.#networks.has(nodeId, first);
     }
@@ -387,7 +396,7 @@ export class AssignmentIndex implements TopicContent {
   #followChanged(nodeId: string, networkId: string): void {
     if (this.#ingress.has(networkId)) return; // Every node already receives the ingress network.
     this.#sink.followChanged(nodeId);
-    if (this.#ingress.size > 0) return; // Every node already receives all hosts.
+    if (this.#sharesHosts) return; // Every node already receives all hosts.
     for (const otherId of this.#networks.nodesOf(networkId)) {
       this.#sink.touch(nodeId, keyOf.host(otherId));
       this.#sink.touch(otherId, keyOf.host(nodeId));
@@ -443,6 +452,9 @@ export class AssignmentIndex implements TopicContent {
 
   #nodeChanged(before: Node | undefined, after: Node | undefined): void {
     const id = after?.id ?? before?.id ?? '';
+    const sharedHosts = this.#sharesHosts;
+    this.#meshNodes += Number(after?.mesh !== undefined) - Number(before?.mesh !== undefined);
+    if (sharedHosts !== this.#sharesHosts) this.#sink.ingressChanged(HOSTS_TOPIC);
     if (takesTraffic(before) !== takesTraffic(after)) {
       const change: TopicChange = { kind: 'state', canWait: false };
       for (const task of this.#view.tasksOfNode(id)) {
@@ -462,7 +474,7 @@ export class AssignmentIndex implements TopicContent {
     const canWait = !this.#networks.hasAny(id);
     const change: TopicChange = was === undefined ? { kind: 'added', canWait } : ANY_CHANGE;
     this.#sink.touchTopic(HOSTS_TOPIC, key, change);
-    if (this.#ingress.size === 0) for (const peer of this.#peersOf(id)) this.#sink.touch(peer, key);
+    if (!this.#sharesHosts) for (const peer of this.#peersOf(id)) this.#sink.touch(peer, key);
   }
 
   #usersTouched(needs: NodeDependencies, id: string, key: string): void {

@@ -18,6 +18,7 @@ import type { Random } from '../../shared/random.ts';
 import { stallAwareClock } from '../../shared/stall-aware-clock.ts';
 import { keyOf } from '../../shared/topics/keys.ts';
 import { unreachable } from '../../shared/unreachable.ts';
+import { supports } from '../../shared/version-gates/support.ts';
 import {
   type AgentClusterInfo,
   affectsAgentClusterInfo,
@@ -279,6 +280,13 @@ export class Dispatcher {
     }
   }
 
+  /** An older agent would send its traffic in clear text, and cannot decode the hosts of a mesh. */
+  #lacksMesh(nodeId: string, features: readonly string[] | undefined): boolean {
+    const { store } = this.#deps;
+    const usesMesh = store.cluster()?.spec?.mesh || store.get('node', nodeId)?.mesh !== undefined;
+    return usesMesh && !supports(features, 'mesh');
+  }
+
   #received(session: DispatcherSession, message: NonNullable<AgentMessage['message']>): void {
     if (session.hello === undefined && message.$case !== 'hello') {
       session.close(
@@ -288,6 +296,12 @@ export class Dispatcher {
     }
     switch (message.$case) {
       case 'hello':
+        if (this.#lacksMesh(session.nodeId, message.value.description?.features)) {
+          const why =
+            'this cluster uses the encrypted mesh, which requires Shoal 0.3.0: upgrade this node';
+          session.close(new ShoalError('failed-precondition', why));
+          return;
+        }
         session.requestTopics(message.value.topics);
         session.receiveHello(message.value.address, message.value.description);
         this.#notifySessionListeners(session.nodeId, true);

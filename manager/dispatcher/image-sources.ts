@@ -3,6 +3,7 @@ import { ShoalError } from '../../shared/errors.ts';
 import type { ImageSources } from '../../shared/gen/shoal/v1/dispatcher.ts';
 import { type Node, type Task, TaskState } from '../../shared/gen/shoal/v1/objects.ts';
 import { joinHostPort } from '../../shared/model/network/host-port.ts';
+import { peerAddress } from '../../shared/model/network/mesh.ts';
 import { isWanted } from '../../shared/model/service/task-state.ts';
 import { type Random, randomInt } from '../../shared/random.ts';
 import { isHeld, takesTraffic } from '../model/items.ts';
@@ -133,7 +134,7 @@ function hadImage({ status }: Task): boolean {
 /** Returns the address of the node's image server, or undefined if the node is down or too old to serve images. */
 function addressOf(node: Node | undefined): string | undefined {
   const port = node?.description?.imagePort ?? 0;
-  const host = node?.status?.address ?? '';
+  const host = peerAddress(node);
   return port === 0 || host === '' || !takesTraffic(node) ? undefined : joinHostPort(host, port);
 }
 

@@ -21,6 +21,7 @@ import { runVolumeAlerts } from '../events/volume-alerts.ts';
 import { runHostPool } from '../host-pool/runner.ts';
 import { openVolumeCopier } from '../local-volumes/io/volume-copier.ts';
 import { runLocalVolumes } from '../local-volumes/runner.ts';
+import { runMesh } from '../mesh/runner.ts';
 import type { LeaderDeps } from '../model/loop.ts';
 import { runCron } from '../orchestrator/cron-runner.ts';
 import { runOrchestrator } from '../orchestrator/runner.ts';
@@ -59,6 +60,7 @@ export function openLeader({ start, log }: ManagerContext) {
     ...services.leaderLoops,
     { name: 'root-rotation', run: (signal) => runRootRotation(deps, rootDigest, signal) },
     { name: 'allocator', run: (signal) => runAllocator(deps, signal) },
+    { name: 'mesh', run: (signal) => runMesh(deps, signal) },
     { name: 'orchestrator', run: (signal) => runOrchestrator(deps, signal) },
     { name: 'cron', run: (signal) => runCron(deps, signal) },
     { name: 'scheduler', run: (signal) => runScheduler(deps, signal) },

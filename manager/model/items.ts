@@ -18,6 +18,7 @@ import { routePorts } from '../../shared/model/http/routes.ts';
 import { routesOfSpec } from '../../shared/model/http/service-routes.ts';
 import { isAttachment } from '../../shared/model/network/attachment.ts';
 import { withoutPrefix } from '../../shared/model/network/cidr.ts';
+import { MESH_OVERHEAD_BYTES, meshAddress } from '../../shared/model/network/mesh.ts';
 import { hasHostAddress } from '../../shared/model/network/port-address.ts';
 import { taskName } from '../../shared/model/service/task-name.ts';
 import { isTerminal, isWanted } from '../../shared/model/service/task-state.ts';
@@ -172,12 +173,27 @@ export function isIngress(network: Network | undefined): boolean {
 export function hostOf(node: Node): Host | undefined {
   const description = node.description;
   if (description === undefined || description.dataPathAddress === '') return undefined;
-  return {
+  const host = {
     nodeId: node.id,
     hostname: description.hostname,
     dataPathAddress: description.dataPathAddress,
     overlayMtu: description.overlayMtu,
     ...(description.wireguardKey && { wireguardKey: description.wireguardKey }),
+  };
+  if (node.mesh === undefined) return host;
+  const { hasDuplicateAddress, ...member } = node.mesh;
+  return {
+    ...host,
+    ...(hasDuplicateAddress && { dataPathAddress: meshAddress(member.number) }),
+    overlayMtu: Math.max(0, description.overlayMtu - MESH_OVERHEAD_BYTES),
+    mesh: {
+      ...member,
+      key: description.mesh?.key ?? '',
+      endpoint: description.dataPathAddress,
+      // A relay sees the traffic in clear text, so only managers relay.
+      isRelay: node.managerStatus !== undefined,
+      isDown: !takesTraffic(node),
+    },
   };
 }
 

@@ -1,5 +1,5 @@
 import { messageOf } from '../errors.ts';
-import { type Endpoint, type Host, ServiceVip } from '../gen/shoal/v1/dispatcher.ts';
+import { type Endpoint, type Host, MeshHost, ServiceVip } from '../gen/shoal/v1/dispatcher.ts';
 import { Network } from '../gen/shoal/v1/objects.ts';
 import { ByteReader, malformedFrame } from './bytes.ts';
 import { RECORD_TYPE_MASK, RecordFlag, RecordType, unpackAddress } from './records.ts';
@@ -101,6 +101,7 @@ class RecordReader {
       hostname: input.string(),
       overlayMtu: requireUint32(input.varint(), 'an MTU'),
       wireguardKey: input.string() || undefined,
+      mesh: head & RecordFlag.DETAILS ? this.#message(MeshHost) : undefined,
     };
   }
 

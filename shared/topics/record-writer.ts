@@ -1,4 +1,4 @@
-import { type Endpoint, type Host, ServiceVip } from '../gen/shoal/v1/dispatcher.ts';
+import { type Endpoint, type Host, MeshHost, ServiceVip } from '../gen/shoal/v1/dispatcher.ts';
 import { Network } from '../gen/shoal/v1/objects.ts';
 import { ByteWriter } from './bytes.ts';
 import { parseKey } from './keys.ts';
@@ -40,12 +40,17 @@ export class RecordWriter {
   host(host: Host): void {
     const out = this.#out;
     const address = packAddress(host.dataPathAddress);
-    out.byte(RecordType.HOST | (address === undefined ? RecordFlag.LITERAL_ADDRESS : 0));
+    out.byte(
+      RecordType.HOST |
+        (address === undefined ? RecordFlag.LITERAL_ADDRESS : 0) |
+        (host.mesh === undefined ? 0 : RecordFlag.DETAILS),
+    );
     out.id(host.nodeId);
     this.#address(host.dataPathAddress, address);
     out.string(host.hostname);
     out.varint(host.overlayMtu);
     out.string(host.wireguardKey ?? '');
+    if (host.mesh !== undefined) out.bytes(MeshHost.encode(host.mesh).finish());
   }
 
   /** Writes a whole endpoint. `shortNode` is the abbreviation of its node among the hosts, if the node has one. */

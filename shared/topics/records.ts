@@ -22,7 +22,7 @@ export const RecordFlag = {
   SHORT_NODE: 1 << 5,
   /** The address is a string, because it is not an IPv4 address in canonical form. */
   LITERAL_ADDRESS: 1 << 6,
-  /** The names and the IPv6 address of the endpoint follow. */
+  /** The names and the IPv6 address of an endpoint follow, or the `MeshHost` of a host. */
   DETAILS: 1 << 7,
 } as const;
 

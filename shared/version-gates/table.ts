@@ -472,6 +472,16 @@ const TABLE = {
     detect: { volume: isExisting },
     requiredInLog: true,
   },
+  mesh: {
+    title: 'the encrypted mesh',
+    usage:
+      '`shoal swarm init --mesh` or `shoal swarm update --mesh`. The managers then reject the sessions of older nodes.',
+    since: '0.3.0',
+    detect: { cluster: ({ mesh }) => mesh },
+    requiredInLog: true,
+    // An older node would send its traffic in clear text.
+    requiresAllNodes: true,
+  },
 } satisfies Record<string, VersionGate>;
 
 export type Feature = keyof typeof TABLE;

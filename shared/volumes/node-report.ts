@@ -6,6 +6,7 @@ import type { Node } from '../gen/shoal/v1/objects.ts';
 import { flag, int64, list, maybe, struct, text, textMap, texts } from '../json/codec.ts';
 import { asString, jsonFields, parseJson } from '../json/fields.ts';
 import { joinHostPort } from '../model/network/host-port.ts';
+import { peerAddress } from '../model/network/mesh.ts';
 import { isDown } from './health.ts';
 
 /** The route on which a node reports its volumes to managers. */
@@ -84,8 +85,9 @@ const CONCURRENT_NODES = 128;
 const MAX_RESPONSE_BYTES = 8 << 20;
 const TOO_OLD = 'the node runs an older version of Shoal: upgrade it';
 
-export function locationOf({ id, status, description }: Node): TaskContainer {
-  const [host, port] = [status?.address ?? '', description?.imagePort ?? 0];
+export function locationOf(node: Node): TaskContainer {
+  const { id, description } = node;
+  const [host, port] = [peerAddress(node), description?.imagePort ?? 0];
   const address = host === '' || port === 0 ? '' : joinHostPort(host, port);
   return { nodeId: id, nodeName: description?.hostname || id, address, containerId: '' };
 }

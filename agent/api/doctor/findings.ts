@@ -21,7 +21,9 @@ export function findings(check: HostCheck, others: readonly Finding[] = []): Fin
     clock(check),
     ...check.warnings.map(hostWarning),
     ...haproxyFindings('this host', check.haproxyProblem, check.warnings),
-    ...(check.cluster === undefined ? [] : clusterFindings(check.cluster)),
+    ...(check.cluster === undefined
+      ? []
+      : clusterFindings(check.cluster, check.network?.mesh !== undefined)),
     ...(check.network === undefined ? [] : networkFindings(check.network)),
     ...others,
   ];
@@ -100,7 +102,7 @@ function minClockSkewMs({ clockAheadMs = 0, errorMs = 0 }: ReachedManager): numb
   return Math.max(0, Math.abs(clockAheadMs) - errorMs);
 }
 
-function clusterFindings(cluster: NonNullable<HostCheck['cluster']>): Finding[] {
+function clusterFindings(cluster: NonNullable<HostCheck['cluster']>, hasMesh: boolean): Finding[] {
   if (cluster.isLocked) {
     return [problem('cluster', 'this manager is locked', 'run "docker swarm unlock"')];
   }
@@ -114,20 +116,21 @@ function clusterFindings(cluster: NonNullable<HostCheck['cluster']>): Finding[] 
             "open the manager's TCP port between all hosts, and check that shoald is running on the manager",
           ),
     ),
-    ...cluster.overlay.map(overlay),
+    ...cluster.overlay.map((path) => overlay(path, hasMesh)),
     ...(cluster.nodes === undefined ? [] : nodeFindings(cluster.nodes)),
   ];
 }
 
-function overlay({ host, isOpen, isEncrypted }: OverlayPath): Finding {
+function overlay({ host, isOpen, isEncrypted }: OverlayPath, hasMesh: boolean): Finding {
   const containers = isEncrypted ? 'containers on encrypted networks' : 'containers';
   if (isOpen) return ok('overlay', `${containers} on this host can reach containers on ${host}`);
+  const port = isEncrypted ? '4790 (or --data-path-port + 1)' : '4789 (or --data-path-port)';
   return problem(
     'overlay',
     `${containers} on this host cannot reach containers on ${host}`,
-    isEncrypted
-      ? 'open UDP port 4790 (or --data-path-port + 1) between all hosts'
-      : 'open UDP port 4789 (or --data-path-port) between all hosts',
+    hasMesh
+      ? 'see the findings about the mesh on both hosts'
+      : `open UDP port ${port} between all hosts`,
   );
 }
 

@@ -1,5 +1,8 @@
 import { overlapWarnings } from '../../../shared/model/network/host-routes.ts';
+import { MESH_PORT } from '../../../shared/model/network/mesh.ts';
 import { SLOW_ROUND_TRIP_MS } from '../../../shared/net/round-trip.ts';
+import { WIREGUARD_OVERHEAD_BYTES } from '../../network/model/encryption.ts';
+import type { MeshPeerStatus } from '../../network/model/mesh.ts';
 import { ok, problem, warning } from './finding.ts';
 import type { Finding, NetworkCheck, TcpPath } from './types.ts';
 
@@ -30,14 +33,25 @@ export function networkFindings(check: NetworkCheck): Finding[] {
           'create the network again with a --subnet that your site does not use',
         ),
       ),
-    ...check.outwardOnly.map(({ hostname, address }) =>
-      problem(
-        'inbound',
-        `node ${hostname} can only connect outward: it is not reachable at ${address}`,
-        "open the cluster's ports in the node's firewall or, behind one-to-one NAT, rejoin the node with its public address as --advertise-addr",
-      ),
+    ...check.outwardOnly.map(({ hostname, address, problem: message }) =>
+      check.mesh === undefined
+        ? problem(
+            'inbound',
+            `node ${hostname} can only connect outward: it is not reachable at ${address}`,
+            "open the cluster's ports in the node's firewall or, behind one-to-one NAT, rejoin the node with its public address as --advertise-addr",
+          )
+        : problem(
+            'mesh',
+            `node ${hostname} reports: ${message}`,
+            `run "shoal doctor" on ${hostname}`,
+          ),
     ),
-    ...check.paths.flatMap((path) => [...pathMtu(path, check.overlayMtu), ...linkQuality(path)]),
+    ...(check.mesh ?? []).map((peer) => meshFinding(peer, check.overlayMtu + VXLAN_OVERHEAD_BYTES)),
+    // The findings of the mesh already include the MTU of each path.
+    ...check.paths.flatMap((path) => [
+      ...(check.mesh === undefined ? pathMtu(path, check.overlayMtu) : []),
+      ...linkQuality(path),
+    ]),
   ];
 }
 
@@ -67,6 +81,31 @@ function forwardingFinding({ family, state }: NetworkCheck['forwarding'][number]
     case 'unused':
       return [];
   }
+}
+
+function meshFinding(peer: MeshPeerStatus, neededMtu: number): Finding {
+  const { hostname, endpoint, state, relay, handshakeAgeMs, mtu } = peer;
+  const facts = [
+    relay === undefined ? `direct to ${endpoint}` : `relayed by ${relay}`,
+    handshakeAgeMs === undefined
+      ? 'no handshake'
+      : `last handshake ${Math.max(0, Math.round(handshakeAgeMs / 1_000))} s ago`,
+    ...(mtu === undefined ? [] : [`MTU ${mtu}`]),
+  ];
+  const text = `${hostname}: ${facts.join(', ')}`;
+  if (state === 'node-down') return ok('mesh', `${text}; not probed, because the node is down`);
+  if (state === 'down') {
+    const remedy = `allow UDP port ${MESH_PORT} between this host and ${relay ?? hostname}, or from both nodes to a manager`;
+    return problem('mesh', `${text}; probes get no answer`, remedy);
+  }
+  if (state === 'unknown' && handshakeAgeMs === undefined)
+    return warning('mesh', text, `if this persists, run "shoal doctor" on ${hostname}`);
+  if (mtu === undefined || mtu >= neededMtu) return ok('mesh', text);
+  return warning(
+    'mesh',
+    `${text}; packets of up to ${neededMtu} bytes are fragmented`,
+    `set the MTU of the interface of one of the two hosts to ${mtu + WIREGUARD_OVERHEAD_BYTES} and restart its shoald; all nodes then use the smaller size`,
+  );
 }
 
 function pathMtu({ peer, mtu }: TcpPath, overlayMtu: number): Finding[] {

@@ -1,5 +1,6 @@
 import type { NamedHostRoutes } from '../../../shared/model/network/host-routes.ts';
 import type { CgroupSupport } from '../../containers/runtime/cgroups/cgroup-limits.ts';
+import type { MeshPeerStatus } from '../../network/model/mesh.ts';
 
 /** The result of contacting a manager from this host. */
 export type ReachedManager = Readonly<{
@@ -38,7 +39,9 @@ export type NetworkCheck = Readonly<{
   hosts: readonly NamedHostRoutes[];
   networks: readonly Readonly<{ name: string; subnets: readonly string[] }>[];
   /** Nodes that do not accept inbound connections. */
-  outwardOnly: readonly Readonly<{ hostname: string; address: string }>[];
+  outwardOnly: readonly Readonly<{ hostname: string; address: string; problem?: string }>[];
+  /** The paths to the other nodes. Absent in a cluster without the mesh. */
+  mesh?: readonly MeshPeerStatus[];
   /** The largest MTU of this host's overlay networks. */
   overlayMtu: number;
   paths: readonly TcpPath[];

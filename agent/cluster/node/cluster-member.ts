@@ -77,6 +77,7 @@ export type ClusterMemberDeps = Readonly<{
   /** Reports changes of this host's volume drivers, routes, disk pressure and listening ports to the managers, until the signal aborts. */
   followHost(signal: AbortSignal): Promise<void>;
   inbound: Pick<InboundMonitor, 'problem' | 'checked' | 'check' | 'run'>;
+  meshPeers?: Member['meshPeers'];
   /** Samples the load of tasks, and reports connection attempts to services that are scaled to zero. */
   loadReporter: { refresh(): void; close(): Promise<void> };
   certificates: Pick<CertificateRenewer, 'update' | 'refused' | 'run'>;
@@ -276,6 +277,10 @@ export class ClusterMember implements Member {
     const { inbound } = this.#deps;
     await (recheck === undefined ? inbound.checked : inbound.check(recheck));
     return inbound.problem;
+  }
+
+  meshPeers() {
+    return this.#deps.meshPeers?.();
   }
 
   taskImages(): readonly string[] {

@@ -1,9 +1,10 @@
 import { type Clock, sleep } from '../../../shared/clock.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import type { InboundCheck } from '../../../shared/gen/shoal/v1/dispatcher.ts';
-import { OverlayReach } from '../../../shared/gen/shoal/v1/objects.ts';
+import { MeshPhase, type MeshReport, OverlayReach } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { Log } from '../../../shared/log.ts';
 import { joinHostPort } from '../../../shared/model/network/host-port.ts';
+import type { MeshStatus } from '../../network/model/mesh.ts';
 
 export type InboundDeps = Readonly<{
   /**
@@ -17,7 +18,9 @@ export type InboundDeps = Readonly<{
   probeOverlay: (signal: AbortSignal) => Promise<boolean | undefined>;
   /** True if the node was unreachable when shoald stopped. It then stays unreachable until a check succeeds. */
   wasUnreachable: boolean;
-  /** Called when `problem` or `overlayReach` changes. */
+  /** Returns the status of the mesh, or undefined in a cluster without one. */
+  mesh?: () => MeshStatus | undefined;
+  /** Called when `problem`, `overlayReach` or `meshReport` changes. */
   onChange: () => void;
   clock: Clock;
   log: Log;
@@ -27,10 +30,12 @@ const RECHECK_MS = 30_000;
 const SUSPECT_RECHECK_MS = 3_000;
 /** Number of failed checks in a row after which the node loses its traffic and its tasks. */
 const FAILURES_TO_CONFIRM = 3;
+const UNCHECKED = 'is still checking whether it is reachable without the mesh';
 
 /**
  * Detects that other nodes cannot connect to this one, for example behind masquerading NAT. A firewall can block the
  * tested TCP port and still allow overlay traffic, so a failed connection is followed by a test of the data path port.
+ * While the cluster's traffic uses the mesh, the mesh's own probes decide instead.
  */
 export class InboundMonitor {
   readonly #deps: InboundDeps;
@@ -39,6 +44,9 @@ export class InboundMonitor {
   #hasFailed = false;
   #overlayFailures: number;
   #checking: Promise<void> | undefined;
+  #signal: AbortSignal | undefined;
+  #meshPhase: MeshPhase | undefined;
+  #isRechecking = false;
 
   constructor(deps: InboundDeps) {
     this.#deps = deps;
@@ -47,13 +55,45 @@ export class InboundMonitor {
 
   /** Undefined unless overlay traffic is known not to reach this node. */
   get overlayReach(): OverlayReach | undefined {
+    return this.#activeMesh ? this.#activeMesh.reach : this.#underlayReach;
+  }
+
+  /** The report of the mesh, together with the reason why this node cannot do without it. */
+  get meshReport(): MeshReport | undefined {
+    const report = this.#deps.mesh?.()?.report;
+    const unreachable = this.#underlayReach && 'is reachable only through the mesh';
+    const underlayProblem = unreachable || (this.#isRechecking ? UNCHECKED : undefined);
+    return report && { ...report, underlayProblem };
+  }
+
+  /** Call this when the status of the mesh changes. A switch away from the mesh waits for a new check. */
+  meshChanged(): void {
+    const phase = this.#deps.mesh?.()?.report.phase;
+    const isLeaving = this.#meshPhase === MeshPhase.ENFORCED && phase === MeshPhase.SENDING;
+    this.#meshPhase = phase;
+    if (isLeaving && this.#signal !== undefined) {
+      this.#isRechecking = true;
+      void this.check(this.#signal).then(() => {
+        this.#isRechecking = false;
+        this.#deps.onChange();
+      });
+    }
+    this.#deps.onChange();
+  }
+
+  get #activeMesh(): MeshStatus | undefined {
+    const status = this.#deps.mesh?.();
+    return status !== undefined && status.report.phase >= MeshPhase.SENDING ? status : undefined;
+  }
+
+  get #underlayReach(): OverlayReach | undefined {
     if (this.#overlayFailures >= FAILURES_TO_CONFIRM) return OverlayReach.UNREACHABLE;
     return this.#overlayFailures > 0 ? OverlayReach.SUSPECT : undefined;
   }
 
   /** Undefined while the node is reachable, or not known to be unreachable. */
   get problem(): string | undefined {
-    return this.#problem;
+    return this.#activeMesh ? this.#activeMesh.problem : this.#problem;
   }
 
   /** Resolves after the first check, whatever its result. */
@@ -63,12 +103,13 @@ export class InboundMonitor {
 
   /** Checks once, and then repeatedly for as long as the node is unreachable or no manager answers. */
   async run(signal: AbortSignal): Promise<void> {
+    this.#signal = signal;
     await this.check(signal);
     this.#first.resolve();
     while (!signal.aborted) {
-      const isSuspect = this.overlayReach === OverlayReach.SUSPECT;
+      const isSuspect = this.#underlayReach === OverlayReach.SUSPECT;
       await sleep(this.#deps.clock, isSuspect ? SUSPECT_RECHECK_MS : RECHECK_MS, signal);
-      const hasProblem = this.#problem !== undefined || this.overlayReach !== undefined;
+      const hasProblem = this.#problem !== undefined || this.#underlayReach !== undefined;
       if (hasProblem || this.#hasFailed) await this.check(signal);
     }
   }
@@ -92,7 +133,7 @@ export class InboundMonitor {
       });
       return undefined;
     };
-    const [problem, reach] = [this.#problem, this.overlayReach];
+    const [problem, reach] = [this.#problem, this.#underlayReach];
     const isReachable = await ask(own, signal).catch(onError);
     if (isReachable === undefined) return;
     const isBlocked = !isReachable;
@@ -103,10 +144,10 @@ export class InboundMonitor {
     this.#problem = isBlocked
       ? `this node can only connect outward: it is not reachable at ${address}. Overlay networks, the routing mesh, remote exec and promotion need inbound connections. Open the cluster's ports in the firewall or, behind one-to-one NAT, join with the public address as --advertise-addr`
       : undefined;
-    if (this.#problem !== problem) {
+    if (this.#problem !== problem && this.#activeMesh === undefined) {
       if (this.#problem === undefined) log.info('this node is reachable again', { address });
       else log.warn(this.#problem);
     }
-    if (this.#problem !== problem || this.overlayReach !== reach) onChange();
+    if (this.#problem !== problem || this.#underlayReach !== reach) onChange();
   }
 }

@@ -12,6 +12,7 @@ import type { ManagerMode } from '../../../shared/process/manager-start.ts';
 import type { ClusterVolumePresence } from '../../api/engine/types.ts';
 import type { VolumeSpace } from '../../containers/volume/cluster-mounts.ts';
 import type { FoundImage } from '../../image/found-image.ts';
+import type { MeshPeerStatus } from '../../network/model/mesh.ts';
 import type { InterfaceAddress } from './address.ts';
 import type { QuorumView } from './quorum.ts';
 import type { NodeRecord } from './record.ts';
@@ -61,6 +62,8 @@ export interface Member {
   warnings(): readonly string[];
   /** Why other nodes cannot connect to this one. Waits for the first check or, with `recheck`, runs a new one. */
   inboundProblem(recheck?: AbortSignal): Promise<string | undefined>;
+  /** Measures the paths of the mesh. Returns undefined in a cluster without the mesh. */
+  meshPeers(): Promise<readonly MeshPeerStatus[]> | undefined;
   /** Asks the cluster to remove this manager from the Raft group. */
   resign(signal: AbortSignal): Promise<void>;
   /** Stops and removes all containers, links and processes that belong to the membership. */

@@ -1,4 +1,11 @@
-import { BRIDGE_TABLE, HOST_INNER_ADDRESS, HOST_LINK_PREFIX, HOST_TABLE } from '../model/names.ts';
+import {
+  BRIDGE_TABLE,
+  HOST_INNER_ADDRESS,
+  HOST_LINK_PREFIX,
+  HOST_TABLE,
+  MESH_LINK,
+  MESH_TABLE,
+} from '../model/names.ts';
 
 // Handles the firewalls of other tools in the host's namespace. A packet must pass the base chains of every table, so a
 // drop in another table overrides Shoal's rules.
@@ -28,6 +35,8 @@ export type ManagedLinks = Readonly<{
   patterns: readonly string[];
   /** Earlier versions added input rules for a DNS server at this address. These rules are only ever removed. */
   legacyDnsAddress: string;
+  /** Whether the firewall must also accept packets from these links to the host itself. */
+  needsInput?: boolean;
   /** Description of the traffic on these links, for firewall warnings. */
   of: string;
 }>;
@@ -37,6 +46,14 @@ export const OVERLAY_LINKS: ManagedLinks = {
   patterns: [`${HOST_LINK_PREFIX}*`],
   legacyDnsAddress: HOST_INNER_ADDRESS,
   of: 'services',
+};
+
+/** The device of the mesh. Its own table admits only the cluster's ports. */
+export const MESH_LINKS: ManagedLinks = {
+  patterns: [MESH_LINK],
+  legacyDnsAddress: '',
+  needsInput: true,
+  of: 'the mesh',
 };
 
 const FIREWALLD_TABLE = 'firewalld';
@@ -54,13 +71,14 @@ type Match = Readonly<{ nft: string; legacy: readonly string[] }>;
 type Hooked = Readonly<{ family: string; hook: FirewallHook }>;
 
 function matchesOf(
-  { patterns, legacyDnsAddress }: ManagedLinks,
+  { patterns, legacyDnsAddress, needsInput }: ManagedLinks,
   { family, hook }: Hooked,
 ): readonly Match[] {
   return patterns.flatMap((pattern) => {
     const legacy = pattern.replace('*', '+');
     if (hook === 'input') {
       if (family === 'ip6') return [];
+      if (needsInput) return { nft: `iifname "${pattern}"`, legacy: ['-i', legacy] };
       return {
         nft: `iifname "${pattern}" ip daddr ${legacyDnsAddress}`,
         legacy: ['-d', `${legacyDnsAddress}/32`, '-i', legacy],
@@ -82,7 +100,7 @@ export function firewallChains(json: string): FirewallChain[] {
     if (chain === undefined || chain.type !== 'filter') return [];
     const { family, table, name, hook, policy } = chain;
     if (hook !== 'forward' && hook !== 'input') return [];
-    if (table === HOST_TABLE || table === BRIDGE_TABLE) return [];
+    if (table === HOST_TABLE || table === BRIDGE_TABLE || table === MESH_TABLE) return [];
     const found = {
       family: String(family),
       table: String(table),
@@ -128,7 +146,7 @@ export function allowCommands(
   own = OVERLAY_LINKS,
 ): string[] {
   const forward = filters.filter((filter) => isIptables(filter) && filter.hook === 'forward');
-  const commands = forward.flatMap((filter) => {
+  const commands = (own.needsInput ? filters.filter(isIptables) : forward).flatMap((filter) => {
     const rules = rulesOf(filter.text);
     const plan = allowPlan(
       rules.map(({ text }) => text),
@@ -138,7 +156,7 @@ export function allowCommands(
       })),
       {
         generalJump: USER_JUMP,
-        userChain: userFamilies.includes(filter.family),
+        userChain: filter.hook === 'forward' && userFamilies.includes(filter.family),
         blocksTraffic: blocksTraffic(filter),
       },
     );
@@ -190,28 +208,33 @@ export function legacyAllowCommands(
   family: IptablesFamily = 'ip',
 ): string[][] {
   const lines = listing.split('\n').map((line) => line.trim());
-  const prefix = '-A FORWARD ';
+  const hooks = own.needsInput ? (['forward', 'input'] as const) : (['forward'] as const);
+  return hooks.flatMap((hook) => legacyChainCommands(lines, own, { family, hook }));
+}
+
+function legacyChainCommands(
+  lines: readonly string[],
+  own: ManagedLinks,
+  hooked: Hooked,
+): string[][] {
+  const chain = hooked.hook.toUpperCase();
+  const prefix = `-A ${chain} `;
   const rules = lines.flatMap((line) => (line.startsWith(prefix) ? line.slice(prefix.length) : []));
   const drops = rules.some((rule) => / -j (DROP|REJECT)\b/.test(` ${rule}`));
   const plan = allowPlan(
     rules,
-    matchesOf(own, { family, hook: 'forward' }).map(({ legacy }) => ({
+    matchesOf(own, hooked).map(({ legacy }) => ({
       accept: `${legacy.join(' ')} -j ACCEPT`,
       jump: `${legacy.join(' ')} -j ${DOCKER_USER}`,
     })),
     {
       generalJump: `-j ${DOCKER_USER}`,
-      userChain: lines.includes(`-N ${DOCKER_USER}`),
-      blocksTraffic: drops || lines.includes('-P FORWARD DROP'),
+      userChain: hooked.hook === 'forward' && lines.includes(`-N ${DOCKER_USER}`),
+      blocksTraffic: drops || lines.includes(`-P ${chain} DROP`),
     },
   );
   const position = plan.after === undefined ? 1 : plan.after + 2;
-  const insert = (at: number) => (rule: string) => [
-    '-I',
-    'FORWARD',
-    String(at),
-    ...rule.split(' '),
-  ];
+  const insert = (at: number) => (rule: string) => ['-I', chain, String(at), ...rule.split(' ')];
   return [...plan.accepts.map(insert(position)), ...plan.jumps.map(insert(1))];
 }
 
@@ -278,14 +301,18 @@ export function firewallWarnings(
 ): string[] {
   const warnings = filters.flatMap((filter) => {
     const { family, table, name, hook, text } = filter;
-    if (hook !== 'forward' || isIptables(filter) || table === FIREWALLD_TABLE) return [];
+    if (isIptables(filter) || table === FIREWALLD_TABLE) return [];
+    if (hook === 'input' && !own.needsInput) return [];
     // If the chain mentions Shoal's links, assume that the administrator has handled them.
     if (own.patterns.some((pattern) => names(text, pattern))) return [];
     const commands = matchesOf(own, filter).map(
       ({ nft }) => `nft insert rule ${family} ${table} ${name} ${nft} accept`,
     );
+    const effect = own.needsInput
+      ? 'tasks on other nodes are unreachable'
+      : 'published ports and outbound traffic from containers do not work';
     return [
-      `chain ${name} of table ${family} ${table} drops traffic of ${own.of} (published ports and outbound traffic from containers do not work); run these commands, and add the rules to the file that defines the table: ${commands.join('; ')}`,
+      `chain ${name} of table ${family} ${table} drops traffic of ${own.of} (${effect}); run these commands, and add the rules to the file that defines the table: ${commands.join('; ')}`,
     ];
   });
   return [...new Set(warnings)];

@@ -1,4 +1,5 @@
 import type { Changes, StaleFlow } from './diff.ts';
+import type { ManagedLinks } from './firewalls.ts';
 import type { NamespaceState } from './state.ts';
 import type { TableShape } from './tables.ts';
 
@@ -9,8 +10,8 @@ export type Namespace = string | undefined;
 export interface Kernel {
   /** Enables IP forwarding on the host. Called first and again for each verification. */
   prepareHost(): Promise<void>;
-  /** Lets Shoal's traffic through other tools' firewalls. Returns warnings about those that still block it. */
-  allowInFirewalls(): Promise<readonly string[]>;
+  /** Lets the traffic of `links`, or of the overlay networks, through other firewalls. Returns warnings about those that still block it. */
+  allowInFirewalls(links?: ManagedLinks): Promise<readonly string[]>;
   /** Reports whether an interface of the host has this IPv4 address. */
   hasAddress(address: string): Promise<boolean>;
   /** Lists Shoal's namespaces. */

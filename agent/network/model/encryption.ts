@@ -1,4 +1,5 @@
 import type { Host } from '../../../shared/gen/shoal/v1/dispatcher.ts';
+import { packetDestination } from './mesh.ts';
 import { isIpv4 } from './names.ts';
 
 // The VXLAN devices of encrypted networks are created in a namespace whose only link to other hosts is WireGuard. Their
@@ -7,11 +8,15 @@ import { isIpv4 } from './names.ts';
 /** WireGuard's overhead per packet over IPv4, which is 20 bytes for IP, 8 for UDP and 32 for WireGuard. */
 export const WIREGUARD_OVERHEAD_BYTES = 60;
 /** VXLAN's overhead per packet, which is the IPv4, UDP and VXLAN headers plus one Ethernet header. */
-const VXLAN_BYTES = 50;
-const KEEPALIVE_SECONDS = 25;
+export const VXLAN_BYTES = 50;
+export const KEEPALIVE_SECONDS = 25;
 
 /** Matches a valid base64 key of 32 bytes. One invalid key would make `wg` reject the configuration for all peers. */
 const KEY = /^[A-Za-z0-9+/]{42}[AEIMQUYcgkosw048]=$/;
+
+export function isWireguardKey(text: string): boolean {
+  return KEY.test(text);
+}
 
 export type KeyPair = Readonly<{ privateKey: string; publicKey: string }>;
 
@@ -26,6 +31,8 @@ export type TunnelPlan = Readonly<{
   mtu: number;
   /** Public keys of the other hosts, by underlay address. */
   peers: ReadonlyMap<string, string>;
+  /** The mesh addresses of the peers that are reached through the mesh, by underlay address. */
+  detours?: ReadonlyMap<string, string>;
   /** The public key that the managers currently distribute for this host. */
   announcedKey: string;
 }>;
@@ -46,10 +53,15 @@ export function planTunnel(
 ): TunnelPlan {
   const { nodeId, hostAddress, dataPathPort, mtu } = settings;
   const peers = new Map<string, string>();
-  for (const { dataPathAddress, wireguardKey = '' } of hosts.values()) {
+  const detours = new Map<string, string>();
+  const phase = hosts.get(nodeId)?.mesh?.phase;
+  for (const host of hosts.values()) {
+    const { dataPathAddress, wireguardKey = '' } = host;
     // Compare addresses rather than node IDs, because a former node on this host has the same address.
     if (dataPathAddress !== hostAddress && KEY.test(wireguardKey) && isIpv4(dataPathAddress)) {
       peers.set(dataPathAddress, wireguardKey);
+      const destination = packetDestination(phase, host) ?? dataPathAddress;
+      if (destination !== dataPathAddress) detours.set(dataPathAddress, destination);
     }
   }
   return {
@@ -57,6 +69,7 @@ export function planTunnel(
     port: dataPathPort + 1,
     mtu: mtu + VXLAN_BYTES - WIREGUARD_OVERHEAD_BYTES,
     peers,
+    ...(detours.size > 0 && { detours }),
     announcedKey: hosts.get(nodeId)?.wireguardKey ?? '',
   };
 }
@@ -81,6 +94,9 @@ const MAX_PEER_CHANGES = 100;
 export function peerCommands(before: TunnelPlan, now: TunnelPlan): string[][] | undefined {
   const removed = [...before.peers].filter(([address, key]) => now.peers.get(address) !== key);
   const added = [...now.peers].filter(([address, key]) => before.peers.get(address) !== key);
+  const hasMoved = ([address, key]: [string, string]) =>
+    before.peers.get(address) === key && endpointOf(before, address) !== endpointOf(now, address);
+  if ([...now.peers].some(hasMoved)) return undefined;
   if (before.port !== now.port || removed.length + added.length > MAX_PEER_CHANGES)
     return undefined;
   if (removed.length + added.length === 0) return [];
@@ -90,7 +106,7 @@ export function peerCommands(before: TunnelPlan, now: TunnelPlan): string[][] | 
   const change = [
     ...removed.flatMap(([, key]) => ['peer', key, 'remove']),
     ...added.flatMap(([address, key]) => [
-      ...['peer', key, 'endpoint', `${address}:${now.port}`],
+      ...['peer', key, 'endpoint', endpointOf(now, address)],
       ...['allowed-ips', `${address}/32`, 'persistent-keepalive', String(KEEPALIVE_SECONDS)],
     ]),
   ];
@@ -104,9 +120,10 @@ export function peerCommands(before: TunnelPlan, now: TunnelPlan): string[][] | 
  */
 export function wireguardConfig(
   privateKey: string,
-  { port, peers }: Pick<TunnelPlan, 'port' | 'peers'>,
+  plan: Pick<TunnelPlan, 'port' | 'peers' | 'detours'>,
   unmet: ReadonlySet<string> = new Set(),
 ): string {
+  const { port, peers } = plan;
   const sections = [...peers].sort(([a], [b]) => (a < b ? -1 : 1));
   return [
     '[Interface]',
@@ -115,10 +132,17 @@ export function wireguardConfig(
     ...sections.flatMap(([address, publicKey]) => [
       '[Peer]',
       `PublicKey = ${publicKey}`,
-      `Endpoint = ${address}:${port}`,
+      `Endpoint = ${endpointOf(plan, address)}`,
       `AllowedIPs = ${address}/32`,
       `PersistentKeepalive = ${unmet.has(publicKey) ? KEEPALIVE_SECONDS : 0}`,
     ]),
     '',
   ].join('\n');
+}
+
+function endpointOf(
+  { port, detours }: Pick<TunnelPlan, 'port' | 'detours'>,
+  address: string,
+): string {
+  return `${detours?.get(address) ?? address}:${port}`;
 }

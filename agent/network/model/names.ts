@@ -19,6 +19,9 @@ export const GATEWAY_LINK = 'gw';
 export const CONTAINER_LINK_PREFIX = 'c';
 export const NETWORK_TABLE = 'sw';
 export const HOST_TABLE = 'swi';
+/** The WireGuard device of the mesh in the host's namespace, and its nftables table. */
+export const MESH_LINK = 'wg-shoal-mesh';
+export const MESH_TABLE = 'shoal_mesh';
 /** The nftables table for this host's bridge networks. */
 export const BRIDGE_TABLE = 'shoal_bridge';
 

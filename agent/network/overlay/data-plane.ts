@@ -2,11 +2,14 @@ import { doubledMs } from '../../../shared/async/backoff.ts';
 import type { Clock, Timer } from '../../../shared/clock.ts';
 import { messageOf, ShoalError } from '../../../shared/errors.ts';
 import type { Log } from '../../../shared/log.ts';
+import { meshAddress } from '../../../shared/model/network/mesh.ts';
+import { MESH_LINKS } from '../kernel/firewalls.ts';
 import type { Kernel } from '../kernel/kernel.ts';
 import type { PortReserver } from '../kernel/ports.ts';
 import type { RuleChange } from '../kernel/rule-changes.ts';
-import { type EncryptedTunnel, planTunnel } from '../model/encryption.ts';
+import { type EncryptedTunnel, planTunnel, VXLAN_BYTES } from '../model/encryption.ts';
 import type { AttachedTask } from '../model/facts.ts';
+import type { Mesh, MeshLoader } from '../model/mesh.ts';
 import {
   isIpv4,
   NETWORK_NAMESPACE_PREFIX,
@@ -71,6 +74,7 @@ export type DataPlaneDeps = Readonly<{
   hostNamespace: string;
   netnsDir: string;
   encryption: EncryptedTunnel;
+  mesh?: MeshLoader;
   /**
    * Updates the containers' DNS servers with the managers' network state and the local tasks. Called in each
    * reconciliation round before attach calls resolve.
@@ -109,6 +113,9 @@ export class NetworkController implements DataPlane, TrafficMeter {
   /** Whether the hosts or the data path port have changed since WireGuard was last configured. */
   #isTunnelOutdated = false;
   #encryptionFault = '';
+  #mesh: Mesh | undefined;
+  #isMeshOutdated = false;
+  readonly #meshListeners = new Set<() => void>();
   /**
    * Whether `adopt` has been called. No reconciliation runs before that, because any namespace might belong to a
    * running container.
@@ -143,6 +150,16 @@ export class NetworkController implements DataPlane, TrafficMeter {
 
   get warnings(): readonly string[] {
     return this.#warnings;
+  }
+
+  /** Undefined in a cluster without the mesh. */
+  get mesh(): Pick<Mesh, 'status' | 'peers'> | undefined {
+    return this.#mesh;
+  }
+
+  /** Calls `listener` when the status of the mesh changes, and when the mesh is removed. */
+  onMeshChange(listener: () => void): void {
+    this.#meshListeners.add(listener);
   }
 
   onApplied(listener: (revision: number) => void): () => void {
@@ -225,6 +242,7 @@ export class NetworkController implements DataPlane, TrafficMeter {
     await this.#namespaces.removeHost();
     await this.#deps.encryption.remove();
     this.#encrypts = false;
+    await this.#removeMesh(true);
     // Reset to the initial state, because the host may join another cluster.
     this.#view = new ViewIndex();
     await this.#deps.onNames(this.#view, [], NO_CHANGES);
@@ -282,6 +300,7 @@ export class NetworkController implements DataPlane, TrafficMeter {
 
   async close(): Promise<void> {
     await this.#stop(stoppedError());
+    await this.#mesh?.close();
     await this.#deps.kernel.close();
   }
 
@@ -355,6 +374,7 @@ export class NetworkController implements DataPlane, TrafficMeter {
       return;
     }
     this.#failedRounds = 0;
+    this.#mesh?.applied();
     if (this.#namespaces.isChecking) this.#requestRound(COALESCE_MS);
     if (view !== undefined && view.revision !== this.#appliedRevision) {
       this.#appliedRevision = view.revision;
@@ -367,7 +387,9 @@ export class NetworkController implements DataPlane, TrafficMeter {
     const { dataPathPort } = this.#view;
     const diff = this.#view.commit();
     this.#namespaces.note(diff);
-    this.#isTunnelOutdated ||= diff.hosts.size > 0 || dataPathPort !== this.#view.dataPathPort;
+    const haveHostsChanged = diff.hosts.size > 0 || dataPathPort !== this.#view.dataPathPort;
+    this.#isTunnelOutdated ||= haveHostsChanged;
+    this.#isMeshOutdated ||= haveHostsChanged;
     return diff;
   }
 
@@ -390,6 +412,7 @@ export class NetworkController implements DataPlane, TrafficMeter {
     const settings = this.#settings(view);
     const existing = verifying ? new Set(await kernel.namespaces()) : undefined;
     const gone = view === undefined ? [] : namespaces.choose(view, this.#tasks.usedNetworks());
+    if (view !== undefined) await this.#applyMesh(settings, view, verifying);
     await this.#applyEncryption(settings, view, verifying);
     const { isChecking } = namespaces;
     const prepareStartMs = clock.monotonicMs();
@@ -416,6 +439,45 @@ export class NetworkController implements DataPlane, TrafficMeter {
     else if (isUsed !== this.#isUsed) this.#verifyLater(isUsed, 0);
     this.#isUsed = isUsed;
     return good;
+  }
+
+  /** Sets up the mesh if the cluster uses it, and removes it otherwise. */
+  async #applyMesh(settings: HostSettings, view: ViewIndex, verifying: boolean): Promise<void> {
+    if (!verifying && !this.#isMeshOutdated) return;
+    this.#isMeshOutdated = false;
+    if (settings.meshPhase === undefined) return this.#removeMesh(verifying);
+    this.#filtersChanged ||= this.#mesh === undefined;
+    this.#mesh ??= await this.#openMesh();
+    await this.#mesh?.apply(
+      { ...settings, mtu: settings.mtu + VXLAN_BYTES },
+      view.hosts,
+      verifying,
+    );
+  }
+
+  async #openMesh(): Promise<Mesh | undefined> {
+    return this.#deps.mesh?.open({
+      requestApply: () => {
+        this.#isMeshOutdated = true;
+        this.#requestRound(0);
+      },
+      onChange: () => this.#reportMesh(),
+    });
+  }
+
+  /** With `findLeftovers`, also removes a mesh that a previous process has set up. */
+  async #removeMesh(findLeftovers: boolean): Promise<void> {
+    if (findLeftovers && this.#deps.mesh?.hasDevice()) this.#mesh ??= await this.#openMesh();
+    const mesh = this.#mesh;
+    if (mesh === undefined) return;
+    this.#mesh = undefined;
+    this.#filtersChanged = true;
+    this.#reportMesh();
+    await mesh.remove();
+  }
+
+  #reportMesh(): void {
+    for (const listener of this.#meshListeners) listener();
   }
 
   /** Sets up WireGuard if this host is on an encrypted network, and removes it otherwise. */
@@ -456,6 +518,8 @@ export class NetworkController implements DataPlane, TrafficMeter {
     let warnings: readonly string[];
     try {
       warnings = await kernel.allowInFirewalls();
+      if (this.#mesh !== undefined)
+        warnings = [...warnings, ...(await kernel.allowInFirewalls(MESH_LINKS))];
     } catch (error) {
       warnings = [`cannot check for third-party firewall rules: ${messageOf(error)}`];
     }
@@ -466,11 +530,15 @@ export class NetworkController implements DataPlane, TrafficMeter {
   }
 
   #settings(view: ViewIndex | undefined): HostSettings {
-    const { nodeId, hostAddress } = this.#deps;
+    const { nodeId } = this.#deps;
+    const { mesh, dataPathAddress } = view?.hosts.get(nodeId) ?? {};
+    // The managers replace an address that another node has too.
+    const isReplaced = mesh !== undefined && dataPathAddress !== mesh.endpoint;
     const dataPathPort = view?.dataPathPort || DEFAULT_DATA_PATH_PORT;
     return {
       nodeId,
-      hostAddress,
+      hostAddress: isReplaced ? meshAddress(mesh.number) : this.#deps.hostAddress,
+      meshPhase: mesh?.phase,
       isBehindNat: this.#isBehindNat,
       dataPathPort,
       blocksEgress: view?.blocksEgress ?? false,

@@ -1,5 +1,6 @@
 import type { Host, ServiceVip } from '../../../shared/gen/shoal/v1/dispatcher.ts';
 import type { Network } from '../../../shared/gen/shoal/v1/objects.ts';
+import { meshAddress } from '../../../shared/model/network/mesh.ts';
 import { LEGACY_BACKENDS, LEGACY_RULE, LEGACY_TABLE } from '../kernel/legacy-flows.ts';
 import type { LinkState } from '../kernel/state.ts';
 import { ADDRESS_PORTS } from '../kernel/tables.ts';
@@ -101,9 +102,10 @@ export class HostPlan implements Plan<HostInputs> {
       });
     }
     for (const id of this.#nodes) {
-      const address = inputs.hosts.get(id)?.dataPathAddress ?? '';
+      const { dataPathAddress: address = '', mesh } = inputs.hosts.get(id) ?? {};
       desired.setPart(`node ${id}`, (part) => {
         if (isIpv4(address)) part.element(IPV4, 'nodes', address);
+        if (mesh !== undefined) part.element(IPV4, 'nodes', meshAddress(mesh.number));
       });
     }
     for (const id of this.#services) {

@@ -6,6 +6,7 @@ import { SLOT_MAPS, type SlotKind, slotChain } from '../kernel/tables.ts';
 import { TASK_COUNTERS, WAKEUP_SET } from '../kernel/traffic-rules.ts';
 import { disjoint, type HostPort, type LocalLink, subnetsOf } from '../model/facts.ts';
 import { addressIn, type Family, familiesOf, nextHop } from '../model/family.ts';
+import { packetDestination } from '../model/mesh.ts';
 import {
   containerMac,
   GATEWAY_LINK,
@@ -203,9 +204,13 @@ export class NetworkPlan implements Plan<NetworkInputs> {
   #writePeer(part: PartWriter, nodeId: string): void {
     const { isIngress } = this.#slice;
     const address = this.#peerAddress(nodeId);
-    if (address === undefined || !(isIngress || this.#slice.hasNode(nodeId))) return;
+    const host = this.#hosts.get(nodeId);
+    if (host === undefined || address === undefined) return;
+    if (!(isIngress || this.#slice.hasNode(nodeId))) return;
     const mac = vtepMac(address);
-    part.forwarding(mac, address);
+    // The mesh changes only this entry. Marks and MAC addresses stay, so connections survive a switch.
+    const destination = packetDestination(this.#settings.meshPhase, host);
+    if (destination !== undefined) part.forwarding(mac, destination);
     for (const family of this.#families) {
       const hop = nextHop(family, address);
       part.neighbour(`${VXLAN_LINK} ${hop}`, mac);
@@ -288,8 +293,9 @@ export class NetworkPlan implements Plan<NetworkInputs> {
 
 /** Returns the inputs that every part depends on. */
 function basisOf(settings: HostSettings, { slice, hosts }: NetworkInputs): unknown[] {
-  const { mtu, dataPathPort, isBehindNat } = settings;
-  return [slice, slice.network, slice.isGuarded, hosts, mtu, dataPathPort, isBehindNat];
+  const { mtu, dataPathPort, isBehindNat, hostAddress, meshPhase } = settings;
+  const ofHost = [mtu, dataPathPort, isBehindNat, hostAddress, meshPhase];
+  return [slice, slice.network, slice.isGuarded, hosts, ...ofHost];
 }
 
 /** Returns the inputs of the part for this host, in a form that `sameItems` can compare. */

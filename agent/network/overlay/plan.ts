@@ -1,4 +1,4 @@
-import type { Network } from '../../../shared/gen/shoal/v1/objects.ts';
+import type { MeshPhase, Network } from '../../../shared/gen/shoal/v1/objects.ts';
 import { maxHashRange } from '../kernel/slots.ts';
 import type { LinkState } from '../kernel/state.ts';
 import { hostTable, networkTable, type TableShape } from '../kernel/tables.ts';
@@ -21,6 +21,8 @@ export type HostSettings = Readonly<{
   isBehindNat?: boolean;
   dataPathPort: number;
   blocksEgress?: boolean;
+  /** Undefined in a cluster without the mesh. */
+  meshPhase?: MeshPhase | undefined;
   /** Largest inner packet that every host of the cluster can carry. */
   mtu: number;
 }>;

@@ -109,6 +109,17 @@ export const DOCKER_ADDITIONS: Section = {
         'OutwardOnly?': boolean(
           'True if the node can only connect outward, for example behind NAT.',
         ),
+        'Mesh?': openObject(
+          {
+            Addr: string("The node's address inside the mesh."),
+            Phase: string(
+              'The step of a switch that the node has applied: `off`, `prepared`, `sending` or `enforced`.',
+            ),
+            'MeshProblem?': string('Why a switch to the mesh waits for the node.'),
+            'UnderlayProblem?': string('Why the node cannot do without the mesh.'),
+          },
+          'Present while the cluster uses the mesh, or switches to or from it.',
+        ),
         'DownRule?': string(
           'The rule that set the deadline of a node that is down, such as `missed-heartbeats`.',
         ),

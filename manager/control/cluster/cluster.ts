@@ -25,6 +25,7 @@ import type { ControlDeps } from '../deps.ts';
 import { checkEabSecret } from '../ingress/certificates.ts';
 import { checkProxySettings } from '../ingress/routes.ts';
 import { redactCluster } from '../reads/redact.ts';
+import { checkMeshSwitch } from './mesh-switch.ts';
 import { nextSigning } from './signing.ts';
 
 /** Returns the redacted cluster and its join tokens. Only administrators may receive the tokens. */
@@ -68,6 +69,7 @@ export async function updateCluster(
   checkEabSecret(store, spec.acme);
   const backupStatus = backupStatusOf(stored, spec, store, clock.now());
   const required = checkVersionGates(store, 'cluster', spec, before);
+  checkMeshSwitch(store, spec, before);
   const root = withNewSecrets(rootOf(stored), request, random);
   const { rootCa, externalCas } = await nextSigning(deps, root, { request, before, spec });
   const unlockKey = unlockKeyOf(spec, stored.unlockKey, request.rotateUnlockKey, random);

@@ -1,6 +1,7 @@
 // A published port receives the traffic for that port on every host, even if a process of the host listens on it.
 
 import type { Node, PortConfig, ServiceSpec } from '../../../shared/gen/shoal/v1/objects.ts';
+import { MESH_PORT } from '../../../shared/model/network/mesh.ts';
 import { hostAddressesOf } from '../../../shared/model/network/port-address.ts';
 import { portKey } from '../../../shared/model/network/port-key.ts';
 import {
@@ -33,6 +34,7 @@ export function publishedPort(
   const isReserved =
     RESERVED_PORTS.includes(number) ||
     number === view.cluster()?.dataPathPort ||
+    (number === MESH_PORT && view.cluster()?.spec?.mesh) ||
     nodes.some((node) => clusterPorts(node).includes(number));
   if (isReserved) return restricted('hosts', 'is reserved for the hosts');
   const listening = nodes.find((node) => listensOn(context, node, key));

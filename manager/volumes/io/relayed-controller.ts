@@ -17,6 +17,7 @@ import {
   type CsiSlowCall,
 } from '../../../shared/gen/shoal/v1/csi_relay.ts';
 import type { Node, Volume } from '../../../shared/gen/shoal/v1/objects.ts';
+import { peerAddress } from '../../../shared/model/network/mesh.ts';
 import type { IdentitySource } from '../../../shared/pki/identity.ts';
 import { holderOf } from '../../../shared/pki/roles.ts';
 import { contextOptions } from '../../../shared/rpc/io/credentials.ts';
@@ -156,7 +157,7 @@ async function relay(
       'UNAVAILABLE',
       `cannot reach the CSI controller on node ${node?.description?.hostname ?? call.nodeId}: ${why}`,
     );
-  const host = node?.status?.address;
+  const host = peerAddress(node);
   const port = node?.description?.imagePort;
   if (!host || !port) throw unreachable('the node does not listen on its image port');
   call.signal.throwIfAborted();

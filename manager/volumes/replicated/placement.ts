@@ -1,7 +1,9 @@
 /** Chooses the nodes for the copies of replicated volumes. */
+
 import { formatBinarySize } from '../../../shared/docker/size.ts';
 import { type Node, NodeAvailability, NodeState } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { VolumeSpec } from '../../../shared/gen/shoal/v1/storage.ts';
+import { activeMeshAddress } from '../../../shared/model/network/mesh.ts';
 import { isWithin } from '../../model/claims.ts';
 import type { ReadView } from '../../store/types.ts';
 
@@ -60,7 +62,9 @@ export function bestNode(
 }
 
 export function addressOf(node: Node | undefined): string {
-  return node?.description?.dataPathAddress || node?.status?.address || '';
+  return (
+    activeMeshAddress(node) || node?.description?.dataPathAddress || node?.status?.address || ''
+  );
 }
 
 export function hasWireguard(node: Node | undefined): boolean {

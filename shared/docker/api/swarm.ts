@@ -24,6 +24,12 @@ export type NodeJson = SwarmObjectJson &
       DiskPressure?: boolean;
       OutwardOnly?: boolean;
       DownRule?: string;
+      Mesh?: Readonly<{
+        Addr: string;
+        Phase: 'off' | 'prepared' | 'sending' | 'enforced';
+        MeshProblem?: string;
+        UnderlayProblem?: string;
+      }>;
     }>;
     ManagerStatus?: Readonly<{ Leader?: boolean; Reachability: string; Addr?: string }>;
   }>;

@@ -61,6 +61,7 @@ export function completeClusterSpec(given: ClusterSpec, before: ClusterSpec): Cl
     httpIngress: given.httpIngress ?? before.httpIngress,
     acme: given.acme ?? before.acme,
     drill: before.drill,
+    mesh: (given.mesh ?? before.mesh) || undefined,
   };
 }
 

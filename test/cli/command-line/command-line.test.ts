@@ -12,7 +12,8 @@ import { CLI } from '../../support/cli.ts';
 const RELEASED = `
 info
 doctor
-swarm init --advertise-addr=A --listen-addr=A --data-path-port=1
+swarm init --advertise-addr=A --listen-addr=A --data-path-port=1 --mesh
+swarm update --mesh
 swarm join --token=T --token-file=F --advertise-addr=A --listen-addr=A | h:2377
 swarm join-token | worker
 swarm unlock-key

@@ -145,6 +145,7 @@ export const COMMAND_RUNS: readonly (readonly [line: string, output: RegExp, out
     ['cluster hosts', /\w/],
     ['cluster backup state.backup --passphrase-file passphrase', /state\.backup/],
     ['cluster restore state.backup --passphrase-file passphrase', /already/, 'is rejected'],
+    ['swarm update --no-mesh', /mesh is off/],
     ['swarm join-token worker', /SWMTKN/],
     ['swarm unlock-key', /^\s*$/],
     ['swarm unlock --key-file passphrase', /lock/, 'is rejected'],

@@ -32,6 +32,21 @@ const hostFields: Fields<Host> = {
   dataPathAddress: address,
   overlayMtu: fc.nat(),
   wireguardKey: optionalText,
+  mesh: fc.option(
+    fc.record(
+      {
+        number: fc.nat(),
+        phase: fc.constantFrom(1, 2, 3),
+        blocked: fc.array(fc.nat()),
+        key: text,
+        endpoint: address,
+        isRelay: fc.boolean(),
+        isDown: fc.boolean(),
+      },
+      { noNullPrototype: true },
+    ),
+    { nil: undefined },
+  ),
 };
 
 function decode(records: Buffer, networkId = ''): unknown[] {

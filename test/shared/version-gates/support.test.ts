@@ -41,6 +41,7 @@ test('every name that was ever announced is still announced', (t) => {
     'container-options',
     'cluster-volumes',
     'existing-volumes',
+    'mesh',
   ];
   const of020 = ['scheduled-jobs', 'event-sinks', 'backup-schedules', 'image-policy'];
   t.deepEqual([...FEATURES].sort(), [...B03E9246_FEATURES, ...later, ...of020].sort());
@@ -76,6 +77,7 @@ test('supports() accepts commit b03e9246 for the features that it has, and faa16
       'container-options',
       'cluster-volumes',
       'existing-volumes',
+      'mesh',
     ],
   );
   t.false(FEATURES.some((feature) => supports([], feature)));

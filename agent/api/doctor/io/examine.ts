@@ -13,6 +13,7 @@ import type { TlsIdentity } from '../../../../shared/pki/identity.ts';
 import { CONTROL_PORT } from '../../../../shared/process/manager-start.ts';
 import { shoalVersionOf } from '../../../../shared/version-gates/support.ts';
 import type { ForwardingSettings } from '../../../network/kernel/forwarding.ts';
+import type { MeshPeerStatus } from '../../../network/model/mesh.ts';
 import { InstalledHaproxy } from '../../../network/proxy/io/installed-haproxy.ts';
 import type { ClusterNode, HostCheck, NetworkCheck } from '../types.ts';
 import { diskOf, isClockSynchronized, kernelFeatures } from './host-check.ts';
@@ -40,6 +41,7 @@ export type ExamineDeps = Readonly<{
   membership: Readonly<{ localStatus: () => LocalStatus; networks: () => readonly Network[] }>;
   /** Checks whether a manager can connect to this node, and returns the problem if not. */
   inboundProblem: (signal: AbortSignal) => Promise<string | undefined> | undefined;
+  meshPeers: () => Promise<readonly MeshPeerStatus[]> | undefined;
   networks: Readonly<{ warnings: readonly string[] }>;
   /** Lists the objects of the whole cluster. Resolves to undefined if this host is not a manager. */
   objects: (signal: AbortSignal) => Promise<ClusterObjects | undefined>;
@@ -120,12 +122,13 @@ async function networkCheck(
 ): Promise<NetworkCheck> {
   const { nodeId, nodeAddress, remoteManagers } = deps.membership.localStatus();
   const here = await deps.hostRoutes();
-  const [forwarding, dnsServers, mtu, listed, inboundProblem] = await Promise.all([
+  const [forwarding, dnsServers, mtu, listed, inboundProblem, mesh] = await Promise.all([
     checkForwarding(deps.forwarding),
     checkDnsServers(deps.dnsServers.length > 0 ? deps.dnsServers : here.dnsServers),
     overlayMtu(deps.membership.networks()),
     objects,
     inbound,
+    deps.meshPeers(),
   ]);
   const others = (listed?.nodes ?? []).filter(({ id }) => id !== nodeId);
   const peers = [
@@ -134,11 +137,17 @@ async function networkCheck(
   ];
   const outwardOnly = others.flatMap(({ description, status }) =>
     description?.inboundProblem && status?.state !== NodeState.DOWN
-      ? [{ hostname: description.hostname, address: status?.address ?? '' }]
+      ? [
+          {
+            hostname: description.hostname,
+            address: status?.address ?? '',
+            problem: description.inboundProblem,
+          },
+        ]
       : [],
   );
   if (inboundProblem !== undefined)
-    outwardOnly.push({ hostname: here.hostname, address: nodeAddress });
+    outwardOnly.push({ hostname: here.hostname, address: nodeAddress, problem: inboundProblem });
   return {
     forwarding,
     dnsServers,
@@ -152,6 +161,7 @@ async function networkCheck(
       })),
     outwardOnly,
     overlayMtu: mtu,
+    ...(mesh && { mesh }),
     paths: await measurePaths(peers.filter((peer) => peer !== nodeAddress)),
   };
 }

@@ -43,6 +43,7 @@ type WireSpec = {
   ca: { expiry: CertExpiry; forceRotate: number; servers: ExternalCa[] };
   tasks: { logDriver: LogDriver | undefined };
   encryption: { autolock: boolean };
+  mesh: { enabled: boolean } | undefined;
 };
 
 /** Default number of tasks retained per slot, as in Swarm. */
@@ -115,8 +116,10 @@ export const clusterSpec: Codec<ClusterSpec> = via(
       'EncryptionConfig',
       struct<{ autolock: boolean }>({ autolock: ['AutoLockManagers', flag] }),
     ],
+    // Not in Docker's API.
+    mesh: ['Mesh', maybe(struct<{ enabled: boolean }>({ enabled: ['Enabled', flag] }))],
   }),
-  ({ name, labels, orchestration, raft, dispatcher, ca, tasks, encryption }) => ({
+  ({ name, labels, orchestration, raft, dispatcher, ca, tasks, encryption, mesh }) => ({
     name,
     labels,
     taskHistoryLimit: orchestration.taskHistoryLimit ?? DEFAULT_TASK_HISTORY,
@@ -127,6 +130,7 @@ export const clusterSpec: Codec<ClusterSpec> = via(
     externalCas: ca.servers,
     autolockManagers: encryption.autolock,
     defaultLogDriver: tasks.logDriver,
+    ...(mesh && { mesh: mesh.enabled }),
   }),
   (spec) => ({
     name: spec.name,
@@ -141,6 +145,7 @@ export const clusterSpec: Codec<ClusterSpec> = via(
     },
     tasks: { logDriver: spec.defaultLogDriver },
     encryption: { autolock: spec.autolockManagers },
+    mesh: spec.mesh ? { enabled: true } : undefined,
   }),
 );
 

@@ -1,3 +1,4 @@
+import type { MeshMember, MeshReport } from '../../../../shared/gen/shoal/v1/objects.ts';
 import {
   type Node,
   NodeAvailability,
@@ -17,6 +18,7 @@ import {
   uint64,
   words,
 } from '../../../../shared/json/codec.ts';
+import { meshAddress } from '../../../../shared/model/network/mesh.ts';
 import { csiInfoJson } from './cluster-volume.ts';
 import { metaFields } from './meta.ts';
 import { platform, resources } from './task-spec.ts';
@@ -87,6 +89,7 @@ export function nodeJson(node: Node, tls?: ClusterTls) {
       ...(pressure && { DiskPressure: true }),
       ...(description?.inboundProblem && { OutwardOnly: true }),
       ...(node.status?.downRule && { DownRule: node.status.downRule }),
+      ...(node.mesh && { Mesh: meshJson(node.mesh, description?.mesh) }),
       Addr: node.status?.address ?? '',
     },
     ...(manager && {
@@ -137,4 +140,16 @@ function descriptionJson(description: NodeDescription) {
 function pluginJson(plugin: string) {
   const slash = plugin.indexOf('/');
   return { Type: plugin.slice(0, Math.max(slash, 0)), Name: plugin.slice(slash + 1) };
+}
+
+const MESH_PHASES = ['off', 'prepared', 'sending', 'enforced'] as const;
+
+/** `Phase` is the phase that the node has applied. */
+function meshJson({ number }: MeshMember, report: MeshReport | undefined) {
+  return {
+    Addr: meshAddress(number),
+    Phase: MESH_PHASES[report?.phase ?? 0],
+    ...(report?.meshProblem && { MeshProblem: report.meshProblem }),
+    ...(report?.underlayProblem && { UnderlayProblem: report.underlayProblem }),
+  };
 }

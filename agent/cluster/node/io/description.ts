@@ -8,6 +8,7 @@ import { FEATURES } from '../../../../shared/version-gates/table.ts';
 import { ENGINE_VERSION } from '../../../api/engine/version.ts';
 import { isOwnBridge } from '../../../network/bridge/names.ts';
 import { networkFeatures } from '../../../network/kernel/io/network-features.ts';
+import { MESH_LINK } from '../../../network/model/names.ts';
 import type { InterfaceAddress } from '../address.ts';
 
 const VXLAN_OVERHEAD_BYTES = 50; // outer Ethernet, IPv4, UDP and VXLAN headers
@@ -24,11 +25,11 @@ const PLUGINS = [
 ];
 const ARCHITECTURES: Readonly<Record<string, string>> = { x64: 'x86_64', arm64: 'aarch64' };
 
-/** Returns this host's IPv4 addresses, except those of Shoal's bridges, which other hosts cannot reach. */
+/** Returns this host's IPv4 addresses, except those of Shoal's bridges and of the mesh, which cannot be advertised. */
 export function hostInterfaces(): InterfaceAddress[] {
   return Object.entries(networkInterfaces()).flatMap(([name, addresses]) =>
     (addresses ?? [])
-      .filter(({ family }) => family === 'IPv4' && !isOwnBridge(name))
+      .filter(({ family }) => family === 'IPv4' && !isOwnBridge(name) && name !== MESH_LINK)
       .map(({ address, internal }) => ({ name, address, internal })),
   );
 }

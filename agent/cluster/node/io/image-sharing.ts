@@ -9,6 +9,7 @@ import { NodeState } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { systemClock } from '../../../../shared/io/system.ts';
 import type { Log } from '../../../../shared/log.ts';
 import { joinHostPort } from '../../../../shared/model/network/host-port.ts';
+import { peerAddress } from '../../../../shared/model/network/mesh.ts';
 import type { IdentitySource } from '../../../../shared/pki/identity.ts';
 import {
   clusterCredentials,
@@ -217,7 +218,8 @@ export class ImageSharing {
     this.#control ??= managerControl(this.#deps.managerSocket);
     const reads = { stale: true, note: () => undefined };
     const { objects } = await this.#control.by(SOCKET_CALLER).list('node', {}, signal, reads);
-    return objects.flatMap(({ id, description, status }) => {
+    return objects.flatMap((node) => {
+      const { id, description, status } = node;
       const port = description?.imagePort ?? 0;
       const isCandidate =
         id !== this.#deps.nodeId &&
@@ -225,7 +227,7 @@ export class ImageSharing {
         status !== undefined &&
         status.address !== '' &&
         status.state !== NodeState.DOWN;
-      return isCandidate ? [joinHostPort(status.address, port)] : [];
+      return isCandidate ? [joinHostPort(peerAddress(node), port)] : [];
     });
   }
 

@@ -1,13 +1,14 @@
 import { aborted } from '../../../../shared/async/abort.ts';
 import { sleepOrAbort } from '../../../../shared/clock.ts';
 import { CSI_RELAY_PROTOCOL } from '../../../../shared/csi/io/relay-frames.ts';
-import { messageOf } from '../../../../shared/errors.ts';
+import { messageOf, ShoalError } from '../../../../shared/errors.ts';
 import { NodeDescription } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { listeningPorts } from '../../../../shared/io/listening-ports.ts';
 import { systemClock, systemRandom } from '../../../../shared/io/system.ts';
 import { silentLog } from '../../../../shared/log.ts';
 import { sameValue } from '../../../../shared/model/equal.ts';
 import { joinHostPort, splitHostPort } from '../../../../shared/model/network/host-port.ts';
+import { checkMeshPort } from '../../../../shared/model/network/mesh.ts';
 import { IdentityHolder, type TlsIdentity } from '../../../../shared/pki/identity.ts';
 import { tlsFacts } from '../../../../shared/pki/io/trust.ts';
 import { createIdentity, isIssuedByAny, parseCertificate } from '../../../../shared/pki/io/x509.ts';
@@ -23,6 +24,7 @@ import { BlobStore } from '../../../containers/shipped/io/blob-store.ts';
 import type { PeerSignature } from '../../../image/peers/types.ts';
 import type { ImageTrust } from '../../../image/trust/image-trust.ts';
 import { hostRoutes } from '../../../network/host-routes/io/host-routes.ts';
+import { networkFeatures } from '../../../network/kernel/io/network-features.ts';
 import { InstalledHaproxy } from '../../../network/proxy/io/installed-haproxy.ts';
 import { ContainerReader } from '../../load-metrics/io/container-reader.ts';
 import { LoadReporter } from '../../load-metrics/load-reporter.ts';
@@ -90,6 +92,7 @@ export async function startMember(
   if (mode.kind === 'bootstrap' || mode.kind === 'restore') {
     await requireFreePorts([listening, { ...listening, port: flags.raftPort }], clock);
   }
+  if (mode.kind === 'bootstrap' && mode.bootstrap.spec.mesh) checkMeshSupport(record.dataPathPort);
   const remotes = () =>
     directory
       .all()
@@ -187,6 +190,7 @@ export async function startMember(
       return checkOverlay(remotes(), identity, own, signal);
     },
     wasUnreachable: record.isUnreachable ?? false,
+    mesh: () => dataPlane.mesh?.status,
     onChange: () => session.describe(description()),
     clock,
     log,
@@ -213,6 +217,7 @@ export async function startMember(
       listeningPorts: listeners,
       inboundProblem: inbound.problem,
       overlayReach: inbound.overlayReach,
+      mesh: inbound.meshReport,
       proxyProblem: proxy.problem,
       haproxyProblem,
       storage: { csi: csi.drivers.describe(), replication: replication.support },
@@ -307,6 +312,7 @@ export async function startMember(
       clusterVolumes,
       driverTasks: csi.tasks,
       sendSamples: (samples) => session.sample(samples),
+      peerListener: sharing.port ? { host: listening.host, port: sharing.port } : undefined,
     },
   );
   const session = new AgentSession({
@@ -322,6 +328,7 @@ export async function startMember(
   });
   identity.onChange(() => session.describe(description()));
   dataPlane.encryption.onKey(() => session.describe(description()));
+  dataPlane.onMeshChange(() => inbound.meshChanged());
   proxy.onProblem(() => session.describe(description()));
   parts.guests.join({
     attachNetwork: (request) => session.attachNetwork(request),
@@ -379,6 +386,7 @@ export async function startMember(
       ]);
     },
     inbound,
+    meshPeers: () => dataPlane.mesh?.peers(),
     clusterVolumeNames: (names) => clusterVolumeNames(directory.targets(), identity, names),
     publishLogs: (change) => publisher.handle(change),
     loadReporter,
@@ -415,4 +423,13 @@ export async function startMember(
     throw error;
   }
   return member;
+}
+
+function checkMeshSupport(dataPathPort: number): void {
+  checkMeshPort(dataPathPort);
+  if (networkFeatures().includes('encrypted')) return;
+  throw new ShoalError(
+    'failed-precondition',
+    'cannot enable the mesh: install wireguard-tools, and wireguard-go if the kernel does not support WireGuard',
+  );
 }

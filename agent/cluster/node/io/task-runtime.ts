@@ -30,6 +30,7 @@ import type { ClusterLinks } from '../../../network/guests/cluster-links.ts';
 import { HostForwarding } from '../../../network/kernel/io/forwarding.ts';
 import type { SocketPortReserver } from '../../../network/kernel/io/host-ports.ts';
 import type { RuleChanges } from '../../../network/kernel/rule-changes.ts';
+import type { PeerListener } from '../../../network/mesh/table.ts';
 import { taskNamespace } from '../../../network/model/names.ts';
 import { LinuxDataPlane } from '../../../network/overlay/io/linux-data-plane.ts';
 import { ProxyLauncher, type ProxyLauncherOptions } from '../../../network/proxy/io/launcher.ts';
@@ -102,6 +103,7 @@ export function createTaskRuntime(
     clusterVolumes: ClusterVolumes;
     driverTasks: DriverTasks;
     sendSamples: (samples: TaskSamples) => void;
+    peerListener: PeerListener | undefined;
   }>,
 ) {
   const { flags } = parts;
@@ -113,6 +115,7 @@ export function createTaskRuntime(
     forwarding: new HostForwarding(flags.forwarding, flags.runDir),
     ports: parts.ports,
     rules: parts.rules,
+    peerListener: managers?.peerListener,
     localNames: (taskId, question) =>
       parts.containerNames.lookupShared(taskNamespace(taskId), question),
     log: log.with({ part: 'network' }),

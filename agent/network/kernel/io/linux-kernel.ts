@@ -74,8 +74,8 @@ export class LinuxKernel implements Kernel {
     this.#cleanedUp ??= removeOldHistory(this.#closing.signal, this.#log);
   }
 
-  allowInFirewalls(): Promise<readonly string[]> {
-    return allowInFirewalls(OVERLAY_LINKS);
+  allowInFirewalls(links = OVERLAY_LINKS): Promise<readonly string[]> {
+    return allowInFirewalls(links);
   }
 
   async hasAddress(address: string): Promise<boolean> {

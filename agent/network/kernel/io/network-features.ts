@@ -22,6 +22,11 @@ function canEncrypt(): boolean {
 
 let kernelHasWireguard: boolean | undefined;
 
+/** Reports whether the host's namespace has a link. /sys can belong to another namespace. */
+export function hasLink(name: string): boolean {
+  return existsSync(`/proc/sys/net/ipv4/conf/${name}`);
+}
+
 export function hasTool(name: string): boolean {
   return TOOL_ENV.PATH.split(':').some((directory) => existsSync(`${directory}/${name}`));
 }

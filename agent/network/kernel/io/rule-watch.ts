@@ -3,7 +3,7 @@ import { doubledMs } from '../../../../shared/async/backoff.ts';
 import type { Clock, Timer } from '../../../../shared/clock.ts';
 import { type ChildProcess, startProcess } from '../../../../shared/io/run-program.ts';
 import type { Log } from '../../../../shared/log.ts';
-import { BRIDGE_TABLE, HOST_TABLE } from '../../model/names.ts';
+import { BRIDGE_TABLE, HOST_TABLE, MESH_TABLE } from '../../model/names.ts';
 import { RuleChanges } from '../rule-changes.ts';
 
 const RETRY = { firstMs: 1_000, lastMs: 600_000 };
@@ -37,7 +37,7 @@ export class RuleWatch extends RuleChanges {
   }
 
   #start(): void {
-    const child = startProcess(this.#program, [HOST_TABLE, BRIDGE_TABLE], {
+    const child = startProcess(this.#program, [HOST_TABLE, BRIDGE_TABLE, MESH_TABLE], {
       env: {},
       stdio: ['ignore', 'pipe', 'pipe'],
     });

@@ -3,9 +3,10 @@ import { DnsResolvers, type DnsResolversOptions } from '../../dns/io/dns-resolve
 import type { HostForwarding } from '../../kernel/io/forwarding.ts';
 import { SocketPortReserver } from '../../kernel/io/host-ports.ts';
 import { LinuxKernel } from '../../kernel/io/linux-kernel.ts';
-import { hasIpv6 } from '../../kernel/io/network-features.ts';
+import { hasIpv6, hasLink } from '../../kernel/io/network-features.ts';
 import type { RuleChanges } from '../../kernel/rule-changes.ts';
-import { EGRESS_POOL, PROXY_TASK_ID, taskNamespace } from '../../model/names.ts';
+import type { PeerListener } from '../../mesh/table.ts';
+import { EGRESS_POOL, MESH_LINK, PROXY_TASK_ID, taskNamespace } from '../../model/names.ts';
 import type { LocalTask, NetworkView, TaskNetworking, ViewUpdate } from '../../model/types.ts';
 import { taskWithoutIpv6, withoutIpv6 } from '../../model/without-ipv6.ts';
 import { NetworkController } from '../data-plane.ts';
@@ -21,6 +22,8 @@ export type LinuxDataPlaneOptions = DnsResolversOptions &
     ports?: SocketPortReserver | undefined;
     /** Firewall change notifications. Without them, changes are only detected by the check that runs once a minute. */
     rules?: RuleChanges | undefined;
+    /** The listener for other nodes, which the mesh must admit. */
+    peerListener?: PeerListener | undefined;
     localNames?: LocalNames | undefined;
     /** Subnet for containers without networks. It is host-local, so all hosts can use the same one. */
     egressPool?: string | undefined;
@@ -47,6 +50,13 @@ export class LinuxDataPlane extends NetworkController {
       nodeId,
       hostAddress,
       encryption,
+      mesh: {
+        hasDevice: () => hasLink(MESH_LINK),
+        open: async (hooks) => {
+          const { openMesh } = await import('../../mesh/io/linux-mesh.ts');
+          return openMesh({ listener: options.peerListener, clock, log }, hooks);
+        },
+      },
       kernel: new LinuxKernel({ forwarding: options.forwarding, clock, log }),
       ports,
       clock,

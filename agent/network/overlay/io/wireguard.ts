@@ -1,12 +1,17 @@
-import { generateKeyPairSync } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
-import { type Clock, sleep, type Timer } from '../../../../shared/clock.ts';
-import { ShoalError } from '../../../../shared/errors.ts';
+import type { Clock, Timer } from '../../../../shared/clock.ts';
 import { runCheckedSync } from '../../../../shared/io/run-program.ts';
 import type { Log } from '../../../../shared/log.ts';
 import { isNamespace } from '../../kernel/io/linux-kernel.ts';
 import { run, TOOL_ENV } from '../../kernel/io/run.ts';
+import {
+  configure,
+  createDevice,
+  newKey,
+  runOrThrow,
+  untilExited,
+} from '../../kernel/io/wireguard-device.ts';
 import {
   type EncryptedTunnel,
   type KeyPair,
@@ -20,8 +25,6 @@ import { MIN_IPV6_MTU } from '../../model/facts.ts';
 import { ENCRYPTED_NAMESPACE } from '../../model/names.ts';
 
 const DEVICE = 'wg-shoal';
-/** The control socket of wireguard-go, which exists while it runs. */
-const SOCKET = `/var/run/wireguard/${DEVICE}.sock`;
 const NETNS = `/run/netns/${ENCRYPTED_NAMESPACE}`;
 /** Key rotation interval, which is the same as Docker's. */
 const ROTATE_MS = 12 * 3_600_000;
@@ -105,9 +108,7 @@ export class WireGuard implements EncryptedTunnel {
     await inNamespace('ip', ['link', 'del', DEVICE]);
     await this.#removeUnmoved();
     await run('ip', ['netns', 'del', ENCRYPTED_NAMESPACE]);
-    // wireguard-go now exits on its own. Wait for that, or it would delete the device of a new instance with the same
-    // name.
-    for (let polls = 0; polls < 40 && existsSync(SOCKET); polls++) await sleep(this.#clock, 50);
+    await untilExited(DEVICE, this.#clock);
   }
 
   /** Stops key rotation. The WireGuard device keeps working. */
@@ -142,20 +143,7 @@ export class WireGuard implements EncryptedTunnel {
 
   async #createDevice(): Promise<void> {
     await this.#removeUnmoved();
-    const byKernel = await run('ip', ['link', 'add', DEVICE, 'type', 'wireguard']);
-    if (byKernel.status !== 0) {
-      const started = await run('wireguard-go', [DEVICE]).catch(() => undefined);
-      if (started?.status !== 0) {
-        const why =
-          'install wireguard-tools, and wireguard-go if the kernel does not support WireGuard';
-        throw new ShoalError('failed-precondition', `this host cannot encrypt networks: ${why}`);
-      }
-      // wireguard-go daemonizes, and it exits if its device is moved before it has initialized. Wait until it responds.
-      await runOrThrow('wg', ['show', DEVICE, 'public-key']);
-      this.#log.info(
-        'the kernel does not support WireGuard, using wireguard-go to encrypt networks',
-      );
-    }
+    await createDevice(DEVICE, this.#log);
     await runOrThrow('ip', ['link', 'set', DEVICE, 'netns', ENCRYPTED_NAMESPACE]);
   }
 
@@ -167,19 +155,9 @@ export class WireGuard implements EncryptedTunnel {
   async #configureAll(plan: TunnelPlan, applied: Configuration | undefined): Promise<void> {
     const key = this.#key;
     const unmet = unmetPeers(applied && keysOf(applied), keysOf({ key, plan }));
-    if (unmet.size > 0) await this.#configure(wireguardConfig(key.privateKey, plan, unmet));
-    await this.#configure(wireguardConfig(key.privateKey, plan));
-  }
-
-  async #configure(config: string): Promise<void> {
-    // Pipe through `cat`, because Node provides stdin as a socket, which cannot be opened as /dev/stdin.
-    const { status } = await inNamespace(
-      'sh',
-      ['-c', `cat | wg syncconf ${DEVICE} /dev/stdin`],
-      config,
-    );
-    // Do not include the tool's output, which may contain a key.
-    if (status !== 0) throw new ShoalError('internal', `wg syncconf failed with status ${status}`);
+    const sync = (config: string) => configure('syncconf', DEVICE, config, NETNS);
+    if (unmet.size > 0) await sync(wireguardConfig(key.privateKey, plan, unmet));
+    await sync(wireguardConfig(key.privateKey, plan));
   }
 }
 
@@ -187,24 +165,8 @@ function keysOf({ key, plan }: Configuration): KnownKeys {
   return { own: key.publicKey, peers: new Set(plan.peers.values()) };
 }
 
-function inNamespace(command: string, args: readonly string[], input?: string) {
-  return run('nsenter', [`--net=${NETNS}`, command, ...args], input);
-}
-
-async function runOrThrow(command: string, args: readonly string[], input?: string): Promise<void> {
-  const { status, stderr } = await run(command, [...args], input);
-  if (status === 0) return;
-  throw new ShoalError('internal', `${command} ${args.join(' ')} failed: ${stderr.trim()}`);
-}
-
-function newKey(): KeyPair {
-  const { privateKey, publicKey } = generateKeyPairSync('x25519');
-  const text = (part: string | undefined) =>
-    Buffer.from(part ?? '', 'base64url').toString('base64');
-  return {
-    privateKey: text(privateKey.export({ format: 'jwk' }).d),
-    publicKey: text(publicKey.export({ format: 'jwk' }).x),
-  };
+function inNamespace(command: string, args: readonly string[]) {
+  return run('nsenter', [`--net=${NETNS}`, command, ...args]);
 }
 
 /** Returns the key of a device left by the previous shoald process, because the other hosts already have that key. */

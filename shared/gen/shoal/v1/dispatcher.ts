@@ -25,6 +25,7 @@ import { LogPublication, LogPublicationEnd, LogSubscription } from "./logs.ts";
 import {
   Config,
   ImagePolicy,
+  MeshPhase,
   Network,
   Node,
   NodeDescription,
@@ -593,6 +594,22 @@ export interface Host {
   overlayMtu: number;
   /** WireGuard public key. If absent, the node cannot join encrypted networks. */
   wireguardKey?: string | undefined;
+  mesh?: MeshHost | undefined;
+}
+
+/** The properties of a node from which every node derives the same paths through the mesh. */
+export interface MeshHost {
+  /** The fields of `MeshMember`. */
+  number: number;
+  phase: MeshPhase;
+  blocked: number[];
+  /** WireGuard public key. Empty until the node has reported it. */
+  key: string;
+  /** The IP address of the node's WireGuard socket. Behind NAT, peers learn the real endpoint from the node's packets. */
+  endpoint: string;
+  /** Whether the node forwards traffic between nodes that have no direct path. */
+  isRelay: boolean;
+  isDown: boolean;
 }
 
 export interface LogSubscriptionChange {
@@ -5164,7 +5181,7 @@ export const Sampling: MessageFns<Sampling> = {
 };
 
 function createBaseHost(): Host {
-  return { nodeId: "", hostname: "", dataPathAddress: "", overlayMtu: 0, wireguardKey: undefined };
+  return { nodeId: "", hostname: "", dataPathAddress: "", overlayMtu: 0, wireguardKey: undefined, mesh: undefined };
 }
 
 export const Host: MessageFns<Host> = {
@@ -5183,6 +5200,9 @@ export const Host: MessageFns<Host> = {
     }
     if (message.wireguardKey !== undefined) {
       writer.uint32(42).string(message.wireguardKey);
+    }
+    if (message.mesh !== undefined) {
+      MeshHost.encode(message.mesh, writer.uint32(50).fork()).join();
     }
     return writer;
   },
@@ -5240,6 +5260,14 @@ export const Host: MessageFns<Host> = {
             message.wireguardKey = reader.string();
             continue;
           }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.mesh = MeshHost.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -5262,6 +5290,148 @@ export const Host: MessageFns<Host> = {
     message.dataPathAddress = object.dataPathAddress ?? "";
     message.overlayMtu = object.overlayMtu ?? 0;
     message.wireguardKey = object.wireguardKey ?? undefined;
+    message.mesh = (object.mesh !== undefined && object.mesh !== null) ? MeshHost.fromPartial(object.mesh) : undefined;
+    return message;
+  },
+};
+
+function createBaseMeshHost(): MeshHost {
+  return { number: 0, phase: 0, blocked: [], key: "", endpoint: "", isRelay: false, isDown: false };
+}
+
+export const MeshHost: MessageFns<MeshHost> = {
+  encode(message: MeshHost, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.number !== 0) {
+      writer.uint32(8).uint32(message.number);
+    }
+    if (message.phase !== 0) {
+      writer.uint32(16).int32(message.phase);
+    }
+    if (message.blocked.length !== 0) {
+      writer.uint32(26).fork();
+      for (const v of message.blocked) {
+        writer.uint32(v);
+      }
+      writer.join();
+    }
+    if (message.key !== "") {
+      writer.uint32(34).string(message.key);
+    }
+    if (message.endpoint !== "") {
+      writer.uint32(42).string(message.endpoint);
+    }
+    if (message.isRelay !== false) {
+      writer.uint32(48).bool(message.isRelay);
+    }
+    if (message.isDown !== false) {
+      writer.uint32(56).bool(message.isDown);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): MeshHost {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseMeshHost();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.number = reader.uint32();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.phase = reader.int32() as any;
+            continue;
+          }
+          case 3: {
+            if (tag === 24) {
+              message.blocked.push(reader.uint32());
+
+              continue;
+            }
+
+            if (tag === 26) {
+              const end2 = reader.uint32() + reader.pos;
+              while (reader.pos < end2) {
+                message.blocked.push(reader.uint32());
+              }
+
+              continue;
+            }
+
+            break;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.key = reader.string();
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.endpoint = reader.string();
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.isRelay = reader.bool();
+            continue;
+          }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.isDown = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<MeshHost>): MeshHost {
+    return MeshHost.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<MeshHost>): MeshHost {
+    const message = createBaseMeshHost();
+    message.number = object.number ?? 0;
+    message.phase = object.phase ?? 0;
+    message.blocked = object.blocked?.map((e) => e) || [];
+    message.key = object.key ?? "";
+    message.endpoint = object.endpoint ?? "";
+    message.isRelay = object.isRelay ?? false;
+    message.isDown = object.isDown ?? false;
     return message;
   },
 };

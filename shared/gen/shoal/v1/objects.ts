@@ -110,6 +110,26 @@ export namespace NodeState {
   export type DISCONNECTED = typeof NodeState.DISCONNECTED;
 }
 
+/** A cluster switches one phase at a time. Nodes in adjacent phases can exchange traffic. */
+export const MeshPhase = {
+  OFF: 0,
+  /** PREPARED - The tunnels exist and accept traffic, but the node still sends outside of them. */
+  PREPARED: 1,
+  /** SENDING - The node sends through the mesh, and still accepts VXLAN from outside of it. */
+  SENDING: 2,
+  /** ENFORCED - The node accepts VXLAN only from the mesh. */
+  ENFORCED: 3,
+} as const;
+
+export type MeshPhase = typeof MeshPhase[keyof typeof MeshPhase];
+
+export namespace MeshPhase {
+  export type OFF = typeof MeshPhase.OFF;
+  export type PREPARED = typeof MeshPhase.PREPARED;
+  export type SENDING = typeof MeshPhase.SENDING;
+  export type ENFORCED = typeof MeshPhase.ENFORCED;
+}
+
 export const OverlayReach = {
   UNSPECIFIED: 0,
   /** SUSPECT - The last check failed. */
@@ -816,12 +836,46 @@ export interface NodeDescription {
     | HostInventory
     | undefined;
   /** Set while the managers' probes do not arrive at the node's data path port. Absent before version 0.3.0. */
-  overlayReach?: OverlayReach | undefined;
+  overlayReach?:
+    | OverlayReach
+    | undefined;
+  /** Absent unless the node has received its `Node.mesh`. */
+  mesh?: MeshReport | undefined;
 }
 
 export interface NodeDescription_EngineLabelsEntry {
   key: string;
   value: string;
+}
+
+export interface MeshMember {
+  /** Determines the node's addresses in the mesh. */
+  number: number;
+  phase: MeshPhase;
+  /** The numbers of the nodes to which there is no direct path. Only one node of each such pair lists the other. */
+  blocked: number[];
+  /**
+   * Set if another node has the same data path address, as behind two NATs. Overlay networks then identify this node
+   * by its mesh address.
+   */
+  hasDuplicateAddress: boolean;
+}
+
+export interface MeshReport {
+  /** WireGuard public key. Empty if the node cannot create the device. */
+  key: string;
+  /** The phase that the node has applied. */
+  phase: MeshPhase;
+  /** The numbers of the nodes that do not answer direct probes, and that no `MeshMember.blocked` covers yet. */
+  failed: number[];
+  /** The numbers of the blocked nodes that answer direct probes. */
+  recovered: number[];
+  /** Why the node cannot start to send through the mesh. */
+  meshProblem?:
+    | string
+    | undefined;
+  /** Why the node cannot do without the mesh. */
+  underlayProblem?: string | undefined;
 }
 
 /** The addresses and devices of a node that tasks can require. Each list has at most 512 entries. */
@@ -890,6 +944,8 @@ export interface Node {
   certificateRole: NodeRole;
   /** Digest of the public key in the most recently issued certificate. */
   certificateKeyDigest: string;
+  /** Set by the leader while the cluster uses the mesh, or switches to or from it. */
+  mesh?: MeshMember | undefined;
 }
 
 export interface IpamConfig {
@@ -1164,7 +1220,11 @@ export interface ClusterSpec {
     | HttpIngressSettings
     | undefined;
   /** Set by a restore in drill mode, and never changed. The cluster contacts no other system. */
-  drill?: boolean | undefined;
+  drill?:
+    | boolean
+    | undefined;
+  /** Whether the nodes exchange their traffic through a WireGuard mesh. If absent in a request, the stored value is kept. */
+  mesh?: boolean | undefined;
 }
 
 export interface ClusterSpec_LabelsEntry {
@@ -7857,6 +7917,7 @@ function createBaseNodeDescription(): NodeDescription {
     storage: undefined,
     inventory: undefined,
     overlayReach: undefined,
+    mesh: undefined,
   };
 }
 
@@ -7936,6 +7997,9 @@ export const NodeDescription: MessageFns<NodeDescription> = {
     }
     if (message.overlayReach !== undefined) {
       writer.uint32(168).int32(message.overlayReach);
+    }
+    if (message.mesh !== undefined) {
+      MeshReport.encode(message.mesh, writer.uint32(178).fork()).join();
     }
     return writer;
   },
@@ -8156,6 +8220,14 @@ export const NodeDescription: MessageFns<NodeDescription> = {
             message.overlayReach = reader.int32() as any;
             continue;
           }
+          case 22: {
+            if (tag !== 178) {
+              break;
+            }
+
+            message.mesh = MeshReport.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -8216,6 +8288,9 @@ export const NodeDescription: MessageFns<NodeDescription> = {
       ? HostInventory.fromPartial(object.inventory)
       : undefined;
     message.overlayReach = object.overlayReach ?? undefined;
+    message.mesh = (object.mesh !== undefined && object.mesh !== null)
+      ? MeshReport.fromPartial(object.mesh)
+      : undefined;
     return message;
   },
 };
@@ -8283,6 +8358,254 @@ export const NodeDescription_EngineLabelsEntry: MessageFns<NodeDescription_Engin
     const message = createBaseNodeDescription_EngineLabelsEntry();
     message.key = object.key ?? "";
     message.value = object.value ?? "";
+    return message;
+  },
+};
+
+function createBaseMeshMember(): MeshMember {
+  return { number: 0, phase: 0, blocked: [], hasDuplicateAddress: false };
+}
+
+export const MeshMember: MessageFns<MeshMember> = {
+  encode(message: MeshMember, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.number !== 0) {
+      writer.uint32(8).uint32(message.number);
+    }
+    if (message.phase !== 0) {
+      writer.uint32(16).int32(message.phase);
+    }
+    if (message.blocked.length !== 0) {
+      writer.uint32(26).fork();
+      for (const v of message.blocked) {
+        writer.uint32(v);
+      }
+      writer.join();
+    }
+    if (message.hasDuplicateAddress !== false) {
+      writer.uint32(32).bool(message.hasDuplicateAddress);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): MeshMember {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseMeshMember();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.number = reader.uint32();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.phase = reader.int32() as any;
+            continue;
+          }
+          case 3: {
+            if (tag === 24) {
+              message.blocked.push(reader.uint32());
+
+              continue;
+            }
+
+            if (tag === 26) {
+              const end2 = reader.uint32() + reader.pos;
+              while (reader.pos < end2) {
+                message.blocked.push(reader.uint32());
+              }
+
+              continue;
+            }
+
+            break;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.hasDuplicateAddress = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<MeshMember>): MeshMember {
+    return MeshMember.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<MeshMember>): MeshMember {
+    const message = createBaseMeshMember();
+    message.number = object.number ?? 0;
+    message.phase = object.phase ?? 0;
+    message.blocked = object.blocked?.map((e) => e) || [];
+    message.hasDuplicateAddress = object.hasDuplicateAddress ?? false;
+    return message;
+  },
+};
+
+function createBaseMeshReport(): MeshReport {
+  return { key: "", phase: 0, failed: [], recovered: [], meshProblem: undefined, underlayProblem: undefined };
+}
+
+export const MeshReport: MessageFns<MeshReport> = {
+  encode(message: MeshReport, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.key !== "") {
+      writer.uint32(10).string(message.key);
+    }
+    if (message.phase !== 0) {
+      writer.uint32(16).int32(message.phase);
+    }
+    if (message.failed.length !== 0) {
+      writer.uint32(26).fork();
+      for (const v of message.failed) {
+        writer.uint32(v);
+      }
+      writer.join();
+    }
+    if (message.recovered.length !== 0) {
+      writer.uint32(34).fork();
+      for (const v of message.recovered) {
+        writer.uint32(v);
+      }
+      writer.join();
+    }
+    if (message.meshProblem !== undefined) {
+      writer.uint32(42).string(message.meshProblem);
+    }
+    if (message.underlayProblem !== undefined) {
+      writer.uint32(50).string(message.underlayProblem);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): MeshReport {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseMeshReport();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.key = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.phase = reader.int32() as any;
+            continue;
+          }
+          case 3: {
+            if (tag === 24) {
+              message.failed.push(reader.uint32());
+
+              continue;
+            }
+
+            if (tag === 26) {
+              const end2 = reader.uint32() + reader.pos;
+              while (reader.pos < end2) {
+                message.failed.push(reader.uint32());
+              }
+
+              continue;
+            }
+
+            break;
+          }
+          case 4: {
+            if (tag === 32) {
+              message.recovered.push(reader.uint32());
+
+              continue;
+            }
+
+            if (tag === 34) {
+              const end2 = reader.uint32() + reader.pos;
+              while (reader.pos < end2) {
+                message.recovered.push(reader.uint32());
+              }
+
+              continue;
+            }
+
+            break;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.meshProblem = reader.string();
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.underlayProblem = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<MeshReport>): MeshReport {
+    return MeshReport.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<MeshReport>): MeshReport {
+    const message = createBaseMeshReport();
+    message.key = object.key ?? "";
+    message.phase = object.phase ?? 0;
+    message.failed = object.failed?.map((e) => e) || [];
+    message.recovered = object.recovered?.map((e) => e) || [];
+    message.meshProblem = object.meshProblem ?? undefined;
+    message.underlayProblem = object.underlayProblem ?? undefined;
     return message;
   },
 };
@@ -8773,6 +9096,7 @@ function createBaseNode(): Node {
     managerStatus: undefined,
     certificateRole: 0,
     certificateKeyDigest: "",
+    mesh: undefined,
   };
 }
 
@@ -8801,6 +9125,9 @@ export const Node: MessageFns<Node> = {
     }
     if (message.certificateKeyDigest !== "") {
       writer.uint32(74).string(message.certificateKeyDigest);
+    }
+    if (message.mesh !== undefined) {
+      MeshMember.encode(message.mesh, writer.uint32(82).fork()).join();
     }
     return writer;
   },
@@ -8882,6 +9209,14 @@ export const Node: MessageFns<Node> = {
             message.certificateKeyDigest = reader.string();
             continue;
           }
+          case 10: {
+            if (tag !== 82) {
+              break;
+            }
+
+            message.mesh = MeshMember.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -8913,6 +9248,9 @@ export const Node: MessageFns<Node> = {
       : undefined;
     message.certificateRole = object.certificateRole ?? 0;
     message.certificateKeyDigest = object.certificateKeyDigest ?? "";
+    message.mesh = (object.mesh !== undefined && object.mesh !== null)
+      ? MeshMember.fromPartial(object.mesh)
+      : undefined;
     return message;
   },
 };
@@ -11209,6 +11547,7 @@ function createBaseClusterSpec(): ClusterSpec {
     longCertExpiryMs: undefined,
     httpIngress: undefined,
     drill: undefined,
+    mesh: undefined,
   };
 }
 
@@ -11276,6 +11615,9 @@ export const ClusterSpec: MessageFns<ClusterSpec> = {
     }
     if (message.drill !== undefined) {
       writer.uint32(240).bool(message.drill);
+    }
+    if (message.mesh !== undefined) {
+      writer.uint32(280).bool(message.mesh);
     }
     return writer;
   },
@@ -11464,6 +11806,14 @@ export const ClusterSpec: MessageFns<ClusterSpec> = {
             message.drill = reader.bool();
             continue;
           }
+          case 35: {
+            if (tag !== 280) {
+              break;
+            }
+
+            message.mesh = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -11522,6 +11872,7 @@ export const ClusterSpec: MessageFns<ClusterSpec> = {
       ? HttpIngressSettings.fromPartial(object.httpIngress)
       : undefined;
     message.drill = object.drill ?? undefined;
+    message.mesh = object.mesh ?? undefined;
     return message;
   },
 };

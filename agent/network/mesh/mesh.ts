@@ -1,0 +1,246 @@
+import { type Clock, sleepOrAbort, type Timer } from '../../../shared/clock.ts';
+import { messageOf } from '../../../shared/errors.ts';
+import type { Host, MeshHost } from '../../../shared/gen/shoal/v1/dispatcher.ts';
+import { MeshPhase, type MeshReport, OverlayReach } from '../../../shared/gen/shoal/v1/objects.ts';
+import type { Log } from '../../../shared/log.ts';
+import { sameValue } from '../../../shared/model/equal.ts';
+import { MESH_PORT } from '../../../shared/model/network/mesh.ts';
+import type { Mesh, MeshHooks, MeshPeerStatus, MeshSettings, MeshStatus } from '../model/mesh.ts';
+import { isBlocked, isUsable, type Peer, planPeers, relayBetween } from './paths.ts';
+import { PathMonitor } from './probes.ts';
+
+export type DeviceSettings = Readonly<{
+  number: number;
+  phase: MeshPhase;
+  mtu: number;
+  dataPathPort: number;
+}>;
+
+/** What the kernel has measured for a peer. `handshakeAtMs` is undefined before the first handshake. */
+export type PeerMeasurement = Readonly<{ handshakeAtMs: number | undefined; mtu: number }>;
+
+/** The WireGuard device of the mesh, with its routes and firewall rules. */
+export interface MeshDevice {
+  /** Creates or repairs the device and returns its public key. With `verify`, cached state is not trusted. */
+  prepare(settings: DeviceSettings, verify: boolean): Promise<string>;
+  /** Sets the peers by public key. With `keepalive`, the device starts handshakes and keeps NAT mappings open. */
+  setPeers(peers: ReadonlyMap<string, Peer>, keepalive: boolean): Promise<void>;
+  exists(): boolean;
+  /** Reports whether the kernel of a peer answers over the direct path within the timeout. */
+  probe(from: number, to: number, timeoutMs: number): Promise<boolean>;
+  /** Returns the measurements by public key. */
+  measure(): Promise<ReadonlyMap<string, PeerMeasurement>>;
+  remove(): Promise<void>;
+}
+
+type Deps = MeshHooks & Readonly<{ device: MeshDevice; clock: Clock; log: Log }>;
+
+const PROBE_INTERVAL_MS = 1_000;
+const REPAIR_ROUNDS = 3;
+/** Time for the peers to apply a new key. WireGuard repeats a handshake that comes too early only after 5 s. */
+const KEY_SPREAD_MS = 300;
+/** Number of probe rounds without any path after which the node loses its traffic and its tasks. */
+const ISOLATED_ROUNDS = 15;
+
+/** This node's end of the mesh. It configures the device from the hosts, probes the direct paths and reports the results. */
+export class MeshNode implements Mesh {
+  readonly #deps: Deps;
+  readonly #monitor = new PathMonitor();
+  readonly #stop = new AbortController();
+  readonly #probing: Promise<void>;
+  #own: MeshHost | undefined;
+  /** The other members, and those of them that are configured as peers. */
+  #members: readonly Readonly<{ hostname: string; mesh: MeshHost }>[] = [];
+  #peers: readonly MeshHost[] = [];
+  #key = '';
+  #isKeySpread = false;
+  #keyTimer: Timer | undefined;
+  #fault: string | undefined;
+  #appliedPhase: MeshPhase = MeshPhase.OFF;
+  #isolatedRounds = 0;
+  /** Whether the state of a path has changed since the status was computed. */
+  #hasNews = false;
+  #status: MeshStatus | undefined;
+
+  constructor(deps: Deps) {
+    this.#deps = deps;
+    this.#probing = this.#probeForever();
+  }
+
+  get status(): MeshStatus | undefined {
+    return this.#status;
+  }
+
+  async apply(settings: MeshSettings, hosts: ReadonlyMap<string, Host>, verify: boolean) {
+    const { device, log } = this.#deps;
+    const { nodeId, mtu, dataPathPort } = settings;
+    const own = hosts.get(nodeId)?.mesh;
+    if (own === undefined) return;
+    const members = [...hosts.values()].flatMap(({ nodeId: id, hostname, mesh }) =>
+      mesh === undefined || id === nodeId ? [] : { hostname, mesh },
+    );
+    try {
+      const { number, phase } = own;
+      const isBroken = this.#fault !== undefined || !device.exists();
+      const key = await device.prepare({ number, phase, mtu, dataPathPort }, verify || isBroken);
+      this.#followKey(key, own);
+      this.#peers = members.flatMap(({ mesh }) => (isUsable(mesh) && mesh.key !== key ? mesh : []));
+      await device.setPeers(planPeers(own, this.#peers), this.#isKeySpread);
+      this.#fault = undefined;
+    } catch (error) {
+      // The tasks of this host do not depend on the mesh, and its traffic cannot leave in clear text.
+      const fault = messageOf(error);
+      if (fault !== this.#fault)
+        log.warn('failed to set up the mesh, will retry', { error: fault });
+      this.#fault = fault;
+    }
+    this.#own = own;
+    this.#members = members;
+    const live = this.#peers.filter(({ isDown }) => !isDown);
+    this.#monitor.setPeers(new Map(live.map(({ number, key }) => [number, key])));
+    this.#publish();
+  }
+
+  applied(): void {
+    const phase = this.#own?.phase ?? MeshPhase.OFF;
+    if (phase === this.#appliedPhase) return;
+    this.#appliedPhase = phase;
+    this.#publish();
+  }
+
+  async peers(): Promise<MeshPeerStatus[]> {
+    const measured = await this.#deps.device.measure();
+    const names = new Map(this.#members.map(({ hostname, mesh }) => [mesh, hostname]));
+    const relays = this.#relays();
+    return this.#members.map(({ hostname, mesh }) => {
+      const relay = this.#own && relayBetween(this.#own, mesh, relays);
+      const hop = relay ?? mesh;
+      const { handshakeAtMs, mtu } = measured.get(hop.key) ?? {};
+      return {
+        hostname,
+        endpoint: mesh.endpoint,
+        state: mesh.isDown ? 'node-down' : this.#monitor.stateOf(hop.number),
+        relay: relay && names.get(relay),
+        handshakeAgeMs: handshakeAtMs && this.#deps.clock.now() - handshakeAtMs,
+        mtu,
+      };
+    });
+  }
+
+  async remove(): Promise<void> {
+    await this.close();
+    await this.#deps.device.remove();
+  }
+
+  async close(): Promise<void> {
+    this.#stop.abort();
+    this.#keyTimer?.cancel();
+    await this.#probing;
+  }
+
+  /** Delays the first handshakes until the peers have received this node's key. */
+  #followKey(key: string, own: MeshHost): void {
+    if (key !== this.#key) {
+      this.#key = key;
+      this.#keyTimer?.cancel();
+      this.#keyTimer = undefined;
+      // A key that the managers already distribute is that of a device from before a restart.
+      this.#isKeySpread = key === own.key;
+      this.#monitor.setPeers(new Map());
+    }
+    if (this.#isKeySpread || key !== own.key) return;
+    this.#keyTimer ??= this.#deps.clock.after(KEY_SPREAD_MS, () => {
+      this.#isKeySpread = true;
+      this.#deps.requestApply();
+    });
+  }
+
+  async #probeForever(): Promise<void> {
+    const { device, clock, requestApply } = this.#deps;
+    const { signal } = this.#stop;
+    for (let round = 1; !signal.aborted; round++) {
+      const own = this.#own;
+      const due = own !== undefined && this.#isKeySpread ? this.#monitor.nextRound() : [];
+      const probes = due.map(async (number) => {
+        const isAnswered = await device.probe(own?.number ?? 0, number, PROBE_INTERVAL_MS);
+        if (!signal.aborted && this.#monitor.record(number, isAnswered)) this.#pathChanged(number);
+      });
+      await Promise.all([...probes, sleepOrAbort(clock, PROBE_INTERVAL_MS, signal)]);
+      if (own === undefined || signal.aborted) continue;
+      if (round % REPAIR_ROUNDS === 0 && (this.#fault !== undefined || !device.exists()))
+        requestApply();
+      const wasIsolated = this.#isolatedRounds > 0;
+      this.#isolatedRounds = this.#isIsolated() ? this.#isolatedRounds + 1 : 0;
+      if (this.#hasNews || wasIsolated || this.#isolatedRounds > 0) this.#publish();
+    }
+  }
+
+  #pathChanged(number: number): void {
+    this.#hasNews = true;
+    const state = this.#monitor.stateOf(number);
+    this.#deps.log.debug('a direct path of the mesh has changed', { number, state });
+  }
+
+  #relays(): MeshHost[] {
+    return this.#peers.filter(({ isRelay }) => isRelay);
+  }
+
+  /** A manager with a single peer is not isolated, because the fault can be that peer's and one of them must serve. */
+  #isIsolated(): boolean {
+    const live = this.#peers.filter(({ isDown }) => !isDown);
+    if (live.length < (this.#own?.isRelay ? 2 : 1)) return false;
+    return live.every(({ number }) => this.#monitor.stateOf(number) === 'down');
+  }
+
+  #publish(): void {
+    this.#hasNews = false;
+    const own = this.#own;
+    if (own === undefined) return;
+    const status = { report: this.#report(own), ...this.#reach() };
+    if (sameValue(status, this.#status)) return;
+    this.#status = status;
+    this.#deps.onChange();
+  }
+
+  /** Lists only the paths that differ from what the managers have recorded, so the report is usually empty. */
+  #report(own: MeshHost): MeshReport {
+    const differing = (state: 'up' | 'down') =>
+      this.#peers
+        .filter((peer) => this.#monitor.stateOf(peer.number) === state)
+        .filter((peer) => isBlocked(own, peer) === (state === 'up'))
+        .map(({ number }) => number)
+        .sort((a, b) => a - b);
+    return {
+      key: this.#key,
+      phase: this.#appliedPhase,
+      failed: differing('down'),
+      recovered: differing('up'),
+      meshProblem: this.#appliedPhase === MeshPhase.PREPARED ? this.#obstacle(own) : undefined,
+    };
+  }
+
+  /** Returns the reason why traffic would be lost if this node started to send through the mesh. */
+  #obstacle(own: MeshHost): string | undefined {
+    if (this.#fault !== undefined) return `cannot set up the mesh: ${this.#fault}`;
+    const relays = this.#relays();
+    const unreached = this.#members.find(({ mesh }) => {
+      const hop = relayBetween(own, mesh, relays) ?? mesh;
+      return !mesh.isDown && (mesh.key === '' || this.#monitor.stateOf(hop.number) !== 'up');
+    });
+    return unreached && `has no path to ${unreached.hostname} on UDP port ${MESH_PORT}`;
+  }
+
+  #reach(): Pick<MeshStatus, 'problem' | 'reach'> {
+    const hasPeers = this.#members.some(({ mesh }) => !mesh.isDown);
+    if (this.#fault !== undefined) {
+      const problem = `this node cannot set up the mesh: ${this.#fault}`;
+      return { problem, reach: hasPeers ? OverlayReach.UNREACHABLE : undefined };
+    }
+    if (this.#isolatedRounds === 0) return { problem: undefined, reach: undefined };
+    return {
+      problem: `this node reaches no other node through the mesh: allow UDP port ${MESH_PORT} between the nodes`,
+      reach:
+        this.#isolatedRounds < ISOLATED_ROUNDS ? OverlayReach.SUSPECT : OverlayReach.UNREACHABLE,
+    };
+  }
+}

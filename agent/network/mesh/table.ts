@@ -1,0 +1,74 @@
+import { MeshPhase } from '../../../shared/gen/shoal/v1/objects.ts';
+import { MESH_SUBNET, meshAddress } from '../../../shared/model/network/mesh.ts';
+import { PROBE_UDP_LENGTH } from '../../../shared/model/network/overlay-probe.ts';
+import { shape, tableText } from '../kernel/tables.ts';
+import { isIpv4, MESH_LINK, MESH_TABLE, PROBE_PORT } from '../model/names.ts';
+import type { DeviceSettings } from './mesh.ts';
+
+/** The address and port on which this host serves images and exec sessions to other nodes. */
+export type PeerListener = Readonly<{ host: string; port: number }>;
+
+/** The ports of replicated volumes. */
+const REPLICATION_PORTS = '7900-8899';
+
+/** Returns the nft script that replaces the table of the mesh. */
+export function meshTable(
+  { number, phase, dataPathPort }: DeviceSettings,
+  listener: PeerListener | undefined,
+): string {
+  const link = `"${MESH_LINK}"`;
+  const outside = `!= { ${link}, "lo" }`;
+  const vxlan = `udp dport ${dataPathPort}`;
+  const address = meshAddress(number);
+  const chains = [
+    {
+      name: 'in',
+      // This runs before other firewalls, so that they cannot drop probes.
+      hook: 'type filter hook input priority -10',
+      rules: [
+        `iifname ${outside} ip saddr ${MESH_SUBNET} drop`,
+        `iifname ${outside} ip daddr ${MESH_SUBNET} drop`,
+        // The managers' probes of the underlay are too short to be VXLAN packets.
+        ...(phase === MeshPhase.ENFORCED
+          ? [`iifname != ${link} ${vxlan} udp length != ${PROBE_UDP_LENGTH} drop`]
+          : []),
+        `iifname != ${link} accept`,
+        // Shoal lets the mesh through the host's firewall, so it must not expose the host's other ports.
+        `udp dport { ${dataPathPort}, ${dataPathPort + 1} } accept`,
+        'ct state established,related accept',
+        `tcp dport ${PROBE_PORT} reject with tcp reset`,
+        ...(listener === undefined ? [] : [`tcp dport ${listener.port} accept`]),
+        `meta l4proto { tcp, udp } th dport ${REPLICATION_PORTS} accept`,
+        'icmp type echo-request accept',
+        'drop',
+      ],
+    },
+    {
+      name: 'transit',
+      hook: 'type filter hook forward priority -10',
+      rules: [`iifname ${link} oifname != ${link} drop`, `oifname ${link} iifname != ${link} drop`],
+    },
+    {
+      name: 'out',
+      hook: 'type filter hook output priority -290',
+      rules: [
+        `oifname ${outside} ip daddr ${MESH_SUBNET} drop`,
+        // The VXLAN devices stay bound to the underlay address, because recreating them would interrupt traffic.
+        `oifname ${link} ${vxlan} ip saddr set ${address}`,
+        `oifname ${link} icmp type redirect drop`,
+      ],
+    },
+    ...redirectChains(address, listener),
+  ];
+  return tableText(shape(MESH_TABLE, [], chains));
+}
+
+/** Forwards the mesh address to a listener that is bound to another single address. */
+function redirectChains(address: string, listener: PeerListener | undefined) {
+  if (listener === undefined || !isIpv4(listener.host) || listener.host === '0.0.0.0') return [];
+  return ['prerouting', 'output'].map((hook) => ({
+    name: `nat-${hook}`,
+    hook: `type nat hook ${hook} priority -110`,
+    rules: [`ip daddr ${address} tcp dport ${listener.port} dnat to ${listener.host}`],
+  }));
+}

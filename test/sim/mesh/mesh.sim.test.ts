@@ -1,0 +1,133 @@
+// Goal: the mesh connects every pair of nodes that can be connected, by the best path and at a bounded cost, and a
+// switch loses no packet. Method: seeded topologies and faults in `world.ts`. Planted bugs show that the checks work.
+import assert from 'node:assert/strict';
+import test from 'ava';
+import { MeshNode } from '../../../agent/network/mesh/mesh.ts';
+import { planMesh } from '../../../manager/mesh/plan.ts';
+import { MeshPhase } from '../../../shared/gen/shoal/v1/objects.ts';
+import { loadEdited } from '../mutants.ts';
+import { SeededRandom } from '../random.ts';
+import { type Machine, type Production, pairOf, World } from './world.ts';
+
+/** The simulated time within which the paths must be correct again after a fault. */
+const REPAIR_MS = 8_000;
+const SEEDS = 12;
+
+function pairs({ alive }: World): [Machine, Machine][] {
+  return alive.flatMap((a) =>
+    alive.flatMap((b) => (a === b ? [] : [[a, b] as [Machine, Machine]])),
+  );
+}
+
+function checkPaths(world: World): void {
+  for (const [a, b] of pairs(world)) {
+    const path = world.trace(a, b);
+    const canRelay = (relay: Machine) =>
+      relay.isManager && world.hasLink(a, relay) && world.hasLink(b, relay);
+    if (world.hasLink(a, b)) assert.equal(path, 'direct', `${pairOf(a, b)} is not direct`);
+    else if (world.alive.some(canRelay))
+      assert.ok(typeof path === 'object' && path.isManager, `${pairOf(a, b)} has no relay`);
+  }
+  const addresses = [...(world.alive[0]?.hosts.values() ?? [])].map((host) => host.dataPathAddress);
+  assert.equal(new Set(addresses).size, addresses.length, 'two hosts have the same address');
+}
+
+async function runFaults(production: Production, seed: number): Promise<void> {
+  const random = new SeededRandom(seed);
+  const world = new World(production, random);
+  world.setEnabled(true);
+  for (let index = 0; index < 7; index++)
+    world.join(index < 3 ? 0 : random.between(0, 3), index < 3);
+  await world.runFor(REPAIR_MS);
+  for (let step = 0; step < 12; step++) {
+    checkPaths(world);
+    world.changedHosts.clear();
+    const fault = random.pick(['cut', 'cut', 'isolate', 'heal', 'power', 'power', 'join']);
+    const [a, b] = random.shuffled(world.machines) as [Machine, Machine];
+    if (fault === 'cut') world.cuts.add(pairOf(a, b));
+    if (fault === 'isolate') for (const other of world.machines) world.cuts.add(pairOf(a, other));
+    if (fault === 'heal') world.cuts.clear();
+    if (fault === 'join') world.join(random.between(0, 3));
+    if (fault === 'power') a.isAlive ? world.kill(a) : world.boot(a);
+    await world.runFor(REPAIR_MS, () => {
+      for (const [x, y] of random.chance(0.1) ? pairs(world) : [])
+        assert.notEqual(world.trace(x, y), 'clear text', `${pairOf(x, y)} is in clear text`);
+    });
+    const isDeath = fault === 'power' && !a.isAlive;
+    if (isDeath || fault === 'join' || fault === 'cut')
+      assert.ok(world.changedHosts.size <= 1, `${fault} changed ${[...world.changedHosts]}`);
+  }
+  checkPaths(world);
+}
+
+/** A firewall blocks the mesh's port between two workers, so the switch must wait until they have a relay. */
+async function runSwitches(production: Production, seed: number): Promise<void> {
+  const random = new SeededRandom(seed);
+  const world = new World(production, random);
+  world.join(0, true);
+  world.cuts.add(pairOf(world.join(0), world.join(0)));
+  world.join(0);
+  await world.runFor(1_000);
+  const checkDelivery = () => {
+    for (const [a, b] of pairs(world))
+      assert.ok(world.trace(a, b), `${pairOf(a, b)} lost a packet`);
+  };
+  for (const isEnabled of [true, false, true]) {
+    // The administrator starts the switch, cancels it, and starts it again.
+    for (const setting of [isEnabled, !isEnabled]) {
+      world.setEnabled(setting);
+      await world.runFor(random.between(300, 1_500), checkDelivery);
+    }
+    world.setEnabled(isEnabled);
+    await world.runFor(2 * REPAIR_MS, checkDelivery);
+    const phases = new Set(world.alive.map((machine) => world.phaseOf(machine)));
+    assert.deepEqual([...phases], [isEnabled ? MeshPhase.ENFORCED : MeshPhase.OFF]);
+  }
+}
+
+for (let seed = 1; seed <= SEEDS; seed++) {
+  test.serial(`paths follow faults, seed ${seed}`, async (t) => {
+    await t.notThrowsAsync(runFaults({ MeshNode, planMesh }, seed));
+  });
+  test.serial(`a switch loses no packet, seed ${seed}`, async (t) => {
+    await t.notThrowsAsync(runSwitches({ MeshNode, planMesh }, seed));
+  });
+}
+
+const BUGS = [
+  [
+    'the two ends choose different relays',
+    runFaults,
+    'paths.ts',
+    'Math.min(a.number, b.number)',
+    'a.number',
+  ],
+  ['a relay needs a path to only one end', runFaults, 'paths.ts', ' && !isBlocked(b, relay)', ''],
+  ['a dead relay is kept', runFaults, 'paths.ts', 'Number(x.isDown) - Number(y.isDown)', '0'],
+  ['workers relay', runFaults, 'paths.ts', '({ isRelay }) => isRelay', '() => true'],
+  ['a path never recovers', runFaults, 'mesh.ts', "differing('up')", '[]'],
+  ['one report blocks a pair', runFaults, 'plan.ts', ' && listed.get(b)?.has(a)', ''],
+  ['duplicate addresses are kept', runFaults, 'plan.ts', 'Address = true', 'Address = false'],
+  [
+    'a switch does not wait for the nodes',
+    runSwitches,
+    'plan.ts',
+    ' || report?.phase !== phase',
+    ' || !report',
+  ],
+  ['a switch does not wait for the paths', runSwitches, 'plan.ts', '!report.meshProblem', 'true'],
+] as const;
+
+for (const [name, run, file, find, replace] of BUGS) {
+  test.serial(`the simulation detects that ${name}`, async (t) => {
+    const [directory, entry] =
+      file === 'plan.ts' ? ['manager/mesh', file] : ['agent/network/mesh', 'mesh.ts'];
+    const root = new URL(`../../../${directory}/`, import.meta.url).href;
+    const edited = await loadEdited(name, [{ file, find, replace }], entry, root);
+    const runAll = async () => {
+      for (let seed = 1; seed <= SEEDS; seed++)
+        await run({ MeshNode, planMesh, ...(edited as Partial<Production>) }, seed);
+    };
+    await t.throwsAsync(runAll, { instanceOf: assert.AssertionError });
+  });
+}
