@@ -4,19 +4,23 @@ import { COMMANDS } from './commands/all.ts';
 import { errorText } from './files/io/file-error.ts';
 import { printText, warn } from './output/io/output.ts';
 
-const DEFAULT_HOST = 'unix:///run/shoal/shoal.sock';
 const ENDED_BY_SIGPIPE = 141;
 
 async function run(args: readonly string[]): Promise<void> {
+  // The relay is not for users, so the help does not list it.
+  if (args[0] === 'relay') return (await import('./engine/io/relay.ts')).runRelay(args.slice(1));
   const request = readCommandLine(args, COMMANDS);
   if (request.kind === 'print') {
     printText(request.text);
     return;
   }
   const { command, flags, rest } = request;
-  const { Engine } = await import('./engine/io/engine.ts'); // Imported lazily, because `--help` needs no HTTP client.
-  const address = flags.host ?? process.env.DOCKER_HOST ?? DEFAULT_HOST;
-  await command.run({ engine: new Engine(address, flags.stale === true), flags, rest });
+  // Imported lazily, because `--help` needs no HTTP client.
+  const { Engine } = await import('./engine/io/engine.ts');
+  const { Connector } = await import('./engine/io/connector.ts');
+  const { destinationOf } = await import('./engine/io/destination.ts');
+  const connector = new Connector(() => destinationOf(flags), command.failover);
+  await command.run({ engine: new Engine(connector, flags.stale === true), flags, rest });
 }
 
 // Exit quietly when a reader such as `head` closes the pipe. Other programs are killed by SIGPIPE in that case, but

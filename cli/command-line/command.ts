@@ -1,3 +1,4 @@
+import type { Failover } from '../engine/io/connector.ts';
 import type { Engine } from '../engine/io/engine.ts';
 
 /**
@@ -20,8 +21,20 @@ export const GLOBAL_FLAGS = {
     short: 'H',
     value: 'ADDRESS',
     about:
-      'Daemon to connect to, unix:///path or tcp://host:port (default: $DOCKER_HOST or unix:///run/shoal/shoal.sock)',
+      'Daemon to connect to: ssh://USER@HOST, tcp://HOST:PORT or unix:///PATH (default: $DOCKER_HOST, the current context, or the local daemon)',
   },
+  context: {
+    value: 'NAME',
+    about: 'Context to use (default: $DOCKER_CONTEXT, or the current context)',
+  },
+  tlsverify: { about: 'Use TLS and verify the daemon (default: $DOCKER_TLS_VERIFY)' },
+  tls: { about: 'Use TLS without verifying the daemon' },
+  tlscacert: {
+    value: 'FILE',
+    about: 'CA certificate (default: ca.pem in $DOCKER_CERT_PATH or ~/.docker)',
+  },
+  tlscert: { value: 'FILE', about: 'Client certificate (default: cert.pem in that directory)' },
+  tlskey: { value: 'FILE', about: 'Client key (default: key.pem in that directory)' },
   format: { value: 'FORMAT', about: 'Output format: table (default) or json' },
   help: { short: 'h', about: 'Show help for a command' },
   version: { short: 'v', about: 'Show the version' },
@@ -53,6 +66,8 @@ export type Command<F extends Flags = Flags> = Readonly<{
    * command line of another program.
    */
   passesAfter?: number;
+  /** When the command can use another manager of its context. The default is `at-start`. */
+  failover?: Failover;
   examples: readonly string[];
 }> & { run(call: Call<F>): Promise<void> };
 

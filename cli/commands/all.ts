@@ -4,6 +4,7 @@ import { audit } from './audit.ts';
 import { backup } from './backup.ts';
 import { cluster } from './cluster.ts';
 import { compose } from './compose.ts';
+import { context } from './context.ts';
 import { cp } from './cp.ts';
 import { dashboard } from './dashboard.ts';
 import { doctor } from './doctor.ts';
@@ -32,6 +33,7 @@ export const COMMANDS: readonly (Command | Group)[] = [
   setup,
   local,
   migrate,
+  context,
   swarm,
   node,
   service,

@@ -34,6 +34,7 @@ export const create = command({
     ...CLUSTER_FLAGS,
     ...WAIT_FLAGS,
   },
+  failover: 'never',
   examples: [
     'shoal volume create --driver replicated --opt size=10G pgdata',
     'shoal volume create --driver ebs.csi.aws.com --required-bytes 20G files',
@@ -116,6 +117,7 @@ export const rm = command({
     },
     ...WAIT_FLAGS,
   },
+  failover: 'never',
   examples: ['shoal volume rm pgdata'],
   async run({ engine, flags, rest }) {
     const wait = waiter(engine, flags);

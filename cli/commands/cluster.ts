@@ -39,6 +39,7 @@ const restore = command({
       about: 'Private key of the root CA, for a cluster with an external CA. The key is not stored',
     },
   },
+  failover: 'never',
   examples: ['shoal cluster restore monday.backup --advertise-addr 10.0.0.1'],
   async run({ engine, flags, rest }) {
     const { clusterRestore } = await backups();

@@ -8,6 +8,7 @@ export const dashboard = command({
   flags: {
     port: { value: 'PORT', about: 'Port to listen on at 127.0.0.1 (default: a free port)' },
   },
+  failover: 'any-time',
   examples: ['shoal dashboard', 'shoal dashboard --port 9000'],
   async run({ engine, flags }) {
     const port = Number(flags.port ?? 0);

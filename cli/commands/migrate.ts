@@ -35,6 +35,7 @@ export const migrate = command({
         'Restart the Docker services and containers that --stop-old stopped, and remove their replacements from Shoal',
     },
   },
+  failover: 'never',
   examples: [
     'shoal migrate --from unix:///var/run/docker.sock --plan',
     'shoal migrate --from unix:///var/run/docker.sock --service web --stop-old',
@@ -45,6 +46,13 @@ export const migrate = command({
       throw new UsageError(
         '--from is required: specify the Docker daemon, for example unix:///var/run/docker.sock',
       );
+    // The migration compares the ports and paths of one host, and copies this machine's programs into a helper image.
+    if (engine.isRemote || flags.from.startsWith('ssh://')) {
+      const address = engine.isRemote ? engine.url : flags.from;
+      throw new Error(
+        `"shoal migrate" cannot use the remote address ${address}: run it on the host that you migrate`,
+      );
+    }
     // Imported lazily, so that `--help` starts quickly.
     const { openMigration } = await import('../migrate/io/open.ts');
     const migration = await openMigration(engine, flags.from);

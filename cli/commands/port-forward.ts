@@ -11,6 +11,7 @@ export const portForward = command({
   flags: {
     address: { value: 'ADDRESS', about: 'Local address to listen on (default: 127.0.0.1)' },
   },
+  failover: 'any-time',
   examples: ['shoal port-forward db.1 5432:5432', 'shoal port-forward web :80'],
   async run({ engine, flags, rest }) {
     const [name, ...ports] = rest;

@@ -12,7 +12,10 @@ export const recover = command({
     'Restore a lost cluster with its images and volumes onto new hosts. If it is interrupted, run it again',
   flags: {
     ...SOURCE,
-    from: { value: 'TARGET', about: 'An absolute path or s3://BUCKET/PREFIX (required)' },
+    from: {
+      value: 'TARGET',
+      about: 'An absolute path on this machine, or s3://BUCKET/PREFIX (required)',
+    },
     ...PASSPHRASE,
     plan: { about: 'Show the plan and change nothing' },
     yes: { short: 'y', about: 'Do not prompt for confirmation' },
@@ -65,6 +68,7 @@ export const recover = command({
       about: 'Private key of the root CA, for a cluster with an external CA',
     },
   },
+  failover: 'never',
   examples: [
     'shoal backup recover --from /mnt/backups --plan',
     'shoal backup recover --from s3://backups/shoal --endpoint https://s3.example --credentials-file keys.txt',

@@ -25,7 +25,8 @@ import {
 export const SOURCE = {
   from: {
     value: 'TARGET',
-    about: 'An absolute path or s3://BUCKET/PREFIX (default: the target of the schedule)',
+    about:
+      'An absolute path on this machine, or s3://BUCKET/PREFIX (default: the target of the schedule)',
   },
   endpoint: { value: 'URL', about: 'URL of the S3 endpoint' },
   region: { value: 'REGION', about: 'S3 region (default: us-east-1)' },
@@ -61,15 +62,20 @@ export async function sourceOf(engine: Engine, flags: SourceFlags) {
   const schedule = flags.from === undefined ? await scheduleOf(engine) : undefined;
   // Imported lazily, like the backup format, to keep the startup of other commands fast.
   const { openSource } = await import('../backup/io/backup-source.ts');
-  return openSource({
-    target: flags.from ?? schedule?.Target ?? '',
-    endpoint: flags.endpoint ?? schedule?.Endpoint ?? '',
-    region: flags.region ?? schedule?.Region ?? '',
-    virtualHosted: flags['virtual-hosted'] || schedule?.VirtualHosted === true,
-    credentialsProfile: flags.profile ?? '',
-    credentialsFile: flags['credentials-file'],
-    caFile: flags['ca-file'],
-  });
+  // The directory of the schedule is on the managers.
+  const server = schedule !== undefined && engine.isRemote ? engine : undefined;
+  return openSource(
+    {
+      target: flags.from ?? schedule?.Target ?? '',
+      endpoint: flags.endpoint ?? schedule?.Endpoint ?? '',
+      region: flags.region ?? schedule?.Region ?? '',
+      virtualHosted: flags['virtual-hosted'] || schedule?.VirtualHosted === true,
+      credentialsProfile: flags.profile ?? '',
+      credentialsFile: flags['credentials-file'],
+      caFile: flags['ca-file'],
+    },
+    server,
+  );
 }
 
 async function scheduleOf(engine: Engine): Promise<BackupJson> {
@@ -202,6 +208,7 @@ export const restore = command({
       about: 'Private key of the root CA, for a cluster with an external CA',
     },
   },
+  failover: 'never',
   examples: [
     'shoal backup restore shoal-k3x9-20260105T030000Z.backup --from /mnt/backups --advertise-addr 10.0.0.1',
     'shoal backup restore shoal-volume-k3x9-pgdata-20260105T030000Z.backup --volume pgdata2',

@@ -34,6 +34,7 @@ const init = command({
     },
     mesh: { about: 'Encrypt the traffic between nodes with a WireGuard mesh' },
   },
+  failover: 'never',
   examples: [
     'shoal swarm init',
     'shoal swarm init --advertise-addr 10.0.0.1',
@@ -70,6 +71,7 @@ const join = command({
     ...ADVERTISE,
     ...LISTEN,
   },
+  failover: 'never',
   examples: ['shoal swarm join --token-file token.txt 10.0.0.1:2377'],
   async run({ engine, flags, rest }) {
     const remote = oneArgument(rest, 'HOST:PORT');
@@ -147,6 +149,7 @@ const unlock = command({
       about: 'Read the unlock key from a file, or "-" for standard input (required)',
     },
   },
+  failover: 'never',
   examples: ['shoal swarm unlock --key-file key.txt'],
   async run({ engine, flags }) {
     if (flags['key-file'] === undefined) throw new UsageError('"swarm unlock" requires --key-file');
@@ -158,6 +161,7 @@ const leave = command({
   name: 'leave',
   about: 'Leave the cluster',
   flags: { force: { about: 'Leave even if this node is a manager' } },
+  failover: 'never',
   examples: ['shoal swarm leave', 'shoal swarm leave --force'],
   async run({ engine, flags }) {
     await engine.post(`/swarm/leave${flags.force ? '?force=1' : ''}`);

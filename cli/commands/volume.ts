@@ -50,6 +50,7 @@ const backup = command({
   about: 'Back up a volume on this host to an archive',
   takes: 'VOLUME FILE',
   flags: { pause: { about: 'Pause the containers that use the volume during the backup' } },
+  failover: 'never',
   examples: ['shoal volume backup data data.tar.gz --pause'],
   async run({ engine, flags, rest }) {
     const [name, file] = volumeAndFile(rest);
@@ -63,6 +64,7 @@ const restore = command({
   name: 'restore',
   about: 'Restore an archive into a new volume, or into an empty volume that no container uses',
   takes: 'VOLUME FILE',
+  failover: 'never',
   examples: ['shoal volume restore data data.tar.gz'],
   async run({ engine, rest }) {
     const [name, file] = volumeAndFile(rest);

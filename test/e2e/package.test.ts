@@ -199,7 +199,7 @@ test.serial('every command runs from the Debian package, against its daemon', as
   const program = join(unpacked, 'usr/bin/shoal');
   const lib = join(unpacked, 'usr/lib/shoal');
   await run(program, ['local', 'restart', '--host', 'h1', '--name', NAME, '--root', lib], OFFLINE);
-  const env = { ...ENV, DOCKER_HOST: socket };
+  const env = { ...ENV, DOCKER_HOST: socket, DOCKER_CONFIG: join(folder, 'docker') };
   await until('the manager to answer', () => run(program, ['node', 'ls'], env));
 
   const failures: string[] = [];

@@ -12,6 +12,7 @@ export const LONG = [
   'test/sim/{autoscale/routed,cluster,moves,replication,volumes}/*.sim.test.ts',
   'test/manager/orchestrator/chaos.sim.test.ts',
   'test/cli/stack-command.test.ts',
+  'test/cli/engine/remote.real.test.ts',
   'test/agent/builder/solver/builder.real.test.ts',
   'test/agent/api/volumes/copy.real.test.ts',
   'test/agent/containers/runtime/{mounts/io/container-root,recovery,versions}.real.test.ts',

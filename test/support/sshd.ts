@@ -50,9 +50,9 @@ export class SshFixture {
     writeFileSync(join(home, 'machine-run-device'), String(statSync('/run').dev));
     writeFileSync(join(home, 'known_hosts'), `* ${readFileSync(join(home, 'host.pub'))}`);
     fixture.configure();
-    // ssh finds its configuration through /etc/passwd and ignores $HOME.
+    // ssh finds its configuration through /etc/passwd and ignores $HOME. `ssh.pid` identifies the newest ssh.
     mkdirSync(join(home, 'bin'));
-    const wrapper = `#!/bin/sh\nexec /usr/bin/ssh -F ${home}/ssh_config "$@"\n`;
+    const wrapper = `#!/bin/sh\necho $$ >${home}/ssh.pid\nexec /usr/bin/ssh -F ${home}/ssh_config "$@"\n`;
     writeFileSync(join(home, 'bin/ssh'), wrapper, { mode: 0o755 });
     await run('chown', ['-R', String(uid), home]);
     return fixture;

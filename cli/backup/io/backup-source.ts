@@ -1,19 +1,22 @@
 import { createReadStream } from 'node:fs';
-import { readdir, stat } from 'node:fs/promises';
+import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
+import { json } from 'node:stream/consumers';
 import { type AwsKeys, EMPTY_HASH, signed } from '../../../shared/aws/io/signature.ts';
 import {
   type BackupTarget,
   backupTarget,
   s3Location,
 } from '../../../shared/backups/backup-target.ts';
-import { parseBackupName, type StoredFile } from '../../../shared/backups/names.ts';
+import { backupsIn } from '../../../shared/backups/io/directory.ts';
+import type { StoredFile } from '../../../shared/backups/names.ts';
 import { checkS3Keys, s3Keys } from '../../../shared/backups/s3-keys.ts';
 import { errorText, listObjects, type S3Query } from '../../../shared/backups/s3-responses.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import { BackupSchedule } from '../../../shared/gen/shoal/v1/objects.ts';
 import { readLimited, sendRequest } from '../../../shared/io/http-request.ts';
 import { redact } from '../../../shared/text/redact.ts';
+import type { Engine } from '../../engine/io/engine.ts';
 import { inputFile } from '../../files/io/input-file.ts';
 
 /** Read access to a backup store. It needs neither a daemon nor a cluster. */
@@ -39,10 +42,15 @@ const PREFIX = 'shoal-';
 const TIMEOUTS = { responseMs: 60_000, idleMs: 300_000 };
 const MAX_RESPONSE_BYTES = 4 << 20;
 
-export async function openSource(options: SourceOptions): Promise<SizedBackupSource> {
+/** Opens a backup store. A directory is on this machine, unless `server` is given. */
+export async function openSource(
+  options: SourceOptions,
+  server?: Engine,
+): Promise<SizedBackupSource> {
   const { credentialsFile, caFile, ...settings } = options;
   const target = backupTarget(BackupSchedule.fromPartial(settings));
   if (target.kind === 'directory') {
+    if (server !== undefined) return serverSource(server, target.path);
     return {
       list: () => readdir(target.path),
       files: () => backupsIn(target.path),
@@ -53,12 +61,14 @@ export async function openSource(options: SourceOptions): Promise<SizedBackupSou
   return s3Source(target, await keysOf(credentialsFile, settings.credentialsProfile), ca);
 }
 
-async function backupsIn(directory: string): Promise<StoredFile[]> {
-  const names = (await readdir(directory)).filter((name) => parseBackupName(name));
-  // Retention can remove a file meanwhile.
-  const sizeOf = async (name: string) =>
-    (await stat(join(directory, name)).catch(() => undefined))?.size;
-  return await Promise.all(names.map(async (name) => ({ name, bytes: await sizeOf(name) })));
+/** Reads the target directory on the manager that `engine` is connected to. */
+function serverSource(engine: Engine, directory: string): SizedBackupSource {
+  const files = async () => (await json(await engine.serverBackups(directory))) as StoredFile[];
+  return {
+    files,
+    list: async () => (await files()).map(({ name }) => name),
+    read: (name) => engine.serverBackups(directory, name),
+  };
 }
 
 async function keysOf(file: string | undefined, profile: string): Promise<AwsKeys> {

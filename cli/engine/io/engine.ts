@@ -1,8 +1,6 @@
-import { once } from 'node:events';
 import type { IncomingMessage } from 'node:http';
-import { connect, type Socket } from 'node:net';
 import { createInterface } from 'node:readline';
-import { Readable } from 'node:stream';
+import { type Duplex, Readable } from 'node:stream';
 import {
   type HttpRequest,
   type HttpResponse,
@@ -11,6 +9,8 @@ import {
 } from '../../../shared/io/http-request.ts';
 import { exactInteger, parseExactJson } from '../../../shared/json/integers.ts';
 import { imageOfCall } from '../registry-login.ts';
+import { ConnectionLostError } from './connection.ts';
+import { Connector } from './connector.ts';
 
 /**
  * The API version prefix for requests to Shoal. Requests to Docker daemons omit the prefix, so that they use the
@@ -21,7 +21,7 @@ const MULTIPLEXED_STREAM = 'application/vnd.docker.multiplexed-stream';
 
 /** A hijacked HTTP connection that carries the streams of a process. */
 export type HijackedConnection = Readonly<{
-  socket: Socket;
+  socket: Duplex;
   /** Whether the output uses Docker's multiplexed stream format, which separates stdout from stderr. */
   isFramed: boolean;
 }>;
@@ -35,32 +35,37 @@ export class EngineError extends Error {
   }
 }
 
-/** No daemon is listening at the address. */
-export class NoDaemonError extends Error {}
-
-/** An Engine API client that connects over a Unix socket, or over unencrypted TCP for a local daemon. */
+/** An Engine API client. */
 export class Engine {
-  readonly #url: string;
-  readonly #target: { socketPath: string } | { host: string; port: number };
-
+  readonly #connector: Connector;
   readonly #staleReads: boolean;
   #loginOf: ((image: string) => Promise<string | undefined>) | undefined;
   readonly #api: string;
 
   /**
-   * `url` must be `unix:///path` or `tcp://host:port`. With `staleReads`, the local manager can serve `get` requests
-   * without a leader. `api` is the prefix for every request path.
+   * `daemon` is a connector, or an address such as `unix:///path` or `ssh://host`. With `staleReads`, the manager can
+   * serve `get` requests without a leader. `api` is the prefix for every request path.
    */
-  constructor(url: string, staleReads = false, api = API) {
-    this.#url = url;
+  constructor(daemon: string | Connector, staleReads = false, api = API) {
+    this.#connector =
+      typeof daemon === 'string' ? new Connector(() => ({ addresses: [daemon] })) : daemon;
     this.#api = api;
     this.#staleReads = staleReads;
-    const socket = /^unix:\/\/(\/.*)$/.exec(url)?.[1];
-    const tcp = /^tcp:\/\/([^:/]+):(\d+)$/.exec(url);
-    if (socket !== undefined) this.#target = { socketPath: socket };
-    else if (tcp?.[1] !== undefined) this.#target = { host: tcp[1], port: Number(tcp[2]) };
-    else
-      throw new Error(`invalid daemon address "${url}": expected unix:///path or tcp://host:port`);
+  }
+
+  /** The address of the daemon. */
+  get url(): string {
+    return this.#connector.url;
+  }
+
+  /** The name of the context that selects the daemon, if any. */
+  get context(): string | undefined {
+    return this.#connector.destination.context;
+  }
+
+  /** Whether the daemon is on another machine. */
+  get isRemote(): boolean {
+    return this.#connector.isRemote;
   }
 
   /** Makes later requests that refer to an image include the credentials for its registry. */
@@ -144,13 +149,18 @@ export class Engine {
     return this.#send('POST', path, headers, JSON.stringify(body));
   }
 
-  /** Opens a raw connection to the daemon. */
-  async connect(): Promise<Socket> {
-    const socket = connect(
-      'socketPath' in this.#target ? { path: this.#target.socketPath } : this.#target,
+  /** Streams the JSON list of the backups in a directory of the daemon's host, or with `name`, one of them. */
+  async serverBackups(directory: string, name?: string): Promise<Readable> {
+    const connection = await this.#connector.connection();
+    if (connection.readBackups !== undefined) return connection.readBackups(directory, name);
+    throw new Error(
+      `the backups are in the directory ${directory} on the managers, which cannot be read through ${this.url}: use an ssh:// address, or copy them to this machine and use --from`,
     );
-    await once(socket, 'connect');
-    return socket;
+  }
+
+  /** Opens a raw connection to the daemon. */
+  async connect(): Promise<Duplex> {
+    return (await this.#connector.connection()).dial();
   }
 
   /**
@@ -215,21 +225,28 @@ export class Engine {
   }
 
   async #request(method: string, path: string, request: HttpRequest): Promise<HttpResponse> {
-    try {
-      return await sendRequest({
-        ...this.#target,
-        method,
-        path: `${this.#api}${path}`,
-        ...request,
-      });
-    } catch (error) {
-      const { code } = error as NodeJS.ErrnoException;
-      if (code !== 'ENOENT' && code !== 'ECONNREFUSED') throw error;
-      throw new NoDaemonError(
-        `cannot connect to the daemon at ${this.#url}: is shoald running? To use another daemon, set --host or DOCKER_HOST`,
-      );
-    }
+    const connection = await this.#connector.connection();
+    const response = await sendRequest({
+      ...connection.route,
+      method,
+      path: `${this.#api}${path}`,
+      ...request,
+    }).catch((error: unknown) => {
+      throw connection.explain(error);
+    });
+    if (response.upgraded === undefined) reportLoss(response.body);
+    return response;
   }
+}
+
+/** Makes an incomplete body fail with the reason for a lost connection. Node's own error is only "aborted". */
+function reportLoss(body: IncomingMessage): void {
+  const { socket } = body;
+  const fail = (error: Error) => {
+    if (error instanceof ConnectionLostError && !body.complete) body.destroy(error);
+  };
+  socket.prependListener('error', fail);
+  body.once('close', () => socket.off('error', fail));
 }
 
 async function readAll(response: IncomingMessage): Promise<string> {

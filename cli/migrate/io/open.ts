@@ -1,6 +1,7 @@
 import { createHash } from 'node:crypto';
 import { clusterFeatures } from '../../../shared/compose/check-steps.ts';
-import { Engine, NoDaemonError } from '../../engine/io/engine.ts';
+import { NoDaemonError } from '../../engine/io/connection.ts';
+import { Engine } from '../../engine/io/engine.ts';
 import { untilStopped } from '../../output/io/until-stopped.ts';
 import { plan } from '../plan.ts';
 import type { Options, Plan } from '../plan-types.ts';

@@ -38,7 +38,12 @@ export async function plansOfDocker(engine: Engine, args: readonly string[]): Pr
 }
 
 function runDocker(args: readonly string[]): Promise<void> {
-  const { DOCKER_CONTEXT: _context, DOCKER_TLS_VERIFY: _tls, ...rest } = process.env;
+  const {
+    DOCKER_CONTEXT: _context,
+    DOCKER_TLS_VERIFY: _verify,
+    DOCKER_TLS: _tls,
+    ...rest
+  } = process.env;
   const env = { ...rest, DOCKER_API_VERSION: API_VERSION };
   return new Promise((resolve, reject) => {
     // Discard stdout, because docker reports services that were not really created.
@@ -49,7 +54,7 @@ function runDocker(args: readonly string[]): Promise<void> {
     });
     child.once('error', (error: NodeJS.ErrnoException) => {
       const missing =
-        'the docker CLI is not installed on this host: install it, or pass the service spec with --file';
+        'the docker CLI is not installed on this machine: install it, or pass the service spec with --file';
       reject(error.code === 'ENOENT' ? new Error(missing) : error);
     });
     child.once('close', (code) => {

@@ -43,6 +43,11 @@ export const COMMAND_RUNS: readonly (readonly [line: string, output: RegExp, out
     ['top --no-stream', /scaled/],
     ['node ls', /h1/],
     ['migrate --from unix://$PWD/docker.sock --plan', /cannot connect to Docker/, 'is rejected'],
+    ['context create prod ssh://h1.invalid', /prod/],
+    ['context update prod ssh://h2.invalid', /prod/],
+    ['context ls', /prod +ssh:\/\/h2/],
+    ['context use default', /default/],
+    ['context rm prod', /prod/],
     ['dashboard', /http:\/\/127\.0\.0\.1/, 'keeps running'],
 
     ['image load ../web.tar', /shoal-web/],

@@ -4,7 +4,8 @@ import type { FileJson, ServiceJson } from '../../../../shared/docker/api/swarm.
 import { messageOf } from '../../../../shared/errors.ts';
 import { SHIPPED_BLOB_LABEL } from '../../../../shared/labels/names.ts';
 import { printable } from '../../../../shared/text/text.ts';
-import { type Engine, NoDaemonError } from '../../../engine/io/engine.ts';
+import { ConnectionLostError, NoDaemonError } from '../../../engine/io/connection.ts';
+import type { Engine } from '../../../engine/io/engine.ts';
 import { printLine, warn } from '../../../output/io/output.ts';
 import { type Plan, shortImage } from '../plan-text.ts';
 import { serviceName } from '../state.ts';
@@ -86,7 +87,7 @@ export async function restoreServices(
     try {
       await restore(volume);
     } catch (error) {
-      if (error instanceof NoDaemonError) throw error;
+      if (error instanceof NoDaemonError || error instanceof ConnectionLostError) throw error;
       const problem = `cannot restore volume ${volumeTitle(plan.state, volume)}: ${messageOf(error)}`;
       const hasBackup = volume.backups.length > 0;
       const reasons = hasBackup ? failures : problems;

@@ -1,0 +1,100 @@
+import { oneArgument, requireArguments, UsageError } from '../command-line/arguments.ts';
+import { command, type Group } from '../command-line/command.ts';
+import { parseAddress } from '../engine/io/address.ts';
+import { printLine, printList, warn } from '../output/io/output.ts';
+
+// Imported lazily, so that `--help` starts quickly.
+const store = () => import('../engine/io/contexts.ts');
+
+const ls = command({
+  name: 'ls',
+  about: 'List the contexts. The one that commands use is marked with *',
+  examples: ['shoal context ls'],
+  async run({ engine, flags }) {
+    const { listContexts } = await store();
+    const contexts = listContexts().map(({ name, managers }) => ({
+      Name: name,
+      Current: name === engine.context,
+      Addresses: managers,
+    }));
+    const rows = contexts.map(({ Name, Current, Addresses }) => [
+      Current ? `${Name} *` : Name,
+      Addresses.join(', '),
+    ]);
+    printList(flags, contexts, { headings: ['NAME', 'ADDRESSES'], rows });
+  },
+});
+
+const create = command({
+  name: 'create',
+  about: "Save the addresses of a cluster's managers as a context",
+  takes: 'NAME ADDRESS...',
+  examples: ['shoal context create prod ssh://root@203.0.113.1 ssh://root@203.0.113.2'],
+  async run({ rest }) {
+    const { name, addresses } = nameAndAddresses(rest);
+    const { readContext, writeContext } = await store();
+    if (readContext(name) !== undefined)
+      throw new Error(`context "${name}" already exists: use "shoal context update"`);
+    await writeContext(name, addresses);
+    printLine(name);
+  },
+});
+
+const update = command({
+  name: 'update',
+  about: 'Replace the addresses of a context',
+  takes: 'NAME ADDRESS...',
+  examples: ['shoal context update prod ssh://root@203.0.113.2 ssh://root@203.0.113.3'],
+  async run({ rest }) {
+    const { name, addresses } = nameAndAddresses(rest);
+    const { requireContext, writeContext } = await store();
+    requireContext(name);
+    await writeContext(name, addresses);
+    printLine(name);
+  },
+});
+
+const use = command({
+  name: 'use',
+  about: 'Set the current context of shoal and docker. "default" selects the local daemon',
+  takes: 'NAME',
+  examples: ['shoal context use prod', 'shoal context use default'],
+  async run({ rest }) {
+    const name = oneArgument(rest, 'a context');
+    const { readContext, useContext, writeContext } = await store();
+    const stored = readContext(name);
+    // Mark a context of the docker CLI as Shoal's, so that it also applies on a host.
+    if (stored?.isShoal === false) await writeContext(name, stored.managers);
+    await useContext(name);
+    printLine(name);
+    for (const variable of ['DOCKER_HOST', 'DOCKER_CONTEXT'])
+      if (process.env[variable]) warn(`${variable} is set, and overrides the current context`);
+  },
+});
+
+const rm = command({
+  name: 'rm',
+  about: 'Remove contexts. Their clusters are not affected',
+  takes: 'NAME...',
+  examples: ['shoal context rm staging'],
+  async run({ rest }) {
+    const { removeContext } = await store();
+    for (const name of requireArguments(rest, 'a context')) {
+      await removeContext(name);
+      printLine(name);
+    }
+  },
+});
+
+function nameAndAddresses([name, ...addresses]: readonly string[]) {
+  if (name === undefined || addresses.length === 0)
+    throw new UsageError('this command requires a name and at least one address');
+  for (const address of addresses) parseAddress(address);
+  return { name, addresses };
+}
+
+export const context: Group = {
+  name: 'context',
+  about: 'Manage the saved connections to clusters, which the docker CLI shares',
+  commands: [ls, create, update, use, rm],
+};

@@ -1,0 +1,28 @@
+import type { Duplex, Readable } from 'node:stream';
+import type { HttpRoute } from '../../../shared/io/http-request.ts';
+
+export const DEFAULT_SOCKET = '/run/shoal/shoal.sock';
+/** Timeout for reaching one daemon when another one can be tried, and for a daemon's response to a ping. */
+export const PROBE_TIMEOUT_MS = 10_000;
+
+/** The path to one daemon, over which a command sends all of its requests. */
+export interface Connection {
+  readonly route: HttpRoute;
+  /** False after the connection has failed. */
+  readonly isOpen: boolean;
+  /** Returns the `Swarm` header of the daemon's ping response, such as `active/manager`. */
+  swarmState(): Promise<string>;
+  /** Opens a byte stream to the daemon's HTTP server. */
+  dial(): Promise<Duplex>;
+  /** Returns the error to report for a request that received no response. */
+  explain(error: unknown): unknown;
+  /** Streams the JSON list of the backups in a directory of the server, or with `name`, one of them. */
+  readBackups?(directory: string, name?: string): Promise<Readable>;
+  close(): void;
+}
+
+/** No daemon can be reached at the address. No request was sent. */
+export class NoDaemonError extends Error {}
+
+/** The connection failed while it was in use. A request may or may not have been applied. */
+export class ConnectionLostError extends Error {}

@@ -1,0 +1,99 @@
+// Decides which daemon a command uses, with the same precedence as the docker CLI.
+import { existsSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { UsageError } from '../../command-line/arguments.ts';
+import { DEFAULT_SOCKET } from './connection.ts';
+import type { Destination } from './connector.ts';
+import {
+  type Context,
+  currentContext,
+  DEFAULT_CONTEXT,
+  dockerDirectory,
+  readContext,
+  requireContext,
+} from './contexts.ts';
+import type { TlsSettings } from './direct-connection.ts';
+
+export type ConnectionFlags = Readonly<{
+  host?: string;
+  context?: string;
+  tls?: boolean;
+  tlsverify?: boolean;
+  tlscacert?: string;
+  tlscert?: string;
+  tlskey?: string;
+}>;
+
+export type Client = Readonly<{
+  env: Readonly<Record<string, string | undefined>>;
+  /** The directory of the docker CLI's configuration. */
+  directory: string;
+  /** Whether shoald runs on this machine. */
+  isHost: boolean;
+}>;
+
+/** Returns the addresses and the TLS settings that the flags, the environment and the current context select. */
+export function destinationOf(flags: ConnectionFlags, client = thisClient()): Destination {
+  const { env, directory } = client;
+  if (flags.host !== undefined && flags.context !== undefined)
+    throw new UsageError('conflicting options: either specify --host or --context, not both');
+  const host = flags.host ?? (env.DOCKER_HOST || undefined);
+  const name =
+    flags.context ??
+    (host === undefined ? env.DOCKER_CONTEXT || storedName(client) : DEFAULT_CONTEXT);
+  if (name === DEFAULT_CONTEXT)
+    return { addresses: [host ?? `unix://${DEFAULT_SOCKET}`], tls: () => flagTls(flags, client) };
+  const context = requireContext(name, directory);
+  return { addresses: context.managers, context: name, tls: () => contextTls(context) };
+}
+
+function thisClient(): Client {
+  // The socket's directory also exists while shoald restarts.
+  const isHost = existsSync(join(DEFAULT_SOCKET, '..'));
+  return { env: process.env, directory: dockerDirectory(), isHost };
+}
+
+/**
+ * Returns the current context. On a host, only a context that Shoal wrote replaces the local daemon, so that scripts are
+ * not affected by a context that is meant for Docker, such as `rootless`.
+ */
+function storedName({ directory, isHost }: Client): string {
+  if (!isHost) return currentContext(directory);
+  try {
+    const context = readContext(currentContext(directory), directory);
+    return context?.isShoal ? context.name : DEFAULT_CONTEXT;
+  } catch {
+    // Like the docker CLI, use the local daemon if the configuration is unreadable.
+    return DEFAULT_CONTEXT;
+  }
+}
+
+function flagTls(flags: ConnectionFlags, { env, directory }: Client): TlsSettings | undefined {
+  const verifies = Boolean(flags.tlsverify || env.DOCKER_TLS_VERIFY);
+  if (!verifies && !flags.tls && !env.DOCKER_TLS) {
+    if ((flags.tlscacert ?? flags.tlscert ?? flags.tlskey) === undefined) return undefined;
+    throw new UsageError('--tlscacert, --tlscert and --tlskey require --tlsverify');
+  }
+  const files = env.DOCKER_CERT_PATH || directory;
+  const read = (given: string | undefined, name: string) =>
+    given === undefined ? optionalFile(files, name) : readFileSync(given);
+  return {
+    ca: verifies ? readFileSync(flags.tlscacert ?? join(files, 'ca.pem')) : undefined,
+    cert: read(flags.tlscert, 'cert.pem'),
+    key: read(flags.tlskey, 'key.pem'),
+    rejectUnauthorized: verifies,
+  };
+}
+
+function contextTls({ tlsDirectory, skipTlsVerify }: Context): TlsSettings | undefined {
+  const [ca, cert, key] = ['ca.pem', 'cert.pem', 'key.pem'].map((name) =>
+    optionalFile(tlsDirectory, name),
+  );
+  if (ca === undefined && cert === undefined && !skipTlsVerify) return undefined;
+  return { ca, cert, key, rejectUnauthorized: !skipTlsVerify };
+}
+
+function optionalFile(directory: string, name: string): Buffer | undefined {
+  const path = join(directory, name);
+  return existsSync(path) ? readFileSync(path) : undefined;
+}

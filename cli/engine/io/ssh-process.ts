@@ -1,0 +1,99 @@
+import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process';
+import { findMarker } from '../relay-protocol.ts';
+import type { Address } from './address.ts';
+import { NoDaemonError } from './connection.ts';
+import { sshArguments } from './ssh.ts';
+
+export type SshAddress = Extract<Address, { kind: 'ssh' }>;
+
+/** A running `ssh` whose standard output is positioned after the relay's marker. */
+export type RelayProcess = Readonly<{ ssh: ChildProcessWithoutNullStreams; swarmState: string }>;
+
+const SSH_MISSING = 125;
+/**
+ * A terminal sends Ctrl-C to ssh too, but many commands still need the connection to clean up or to forward the signal.
+ * ssh keeps ignoring the signals that were ignored at its start. A separate session would lose the terminal for prompts.
+ */
+const IGNORE_SIGNALS = `trap '' INT QUIT HUP; command -v ssh >/dev/null || exit ${SSH_MISSING}; exec ssh "$@"`;
+const EXIT_SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
+const MAX_PROFILE_BYTES = 1 << 20;
+/** Time for the last error output of ssh to arrive. A proxy command can keep that pipe open after ssh has exited. */
+const LAST_OUTPUT_MS = 200;
+
+const NO_CLIENT = 'the "ssh" command is not installed: install an OpenSSH client';
+/** The causes of a failure, by the exit code of ssh. For other codes, ssh or the relay has printed the cause. */
+const REASONS: Readonly<Record<number, string>> = {
+  0: 'the server did not run "shoal relay": check for a forced command in its SSH configuration',
+  2: 'Shoal on the server is too old for ssh:// addresses: upgrade it, or run the command on the server',
+  [SSH_MISSING]: NO_CLIENT,
+  127: 'Shoal is not installed on the server, or "shoal" is not in the PATH of SSH commands',
+  255: 'ssh failed',
+};
+
+/**
+ * Starts the relay on a server and waits until it is ready. The messages of ssh and of the server appear on standard
+ * error, because they can ask the user to act. Throws NoDaemonError.
+ */
+export async function startRelay(
+  url: string,
+  { target, socket }: SshAddress,
+  connectTimeoutSeconds?: number,
+): Promise<RelayProcess> {
+  const command = socket === undefined ? 'shoal relay' : `shoal relay ${socket}`;
+  const args = sshArguments(target, command, connectTimeoutSeconds);
+  const ssh =
+    process.platform === 'win32'
+      ? spawn('ssh', args)
+      : spawn('/bin/sh', ['-c', IGNORE_SIGNALS, 'ssh', ...args]);
+  ssh.stderr.on('data', (chunk: Buffer) => process.stderr.write(chunk));
+  ssh.stdin.on('error', () => undefined); // A failure is reported when ssh's output ends.
+  // Later, ssh exits at the end of its input. At a prompt it does not read that input, and would outlive this process.
+  const stop = () => ssh.kill();
+  const interrupt = (signal: NodeJS.Signals) => {
+    stop();
+    if (process.listenerCount(signal) === 0) process.kill(process.pid, signal);
+  };
+  process.once('exit', stop);
+  for (const signal of EXIT_SIGNALS) process.prependOnceListener(signal, interrupt);
+  try {
+    return { ssh, swarmState: await readMarker(ssh, url) };
+  } catch (error) {
+    stop();
+    for (const pipe of [ssh.stdin, ssh.stdout, ssh.stderr]) pipe.destroy();
+    throw error;
+  } finally {
+    process.off('exit', stop);
+    for (const signal of EXIT_SIGNALS) process.off(signal, interrupt);
+  }
+}
+
+function readMarker(ssh: ChildProcessWithoutNullStreams, url: string): Promise<string> {
+  return new Promise((resolve, reject) => {
+    const fail = (reason: string) =>
+      reject(new NoDaemonError(`cannot connect to the daemon at ${url}: ${reason}`));
+    const exited = () =>
+      fail(
+        ssh.signalCode
+          ? 'ssh was terminated'
+          : (REASONS[ssh.exitCode ?? 1] ?? 'the relay on the server failed'),
+      );
+    let output = '';
+    const read = (chunk: Buffer) => {
+      output += chunk.toString('latin1');
+      const marker = findMarker(output);
+      if (marker === undefined) {
+        if (output.length > MAX_PROFILE_BYTES)
+          fail("the server's shell profile prints too much output");
+        return;
+      }
+      ssh.stdout.off('data', read).pause().unshift(output.slice(marker.end), 'latin1');
+      resolve(marker.swarmState);
+    };
+    ssh.stdout.on('data', read);
+    ssh.on('error', (error: NodeJS.ErrnoException) =>
+      fail(error.code === 'ENOENT' ? NO_CLIENT : error.message),
+    );
+    ssh.once('exit', () => setTimeout(exited, LAST_OUTPUT_MS).unref());
+    ssh.once('close', exited);
+  });
+}
