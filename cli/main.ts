@@ -19,7 +19,7 @@ async function run(args: readonly string[]): Promise<void> {
   const { Engine } = await import('./engine/io/engine.ts');
   const { Connector } = await import('./engine/io/connector.ts');
   const { destinationOf } = await import('./engine/io/destination.ts');
-  const connector = new Connector(() => destinationOf(flags), command.failover);
+  const connector = new Connector(() => destinationOf(flags), command.failover, warn);
   await command.run({ engine: new Engine(connector, flags.stale === true), flags, rest });
 }
 

@@ -1,5 +1,4 @@
 import { messageOf } from '../../../shared/errors.ts';
-import { warn } from '../../output/io/output.ts';
 import { isRemoteAddress, parseAddress } from './address.ts';
 import { type Connection, NoDaemonError, PROBE_TIMEOUT_MS } from './connection.ts';
 import { DirectConnection, type TlsSettings } from './direct-connection.ts';
@@ -23,12 +22,18 @@ export type Failover = 'never' | 'at-start' | 'any-time';
 export class Connector {
   readonly #resolve: () => Destination;
   readonly #failover: Failover;
+  readonly #warn: (text: string) => void;
   #destination: Destination | undefined;
   #current: Readonly<{ url: string; connection: Connection }> | undefined;
   #opening: Promise<Connection> | undefined;
 
   /** `resolve` is called on first use, so that a broken context does not affect the commands that need no daemon. */
-  constructor(resolve: () => Destination, failover: Failover = 'at-start') {
+  constructor(
+    resolve: () => Destination,
+    failover: Failover = 'at-start',
+    warn: (text: string) => void = () => undefined,
+  ) {
+    this.#warn = warn;
     this.#resolve = resolve;
     this.#failover = failover;
   }
@@ -92,9 +97,9 @@ export class Connector {
           break;
         }
         skipped.push({ url, connection });
-        warn(`${url} is not an active manager (${state})`);
+        this.#warn(`${url} is not an active manager (${state})`);
       } catch (error) {
-        warn(messageOf(error));
+        this.#warn(messageOf(error));
       }
     }
     found ??= skipped.shift();
@@ -103,7 +108,7 @@ export class Connector {
       throw new NoDaemonError(
         `cannot connect to any manager of context "${this.destination.context}"`,
       );
-    if (found.url !== addresses[0]) warn(`using ${found.url}`);
+    if (found.url !== addresses[0]) this.#warn(`using ${found.url}`);
     return found;
   }
 

@@ -1,7 +1,6 @@
 // Decides which daemon a command uses, with the same precedence as the docker CLI.
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { UsageError } from '../../command-line/arguments.ts';
 import { DEFAULT_SOCKET } from './connection.ts';
 import type { Destination } from './connector.ts';
 import {
@@ -36,7 +35,7 @@ export type Client = Readonly<{
 export function destinationOf(flags: ConnectionFlags, client = thisClient()): Destination {
   const { env, directory } = client;
   if (flags.host !== undefined && flags.context !== undefined)
-    throw new UsageError('conflicting options: either specify --host or --context, not both');
+    throw new Error('conflicting options: either specify --host or --context, not both');
   const host = flags.host ?? (env.DOCKER_HOST || undefined);
   const name =
     flags.context ??
@@ -72,7 +71,7 @@ function flagTls(flags: ConnectionFlags, { env, directory }: Client): TlsSetting
   const verifies = Boolean(flags.tlsverify || env.DOCKER_TLS_VERIFY);
   if (!verifies && !flags.tls && !env.DOCKER_TLS) {
     if ((flags.tlscacert ?? flags.tlscert ?? flags.tlskey) === undefined) return undefined;
-    throw new UsageError('--tlscacert, --tlscert and --tlskey require --tlsverify');
+    throw new Error('--tlscacert, --tlscert and --tlskey require --tlsverify');
   }
   const files = env.DOCKER_CERT_PATH || directory;
   const read = (given: string | undefined, name: string) =>
