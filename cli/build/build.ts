@@ -1,6 +1,7 @@
 import { messageOf } from '../../shared/errors.ts';
 import type { Flags, Values } from '../command-line/command.ts';
 import type { Engine } from '../engine/io/engine.ts';
+import { contextPathOf } from '../files/io/local-system.ts';
 import { buildLogins } from '../image/io/registry-logins.ts';
 import { printNote, warn } from '../output/io/output.ts';
 import { contextTar, noFiles } from './io/context-tar.ts';
@@ -36,7 +37,7 @@ export function buildOptions(
 ): BuildOptions {
   return {
     directory,
-    dockerfile: flags.file ?? 'Dockerfile',
+    dockerfile: contextPathOf(flags.file ?? 'Dockerfile'),
     tags,
     args: Object.fromEntries((flags['build-arg'] ?? []).map(argument)),
     labels: {},

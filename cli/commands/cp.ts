@@ -1,5 +1,6 @@
 import { UsageError } from '../command-line/arguments.ts';
 import { command } from '../command-line/command.ts';
+import { IS_WINDOWS } from '../files/io/local-system.ts';
 import { parseLocation } from '../task/copy-locations.ts';
 import { copyFrom, copyTarFrom, copyTarTo, copyTo } from '../task/io/copy-files.ts';
 import { findTarget } from '../task/io/find-target.ts';
@@ -20,8 +21,8 @@ export const cp = command({
         'this command requires exactly two arguments: a source and a destination',
       );
     }
-    const from = parseLocation(first);
-    const to = parseLocation(second);
+    const from = parseLocation(first, IS_WINDOWS);
+    const to = parseLocation(second, IS_WINDOWS);
     if (from.kind === 'task' && to.kind !== 'task') {
       const { id } = await findTarget(engine, from.task);
       if (to.kind === 'tar') await copyTarFrom(engine, id, from.path);

@@ -1,6 +1,7 @@
 import { Entry, invalidValue, type Tree } from '../../shared/compose/reader.ts';
 import { splitReference } from '../../shared/docker/reference.ts';
 import type { BuildOptions } from '../build/build.ts';
+import { contextPathOf } from '../files/io/local-system.ts';
 
 /** The `build:` section of a Compose service. */
 export type ComposeBuild = Readonly<{ service: string; repository: string; options: BuildOptions }>;
@@ -40,7 +41,7 @@ export function buildsOfCompose(
       const pairs = (key: string) => (build.at(key).isGiven ? build.at(key).pairs : []);
       const options = {
         directory: text('context', '.'),
-        dockerfile: text('dockerfile', 'Dockerfile'),
+        dockerfile: contextPathOf(text('dockerfile', 'Dockerfile')),
         tags: [],
         args: Object.fromEntries(
           pairs('args').map(([name, value]) => [name, value ?? variables[name] ?? null]),

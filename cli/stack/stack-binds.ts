@@ -1,5 +1,5 @@
 import type { MeaningOf } from '../../shared/compose/meaning.ts';
-import { absolutePath } from '../../shared/compose/paths.ts';
+import { absolutePath, mountPathOf } from '../../shared/compose/paths.ts';
 import { Entry } from '../../shared/compose/reader.ts';
 import type { Stack } from '../../shared/compose/stack.ts';
 import type { BindSourcesJson } from '../../shared/docker/api/bind-sources.ts';
@@ -54,7 +54,7 @@ export class StackBinds {
   constructor(engine: Pick<Engine, 'get'>, stack: string, directory: string) {
     this.#engine = engine;
     this.#stack = stack;
-    this.#directory = directory;
+    this.#directory = mountPathOf(directory);
   }
 
   /** Throws ShoalError `invalid-argument` if a bind cannot be provided. */

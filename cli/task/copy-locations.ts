@@ -1,3 +1,4 @@
+import { isWindowsPath } from '../../shared/compose/paths.ts';
 import { UsageError } from '../command-line/arguments.ts';
 
 export type CopyLocation =
@@ -8,10 +9,11 @@ export type CopyLocation =
 
 /**
  * Parses a source or destination of `cp`. `web.1:/etc/hosts` is a path in a task. An argument that starts with `/` or
- * `.` is a local path, even if it contains a colon.
+ * `.` is a local path, even if it contains a colon. So is an absolute Windows path on Windows.
  */
-export function parseLocation(text: string): CopyLocation {
+export function parseLocation(text: string, isWindows = false): CopyLocation {
   if (text === '-') return { kind: 'tar' };
+  if (isWindows && isWindowsPath(text)) return { kind: 'local', path: text };
   const [, task, path] = /^([^/.:][^/:]*):(.*)$/s.exec(text) ?? [];
   if (task === undefined || path === undefined) return { kind: 'local', path: text };
   if (path === '') throw new UsageError(`"${text}" has no path: use ${task}:/path`);

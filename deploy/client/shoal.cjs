@@ -20,5 +20,7 @@ if ((major - minMajor || minor - minMinor) < 0) {
       'To set up a server, run "shoal cluster init USER@HOST".',
   );
 } else {
+  // Windows would otherwise prefer an ssh or docker program in the current directory to the one in PATH.
+  if (process.platform === 'win32') process.env.NoDefaultCurrentDirectoryInExePath = '1';
   require('../dist/cli/main.js');
 }

@@ -15,7 +15,7 @@ import {
   type Place,
   withEntries,
 } from './node.ts';
-import { absolutePath, directoryOf } from './paths.ts';
+import { absolutePath, directoryOf, homeOf } from './paths.ts';
 
 type Context = Readonly<{
   meaning: Meaning;
@@ -83,7 +83,7 @@ function fileEntries(entry: Node, context: Context, known: Variables, earlier: V
   const { files, variables, meaning } = context;
   const isLong = isMapping(entry.value);
   const given = isLong ? childOf(entry, 'path') : entry;
-  const path = absolutePath(entry.place.directory, String(given?.value ?? ''), variables.HOME);
+  const path = absolutePath(entry.place.directory, String(given?.value ?? ''), homeOf(variables));
   const text = files.text(path);
   if (text === undefined) {
     if (String(childOf(entry, 'required')?.value) === 'false') return [];

@@ -21,10 +21,11 @@ import {
   plainTree,
   withEntries,
 } from './node.ts';
-import { absolutePath, directoryOf } from './paths.ts';
+import { absolutePath, directoryOf, homeOf, mountPathOf } from './paths.ts';
 import { seccompFile } from './privileges.ts';
 import { isTree, PlaceError, type Tree } from './reader.ts';
 import { withVolumesFrom } from './volumes-from.ts';
+import { withPosixBindSources } from './windows-binds.ts';
 
 /** Provides access to the other files that a Compose file refers to. */
 export interface ComposeFiles {
@@ -94,7 +95,7 @@ export function loadCompose(roots: readonly Node[], options: LoadOptions): Loade
   const relativeSources = new Set<string>();
   const found = withPaths(
     withSeccompProfiles(withVolumesFrom(file, meaningOf, notes), options),
-    options.variables.HOME ?? '',
+    homeOf(options.variables),
     relativeSources,
   );
   const places = placesOf(found);
@@ -224,7 +225,8 @@ class Loader {
     return withEntries(file, result);
   }
 
-  #extended(service: Node, file: Node, variables: Variables, seen: readonly string[]): Node {
+  #extended(given: Node, file: Node, variables: Variables, seen: readonly string[]): Node {
+    const service = withPosixBindSources(given);
     const extended = childOf(service, 'extends');
     if (extended === undefined) return service;
     const { place } = extended;
@@ -327,7 +329,7 @@ function withSeccompProfiles(file: Node, { files, variables }: LoadOptions): Nod
   const inlined = (option: Node): Node => {
     const name = seccompFile(String(option.value));
     if (name === undefined) return option;
-    const path = absolutePath(option.place.directory, name, variables.HOME);
+    const path = absolutePath(option.place.directory, name, homeOf(variables));
     const text = files.text(path);
     if (text === undefined) throw errorAt(option.place, `${path} does not exist`);
     if (!isTree(parseJson(text)))
@@ -346,11 +348,19 @@ function withSeccompProfiles(file: Node, { files, variables }: LoadOptions): Nod
 
 /** Resolves each relative path against the directory of the file that contains it. */
 function withPaths(file: Node, home: string, relativeSources: Set<string>): Node {
-  const absolute = (node: Node): Node => {
-    const { value, place } = node;
-    if (typeof value !== 'string' || place.directory === '') return node;
-    return { ...node, value: absolutePath(place.directory, value, home) };
-  };
+  const resolving =
+    (resolve: (directory: string, path: string) => string) =>
+    (node: Node): Node => {
+      const { value, place } = node;
+      if (typeof value !== 'string' || place.directory === '') return node;
+      return { ...node, value: resolve(place.directory, value) };
+    };
+  const mountPath = (directory: string, path: string) =>
+    path.startsWith('/')
+      ? absolutePath('/', path)
+      : mountPathOf(absolutePath(directory, path, home));
+  const absolute = resolving((directory, path) => absolutePath(directory, path, home));
+  const mounted = resolving(mountPath);
   const inside = (node: Node, key: string, change: (each: Node) => Node): Node => {
     const each = childOf(node, key);
     return each === undefined ? node : withEntries(node, [...entriesOf(node), [key, change(each)]]);
@@ -364,14 +374,14 @@ function withPaths(file: Node, home: string, relativeSources: Set<string>): Node
         typeof given?.value === 'string' ? given.value : '',
       ) ?? [];
     if (given && relative !== undefined)
-      relativeSources.add(absolutePath(given.place.directory, relative));
+      relativeSources.add(mountPath(given.place.directory, relative));
     if (typeof value === 'string' && place.directory !== '') {
       const [, source, rest = ''] = /^([.~][^:]*)(:.*)$/s.exec(value) ?? [];
       return source === undefined
         ? node
-        : { ...node, value: absolutePath(place.directory, source, home) + rest };
+        : { ...node, value: mountPath(place.directory, source) + rest };
     }
-    return isBind ? inside(node, 'source', absolute) : node;
+    return isBind ? inside(node, 'source', mounted) : node;
   };
   const context = (node: Node): Node =>
     isMapping(node.value)
@@ -389,7 +399,7 @@ function withPaths(file: Node, home: string, relativeSources: Set<string>): Node
     ),
   );
   const bindDevice = (options: Node): Node =>
-    childOf(options, 'o')?.value === 'bind' ? inside(options, 'device', absolute) : options;
+    childOf(options, 'o')?.value === 'bind' ? inside(options, 'device', mounted) : options;
   const volumes = withPart(services, 'volumes', (_, each) =>
     (childOf(each, 'driver')?.value ?? 'local') === 'local'
       ? inside(each, 'driver_opts', bindDevice)

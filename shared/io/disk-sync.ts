@@ -6,6 +6,8 @@ const directories = new SyncBatches();
 
 /** Makes the creations, renames and removals in a directory survive a power loss. Concurrent calls share one `fsync`. */
 export function syncDirectory(path: string): Promise<void> {
+  // The client also runs on Windows, which cannot sync a directory.
+  if (process.platform === 'win32') return Promise.resolve();
   return directories.run(path, async () => {
     await using directory = await open(path, 'r');
     await directory.sync().catch((error: NodeJS.ErrnoException) => {

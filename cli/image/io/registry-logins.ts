@@ -4,6 +4,7 @@ import { homedir } from 'node:os';
 import { isTree, type Tree } from '../../../shared/compose/reader.ts';
 import { registryOf } from '../../engine/registry-login.ts';
 import { inputFile } from '../../files/io/input-file.ts';
+import { IS_WINDOWS } from '../../files/io/local-system.ts';
 
 type Config = Readonly<{
   auths?: Readonly<Record<string, Readonly<Record<string, string>>>>;
@@ -79,14 +80,17 @@ function runCredentialHelper(
   registry: string,
 ): Promise<Readonly<Record<string, string>> | undefined> {
   return new Promise((resolve, reject) => {
-    const options = { timeout: HELPER_TIMEOUT_MS };
-    const child = execFile(`docker-credential-${name}`, ['get'], options, (error, stdout) => {
+    const program = `docker-credential-${name}`;
+    // Some helpers for Windows are batch files, which only a shell can run. The shell must not interpret the name.
+    const shell = IS_WINDOWS && /^[\w.-]+$/.test(name);
+    const [file, args] = shell ? [`${program} get`, []] : [program, ['get']];
+    const child = execFile(file, args, { shell, timeout: HELPER_TIMEOUT_MS }, (error, stdout) => {
       if (error) {
         resolve(undefined);
         return;
       }
       try {
-        const answer = objectIn(stdout, `docker-credential-${name} returned invalid JSON`);
+        const answer = objectIn(stdout, `${program} returned invalid JSON`);
         const { Username = '', Secret = '' } = answer as Record<string, string>;
         resolve(
           Username === '<token>'

@@ -2,12 +2,13 @@ import { spawn } from 'node:child_process';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { json } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
 import { messageOf } from '../../../shared/errors.ts';
 import { isObject } from '../../../shared/json/fields.ts';
 import type { Engine } from '../../engine/io/engine.ts';
+import { IS_WINDOWS } from '../../files/io/local-system.ts';
 import type { PlanJson } from '../placement.ts';
 
 const API_VERSION = '1.44';
@@ -27,9 +28,10 @@ export async function plansOfDocker(engine: Engine, args: readonly string[]): Pr
   const directory = await mkdtemp(join(tmpdir(), 'shoal-plan-'));
   const proxy = new PlanProxy(engine);
   try {
-    const socket = join(directory, 'docker.sock');
+    // Node has no Unix sockets on Windows.
+    const socket = IS_WINDOWS ? `//./pipe/${basename(directory)}` : join(directory, 'docker.sock');
     await proxy.listen(socket);
-    await runDocker(['--host', `unix://${socket}`, ...args]);
+    await runDocker(['--host', `${IS_WINDOWS ? 'npipe' : 'unix'}://${socket}`, ...args]);
     return proxy.plans;
   } finally {
     await proxy.close();

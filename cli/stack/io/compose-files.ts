@@ -1,5 +1,5 @@
 import { existsSync, readFileSync, statSync } from 'node:fs';
-import { basename, dirname, resolve } from 'node:path';
+import { basename, delimiter, dirname, resolve } from 'node:path';
 import type { Note } from '../../../shared/compose/check.ts';
 import { parseDotenv } from '../../../shared/compose/dotenv.ts';
 import { atFile } from '../../../shared/compose/environment.ts';
@@ -105,7 +105,7 @@ export async function readProject(
 }
 
 function listedFiles({ COMPOSE_FILE = '', COMPOSE_PATH_SEPARATOR }: Variables): string[] {
-  return COMPOSE_FILE.split(COMPOSE_PATH_SEPARATOR || ':').filter(Boolean);
+  return COMPOSE_FILE.split(COMPOSE_PATH_SEPARATOR || delimiter).filter(Boolean);
 }
 
 /** Returns the variables of a project. The environment overrides the files, and a later file overrides an earlier one. */

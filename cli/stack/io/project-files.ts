@@ -1,5 +1,6 @@
-import { lstatSync, readdirSync, readFileSync, readlinkSync, realpathSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { lstatSync, readdirSync, readFileSync, realpathSync } from 'node:fs';
+import { join, posix } from 'node:path';
+import { mountPathOf, windowsPathOf } from '../../../shared/compose/paths.ts';
 import { isShoalError, ShoalError } from '../../../shared/errors.ts';
 import {
   isLinkInside,
@@ -9,6 +10,7 @@ import {
   type ShippedEntry,
 } from '../../../shared/shipped/archive.ts';
 import { fileReason } from '../../../shared/text/io/text-file.ts';
+import { IS_WINDOWS, linkTargetOf, modeOf } from '../../files/io/local-system.ts';
 import { isWithin } from '../bind-paths.ts';
 
 export type LocalFiles = Readonly<{
@@ -17,8 +19,10 @@ export type LocalFiles = Readonly<{
   notes: readonly string[];
 }>;
 
-/** Reports whether a path exists on this machine. A path that cannot be accessed counts as existing. */
-export function existsLocally(path: string): boolean {
+/** Reports whether a mount path exists on this machine. A path that cannot be accessed counts as existing. */
+export function existsLocally(mountPath: string): boolean {
+  const path = localPathOf(mountPath);
+  if (path === undefined) return false;
   try {
     return lstatSync(path, { throwIfNoEntry: false }) !== undefined;
   } catch (error) {
@@ -41,8 +45,8 @@ export function readLocalFiles(
   const visit = (file: string, path: string): void => {
     const stats = lstatSync(file);
     const { uid, gid } = stats;
-    const entry = { path, mode: stats.mode & SHIPPED_MODE_BITS, uid, gid };
-    const shown = join(root, path);
+    const entry = { path, mode: modeOf(stats) & SHIPPED_MODE_BITS, uid, gid };
+    const shown = posix.join(root, path);
     const isHollow = hollow.includes(shown);
     const none = () => new Uint8Array();
     if (stats.isDirectory()) found.push({ ...entry, type: 'directory', read: none });
@@ -53,8 +57,8 @@ export function readLocalFiles(
     } else if (!stats.isSymbolicLink()) {
       if (path === '') throw invalid(root, 'it is not a file or directory');
       notes.push(`${shown} is not shipped, because it is a device, socket or pipe`);
-    } else if (isLinkInside(path, readlinkSync(file))) {
-      found.push({ ...entry, type: 'link', read: () => readlinkSync(file, 'buffer') });
+    } else if (isLinkInside(path, linkTargetOf(file).toString())) {
+      found.push({ ...entry, type: 'link', read: () => linkTargetOf(file) });
     } else notes.push(`${shown} is not shipped, because it is a link that leaves ${root}`);
     if (sizeBytes > MAX_SHIPPED_BYTES || found.length > MAX_SHIPPED_ENTRIES) {
       const limit = `${MAX_SHIPPED_BYTES >> 20} MiB and ${MAX_SHIPPED_ENTRIES} files`;
@@ -64,13 +68,13 @@ export function readLocalFiles(
       );
     }
     if (!stats.isDirectory() || isHollow) return;
-    for (const name of readdirSync(file).sort()) visit(join(file, name), join(path, name));
+    for (const name of readdirSync(file).sort()) visit(join(file, name), posix.join(path, name));
   };
   try {
     let base = directory;
-    while (!isWithin(base, root)) base = dirname(base);
-    const real = realpathSync(root);
-    if (!isWithin(realpathSync(base), real))
+    while (!isWithin(base, root)) base = posix.dirname(base);
+    const real = realPathOf(root);
+    if (!isWithin(mountPathOf(realPathOf(base)), mountPathOf(real)))
       throw invalid(root, `a link leads outside of the project, to ${real}`);
     visit(real, '');
     // Read the content last, so that files beyond the limit are refused quickly.
@@ -81,6 +85,10 @@ export function readLocalFiles(
     throw invalid(root, `cannot read ${path}: ${fileReason(error)}`);
   }
 }
+
+const localPathOf = (mountPath: string) => (IS_WINDOWS ? windowsPathOf(mountPath) : mountPath);
+
+const realPathOf = (mountPath: string) => realpathSync(localPathOf(mountPath) ?? mountPath);
 
 const invalid = (root: string, reason: string) =>
   new ShoalError('invalid-argument', `cannot ship ${root}: ${reason}`);

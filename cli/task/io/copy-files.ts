@@ -5,8 +5,10 @@ import type { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import type { Pack } from 'tar-stream';
 import { type Engine, EngineError } from '../../engine/io/engine.ts';
+import { IS_WINDOWS, slashed } from '../../files/io/local-system.ts';
 import { addEntry, tarOf } from '../../files/io/tar-entry.ts';
 import { isContent, type PathStat, resolveDestination } from '../copy-locations.ts';
+import { extractOnWindows } from './extract-on-windows.ts';
 
 const archive = (id: string, path: string) =>
   `/containers/${id}/archive?path=${encodeURIComponent(path)}`;
@@ -15,17 +17,21 @@ const archive = (id: string, path: string) =>
 export async function copyFrom(engine: Engine, id: string, from: string, to: string) {
   const existing = await kindOf(to);
   const parent = dirname(resolve(to));
-  if (existing === undefined && (to.endsWith('/') || (await kindOf(parent)) !== 'directory')) {
+  if (
+    existing === undefined &&
+    (slashed(to).endsWith('/') || (await kindOf(parent)) !== 'directory')
+  ) {
     throw new Error(`cannot copy to ${to}: no such directory`);
   }
   const tar = await engine.stream(archive(id, from));
-  if (existing === 'directory') return unpack(tar, to);
+  if (existing === 'directory') return requireComplete(await unpack(tar, to));
   // Extract next to the destination first, so that an existing file stays intact until the transfer is complete.
   const work = await mkdtemp(join(parent, '.shoal-cp-'));
   try {
-    await unpack(tar, work);
-    const [name = ''] = isContent(from) ? ['.'] : await readdir(work);
-    await rename(join(work, name), to);
+    const skipped = await unpack(tar, work);
+    const [name] = isContent(from) ? ['.'] : await readdir(work);
+    if (name !== undefined) await rename(join(work, name), to);
+    requireComplete(skipped);
   } finally {
     await rm(work, { recursive: true, force: true });
   }
@@ -39,7 +45,7 @@ export async function copyTo(engine: Engine, id: string, from: string, to: strin
   const source = {
     name: basename(resolve(from)),
     isDirectory: file.isDirectory(),
-    isContent: isContent(from),
+    isContent: isContent(slashed(from)),
   };
   const { path, there } = await statInContainer(engine, id, to);
   const { directory, name } = resolveDestination(path, there, source);
@@ -92,8 +98,22 @@ async function addTree(tar: Pack, path: string, name: string): Promise<void> {
   }
 }
 
+function requireComplete(skipped: number): void {
+  if (skipped > 0)
+    throw new Error(
+      'the copy is incomplete: to get all files, use - as the destination, which writes a tar archive',
+    );
+}
+
+/** Extracts an archive, and returns the number of entries that this system cannot store. */
+async function unpack(tar: Readable, directory: string): Promise<number> {
+  if (IS_WINDOWS) return extractOnWindows(tar, directory);
+  await runTar(tar, directory);
+  return 0;
+}
+
 /** Extracts an archive with the system's `tar`, which prevents entries from escaping the directory. */
-async function unpack(tar: Readable, directory: string): Promise<void> {
+async function runTar(tar: Readable, directory: string): Promise<void> {
   const child = spawn('tar', ['-x', '-p', '--no-same-owner', '-f', '-', '-C', directory], {
     stdio: ['pipe', 'ignore', 'inherit'],
   });

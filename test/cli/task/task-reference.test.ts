@@ -77,6 +77,13 @@ test('parseLocation() distinguishes task paths from local paths', (t) => {
   t.throws(() => parseLocation('web:'), { message: /has no path/ });
 });
 
+test('parseLocation() treats a drive letter as a local path only on Windows', (t) => {
+  for (const path of ['C:\\app', 'c:/app'])
+    t.deepEqual(parseLocation(path, true), { kind: 'local', path });
+  t.like(parseLocation('c:/app'), { kind: 'task', task: 'c' });
+  t.like(parseLocation('db:/app', true), { kind: 'task', task: 'db' });
+});
+
 const FOLDER = { mode: 2 ** 31 + 0o755, linkTarget: '' };
 const FILE = { mode: 0o644, linkTarget: '' };
 for (const [path, there, source, wanted] of [
