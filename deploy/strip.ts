@@ -19,13 +19,16 @@ const root = fileURLToPath(new URL('..', import.meta.url));
  */
 const SOURCE_PATH = /(['"])(\.\.?\/[^'"\n]*)\.ts\1/g;
 
+/** The client is also built with Node 22, whose early versions cannot strip a namespace that contains only types. */
+const mode = Number.parseInt(process.versions.node, 10) < 24 ? 'transform' : 'strip';
+
 /** Compiles the top-level directories `areas` into `directory`, and copies the dashboard's assets. */
 export function stripSources(areas: readonly string[], directory: string): void {
   // Declare the module type. Otherwise Node would parse each file twice to detect it.
   writeOutput(join(directory, 'package.json'), '{"type":"module"}\n');
   const patterns = areas.map((area) => `${area}/**/*.ts`);
   for (const source of globSync(patterns, { cwd: root })) {
-    const text = compact(stripTypeScriptTypes(readFileSync(join(root, source), 'utf8')));
+    const text = compact(stripTypeScriptTypes(readFileSync(join(root, source), 'utf8'), { mode }));
     writeOutput(
       join(directory, source.replace(/ts$/, 'js')),
       text.replace(SOURCE_PATH, '$1$2.js$1'),
