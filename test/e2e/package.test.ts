@@ -3,7 +3,7 @@
 // checkout can help.
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdir, mkdtemp, readdir, readlink, rm, writeFile } from 'node:fs/promises';
+import { mkdir, mkdtemp, readdir, readlink, rm, symlink, writeFile } from 'node:fs/promises';
 import { machine, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -48,7 +48,7 @@ test.before(async () => {
   await run('npm', ['run', 'release', '--', '--snapshot', '--arch', arch, release], fast);
   artifacts = (await readdir(release)).sort();
   const [, tarball = ''] = artifacts;
-  const quiet = ['--no-audit', '--no-fund', '--fetch-retries=5'];
+  const quiet = ['--no-audit', '--no-fund', '--fetch-retries=5', '--prefer-offline'];
   await run('npm', ['install', '--global', '--prefix', prefix, ...quiet, join(release, tarball)]);
 });
 test.after.always(async () => {
@@ -119,6 +119,19 @@ test.serial(
     t.is(await run('find', [prefix, '-newer', installed]), '');
   },
 );
+
+test.serial('the client installs offline, and needs only Node', async (t) => {
+  const [, , name = ''] = artifacts;
+  const client = join(folder, 'client');
+  await run('npm', ['install', '--global', '--offline', '--prefix', client, join(release, name)]);
+  const bin = join(client, 'bin');
+  await symlink(process.execPath, join(bin, 'node'));
+  const env = { PATH: bin, DOCKER_HOST: socket };
+  t.regex(await run('shoal', ['service', 'ls'], env), /talk/);
+  await t.throwsAsync(run('shoal', ['setup'], env), { message: /runs only on a Linux host/ });
+  const source = join(client, 'lib/node_modules/shoal-client/dist/server-source.tgz');
+  t.regex(await run('tar', ['-tzf', source]), /^deploy\/debian\/build-on-server\.sh$/m);
+});
 
 test.serial(
   'the Debian package contains working binaries, man pages, completions and its own settings',
