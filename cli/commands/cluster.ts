@@ -4,6 +4,7 @@ import { oneArgument, UsageError } from '../command-line/arguments.ts';
 import { command, type Flags, type Group } from '../command-line/command.ts';
 import { inputFile } from '../files/io/input-file.ts';
 import { printLine, printOutput, showProgress } from '../output/io/output.ts';
+import { clusterInit } from './provision.ts';
 import { DRILL, PASSPHRASE } from './stored-backups.ts';
 
 // Imported lazily, because loading the backup format would account for a third of the startup time of `shoal --help`.
@@ -180,6 +181,6 @@ const hosts = command({
 
 export const cluster: Group = {
   name: 'cluster',
-  about: 'Manage cluster backups, the image policy and node autoscaling',
-  commands: [backup, restore, policy, hosts],
+  about: 'Create a cluster, and manage its backups, the image policy and node autoscaling',
+  commands: [clusterInit, backup, restore, policy, hosts],
 };

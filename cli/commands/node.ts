@@ -2,13 +2,14 @@ import type { InfoJson } from '../../shared/docker/api/engine.ts';
 import type { NodeJson } from '../../shared/docker/api/swarm.ts';
 import { parseDuration } from '../../shared/docker/duration.ts';
 import { oneArgument, UsageError } from '../command-line/arguments.ts';
-import { command, type Group, STALE } from '../command-line/command.ts';
+import { command, type Flags, type Group, STALE } from '../command-line/command.ts';
 import { printLine, printList } from '../output/io/output.ts';
 import { nodeRows } from '../output/rows.ts';
 import { waitForDrain } from '../service/io/wait-for-tasks.ts';
 import { waitForVolumes } from '../volume/io/follow-moves.ts';
 import { readLocations } from '../volume/io/locations.ts';
 import { stayingLine } from '../volume/move-progress.ts';
+import { nodeAdd } from './provision.ts';
 
 const ls = command({
   name: 'ls',
@@ -24,17 +25,27 @@ const ls = command({
   },
 });
 
+const DEADLINE = {
+  deadline: {
+    value: 'DURATION',
+    about:
+      'Stop the remaining tasks after this time, even if they have no replacement (default: 10m). It does not apply to tasks whose volumes have not moved yet',
+  },
+} as const satisfies Flags;
+
+function deadlineMs(text = '10m'): number {
+  const withinMs = parseDuration(text);
+  if (withinMs !== undefined) return withinMs;
+  throw new UsageError(`invalid --deadline "${text}": expected a duration, for example 90s`);
+}
+
 const drain = command({
   name: 'drain',
   about:
     'Move all tasks off a node, together with their local volumes. Services with the update order start-first start their replacements first',
   takes: 'NODE',
   flags: {
-    deadline: {
-      value: 'DURATION',
-      about:
-        'Stop the remaining tasks after this time, even if they have no replacement (default: 10m). It does not apply to tasks whose volumes have not moved yet',
-    },
+    ...DEADLINE,
     'keep-volumes': {
       about:
         'Leave local volumes on the node, for a reboot. Their tasks stop, and start again when the node is active',
@@ -47,12 +58,7 @@ const drain = command({
   ],
   async run({ engine, flags, rest }) {
     const name = oneArgument(rest, 'a node');
-    const withinMs = parseDuration(flags.deadline ?? '10m');
-    if (withinMs === undefined) {
-      throw new UsageError(
-        `invalid --deadline "${flags.deadline}": expected a duration, for example 90s`,
-      );
-    }
+    const withinMs = deadlineMs(flags.deadline);
     const { ID, Spec, Version } = await engine.get<NodeJson>(`/nodes/${encodeURIComponent(name)}`);
     const DrainUntil = Math.round(Date.now() + withinMs);
     const keepsVolumes = flags['keep-volumes'] === true;
@@ -81,8 +87,29 @@ const drain = command({
   },
 });
 
+const remove = command({
+  name: 'remove',
+  about: 'Drain a node, wait until its volumes have moved, and remove it from the cluster',
+  takes: 'NODE',
+  flags: {
+    ...DEADLINE,
+    force: { about: 'Remove the node even if it is down, or if volumes stay on it' },
+  },
+  examples: ['shoal node remove h3', 'shoal node remove root@203.0.113.3'],
+  async run({ engine, flags, rest }) {
+    const name = oneArgument(rest, 'a node');
+    const withinMs = deadlineMs(flags.deadline);
+    const { removeNode } = await import('../provision/io/remove.ts');
+    await removeNode(engine, name, {
+      force: flags.force === true,
+      withinMs,
+      context: engine.context,
+    });
+  },
+});
+
 export const node: Group = {
   name: 'node',
   about: 'Manage nodes',
-  commands: [ls, drain],
+  commands: [ls, nodeAdd, drain, remove],
 };

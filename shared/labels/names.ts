@@ -101,6 +101,7 @@ export const VERSION_OF_LABEL = 'shoal.version-of';
 export const SUPERSEDED_LABEL = 'shoal.superseded';
 
 export const POOL_HOST_LABEL = 'shoal.pool-host';
+export const SSH_ADDRESS_LABEL = 'shoal.ssh-address';
 export const RECOVERY_MOUNT_LABEL = 'io.shoal.recovery-mount';
 export const REQUESTED_IMAGE_LABEL = 'io.shoal.requested-image';
 export const PULLED_LABEL = 'shoal.pulled';

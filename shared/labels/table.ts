@@ -663,6 +663,13 @@ export const LABELS: Readonly<Record<LabelName, LabelInfo>> = {
     format: 'The name under which the host was provisioned',
     description: 'Marks a node that node autoscaling provisioned.',
   },
+  [names.SSH_ADDRESS_LABEL]: {
+    topic: 'internal',
+    objects: ['node'],
+    setBy: 'Shoal',
+    format: 'An address, such as `ssh://root@203.0.113.1`',
+    description: 'Records the address at which `cluster init` or `node add` reached the node.',
+  },
   [names.RECOVERY_MOUNT_LABEL]: {
     topic: 'internal',
     objects: ['service'],

@@ -32,6 +32,7 @@ export const SLOWEST = [
   'test/e2e/upgrade.test.ts',
   'test/e2e/package.test.ts',
   'test/e2e/migrate.test.ts',
+  'test/e2e/provision.test.ts',
   'test/e2e/site.test.ts',
   'test/e2e/cluster-flags.test.ts',
 ];

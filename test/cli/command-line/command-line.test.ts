@@ -20,6 +20,8 @@ swarm unlock-key
 swarm unlock --key-file=F
 swarm leave --force
 node ls --stale
+node add --manager --checksums=F --advertise-addr=A | server
+node remove --force --deadline=D | h1
 service create --name=N --replicas=1 --mode=M --max-concurrent=1 --limit-memory=1 --limit-cpu=1 --detach -d | web:1 sh
 service create --network=N --publish=1 -p=1 --env=A=b -e=A=b --env-file=F --label=a=b -l=a=b --constraint=C | web:1
 service ls --stale
@@ -62,6 +64,7 @@ image scan --db=F --severity=high | web:1
 image generate-key --output=P --passphrase-file=F
 image sign --key=F --passphrase-file=F | web:1
 image verify --key=F | web:1
+cluster init --acme-email=E --accept-terms --acme-directory=U --acme-ca-root=F --name=N --no-mesh | server
 cluster backup --passphrase-file=F | backup
 cluster restore --passphrase-file=F --advertise-addr=A | backup
 cluster policy --signed-by=F --for=R --off
@@ -224,7 +227,7 @@ for (const [line, message] of [
   ['srvice ls', 'unknown command "srvice ls": did you mean "shoal service"?'],
   ['service creat', 'unknown command "service creat": did you mean "shoal service create"?'],
   ['zebra', 'unknown command "zebra"'],
-  ['node', '"shoal node" requires a subcommand: ls, drain'],
+  ['node', '"shoal node" requires a subcommand: ls, add, drain, remove'],
 ] as const) {
   test(`the parser rejects "${line}"`, (t) => {
     t.throws(() => read(line), { message });

@@ -156,6 +156,9 @@ export const COMMAND_RUNS: readonly (readonly [line: string, output: RegExp, out
     ['swarm unlock --key-file passphrase', /lock/, 'is rejected'],
     ['swarm init', /already/, 'is rejected'],
     ['swarm join --token-file passphrase 127.0.0.1:9', /already|token/, 'is rejected'],
+    ['cluster init root@127.0.0.1:9', /PROBLEM ssh/, 'is rejected'],
+    ['node add root@127.0.0.1:9', /PROBLEM ssh/, 'is rejected'],
+    ['node remove h1', /last manager/, 'is rejected'],
     ['node drain h1', /h1/],
     ['swarm leave --force', /^$/],
   ];

@@ -7,7 +7,7 @@ import type { Host, TestCluster } from './cluster.ts';
 
 const ROOT = fileURLToPath(new URL('../../../', import.meta.url));
 
-/** An `sh` block of the page. Its first line names the hosts, and a `text` block directly after it is its output. */
+/** An `sh` block of the page. Its first line names the hosts, or none for the client, and a `text` block directly after it is its output. */
 export type Step = Readonly<{
   hostNames: readonly string[];
   script: string;
@@ -19,6 +19,7 @@ export async function readSteps(path: string): Promise<Step[]> {
   const page = await readFile(join(ROOT, path), 'utf8');
   const blocks = page.matchAll(/^```sh\n(.*?)\n(.*?)\n```\n(?:\n```text\n(.*?)\n```)?/gms);
   return [...blocks].map(([, comment = '', script = '', shown]) => {
+    if (comment === '# On your computer') return { hostNames: [], script, shown };
     const hostNames = comment.startsWith('# On ') ? comment.match(/\bh\d\b/g) : null;
     if (hostNames === null) throw new Error(`a block must start with "# On HOST": ${comment}`);
     return { hostNames, script, shown };

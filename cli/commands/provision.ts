@@ -1,0 +1,124 @@
+// `cluster init` and `node add`. Their implementation is imported lazily, so that other commands do not load it.
+import { checkAcmeSettings, directoryUrl } from '../../shared/model/http/acme.ts';
+import { parseIp } from '../../shared/model/network/cidr.ts';
+import { oneArgument, requireArguments, UsageError } from '../command-line/arguments.ts';
+import { command, type Flags, type Values } from '../command-line/command.ts';
+import { parseSshTarget } from '../engine/io/ssh.ts';
+import { inputFile } from '../files/io/input-file.ts';
+import { SKIPPABLE } from '../provision/checks.ts';
+import type { AcmeRequest } from '../provision/io/init.ts';
+import type { SetupOptions } from '../provision/io/install.ts';
+
+const SETUP_FLAGS = {
+  package: {
+    value: 'FILE|URL',
+    many: true,
+    about: 'Debian package to install, one for each architecture (default: build it on a server)',
+  },
+  checksums: {
+    value: 'FILE|URL',
+    about: 'SHA-256 checksums of the packages (default: the SHA256SUMS next to each package)',
+  },
+  'advertise-addr': {
+    value: 'ADDRESS',
+    about: 'IP address at which other nodes reach the server (default: detected automatically)',
+  },
+  'skip-check': {
+    value: 'NAME',
+    many: true,
+    about: `Continue even if this check finds a problem: ${SKIPPABLE.join(', ')}`,
+  },
+} as const satisfies Flags;
+
+const ACME_FLAGS = {
+  'acme-email': { value: 'ADDRESS', about: 'Obtain HTTPS certificates with this contact address' },
+  'accept-terms': { about: "Accept the certificate authority's terms of service" },
+  'acme-directory': {
+    value: 'URL',
+    about: 'ACME directory: letsencrypt (default), letsencrypt-staging or a URL',
+  },
+  'acme-ca-root': {
+    value: 'FILE',
+    about: "Root certificate of a private ACME directory (default: the system's roots)",
+  },
+} as const satisfies Flags;
+
+export const clusterInit = command({
+  name: 'init',
+  about: 'Install Shoal on a server over SSH, create a cluster, and make it the current context',
+  takes: '[USER@]HOST[:PORT]',
+  flags: {
+    ...ACME_FLAGS,
+    name: { value: 'NAME', about: 'Name of the context (default: shoal-HOST)' },
+    'no-mesh': { about: 'Do not connect the nodes with WireGuard' },
+    ...SETUP_FLAGS,
+  },
+  examples: [
+    'shoal cluster init root@203.0.113.1 --acme-email ops@example.com --accept-terms',
+    'shoal cluster init ubuntu@203.0.113.1 --name production --package shoal_0.2.0_amd64.deb',
+  ],
+  async run({ flags, rest }) {
+    const target = parseSshTarget(oneArgument(rest, 'a server'));
+    const options = { ...(await setupOptions(flags)), acme: await acmeRequest(flags) };
+    const { initCluster } = await import('../provision/io/init.ts');
+    await initCluster(target, { ...options, name: flags.name, hasMesh: !flags['no-mesh'] });
+  },
+});
+
+export const nodeAdd = command({
+  name: 'add',
+  about: 'Install Shoal on servers over SSH, and join them to the cluster',
+  takes: '[USER@]HOST[:PORT]...',
+  flags: { manager: { about: 'Add the servers as managers instead of workers' }, ...SETUP_FLAGS },
+  examples: [
+    'shoal node add --manager root@203.0.113.2 root@203.0.113.3',
+    'shoal node add ubuntu@203.0.113.4 --advertise-addr 10.0.0.4',
+  ],
+  async run({ engine, flags, rest }) {
+    const targets = requireArguments(rest, 'a server').map(parseSshTarget);
+    if (targets.length > 1 && flags['advertise-addr'] !== undefined) {
+      throw new UsageError('--advertise-addr applies to one server: add the servers one at a time');
+    }
+    const options = { ...(await setupOptions(flags)), isManager: flags.manager === true };
+    const { addNodes } = await import('../provision/io/add.ts');
+    await addNodes(engine, targets, { ...options, context: engine.context });
+  },
+});
+
+async function setupOptions(flags: Values<typeof SETUP_FLAGS>): Promise<SetupOptions> {
+  const { 'advertise-addr': advertise, 'skip-check': skipped = [], checksums } = flags;
+  if (advertise !== undefined && parseIp(advertise) === undefined) {
+    throw new UsageError(`invalid --advertise-addr "${advertise}": expected an IP address`);
+  }
+  const unknown = skipped.find((name) => !SKIPPABLE.some((known) => known === name));
+  if (unknown !== undefined) {
+    throw new UsageError(
+      `invalid --skip-check "${unknown}": expected one of ${SKIPPABLE.join(', ')}`,
+    );
+  }
+  if (checksums !== undefined && flags.package === undefined) {
+    throw new UsageError('--checksums requires --package');
+  }
+  const { packageLocations } = await import('../provision/io/package-files.ts');
+  const locations = packageLocations(flags.package ?? []);
+  return { advertise, skipped, packages: { locations, checksums } };
+}
+
+async function acmeRequest(flags: Values<typeof ACME_FLAGS>): Promise<AcmeRequest | undefined> {
+  const { 'acme-email': email, 'acme-directory': name, 'acme-ca-root': rootPath } = flags;
+  if (email === undefined) {
+    if (name === undefined && rootPath === undefined && !flags['accept-terms']) return undefined;
+    throw new UsageError('to enable ACME, add --acme-email');
+  }
+  if (!flags['accept-terms']) {
+    const where = name === undefined ? ' at https://letsencrypt.org/repository/' : '';
+    throw new UsageError(
+      `read the certificate authority's terms of service${where}, and add --accept-terms`,
+    );
+  }
+  const directory = directoryUrl(name ?? 'letsencrypt');
+  const caPem = rootPath === undefined ? '' : (await inputFile(rootPath)).text;
+  const unused = { eabKeyId: '', eabSecret: '', profile: '', dnsForAll: false };
+  checkAcmeSettings({ directory, email, caPem, termsAccepted: true, ...unused });
+  return { Directory: directory, Email: email, CARoot: caPem };
+}

@@ -1,0 +1,248 @@
+import { formatBinarySize } from '../../shared/docker/size.ts';
+import { cidrsOverlap, parseCidr } from '../../shared/model/network/cidr.ts';
+import { isInSubnet, isPublic } from './address.ts';
+import { type Facts, isMember } from './facts.ts';
+import { blockedPorts, type Port, portText } from './firewall.ts';
+
+/** The checks whose problems `--skip-check` turns into warnings. */
+export const SKIPPABLE = ['distribution', 'clock', 'disk', 'ports', 'firewall', 'network'] as const;
+
+/** A problem stops the command before it changes any server. */
+export type Finding = Readonly<{
+  check: (typeof SKIPPABLE)[number] | 'ssh' | 'sudo' | 'architecture' | 'docker' | 'cluster';
+  level: 'problem' | 'warning';
+  text: string;
+  remedy: string;
+}>;
+
+export type Candidate = Readonly<{ facts: Facts; advertise: string | undefined }>;
+
+export type Intent = Readonly<{
+  isManager: boolean;
+  /** The ports between the nodes. */
+  ports: readonly Port[];
+  /** The addresses of the managers. Empty for a new cluster. */
+  managers: readonly string[];
+  /** Reports whether a server that is already in a cluster is in the intended one. */
+  isOwn(facts: Facts): boolean;
+}>;
+
+const HTTP_PORTS: readonly Port[] = [
+  { port: 80, protocol: 'tcp' },
+  { port: 443, protocol: 'tcp' },
+];
+/** The first releases with HAProxy 2.6. */
+const MINIMUM_RELEASES = new Map([
+  ['debian', 12],
+  ['ubuntu', 24],
+]);
+const MIN_FREE_BYTES = 2 * 2 ** 30;
+/** `shoal doctor` reports a problem from the same difference. */
+const MAX_CLOCK_OFFSET_MS = 30_000;
+const DEFAULT_BRIDGE_SUBNET = '172.17.0.0/16';
+
+const finding =
+  (level: Finding['level']) =>
+  (check: Finding['check'], text: string, remedy: string): Finding[] => [
+    { check, level, text, remedy },
+  ];
+export const problem = finding('problem');
+const warning = finding('warning');
+
+/** Returns everything that prevents a server from becoming a node. `others` are the other servers of the same command. */
+export function checkServer(
+  server: Candidate,
+  others: readonly Candidate[],
+  intent: Intent,
+): Finding[] {
+  const { facts } = server;
+  const access = [...sudo(facts), ...version(facts)];
+  if (isMember(facts)) return [...access, ...membership(facts, intent)];
+  return [
+    ...access,
+    ...(facts.membership === undefined ? [...distribution(facts), ...architecture(facts)] : []),
+    ...clock(facts),
+    ...disk(facts),
+    ...docker(facts),
+    ...ports(facts, intent),
+    ...firewall(facts, intent),
+    ...network(server, others, intent),
+    ...sshRoute(facts),
+  ];
+}
+
+function sudo({ isRoot }: Facts): Finding[] {
+  if (isRoot) return [];
+  return problem(
+    'sudo',
+    'the user is not root, and cannot run sudo without a password',
+    'connect as root, or add "USER ALL=(ALL) NOPASSWD: ALL" to a file in /etc/sudoers.d',
+  );
+}
+
+function version({ shoal, hasRelay }: Facts): Finding[] {
+  if (shoal !== 'installed' || hasRelay) return [];
+  return problem(
+    'cluster',
+    'the installed version of Shoal does not support access over SSH',
+    'upgrade the package on the server',
+  );
+}
+
+function membership(facts: Facts, intent: Intent): Finding[] {
+  if (!facts.isRoot) return [];
+  if (facts.membership === undefined) {
+    return problem(
+      'cluster',
+      'the server has the state of a cluster, but shoald does not respond',
+      'run "systemctl start shoald" on the server',
+    );
+  }
+  if (intent.isOwn(facts)) return [];
+  return problem(
+    'cluster',
+    `the server belongs to another cluster (node state: ${facts.membership.LocalNodeState})`,
+    'remove it from that cluster with "shoal node remove", or run "shoal swarm leave" on the server',
+  );
+}
+
+function distribution({ os, hasSystemd, hasIproute }: Facts): Finding[] {
+  const name = os.PRETTY_NAME ?? 'this operating system';
+  const remedy = 'use Debian 12 or later, or Ubuntu 24.04 or later';
+  const minimum = MINIMUM_RELEASES.get(os.ID ?? '');
+  const isDerived = minimum === undefined && /\b(debian|ubuntu)\b/.test(os.ID_LIKE ?? '');
+  // Debian testing has no version number.
+  const isOld = minimum !== undefined && Number.parseInt(os.VERSION_ID ?? '', 10) < minimum;
+  if (isOld || (minimum === undefined && !isDerived)) {
+    return problem('distribution', `${name} is not supported`, remedy);
+  }
+  return [
+    ...(isDerived ? warning('distribution', `${name} is not tested`, remedy) : []),
+    ...(hasSystemd ? [] : problem('distribution', 'systemd is not running', 'boot with systemd')),
+    ...(hasIproute
+      ? []
+      : problem('distribution', 'iproute2 is missing', 'run "apt-get install iproute2"')),
+  ];
+}
+
+function architecture({ architecture: name }: Facts): Finding[] {
+  if (['amd64', 'arm64', 'x86_64', 'aarch64'].includes(name)) return [];
+  return problem('architecture', `${name} is not supported`, 'use an amd64 or arm64 server');
+}
+
+function clock({ clockOffsetMs, isClockSynchronized }: Facts): Finding[] {
+  const remedy = 'run chrony or systemd-timesyncd on the server';
+  if (Math.abs(clockOffsetMs) >= MAX_CLOCK_OFFSET_MS) {
+    const direction = clockOffsetMs > 0 ? 'ahead of' : 'behind';
+    const text = `the clock is ${Math.round(Math.abs(clockOffsetMs) / 1000)} s ${direction} this computer's`;
+    return isClockSynchronized
+      ? warning('clock', text, "the server uses NTP, so check this computer's clock")
+      : problem('clock', text, remedy);
+  }
+  if (isClockSynchronized !== false) return [];
+  return warning('clock', 'the clock is not synchronized', remedy);
+}
+
+function disk({ freeBytes }: Facts): Finding[] {
+  if (freeBytes >= MIN_FREE_BYTES) return [];
+  return problem(
+    'disk',
+    `/var/lib/shoal has only ${formatBinarySize(freeBytes, ' ')} of free space`,
+    `free at least ${formatBinarySize(MIN_FREE_BYTES, ' ')}`,
+  );
+}
+
+function docker({ hasDocker, listeners }: Facts): Finding[] {
+  if (listeners.some(({ program, port }) => program === 'dockerd' && port === 7946)) {
+    return problem(
+      'docker',
+      'Docker runs in Swarm mode, which uses the same ports as Shoal',
+      'run "docker swarm leave", or follow the guide "Migrate from Docker or Swarm" to keep its services',
+    );
+  }
+  if (!hasDocker) return [];
+  return warning(
+    'docker',
+    'Docker is installed. Its containers keep running, and the docker client on the server keeps using Docker',
+    'move its containers with "shoal migrate"',
+  );
+}
+
+function ports({ listeners }: Facts, intent: Intent): Finding[] {
+  const used = (wanted: readonly Port[]) =>
+    wanted.flatMap((one) => {
+      const user = listeners.find(
+        ({ port, protocol }) => port === one.port && protocol === one.protocol,
+      );
+      return user
+        ? [`port ${portText(one)} is in use${user.program && ` by ${user.program}`}`]
+        : [];
+    });
+  return [
+    ...used(intent.ports).flatMap((text) => problem('ports', text, 'stop that program')),
+    ...used(HTTP_PORTS).flatMap((text) =>
+      warning('ports', text, 'stop that program, or this node cannot serve HTTP routes'),
+    ),
+  ];
+}
+
+function firewall(facts: Facts, intent: Intent): Finding[] {
+  const blocked = blockedPorts(facts, [...HTTP_PORTS, ...intent.ports]);
+  if (blocked === undefined) return [];
+  const { firewall: name, ports: closed, isCertain, command } = blocked;
+  const isFatal = isCertain && closed.some((port) => intent.ports.includes(port));
+  return (isFatal ? problem : warning)(
+    'firewall',
+    `${name} ${isCertain ? 'blocks' : 'might block'} ${closed.map(portText).join(', ')}`,
+    command === undefined ? 'allow these ports in the input chain' : `run "${command}"`,
+  );
+}
+
+function network(
+  { facts, advertise }: Candidate,
+  others: readonly Candidate[],
+  { managers, isManager }: Intent,
+): Finding[] {
+  const choose = 'set the address with --advertise-addr';
+  if (advertise === undefined) return problem('network', 'the server has no IPv4 address', choose);
+  if (managers.length > 0 && facts.reachableManagers.length === 0) {
+    return problem(
+      'network',
+      `the server cannot connect to any manager (${managers.join(', ')})`,
+      "open the cluster's ports in the firewalls of the managers and of their provider",
+    );
+  }
+  if (isManager && managers.length > 0 && managers.every(isPublic) && !isPublic(advertise)) {
+    return problem(
+      'network',
+      `the other nodes must be able to connect to a manager, but the server has only the private address ${advertise}`,
+      `add the server as a worker, or ${choose}`,
+    );
+  }
+  const twins = others.filter((other) => other.facts.hostname === facts.hostname);
+  if (twins.some((other) => other.advertise === advertise)) {
+    return problem('network', 'the command lists this server twice', 'list it once');
+  }
+  if (twins.length === 0) return [];
+  return warning(
+    'network',
+    `another server also has the host name ${facts.hostname}`,
+    'run "hostnamectl set-hostname NAME" and restart shoald, so that you can tell the nodes apart',
+  );
+}
+
+/** Shoal's default bridge avoids the subnets of existing routes, but not the subnets behind the default route. */
+function sshRoute({ ssh, routes }: Facts): Finding[] {
+  if (!isInSubnet(ssh.client, DEFAULT_BRIDGE_SUBNET)) return [];
+  const bridge = parseCidr(DEFAULT_BRIDGE_SUBNET);
+  const isAvoided = routes.some((route) => {
+    const cidr = parseCidr(route.includes('/') ? route : `${route}/32`);
+    return cidr !== undefined && bridge !== undefined && cidrsOverlap(cidr, bridge);
+  });
+  if (isAvoided) return [];
+  return problem(
+    'network',
+    `you connect from ${ssh.client}, and the container bridge ${DEFAULT_BRIDGE_SUBNET} would cut off this SSH connection`,
+    'add a permanent route to your network on the server, so that Shoal chooses another subnet',
+  );
+}

@@ -1,0 +1,152 @@
+import type { Address } from '../../shared/net/address.ts';
+import { CURL, quote } from './scripts.ts';
+
+export type Listener = Readonly<{ port: number; protocol: string; program: string }>;
+
+/** The part of `GET /info` that describes a host's membership. */
+export type Membership = Readonly<{
+  NodeID: string;
+  NodeAddr: string;
+  LocalNodeState: string;
+  ControlAvailable: boolean;
+  Nodes?: number;
+}>;
+
+/** The state of a server before any change. A text is empty if the server did not report it. */
+export type Facts = Readonly<{
+  hostname: string;
+  /** The variables of /etc/os-release. */
+  os: Readonly<Record<string, string>>;
+  architecture: string;
+  isRoot: boolean;
+  hasSystemd: boolean;
+  hasIproute: boolean;
+  /** Positive if the server's clock is ahead of the client's. */
+  clockOffsetMs: number;
+  isClockSynchronized: boolean | undefined;
+  freeBytes: number;
+  listeners: readonly Listener[];
+  /** The output of `ufw status verbose`. */
+  ufw: string;
+  /** The output of `firewall-cmd --list-all` for each active zone. */
+  firewalld: string;
+  hasInputDropPolicy: boolean;
+  hasDocker: boolean;
+  /** `partial` is a package whose installation was interrupted. */
+  shoal: 'absent' | 'partial' | 'installed';
+  /** Whether the installed version serves `ssh://` clients. It then also has the command `shoal context`. */
+  hasRelay: boolean;
+  hasClusterState: boolean;
+  /** Undefined if shoald does not respond. */
+  membership: Membership | undefined;
+  /** The SSH connection as the server sees it. */
+  ssh: Readonly<{ client: string; server: string; port: number }>;
+  addresses: readonly string[];
+  /** The destinations of the IPv4 routes, without the default route. */
+  routes: readonly string[];
+  /** The source address of the route to the cluster's managers, or of the default route. */
+  routeSource: string;
+  reachableManagers: readonly string[];
+}>;
+
+/** Only used to look up the default route. No packet is sent to it. */
+const DOCUMENTATION_ADDRESS = '192.0.2.1';
+
+/** Returns the read-only script whose output `parseFacts` reads. */
+export function factsScript(managers: readonly Address[]): string {
+  const probes = managers.map(
+    ({ host, port }) =>
+      `timeout 10 bash -c ${quote(`: </dev/tcp/${host}/${port}`)} && echo ${quote(host)} &`,
+  );
+  return String.raw`set +e
+exec 2>/dev/null
+fact() { printf '\n@@ %s\n' "$1"; }
+fact time; date +%s%3N
+fact hostname; uname -n
+fact os; cat /etc/os-release
+fact architecture; dpkg --print-architecture || uname -m
+fact uid; id -u
+fact systemd; ls -d /run/systemd/system
+fact iproute; command -v ss
+fact synchronized; timeout 10 timedatectl show --property=NTPSynchronized --value
+fact free; { df -Pk /var/lib/shoal || df -Pk /var/lib; } | awk 'END {print $4}'
+fact listeners; ss -Hlntup
+fact ufw; ufw status verbose
+fact firewalld
+for zone in $(firewall-cmd --get-active-zones | awk '/^[^ ]/ {print $1}'); do firewall-cmd --zone="$zone" --list-all; done
+fact drop; { nft list chains; iptables -S INPUT; } | grep -E 'hook input .*policy drop|^-P INPUT DROP|^-A INPUT -j (DROP|REJECT)'
+fact docker; command -v dockerd
+fact package; dpkg-query -W -f '$''{db:Status-Status}' shoal
+fact shoal; command -v shoal
+fact relay; shoal context --help >/dev/null && echo yes
+fact state; ls /var/lib/shoal/node.json
+fact info; ${CURL} -f -m 30 http://shoal/info
+fact ssh; echo "$SSH_CONNECTION"
+fact addresses; ip -o address show scope global | awk '{print $4}'
+fact routes; ip -4 route show | awk '$1 ~ /^[0-9]/ {print $1}'
+fact source; ip route get ${quote(managers[0]?.host ?? DOCUMENTATION_ADDRESS)}
+fact managers
+${probes.join('\n')}
+wait
+exit 0`;
+}
+
+/** `startMs` and `endMs` are the client's times before and after the script. */
+export function parseFacts(output: string, startMs: number, endMs: number): Facts {
+  const sections = new Map(
+    output.split(/^@@ /m).map((section) => {
+      const [name = '', ...body] = section.split('\n');
+      return [name, body.join('\n').trim()];
+    }),
+  );
+  const text = (name: string) => sections.get(name) ?? '';
+  const lines = (name: string) => text(name).split('\n').filter(Boolean);
+  const timeMs = Number(text('time')) || startMs;
+  const [client = '', , server = '', port] = text('ssh').split(' ');
+  const isPartial = !['', 'installed', 'not-installed', 'config-files'].includes(text('package'));
+  return {
+    hostname: text('hostname'),
+    os: Object.fromEntries(
+      [...text('os').matchAll(/^(\w+)=["']?(.*?)["']?$/gm)].map(([, name, value]) => [name, value]),
+    ),
+    architecture: text('architecture'),
+    isRoot: text('uid') === '0',
+    hasSystemd: text('systemd') !== '',
+    hasIproute: text('iproute') !== '',
+    clockOffsetMs: timeMs - Math.min(Math.max(timeMs, startMs), endMs),
+    isClockSynchronized: text('synchronized') === '' ? undefined : text('synchronized') === 'yes',
+    freeBytes: (Number(text('free')) || 0) * 1024,
+    listeners: lines('listeners').map((line) => {
+      const [protocol = '', , , , local = ''] = line.split(/\s+/);
+      const program = /users:\(\("([^"]*)"/.exec(line)?.[1] ?? '';
+      return { protocol, port: Number(local.split(':').at(-1)), program };
+    }),
+    ufw: text('ufw'),
+    firewalld: text('firewalld'),
+    hasInputDropPolicy: text('drop') !== '',
+    hasDocker: text('docker') !== '',
+    shoal: isPartial ? 'partial' : text('shoal') === '' ? 'absent' : 'installed',
+    hasRelay: text('relay') !== '',
+    hasClusterState: text('state') !== '',
+    membership: membershipIn(text('info')),
+    ssh: { client, server, port: Number(port) },
+    addresses: lines('addresses').map((line) => line.replace(/\/.*/, '')),
+    routes: lines('routes'),
+    routeSource: / src (\S+)/.exec(text('source'))?.[1] ?? '',
+    reachableManagers: lines('managers'),
+  };
+}
+
+function membershipIn(info: string): Membership | undefined {
+  try {
+    return (JSON.parse(info) as { Swarm?: Membership }).Swarm;
+  } catch {
+    // The response is empty or incomplete, so shoald counts as not responding.
+    return undefined;
+  }
+}
+
+/** Reports whether the server belongs to any cluster, even if it is locked or cannot reach its managers. */
+export function isMember({ membership, hasClusterState }: Facts): boolean {
+  return membership === undefined ? hasClusterState : membership.LocalNodeState !== 'inactive';
+}

@@ -1,0 +1,131 @@
+import { Limiter } from '../../../shared/async/limiter.ts';
+import type { InfoJson } from '../../../shared/docker/api/engine.ts';
+import type { NodeJson, SwarmJson } from '../../../shared/docker/api/swarm.ts';
+import { messageOf } from '../../../shared/errors.ts';
+import { SSH_ADDRESS_LABEL } from '../../../shared/labels/names.ts';
+import { parseAddress } from '../../../shared/net/address.ts';
+import { CONTROL_PORT } from '../../../shared/process/manager-start.ts';
+import { requireContext, writeContext } from '../../engine/io/contexts.ts';
+import { type SshTarget, sshAddress } from '../../engine/io/ssh.ts';
+import { printLine } from '../../output/io/output.ts';
+import { type Facts, isMember } from '../facts.ts';
+import { nodePorts } from '../ports.ts';
+import { install, needsPackage, type SetupOptions } from './install.ts';
+import { type Api, examine, updateNode, waitFor, warnAboutQuorum } from './nodes.ts';
+import { preparePackages } from './packages.ts';
+import { withCheckedServers } from './preflight.ts';
+import { callApi, nameOf, report, type Server, step } from './server.ts';
+
+const READY_TIMEOUT_MS = 180_000;
+
+type ClusterJson = SwarmJson &
+  Readonly<{ DataPathPort?: number; Spec: Readonly<{ Mesh?: Readonly<{ Enabled: boolean }> }> }>;
+
+export type AddOptions = SetupOptions &
+  Readonly<{
+    isManager: boolean;
+    /** The context that receives the addresses of new managers. */
+    context: string | undefined;
+  }>;
+
+/** Installs Shoal on the servers in parallel, and joins them to the cluster. A failure on one does not stop the others. */
+export async function addNodes(
+  api: Api,
+  targets: readonly SshTarget[],
+  options: AddOptions,
+): Promise<void> {
+  const { isManager } = options;
+  const [cluster, nodes] = await Promise.all([
+    api.get<ClusterJson>('/swarm'),
+    api.get<NodeJson[]>('/nodes'),
+  ]);
+  joinToken(cluster, isManager);
+  const managers = nodes.flatMap(({ ManagerStatus }) =>
+    ManagerStatus?.Addr ? [parseAddress(ManagerStatus.Addr, CONTROL_PORT)] : [],
+  );
+  const preflight = {
+    ...options,
+    ports: nodePorts(
+      isManager,
+      cluster.Spec.Mesh?.Enabled === true,
+      cluster.DataPathPort || undefined,
+    ),
+    managers,
+    isOwn: ({ membership }: Facts) => nodes.some(({ ID }) => ID === membership?.NodeID),
+  };
+  await withCheckedServers(targets, preflight, async (servers) => {
+    const packageOf = await preparePackages(servers.filter(needsPackage), options.packages);
+    // Raft changes its membership by one manager at a time.
+    const joins = new Limiter(isManager ? 1 : servers.length);
+    const added = await eachServer(servers, async (server) => {
+      await install(server, packageOf);
+      const remotes = managers
+        .filter(({ host }) => server.facts.reachableManagers.includes(host))
+        .map(({ host, port }) => `${host.includes(':') ? `[${host}]` : host}:${port}`);
+      await joins.run(() => enroll(api, server, remotes, options));
+    });
+    const healthy = await eachServer(added, async (server) => {
+      if (!(await examine(server))) throw new Error('shoal doctor found a problem');
+    });
+    for (const { target } of added) printLine(`${nameOf(target)} is a node of the cluster.`);
+    if (isManager) await warnAboutQuorum(api);
+    const failed = servers.filter((server) => !healthy.includes(server));
+    if (failed.length === 0) return;
+    const names = failed.map(({ target }) => nameOf(target)).join(', ');
+    throw new Error(`the setup of ${names} is incomplete: fix the cause and repeat the command`);
+  });
+}
+
+/** Prints each failure when it happens, and returns the servers on which `work` succeeded. */
+async function eachServer(
+  servers: readonly Server[],
+  work: (server: Server) => Promise<void>,
+): Promise<Server[]> {
+  const results = servers.map((server) =>
+    work(server).then(
+      () => [server],
+      (error: unknown) => {
+        for (const line of messageOf(error).split('\n')) report(server, line);
+        return [];
+      },
+    ),
+  );
+  return (await Promise.all(results)).flat();
+}
+
+function joinToken({ JoinTokens }: SwarmJson, isManager: boolean): string {
+  const token = isManager ? JoinTokens.Manager : JoinTokens.Worker;
+  if (!token) throw new Error('only administrators can add nodes');
+  return token;
+}
+
+async function enroll(
+  api: Api,
+  server: Server,
+  remotes: readonly string[],
+  { isManager, context }: AddOptions,
+): Promise<void> {
+  const role = isManager ? 'manager' : 'worker';
+  if (isMember(server.facts)) report(server, 'the server is already in the cluster');
+  else {
+    await step(server, `joining as a ${role} at ${server.advertise}`, async () => {
+      // The token can have been rotated during the installation.
+      const JoinToken = joinToken(await api.get<SwarmJson>('/swarm'), isManager);
+      const request = { AdvertiseAddr: server.advertise, RemoteAddrs: remotes, JoinToken };
+      await callApi(server, '/swarm/join', request);
+    });
+  }
+  const address = sshAddress(server.target);
+  const id = (await callApi<InfoJson>(server, '/info')).Swarm.NodeID;
+  await updateNode(api, id, (spec) => ({
+    ...spec,
+    ...(isManager && { Role: role }),
+    Labels: { ...spec.Labels, [SSH_ADDRESS_LABEL]: address },
+  }));
+  await waitFor('the node to be ready', READY_TIMEOUT_MS, async () => {
+    const { Status, ManagerStatus } = await api.get<NodeJson>(`/nodes/${id}`);
+    return Status.State === 'ready' && (!isManager || ManagerStatus?.Reachability === 'reachable');
+  });
+  if (!isManager || context === undefined) return;
+  await writeContext(context, [...requireContext(context).managers, address]);
+}

@@ -1,0 +1,95 @@
+import type { InfoJson } from '../../../shared/docker/api/engine.ts';
+import { SSH_ADDRESS_LABEL } from '../../../shared/labels/names.ts';
+import {
+  readContext,
+  useContext,
+  validateContextName,
+  writeContext,
+} from '../../engine/io/contexts.ts';
+import { type SshTarget, sshAddress } from '../../engine/io/ssh.ts';
+import { printLine, warn } from '../../output/io/output.ts';
+import { type Facts, isMember } from '../facts.ts';
+import { nodePorts } from '../ports.ts';
+import { install, needsPackage, type SetupOptions } from './install.ts';
+import { apiOf, examine, updateNode } from './nodes.ts';
+import { preparePackages } from './packages.ts';
+import { withCheckedServers } from './preflight.ts';
+import { callApi, nameOf, report, type Server, step } from './server.ts';
+
+const ACME_PATH = '/cluster/ingress/acme';
+
+export type AcmeRequest = Readonly<{ Directory: string; Email: string; CARoot: string }>;
+
+export type InitOptions = SetupOptions &
+  Readonly<{ name: string | undefined; hasMesh: boolean; acme: AcmeRequest | undefined }>;
+
+/** Creates a cluster on a server, and makes it the current context. Continues the work of an interrupted call. */
+export async function initCluster(target: SshTarget, options: InitOptions): Promise<void> {
+  const address = sshAddress(target);
+  const name = options.name ?? `shoal-${nameOf(target).replace(/[^\w.+-]/g, '-')}`;
+  validateContextName(name);
+  const listed = readContext(name)?.managers;
+  const isListed = listed?.includes(address) === true;
+  if (listed !== undefined && !isListed && options.name !== undefined) {
+    throw new Error(`context "${name}" exists and does not list ${address}: choose another --name`);
+  }
+  const preflight = {
+    ...options,
+    isManager: true,
+    ports: nodePorts(true, options.hasMesh),
+    managers: [],
+    // Before the context is saved, the cluster of an interrupted call has only this node.
+    isOwn: ({ membership }: Facts) =>
+      membership?.ControlAvailable === true && (isListed || membership.Nodes === 1),
+  };
+  await withCheckedServers([target], preflight, async ([server]) => {
+    if (server === undefined) throw new Error(`cannot connect to ${address}`);
+    const isNew = !isMember(server.facts);
+    if (listed?.some((other) => other !== address) && (isNew || !isListed)) {
+      throw new Error(
+        `context "${name}" lists the managers of another cluster: choose another --name`,
+      );
+    }
+    await install(server, await preparePackages([server].filter(needsPackage), options.packages));
+    if (isNew) await createCluster(server, options.hasMesh);
+    else report(server, 'the cluster already exists');
+    const { Swarm } = await callApi<InfoJson>(server, '/info');
+    await updateNode(apiOf(server), Swarm.NodeID, (spec) => ({
+      ...spec,
+      Labels: { ...spec.Labels, [SSH_ADDRESS_LABEL]: address },
+    }));
+    await writeContext(name, listed ?? [address]);
+    await useContext(name);
+    if (options.acme !== undefined) await enableAcme(server, options.acme);
+    const isHealthy = await examine(server);
+    printLine(`${nameOf(target)} is a manager of the cluster. The current context is "${name}".`);
+    for (const variable of ['DOCKER_HOST', 'DOCKER_CONTEXT'].filter((one) => process.env[one])) {
+      warn(`${variable} overrides the current context: unset it to use the new cluster`);
+    }
+    if (!isHealthy) throw new Error('shoal doctor found a problem');
+  });
+}
+
+function createCluster(server: Server, hasMesh: boolean): Promise<unknown> {
+  return step(server, `creating the cluster at ${server.advertise}`, () =>
+    callApi(server, '/swarm/init', {
+      AdvertiseAddr: server.advertise,
+      ...(hasMesh && { Spec: { Mesh: { Enabled: true } } }),
+    }),
+  );
+}
+
+async function enableAcme(server: Server, request: AcmeRequest): Promise<void> {
+  const { Directory, Email } = await callApi<AcmeRequest>(server, ACME_PATH);
+  if (Directory !== '') {
+    report(
+      server,
+      `ACME is already enabled for ${Email}. To change it, run "shoal ingress acme enable"`,
+    );
+    return;
+  }
+  const { TermsOfService } = await step(server, 'enabling ACME', () =>
+    callApi<{ TermsOfService: string }>(server, ACME_PATH, { ...request, AcceptTerms: true }),
+  );
+  if (TermsOfService) report(server, `accepted the terms of service at ${TermsOfService}`);
+}

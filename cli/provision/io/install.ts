@@ -1,0 +1,29 @@
+import { installScript, jobScript, START_SCRIPT, WORK_DIRECTORY } from '../scripts.ts';
+import type { PackageOf, PackageSource } from './packages.ts';
+import { type Server, step, upload } from './server.ts';
+
+export type SetupOptions = Readonly<{
+  packages: PackageSource;
+  /** Replaces the address that would be chosen from the server's facts. */
+  advertise: string | undefined;
+  /** The checks whose problems are only warnings. */
+  skipped: readonly string[];
+}>;
+
+export function needsPackage({ facts }: Server): boolean {
+  return facts.shoal === 'partial' || (facts.shoal === 'absent' && facts.membership === undefined);
+}
+
+/** Installs Shoal unless the server has it, and starts shoald. An installed version is never replaced. */
+export async function install(server: Server, packageOf: PackageOf): Promise<void> {
+  const { shell, facts } = server;
+  if (needsPackage(server)) {
+    const path = await upload(server, 'the package', await packageOf(server), '.deb');
+    await step(server, 'installing the package', async (onLine) => {
+      await shell.run(jobScript(installScript(path)), { onLine });
+      await shell.run(`rm -rf ${WORK_DIRECTORY}`);
+    });
+  }
+  if (facts.membership === undefined)
+    await step(server, 'starting shoald', () => shell.run(START_SCRIPT));
+}

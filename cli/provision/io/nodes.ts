@@ -1,0 +1,82 @@
+// The steps that `cluster init` and `node add` share after a server has become a node.
+import { setTimeout as delay } from 'node:timers/promises';
+import type { FindingJson } from '../../../shared/docker/api/extensions.ts';
+import type { NodeJson } from '../../../shared/docker/api/swarm.ts';
+import { type Engine, EngineError } from '../../engine/io/engine.ts';
+import { warn } from '../../output/io/output.ts';
+import { callApi, report, type Server } from './server.ts';
+
+const POLL_MS = 500;
+const UPDATE_ATTEMPTS = 20;
+/** Links between new nodes need some time to come up. */
+const SETTLE_MS = 20_000;
+
+export type Api = Pick<Engine, 'get' | 'post'>;
+
+/** Returns the Engine API of a server, through its shell. */
+export function apiOf(server: Server): Api {
+  return {
+    get: (path) => callApi(server, path),
+    post: (path, body) => callApi(server, path, body ?? {}),
+  };
+}
+
+/** Changes a node's spec. Repeats the change after a conflicting update or while the managers have no leader. */
+export async function updateNode(
+  api: Api,
+  id: string,
+  change: (spec: NodeJson['Spec']) => NodeJson['Spec'],
+): Promise<void> {
+  for (let attempt = 1; ; attempt += 1) {
+    try {
+      const { Spec, Version } = await api.get<NodeJson>(`/nodes/${id}`);
+      await api.post(`/nodes/${id}/update?version=${Version.Index}`, change(Spec));
+      return;
+    } catch (error) {
+      const isTransient = error instanceof EngineError && error.status >= 500;
+      if (!isTransient || attempt === UPDATE_ATTEMPTS) throw error;
+    }
+    await delay(POLL_MS);
+  }
+}
+
+/** Waits until `holds` returns true. Server errors, such as those during an election, count as false. */
+export async function waitFor(
+  what: string,
+  withinMs: number,
+  holds: () => Promise<boolean>,
+): Promise<void> {
+  const endMs = performance.now() + withinMs;
+  for (; ; await delay(POLL_MS)) {
+    const isLate = performance.now() > endMs;
+    try {
+      if (await holds()) return;
+    } catch (error) {
+      if (isLate || !(error instanceof EngineError && error.status >= 500)) throw error;
+    }
+    if (isLate) throw new Error(`timed out after ${withinMs / 1000} s waiting for ${what}`);
+  }
+}
+
+/** Runs `shoal doctor` on a server and prints its warnings and problems. Returns whether it found no problem. */
+export async function examine(server: Server): Promise<boolean> {
+  report(server, 'running shoal doctor');
+  const endMs = performance.now() + SETTLE_MS;
+  for (; ; await delay(4 * POLL_MS)) {
+    const { Findings } = await callApi<{ Findings: readonly FindingJson[] }>(server, '/doctor');
+    const isHealthy = Findings.every(({ Level }) => Level !== 'problem');
+    if (!isHealthy && performance.now() < endMs) continue;
+    for (const { Level, Check, Text, Remedy } of Findings.filter(({ Level }) => Level !== 'ok')) {
+      report(server, `${Level === 'problem' ? 'PROBLEM' : Level} ${Check}: ${Text}`);
+      if (Remedy !== '') report(server, `  -> ${Remedy}`);
+    }
+    return isHealthy;
+  }
+}
+
+/** Warns if the cluster has two managers, because it then needs both. */
+export async function warnAboutQuorum(api: Api): Promise<void> {
+  const nodes = await api.get<NodeJson[]>('/nodes');
+  if (nodes.filter(({ ManagerStatus }) => ManagerStatus).length !== 2) return;
+  warn('the cluster has two managers, and accepts no changes if either fails: add a third');
+}

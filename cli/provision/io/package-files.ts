@@ -1,0 +1,70 @@
+import { createHash } from 'node:crypto';
+import { readFile } from 'node:fs/promises';
+import { basename, dirname, join } from 'node:path';
+import { messageOf } from '../../../shared/errors.ts';
+import { UsageError } from '../../command-line/arguments.ts';
+import { printNote } from '../../output/io/output.ts';
+import { listedDigest, packageArchitecture } from '../checksums.ts';
+
+const DOWNLOAD_TIMEOUT_MS = 1_800_000;
+
+export const sha256 = (bytes: Uint8Array): string =>
+  createHash('sha256').update(bytes).digest('hex');
+
+const isUrl = (location: string) => /^https?:\/\//i.test(location);
+const fileNameOf = (location: string) =>
+  isUrl(location) ? basename(decodeURIComponent(new URL(location).pathname)) : basename(location);
+
+/** Returns the values of `--package` by architecture. */
+export function packageLocations(locations: readonly string[]): ReadonlyMap<string, string> {
+  const found = new Map<string, string>();
+  for (const location of locations) {
+    const name = fileNameOf(location);
+    const architecture = packageArchitecture(name);
+    if (architecture === undefined) {
+      throw new UsageError(
+        `invalid --package "${name}": expected a name that ends with _amd64.deb or _arm64.deb`,
+      );
+    }
+    if (found.has(architecture)) throw new UsageError(`--package has two ${architecture} packages`);
+    found.set(architecture, location);
+  }
+  return found;
+}
+
+/** Reads or downloads a package, and verifies it. The default list of checksums is the SHA256SUMS next to it. */
+export async function readPackage(location: string, checksums?: string): Promise<Uint8Array> {
+  const name = fileNameOf(location);
+  const list =
+    checksums ??
+    (isUrl(location)
+      ? new URL('SHA256SUMS', location).href
+      : join(dirname(location), 'SHA256SUMS'));
+  if (/^http:/i.test(list)) {
+    throw new Error(
+      `cannot verify ${name} with checksums from an http:// URL: pass a file or an https:// URL to --checksums`,
+    );
+  }
+  const expected = listedDigest(new TextDecoder().decode(await read(list)), name);
+  if (expected === undefined) throw new Error(`${fileNameOf(list)} has no checksum for ${name}`);
+  const bytes = await read(location);
+  const actual = sha256(bytes);
+  if (actual === expected) return bytes;
+  throw new Error(`${name} has the checksum ${actual}, but ${fileNameOf(list)} lists ${expected}`);
+}
+
+async function read(location: string): Promise<Uint8Array> {
+  if (!isUrl(location)) return readFile(location);
+  // The query can contain a credential.
+  const { origin, pathname } = new URL(location);
+  printNote(`downloading ${origin}${pathname}\n`);
+  try {
+    const response = await fetch(location, { signal: AbortSignal.timeout(DOWNLOAD_TIMEOUT_MS) });
+    if (response.ok) return new Uint8Array(await response.arrayBuffer());
+    await response.body?.cancel();
+    throw new Error(`HTTP status ${response.status}`);
+  } catch (error) {
+    const reason = messageOf((error as Error).cause ?? error).replaceAll(location, 'the URL');
+    throw new Error(`cannot download ${origin}${pathname}: ${reason}`, { cause: error });
+  }
+}

@@ -1,0 +1,65 @@
+import { messageOf } from '../../../shared/errors.ts';
+import type { Address } from '../../../shared/net/address.ts';
+import type { SshTarget } from '../../engine/io/ssh.ts';
+import { checkServer, type Finding, type Intent, problem } from '../checks.ts';
+import { connect, inspect, report, type Server } from './server.ts';
+import type { Shell } from './shell.ts';
+
+export type Preflight = Omit<Intent, 'managers'> &
+  Readonly<{
+    managers: readonly Address[];
+    advertise: string | undefined;
+    skipped: readonly string[];
+  }>;
+
+/** Connects to the servers and checks them. Runs `work` only if none has a problem, and then closes the connections. */
+export async function withCheckedServers<T>(
+  targets: readonly SshTarget[],
+  preflight: Preflight,
+  work: (servers: readonly Server[]) => Promise<T>,
+): Promise<T> {
+  const shells: Shell[] = [];
+  const findings = new Map<SshTarget, readonly Finding[]>();
+  const unreachable = (target: SshTarget) => (error: unknown) => {
+    const remedy = 'check that "ssh" can log in to the server';
+    findings.set(target, problem('ssh', messageOf(error).replace(/\s*\n/g, ' '), remedy));
+    return undefined;
+  };
+  try {
+    const inspections: Promise<Server | undefined>[] = [];
+    // Log in to one server at a time, because the prompts for host keys and passwords share the terminal.
+    for (const target of targets) {
+      report({ target }, 'checking the server');
+      const shell = await connect(target).catch(unreachable(target));
+      if (shell === undefined) continue;
+      shells.push(shell);
+      const { managers, advertise } = preflight;
+      inspections.push(inspect(target, shell, managers, advertise).catch(unreachable(target)));
+    }
+    const servers = (await Promise.all(inspections)).filter((server) => server !== undefined);
+    const intent = { ...preflight, managers: preflight.managers.map(({ host }) => host) };
+    for (const server of servers) {
+      const others = servers.filter((other) => other !== server);
+      findings.set(server.target, checkServer(server, others, intent));
+    }
+    const count = targets
+      .map((target) => show(target, findings.get(target) ?? [], preflight.skipped))
+      .reduce((sum, one) => sum + one);
+    if (count > 0) {
+      throw new Error(`found ${count} problem${count === 1 ? '' : 's'}. No server was changed`);
+    }
+    return await work(servers);
+  } finally {
+    for (const shell of shells) shell.close();
+  }
+}
+
+/** Prints a server's findings, and returns the number of problems. */
+function show(target: SshTarget, findings: readonly Finding[], skipped: readonly string[]): number {
+  const isProblem = ({ level, check }: Finding) => level === 'problem' && !skipped.includes(check);
+  for (const one of findings) {
+    report({ target }, `${isProblem(one) ? 'PROBLEM' : 'warning'} ${one.check}: ${one.text}`);
+    report({ target }, `  -> ${one.remedy}`);
+  }
+  return findings.filter(isProblem).length;
+}

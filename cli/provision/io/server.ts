@@ -1,0 +1,115 @@
+import { execFile } from 'node:child_process';
+import { lookup } from 'node:dns/promises';
+import { promisify } from 'node:util';
+import { messageOf } from '../../../shared/errors.ts';
+import type { Address } from '../../../shared/net/address.ts';
+import { printable } from '../../../shared/text/text.ts';
+import { EngineError } from '../../engine/io/engine.ts';
+import { type SshTarget, sshAddress, sshArguments } from '../../engine/io/ssh.ts';
+import { printNote } from '../../output/io/output.ts';
+import { advertiseAddress, type Dialed } from '../address.ts';
+import { type Facts, factsScript, parseFacts } from '../facts.ts';
+import { CURL, quote, uploadScript, WORK_DIRECTORY } from '../scripts.ts';
+import { sha256 } from './package-files.ts';
+import { Shell } from './shell.ts';
+
+const PROGRESS_INTERVAL_MS = 5_000;
+const API_TIMEOUT_SECONDS = 600;
+
+/** A server with an open SSH connection. */
+export type Server = Readonly<{
+  target: SshTarget;
+  shell: Shell;
+  facts: Facts;
+  advertise: string | undefined;
+}>;
+
+export function nameOf(target: SshTarget): string {
+  return sshAddress(target).replace(/^ssh:\/\/(.*@)?/, '');
+}
+
+/** Prints a step of a server's setup. */
+export function report({ target }: Pick<Server, 'target'>, text: string): void {
+  printNote(`[${nameOf(target)}] ${printable(text)}\n`);
+}
+
+export function connect(target: SshTarget): Promise<Shell> {
+  return Shell.open('ssh', sshArguments(target, 'sh'));
+}
+
+/** Gathers the facts about a server. `requested` is the value of `--advertise-addr`. */
+export async function inspect(
+  target: SshTarget,
+  shell: Shell,
+  managers: readonly Address[],
+  requested: string | undefined,
+): Promise<Server> {
+  const startMs = Date.now();
+  const output = await shell.run(factsScript(managers));
+  const facts = parseFacts(output, startMs, Date.now());
+  const advertise = requested ?? advertiseAddress(facts, await dialed(target), managers[0]?.host);
+  return { target, shell, facts, advertise };
+}
+
+/** Resolves a target as `ssh` does, including the aliases in the user's configuration. */
+async function dialed(target: SshTarget): Promise<Dialed> {
+  const { stdout } = await promisify(execFile)('ssh', ['-G', ...sshArguments(target, 'sh')]);
+  const setting = (name: string) => new RegExp(`^${name} (\\S+)`, 'm').exec(stdout)?.[1];
+  // Behind a jump host, a name can be unknown to the client.
+  const found = await lookup(setting('hostname') ?? target.host, 4).catch(() => undefined);
+  return { address: found?.address ?? '', port: Number(setting('port')) };
+}
+
+/** Calls the server's Engine API as root. The body is sent on standard input, so it can contain a token. */
+export async function callApi<T>({ shell }: Server, path: string, body?: unknown): Promise<T> {
+  const data = body === undefined ? '' : `-H 'Content-Type: application/json' --data-binary @-`;
+  const output = await shell.run(
+    `${CURL} -m ${API_TIMEOUT_SECONDS} -w '\\n%{http_code}' ${data} ${quote(`http://shoal/v1.44${path}`)}`,
+    body === undefined ? {} : { input: Buffer.from(JSON.stringify(body)) },
+  );
+  const status = Number(output.slice(-3));
+  const json: unknown = JSON.parse(output.slice(0, -3).trim() || '{}');
+  if (status < 400) return json as T;
+  throw new EngineError(status, (json as { message: string }).message);
+}
+
+/** Runs one step of a server's setup, and prints its latest `progress` every few seconds. An error names the step. */
+export async function step<T>(
+  server: Server,
+  title: string,
+  work: (progress: (text: string) => void) => Promise<T>,
+): Promise<T> {
+  report(server, title);
+  let latest = '';
+  const timer = setInterval(() => {
+    if (latest !== '') report(server, `  ${latest}`);
+    latest = '';
+  }, PROGRESS_INTERVAL_MS);
+  try {
+    return await work((text) => {
+      latest = text;
+    });
+  } catch (cause) {
+    throw new Error(`${title} failed: ${messageOf(cause)}`, { cause });
+  } finally {
+    clearInterval(timer);
+  }
+}
+
+/** Uploads a file unless an earlier attempt has, and returns its path on the server. */
+export async function upload(
+  server: Server,
+  title: string,
+  input: Uint8Array,
+  extension: string,
+): Promise<string> {
+  const digest = sha256(input);
+  const path = `${WORK_DIRECTORY}/${digest}${extension}`;
+  const stored = await server.shell.run(`[ ! -e ${path} ] || sha256sum <${path}`);
+  if (stored.startsWith(digest)) return path;
+  await step(server, `uploading ${title}`, (progress) => {
+    const onSent = (bytes: number) => progress(`${Math.floor((100 * bytes) / input.length)} %`);
+    return server.shell.run(uploadScript(path, digest), { input, onSent });
+  });
+  return path;
+}

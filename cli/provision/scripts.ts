@@ -1,0 +1,98 @@
+// The POSIX shell scripts that run on a server. They contain no secrets, because the server's process list shows them.
+
+export const SOCKET = '/run/shoal/shoal.sock';
+/** Holds the uploaded files until the installation has succeeded. */
+export const WORK_DIRECTORY = '/var/cache/shoal-setup';
+
+/** Returns `text` as one word of a shell command. */
+export function quote(text: string): string {
+  return `'${text.replaceAll("'", `'\\''`)}'`;
+}
+
+/** `-q` ignores the user's .curlrc. */
+export const CURL = `curl -q -sS --noproxy '*' --unix-socket ${SOCKET}`;
+
+/**
+ * Defines `patiently COMMAND...`, which waits up to 20 minutes until apt and dpkg are idle, and then runs the command.
+ * apt's own lock timeout does not cover `apt-get update` or dpkg. Another process can take a lock first, so the command
+ * has three attempts.
+ */
+const APT = String.raw`
+export DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1
+lock_holder() { lslocks -rn -o COMMAND,PATH | awk '$2 ~ /^\/var\/(lib\/(dpkg|apt\/lists)|cache\/apt\/archives)\/lock/ {print $1; exit}'; }
+patiently() {
+  for attempt in 1 2 3; do
+    waited=0
+    while holder=$(lock_holder); [ -n "$holder" ]; do
+      [ $waited -lt 1200 ] || { echo "$holder has held the lock of the package manager for 20 minutes"; return 1; }
+      [ $((waited % 30)) != 0 ] || echo "waiting for $holder to release the lock of the package manager"
+      waited=$((waited + 1))
+      sleep 1
+    done
+    if "$@"; then return; fi
+  done
+  return 1
+}
+# An interrupted dpkg blocks apt. Packages with missing dependencies stay unconfigured until apt installs those.
+patiently dpkg --force-confdef --force-confold --configure -a || true
+# An unreachable repository matters only if the installation needs it.
+patiently apt-get -q update || true
+# The recommendations of wireguard-tools can include another kernel.
+apt_install() {
+  patiently apt-get -qy --no-remove --no-install-recommends --fix-broken -o Dpkg::Options::=--force-confdef -o Dpkg::Options::=--force-confold install "$@"
+}
+`;
+
+/** Installs a package file. apt never removes another package for it, such as Docker's. */
+export function installScript(path: string): string {
+  return `[ "$(dpkg-query -W -f '\${db:Status-Status}' shoal 2>/dev/null)" != installed ] || exit 0
+${APT}
+apt_install --reinstall ${quote(path)} git wireguard-tools`;
+}
+
+/**
+ * Runs `script` in a session of its own, and prints its output. The script continues if the connection is lost, so that
+ * dpkg is not interrupted. A second job waits for the first one.
+ */
+export function jobScript(script: string): string {
+  return `mkdir -p ${WORK_DIRECTORY}
+cd ${WORK_DIRECTORY}
+flock -n lock true || echo 'waiting for an earlier setup to finish'
+log=$(mktemp log.XXXXXX)
+setsid flock -o -w 3600 lock sh -ec ${quote(script)} >"$log" 2>&1 </dev/null &
+tail -n +1 -s 0.2 -f --pid=$! "$log"
+rm -f "$log"
+wait $!`;
+}
+
+/** Writes standard input to `path`. The file appears only if its digest is correct. */
+export function uploadScript(path: string, sha256: string): string {
+  return `mkdir -p ${WORK_DIRECTORY}
+part=$(mktemp ${WORK_DIRECTORY}/part.XXXXXX)
+trap 'rm -f "$part"' EXIT
+cat >"$part"
+[ "$(sha256sum <"$part")" = '${sha256}  -' ] || { echo 'the uploaded file has the wrong checksum'; exit 1; }
+chmod 644 "$part"
+mv "$part" ${quote(path)}`;
+}
+
+/** Starts shoald unless it responds, and waits for its API. */
+export const START_SCRIPT = `responds() { ${CURL} -m 10 -o /dev/null http://shoal/_ping 2>/dev/null; }
+responds || systemctl enable --quiet --now shoald
+for attempt in $(seq 600); do
+  if responds; then exit; fi
+  sleep 0.5
+done
+journalctl -u shoald -n 10 --no-pager -o cat
+exit 1`;
+
+/** Runs a build command on an uploaded archive, unless an earlier attempt has finished. The result is in `PATH.out`. */
+export function buildScript(command: string, path: string): string {
+  return `[ ! -d ${path}.out ] || exit 0
+${APT}
+apt_install
+rm -rf ${path}.part
+mkdir ${path}.part
+(cd ${path}.part && ${command}) <${path}
+mv ${path}.part ${path}.out`;
+}

@@ -1,0 +1,92 @@
+import test from 'ava';
+import { checkServer, type Intent } from '../../../cli/provision/checks.ts';
+import type { Facts } from '../../../cli/provision/facts.ts';
+import { nodePorts } from '../../../cli/provision/ports.ts';
+import { EMPTY_SERVER } from './facts.ts';
+
+const JOIN: Intent = {
+  isManager: true,
+  ports: nodePorts(true, true),
+  managers: ['203.0.113.1'],
+  isOwn: ({ membership }) => membership?.NodeID === 'own',
+};
+const server = (change: Partial<Facts>) => {
+  const facts = { ...EMPTY_SERVER, ...change };
+  return { facts, advertise: facts.routeSource || undefined };
+};
+const summary = (...args: Parameters<typeof checkServer>) =>
+  checkServer(...args).map(({ level, check }) => `${level} ${check}`);
+const os = (ID: string, VERSION_ID?: string) => ({ os: { ID, ...(VERSION_ID && { VERSION_ID }) } });
+const listens = (program: string, port: number, protocol = 'tcp') => ({
+  listeners: [{ program, port, protocol }],
+});
+const daemon = (LocalNodeState: string, NodeID = ''): Partial<Facts> => ({
+  shoal: 'installed',
+  hasRelay: true,
+  membership: { NodeID, NodeAddr: '', LocalNodeState, ControlAvailable: false },
+});
+const UFW = 'Status: active\nDefault: deny (incoming)\n22/tcp   ALLOW IN    Anywhere\n';
+const BEHIND_BRIDGE = { ssh: { ...EMPTY_SERVER.ssh, client: '172.17.4.4' } };
+
+const CASES: readonly (readonly [string, Partial<Facts>, ...string[]])[] = [
+  ['an empty Debian 12 server', {}],
+  ['Debian testing', os('debian')],
+  ['Ubuntu 24.04 on arm64', { ...os('ubuntu', '24.04'), architecture: 'arm64' }],
+  ['Debian 11', os('debian', '11'), 'problem distribution'],
+  ['Ubuntu 22.04', os('ubuntu', '22.04'), 'problem distribution'],
+  ['Fedora', { ...os('fedora', '42'), architecture: 'x86_64' }, 'problem distribution'],
+  ['a derivative', { os: { ID: 'pop', ID_LIKE: 'ubuntu debian' } }, 'warning distribution'],
+  ['a server without systemd', { hasSystemd: false }, 'problem distribution'],
+  ['a server without iproute2', { hasIproute: false }, 'problem distribution'],
+  ['a 32-bit server', { architecture: 'armhf' }, 'problem architecture'],
+  ['a user without sudo', { isRoot: false }, 'problem sudo'],
+  ['a wrong clock', { clockOffsetMs: -90_000, isClockSynchronized: false }, 'problem clock'],
+  ['a wrong clock on the client', { clockOffsetMs: 90_000 }, 'warning clock'],
+  ['a clock without NTP', { isClockSynchronized: false }, 'warning clock'],
+  ['a full disk', { freeBytes: 2 ** 30 }, 'problem disk'],
+  ['Docker', { hasDocker: true }, 'warning docker'],
+  ['Docker Swarm', listens('dockerd', 7946), 'problem docker', 'problem ports'],
+  ['another VXLAN device', listens('', 4789, 'udp'), 'problem ports'],
+  ['the same port number with another protocol', listens('app', 4789)],
+  ['a web server', listens('nginx', 80), 'warning ports'],
+  ['ufw that allows only SSH', { ufw: UFW }, 'problem firewall'],
+  ['ufw that blocks only HTTP', { ufw: `${UFW}2000:8000  ALLOW IN  Anywhere` }, 'warning firewall'],
+  ['an own ruleset', { hasInputDropPolicy: true }, 'warning firewall'],
+  ['unreachable managers', { reachableManagers: [] }, 'problem network'],
+  ['a server without IPv4', { routeSource: '' }, 'problem network'],
+  ['a manager behind masquerading NAT', { routeSource: '192.168.1.5' }, 'problem network'],
+  ['an SSH client in the subnet of the bridge', BEHIND_BRIDGE, 'problem network'],
+  ['such a client with a route', { ...BEHIND_BRIDGE, routes: ['172.17.4.4'] }],
+  ['an interrupted installation', { shoal: 'partial' }],
+  ['an old version', { ...daemon('inactive'), hasRelay: false }, 'problem cluster'],
+  ['a running daemon on another system', { ...daemon('inactive'), ...os('arch') }],
+  ['a node of this cluster', { ...daemon('active', 'own'), ...listens('node', 2377) }],
+  ['a node of another cluster', daemon('active', 'other'), 'problem cluster'],
+  ['a locked manager', daemon('locked'), 'problem cluster'],
+  ['a stopped node', { hasClusterState: true }, 'problem cluster'],
+  [
+    'several faults',
+    { isRoot: false, ...os('alpine'), architecture: 'riscv64', freeBytes: 0, ufw: UFW },
+    'problem sudo',
+    'problem distribution',
+    'problem architecture',
+    'problem disk',
+    'problem firewall',
+  ],
+];
+
+for (const [title, change, ...expected] of CASES) {
+  test(`checkServer() reports ${expected.join(', ') || 'nothing'} for ${title}`, (t) => {
+    t.deepEqual(summary(server(change), [], JOIN), expected);
+  });
+}
+
+test('checkServer() accepts a worker behind masquerading NAT', (t) => {
+  t.deepEqual(summary(server({ routeSource: '10.0.5.4' }), [], { ...JOIN, isManager: false }), []);
+});
+
+test('checkServer() distinguishes a repeated server from a repeated host name', (t) => {
+  t.deepEqual(summary(server({}), [server({})], JOIN), ['problem network']);
+  const twin = server({ routeSource: '203.0.113.3' });
+  t.deepEqual(summary(server({}), [twin], JOIN), ['warning network']);
+});

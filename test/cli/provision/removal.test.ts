@@ -1,0 +1,81 @@
+import test from 'ava';
+import { findNode, quorumProblem, stayingVolumes } from '../../../cli/provision/removal.ts';
+import type { NodeJson } from '../../../shared/docker/api/swarm.ts';
+import type { VolumeLocationJson } from '../../../shared/docker/api/volume-location.ts';
+import type { VolumeRowJson } from '../../../shared/docker/api/volume-overview.ts';
+import { ANONYMOUS_VOLUME_LABEL, SSH_ADDRESS_LABEL } from '../../../shared/labels/names.ts';
+
+function node(number: number, Reachability?: string, Hostname = `h${number}`): NodeJson {
+  const Labels = { [SSH_ADDRESS_LABEL]: `ssh://root@server${number}` };
+  return {
+    ID: `id${number}`,
+    Version: { Index: 1 },
+    CreatedAt: '',
+    UpdatedAt: '',
+    Spec: { Role: Reachability ? 'manager' : 'worker', Availability: 'active', Labels },
+    Description: { Hostname },
+    Status: { State: 'ready', Addr: `10.0.0.${number}` },
+    ...(Reachability && { ManagerStatus: { Reachability } }),
+  };
+}
+
+test('findNode() accepts an ID, a host name, an address and an SSH address', (t) => {
+  const nodes = [node(1), node(2), node(3, undefined, 'h1')];
+  for (const name of ['id2', 'h2', '10.0.0.2', 'root@10.0.0.2', 'server2', 'ssh://root@server2'])
+    t.is(findNode(nodes, name).ID, 'id2', name);
+  t.throws(() => findNode(nodes, 'h1'), { message: /several nodes/ });
+  t.throws(() => findNode(nodes, 'id'), { message: /not found/ });
+});
+
+const [UP, DOWN] = ['reachable', 'unreachable'];
+for (const [states, expected] of [
+  [[undefined, UP], undefined],
+  [[UP, undefined], /last manager/],
+  [[UP, UP], undefined],
+  [[UP, UP, DOWN], /only 1 of the 2/],
+  [[DOWN, UP, UP], undefined],
+  [[UP, UP, UP, DOWN], undefined],
+  [[UP, UP, UP, DOWN, DOWN], /only 2 of the 4/],
+] as const) {
+  test(`quorumProblem() evaluates the removal of the first of ${JSON.stringify(states)}`, (t) => {
+    const nodes = states.map((state, index) => node(index, state));
+    const problem = quorumProblem(nodes, node(0, states[0]));
+    if (expected === undefined) t.is(problem, undefined);
+    else t.regex(problem ?? '', expected);
+  });
+}
+
+const on = (Role: string, ID = 'id1') => ({ Nodes: [{ ID, Hostname: '', Role }] });
+const VOLUMES: readonly (readonly [
+  title: string,
+  row: Partial<VolumeRowJson>,
+  record: Partial<VolumeLocationJson> | undefined,
+  stays: boolean,
+])[] = [
+  ['a volume that follows its task', {}, {}, false],
+  ['a volume with the policy prefer', {}, { Policy: 'prefer' }, false],
+  ['a volume with the policy require', {}, { Policy: 'require' }, true],
+  ['a volume with the policy ignore', {}, { Policy: 'ignore' }, true],
+  ['the volume of a removed stack', {}, { Services: [] }, true],
+  ['a volume without a record', {}, undefined, true],
+  ['a current copy after the drain', { Copy: 'current' }, undefined, true],
+  ['data from before a failover', { Copy: 'left behind' }, { NodeID: 'id2' }, true],
+  ['the source of a move', { Copy: 'outdated' }, undefined, false],
+  ['an anonymous volume', { Labels: { [ANONYMOUS_VOLUME_LABEL]: '' } }, undefined, false],
+  ['a volume of another node', on('local', 'id2'), undefined, false],
+  ['a CSI volume', on('attached'), undefined, false],
+  ['a copy of a replicated volume', on('copy'), undefined, true],
+];
+for (const [title, change, record, stays] of VOLUMES) {
+  test(`stayingVolumes() ${stays ? 'lists' : 'omits'} ${title}`, (t) => {
+    const row = { Name: 'data', Labels: {}, ...on('local'), ...change } as VolumeRowJson;
+    const usual = { Volume: 'data', NodeID: 'id1', Services: ['db'], Policy: 'follow' };
+    const records = record ? [{ ...usual, ...record } as VolumeLocationJson] : [];
+    t.is(stayingVolumes(node(1), { Volumes: [row], Warnings: [] }, records).length, stays ? 1 : 0);
+  });
+}
+
+test('stayingVolumes() reports that the volumes of the node are unknown', (t) => {
+  const Warnings = ['node h1: cannot read its volumes', 'node h10: cannot read its volumes'];
+  t.deepEqual(stayingVolumes(node(1), { Volumes: [], Warnings }, []), Warnings.slice(0, 1));
+});

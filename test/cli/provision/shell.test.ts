@@ -1,0 +1,39 @@
+import { randomBytes } from 'node:crypto';
+import test, { type ExecutionContext } from 'ava';
+import { sha256 } from '../../../cli/provision/io/package-files.ts';
+import { ScriptError, Shell } from '../../../cli/provision/io/shell.ts';
+import { quote } from '../../../cli/provision/scripts.ts';
+
+async function open(t: ExecutionContext, program = 'sh'): Promise<Shell> {
+  const shell = await Shell.open('sh', ['-c', `printf 'output of a profile'; exec ${program}`]);
+  t.teardown(() => shell.close());
+  return shell;
+}
+
+for (const program of ['sh', 'bash']) {
+  test(`Shell passes scripts and binary input through ${program}`, async (t) => {
+    const shell = await open(t, program);
+    const text = `it's "$HOME" \`id\` \\n`;
+    t.is(await shell.run(`printf %s ${quote(text)}`), text);
+    const input = randomBytes(3_000_001);
+    t.is(await shell.run('sha256sum', { input }), `${sha256(input)}  -`);
+    t.is(await shell.run('cat'), '');
+  });
+}
+
+test('Shell reports a failed script, and never executes the input that it left unread', async (t) => {
+  const shell = await open(t);
+  const input = Buffer.from('echo executed\n'.repeat(50_000));
+  await t.throwsAsync(shell.run('echo no space >&2; false; echo continued', { input }), {
+    instanceOf: ScriptError,
+    message: 'no space',
+  });
+  t.is(await shell.run('echo next'), 'next');
+});
+
+test('Shell reports why the connection failed', async (t) => {
+  await t.throwsAsync(Shell.open('sh', ['-c', 'echo Permission denied >&2']), {
+    message: /closed: Permission denied/,
+  });
+  await t.throwsAsync(Shell.open('missing-ssh', []), { message: /cannot run missing-ssh/ });
+});

@@ -1,0 +1,162 @@
+// The README's three commands on the routed site. h1, h2 and h3 are behind one-to-one NAT. h4 and h5 are behind two separate
+// masquerading NATs, which forward a port to their sshd. The hosts already have Shoal.
+import { readFile, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import test from 'ava';
+import { type Pebble, startPebble } from '../support/pebble.ts';
+import type { Sshd } from '../support/sshd.ts';
+import { IMAGE, PAGE, spread, TestCluster, until } from './support/cluster.ts';
+import { Laptop } from './support/laptop.ts';
+
+const README = await readFile(new URL('../../README.md', import.meta.url), 'utf8');
+const [INIT = '', ADD = '', DEPLOY = ''] =
+  /^shoal cluster init .*?(?=\n```)/ms.exec(README)?.[0].split('\n') ?? [];
+const COMPOSE = /^```yaml\n(.*?)^```/ms.exec(README)?.[1] ?? '';
+const WORKERS = 'guest@198.51.100.1:2204 root@198.51.100.2:2205';
+const FORWARD_SSH = `
+add rule ip site pre ip daddr 198.51.100.1 tcp dport 2204 dnat to 10.0.5.4:22
+add rule ip site pre ip daddr 198.51.100.2 tcp dport 2205 dnat to 10.0.6.5:22
+insert rule ip site transit tcp dport 22 ct status dnat accept`;
+
+const cluster = new TestCluster('e2e-prov');
+let laptop: Laptop;
+let pebble: Pebble | undefined;
+let servers: readonly Sshd[] = [];
+let init = '';
+
+const contextManagers = async () =>
+  (await laptop.ok('cat "$DOCKER_CONFIG"/contexts/meta/*/meta.json')).match(/(?<=[[,]")ssh:[^"]+/g);
+const stateOf = (index: number) =>
+  cluster.ok(cluster.host(index), 'info --format {{.Swarm.LocalNodeState}}');
+
+test.before(async () => {
+  await cluster.up(1, 1, '--site', '--zone', 'h1=nat');
+  const zones = Object.entries({ h2: 'nat', h3: 'nat', h4: 'outbound', h5: 'outbound2' });
+  const added = zones.map(([name, zone]) => cluster.add(name, '--zone', `${name}=${zone}`));
+  const first = cluster.host(1);
+  await cluster.ok(first, 'swarm leave --force');
+  cluster.hosts = [first, ...(await Promise.all(added))];
+  await cluster.local('exec', '--host', 'router', '--', 'nft', FORWARD_SSH);
+  laptop = await Laptop.create(cluster, 'neighbor');
+  servers = await Promise.all(cluster.hosts.map((host) => laptop.trust(host)));
+  pebble = await startPebble({
+    httpPort: 80,
+    prefix: ['nsenter', `--net=/run/netns/shoal-${cluster.name}-server`],
+    address: '10.0.2.200',
+    resolvesTo: '203.0.113.1',
+  });
+  const files = {
+    '../acme.pem': pebble.caPem,
+    '../issuer.pem': pebble.issuerRootPem,
+    Dockerfile: `FROM ${IMAGE}\nENV PORT=8080\nCOPY index.html /www/built.html\n`,
+    'index.html': 'built from the laptop',
+    // One task for each node.
+    'compose.yaml': COMPOSE.replace('min: 0', 'min: 5'),
+  };
+  for (const [name, text] of Object.entries(files))
+    await writeFile(join(laptop.directory, name), text);
+  init = `${INIT} --acme-directory ${pebble.directory} --acme-ca-root ../acme.pem`;
+});
+test.after.always(async () => {
+  await pebble?.stop();
+  await laptop?.close();
+  await cluster.down();
+});
+
+test.serial('cluster init creates a cluster at the public address with one login', async (t) => {
+  t.log(await laptop.ok(init));
+  t.is(servers[0]?.logins(), 1);
+  t.regex(await laptop.ok('shoal node ls'), /h1 +203\.0\.113\.1 +Ready +Active +Leader/);
+});
+
+test.serial('node add reports the problems of all servers, and changes none', async (t) => {
+  const foreign = cluster.host(5);
+  await cluster.ok(foreign, 'swarm init --advertise-addr', foreign.address);
+  const { code, stdout } = await laptop.run(
+    `shoal node add root@203.0.113.2 root@203.0.113.3:23 ${WORKERS}`,
+  );
+  t.is(code, 1);
+  t.regex(stdout, /\[203\.0\.113\.3:23\] PROBLEM ssh: .*refused/);
+  t.regex(stdout, /\[198\.51\.100\.1:2204\] PROBLEM sudo/);
+  t.regex(
+    stdout,
+    /\[198\.51\.100\.2:2205\] PROBLEM cluster: the server belongs to another cluster/,
+  );
+  t.deepEqual(await Promise.all([2, 4, 5].map(stateOf)), ['inactive', 'inactive', 'active']);
+  await cluster.ok(foreign, 'swarm leave --force');
+});
+
+test.serial('node add joins managers and workers behind NAT, and can be repeated', async (t) => {
+  t.log(await laptop.ok(ADD));
+  t.log(await laptop.ok(`shoal node add ${WORKERS.replace('guest', 'admin')}`));
+  const before = await cluster.nodes(cluster.host(1));
+  t.regex(await laptop.ok(`${init} && ${ADD}`), /already exists.*already in the cluster/s);
+  const nodes = await cluster.nodes(cluster.host(1));
+  t.deepEqual(
+    nodes.map(({ ID }) => ID),
+    before.map(({ ID }) => ID),
+  );
+  t.is(nodes.filter(({ Status }) => Status.State === 'ready').length, 5);
+  t.is(nodes.filter(({ ManagerStatus }) => ManagerStatus?.Reachability === 'reachable').length, 3);
+  t.deepEqual(
+    (await contextManagers())?.sort(),
+    [1, 2, 3].map((n) => `ssh://root@203.0.113.${n}`),
+  );
+});
+
+test.serial(
+  "stack deploy serves the README's file over HTTPS from tasks on every node",
+  async (t) => {
+    t.log(await laptop.ok(DEPLOY));
+    const tasks = await cluster.running(cluster.host(1), 'shop_web', 5);
+    t.deepEqual(spread(tasks), [1, 1, 1, 1, 1]);
+    const get = (node: number, path: string) =>
+      laptop.ok(
+        `curl -fsS -m 10 --cacert ../issuer.pem --resolve shop.example.com:443:203.0.113.${node} 'https://shop.example.com${path}'`,
+      );
+    t.is(await until('a certificate', () => get(1, '/built.html')), 'built from the laptop');
+    for (const node of [1, 2, 3]) {
+      const answers = new Set<string>();
+      await until(`all tasks to answer through h${node}`, async () => {
+        for (const name of (await get(node, `${PAGE}?[1-10]`)).match(/Hello from \S+/g) ?? [])
+          answers.add(name);
+        return answers.size >= tasks.length;
+      });
+    }
+  },
+);
+
+test.serial('node remove moves the data off the manager that the client uses', async (t) => {
+  const [first, second] = [cluster.host(1), cluster.host(2)];
+  await cluster.create(
+    first,
+    'db',
+    '--constraint node.hostname==h1 --mount source=data,target=/data',
+  );
+  const [task] = await cluster.running(first, 'db', 1);
+  await cluster.ok(
+    first,
+    `exec ${task?.Status.ContainerStatus?.ContainerID} sh -c`,
+    'echo kept >/data/row',
+  );
+  await cluster.ok(
+    first,
+    'service update -q --constraint-rm node.hostname==h1 --constraint-add node.role==manager db',
+  );
+  await cluster.ok(first, 'volume create forgotten');
+
+  const { stdout } = await laptop.run('shoal node remove h1');
+  t.regex(stdout, /data would stay on it:\n {2}volume forgotten does not move with a task\nMove/);
+  t.is(await cluster.ok(first, 'node inspect -f {{.Spec.Availability}} h1'), 'active');
+
+  await cluster.ok(first, 'volume rm forgotten');
+  t.log(await laptop.ok('shoal node remove root@203.0.113.1'));
+  t.is((await cluster.nodes(second)).length, 4);
+  t.deepEqual((await contextManagers())?.sort(), [
+    'ssh://root@203.0.113.2',
+    'ssh://root@203.0.113.3',
+  ]);
+  await cluster.running(second, 'db', 1);
+  t.is(await laptop.ok('shoal exec db cat /data/row'), 'kept');
+  await until('h1 to leave', async () => (await stateOf(1)) === 'inactive');
+});
