@@ -9,7 +9,7 @@ import type { IdentitySource, TlsIdentity } from '../../shared/pki/identity.ts';
 import { provide, resolve, token } from '../../shared/process/open.ts';
 import { connectToNode } from '../../shared/rpc/io/node-connection.ts';
 import { VOLUME_COPY_PROTOCOL } from '../../shared/volumes/copy-protocol.ts';
-import { BUILDER, CONTEXTS, PACKAGES } from '../builder/open.ts';
+import { BUILDER, CONTEXT_CHUNKS, CONTEXTS, PACKAGES } from '../builder/open.ts';
 import {
   CONTAINERD_PROCESS,
   DISK,
@@ -257,17 +257,18 @@ async function serve(context: DaemonContext, options: ServeOptions): Promise<voi
     ...recommendationRoutes({ ...relay, access, usage, clock }),
     ...accessLogRoutes({ ...relay, access, accessLog: resolve(ACCESS_LOG), clock }),
   ]);
+  const http2 = new BuildkitServer({
+    deps,
+    tool: resolve(FILE_TOOL),
+    historyDir: paths.buildHistory,
+    hostGateway: flags.hostGateway,
+  });
   const server = new EngineServer(api, {
     socketPath: paths.apiSocket,
     keptSocket: options.keptSocket,
     tcpHosts: flags.tcpHosts,
     identify: requestAuthenticator(authenticator, hostUsers, clock),
-    http2: new BuildkitServer({
-      deps,
-      tool: resolve(FILE_TOOL),
-      historyDir: paths.buildHistory,
-      hostGateway: flags.hostGateway,
-    }),
+    http2,
     log,
   });
   lifetime.defer(() => server.close());
@@ -283,6 +284,8 @@ async function serve(context: DaemonContext, options: ServeOptions): Promise<voi
       authenticator,
       membership,
       control: () => control.by(SOCKET_CALLER),
+      nodeIdentity: () => identity()?.current(),
+      http2,
       hostname: flags.hostname,
       clock,
       log,
@@ -359,6 +362,7 @@ async function engineDeps(
     networks,
     health: resolve(HEALTH),
     contexts,
+    contextChunks: resolve(CONTEXT_CHUNKS),
     events: resolve(EVENTS),
     disk: resolve(DISK),
     host: await daemonFacts(flags, {

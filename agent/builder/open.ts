@@ -9,6 +9,7 @@ import type { OciRuntimeName } from '../containers/runtime/options.ts';
 import { CONTAINERD, FILE_TOOL, type OpenContext } from '../host/open.ts';
 import { IMAGES, TRUST } from '../image/open.ts';
 import { HOST_NETWORKS } from '../network/open.ts';
+import { ContextChunks } from './context/io/context-chunks.ts';
 import { FetchedContexts } from './context/io/fetched-contexts.ts';
 import { ImagePackages } from './sbom/io/image-packages.ts';
 import type { EngineBuilder } from './solver/builder.ts';
@@ -16,6 +17,7 @@ import { openBuilder as createBuilder } from './solver/io/open-builder.ts';
 
 export const BUILDER = token<EngineBuilder>('Builder');
 export const CONTEXTS = token<FetchedContexts>('Contexts');
+export const CONTEXT_CHUNKS = token<ContextChunks>('ContextChunks');
 export const PACKAGES = token<ImagePackages>('Packages');
 
 type Context = OpenContext<
@@ -25,7 +27,13 @@ type Context = OpenContext<
     proxies: ProxySettings;
     taskDefaults: TaskDefaults;
   },
-  'buildContexts' | 'buildRun' | 'buildState' | 'fileTool' | 'logger' | 'packageMounts'
+  | 'buildChunks'
+  | 'buildContexts'
+  | 'buildRun'
+  | 'buildState'
+  | 'fileTool'
+  | 'logger'
+  | 'packageMounts'
 >;
 
 const listPackages: ImagePackages['document'] = (...args) => resolve(PACKAGES).document(...args);
@@ -63,6 +71,7 @@ function register({ flags, paths, log }: Context): void {
         clock,
       }),
   );
+  provide(CONTEXT_CHUNKS, () => new ContextChunks(paths.buildChunks, clock));
   provide(CONTEXTS, () => {
     const images = resolve(IMAGES);
     return new FetchedContexts({

@@ -119,6 +119,8 @@ export type BuildRequest = Readonly<{
   rewritesTimes?: boolean;
   /** The attestations to store with the image, or undefined for none. */
   attest?: AttestRequest | undefined;
+  /** Set if the client lacks the hosts permission. See `confinement.ts`. */
+  owner?: string | undefined;
   client: ClientSecrets;
 }>;
 

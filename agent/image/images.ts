@@ -24,6 +24,7 @@ import { ImageTagger } from './tagger.ts';
 import { Transfers } from './transfers.ts';
 import type { Images, UrlVersion } from './types.ts';
 import { ImageUnpacker } from './unpacker.ts';
+import { ImageUploads } from './uploads.ts';
 
 export type ImagesOptions = Readonly<{
   client: ContainerdClient;
@@ -53,6 +54,7 @@ export class ContainerdImages implements Images {
   readonly #pusher: ImagePusher;
   readonly #registries: Registries;
   readonly #archives: ImageArchives;
+  readonly #uploads: ImageUploads;
   readonly #creator: ImageCreator;
   readonly #tagger: ImageTagger;
 
@@ -77,6 +79,7 @@ export class ContainerdImages implements Images {
     this.#puller = new ImagePuller({ ...common, registries, unpacker, transfers, downloads });
     this.#pusher = new ImagePusher({ ...common, registries, uploads: new Limiter(maxUploads) });
     this.#archives = new ImageArchives(common);
+    this.#uploads = new ImageUploads({ ...common, registries });
     this.#creator = new ImageCreator({ ...common, client });
     this.#tagger = new ImageTagger({ ...common, unpacker });
   }
@@ -163,6 +166,18 @@ export class ContainerdImages implements Images {
 
   save(...args: Parameters<ImageArchives['save']>) {
     return this.#archives.save(...args);
+  }
+
+  missingLayers(...args: Parameters<ImageUploads['missingLayers']>) {
+    return this.#uploads.missingLayers(...args);
+  }
+
+  upload(...args: Parameters<ImageUploads['upload']>) {
+    return this.#uploads.upload(...args);
+  }
+
+  pullBase(...args: Parameters<ImageUploads['pullBase']>) {
+    return this.#uploads.pullBase(...args);
   }
 
   import(...args: Parameters<ImageCreator['import']>) {

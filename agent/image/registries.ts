@@ -40,6 +40,15 @@ export class Registries {
     return new Repository(parseReference(reference), auth, this.#options);
   }
 
+  /** Like `source`, but sends neither the logins of the host's credential helpers nor its client certificates. */
+  sourceWithoutHostCredentials(reference: string, auth: RegistryAuth | undefined): ImageSource {
+    const { credentials: _, ...options } = this.#options;
+    return new Repository(parseReference(reference), auth, {
+      ...options,
+      omitsClientCertificates: true,
+    });
+  }
+
   search(
     term: string,
     limit: number,

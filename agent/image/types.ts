@@ -107,6 +107,9 @@ export type RegistryAuth = Readonly<{
 /** A container that uses an image. */
 export type ImageUser = Readonly<{ id: string; isRunning: boolean }>;
 
+/** The ID of an image, and the name under which it is stored. */
+export type StoredImage = Readonly<{ id: string; name: string }>;
+
 export type RemovedImage = Readonly<{ untagged?: string; deleted?: string }>;
 
 export type CommitOptions = Readonly<{
@@ -192,6 +195,15 @@ export interface Images {
     signal: AbortSignal,
     platform?: Platform,
   ): Promise<readonly string[]>;
+  /** Returns the diff IDs whose layers `upload` needs. Without an owner, the layers of all images count as stored. */
+  missingLayers(diffIds: readonly string[], owner: string | undefined): Promise<readonly string[]>;
+  /** Stores the image of a service from an archive that omits the layers that are already stored. */
+  upload(
+    tar: AsyncIterable<Uint8Array>,
+    repository: string,
+    owner: string | undefined,
+    signal: AbortSignal,
+  ): Promise<StoredImage>;
   /** Implements `docker import`, which creates a single-layer image from a root file system archive. */
   import(
     tar: AsyncIterable<Uint8Array>,

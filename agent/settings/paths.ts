@@ -17,6 +17,7 @@ export function hostPaths(
     // The state directory survives a reboot.
     stateDir: flags.stateDir,
     accessLog: state('access-log'),
+    buildChunks: state('build', 'chunks'),
     buildContexts: state('build', 'contexts'),
     buildHistory: state('build', 'history'),
     buildState: state('build'),

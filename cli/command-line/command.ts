@@ -21,7 +21,7 @@ export const GLOBAL_FLAGS = {
     short: 'H',
     value: 'ADDRESS',
     about:
-      'Daemon to connect to: ssh://USER@HOST, tcp://HOST:PORT or unix:///PATH (default: $DOCKER_HOST, the current context, or the local daemon)',
+      'Daemon to connect to: ssh://USER@HOST, https://HOST:PORT, tcp://HOST:PORT or unix:///PATH (default: $DOCKER_HOST, the current context, or the local daemon)',
   },
   context: {
     value: 'NAME',

@@ -1,4 +1,5 @@
 import { composeAutoscale } from '../autoscale/autoscale.ts';
+import { serviceBuilder } from '../build/io/service-builder.ts';
 import { oneArgument } from '../command-line/arguments.ts';
 import { command, type Group } from '../command-line/command.ts';
 import { printOutput } from '../output/io/output.ts';
@@ -35,7 +36,11 @@ const build = command({
   async run({ engine, flags, rest }) {
     printOutput(
       flags,
-      await composeBuild(engine, oneArgument(rest, 'a file'), flags['project-name']),
+      await composeBuild(
+        serviceBuilder(engine),
+        oneArgument(rest, 'a file'),
+        flags['project-name'],
+      ),
     );
   },
 });

@@ -1,7 +1,8 @@
 import type { ImageJson } from '../../shared/docker/api/engine.ts';
 import type { SbomJson } from '../../shared/scan/scan.ts';
 import { keyPassphrase } from '../backup/io/passphrase.ts';
-import { BUILD_FLAGS, buildImage, buildOptions } from '../build/build.ts';
+import { BUILD_FLAGS, buildOptions } from '../build/build-options.ts';
+import { buildImage } from '../build/io/build.ts';
 import { oneArgument, UsageError } from '../command-line/arguments.ts';
 import { command, type Flags, type Group } from '../command-line/command.ts';
 import { createFile } from '../files/io/create-file.ts';

@@ -1,7 +1,8 @@
 import type { ServiceJson, TaskJson } from '../../shared/docker/api/swarm.ts';
 import { CRON_SCHEDULE_LABEL } from '../../shared/labels/names.ts';
 import { serviceExplain } from '../autoscale/autoscale.ts';
-import { BUILD_FLAGS, buildAndPin, buildOptions } from '../build/build.ts';
+import { BUILD_FLAGS, BUILD_ON_FLAG, buildOptions } from '../build/build-options.ts';
+import { serviceBuilder } from '../build/io/service-builder.ts';
 import { oneArgument, requireArguments, UsageError } from '../command-line/arguments.ts';
 import { command, type Flags, type Group, STALE } from '../command-line/command.ts';
 import type { Engine } from '../engine/io/engine.ts';
@@ -171,6 +172,7 @@ const update = command({
     image: { value: 'IMAGE', about: 'Image to deploy' },
     build: { value: 'PATH', about: 'Build an image from this build context and deploy it' },
     ...BUILD_FLAGS,
+    ...BUILD_ON_FLAG,
     ...DETACH,
   },
   examples: ['shoal service update web --build .', 'shoal service update web --image web:2'],
@@ -179,11 +181,11 @@ const update = command({
     if ((flags.image === undefined) === (flags.build === undefined)) {
       throw new UsageError('"service update" requires exactly one of --image and --build');
     }
+    const build = serviceBuilder(engine, flags['build-on']);
     const path = `/services/${encodeURIComponent(name)}`;
     const { ID, Spec } = await engine.get<ServiceJson>(path);
     const image =
-      flags.image ??
-      (await buildAndPin(engine, imageRepository(Spec), buildOptions(flags.build ?? '', flags)));
+      flags.image ?? (await build(imageRepository(Spec), buildOptions(flags.build ?? '', flags)));
     // Fetch the service again, because it may have changed during the build.
     const { Spec: current, Version } = await engine.getForUpdate<ServiceJson>(`/services/${ID}`);
     const { Warnings } = await engine.post<{ Warnings: string[] | null }>(

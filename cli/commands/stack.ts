@@ -1,6 +1,8 @@
 import { removeStack } from '../../shared/compose/apply.ts';
 import type { ServiceJson, TaskJson } from '../../shared/docker/api/swarm.ts';
 import { STACK_LABEL } from '../../shared/labels/names.ts';
+import { BUILD_ON_FLAG } from '../build/build-options.ts';
+import { type ServiceBuilder, serviceBuilder } from '../build/io/service-builder.ts';
 import { oneArgument, requireArguments, UsageError } from '../command-line/arguments.ts';
 import { command, type Flags, type Group, type Values } from '../command-line/command.ts';
 import { parseTimeoutMs, TIMEOUT_FLAG } from '../command-line/timeout-flag.ts';
@@ -50,7 +52,7 @@ async function changeOf(
   engine: Engine,
   flags: Values<typeof FILES>,
   rest: readonly string[],
-  isDeployment: boolean,
+  builder?: ServiceBuilder,
 ): Promise<StackChange> {
   if (flags['with-registry-auth']) engine.useLogins(await registryLogins());
   const project = await readProject(
@@ -72,7 +74,7 @@ async function changeOf(
     resolveImage: resolve,
     prune: flags.prune ?? false,
     acceptChanges: flags['accept-changes'] ?? false,
-    ...(isDeployment && { build: (loaded) => builtImages(engine, loaded, stack) }),
+    ...(builder && { build: (loaded) => builtImages(builder, loaded, stack) }),
   });
 }
 
@@ -85,6 +87,7 @@ const deploy = command({
   takes: '[STACK]',
   flags: {
     ...FILES,
+    ...BUILD_ON_FLAG,
     ...TIMEOUT_FLAG,
     ...DETACH,
   },
@@ -94,7 +97,7 @@ const deploy = command({
   ],
   async run({ engine, flags, rest }) {
     await interruptible(async (signal) => {
-      const change = await changeOf(engine, flags, rest, true);
+      const change = await changeOf(engine, flags, rest, serviceBuilder(engine, flags['build-on']));
       for (const note of change.notes) warn(note);
       await deployChange(engine, change, {
         signal,
@@ -112,7 +115,7 @@ const diff = command({
   flags: FILES,
   examples: ['shoal stack diff -c compose.yaml shop'],
   async run({ engine, flags, rest }) {
-    const change = await changeOf(engine, flags, rest, false);
+    const change = await changeOf(engine, flags, rest);
     for (const note of change.notes) warn(note);
     const refusals = await refusalsOf(engine, change);
     for (const refusal of refusals) warn(`the deployment would fail: ${refusal}`);

@@ -1,6 +1,6 @@
 import { Entry, invalidValue, type Tree } from '../../shared/compose/reader.ts';
 import { splitReference } from '../../shared/docker/reference.ts';
-import type { BuildOptions } from '../build/build.ts';
+import type { BuildOptions } from '../build/build-options.ts';
 import { contextPathOf } from '../files/io/local-system.ts';
 
 /** The `build:` section of a Compose service. */
@@ -50,6 +50,7 @@ export function buildsOfCompose(
         target: text('target'),
         noCache: flag('no_cache'),
         pull: flag('pull'),
+        ...(settings.at('platform').isGiven && { platform: settings.at('platform').text }),
       };
       const image = settings.at('image').isGiven ? settings.at('image').text : '';
       const repository = image === '' ? `${project}-${service}` : splitReference(image).name;

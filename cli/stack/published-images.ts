@@ -6,7 +6,7 @@ import { splitReference } from '../../shared/docker/reference.ts';
 import { STACK_IMAGE_LABEL } from '../../shared/labels/names.ts';
 import type { Project } from './io/compose-files.ts';
 
-/** The tag that `buildAndPin` gives an image. */
+/** The tag that a `ServiceBuilder` gives an image. */
 const BUILT_TAG = /^[0-9a-f]{12}$/;
 
 /**

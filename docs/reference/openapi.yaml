@@ -44,7 +44,7 @@ tags:
   - name: Users
     description: Users, API tokens and the audit log. See docs/guides/access.md.
   - name: Images
-    description: Signatures and SBOMs of this host's images. See docs/guides/image-trust.md and docs/guides/image-scanning.md.
+    description: Uploads, signatures and SBOMs of this host's images. See docs/guides/build.md, docs/guides/image-trust.md and docs/guides/image-scanning.md.
   - name: Volumes
     description: Backup and transfer of volumes. The routes below `/nodes` require a manager.
   - name: Cluster volumes
@@ -2456,6 +2456,162 @@ paths:
                 required:
                   - Changes
                   - Missing
+        default:
+          $ref: '#/components/responses/Error'
+  /service-images/missing:
+    post:
+      operationId: ServiceImageMissing
+      tags:
+        - Images
+      summary: Find the layers and context chunks that must be uploaded
+      x-shoal-permission:
+        role: operator
+        scoped: true
+        hosts: false
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              properties:
+                Layers:
+                  description: The diff IDs of layers.
+                  type: array
+                  items:
+                    type: string
+                Chunks:
+                  description: The SHA-256 digests of chunks of a build context.
+                  type: array
+                  items:
+                    type: string
+              additionalProperties: false
+      responses:
+        '200':
+          description: The digests that this host lacks.
+          content:
+            application/json:
+              schema:
+                type: object
+                properties:
+                  Layers:
+                    type: array
+                    items:
+                      type: string
+                  Chunks:
+                    type: array
+                    items:
+                      type: string
+                required:
+                  - Layers
+                  - Chunks
+        default:
+          $ref: '#/components/responses/Error'
+  /service-images/chunks:
+    post:
+      operationId: ServiceImageChunks
+      tags:
+        - Images
+      summary: Upload chunks of a build context
+      description: Each chunk has at most 128 KiB and follows its length, which is a 32-bit big-endian integer. The body can be compressed.
+      x-shoal-permission:
+        role: operator
+        scoped: true
+        hosts: false
+      requestBody:
+        required: true
+        content:
+          application/octet-stream: {}
+      responses:
+        '204':
+          description: The chunks are stored.
+        default:
+          $ref: '#/components/responses/Error'
+  /service-images/build:
+    post:
+      operationId: ServiceImageBuild
+      tags:
+        - Images
+      summary: Build the image of a service
+      description: Takes the parameters of `POST /build` except `t`, `session`, `buildid` and `version`. The body can also be a tar archive.
+      x-shoal-permission:
+        role: operator
+        scoped: true
+        hosts: false
+      parameters:
+        - name: repo
+          in: query
+          description: The repository of the image. For a caller without the hosts permission, its last component is appended to the namespace of the scope.
+          required: true
+          schema:
+            type: string
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              properties:
+                Index:
+                  description: Chunks that form one JSON array `[name, type, mode, mtime, size, linkname]` per line.
+                  type: array
+                  items:
+                    type: string
+                Data:
+                  description: Chunks that form the contents of the files, in the order of the index.
+                  type: array
+                  items:
+                    type: string
+              additionalProperties: false
+      responses:
+        '200':
+          description: The lines of `POST /build`. The last line has `aux.Reference`.
+          content:
+            application/json:
+              schema:
+                type: object
+                properties: {}
+                additionalProperties: true
+        default:
+          $ref: '#/components/responses/Error'
+  /service-images/load:
+    post:
+      operationId: ServiceImageLoad
+      tags:
+        - Images
+      summary: Upload the image of a service
+      description: The archive has the image configuration as `config.json`, and one file for each missing layer.
+      x-shoal-permission:
+        role: operator
+        scoped: true
+        hosts: false
+      parameters:
+        - name: repo
+          in: query
+          description: The repository of the image. For a caller without the hosts permission, its last component is appended to the namespace of the scope.
+          required: true
+          schema:
+            type: string
+      requestBody:
+        required: true
+        content:
+          application/x-tar: {}
+      responses:
+        '200':
+          description: The image is stored.
+          content:
+            application/json:
+              schema:
+                type: object
+                properties:
+                  ID:
+                    type: string
+                  Reference:
+                    description: The name of the image, with a tag and a digest.
+                    type: string
+                required:
+                  - ID
+                  - Reference
         default:
           $ref: '#/components/responses/Error'
   /images/{name}/signatures:

@@ -1,3 +1,4 @@
+import { withPinnedRoot } from '../../shared/access/api-token.ts';
 import type { Caller } from '../../shared/access/caller.ts';
 import { parseRole } from '../../shared/access/roles.ts';
 import type { CreateCredentialRequest, NewCredential } from '../../shared/gen/shoal/v1/access.ts';
@@ -141,12 +142,15 @@ export function redactCredential(credential: Credential): Credential {
 
 /** Creates a credential and its secret. The secret contains the credential's ID, which allows a direct lookup. */
 function newCredential(
-  { random, secrets }: AccessDeps,
+  { store, random, secrets, rootDigest }: AccessDeps,
   user: User,
   rest: Partial<Credential> & Readonly<{ kind: CredentialKind }>,
 ): { credential: Credential; secret: string } {
   const id = newId(random);
-  const secret = `shoal-${rest.kind}-${id}-${newJoinSecret(random)}`;
+  const unpinned = `shoal-${rest.kind}-${id}-${newJoinSecret(random)}`;
+  // During a rotation this is the old root, because every manager's certificate still has a chain to it.
+  const root = rest.kind === 'token' ? store.cluster()?.rootCa : undefined;
+  const secret = root ? withPinnedRoot(unpinned, rootDigest(root.certificatePem)) : unpinned;
   const digest = Buffer.from(secrets.digest(secret));
   const credential = { ...Credential.fromPartial({}), ...rest, id, userId: user.id, digest };
   return { credential, secret };

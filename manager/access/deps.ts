@@ -21,4 +21,6 @@ export type AccessDeps = Readonly<{
   clock: Clock;
   random: Random;
   secrets: Secrets;
+  /** Returns the digest that identifies a root certificate in a token. */
+  rootDigest: (certificatePem: string) => string;
 }>;

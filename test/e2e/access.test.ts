@@ -1,9 +1,13 @@
-// Tests per-user permissions, using the docker CLI with client certificates.
+// Tests per-user permissions, using the docker CLI with client certificates and the shoal CLI with tokens.
 import { execFile, execFileSync, spawn } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
-import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
-import test from 'ava';
+import { copyFileSync, mkdirSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
+import test, { type ExecutionContext } from 'ava';
+import { TEST_CACHE } from '../support/docker-clients.ts';
+import { guideBlocks, guideSteps, openRunner } from './support/ci-job.ts';
 import { type Host, IMAGE, type Output, TestCluster, until } from './support/cluster.ts';
+import { startDocker } from './support/docker-daemon.ts';
 
 const cluster = new TestCluster('e2e-acc');
 const FOLDER = `${process.env.SHOAL_LOCAL_STATE ?? '/var/lib/shoal-local'}/${cluster.name}`;
@@ -42,6 +46,7 @@ test.before(async () => {
   makeCertificates();
   const flags = {
     host: 'tcp://0.0.0.0:2376',
+    'dashboard-addr': '0.0.0.0:2378',
     tlscacert: `${FOLDER}/ca.pem`,
     tlscert: `${FOLDER}/hosts.pem`,
     tlskey: `${FOLDER}/hosts.key`,
@@ -62,98 +67,229 @@ function docker(args: readonly string[]): Promise<Output> {
   });
 }
 
-test('client certificates determine user permissions on both managers and workers', async (t) => {
-  const [h1, h2] = [cluster.host(1), cluster.host(2)];
-  const argumentsOf = (name: string, host: Host, command: string) => {
-    const keys = `--tls --tlscacert ${FOLDER}/ca.pem --tlscert ${FOLDER}/${name}.pem --tlskey ${FOLDER}/${name}.key`;
-    return `${keys} -H tcp://${host.address}:2376 ${command}`.split(/\s+/);
-  };
-  const as = (name: string, host: Host, command: string) =>
-    docker(argumentsOf(name, host, command));
-  const allowed = async (answer: Promise<Output>) =>
-    t.is((await answer).code, 0, (await answer).stderr);
-  const refused = async (answer: Promise<Output>, words: RegExp) => {
-    t.not((await answer).code, 0);
-    t.regex((await answer).stderr, words);
-  };
-  const add = async (Name: string, Role: string, rest: object = {}) => {
-    const { status, text } = await cluster.api(h1, 'POST', '/users/create', {
-      Name,
-      Role,
-      ...rest,
-    });
-    t.is(status, 201, text);
-  };
+test.serial(
+  'client certificates determine user permissions on both managers and workers',
+  async (t) => {
+    const [h1, h2] = [cluster.host(1), cluster.host(2)];
+    const argumentsOf = (name: string, host: Host, command: string) => {
+      const keys = `--tls --tlscacert ${FOLDER}/ca.pem --tlscert ${FOLDER}/${name}.pem --tlskey ${FOLDER}/${name}.key`;
+      return `${keys} -H tcp://${host.address}:2376 ${command}`.split(/\s+/);
+    };
+    const as = (name: string, host: Host, command: string) =>
+      docker(argumentsOf(name, host, command));
+    const allowed = async (answer: Promise<Output>) =>
+      t.is((await answer).code, 0, (await answer).stderr);
+    const refused = async (answer: Promise<Output>, words: RegExp) => {
+      t.not((await answer).code, 0);
+      t.regex((await answer).stderr, words);
+    };
+    const add = async (Name: string, Role: string, rest: object = {}) => {
+      const { status, text } = await cluster.api(h1, 'POST', '/users/create', {
+        Name,
+        Role,
+        ...rest,
+      });
+      t.is(status, 201, text);
+    };
 
-  await allowed(as('eve', h1, 'ps'));
-  await allowed(as('eve', h2, 'ps'));
-  await add('ops', 'admin');
-  await add('olga', 'operator', { Prefixes: ['shop_'] });
-  await add('vic', 'viewer');
+    await allowed(as('eve', h1, 'ps'));
+    await allowed(as('eve', h2, 'ps'));
+    await add('ops', 'admin');
+    await add('olga', 'operator', { Prefixes: ['shop_'] });
+    await add('vic', 'viewer');
 
-  // Each host authorizes requests with the user list that it received from the managers.
-  for (const host of [h1, h2]) {
-    await until(`${host.name} to know all users`, async () =>
-      /is not allowed to access the hosts/.test((await as('vic', host, 'ps')).stderr),
+    // Each host authorizes requests with the user list that it received from the managers.
+    for (const host of [h1, h2]) {
+      await until(`${host.name} to know all users`, async () =>
+        /is not allowed to access the hosts/.test((await as('vic', host, 'ps')).stderr),
+      );
+    }
+    await refused(as('eve', h1, 'ps'), /who does not exist in the cluster/);
+    await allowed(as('ops', h2, 'ps'));
+
+    const create = (name: string, more = '') =>
+      `service create --no-resolve-image -d ${more} --name ${name} ${IMAGE}`;
+    await allowed(as('olga', h1, create('shop_web')));
+    await refused(as('olga', h1, create('blog')), /outside of the scope/);
+    const mount = '--mount type=bind,source=/etc,target=/host';
+    await refused(as('olga', h1, create('shop_root', mount)), /requests the mount of \/etc/);
+    await refused(
+      as('olga', h1, `run --pull never --rm ${IMAGE} true`),
+      /is not allowed to access the hosts/,
     );
-  }
-  await refused(as('eve', h1, 'ps'), /who does not exist in the cluster/);
-  await allowed(as('ops', h2, 'ps'));
+    await refused(as('vic', h1, 'service rm shop_web'), /requires the operator role/);
+    t.notRegex((await as('vic', h1, 'swarm join-token manager')).stdout, /SWMTKN/);
+    t.is((await as('vic', h1, 'service ls --format {{.Name}}')).stdout.trim(), 'shop_web');
 
-  const create = (name: string, more = '') =>
-    `service create --no-resolve-image -d ${more} --name ${name} ${IMAGE}`;
-  await allowed(as('olga', h1, create('shop_web')));
-  await refused(as('olga', h1, create('blog')), /outside of the scope/);
-  const mount = '--mount type=bind,source=/etc,target=/host';
-  await refused(as('olga', h1, create('shop_root', mount)), /requests the mount of \/etc/);
-  await refused(
-    as('olga', h1, `run --pull never --rm ${IMAGE} true`),
-    /is not allowed to access the hosts/,
+    // The Unix socket still has full access.
+    await cluster.ok(h1, 'service rm shop_web');
+    const { body } = await cluster.api(h1, 'GET', '/audit?limit=5');
+    const { Changes } = body as { Changes: Record<string, string>[] };
+    t.deepEqual(
+      Changes.map(({ Who, Action, Name, Result }) => `${Who} ${Action} ${Name} ${Result}`),
+      [
+        'olga create shop_web done',
+        'olga create blog permission-denied',
+        'olga create shop_root permission-denied',
+        'vic remove shop_web permission-denied',
+        'root remove shop_web done',
+      ],
+    );
+
+    // Failures and recommendations need no hosts permission, and respect the scope.
+    const statusFor = (name: string, path: string) => {
+      const keys = `--cert ${FOLDER}/${name}.pem --key ${FOLDER}/${name}.key`;
+      const args = `-sk --noproxy * -o /dev/null -w %{http_code} ${keys} https://${h1.address}:2376${path}`;
+      return execFileSync('curl', args.split(' '), { encoding: 'utf8' });
+    };
+    await cluster.ok(h1, create('blog', '--replicas 0'));
+    for (const path of ['/services/blog/failures', '/recommendations?service=blog']) {
+      t.deepEqual([statusFor('vic', path), statusFor('olga', path)], ['200', '403'], path);
+    }
+
+    // A worker reports the ports that its host listens on.
+    const publish = `service create --no-resolve-image -d --name shop_port --replicas 0 -p ${WORKER_PORT}:80 ${IMAGE}`;
+    await until('the port of the worker to be protected', async () => {
+      const { code, stderr } = await as('olga', h1, publish);
+      if (code === 0) await cluster.ok(h1, 'service rm shop_port');
+      return /a process on node \S+ listens on/.test(stderr);
+    });
+
+    // The worker closes a stream that never reaches a manager when its user is removed.
+    const events = spawn('docker', argumentsOf('ops', h2, 'events --since 0'));
+    t.teardown(() => void events.kill());
+    const closed = once(events, 'close');
+    await cluster.ok(h2, 'volume create seen');
+    await once(events.stdout, 'data');
+    t.is((await cluster.api(h1, 'DELETE', '/users/ops')).status, 204);
+    await closed;
+  },
+);
+
+const PROJECT = `${FOLDER}/runner/project`;
+/** The size of a file of the project that does not compress. The whole image is larger. */
+const ASSET_BYTES = 4_000_000;
+let token = '';
+
+/** Writes a project whose service runs on both hosts. `steps` are added to its Dockerfile. */
+function writeProject(steps = ''): void {
+  mkdirSync(PROJECT, { recursive: true });
+  copyFileSync('/bin/busybox', `${PROJECT}/busybox`);
+  writeFileSync(`${PROJECT}/asset`, randomBytes(ASSET_BYTES));
+  writeFileSync(`${PROJECT}/page`, 'first\n');
+  writeFileSync(
+    `${PROJECT}/Dockerfile`,
+    `FROM scratch\nCOPY busybox asset /\n${steps}\nCOPY page /\nCMD ["/busybox", "sleep", "3600"]\n`,
   );
-  await refused(as('vic', h1, 'service rm shop_web'), /requires the operator role/);
-  t.notRegex((await as('vic', h1, 'swarm join-token manager')).stdout, /SWMTKN/);
-  t.is((await as('vic', h1, 'service ls --format {{.Name}}')).stdout.trim(), 'shop_web');
+  const deploy = { mode: 'global', update_config: { parallelism: 0, monitor: '1ms' } };
+  const web = { build: '.', stop_signal: 'SIGKILL', deploy };
+  writeFileSync(`${PROJECT}/compose.yaml`, JSON.stringify({ services: { web } }));
+}
 
-  // The Unix socket still has full access.
-  await cluster.ok(h1, 'service rm shop_web');
-  const { body } = await cluster.api(h1, 'GET', '/audit?limit=5');
-  const { Changes } = body as { Changes: Record<string, string>[] };
-  t.deepEqual(
-    Changes.map(({ Who, Action, Name, Result }) => `${Who} ${Action} ${Name} ${Result}`),
-    [
-      'olga create shop_web done',
-      'olga create blog permission-denied',
-      'olga create shop_root permission-denied',
-      'vic remove shop_web permission-denied',
-      'root remove shop_web done',
-    ],
+async function runnerOf(t: ExecutionContext) {
+  const runner = await openRunner(cluster.host(1), `${FOLDER}/runner`);
+  t.teardown(runner.close);
+  return runner;
+}
+
+const runningTasks = async () =>
+  (await cluster.tasks(cluster.host(1), 'shop_web')).filter(
+    ({ Status }) => Status.State === 'running',
   );
 
-  // Failures and recommendations need no hosts permission, and respect the scope.
-  const statusFor = (name: string, path: string) => {
-    const keys = `--cert ${FOLDER}/${name}.pem --key ${FOLDER}/${name}.key`;
-    const args = `-sk --noproxy * -o /dev/null -w %{http_code} ${keys} https://${h1.address}:2376${path}`;
-    return execFileSync('curl', args.split(' '), { encoding: 'utf8' });
+/** Deploys the project, then again unchanged, and then after a change of one line. */
+async function checkDeployments(
+  t: ExecutionContext,
+  deploy: (round: number) => Promise<Output & { sentBytes: number }>,
+): Promise<void> {
+  const round = async (number: number, page: string) => {
+    const { code, stderr, sentBytes } = await deploy(number);
+    t.is(code, 0, stderr);
+    const tasks = await runningTasks();
+    t.is(tasks.length, 2);
+    for (const task of tasks) t.is((await cluster.execIn(task, '/busybox cat /page')).stdout, page);
+    return { ids: tasks.map(({ ID }) => ID).sort(), stderr, sentBytes };
   };
-  await cluster.ok(h1, create('blog', '--replicas 0'));
-  for (const path of ['/services/blog/failures', '/recommendations?service=blog']) {
-    t.deepEqual([statusFor('vic', path), statusFor('olga', path)], ['200', '403'], path);
-  }
+  const first = await round(0, 'first\n');
+  t.true(first.sentBytes > ASSET_BYTES);
+  const same = await round(1, 'first\n');
+  t.deepEqual(same.ids, first.ids);
+  t.regex(same.stderr, /(Nothing|No layers) to upload/);
+  writeFileSync(`${PROJECT}/page`, 'second\n');
+  // A fresh checkout also changes the times of the other files.
+  utimesSync(`${PROJECT}/asset`, 1e9, 1e9);
+  const changed = await round(2, 'second\n');
+  t.true(changed.sentBytes < first.sentBytes * 0.05);
+  t.log(`bytes sent: ${[first, same, changed].map(({ sentBytes }) => sentBytes).join(', ')}`);
+}
 
-  // A worker reports the ports that its host listens on.
-  const publish = `service create --no-resolve-image -d --name shop_port --replicas 0 -p ${WORKER_PORT}:80 ${IMAGE}`;
-  await until('the port of the worker to be protected', async () => {
-    const { code, stderr } = await as('olga', h1, publish);
-    if (code === 0) await cluster.ok(h1, 'service rm shop_port');
-    return /a process on node \S+ listens on/.test(stderr);
+test.serial('the commands of the CI guide build and deploy with a scoped token', async (t) => {
+  for (const line of guideBlocks('sh').join('').trim().split('\n')) {
+    token = (await cluster.shoal(cluster.host(1), ...line.split(' ').slice(1))).trim();
+  }
+  writeProject('RUN ["/busybox", "touch", "/built"]');
+  const runner = await runnerOf(t);
+  const { github, gitlab } = guideSteps(token);
+  await checkDeployments(t, async (round) => {
+    let last = { code: 1, stdout: '', stderr: 'the guide has no command', sentBytes: 0 };
+    for (const step of round === 2 ? gitlab : github) {
+      last = await runner.run(step);
+      if (last.code !== 0) break;
+    }
+    return last;
   });
 
-  // The worker closes a stream that never reaches a manager when its user is removed.
-  const events = spawn('docker', argumentsOf('ops', h2, 'events --since 0'));
-  t.teardown(() => void events.kill());
-  const closed = once(events, 'close');
-  await cluster.ok(h2, 'volume create seen');
-  await once(events.stdout, 'data');
-  t.is((await cluster.api(h1, 'DELETE', '/users/ops')).status, 204);
-  await closed;
+  writeFileSync(`${PROJECT}/Dockerfile`, 'FROM scratch\nRUN --network=host ["/none"]\n');
+  for (const command of ['stack deploy shop', 'image build .']) {
+    t.regex((await runner.shoal(token, command)).stderr, /requires the admin role or the "hosts"/);
+  }
 });
+
+const STORES = [
+  ['classic', 'dockerd', {}],
+  [
+    'containerd',
+    'dockerd-28',
+    { features: { 'containerd-snapshotter': true }, 'storage-driver': 'overlayfs' },
+  ],
+] as const;
+for (const [index, [store, version, settings]] of STORES.entries()) {
+  test.serial(
+    `--build-on local uploads the missing layers from Docker's ${store} image store`,
+    async (t) => {
+      const offline = { ...settings, bridge: 'none', iptables: false, ip6tables: false };
+      const program = `${TEST_CACHE}/${version}/dockerd`;
+      const { socket } = await startDocker(cluster, cluster.host(index + 1), offline, program);
+
+      writeProject();
+      const runner = await runnerOf(t);
+      const env = {
+        DOCKER_HOST: `unix://${socket}`,
+        DOCKER_BUILDKIT: store === 'classic' ? '0' : '1',
+      };
+      await checkDeployments(t, () =>
+        runner.shoal(token, 'stack deploy --build-on local shop', env),
+      );
+    },
+  );
+}
+
+test.serial(
+  'a token works for exec and after a rotation of the root, until it is removed',
+  async (t) => {
+    const h1 = cluster.host(1);
+    const runner = await runnerOf(t);
+    await cluster.shoal(h1, 'user', 'add', 'ann', '--role', 'admin');
+    const admin = (await cluster.shoal(h1, 'token', 'create', 'all', '--user', 'ann')).trim();
+    const input = 'x'.repeat(1_000_000);
+    const counted = await runner.shoal(admin, 'exec -i shop_web /busybox wc -c', {}, input);
+    t.is(counted.stdout.trim(), '1000000', counted.stderr);
+
+    await cluster.ok(h1, 'swarm ca --rotate --quiet');
+    const listed = await runner.shoal(token, 'service ls');
+    t.regex(listed.stdout, /shop_web/, listed.stderr);
+    t.regex(listed.stderr, /pins a former root/);
+    await cluster.shoal(h1, 'token', 'rm', 'deploy');
+    t.is((await runner.shoal(token, 'service ls')).code, 1);
+  },
+);

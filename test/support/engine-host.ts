@@ -43,6 +43,7 @@ import { volumeRoutes, volumeRoutesOfNodes } from '../../agent/api/relay/volume-
 import { nodeVolumeRoutes } from '../../agent/api/volumes/node-routes.ts';
 import { readVolumeOverview } from '../../agent/api/volumes/overview.ts';
 import { volumeRestoreRoutes } from '../../agent/api/volumes/restore-route.ts';
+import { ContextChunks } from '../../agent/builder/context/io/context-chunks.ts';
 import { FetchedContexts } from '../../agent/builder/context/io/fetched-contexts.ts';
 import { spdxDocument } from '../../agent/builder/sbom/spdx.ts';
 import type { Inventory } from '../../agent/builder/sbom/types.ts';
@@ -243,6 +244,7 @@ export class EngineHost {
   readonly usage: Record<'own' | 'far', UsageProfiles> = { own: {}, far: {} };
   /** Stub for the manager's user administration. */
   userAdministration: UserAdministration | undefined;
+  readonly buildkit: BuildkitServer;
   readonly #server: EngineServer;
 
   static async start(
@@ -385,6 +387,7 @@ export class EngineHost {
       }),
       builder: this.builder,
       contexts,
+      contextChunks: new ContextChunks(join(folder, 'chunks'), systemClock),
       events: this.events,
       disk: new DiskMonitor({
         read: () => [this.diskUsage],
@@ -466,15 +469,16 @@ export class EngineHost {
     ];
     this.routePatterns = served.map(([pattern]) => pattern);
     this.dispatch = engineDispatch(served);
+    this.buildkit = new BuildkitServer({
+      deps,
+      tool,
+      hostGateway: '',
+      historyDir: join(this.folder, 'build-history'),
+    });
     this.#server = new EngineServer(this.dispatch, {
       socketPath: this.socketPath,
       tcpHosts,
-      http2: new BuildkitServer({
-        deps,
-        tool,
-        hostGateway: '',
-        historyDir: join(this.folder, 'build-history'),
-      }),
+      http2: this.buildkit,
       log: silentLog,
     });
   }

@@ -5,13 +5,15 @@ import { ShoalError } from '../../shared/errors.ts';
 /** A fake authenticator with the admin `ann` and the viewer `vera`. Each user's initial password is their name. */
 export class FakeAuthenticator implements Authenticator {
   readonly sessions = new Map<string, Caller>();
+  readonly tokens = new Map<string, Caller>();
   readonly #passwords = new Map([
     ['ann', 'ann'],
     ['vera', 'vera'],
   ]);
 
   async identify(credential: Parameters<Authenticator['identify']>[0]): Promise<Caller> {
-    const caller = credential.kind === 'session' ? this.sessions.get(credential.secret) : undefined;
+    const known = credential.kind === 'session' ? this.sessions : this.tokens;
+    const caller = credential.kind === 'certificate' ? undefined : known.get(credential.secret);
     if (caller === undefined) throw new ShoalError('unauthenticated', 'the session has expired');
     return caller;
   }

@@ -422,6 +422,14 @@ export class FakeImages implements Images {
     return ['web:1'];
   }
 
+  async missingLayers(diffIds: readonly string[]): Promise<readonly string[]> {
+    return diffIds;
+  }
+
+  upload(): Promise<never> {
+    return Promise.reject(new Error('this test host has no content store'));
+  }
+
   async import(
     tar: AsyncIterable<Uint8Array>,
     options: Parameters<Images['import']>[1],

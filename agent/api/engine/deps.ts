@@ -5,6 +5,7 @@ import type { Metric } from '../../../shared/gen/shoal/v1/control.ts';
 import type { Log } from '../../../shared/log.ts';
 import type { NamedHostRoutes } from '../../../shared/model/network/host-routes.ts';
 import type { Random } from '../../../shared/random.ts';
+import type { ContextChunks } from '../../builder/context/io/context-chunks.ts';
 import type { Contexts } from '../../builder/context/types.ts';
 import type { ImagePackages } from '../../builder/sbom/io/image-packages.ts';
 import type { Builder } from '../../builder/types.ts';
@@ -72,6 +73,7 @@ export type EngineDeps = Readonly<{
   /** Builds images. Undefined if this host cannot build. */
   builder?: Builder;
   contexts: Contexts;
+  contextChunks: ContextChunks;
   events: EventBus;
   disk: DiskMonitor;
   host: HostFacts;

@@ -103,16 +103,21 @@ export const UNRESTRICTED_ROUTES: ReadonlySet<string> = new Set([
   'GET /plugins/{name*}/json',
 ]);
 
-/** Routes that make this host query a registry. Users with the operator role need them to deploy a service. */
-const REGISTRY_ROUTES: ReadonlySet<string> = new Set([
+/** Routes of this host that users with the operator role need to deploy a service. */
+export const OPERATOR_ROUTES: ReadonlySet<string> = new Set([
   'GET /distribution/{name*}/json',
   'POST /auth',
+  // The handlers confine a caller without the hosts permission to the images of its scope.
+  'POST /service-images/missing',
+  'POST /service-images/chunks',
+  'POST /service-images/build',
+  'POST /service-images/load',
 ]);
 
 /** Authorizes a route. Throws ShoalError `permission-denied`, which names the missing permission. */
 export function checkRoute(caller: Caller, route: string): void {
   if (UNRESTRICTED_ROUTES.has(route)) return;
-  if (REGISTRY_ROUTES.has(route) && hasRole(caller.role, 'operator')) return;
+  if (OPERATOR_ROUTES.has(route) && hasRole(caller.role, 'operator')) return;
   checkHostUse(caller);
 }
 

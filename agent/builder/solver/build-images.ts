@@ -1,5 +1,9 @@
 import type { Clock } from '../../../shared/clock.ts';
-import { normalizedName, parseReference } from '../../../shared/docker/reference.ts';
+import {
+  familiarRepository,
+  normalizedName,
+  parseReference,
+} from '../../../shared/docker/reference.ts';
 import { isShoalError, messageOf, ShoalError } from '../../../shared/errors.ts';
 import type { ContainerdImages } from '../../image/images.ts';
 import type { ContentStore } from '../../image/io/content.ts';
@@ -186,9 +190,28 @@ export class BuildImages {
   }
 
   async #find(name: ImageName, signal: AbortSignal): Promise<Image> {
+    const { owner } = this.#request;
+    if (owner !== undefined) return this.#pullFor(owner, name, signal);
     const here = this.#request.pull ? undefined : await this.#findLocal(name);
     const image = here ?? (await this.#pull(name, signal));
     await this.#deps.gate.admit({ image, name: name.reference }, signal);
+    return image;
+  }
+
+  /** Resolves an image in its registry, because the host's own images can belong to other teams. */
+  async #pullFor(
+    owner: string,
+    { reference, platform }: ImageName,
+    signal: AbortSignal,
+  ): Promise<Image> {
+    const { images, gate } = this.#deps;
+    const parsed = parseReference(reference);
+    const auth = await this.#request.client.credentials(parsed.domain, signal);
+    const { image, digest } = await images.pullBase(reference, owner, { auth, platform, signal });
+    // Signatures and policies refer to the image as the registry has it.
+    const repoDigests = [`${familiarRepository(parsed)}@${digest}`];
+    const published = { ...image, targetDigest: digest, tags: [], repoDigests };
+    await gate.admit({ image: published, name: reference, auth }, signal);
     return image;
   }
 

@@ -14,11 +14,12 @@ export type StepKey = Readonly<{
 /**
  * Returns the cache key of a step. `base` is the id of the files that the step starts from. The base determines the
  * platform of the step's binaries, so the key omits the target platform and a multi-platform build runs a shared step
- * only once.
+ * only once. Builds with different owners share no steps.
  */
-export function stepKey(base: string, inputs: KeyInputs): StepKey {
+export function stepKey(base: string, inputs: KeyInputs, owner?: string): StepKey {
   const own = sha256(JSON.stringify([FORMAT, '', keyMaterial(inputs)]));
-  return { text: sha256(`${base} ${own}`), inputs: own };
+  const text = sha256(owner === undefined ? `${base} ${own}` : `${base} ${own} ${owner}`);
+  return { text, inputs: own };
 }
 
 function keyMaterial(inputs: KeyInputs): unknown {

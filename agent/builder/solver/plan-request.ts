@@ -1,4 +1,5 @@
 import type { RawImageConfig } from '../../image/raw-config.ts';
+import { checkConfinedRequest, confinedPlan } from '../confinement.ts';
 import { type BaseImage, imageKey, type NeededImage } from '../language/base-images.ts';
 import { parseDockerfile } from '../language/dockerfile.ts';
 import { imagesNeeded, planBuild } from '../language/plan.ts';
@@ -13,12 +14,13 @@ export async function planRequest(
   hostPlatform: string,
   image: (needed: NeededImage) => Promise<BaseImage>,
 ): Promise<Plan> {
+  checkConfinedRequest(request);
   const file = parseDockerfile(request.dockerfile);
   const images = new Map<string, BaseImage>();
   const known = { hostPlatform, images };
   for (;;) {
     const needed = imagesNeeded(file, request, known);
-    if (needed.length === 0) return planBuild(file, request, known);
+    if (needed.length === 0) return confinedPlan(planBuild(file, request, known), request);
     const found = await Promise.all(needed.map(image));
     for (const [index, each] of needed.entries()) {
       images.set(imageKey(each), found[index] ?? { config: {}, platform: hostPlatform });

@@ -84,6 +84,10 @@ export class ArchivedFiles {
     this.#links = links;
   }
 
+  get all(): readonly ArchivedFile[] {
+    return [...this.#files.values()];
+  }
+
   get(path: string): ArchivedFile | undefined {
     let name = clean(path);
     for (let hops = 0; hops < MAX_LINKS; hops += 1) {
@@ -113,7 +117,8 @@ export class ArchivedFiles {
   }
 }
 
-async function storeFile(
+/** Stores a stream as a blob and detects its compression. */
+export async function storeFile(
   entry: AsyncIterable<Uint8Array>,
   content: BlobStore,
   { lease, ref }: { lease: string; ref: string },

@@ -229,10 +229,11 @@ function configOf({ digest, sizeBytes }: ArchivedFile): Descriptor {
   return { mediaType: OCI_CONFIG, digest, size: sizeBytes };
 }
 
-async function layerOf(
+/** Returns a blob of a layer that containerd can unpack. */
+export async function layerOf(
   file: ArchivedFile,
   content: BlobStore,
-  options: Options,
+  options: Pick<Options, 'lease' | 'signal'>,
 ): Promise<Descriptor> {
   const { compression } = file;
   if (compression === 'gzip' || compression === 'zstd') {
@@ -247,7 +248,7 @@ async function layerOf(
 async function plainLayer(
   file: ArchivedFile,
   content: BlobStore,
-  { lease, signal }: Options,
+  { lease, signal }: Pick<Options, 'lease' | 'signal'>,
 ): Promise<Blob> {
   if (file.compression === 'none') return file;
   return content.write({ ref: `plain-${randomUUID()}`, lease }, async () => ({

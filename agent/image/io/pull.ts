@@ -138,7 +138,8 @@ export async function pullImage(
   return { target: top.descriptor, document };
 }
 
-async function chooseManifest(
+/** Returns the manifest for a platform, and fetches it if `top` is an index. */
+export async function chooseManifest(
   source: ImageSource,
   top: FetchedManifest,
   platform: Platform,

@@ -18,6 +18,8 @@ export type RegistryOptions = Readonly<{
   proxies?: ProxySettings;
   /** Directories with the layout of Docker's certs.d. */
   certificates?: readonly string[];
+  /** Whether only the CA certificates in those directories are used. */
+  omitsClientCertificates?: boolean;
   /** Returns the host's credentials for a registry, or undefined if it has none. */
   credentials?: (host: string) => Promise<RegistryAuth | undefined>;
   limits?: HttpOptions['limits'];
@@ -42,7 +44,9 @@ export async function registryHost(
   scheme?: string,
 ): Promise<RegistryHost> {
   const insecure = await isInsecure(host, options.insecure ?? []);
-  const certificates = await certificatesFor(host, options.certificates ?? []);
+  const found = await certificatesFor(host, options.certificates ?? []);
+  const { cert: _cert, key: _key, ...authorities } = found;
+  const certificates = options.omitsClientCertificates ? authorities : found;
   const { proxies, limits, throttling } = options;
   const http = new HttpClient({
     tls: { ...certificates, ...(insecure && { rejectUnauthorized: false }) },

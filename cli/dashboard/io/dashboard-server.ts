@@ -104,11 +104,12 @@ export class DashboardServer {
       socket.end('HTTP/1.1 403 Forbidden\r\nConnection: close\r\n\r\n');
       return;
     }
-    const daemon = await this.#engine.connect();
-    const names = ['sec-websocket-key', 'sec-websocket-version'];
-    const lines = names.map((name) => `${name}: ${request.headers[name] ?? ''}\r\n`).join('');
-    const upgrade = 'Host: shoal\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n';
-    daemon.write(`GET ${verdict.target} HTTP/1.1\r\n${upgrade}${lines}\r\n`);
+    const daemon = await this.#engine.connect(verdict.target, {
+      connection: 'Upgrade',
+      upgrade: 'websocket',
+      'sec-websocket-key': request.headers['sec-websocket-key'] ?? '',
+      'sec-websocket-version': request.headers['sec-websocket-version'] ?? '',
+    });
     daemon.write(head);
     await Promise.all([pipeline(socket, daemon), pipeline(daemon, socket)]);
   }

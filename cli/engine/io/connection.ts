@@ -8,6 +8,9 @@ export const PROBE_TIMEOUT_MS = 10_000;
 /** The path to one daemon, over which a command sends all of its requests. */
 export interface Connection {
   readonly route: HttpRoute;
+  /** The path prefix and the headers that every request needs, if any. */
+  readonly pathPrefix?: string;
+  readonly headers?: Readonly<Record<string, string>>;
   /** False after the connection has failed. */
   readonly isOpen: boolean;
   /** Returns the `Swarm` header of the daemon's ping response, such as `active/manager`. */

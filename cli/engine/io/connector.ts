@@ -114,6 +114,11 @@ export class Connector {
 
   async #open(url: string, connectTimeoutSeconds?: number): Promise<Connection> {
     const address = parseAddress(url);
+    if (address.kind === 'https') {
+      const { TokenConnection, tokenOf } = await import('./token-connection.ts');
+      const { host, port } = address;
+      return TokenConnection.open(url, { host, port }, tokenOf(process.env), this.#warn);
+    }
     if (address.kind !== 'ssh') {
       const tls = address.kind === 'tcp' ? this.destination.tls?.() : undefined;
       return new DirectConnection(url, address, tls);

@@ -115,7 +115,7 @@ export class Engine {
     body: Readable,
     headers: Readonly<Record<string, string>> = {},
   ): AsyncGenerator<string> {
-    const all = { ...headers, 'content-type': 'application/x-tar' };
+    const all = { 'content-type': 'application/x-tar', ...headers };
     const response = await this.#send('POST', path, all, body);
     for await (const line of createInterface({ input: response })) if (line !== '') yield line;
   }
@@ -158,9 +158,14 @@ export class Engine {
     );
   }
 
-  /** Opens a raw connection to the daemon. */
-  async connect(): Promise<Duplex> {
-    return (await this.#connector.connection()).dial();
+  /** Opens a raw connection to the daemon and writes a GET request. The caller reads the response. */
+  async connect(target: string, headers: Readonly<Record<string, string>>): Promise<Duplex> {
+    const connection = await this.#connector.connection();
+    const all = Object.entries({ host: 'shoal', ...headers, ...connection.headers });
+    const lines = all.map(([name, value]) => `${name}: ${value}\r\n`).join('');
+    const socket = await connection.dial();
+    socket.write(`GET ${connection.pathPrefix ?? ''}${target} HTTP/1.1\r\n${lines}\r\n`);
+    return socket;
   }
 
   /**
@@ -229,8 +234,9 @@ export class Engine {
     const response = await sendRequest({
       ...connection.route,
       method,
-      path: `${this.#api}${path}`,
+      path: `${connection.pathPrefix ?? ''}${this.#api}${path}`,
       ...request,
+      headers: { ...request.headers, ...connection.headers },
     }).catch((error: unknown) => {
       throw connection.explain(error);
     });

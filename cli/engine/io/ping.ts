@@ -1,10 +1,14 @@
 import { type HttpRoute, sendRequest } from '../../../shared/io/http-request.ts';
-import { PROBE_TIMEOUT_MS } from './connection.ts';
+import { type Connection, PROBE_TIMEOUT_MS } from './connection.ts';
 
 /** Pings a daemon, and returns the `Swarm` header of its response. */
-export async function pingDaemon(route: HttpRoute): Promise<string> {
+export async function pingDaemon(
+  route: HttpRoute,
+  { pathPrefix = '', headers: sent = {} }: Pick<Connection, 'pathPrefix' | 'headers'> = {},
+): Promise<string> {
   const timeouts = { responseMs: PROBE_TIMEOUT_MS, idleMs: PROBE_TIMEOUT_MS };
-  const { headers, body } = await sendRequest({ ...route, path: '/_ping', timeouts });
+  const path = `${pathPrefix}/_ping`;
+  const { headers, body } = await sendRequest({ ...route, path, headers: sent, timeouts });
   body.resume();
   return String(headers.swarm ?? '');
 }

@@ -1,5 +1,5 @@
 import { dump } from 'js-yaml';
-import { UNRESTRICTED_ROUTES } from '../../../agent/api/engine/permissions.ts';
+import { OPERATOR_ROUTES, UNRESTRICTED_ROUTES } from '../../../agent/api/engine/permissions.ts';
 import { API_VERSION } from '../../../agent/api/engine/version.ts';
 import { SHOAL_VERSION } from '../../../shared/version.ts';
 import { ADVICE } from './advice.ts';
@@ -148,7 +148,7 @@ function operationObject(pattern: string, operation: Operation, tag: string) {
 }
 
 function permissionOf(pattern: string, { role, isScoped = false }: Operation) {
-  const hosts = !UNRESTRICTED_ROUTES.has(pattern);
+  const hosts = !UNRESTRICTED_ROUTES.has(pattern) && !OPERATOR_ROUTES.has(pattern);
   if (!hosts && role === undefined) throw new Error(`${pattern}: the required role is missing`);
   return { role: role ?? 'viewer', scoped: isScoped, hosts };
 }

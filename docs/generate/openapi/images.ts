@@ -1,14 +1,19 @@
+import { chunkedContext, contentList } from '../../../agent/api/engine/routes/service-images.ts';
 import { signatureRequest, verifyRequest } from '../../../agent/api/engine/routes/signatures.ts';
 import { returns, type Section } from './operation.ts';
 import { array, fromCodec, object, openObject, ref, string } from './schema.ts';
 import { REGISTRY_AUTH } from './services.ts';
 
 const DIGEST = string('The digest that signatures refer to.');
+const IN_SCOPE = { role: 'operator', isScoped: true } as const;
+const REPOSITORY = string(
+  'The repository of the image. For a caller without the hosts permission, its last component is appended to the namespace of the scope.',
+);
 
 export const IMAGES: Section = {
   name: 'Images',
   description:
-    "Signatures and SBOMs of this host's images. See docs/guides/image-trust.md and docs/guides/image-scanning.md.",
+    "Uploads, signatures and SBOMs of this host's images. See docs/guides/build.md, docs/guides/image-trust.md and docs/guides/image-scanning.md.",
   schemas: {
     Signature: fromCodec(signatureRequest, {
       Payload: "The signed payload in cosign's simple signing format, in base64.",
@@ -16,6 +21,65 @@ export const IMAGES: Section = {
     }),
   },
   operations: {
+    'POST /service-images/missing': {
+      id: 'ServiceImageMissing',
+      summary: 'Find the layers and context chunks that must be uploaded',
+      ...IN_SCOPE,
+      body: {
+        schema: fromCodec(contentList, {
+          Layers: 'The diff IDs of layers.',
+          Chunks: 'The SHA-256 digests of chunks of a build context.',
+        }),
+      },
+      responses: returns(
+        'The digests that this host lacks.',
+        object({ Layers: array(string()), Chunks: array(string()) }),
+      ),
+    },
+    'POST /service-images/chunks': {
+      id: 'ServiceImageChunks',
+      summary: 'Upload chunks of a build context',
+      description:
+        'Each chunk has at most 128 KiB and follows its length, which is a 32-bit big-endian integer. The body can be compressed.',
+      ...IN_SCOPE,
+      body: { type: 'application/octet-stream' },
+      responses: { 204: { description: 'The chunks are stored.' } },
+    },
+    'POST /service-images/build': {
+      id: 'ServiceImageBuild',
+      summary: 'Build the image of a service',
+      description:
+        'Takes the parameters of `POST /build` except `t`, `session`, `buildid` and `version`. The body can also be a tar archive.',
+      ...IN_SCOPE,
+      query: { repo: REPOSITORY },
+      body: {
+        schema: fromCodec(chunkedContext, {
+          Index:
+            'Chunks that form one JSON array `[name, type, mode, mtime, size, linkname]` per line.',
+          Data: 'Chunks that form the contents of the files, in the order of the index.',
+        }),
+      },
+      responses: returns(
+        'The lines of `POST /build`. The last line has `aux.Reference`.',
+        openObject({}),
+      ),
+    },
+    'POST /service-images/load': {
+      id: 'ServiceImageLoad',
+      summary: 'Upload the image of a service',
+      description:
+        'The archive has the image configuration as `config.json`, and one file for each missing layer.',
+      ...IN_SCOPE,
+      query: { repo: REPOSITORY },
+      body: { type: 'application/x-tar' },
+      responses: returns(
+        'The image is stored.',
+        object({
+          ID: string(),
+          Reference: string('The name of the image, with a tag and a digest.'),
+        }),
+      ),
+    },
     'GET /images/{name*}/signatures': {
       id: 'ImageSignatureList',
       summary: "List an image's signatures",

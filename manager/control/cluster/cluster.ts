@@ -16,7 +16,7 @@ import { UNLOCK_KEY_BYTES } from '../../../shared/pki/unlock-key.ts';
 import type { Random } from '../../../shared/random.ts';
 import { checkDrillSpec } from '../../model/drill.ts';
 import { outOfSequence } from '../../model/errors.ts';
-import { signingRoot } from '../../model/trust.ts';
+import { knownRootsPem, signingRoot } from '../../model/trust.ts';
 import { checkVersionGates } from '../../model/version-gates.ts';
 import { updateAction } from '../../store/tables.ts';
 import type { ReadView } from '../../store/types.ts';
@@ -29,7 +29,7 @@ import { checkMeshSwitch } from './mesh-switch.ts';
 import { nextSigning } from './signing.ts';
 
 /** Returns the redacted cluster and its join tokens. Only administrators may receive the tokens. */
-export function clusterInfo({ store, consensus, rootDigest }: ControlDeps): ClusterInfo {
+export function clusterInfo({ store, consensus, clock, rootDigest }: ControlDeps): ClusterInfo {
   const cluster = requireCluster(store);
   const { certificatePem, workerSecret, managerSecret } = rootOf(cluster);
   const digest = rootDigest(certificatePem);
@@ -46,6 +46,7 @@ export function clusterInfo({ store, consensus, rootDigest }: ControlDeps): Clus
     leaderId: leader?.member.nodeId ?? '',
     rootDigest: digest,
     signingRootDigest: rootDigest(signingRoot(rootOf(cluster)).certificatePem),
+    knownRootsPem: knownRootsPem(rootOf(cluster), clock.now()),
   };
 }
 

@@ -7,6 +7,7 @@ import { listeningPorts } from '../../../shared/io/listening-ports.ts';
 import type { Log } from '../../../shared/log.ts';
 import type { ProxySettings } from '../../../shared/model/network/http-proxy.ts';
 import type { IdentitySource } from '../../../shared/pki/identity.ts';
+import { rootDigest } from '../../../shared/pki/io/x509.ts';
 import type { Random } from '../../../shared/random.ts';
 import type { RpcServer } from '../../../shared/rpc/io/server.ts';
 import { AccessControl } from '../../access/access-control.ts';
@@ -167,6 +168,7 @@ export function createManagerServices(deps: ManagerServicesDeps): ManagerService
     clock,
     random,
     secrets: systemSecrets(),
+    rootDigest,
     provider: new ProviderSignIn(store, oidcClient),
   });
   const hostnameOf = (id: string) => store.get('node', id)?.description?.hostname || id;

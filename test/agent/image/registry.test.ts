@@ -128,6 +128,8 @@ test('the client certificate and CA in certs.d are used for their registry', asy
     [`${at}/client.key`]: leaf.key,
   };
   t.regex((await withFiles(files)).descriptor.digest, /^sha256:/);
+  const omitting = { proxies, certificates: [folderOf(t, files)], omitsClientCertificates: true };
+  await t.throwsAsync(ask(`${at}/web:1`, omitting));
   const unknown = await messageFrom(t, withFiles({ [`${at}/README`]: '' }));
   t.regex(unknown, /unknown authority: add .* as \/etc\/docker\/certs.d\/registry.test:5000\/ca/);
   const { [`${at}/client.key`]: _, ...half } = files;

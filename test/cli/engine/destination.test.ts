@@ -111,9 +111,8 @@ test('TLS uses the files of the flags, of the variables and of a context', async
   t.is(await get({}, variables), 'ok');
   t.is(await get({ ...identity, tlsverify: true, tlscacert: file('ca') }), 'ok');
   t.is(await get({ ...identity, tls: true }), 'ok');
-  const socket = await engine({}, variables).connect();
-  socket.write('GET / HTTP/1.0\r\n\r\n');
-  t.regex(await text(socket), /"ok"$/);
+  const socket = await engine({}, variables).connect('/', { connection: 'close' });
+  t.regex(await text(socket), /"ok"/);
 
   const endpoint = `host=${host},ca=${file('ca')},cert=${file('cert')},key=${file('key')}`;
   docker(['context', 'create', 'secure', '--docker', endpoint]);

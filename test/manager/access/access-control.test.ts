@@ -36,6 +36,7 @@ async function setUp(features = ['users']) {
   const access = new AccessControl({
     ...fixture,
     secrets,
+    rootDigest: () => 'd'.repeat(50),
     provider: new ProviderSignIn(fixture.store, client),
   });
   const add = (name: string, spec: Partial<UserSpec> = {}, password = '') =>

@@ -1,9 +1,11 @@
 import type { Clock } from '../../../../shared/clock.ts';
 import type { Log } from '../../../../shared/log.ts';
+import type { TlsIdentity } from '../../../../shared/pki/identity.ts';
 import type { DashboardAddress } from '../../../settings/flags.ts';
 import type { Authenticator } from '../../access/authenticator.ts';
 import type { Dispatch } from '../../engine/dispatch.ts';
 import type { ControlClient, Membership } from '../../engine/types.ts';
+import type { Http2Handler } from '../../http/io/http2.ts';
 import { otherDashboards } from '../other-dashboards.ts';
 import { certificateOfCluster, certificateOfFiles } from './certificate.ts';
 import { openDashboard } from './listener.ts';
@@ -14,7 +16,9 @@ export type HostDashboardDeps = Readonly<{
   authenticator: Authenticator;
   membership: Pick<Membership, 'localStatus'>;
   /** Returns a client for the local manager. */
-  control: () => Pick<ControlClient, 'issueServerCertificate'>;
+  control: () => Pick<ControlClient, 'issueServerCertificate' | 'getCluster'>;
+  nodeIdentity: () => TlsIdentity | undefined;
+  http2: Http2Handler;
   hostname: string;
   clock: Clock;
   log: Log;
@@ -46,5 +50,7 @@ export async function openHostDashboard(at: DashboardAddress, deps: HostDashboar
     );
   const isLocal = LOOPBACK.includes(at.address);
   const others = () => (isLocal ? [] : otherDashboards(membership.localStatus(), at.port));
-  return openDashboard(at, () => ({ ...deps, certificate, others, log }), log);
+  const roots = async (signal: AbortSignal) =>
+    (await control().getCluster(signal, { stale: true })).knownRootsPem ?? '';
+  return openDashboard(at, () => ({ ...deps, certificate, others, roots, log }), log);
 }

@@ -1,28 +1,32 @@
 import type { Socket } from 'node:net';
-import { createServer, type Server } from 'node:tls';
-import type { Caller } from '../../../../shared/access/caller.ts';
+import { createSecureContext, createServer, type SecureContext, type Server } from 'node:tls';
+import { MANAGER_SERVER_NAME } from '../../../../shared/access/api-token.ts';
 import { pageFile } from '../../../../shared/dashboard/io/page-files.ts';
 import type { Log } from '../../../../shared/log.ts';
+import type { TlsIdentity } from '../../../../shared/pki/identity.ts';
 import { EngineServer } from '../../engine/io/server.ts';
+import type { Http2Handler } from '../../http/io/http2.ts';
 import { type DashboardDeps, dashboardDispatch } from '../dispatch.ts';
+import {
+  identifyByToken,
+  type TokenApiDeps,
+  underEnginePrefix,
+  withTokenApi,
+} from '../token-api.ts';
 import type { CertificateSource, ServerCredentials } from './certificate.ts';
 
 export type DashboardServerOptions = Omit<DashboardDeps, 'file'> &
-  Readonly<{ certificate: CertificateSource; log: Log }>;
+  TokenApiDeps &
+  Readonly<{
+    certificate: CertificateSource;
+    /** Returns the certificate of this node, or undefined if it is in no cluster. */
+    nodeIdentity: () => TlsIdentity | undefined;
+    http2?: Http2Handler;
+    log: Log;
+  }>;
 
 /** A client that has not completed the TLS handshake within this time is disconnected. */
 const HANDSHAKE_TIMEOUT_MS = 10_000;
-
-/** The caller for unauthenticated requests. Its scope matches nothing. */
-const VISITOR: Caller = {
-  name: '',
-  role: 'viewer',
-  scope: [{ prefixes: [], labels: [] }],
-  mayUseHosts: false,
-  way: 'session',
-  credentialId: '',
-  from: '',
-};
 
 /** Terminates TLS and passes connections to an HTTP server with the same limits as the Engine API. */
 export class DashboardServer {
@@ -30,13 +34,16 @@ export class DashboardServer {
   readonly #http: EngineServer;
   readonly #tls: Server;
   #credentials: ServerCredentials | undefined;
+  readonly #nodeContexts = new WeakMap<TlsIdentity, SecureContext>();
 
   constructor(options: DashboardServerOptions) {
     this.#options = options;
-    const { log, clock } = options;
-    this.#http = new EngineServer(dashboardDispatch({ ...options, file: pageFile }), {
+    const { authenticator, http2, log, clock } = options;
+    const dashboard = dashboardDispatch({ ...options, file: pageFile });
+    this.#http = new EngineServer(withTokenApi(dashboard, options), {
       socketPath: '', // Unused, because connections are passed to accept().
-      identify: ({ address }) => ({ ...VISITOR, from: address }),
+      identify: identifyByToken(authenticator),
+      ...(http2 && { http2: underEnginePrefix(http2) }),
       log,
       clock,
     });
@@ -45,8 +52,14 @@ export class DashboardServer {
         handshakeTimeout: HANDSHAKE_TIMEOUT_MS,
         minVersion: 'TLSv1.2',
         ALPNProtocols: ['http/1.1'],
+        SNICallback: (name, use) =>
+          use(null, name === MANAGER_SERVER_NAME ? this.#nodeContext() : undefined),
       },
-      (socket) => this.#http.accept(socket),
+      (socket) => {
+        // An attached client closes its input and continues to read the output.
+        socket.allowHalfOpen = true;
+        this.#http.accept(socket);
+      },
     );
     this.#tls.on('tlsClientError', (error, { remoteAddress }) =>
       log.debug('dashboard TLS handshake failed', { remoteAddress, error: error.message }),
@@ -65,5 +78,19 @@ export class DashboardServer {
 
   close(): Promise<void> {
     return this.#http.close();
+  }
+
+  /**
+   * Returns the node certificate for clients whose token pins the cluster's root. The dashboard's own certificate would
+   * not identify a manager, because the root also issues certificates for the host names of every operator's routes.
+   */
+  #nodeContext(): SecureContext | undefined {
+    const identity = this.#options.nodeIdentity();
+    if (identity === undefined) return undefined;
+    const context =
+      this.#nodeContexts.get(identity) ??
+      createSecureContext({ cert: identity.certificatePem, key: identity.keyPem });
+    this.#nodeContexts.set(identity, context);
+    return context;
   }
 }

@@ -31,6 +31,7 @@ import { nodeRoutes } from './nodes.ts';
 import { pluginRoutes } from './plugins.ts';
 import { portRoutes } from './ports.ts';
 import { pruneRoutes } from './prune.ts';
+import { serviceImageRoutes } from './service-images.ts';
 import { serviceRoutes } from './services.ts';
 import { signatureRoutes } from './signatures.ts';
 import { statsRoutes } from './stats.ts';
@@ -81,6 +82,7 @@ export function engineRoutes(deps: EngineDeps): Route[] {
     ...buildkitRoutes,
     ...pruneRoutes(deps),
     ...imageRoutes(deps),
+    ...serviceImageRoutes(deps),
     ...signatureRoutes(deps),
     ...volumeRoutes(deps),
     ...clusterVolumeRoutes(deps),

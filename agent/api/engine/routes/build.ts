@@ -3,7 +3,13 @@ import { StatusResponse } from '../../../../shared/gen/buildkit/control.ts';
 import type { FetchedContext } from '../../../builder/context/types.ts';
 import { BuildError } from '../../../builder/errors.ts';
 import { parseErrorAt } from '../../../builder/language/source.ts';
-import type { BuildEvent, Builder, BuildRequest, ClientSecrets } from '../../../builder/types.ts';
+import type {
+  BuildEvent,
+  Builder,
+  BuildRequest,
+  ClientSecrets,
+  PruneRequest,
+} from '../../../builder/types.ts';
 import { publishBuilt } from '../../../containers/events/image-events.ts';
 import { ProgressLog } from '../../buildkit/progress-log.ts';
 import { type Call, empty, HttpError, json, notSupported, type Reply } from '../../http/http.ts';
@@ -19,11 +25,28 @@ import { line, progress } from './progress.ts';
 
 export type BuildDeps = Pick<
   EngineDeps,
-  'builder' | 'contexts' | 'sessions' | 'sessionInputs' | 'events' | 'disk' | 'clock' | 'log'
+  | 'builder'
+  | 'contexts'
+  | 'contextChunks'
+  | 'sessions'
+  | 'sessionInputs'
+  | 'events'
+  | 'disk'
+  | 'clock'
+  | 'log'
 >;
 
 /** One call of `POST /build`. */
-type Job = Readonly<{ builder: Builder; query: BuildQuery; call: Call; signal: AbortSignal }>;
+type Job = Readonly<{
+  builder: Builder;
+  query: BuildQuery;
+  call: Pick<Call, 'body' | 'headers'>;
+  signal: AbortSignal;
+  /** See `BuildRequest.owner`. */
+  owner?: string | undefined;
+  /** Runs after a successful build, and returns the `aux` field of the last line of the output. */
+  onBuilt?: (imageId: string) => Promise<object>;
+}>;
 type OnEvent = (event: BuildEvent) => void;
 type Inputs = Readonly<{ request: BuildRequest; close: () => Promise<void> }>;
 
@@ -68,7 +91,11 @@ async function build(
 }
 
 /** Runs a build with classic text output, from which clients parse the image id. */
-function classicOutput(deps: BuildDeps, job: Job, onEnd: () => void): AsyncIterable<string> {
+export function classicOutput(
+  deps: BuildDeps,
+  job: Job,
+  onEnd?: () => void,
+): AsyncIterable<string> {
   const { names, isQuiet } = job.query;
   const lines = new OutputLines();
   const steps = new StepLines();
@@ -85,6 +112,7 @@ function classicOutput(deps: BuildDeps, job: Job, onEnd: () => void): AsyncItera
       const imageId = await buildAndTag(deps, job, (event) => emit(steps.on(event)));
       emit(steps.end(imageId, names));
       if (isQuiet) lines.write(line({ stream: `${imageId}\n` }));
+      if (job.onBuilt) lines.write(line({ aux: await job.onBuilt(imageId) }));
       lines.end();
     } catch (error) {
       emit(steps.fail());
@@ -92,7 +120,7 @@ function classicOutput(deps: BuildDeps, job: Job, onEnd: () => void): AsyncItera
       if (isQuiet) for await (const each of shown) lines.write(each);
       lines.fail(error);
     } finally {
-      onEnd();
+      onEnd?.();
     }
   };
   void work();
@@ -120,10 +148,10 @@ async function* buildWithTrace(
 
 /** Builds and tags the image. Returns its id. */
 async function buildAndTag(deps: BuildDeps, job: Job, onEvent: OnEvent): Promise<string> {
-  const { builder, query, signal } = job;
+  const { builder, query, owner, signal } = job;
   const { request, close } = await inputsOf(deps, job, onEvent);
   try {
-    const built = await builder.build(request, onEvent, signal).catch(throwWithLine);
+    const built = await builder.build({ ...request, owner }, onEvent, signal).catch(throwWithLine);
     try {
       const { imageId } = await built.store(query.names, onEvent, signal);
       publishBuilt(deps.events, imageId, query.names);
@@ -245,7 +273,7 @@ async function dockerfileIn(
 }
 
 /** Returns the registry credentials from the request's headers. Secrets and SSH agents require a session. */
-function secretsOf({ headers }: Call): ClientSecrets {
+function secretsOf({ headers }: Job['call']): ClientSecrets {
   const auths = registryAuths(headers['x-registry-config']);
   return {
     secret: async () => undefined,
@@ -257,8 +285,22 @@ function secretsOf({ headers }: Call): ClientSecrets {
 async function prune(deps: BuildDeps, call: Call): Promise<Reply> {
   const request = parsePruneQuery(call.query, deps.clock.now());
   const removed = (request && (await deps.builder?.prune(request))) ?? [];
+  // Chunks have no cache records, so only a request without limits removes them.
+  if (request !== undefined && isUnlimited(request)) await deps.contextChunks.clear();
   const bytes = removed.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
   const attributes = { reclaimed: String(bytes) };
   deps.events.publish({ type: 'builder', action: 'prune', actorId: '', attributes });
   return json({ CachesDeleted: removed.map(({ id }) => id), SpaceReclaimed: bytes });
+}
+
+function isUnlimited({
+  keepBytes,
+  mostBytes,
+  freeBytes,
+  unusedSinceMs,
+  filters,
+}: PruneRequest): boolean {
+  return (
+    !(keepBytes || mostBytes || freeBytes || unusedSinceMs) && Object.keys(filters).length === 0
+  );
 }

@@ -318,7 +318,7 @@ export function publishRemoved(
   }
 }
 
-function publishImageEvent(
+export function publishImageEvent(
   deps: Pick<EngineDeps, 'events'>,
   action: string,
   image: Image,

@@ -78,7 +78,7 @@ export class BuildSteps implements Steps {
   }
 
   async key(step: Step, work: Inputs): Promise<StepKey> {
-    return stepKey(work.base.id, await this.#inputs(step, work));
+    return stepKey(work.base.id, await this.#inputs(step, work), work.request.owner);
   }
 
   async find(step: Step, key: StepKey, work: StepWork): Promise<Files | undefined> {

@@ -490,6 +490,8 @@ export interface ClusterInfo {
   /** Digests of the trusted root and of the signing root. They differ during a rotation. */
   rootDigest: string;
   signingRootDigest: string;
+  /** The current root, followed by the root that replaces it and the retained former roots. */
+  knownRootsPem?: string | undefined;
 }
 
 export interface UpdateClusterRequest {
@@ -4755,6 +4757,7 @@ function createBaseClusterInfo(): ClusterInfo {
     leaderId: "",
     rootDigest: "",
     signingRootDigest: "",
+    knownRootsPem: undefined,
   };
 }
 
@@ -4783,6 +4786,9 @@ export const ClusterInfo: MessageFns<ClusterInfo> = {
     }
     if (message.signingRootDigest !== "") {
       writer.uint32(66).string(message.signingRootDigest);
+    }
+    if (message.knownRootsPem !== undefined) {
+      writer.uint32(74).string(message.knownRootsPem);
     }
     return writer;
   },
@@ -4864,6 +4870,14 @@ export const ClusterInfo: MessageFns<ClusterInfo> = {
             message.signingRootDigest = reader.string();
             continue;
           }
+          case 9: {
+            if (tag !== 74) {
+              break;
+            }
+
+            message.knownRootsPem = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -4891,6 +4905,7 @@ export const ClusterInfo: MessageFns<ClusterInfo> = {
     message.leaderId = object.leaderId ?? "";
     message.rootDigest = object.rootDigest ?? "";
     message.signingRootDigest = object.signingRootDigest ?? "";
+    message.knownRootsPem = object.knownRootsPem ?? undefined;
     return message;
   },
 };

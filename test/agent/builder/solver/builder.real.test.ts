@@ -331,6 +331,39 @@ test.serial(
   },
 );
 
+test.serial('builds with different owners share no images, steps or cache mounts', async (t) => {
+  const { host: address, stop } = await startDockerRegistry();
+  t.teardown(stop);
+  const base = `${address}/box:1`;
+  await host.images.tag('box:1', base);
+  await host.images.push(base, { onProgress: () => undefined, signal: soon() });
+  await host.images.remove(base, { force: false, inUse: () => undefined });
+  const dockerfile = `FROM ${base}
+    ARG ROUND
+    RUN --mount=type=cache,target=/cache echo -n x >> /cache/runs; cat /cache/runs`;
+  const ids = new Set<string>();
+  const outputOf = async (owner: string | undefined, ROUND = '1') => {
+    const { output, imageId } = await build(dockerfile, { owner, args: { ROUND } }, []);
+    ids.add(imageId);
+    return output;
+  };
+  t.is(await outputOf('shop'), 'x');
+  t.is(await outputOf('shop'), '', 'the step is cached');
+  t.is(await outputOf('blog'), 'x');
+  t.is(await outputOf('shop', '2'), 'xx');
+
+  // The host has this image, but its registry does not.
+  const local = `${address}/local:1`;
+  await host.images.tag('box:1', local);
+  for (const text of [`FROM ${local}`, `FROM scratch\nCOPY --from=${local} / /`]) {
+    await t.throwsAsync(build(text, { owner: 'shop' }), { code: 'not-found' });
+  }
+  const { tags } = await host.images.get('box:1');
+  for (const name of [...ids, ...tags.filter((tag) => tag !== 'box:1')]) {
+    await host.images.remove(name, { force: false, inUse: () => undefined });
+  }
+});
+
 test.serial('the steps of all stages are restored from a registry cache', async (t) => {
   const { host: address, stop } = await startDockerRegistry();
   t.teardown(stop);

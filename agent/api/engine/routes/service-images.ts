@@ -1,0 +1,114 @@
+// Builds and uploads of the images of services. Unlike Docker's routes, these transfer only what the host lacks, choose the
+// image's tag, and are open to operators without the hosts permission.
+import {
+  BUILD_PATH,
+  CHUNKS_PATH,
+  type ContentListJson,
+  LOAD_PATH,
+  MISSING_PATH,
+  type ServiceImageJson,
+} from '../../../../shared/docker/api/service-images.ts';
+import { ShoalError } from '../../../../shared/errors.ts';
+import { exact, texts } from '../../../../shared/json/codec.ts';
+import { denied } from '../../../builder/confinement.ts';
+import { contextArchive, framedChunks } from '../../../builder/context/io/chunked-context.ts';
+import { decompressed } from '../../../image/io/decompress.ts';
+import { contentName, ownedRepository, ownerOf } from '../../../image/owner.ts';
+import type { StoredImage } from '../../../image/types.ts';
+import { type Call, empty, HttpError, json, notSupported, type Reply } from '../../http/http.ts';
+import type { Route } from '../../http/router.ts';
+import { parseBuildQuery } from '../build/query.ts';
+import type { EngineDeps } from '../deps.ts';
+import { primed } from '../streams/primed.ts';
+import { type BuildDeps, classicOutput } from './build.ts';
+import { publishImageEvent } from './images.ts';
+import { progress } from './progress.ts';
+
+type Deps = BuildDeps & Pick<EngineDeps, 'images'>;
+
+/** Parameters of `POST /build` that would name other images, or join the builds and sessions of other clients. */
+const UNSUPPORTED_PARAMETERS = ['t', 'session', 'buildid', 'version'];
+
+export const contentList = exact<{ layers: string[]; chunks: string[] }>({
+  layers: ['Layers', texts],
+  chunks: ['Chunks', texts],
+});
+
+export const chunkedContext = exact<{ index: string[]; data: string[] }>({
+  index: ['Index', texts],
+  data: ['Data', texts],
+});
+
+export function serviceImageRoutes(deps: Deps): Route[] {
+  return [
+    [`POST ${MISSING_PATH}`, (call) => missing(deps, call)],
+    [`POST ${CHUNKS_PATH}`, (call) => storeChunks(deps, call)],
+    [`POST ${BUILD_PATH}`, (call) => build(deps, call)],
+    [`POST ${LOAD_PATH}`, (call) => load(deps, call)],
+  ];
+}
+
+async function missing({ images, contextChunks }: Deps, call: Call): Promise<Reply> {
+  const { layers, chunks } = contentList.decode(await call.json(), '');
+  const owner = ownerOf(call.caller);
+  return json({
+    Layers: await images.missingLayers(layers, owner),
+    Chunks: await contextChunks.missing(chunks, owner),
+  } satisfies ContentListJson);
+}
+
+async function storeChunks({ contextChunks }: Deps, call: Call): Promise<Reply> {
+  await contextChunks.store(framedChunks(decompressed(call.body())), ownerOf(call.caller));
+  return empty(204);
+}
+
+async function build(deps: Deps, call: Call): Promise<Reply> {
+  const { builder, images } = deps;
+  const { headers, signal } = call;
+  if (builder === undefined) throw notSupported('building images');
+  const unsupported = UNSUPPORTED_PARAMETERS.find((name) => call.query.has(name));
+  if (unsupported !== undefined) {
+    throw new HttpError(400, `parameter ${unsupported} is only supported by POST /build`);
+  }
+  const query = parseBuildQuery(call.query);
+  const owner = ownerOf(call.caller);
+  if (owner !== undefined && query.remote !== '') throw denied('building from a URL');
+  const repository = repositoryOf(call);
+  const onBuilt = async (id: string) => {
+    const name = contentName(repository, id);
+    await images.tag(id, name);
+    publishImageEvent(deps, 'tag', await images.get(name), name);
+    return imageJson(deps, { id, name });
+  };
+  const body = await archiveOf(deps, call);
+  const job = { builder, query, call: { headers, body }, signal, owner, onBuilt };
+  return progress(await primed(classicOutput(deps, job)), deps.disk);
+}
+
+/** Returns the build context. The request's body is either a list of stored chunks or the archive itself. */
+async function archiveOf({ contextChunks }: Deps, call: Call): Promise<Call['body']> {
+  if (!call.headers['content-type']?.startsWith('application/json')) return call.body;
+  const { index, data } = chunkedContext.decode(await call.json(), '');
+  const owner = ownerOf(call.caller);
+  return () => contextArchive(contextChunks.read(index, owner), contextChunks.read(data, owner));
+}
+
+async function load(deps: Deps, call: Call): Promise<Reply> {
+  const { images } = deps;
+  const owner = ownerOf(call.caller);
+  const stored = await images.upload(call.body(), repositoryOf(call), owner, call.signal);
+  publishImageEvent(deps, 'load', await images.get(stored.name), stored.name);
+  return json(await imageJson(deps, stored));
+}
+
+function repositoryOf({ query, caller }: Call): string {
+  const repository = query.get('repo') ?? '';
+  if (repository === '') throw new HttpError(400, 'repo is required');
+  return ownedRepository(ownerOf(caller), repository);
+}
+
+async function imageJson({ images }: Deps, { id, name }: StoredImage): Promise<ServiceImageJson> {
+  const found = await images.named(name);
+  if (found === undefined) throw new ShoalError('not-found', `image ${name} was just removed`);
+  return { ID: id, Reference: `${name}@${found.digest}` };
+}

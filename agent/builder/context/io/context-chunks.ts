@@ -1,0 +1,129 @@
+import { randomUUID } from 'node:crypto';
+import {
+  mkdir,
+  readdir,
+  readFile,
+  rename,
+  rm,
+  stat,
+  statfs,
+  utimes,
+  writeFile,
+} from 'node:fs/promises';
+import { join } from 'node:path';
+import type { Clock } from '../../../../shared/clock.ts';
+import { ShoalError } from '../../../../shared/errors.ts';
+import { sha256 } from '../../../image/io/digest.ts';
+
+const DIGEST = /^sha256:([0-9a-f]{64})$/;
+const HOUR_MS = 3_600_000;
+/** A chunk that was used within this time is never evicted, because its build may not have started yet. */
+const IN_USE_MS = HOUR_MS;
+const UNUSED_MS = 30 * 24 * HOUR_MS;
+/** Fraction of the disk above which the least recently used chunks are evicted. */
+const MAX_DISK_RATIO = 0.02;
+/** Fraction of the disk that must remain free. */
+const MIN_FREE_RATIO = 0.02;
+
+/**
+ * Caches the chunks of build contexts, so that a client uploads only those that changed. Each owner has its own chunks.
+ * Files are not synced. A chunk that a power loss damaged fails its digest check, and the client uploads it again.
+ */
+export class ContextChunks {
+  readonly #directory: string;
+  readonly #clock: Pick<Clock, 'now'>;
+  #evictedAtMs = Number.NEGATIVE_INFINITY;
+
+  constructor(directory: string, clock: Pick<Clock, 'now'>) {
+    this.#directory = directory;
+    this.#clock = clock;
+  }
+
+  /** Returns the digests that are not stored, and marks the other chunks as used. */
+  async missing(digests: readonly string[], owner: string | undefined): Promise<string[]> {
+    const missing: string[] = [];
+    const now = new Date(this.#clock.now());
+    for (const digest of new Set(digests)) {
+      const isStored = (await this.#readIntact(digest, owner)) !== undefined;
+      if (isStored) await ifExists(utimes(this.#pathOf(digest, owner), now, now));
+      else missing.push(digest);
+    }
+    return missing;
+  }
+
+  /** Stores chunks under their digests. Throws `resource-exhausted` if the disk is nearly full. */
+  async store(chunks: AsyncIterable<Uint8Array>, owner: string | undefined): Promise<void> {
+    await mkdir(this.#directory, { recursive: true, mode: 0o700 });
+    await this.#evict();
+    for await (const chunk of chunks) {
+      const { blocks, bavail, files, ffree } = await statfs(this.#directory);
+      if (bavail < blocks * MIN_FREE_RATIO || ffree < files * MIN_FREE_RATIO) {
+        const message = `not enough disk space for the build context in ${this.#directory}`;
+        throw new ShoalError('resource-exhausted', message);
+      }
+      const temporary = join(this.#directory, `new-${randomUUID()}`);
+      await writeFile(temporary, chunk, { mode: 0o600 });
+      await rename(temporary, this.#pathOf(sha256(chunk), owner));
+    }
+  }
+
+  /** Yields the chunks in order. Throws `failed-precondition` if one is missing. */
+  async *read(digests: readonly string[], owner: string | undefined): AsyncGenerator<Uint8Array> {
+    for (const digest of digests) {
+      const chunk = await this.#readIntact(digest, owner);
+      if (chunk === undefined) {
+        const message = `chunk ${digest} of the build context is not stored: retry the build`;
+        throw new ShoalError('failed-precondition', message);
+      }
+      yield chunk;
+    }
+  }
+
+  /** Removes all chunks. */
+  clear(): Promise<void> {
+    return rm(this.#directory, { recursive: true, force: true, maxRetries: 3 });
+  }
+
+  async #readIntact(digest: string, owner: string | undefined): Promise<Uint8Array | undefined> {
+    const chunk = await ifExists(readFile(this.#pathOf(digest, owner)));
+    return chunk !== undefined && sha256(chunk) === digest ? chunk : undefined;
+  }
+
+  #pathOf(digest: string, owner = 'host'): string {
+    const hex = DIGEST.exec(digest)?.[1];
+    if (hex === undefined) {
+      throw new ShoalError(
+        'invalid-argument',
+        'invalid chunk digest: expected sha256:<64 hex digits>',
+      );
+    }
+    return join(this.#directory, `${owner}-${hex}`);
+  }
+
+  /** Removes old chunks, at most once an hour. */
+  async #evict(): Promise<void> {
+    const nowMs = this.#clock.now();
+    if (Math.abs(nowMs - this.#evictedAtMs) < HOUR_MS) return;
+    this.#evictedAtMs = nowMs;
+    const files: { path: string; size: number; ageMs: number }[] = [];
+    for (const name of await readdir(this.#directory)) {
+      const path = join(this.#directory, name);
+      const file = await ifExists(stat(path));
+      if (file !== undefined) files.push({ path, size: file.size, ageMs: nowMs - file.mtimeMs });
+    }
+    const { blocks, bsize } = await statfs(this.#directory);
+    let leftBytes = blocks * bsize * MAX_DISK_RATIO;
+    for (const { path, size, ageMs } of files.sort((a, b) => a.ageMs - b.ageMs)) {
+      leftBytes -= size;
+      if (ageMs > (leftBytes < 0 ? IN_USE_MS : UNUSED_MS)) await rm(path, { force: true });
+    }
+  }
+}
+
+/** Returns undefined if the file of an operation does not exist. */
+function ifExists<T>(operation: Promise<T>): Promise<T | undefined> {
+  return operation.catch((error: NodeJS.ErrnoException) => {
+    if (error.code === 'ENOENT') return undefined;
+    throw error;
+  });
+}

@@ -1,0 +1,36 @@
+import { stat } from 'node:fs/promises';
+import { Readable } from 'node:stream';
+import {
+  CONFIG_FILE,
+  type ContentListJson,
+  LOAD_PATH,
+  MISSING_PATH,
+  type ServiceImageJson,
+} from '../../../shared/docker/api/service-images.ts';
+import type { Engine } from '../../engine/io/engine.ts';
+import { addEntry, tarOf } from '../../files/io/tar-entry.ts';
+import { printNote } from '../../output/io/output.ts';
+import type { SavedImage } from './saved-image.ts';
+import { UploadMeter } from './upload-meter.ts';
+
+/** Uploads the configuration of an image and the layers that the daemon lacks. Returns the image's reference. */
+export async function uploadImage(
+  engine: Engine,
+  repository: string,
+  { config, layers }: SavedImage,
+): Promise<string> {
+  const wanted = { Layers: [...layers.keys()] };
+  const { Layers: missing } = await engine.post<ContentListJson>(MISSING_PATH, wanted);
+  const tar = tarOf(async (archive) => {
+    archive.entry({ name: CONFIG_FILE }, config);
+    for (const [diffId, path] of layers) {
+      if (missing.includes(diffId)) await addEntry(archive, diffId, path, await stat(path));
+    }
+  });
+  const meter = new UploadMeter(`${missing.length} of ${layers.size} layers of ${repository}`);
+  const path = `${LOAD_PATH}?${new URLSearchParams({ repo: repository })}`;
+  const response = await engine.upload(path, Readable.from(meter.compressed(tar)));
+  if (missing.length > 0) meter.report();
+  else printNote(`No layers to upload for ${repository}\n`);
+  return (JSON.parse(response) as ServiceImageJson).Reference;
+}

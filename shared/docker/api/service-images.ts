@@ -1,0 +1,35 @@
+// The routes with which clients build and upload the images of services. Docker has no equivalent.
+
+export const MISSING_PATH = '/service-images/missing';
+export const CHUNKS_PATH = '/service-images/chunks';
+export const BUILD_PATH = '/service-images/build';
+export const LOAD_PATH = '/service-images/load';
+
+/** The diff IDs of layers and the digests of context chunks that a client asks for, or that the host lacks. */
+export type ContentListJson = Readonly<{ Layers: readonly string[]; Chunks: readonly string[] }>;
+
+/**
+ * A build context that consists of stored chunks. The chunks of `Index` form one `ContextEntry` per line. The chunks of
+ * `Data` form the contents of the files in the same order.
+ */
+export type ChunkedContextJson = Readonly<{ Index: readonly string[]; Data: readonly string[] }>;
+
+/** The tar header of a file in a build context. `mtime` is in seconds. */
+export type ContextEntry = readonly [
+  name: string,
+  type: 'file' | 'directory' | 'symlink',
+  mode: number,
+  mtime: number,
+  size: number,
+  linkname: string,
+];
+
+export const MAX_CHUNK_BYTES = 128 * 1024;
+/** Maximum number of chunks in a context, so that their digests fit into a JSON request. */
+export const MAX_CHUNKS = 50_000;
+
+/** Name of the image configuration in the archive of `LOAD_PATH`. The other files are layers, and can have any name. */
+export const CONFIG_FILE = 'config.json';
+
+/** A built or uploaded image. `Reference` has a tag and a digest. */
+export type ServiceImageJson = Readonly<{ ID: string; Reference: string }>;

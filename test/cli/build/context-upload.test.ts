@@ -1,0 +1,70 @@
+// Uploads build contexts in chunks to the real Engine API, with a fake builder that records the unpacked files.
+import { execFileSync } from 'node:child_process';
+import { hash } from 'node:crypto';
+import {
+  appendFileSync,
+  mkdirSync,
+  readdirSync,
+  symlinkSync,
+  utimesSync,
+  writeFileSync,
+} from 'node:fs';
+import { join } from 'node:path';
+import test from 'ava';
+import { buildOptions } from '../../../cli/build/build-options.ts';
+import { serviceBuilder } from '../../../cli/build/io/service-builder.ts';
+import { Engine } from '../../../cli/engine/io/engine.ts';
+import { EngineHost } from '../../support/engine-host.ts';
+import { BUILT_ID } from '../../support/fake-builder.ts';
+import { imageFixture } from '../../support/fake-host.ts';
+
+/** Lists the type, mode, modification time and content of each file. */
+function describe(directory: string): string {
+  const script = `find . -mindepth 1 -printf '%p %y %m %l\\n' -type f -printf '%p %Ts\\n' -exec sha256sum {} + | sort`;
+  return execFileSync('sh', ['-c', script], { cwd: directory, encoding: 'utf8' });
+}
+
+test('the builder receives the exact context, and only changed chunks are uploaded', async (t) => {
+  const host = await EngineHost.start();
+  t.teardown(() => host.close());
+  host.images.images.set(BUILT_ID, imageFixture({ id: BUILT_ID, tags: [] }));
+  let received = '';
+  host.builder.work = async ({ context }, _, signal) => {
+    received = describe((await context?.directory(['.'], signal)) ?? '');
+  };
+  const directory = join(host.folder, 'project');
+  const deep = join(directory, 'ü'.repeat(100), 'd'.repeat(200));
+  mkdirSync(deep, { recursive: true });
+  writeFileSync(join(directory, 'Dockerfile'), 'FROM scratch\n');
+  writeFileSync(join(directory, 'a.sh'), 'echo\n', { mode: 0o755 });
+  writeFileSync(join(directory, 'empty\nname'), '');
+  writeFileSync(
+    join(deep, 'large'),
+    hash('shake128', 'x', { outputEncoding: 'buffer', outputLength: 1e6 }),
+  );
+  symlinkSync('/nowhere', join(directory, 'link'));
+  const engine = new Engine(`unix://${host.socketPath}`);
+  const stored = () => readdirSync(join(host.folder, 'chunks')).length;
+  const build = async () => {
+    t.regex(
+      await serviceBuilder(engine)('web', buildOptions(directory, {})),
+      /^web:(ab){6}@sha256:/,
+    );
+    t.is(received, describe(directory));
+  };
+
+  await build();
+  const first = stored();
+  await build();
+  t.is(stored(), first);
+  utimesSync(join(deep, 'large'), 1e9, 1e9);
+  await build();
+  t.is(stored(), first + 1, 'only the index is new');
+  appendFileSync(join(directory, 'a.sh'), 'echo more\n');
+  await build();
+  t.is(stored(), first + 3);
+
+  await engine.post('/build/prune');
+  t.throws(stored, { code: 'ENOENT' });
+  await build();
+});
