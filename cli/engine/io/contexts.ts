@@ -9,7 +9,7 @@ import { replaceFile } from '../../../shared/io/replace-file.ts';
 
 /** The name that selects no stored context. */
 export const DEFAULT_CONTEXT = 'default';
-const MANAGERS_KEY = 'shoal.managers';
+const MANAGERS_KEY = 'ShoalManagers';
 const NAME = /^[a-zA-Z0-9][a-zA-Z0-9_.+-]+$/;
 
 export type Context = Readonly<{
