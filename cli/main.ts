@@ -1,6 +1,4 @@
 import { UnknownFlagError, UsageError } from './command-line/arguments.ts';
-import { readCommandLine } from './command-line/io/command-line.ts';
-import { COMMANDS } from './commands/all.ts';
 import { errorText } from './files/io/file-error.ts';
 import { printText, warn } from './output/io/output.ts';
 
@@ -9,6 +7,9 @@ const ENDED_BY_SIGPIPE = 141;
 async function run(args: readonly string[]): Promise<void> {
   // The relay is not for users, so the help does not list it.
   if (args[0] === 'relay') return (await import('./engine/io/relay.ts')).runRelay(args.slice(1));
+  // Imported lazily, because every remote command waits for the relay to start.
+  const { readCommandLine } = await import('./command-line/io/command-line.ts');
+  const { COMMANDS } = await import('./commands/all.ts');
   const request = readCommandLine(args, COMMANDS);
   if (request.kind === 'print') {
     printText(request.text);

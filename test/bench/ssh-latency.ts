@@ -23,7 +23,9 @@ function forwardDelayed(from: Socket, to: Socket): void {
 }
 
 // Without a current build, `shoal` would run the sources, which start more slowly than the installed package.
-await run('bash', ['-c', '. deploy/common.sh && need_node && find_build && update_build'], { cwd: ROOT });
+await run('bash', ['-c', '. deploy/common.sh && need_node && find_build && update_build'], {
+  cwd: ROOT,
+});
 const [, , given] = process.argv;
 const host = given === undefined ? await EngineHost.start() : undefined;
 const fixture = await SshFixture.create();

@@ -1,21 +1,9 @@
 // `shoal relay`, the server side of `ssh://` addresses. See `relay-protocol.ts`.
 import { spawnSync } from 'node:child_process';
-import { once } from 'node:events';
-import { performServerHandshake, type ServerHttp2Stream } from 'node:http2';
-import { connect } from 'node:net';
-import { Duplex } from 'node:stream';
 import { messageOf } from '../../../shared/errors.ts';
-import {
-  markerLine,
-  SESSION_MEMORY_MEGABYTES,
-  SESSION_WINDOW_BYTES,
-  STREAM_WINDOW_BYTES,
-} from '../relay-protocol.ts';
+import { markerLine } from '../relay-protocol.ts';
 import { DEFAULT_SOCKET } from './connection.ts';
 import { pingDaemon } from './ping.ts';
-
-/** The client is authenticated, so the limit that protects public servers from stream resets is lifted. */
-const MAX_STREAM_RESETS = 1_000_000;
 
 /** Relays connections from the standard streams to a daemon's socket, and exits when the input ends. `args` is `[SOCKET]`. */
 export async function runRelay(args: readonly string[]): Promise<void> {
@@ -35,36 +23,9 @@ export async function runRelay(args: readonly string[]): Promise<void> {
     throw new Error(`cannot connect to ${socketPath} on the server: ${reason}`, { cause: error });
   }
   process.stdout.write(markerLine(swarmState));
-  const streams = Duplex.from({ readable: process.stdin, writable: process.stdout });
-  const session = performServerHandshake(streams, {
-    settings: { initialWindowSize: STREAM_WINDOW_BYTES },
-    maxSessionMemory: SESSION_MEMORY_MEGABYTES,
-    streamResetBurst: MAX_STREAM_RESETS,
-    streamResetRate: MAX_STREAM_RESETS,
-  });
-  session.setLocalWindowSize(SESSION_WINDOW_BYTES);
-  session.on('stream', async (stream: ServerHttp2Stream, headers) => {
-    stream.on('error', () => undefined); // The client can reset a stream at any time.
-    if (headers[':method'] === 'CONNECT') relayStream(stream, socketPath);
-    else await (await import('./relay-backups.ts')).serveBackups(stream, headers[':path'] ?? '');
-  });
-  await Promise.race([once(process.stdin, 'end'), once(session, 'close')]);
-  process.exit(); // Closes the connections to the daemon that are still open.
-}
-
-function relayStream(stream: ServerHttp2Stream, path: string): void {
-  const socket = connect({ path, allowHalfOpen: true });
-  stream.respond({ ':status': 200 });
-  stream.pipe(socket).pipe(stream);
-  socket.on('error', (error) => {
-    // If the daemon has finished its response, deliver all of it and discard the remaining input.
-    if (socket.readableEnded) stream.resume();
-    else stream.destroy(error);
-  });
-  stream.once('close', () => {
-    // After a regular close, the socket still has to write the rest of the input.
-    if (stream.rstCode !== 0 || !socket.readableEnded) socket.destroy();
-  });
+  // Load HTTP/2 while the marker travels to the client.
+  const { serveSession } = await import('./relay-session.ts');
+  await serveSession(socketPath);
 }
 
 /** Runs the relay as root, for a user who has no access to the socket but can use sudo without a password. */

@@ -44,6 +44,8 @@ test.before(async () => {
     const path = request.url?.replace('/v1.44', '') ?? '';
     received.push(path);
     if (path === '/endless') response.write('first line\n');
+    else if (path === '/cluster/backup-schedule')
+      response.end(JSON.stringify({ Target: '/run/test-server' }));
     else if (path === '/reject') response.writeHead(403).end('{"message":"not allowed"}');
     else if (path !== '/silent') response.setHeader('swarm', 'active/worker').end(`"${path}"`);
   });
@@ -244,6 +246,11 @@ test.serial("the relay serves the server's backups and no other files", async (t
   t.true((await buffer(await engine.serverBackups(directory, name))).equals(data));
   await t.throwsAsync(engine.serverBackups(directory, 'notes.txt'), { message: /not a backup/ });
   await t.throwsAsync(engine.serverBackups('/missing'), { message: /on the server: ENOENT/ });
+
+  // The directory of the schedule exists only on the server.
+  await sshd.shell(`cp ${directory}/${name} /run/test-server/`);
+  const { stdout } = await shoal('-H', address('root', scriptedSocket), 'backup', 'ls').done;
+  t.true(stdout.includes(name));
 });
 
 test.serial('the docker CLI reaches the cluster through a context of shoal', async (t) => {
