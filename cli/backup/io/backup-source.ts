@@ -12,6 +12,7 @@ import { backupsIn } from '../../../shared/backups/io/directory.ts';
 import type { StoredFile } from '../../../shared/backups/names.ts';
 import { checkS3Keys, s3Keys } from '../../../shared/backups/s3-keys.ts';
 import { errorText, listObjects, type S3Query } from '../../../shared/backups/s3-responses.ts';
+import { isWindowsPath } from '../../../shared/compose/paths.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import { BackupSchedule } from '../../../shared/gen/shoal/v1/objects.ts';
 import { readLimited, sendRequest } from '../../../shared/io/http-request.ts';
@@ -48,7 +49,7 @@ export async function openSource(
   server?: Engine,
 ): Promise<SizedBackupSource> {
   const { credentialsFile, caFile, ...settings } = options;
-  const target = backupTarget(BackupSchedule.fromPartial(settings));
+  const target = sourceTarget(BackupSchedule.fromPartial(settings), process.platform === 'win32');
   if (target.kind === 'directory') {
     if (server !== undefined) return serverSource(server, target.path);
     return {
@@ -59,6 +60,14 @@ export async function openSource(
   }
   const ca = caFile === undefined ? undefined : (await inputFile(caFile)).text;
   return s3Source(target, await keysOf(credentialsFile, settings.credentialsProfile), ca);
+}
+
+/** Parses the location of a store. Unlike the target of a schedule, it can be a directory on a Windows client. */
+export function sourceTarget(settings: BackupSchedule, isWindows: boolean): BackupTarget {
+  if (!isWindows || !isWindowsPath(settings.target)) return backupTarget(settings);
+  // Rejects the options that apply only to S3.
+  backupTarget({ ...settings, target: '/' });
+  return { kind: 'directory', path: settings.target };
 }
 
 /** Reads the target directory on the manager that `engine` is connected to. */
