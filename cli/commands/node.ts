@@ -74,7 +74,12 @@ const drain = command({
         );
     }
     if (flags.wait) {
-      await waitForVolumes(engine, ID, withinMs);
+      const blocked = await waitForVolumes(engine, ID, withinMs);
+      if (blocked !== undefined) {
+        throw new Error(
+          `the drain has not finished: ${blocked}. The drain continues when the cause is fixed. To stop the tasks in place instead, use --keep-volumes`,
+        );
+      }
       const now = await engine.get<NodeJson>(`/nodes/${ID}`);
       if (now.Spec.Availability !== 'drain') {
         throw new Error(
@@ -93,7 +98,10 @@ const remove = command({
   takes: 'NODE',
   flags: {
     ...DEADLINE,
-    force: { about: 'Remove the node even if it is down, or if volumes stay on it' },
+    force: {
+      about:
+        'Remove the node even if it is down, if data stays on it, or if its tasks cannot start elsewhere',
+    },
   },
   examples: ['shoal node remove h3', 'shoal node remove root@203.0.113.3'],
   async run({ engine, flags, rest }) {

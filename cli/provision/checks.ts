@@ -2,7 +2,7 @@ import { formatBinarySize } from '../../shared/docker/size.ts';
 import { cidrsOverlap, parseCidr } from '../../shared/model/network/cidr.ts';
 import { isInSubnet, isPublic } from './address.ts';
 import { type Facts, isMember } from './facts.ts';
-import { blockedPorts, type Port, portText } from './firewall.ts';
+import { blockedPorts, type Port, portText, SOURCE_PLACEHOLDER } from './firewall.ts';
 
 /** The checks whose problems `--skip-check` turns into warnings. */
 export const SKIPPABLE = ['distribution', 'clock', 'disk', 'ports', 'firewall', 'network'] as const;
@@ -191,10 +191,19 @@ function firewall(facts: Facts, intent: Intent): Finding[] {
   if (blocked === undefined) return [];
   const { firewall: name, ports: closed, isCertain, command } = blocked;
   const isFatal = isCertain && closed.some((port) => intent.ports.includes(port));
+  const remedy =
+    command === undefined ? 'allow these ports in the input chain' : `run "${command}"`;
+  const restricted = closed.find(({ isUnauthenticated }) => isUnauthenticated);
+  const sources =
+    command === undefined
+      ? ''
+      : `, so repeat its rule with each node's address as ${SOURCE_PLACEHOLDER}`;
   return (isFatal ? problem : warning)(
     'firewall',
     `${name} ${isCertain ? 'blocks' : 'might block'} ${closed.map(portText).join(', ')}`,
-    command === undefined ? 'allow these ports in the input chain' : `run "${command}"`,
+    restricted
+      ? `${remedy}. Only the other nodes must reach ${portText(restricted)}${sources}`
+      : remedy,
   );
 }
 

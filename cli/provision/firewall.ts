@@ -1,6 +1,16 @@
 import type { Facts } from './facts.ts';
 
-export type Port = Readonly<{ port: number; protocol: 'tcp' | 'udp' }>;
+export type Port = Readonly<{
+  port: number;
+  protocol: 'tcp' | 'udp';
+  /** The traffic arrives inside the mesh, so the port must be free but needs no firewall rule. */
+  isTunneled?: boolean;
+  /** The firewall must allow only the other nodes. */
+  isUnauthenticated?: boolean;
+}>;
+
+/** The placeholder in a command for the source that a rule allows. */
+export const SOURCE_PLACEHOLDER = 'NODE_ADDRESS';
 
 export const portText = ({ port, protocol }: Port): string => `${port}/${protocol}`;
 
@@ -24,7 +34,10 @@ export function blockedPorts(
   facts: Pick<Facts, 'ufw' | 'firewalld' | 'hasInputDropPolicy'>,
   needed: readonly Port[],
 ): Blocked | undefined {
-  const blocked = evaluate(facts, needed);
+  const blocked = evaluate(
+    facts,
+    needed.filter(({ isTunneled }) => !isTunneled),
+  );
   return blocked?.ports.length ? blocked : undefined;
 }
 
@@ -43,9 +56,18 @@ function evaluate(
     const ports = without(rules.filter((rule) => rule !== undefined));
     // A rule without a port, such as "Anywhere on eth1", might cover the other nodes.
     const isCertain = !rules.includes(undefined);
-    const commands = [...Map.groupBy(ports, ({ protocol }) => protocol)].map(
-      ([protocol, group]) => `ufw allow ${group.map(({ port }) => port).join(',')}/${protocol}`,
-    );
+    const open = ports.filter(({ isUnauthenticated }) => !isUnauthenticated);
+    const commands = [
+      ...[...Map.groupBy(open, ({ protocol }) => protocol)].map(
+        ([protocol, group]) => `ufw allow ${group.map(({ port }) => port).join(',')}/${protocol}`,
+      ),
+      ...ports
+        .filter(({ isUnauthenticated }) => isUnauthenticated)
+        .map(
+          ({ port, protocol }) =>
+            `ufw allow from ${SOURCE_PLACEHOLDER} to any port ${port} proto ${protocol}`,
+        ),
+    ];
     return { firewall: 'ufw', ports, isCertain, command: commands.join(' && ') };
   }
   if (firewalld !== '') {
@@ -55,7 +77,7 @@ function evaluate(
       );
     const services = words('services').flatMap((name) => `${FIREWALLD_SERVICES[name]}`.split(' '));
     const ports = without([...words('ports'), ...services]);
-    const flags = ports.map((port) => `--add-port=${portText(port)}`).join(' ');
+    const flags = ports.map(firewalldFlag).join(' ');
     return {
       firewall: 'firewalld',
       ports,
@@ -65,6 +87,11 @@ function evaluate(
   }
   if (!hasInputDropPolicy) return undefined;
   return { firewall: 'the packet filter', ports: needed, isCertain: false, command: undefined };
+}
+
+function firewalldFlag(one: Port): string {
+  if (!one.isUnauthenticated) return `--add-port=${portText(one)}`;
+  return `--add-rich-rule='rule family=ipv4 source address=${SOURCE_PLACEHOLDER} port port=${one.port} protocol=${one.protocol} accept'`;
 }
 
 /** `rule` is a list of ports and ranges with an optional protocol, such as `80,7946:7947/tcp`. */

@@ -13,10 +13,11 @@ export function nodePorts(
   hasMesh: boolean,
   vxlanPort = DATA_PATH_PORT,
 ): Port[] {
-  const tcp = isManager ? [CONTROL_PORT, RAFT_PORT, IMAGE_PORT] : [IMAGE_PORT];
-  const udp = hasMesh ? [vxlanPort, MESH_PORT] : [vxlanPort];
-  return [
-    ...tcp.map((port) => ({ port, protocol: 'tcp' as const })),
-    ...udp.map((port) => ({ port, protocol: 'udp' as const })),
+  const managers = isManager ? [CONTROL_PORT, RAFT_PORT] : [];
+  const ports: Port[] = [
+    ...managers.map((port) => ({ port, protocol: 'tcp' as const })),
+    { port: IMAGE_PORT, protocol: 'tcp', isTunneled: hasMesh },
+    { port: vxlanPort, protocol: 'udp', isTunneled: hasMesh, isUnauthenticated: true },
   ];
+  return hasMesh ? [...ports, { port: MESH_PORT, protocol: 'udp' }] : ports;
 }

@@ -1,7 +1,20 @@
-import type { NodeJson } from '../../shared/docker/api/swarm.ts';
+import type { ContainerJson } from '../../shared/docker/api/container.ts';
+import type { NodeJson, TaskJson } from '../../shared/docker/api/swarm.ts';
 import type { VolumeLocationJson } from '../../shared/docker/api/volume-location.ts';
 import type { VolumeOverviewJson } from '../../shared/docker/api/volume-overview.ts';
-import { ANONYMOUS_VOLUME_LABEL, SSH_ADDRESS_LABEL } from '../../shared/labels/names.ts';
+import {
+  ANONYMOUS_VOLUME_LABEL,
+  SSH_ADDRESS_LABEL,
+  TASK_ID_LABEL,
+} from '../../shared/labels/names.ts';
+import { isOnEveryNode, isWithin } from '../stack/bind-paths.ts';
+
+/** The directories of devices and sockets. Their contents do not survive a reboot. */
+const RUNTIME_TREES = ['/dev', '/run', '/var/run'];
+/** The states of a task that does not have both a node and its image. */
+const UNPREPARED = ['new', 'allocated', 'pending', 'assigned', 'accepted', 'preparing', 'rejected'];
+
+export type DatedTask = TaskJson & Readonly<{ CreatedAt: string }>;
 
 /** Finds a node by its ID, host name, address or SSH address. Throws unless exactly one node matches. */
 export function findNode(nodes: readonly NodeJson[], reference: string): NodeJson {
@@ -57,4 +70,68 @@ export function stayingVolumes(
     return [`volume ${Name} has the policy "${record.Policy}"`];
   });
   return [...unknown, ...staying];
+}
+
+/**
+ * Returns a line for each host path to which a node's tasks or containers can write data. The spec of a task has no bind
+ * for a source that `stack deploy` has shipped or converted to a volume.
+ */
+export function stayingBinds(
+  tasks: readonly TaskJson[],
+  containers: readonly ContainerJson[],
+): string[] {
+  const ofTasks = tasks
+    .flatMap(({ Spec }) => Spec.ContainerSpec?.Mounts ?? [])
+    .flatMap(({ Type = 'bind', Source = '', ReadOnly }) =>
+      Type === 'bind' && !ReadOnly ? { path: Source, user: 'a task' } : [],
+    );
+  const ofContainers = containers
+    .filter(({ Labels }) => Labels?.[TASK_ID_LABEL] === undefined)
+    .flatMap(({ Names: [name = ''], Mounts }) =>
+      (Mounts ?? [])
+        .filter(({ Type, RW }) => Type === 'bind' && RW)
+        .map(({ Source }) => ({ path: Source, user: `container ${name.slice(1)}` })),
+    );
+  const lines = [...ofTasks, ...ofContainers]
+    .filter(({ path }) => canHoldData(path))
+    .map(({ path, user }) => `${path} is a writable bind mount of ${user}`);
+  return [...new Set(lines)];
+}
+
+const canHoldData = (path: string) =>
+  !isOnEveryNode(path) &&
+  !/\.sock(et)?$/.test(path) &&
+  !RUNTIME_TREES.some((tree) => isWithin(tree, path));
+
+const slotOf = ({ ServiceID, Slot }: TaskJson) => `${ServiceID}.${Slot}`;
+
+/**
+ * Returns the slots whose tasks must be replaced on other nodes, including those that an earlier drain has stopped. The
+ * tasks of global services have no slot and no replacement.
+ */
+export function slotsToReplace(nodeId: string, tasks: readonly DatedTask[]): Set<string> {
+  const replicas = tasks.filter(({ Slot }) => Slot !== undefined);
+  const started = replicas
+    .filter(({ NodeID, Status }) => NodeID && !UNPREPARED.includes(Status.State))
+    .sort((a, b) => Date.parse(a.CreatedAt) - Date.parse(b.CreatedAt));
+  const latest = new Map(started.map((task) => [slotOf(task), task]));
+  const current = replicas.filter(({ DesiredState }) => DesiredState === 'running');
+  return new Set(
+    [...latest.values(), ...current].filter(({ NodeID }) => NodeID === nodeId).map(slotOf),
+  );
+}
+
+/** Returns a line for each task in `slots` that should run, but has no node or no image yet. */
+export function waitingReplacements(
+  slots: ReadonlySet<string>,
+  tasks: readonly TaskJson[],
+  serviceNames: ReadonlyMap<string, string>,
+): string[] {
+  return tasks
+    .filter((task) => slots.has(slotOf(task)) && ['running', 'ready'].includes(task.DesiredState))
+    .filter(({ Status }) => UNPREPARED.includes(Status.State))
+    .map(({ ServiceID = '', Slot, Status: { State, Err } }) => {
+      const name = `${serviceNames.get(ServiceID) ?? ServiceID}.${Slot}`;
+      return `task ${name} is ${State}${Err ? `: ${Err}` : ''}`;
+    });
 }

@@ -69,7 +69,7 @@ async function clearTextFrames(work: () => Promise<unknown>): Promise<number> {
 async function meshFindings(host: Host): Promise<string> {
   const { body } = await cluster.api(host, 'GET', '/doctor');
   const { Findings } = body as { Findings: { Check: string; Level: string; Text: string }[] };
-  const ofMesh = Findings.filter(({ Check }) => Check === 'mesh');
+  const ofMesh = Findings.filter(({ Check }) => ['mesh', 'mtu'].includes(Check));
   return ofMesh.map(({ Level, Text }) => `${Level} ${Text}`).join('\n');
 }
 

@@ -46,7 +46,9 @@ export function networkFindings(check: NetworkCheck): Finding[] {
             `run "shoal doctor" on ${hostname}`,
           ),
     ),
-    ...(check.mesh ?? []).map((peer) => meshFinding(peer, check.overlayMtu + VXLAN_OVERHEAD_BYTES)),
+    ...(check.mesh ?? []).flatMap((peer) =>
+      meshFindings(peer, check.overlayMtu + VXLAN_OVERHEAD_BYTES),
+    ),
     // The findings of the mesh already include the MTU of each path.
     ...check.paths.flatMap((path) => [
       ...(check.mesh === undefined ? pathMtu(path, check.overlayMtu) : []),
@@ -83,7 +85,7 @@ function forwardingFinding({ family, state }: NetworkCheck['forwarding'][number]
   }
 }
 
-function meshFinding(peer: MeshPeerStatus, neededMtu: number): Finding {
+function meshFindings(peer: MeshPeerStatus, neededMtu: number): Finding[] {
   const { hostname, endpoint, state, relay, handshakeAgeMs, mtu } = peer;
   const facts = [
     relay === undefined ? `direct to ${endpoint}` : `relayed by ${relay}`,
@@ -93,19 +95,23 @@ function meshFinding(peer: MeshPeerStatus, neededMtu: number): Finding {
     ...(mtu === undefined ? [] : [`MTU ${mtu}`]),
   ];
   const text = `${hostname}: ${facts.join(', ')}`;
-  if (state === 'node-down') return ok('mesh', `${text}; not probed, because the node is down`);
+  if (state === 'node-down') return [ok('mesh', `${text}; not probed, because the node is down`)];
   if (state === 'down') {
     const remedy = `allow UDP port ${MESH_PORT} between this host and ${relay ?? hostname}, or from both nodes to a manager`;
-    return problem('mesh', `${text}; probes get no answer`, remedy);
+    return [problem('mesh', `${text}; probes get no answer`, remedy)];
   }
+  // `node add` waits until the check `mesh` has no warning.
   if (state === 'unknown' && handshakeAgeMs === undefined)
-    return warning('mesh', text, `if this persists, run "shoal doctor" on ${hostname}`);
-  if (mtu === undefined || mtu >= neededMtu) return ok('mesh', text);
-  return warning(
-    'mesh',
-    `${text}; packets of up to ${neededMtu} bytes are fragmented`,
-    `set the MTU of the interface of one of the two hosts to ${mtu + WIREGUARD_OVERHEAD_BYTES} and restart its shoald; all nodes then use the smaller size`,
-  );
+    return [warning('mesh', text, `if this persists, run "shoal doctor" on ${hostname}`)];
+  if (mtu === undefined || mtu >= neededMtu) return [ok('mesh', text)];
+  return [
+    ok('mesh', text),
+    warning(
+      'mtu',
+      `${text}; packets of up to ${neededMtu} bytes are fragmented`,
+      `set the MTU of the interface of one of the two hosts to ${mtu + WIREGUARD_OVERHEAD_BYTES} and restart its shoald; all nodes then use the smaller size`,
+    ),
+  ];
 }
 
 function pathMtu({ peer, mtu }: TcpPath, overlayMtu: number): Finding[] {

@@ -1,6 +1,6 @@
 import { Limiter } from '../../../shared/async/limiter.ts';
 import type { InfoJson } from '../../../shared/docker/api/engine.ts';
-import type { NodeJson, SwarmJson } from '../../../shared/docker/api/swarm.ts';
+import type { ClusterJson, NodeJson, SwarmJson } from '../../../shared/docker/api/swarm.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import { SSH_ADDRESS_LABEL } from '../../../shared/labels/names.ts';
 import { parseAddress } from '../../../shared/net/address.ts';
@@ -17,9 +17,6 @@ import { withCheckedServers } from './preflight.ts';
 import { callApi, nameOf, report, type Server, step } from './server.ts';
 
 const READY_TIMEOUT_MS = 180_000;
-
-type ClusterJson = SwarmJson &
-  Readonly<{ DataPathPort?: number; Spec: Readonly<{ Mesh?: Readonly<{ Enabled: boolean }> }> }>;
 
 export type AddOptions = SetupOptions &
   Readonly<{
@@ -43,13 +40,10 @@ export async function addNodes(
   const managers = nodes.flatMap(({ ManagerStatus }) =>
     ManagerStatus?.Addr ? [parseAddress(ManagerStatus.Addr, CONTROL_PORT)] : [],
   );
+  const hasMesh = cluster.Spec.Mesh?.Enabled === true;
   const preflight = {
     ...options,
-    ports: nodePorts(
-      isManager,
-      cluster.Spec.Mesh?.Enabled === true,
-      cluster.DataPathPort || undefined,
-    ),
+    ports: nodePorts(isManager, hasMesh, cluster.DataPathPort || undefined),
     managers,
     isOwn: ({ membership }: Facts) => nodes.some(({ ID }) => ID === membership?.NodeID),
   };
@@ -65,7 +59,10 @@ export async function addNodes(
       await joins.run(() => enroll(api, server, remotes, options));
     });
     const healthy = await eachServer(added, async (server) => {
-      if (!(await examine(server))) throw new Error('shoal doctor found a problem');
+      // A repeated command can name the only node of the cluster.
+      const hasPeers = nodes.some(({ ID }) => ID !== server.facts.membership?.NodeID);
+      const problem = await examine(server, hasMesh && hasPeers);
+      if (problem !== undefined) throw new Error(problem);
     });
     for (const { target } of added) printLine(`${nameOf(target)} is a node of the cluster.`);
     if (isManager) await warnAboutQuorum(api);

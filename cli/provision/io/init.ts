@@ -1,4 +1,5 @@
 import type { InfoJson } from '../../../shared/docker/api/engine.ts';
+import type { ClusterJson, NodeJson } from '../../../shared/docker/api/swarm.ts';
 import { SSH_ADDRESS_LABEL } from '../../../shared/labels/names.ts';
 import {
   readContext,
@@ -8,6 +9,7 @@ import {
 } from '../../engine/io/contexts.ts';
 import { type SshTarget, sshAddress } from '../../engine/io/ssh.ts';
 import { printLine, warn } from '../../output/io/output.ts';
+import { adoptionProblem } from '../adoption.ts';
 import { type Facts, isMember } from '../facts.ts';
 import { nodePorts } from '../ports.ts';
 import { install, needsPackage, type SetupOptions } from './install.ts';
@@ -50,6 +52,7 @@ export async function initCluster(target: SshTarget, options: InitOptions): Prom
         `context "${name}" lists the managers of another cluster: choose another --name`,
       );
     }
+    if (!isNew) await checkAdoption(server, options.hasMesh);
     await install(server, await preparePackages([server].filter(needsPackage), options.packages));
     if (isNew) await createCluster(server, options.hasMesh);
     else report(server, 'the cluster already exists');
@@ -61,13 +64,27 @@ export async function initCluster(target: SshTarget, options: InitOptions): Prom
     await writeContext(name, listed ?? [address]);
     await useContext(name);
     if (options.acme !== undefined) await enableAcme(server, options.acme);
-    const isHealthy = await examine(server);
+    const problem = await examine(server, false);
     printLine(`${nameOf(target)} is a manager of the cluster. The current context is "${name}".`);
     for (const variable of ['DOCKER_HOST', 'DOCKER_CONTEXT'].filter((one) => process.env[one])) {
       warn(`${variable} overrides the current context: unset it to use the new cluster`);
     }
-    if (!isHealthy) throw new Error('shoal doctor found a problem');
+    if (problem !== undefined) throw new Error(problem);
   });
+}
+
+async function checkAdoption(server: Server, needsMesh: boolean): Promise<void> {
+  const { Spec } = await callApi<ClusterJson>(server, '/swarm');
+  const node = await callApi<NodeJson>(server, `/nodes/${server.facts.membership?.NodeID}`);
+  const services = await callApi<readonly unknown[]>(server, '/services');
+  const cluster = {
+    isProvisioned: node.Spec.Labels?.[SSH_ADDRESS_LABEL] !== undefined,
+    hasServices: services.length > 0,
+    hasMesh: Spec.Mesh?.Enabled === true,
+  };
+  const problem = adoptionProblem(cluster, needsMesh);
+  if (problem !== undefined)
+    throw new Error(`${nameOf(server.target)} was not changed, because ${problem}`);
 }
 
 function createCluster(server: Server, hasMesh: boolean): Promise<unknown> {

@@ -4,12 +4,15 @@ import type { FindingJson } from '../../../shared/docker/api/extensions.ts';
 import type { NodeJson } from '../../../shared/docker/api/swarm.ts';
 import { type Engine, EngineError } from '../../engine/io/engine.ts';
 import { warn } from '../../output/io/output.ts';
+import { healthProblem } from '../health.ts';
 import { callApi, report, type Server } from './server.ts';
 
 const POLL_MS = 500;
 const UPDATE_ATTEMPTS = 20;
 /** Links between new nodes need some time to come up. */
 const SETTLE_MS = 20_000;
+/** Two nodes behind NAT use a relay only after both have reported that their direct path is down. */
+const MESH_SETTLE_MS = 60_000;
 
 export type Api = Pick<Engine, 'get' | 'post'>;
 
@@ -58,19 +61,19 @@ export async function waitFor(
   }
 }
 
-/** Runs `shoal doctor` on a server and prints its warnings and problems. Returns whether it found no problem. */
-export async function examine(server: Server): Promise<boolean> {
+/** Runs `shoal doctor` on a server and prints its warnings and problems. Returns why the node is not healthy, if it is not. */
+export async function examine(server: Server, hasMeshPeers: boolean): Promise<string | undefined> {
   report(server, 'running shoal doctor');
-  const endMs = performance.now() + SETTLE_MS;
+  const endMs = performance.now() + (hasMeshPeers ? MESH_SETTLE_MS : SETTLE_MS);
   for (; ; await delay(4 * POLL_MS)) {
     const { Findings } = await callApi<{ Findings: readonly FindingJson[] }>(server, '/doctor');
-    const isHealthy = Findings.every(({ Level }) => Level !== 'problem');
-    if (!isHealthy && performance.now() < endMs) continue;
+    const problem = healthProblem(Findings, hasMeshPeers);
+    if (problem !== undefined && performance.now() < endMs) continue;
     for (const { Level, Check, Text, Remedy } of Findings.filter(({ Level }) => Level !== 'ok')) {
       report(server, `${Level === 'problem' ? 'PROBLEM' : Level} ${Check}: ${Text}`);
       if (Remedy !== '') report(server, `  -> ${Remedy}`);
     }
-    return isHealthy;
+    return problem;
   }
 }
 

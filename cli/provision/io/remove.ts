@@ -1,5 +1,6 @@
+import type { ContainerJson } from '../../../shared/docker/api/container.ts';
 import type { InfoJson } from '../../../shared/docker/api/engine.ts';
-import type { NodeJson, TaskJson } from '../../../shared/docker/api/swarm.ts';
+import type { NodeJson, ServiceJson, TaskJson } from '../../../shared/docker/api/swarm.ts';
 import type { VolumeLocationJson } from '../../../shared/docker/api/volume-location.ts';
 import type { VolumeOverviewJson } from '../../../shared/docker/api/volume-overview.ts';
 import { messageOf } from '../../../shared/errors.ts';
@@ -10,12 +11,20 @@ import { printLine, printNote, warn } from '../../output/io/output.ts';
 import { waitForDrain } from '../../service/io/wait-for-tasks.ts';
 import { waitForVolumes } from '../../volume/io/follow-moves.ts';
 import { readLocations } from '../../volume/io/locations.ts';
-import { findNode, quorumProblem, stayingVolumes } from '../removal.ts';
+import {
+  type DatedTask,
+  findNode,
+  quorumProblem,
+  slotsToReplace,
+  stayingBinds,
+  stayingVolumes,
+  waitingReplacements,
+} from '../removal.ts';
 import { updateNode, waitFor, warnAboutQuorum } from './nodes.ts';
 
 const DEMOTION_TIMEOUT_MS = 120_000;
-/** The states of a task that has a node, but possibly not yet its image. */
-const PREPARING = ['assigned', 'accepted', 'preparing'];
+/** A replacement that has waited for this long is reported, because the wait can last until the drain's deadline. */
+const QUIET_MS = 5_000;
 
 export type RemoveOptions = Readonly<{
   force: boolean;
@@ -46,10 +55,13 @@ export async function removeNode(
   const { engine, addresses } = await otherManager(connected, nodes, node, context);
 
   if (isUp) {
+    const tasks = await engine.get<TaskJson[]>('/tasks', { node: [ID] });
+    const binds = stayingBinds(tasks, await containersOf(connected, node));
     // Check before the drain too, because it would restart some tasks without their volumes.
-    if (!force) await checkVolumes(engine, node, await readLocations(engine, { node: ID }), force);
-    await drain(engine, node, withinMs);
-    await checkVolumes(engine, node, [], force);
+    if (!force)
+      await checkData(engine, node, await readLocations(engine, { node: ID }), binds, force);
+    await drain(engine, node, withinMs, force);
+    await checkData(engine, node, [], binds, force);
   }
   if (context !== undefined) {
     const listed = requireContext(context).managers;
@@ -88,32 +100,61 @@ async function otherManager(
   );
 }
 
-async function checkVolumes(
+/** Lists a node's containers. The managers have no record of standalone containers, so this needs the node's own daemon. */
+async function containersOf(connected: Engine, node: NodeJson): Promise<ContainerJson[]> {
+  const isOwn = async (engine: Engine) =>
+    (await engine.get<InfoJson>('/info')).Swarm.NodeID === node.ID;
+  const list = (engine: Engine) => engine.get<ContainerJson[]>('/containers/json?all=1');
+  const address = node.Spec.Labels?.[SSH_ADDRESS_LABEL];
+  try {
+    if (await isOwn(connected)) return await list(connected);
+    if (!address?.startsWith('ssh://')) throw new Error('the node has no SSH address');
+    const engine = new Engine(address);
+    if (!(await isOwn(engine))) throw new Error(`${address} is another host`);
+    return await list(engine);
+  } catch (error) {
+    warn(
+      `cannot check the bind mounts of standalone containers on ${node.Description.Hostname}, so check them before you delete the server: ${messageOf(error)}`,
+    );
+    return [];
+  }
+}
+
+const indented = (lines: readonly string[]) => lines.map((line) => `\n  ${line}`).join('');
+
+async function checkData(
   engine: Engine,
   node: NodeJson,
   moving: readonly VolumeLocationJson[],
+  binds: readonly string[],
   force: boolean,
 ): Promise<void> {
   const overview = await engine.get<VolumeOverviewJson>('/cluster/volumes');
-  const staying = stayingVolumes(node, overview, moving).map((line) => `\n  ${line}`);
+  const staying = [...stayingVolumes(node, overview, moving), ...binds];
   if (staying.length === 0) return;
   const name = node.Description.Hostname;
   if (!force) {
     throw new Error(
-      `cannot remove ${name}, because data would stay on it:${staying.join('')}\nMove, back up or remove these volumes, or use --force to leave them on the server`,
+      `cannot remove ${name}, because data would stay on it:${indented(staying)}\nMove, back up or remove this data, or use --force to leave it on the server`,
     );
   }
-  warn(`this data stays on ${name}:${staying.join('')}`);
+  warn(`this data stays on ${name}:${indented(staying)}`);
 }
 
 async function drain(
   engine: Engine,
   { ID, Description }: NodeJson,
   withinMs: number,
+  force: boolean,
 ): Promise<void> {
   printNote(`draining ${Description.Hostname}\n`);
-  const own = await engine.get<TaskJson[]>('/tasks', { node: [ID] });
-  const services = new Set(own.map(({ ServiceID }) => ServiceID));
+  const slots = slotsToReplace(ID, await engine.get<DatedTask[]>('/tasks'));
+  const refuseUnlessForced = (problem: string) => {
+    if (force) return warn(problem);
+    throw new Error(
+      `cannot remove ${Description.Hostname}, because ${problem}\nThe node stays drained. Fix the cause and repeat the command, or use --force`,
+    );
+  };
   const DrainUntil = Math.round(Date.now() + withinMs);
   await updateNode(engine, ID, (spec) => ({
     ...spec,
@@ -121,23 +162,48 @@ async function drain(
     DrainUntil,
     KeepVolumes: false,
   }));
-  await waitForVolumes(engine, ID, withinMs);
+  const blocked = await waitForVolumes(engine, ID, withinMs);
   if ((await engine.get<NodeJson>(`/nodes/${ID}`)).Spec.Availability !== 'drain') {
     throw new Error(`the drain of ${Description.Hostname} was cancelled`);
   }
-  await waitForDrain(engine, ID, withinMs);
+  // The tasks of a volume that cannot move stay on the node until it is removed.
+  if (blocked === undefined) await waitForDrain(engine, ID, withinMs);
+  else refuseUnlessForced(blocked);
   // Until the node has marked the source of a move as outdated, that copy looks like data that stays.
   await waitFor('the node to mark its outdated volumes', withinMs, async () => {
     const locations = await readLocations(engine, {});
     return !locations.some(({ PendingCleanups }) => PendingCleanups.includes(ID));
   });
-  // An image that is in no registry can exist only on this node.
-  await waitFor('the replacement tasks to get their images', withinMs, async () => {
+  const waiting = await waitForReplacements(engine, slots, withinMs);
+  if (waiting.length > 0)
+    refuseUnlessForced(`these replacements have not started:${indented(waiting)}`);
+}
+
+/**
+ * Waits until the tasks in `slots` have a node and their image, which might exist only on the drained node. Returns a line
+ * for each task that is still waiting after `withinMs`.
+ */
+async function waitForReplacements(
+  engine: Engine,
+  slots: ReadonlySet<string>,
+  withinMs: number,
+): Promise<readonly string[]> {
+  const services = await engine.get<ServiceJson[]>('/services');
+  const names = new Map(services.map(({ ID, Spec }) => [ID, Spec.Name]));
+  const startMs = performance.now();
+  const shown = new Set<string>();
+  let waiting: readonly string[] = [];
+  await waitFor('the replacement tasks', withinMs, async () => {
     const tasks = await engine.get<TaskJson[]>('/tasks', { 'desired-state': ['running', 'ready'] });
-    return !tasks.some(
-      ({ ServiceID, Status }) => services.has(ServiceID) && PREPARING.includes(Status.State),
-    );
+    waiting = waitingReplacements(slots, tasks, names);
+    const waitedMs = performance.now() - startMs;
+    for (const line of waitedMs < QUIET_MS ? [] : waiting) {
+      if (!shown.has(line)) printNote(`${line}\n`);
+      shown.add(line);
+    }
+    return waiting.length === 0 || waitedMs >= withinMs;
   });
+  return waiting;
 }
 
 async function demote(engine: Engine, { ID, Description }: NodeJson): Promise<void> {

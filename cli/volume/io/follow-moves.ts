@@ -44,22 +44,20 @@ export async function followMoves(
 }
 
 /**
- * Waits until a drained node has no volume left that has to move. A move that copies has no time limit. Throws if all
- * remaining moves are still blocked after `withinMs`.
+ * Waits until a drained node has no volume left that has to move. A move that copies has no time limit. If all
+ * remaining moves are still blocked after `withinMs`, returns the reason for the first one.
  */
 export async function waitForVolumes(
   engine: Engine,
   nodeId: string,
   withinMs: number,
-): Promise<void> {
+): Promise<string | undefined> {
   const endMs = performance.now() + withinMs;
-  await followMoves(engine, { node: nodeId }, (locations) => {
-    const moving = locations.filter(({ Move }) => Move !== undefined);
-    const [first] = moving;
-    if (first === undefined) return true;
-    if (performance.now() < endMs || moving.some(({ Move }) => Move?.Problem === '')) return false;
-    throw new Error(
-      `the drain has not finished: ${moveLine(first)}. The drain continues when the cause is fixed. To stop the tasks in place instead, use --keep-volumes`,
-    );
+  const last = await followMoves(engine, { node: nodeId }, (locations) => {
+    const moves = locations.flatMap(({ Move }) => Move ?? []);
+    if (moves.length === 0) return true;
+    return performance.now() >= endMs && moves.every(({ Problem }) => Problem !== '');
   });
+  const blocked = last.find(({ Move }) => Move !== undefined);
+  return blocked && moveLine(blocked);
 }

@@ -3,6 +3,9 @@ import type { PortJson, ResourcesJson, ServiceSpecJson, TaskSpecJson } from './s
 
 export type SwarmJson = Readonly<{ JoinTokens: Readonly<{ Worker: string; Manager: string }> }>;
 
+export type ClusterJson = SwarmJson &
+  Readonly<{ DataPathPort?: number; Spec: Readonly<{ Mesh?: Readonly<{ Enabled: boolean }> }> }>;
+
 export type NodeJson = SwarmObjectJson &
   Readonly<{
     Spec: Readonly<{

@@ -90,3 +90,23 @@ test('checkServer() distinguishes a repeated server from a repeated host name', 
   const twin = server({ routeSource: '203.0.113.3' });
   t.deepEqual(summary(server({}), [twin], JOIN), ['warning network']);
 });
+
+const firewallRemedy = (change: Partial<Facts>, hasMesh: boolean) =>
+  checkServer(server(change), [], { ...JOIN, ports: nodePorts(true, hasMesh) })[0]?.remedy ?? '';
+
+test('checkServer() requires no firewall rule for the ports inside the mesh', (t) => {
+  t.is(
+    firewallRemedy({ ufw: UFW }, true),
+    'run "ufw allow 80,443,2377,7946/tcp && ufw allow 4788/udp"',
+  );
+});
+
+test('checkServer() suggests rules that open VXLAN only to the nodes', (t) => {
+  t.regex(
+    firewallRemedy({ ufw: UFW }, false),
+    /7947\/tcp && ufw allow from NODE_ADDRESS to any port 4789 proto udp"\. Only the other nodes/,
+  );
+  const remedy = firewallRemedy({ firewalld: 'public (active)\n  services: ssh' }, false);
+  t.regex(remedy, /source address=NODE_ADDRESS port port=4789 protocol=udp accept/);
+  t.notRegex(remedy, /--add-port=4789/);
+});

@@ -1,5 +1,15 @@
 import test from 'ava';
-import { findNode, quorumProblem, stayingVolumes } from '../../../cli/provision/removal.ts';
+import {
+  type DatedTask,
+  findNode,
+  quorumProblem,
+  slotsToReplace,
+  stayingBinds,
+  stayingVolumes,
+  waitingReplacements,
+} from '../../../cli/provision/removal.ts';
+import type { ContainerJson } from '../../../shared/docker/api/container.ts';
+import type { MountJson } from '../../../shared/docker/api/service-spec.ts';
 import type { NodeJson } from '../../../shared/docker/api/swarm.ts';
 import type { VolumeLocationJson } from '../../../shared/docker/api/volume-location.ts';
 import type { VolumeRowJson } from '../../../shared/docker/api/volume-overview.ts';
@@ -78,4 +88,63 @@ for (const [title, change, record, stays] of VOLUMES) {
 test('stayingVolumes() reports that the volumes of the node are unknown', (t) => {
   const Warnings = ['node h1: cannot read its volumes', 'node h10: cannot read its volumes'];
   t.deepEqual(stayingVolumes(node(1), { Volumes: [], Warnings }, []), Warnings.slice(0, 1));
+});
+
+function task(NodeID: string, State: string, DesiredState = 'running', Err = ''): DatedTask {
+  const Status = { Timestamp: '', State, Err };
+  return { ID: '', CreatedAt: '', ServiceID: 's', Slot: 1, NodeID, Spec: {}, DesiredState, Status };
+}
+
+test('stayingBinds() lists each writable path of the tasks that can hold data', (t) => {
+  const paths = ['/srv', '/var/run/docker.sock', '/opt/app.sock', '/run/app', '/dev/fuse', '/sys'];
+  const Mounts: MountJson[] = [
+    ...paths.map((Source) => ({ Type: 'bind', Source })),
+    { Type: 'bind', Source: '/etc/app', ReadOnly: true },
+    { Type: 'volume', Source: 'shop_bind-data' },
+  ];
+  const one = { ...task('id1', 'running'), Spec: { ContainerSpec: { Image: 'app', Mounts } } };
+  t.deepEqual(stayingBinds([one, one], []), ['/srv is a writable bind mount of a task']);
+});
+
+test('stayingBinds() lists the writable paths of standalone containers', (t) => {
+  const Mounts = [
+    { Type: 'bind', Source: '/srv/db', RW: true },
+    { Type: 'bind', Source: '/etc/db', RW: false },
+    { Type: 'volume', Source: '/var/lib/shoal/volumes/db', RW: true },
+  ];
+  const fields = { Id: '', Image: '', Command: '', State: '', Status: '', Created: 0 };
+  const own: ContainerJson = { ...fields, Names: ['/db'], Mounts };
+  const ofTask = { ...own, Names: ['/web.1'], Labels: { 'com.docker.swarm.task.id': 'a' } };
+  t.deepEqual(stayingBinds([], [own, ofTask]), [
+    '/srv/db is a writable bind mount of container db',
+  ]);
+});
+
+const STOPPED = task('id1', 'shutdown', 'shutdown');
+const { Slot: _, ...GLOBAL } = task('id1', 'running');
+for (const [title, history, count] of [
+  ['a running task', [task('id1', 'running')], 1],
+  ['a task that has not started', [task('id1', 'preparing')], 1],
+  ['a task that an earlier drain stopped', [STOPPED, task('', 'pending')], 1],
+  ['a task with a rejected replacement', [STOPPED, task('id2', 'rejected', 'shutdown')], 1],
+  ['a task that was replaced before', [STOPPED, task('id2', 'failed', 'shutdown')], 0],
+  ['a task of another node', [task('id2', 'running')], 0],
+  ['a task of a global service', [GLOBAL], 0],
+] as const) {
+  test(`slotsToReplace() ${count ? 'includes' : 'omits'} ${title}`, (t) => {
+    const tasks = history.map((one, at) => ({ ...one, CreatedAt: new Date(at).toISOString() }));
+    t.is(slotsToReplace('id1', tasks.reverse()).size, count);
+  });
+}
+
+test("waitingReplacements() reports only the replacements of the node's tasks", (t) => {
+  const slots = slotsToReplace('id1', [task('id1', 'running')]);
+  const waiting = (one: DatedTask) => waitingReplacements(slots, [one], new Map([['s', 'db']]));
+  t.deepEqual(waiting(task('', 'pending', 'running', 'no suitable node')), [
+    'task db.1 is pending: no suitable node',
+  ]);
+  t.deepEqual(waiting(task('', 'new', 'ready')), ['task db.1 is new']);
+  t.deepEqual(waiting(task('id2', 'starting')), []);
+  t.deepEqual(waiting(task('id2', 'rejected', 'shutdown')), []);
+  t.deepEqual(waiting({ ...task('', 'pending'), Slot: 2 }), []);
 });

@@ -1,0 +1,16 @@
+import type { FindingJson } from '../../shared/docker/api/extensions.ts';
+
+/**
+ * Returns why the findings of `shoal doctor` do not show a working node. A node with `hasMeshPeers` must report its paths,
+ * and none of them can be unknown, which the doctor reports as a warning.
+ */
+export function healthProblem(
+  findings: readonly FindingJson[],
+  hasMeshPeers: boolean,
+): string | undefined {
+  if (findings.some(({ Level }) => Level === 'problem')) return 'shoal doctor found a problem';
+  if (!hasMeshPeers) return undefined;
+  const paths = findings.filter(({ Check }) => Check === 'mesh');
+  if (paths.length > 0 && paths.every(({ Level }) => Level === 'ok')) return undefined;
+  return 'the mesh has not connected this node to all other nodes';
+}

@@ -1,0 +1,47 @@
+import test from 'ava';
+import { networkFindings } from '../../../agent/api/doctor/network-findings.ts';
+import type { MeshPeerStatus } from '../../../agent/network/model/mesh.ts';
+import { healthProblem } from '../../../cli/provision/health.ts';
+
+const UP: MeshPeerStatus = {
+  hostname: 'h1',
+  endpoint: '203.0.113.1',
+  state: 'up',
+  relay: undefined,
+  handshakeAgeMs: 1_000,
+  mtu: 1420,
+};
+
+function findings(mesh: readonly MeshPeerStatus[]) {
+  const empty = {
+    forwarding: [],
+    dnsServers: [],
+    hosts: [],
+    networks: [],
+    outwardOnly: [],
+    paths: [],
+  };
+  return networkFindings({ ...empty, overlayMtu: 1370, mesh }).map(({ check, level }) => ({
+    Check: check,
+    Level: level,
+    Text: '',
+    Remedy: '',
+  }));
+}
+
+for (const [title, peers, isHealthy] of [
+  ['a direct and a relayed path', [UP, { ...UP, relay: 'h2' }], true],
+  ['a path with a small MTU', [{ ...UP, mtu: 1200 }], true],
+  ['a peer that is down', [UP, { ...UP, state: 'node-down' }], true],
+  ['an unknown path', [UP, { ...UP, state: 'unknown', handshakeAgeMs: undefined }], false],
+  ['a blocked path', [{ ...UP, state: 'down' }], false],
+  ['a mesh that has not started', [], false],
+] as const) {
+  test(`healthProblem() ${isHealthy ? 'accepts' : 'rejects'} ${title}`, (t) => {
+    t.is(healthProblem(findings(peers), true) === undefined, isHealthy);
+  });
+}
+
+test('healthProblem() needs no paths on a node without mesh peers', (t) => {
+  t.is(healthProblem([], false), undefined);
+});
