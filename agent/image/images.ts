@@ -116,6 +116,10 @@ export class ContainerdImages implements Images {
     return this.#local.content(...args);
   }
 
+  contentByTarget(...args: Parameters<LocalImages['contentByTarget']>) {
+    return this.#local.contentByTarget(...args);
+  }
+
   findTagged(...args: Parameters<LocalImages['findTagged']>) {
     return this.#local.findTagged(...args);
   }

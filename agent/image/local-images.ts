@@ -148,12 +148,20 @@ export class LocalImages {
     return content;
   }
 
+  /** Like `content`, but selects the image by its manifest or index, because several manifests can have the same image id. */
+  async contentByTarget(targetDigest: string): Promise<ImageContent> {
+    const content = (await this.#names.read()).contents.get(targetDigest);
+    if (content === undefined) throw noSuchImage(targetDigest);
+    return content;
+  }
+
   /** Returns the image with this id if all of the references already point to it. */
   async findTagged(references: readonly string[], imageId: string): Promise<Image | undefined> {
     const catalog = await this.#names.read();
     const wanted = references.map((reference) => normalizedName(parseReference(reference)));
     const own = catalog.named.filter((each) => each.imageId === imageId);
-    const [first] = own;
+    // Images with the same id can have different manifests, so prefer the manifest that the references point to.
+    const first = own.find(({ name }) => wanted.includes(name)) ?? own[0];
     if (first === undefined || !wanted.every((name) => own.some((each) => each.name === name))) {
       return undefined;
     }

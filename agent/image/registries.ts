@@ -4,7 +4,7 @@ import { isShoalError } from '../../shared/errors.ts';
 import type { ImageNames } from './image-names.ts';
 import type { ImageStore } from './io/image-store.ts';
 import { login, Repository } from './io/registry.ts';
-import type { RegistryOptions } from './io/registry-host.ts';
+import { type RegistryOptions, withoutHostCredentials } from './io/registry-host.ts';
 import { searchRegistry } from './io/search.ts';
 import { isIndexDocument, parseConfig, parseManifest } from './manifest.ts';
 import { loginDomain } from './registry-names.ts';
@@ -42,11 +42,7 @@ export class Registries {
 
   /** Like `source`, but sends neither the logins of the host's credential helpers nor its client certificates. */
   sourceWithoutHostCredentials(reference: string, auth: RegistryAuth | undefined): ImageSource {
-    const { credentials: _, ...options } = this.#options;
-    return new Repository(parseReference(reference), auth, {
-      ...options,
-      omitsClientCertificates: true,
-    });
+    return new Repository(parseReference(reference), auth, withoutHostCredentials(this.#options));
   }
 
   search(

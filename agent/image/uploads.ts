@@ -10,10 +10,16 @@ import { storeManifest } from './io/load.ts';
 import { documentFrom } from './io/loose-layers.ts';
 import { chooseManifest } from './io/pull.ts';
 import { withRetries } from './io/retrying.ts';
-import { downloadLayer, verifiedLayer } from './io/verified-layer.ts';
+import {
+  downloadLayer,
+  type VerifiedLayer,
+  verifiedBlob,
+  verifiedLayer,
+} from './io/verified-layer.ts';
 import type { LocalImages } from './local-images.ts';
 import {
   type Descriptor,
+  MAX_LAYERS,
   OCI_CONFIG,
   type Platform,
   parseConfig,
@@ -22,6 +28,10 @@ import {
 import { baseImageName, contentName, isOwnedBy } from './owner.ts';
 import type { Registries } from './registries.ts';
 import type { Image, RegistryAuth, StoredImage } from './types.ts';
+
+/** Maximum size of the configuration of an owner's image. The daemon keeps the configurations of all images in memory. */
+const MAX_OWNED_CONFIG_BYTES = 1 << 20;
+const MAX_CACHED_BLOBS = 4_096;
 
 type ImageUploadsDeps = Readonly<{
   store: ImageStore;
@@ -47,6 +57,8 @@ type Assembly = Readonly<{
  */
 export class ImageUploads {
   readonly #deps: ImageUploadsDeps;
+  /** Results of `verifiedBlob`, keyed by blob digest. */
+  readonly #verified = new Map<string, VerifiedLayer>();
 
   constructor(deps: ImageUploadsDeps) {
     this.#deps = deps;
@@ -66,8 +78,8 @@ export class ImageUploads {
     signal: AbortSignal,
   ): Promise<StoredImage> {
     const { store, names, local } = this.#deps;
-    const { content } = store;
-    return content.withLease('load', async (lease) => {
+    const content = store.content.keepingFreeSpace();
+    return store.content.withLease('load', async (lease) => {
       const files = await storeArchive(tar, content, lease, signal);
       const file = files.get(CONFIG_FILE);
       if (file === undefined) throw invalid(`the archive has no ${CONFIG_FILE}`);
@@ -114,11 +126,12 @@ export class ImageUploads {
     const known = await local.findTagged([name], id);
     if (known !== undefined) return { image: known, digest };
     const config = await withRetries(() => documentFrom(source, id, signal), signal);
+    const content = store.content.keepingFreeSpace();
     const target = await store.content.withLease('pull', async (lease) => {
       const newLayer = async (diffId: string, index: number) => {
         const layer = manifest.layers[index];
         if (layer === undefined) throw invalid(`the manifest lists no layer for ${diffId}`);
-        const found = await downloadLayer(source, layer, store.content, { lease, signal });
+        const found = await downloadLayer(source, layer, content, { lease, signal });
         if (found.diffId === diffId) return found.blob;
         throw invalid(
           `layer ${layer.digest} unpacks to ${found.diffId}, but the image's configuration expects ${diffId}`,
@@ -134,7 +147,13 @@ export class ImageUploads {
 
   async #assemble({ config, owner, newLayer, lease, signal }: Assembly): Promise<Descriptor> {
     const { store, platform } = this.#deps;
+    if (owner !== undefined && config.length > MAX_OWNED_CONFIG_BYTES) {
+      throw invalid(`the image's configuration exceeds ${MAX_OWNED_CONFIG_BYTES} bytes`);
+    }
     const { diffIds } = parseConfig(config);
+    if (diffIds.length > MAX_LAYERS) {
+      throw invalid(`the image has too many layers (${diffIds.length})`);
+    }
     const stored = await this.#storedLayers(diffIds, owner, lease);
     const layers: Descriptor[] = [];
     for (const [index, diffId] of diffIds.entries()) {
@@ -162,14 +181,27 @@ export class ImageUploads {
     for (const { name, targetDigest } of named) {
       const image = contents.get(targetDigest);
       if (image === undefined || (owner !== undefined && !isOwnedBy(owner, name))) continue;
-      for (const [index, { mediaType, digest, size }] of image.manifest.layers.entries()) {
+      for (const [index, { digest }] of image.manifest.layers.entries()) {
         const diffId = image.document.diffIds[index] ?? '';
         if (!wanted.has(diffId) || found.has(diffId)) continue;
         if (lease !== undefined) await content.hold(lease, 'content', digest);
-        if (await content.hasIntact(digest)) found.set(diffId, { mediaType, digest, size });
+        if (!(await content.hasIntact(digest))) continue;
+        // A pull does not unpack a layer whose snapshot exists, so a manifest can list any blob for that layer.
+        const layer = await this.#verify(digest);
+        if (layer?.diffId === diffId) found.set(diffId, layer.blob);
       }
     }
     return found;
+  }
+
+  async #verify(digest: string): Promise<VerifiedLayer | undefined> {
+    const layer =
+      this.#verified.get(digest) ?? (await verifiedBlob(digest, this.#deps.store.content));
+    if (layer !== undefined) this.#verified.set(digest, layer);
+    const [oldest] = this.#verified.keys();
+    if (this.#verified.size > MAX_CACHED_BLOBS && oldest !== undefined)
+      this.#verified.delete(oldest);
+    return layer;
   }
 }
 

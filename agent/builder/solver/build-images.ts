@@ -162,9 +162,10 @@ export class BuildImages {
   }
 
   /** Returns the stored manifest and configuration of an image that this build has resolved. */
-  content({ id }: Image): Promise<ImageContent> {
-    const known = this.#contents.get(id) ?? this.#deps.images.content(id);
-    this.#contents.set(id, known);
+  content(image: Image): Promise<ImageContent> {
+    const key = contentKey(image);
+    const known = this.#contents.get(key) ?? this.#deps.images.contentByTarget(image.targetDigest);
+    this.#contents.set(key, known);
     return known;
   }
 
@@ -211,7 +212,10 @@ export class BuildImages {
     // Signatures and policies refer to the image as the registry has it.
     const repoDigests = [`${familiarRepository(parsed)}@${digest}`];
     const published = { ...image, targetDigest: digest, tags: [], repoDigests };
-    await gate.admit({ image: published, name: reference, auth }, signal);
+    await gate.admit(
+      { image: published, name: reference, auth, omitsHostCredentials: true },
+      signal,
+    );
     return image;
   }
 
@@ -227,7 +231,7 @@ export class BuildImages {
     });
     if (found === undefined || platform === '') return found;
     const own = await images.forPlatform(reference, platform);
-    if (own !== undefined) this.#contents.set(own.image.id, Promise.resolve(own.content));
+    if (own !== undefined) this.#contents.set(contentKey(own.image), Promise.resolve(own.content));
     return own?.image;
   }
 
@@ -267,4 +271,9 @@ export class BuildImages {
       ...(isDone ? { completedMs: this.#deps.clock.now() } : {}),
     });
   }
+}
+
+/** The platforms of an index share a target digest, and different manifests can share an id. */
+function contentKey({ id, targetDigest }: Image): string {
+  return `${id} ${targetDigest}`;
 }

@@ -15,6 +15,8 @@ import {
 /** Maximum number of files in an archive. Old Docker versions write four files per layer. */
 const MAX_FILES = 65_536;
 const MAX_LINKS = 8;
+/** Maximum length of a name or link target. All of them stay in memory until the archive has been read. */
+const MAX_PATH_BYTES = 4_096;
 
 /** A file from an archive, stored as a blob. */
 export type ArchivedFile = Blob & Readonly<{ compression: Compression }>;
@@ -44,6 +46,12 @@ export async function storeArchive(
   try {
     for await (const entry of entries) {
       const { type, linkname } = entry.header;
+      if (
+        [entry.header.name, linkname ?? ''].some((path) => Buffer.byteLength(path) > MAX_PATH_BYTES)
+      ) {
+        const message = `the archive has a name or link target of more than ${MAX_PATH_BYTES} bytes`;
+        throw new ShoalError('invalid-argument', message);
+      }
       const name = clean(entry.header.name);
       if (files.size + links.size > MAX_FILES) {
         throw new ShoalError('invalid-argument', `the archive has more than ${MAX_FILES} files`);

@@ -1,10 +1,13 @@
-import { rm, stat } from 'node:fs/promises';
+import { rm, stat, statfs } from 'node:fs/promises';
 import { join } from 'node:path';
 import { ShoalError } from '../../../shared/errors.ts';
 import { IntrospectionService } from '../../../shared/gen/containerd/introspection.ts';
 import { syncDirectory } from '../../../shared/io/disk-sync.ts';
 import { ifNotFound } from '../../../shared/io/if-not-found.ts';
 import type { ContainerdClient } from '../../host/containerd/io/containerd.ts';
+
+/** Fraction of the disk that must remain free. */
+const MIN_FREE_RATIO = 0.02;
 
 /**
  * The files behind containerd's content store. containerd syncs the content of a blob and its own record of it. Older versions do
@@ -23,6 +26,15 @@ export class BlobFiles {
     const root = await this.#rootDirectory();
     const directories = [root, join(root, 'blobs'), join(root, 'blobs', 'sha256')];
     await Promise.all(directories.map((path) => syncDirectory(path).catch(ifNotFound(undefined))));
+  }
+
+  /** Throws `resource-exhausted` if the disk is nearly full. */
+  async checkFreeSpace(): Promise<void> {
+    const root = await this.#rootDirectory();
+    const { blocks, bavail, files, ffree } = await statfs(root);
+    if (bavail < blocks * MIN_FREE_RATIO || ffree < files * MIN_FREE_RATIO) {
+      throw new ShoalError('resource-exhausted', `not enough disk space for the image in ${root}`);
+    }
   }
 
   /** Returns undefined if the blob has no file. */

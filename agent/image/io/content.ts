@@ -45,6 +45,30 @@ export class ContentStore {
     return this.#files.sync();
   }
 
+  /** Returns a view of the store whose `write` throws `resource-exhausted` when the disk becomes nearly full. */
+  keepingFreeSpace(): Pick<ContentStore, 'write' | 'writeBytes' | 'document' | 'label' | 'read'> {
+    const files = this.#files;
+    async function* checked(data: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+      for await (const chunk of coalesceChunks(data, CHUNK_BYTES)) {
+        await files.checkFreeSpace();
+        yield chunk;
+      }
+    }
+    return {
+      write: (blob, open, onOffset) => {
+        const openChecked = async (offset: number) => {
+          const { from, data } = await open(offset);
+          return { from, data: checked(data) };
+        };
+        return this.write(blob, openChecked, onOffset);
+      },
+      writeBytes: this.writeBytes.bind(this),
+      document: this.document.bind(this),
+      label: this.label.bind(this),
+      read: this.read.bind(this),
+    };
+  }
+
   /** Reports whether the store has a blob. If the blob's file was lost or truncated, deletes its record so that it can be stored again. */
   async hasIntact(digest: string): Promise<boolean> {
     const recorded = await this.sizeOf(digest);

@@ -34,6 +34,14 @@ export type RegistryHost = Readonly<{
   throttling: Throttling | undefined;
 }>;
 
+/** Returns options that send neither the logins of the host's credential helpers nor its client certificates. */
+export function withoutHostCredentials({
+  credentials: _,
+  ...options
+}: RegistryOptions): RegistryOptions {
+  return { ...options, omitsClientCertificates: true };
+}
+
 /**
  * Returns the connection settings for a registry. Certificates are read on each call, so changes take effect without a
  * restart.

@@ -91,7 +91,7 @@ export class ImageTrust implements ImageGate {
 
   /** Throws `permission-denied` unless one of the keys (PEM) signed the image. */
   async verify(candidate: Signed, keys: readonly string[], signal: AbortSignal): Promise<void> {
-    const { image, name, auth, neighbours } = candidate;
+    const { image, name, auth, neighbours, omitsHostCredentials } = candidate;
     const digest = image.targetDigest;
     const isValid = ({ payload, signature }: Signature) =>
       signedDigest(payload) === digest &&
@@ -109,7 +109,7 @@ export class ImageTrust implements ImageGate {
       return true;
     };
     for (const registry of registriesOf(image, name)) {
-      const found = await this.#read(registry, digest, auth, signal);
+      const found = await this.#read(registry, digest, auth, signal, omitsHostCredentials);
       if (await cacheIfValid(found.signatures)) return;
       if (found.missing !== undefined) reasons.push(found.missing);
     }
@@ -221,9 +221,10 @@ export class ImageTrust implements ImageGate {
     digest: string,
     auth: RegistryAuth | undefined,
     signal: AbortSignal,
+    omitsHostCredentials = false,
   ) {
     try {
-      return await this.#deps.remote.read(registry, digest, auth, signal);
+      return await this.#deps.remote.read(registry, digest, auth, signal, omitsHostCredentials);
     } catch (error) {
       signal.throwIfAborted();
       // Do not throw, because the image may also be in another registry that is reachable.

@@ -16,6 +16,7 @@ export interface RemoteSignatures {
     digest: string,
     auth: RegistryAuth | undefined,
     signal: AbortSignal,
+    omitsHostCredentials?: boolean,
   ): Promise<FoundSignatures>;
   add(
     repository: Reference,
@@ -38,6 +39,8 @@ export type Candidate = Readonly<{
   name: string;
   /** Registry credentials, in addition to those configured on this host. */
   auth?: RegistryAuth | undefined;
+  /** Set for confined builds. Signatures are then read only with `auth`. */
+  omitsHostCredentials?: boolean;
   /** Set for tasks. Other nodes can have the signatures of an image that is not in any registry. */
   neighbours?: Pick<ImagePeers, 'signatures'> | undefined;
 }>;

@@ -3,6 +3,7 @@
 import { hash } from 'node:crypto';
 import type { Readable } from 'node:stream';
 import {
+  CHUNKS_FULL_STATUS,
   CHUNKS_PATH,
   type ChunkedContextJson,
   type ContentListJson,
@@ -10,7 +11,7 @@ import {
   MAX_CHUNKS,
   MISSING_PATH,
 } from '../../../shared/docker/api/service-images.ts';
-import type { Engine } from '../../engine/io/engine.ts';
+import { type Engine, EngineError } from '../../engine/io/engine.ts';
 import { Chunker } from '../chunker.ts';
 import { entriesOf } from './tar-entries.ts';
 import { UploadMeter } from './upload-meter.ts';
@@ -19,8 +20,8 @@ type Chunk = Readonly<{ part: keyof ChunkedContextJson; digest: string; bytes: U
 type Lists = { Index: string[]; Data: string[] };
 
 /**
- * Uploads the context that `open` packs, and returns its chunks. Returns undefined without an upload if the context has too
- * many chunks.
+ * Uploads the context that `open` packs, and returns its chunks. Returns undefined if the context has too many chunks
+ * or does not fit in the daemon's cache.
  */
 export async function uploadContext(
   engine: Engine,
@@ -52,7 +53,12 @@ export async function uploadContext(
       yield Buffer.concat([length, bytes]);
     }
   };
-  await engine.send(CHUNKS_PATH, meter.compressed(frames()), 'application/octet-stream');
+  try {
+    await engine.send(CHUNKS_PATH, meter.compressed(frames()), 'application/octet-stream');
+  } catch (error) {
+    if (error instanceof EngineError && error.status === CHUNKS_FULL_STATUS) return undefined;
+    throw error;
+  }
   meter.report();
   return sent;
 }

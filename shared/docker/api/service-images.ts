@@ -2,6 +2,8 @@
 
 export const MISSING_PATH = '/service-images/missing';
 export const CHUNKS_PATH = '/service-images/chunks';
+/** Status of a chunk upload that does not fit in the cache. The client can still send the context as an archive. */
+export const CHUNKS_FULL_STATUS = 507;
 export const BUILD_PATH = '/service-images/build';
 export const LOAD_PATH = '/service-images/load';
 

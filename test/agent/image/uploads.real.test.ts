@@ -1,12 +1,20 @@
 // Tests uploads of missing layers and the base images of scoped builds on a private containerd.
 import { Readable } from 'node:stream';
+import { gzipSync } from 'node:zlib';
 import anyTest, { type TestFn } from 'ava';
-import { pack } from 'tar-stream';
+import { type Pack, pack } from 'tar-stream';
+import { BuildImages } from '../../../agent/builder/solver/build-images.ts';
 import type { ContainerdImages } from '../../../agent/image/images.ts';
+import { BlobFiles } from '../../../agent/image/io/blob-files.ts';
 import { ownedRepository } from '../../../agent/image/owner.ts';
+import { ImageTrust } from '../../../agent/image/trust/image-trust.ts';
+import { RegistrySignatures } from '../../../agent/image/trust/io/registry-signatures.ts';
+import { ShoalError } from '../../../shared/errors.ts';
+import { buildRequest } from '../../support/build-plans.ts';
 import { soon } from '../../support/container-host.ts';
 import { TestContainerd } from '../../support/containerd.ts';
 import { FakeRegistry, layer, sha256 } from '../../support/fake-registry.ts';
+import { TrustParts } from '../../support/trust-parts.ts';
 
 type Layer = Awaited<ReturnType<typeof layer>>;
 
@@ -40,6 +48,10 @@ function upload(owner: string | undefined, layers: readonly Layer[], files: read
     JSON.stringify({ architecture: 'amd64', os: 'linux', rootfs }),
   );
   for (const [index, file] of files.entries()) tar.entry({ name: `${index}` }, file);
+  return uploadArchive(owner, tar);
+}
+
+function uploadArchive(owner: string | undefined, tar: Pack) {
   tar.finalize();
   const body = Readable.from(tar as AsyncIterable<Buffer>);
   return images.upload(body, ownedRepository(owner, 'web'), owner, soon());
@@ -124,4 +136,105 @@ test.serial("a base image needs the client's login, and moves no tag of the host
   t.is((await pullBase(SHOP, '2', login)).image.id, pulled.image.id);
   t.is(registry.count(`/blobs/${sha256(base.gzip)}`), 1);
   await t.throwsAsync(pullBase(SHOP, '2'), undefined, 'a stored image still needs the login');
+});
+
+/** Returns the image resolver of a build by SHOP. */
+function buildImages(gate: Pick<ImageTrust, 'admit'>): BuildImages {
+  const deps = { images, gate } as ConstructorParameters<typeof BuildImages>[0];
+  return new BuildImages(deps, buildRequest({ owner: SHOP }), () => undefined);
+}
+
+test.serial('a manifest with the same configuration and other blobs is not reused', async (t) => {
+  const [real, junk] = [await layer('real', 'layer'), await layer('junk', 'layer')];
+  registry.image('real', [real]);
+  const { image } = await pullBase(SHOP, 'real');
+  // The snapshot exists, so these pulls do not unpack their blobs. Their names sort before the owner's name.
+  for (const [tag, gzip] of Object.entries({ junk: junk.gzip, cut: junk.gzip.subarray(0, 20) })) {
+    registry.image(tag, [{ tar: real.tar, gzip }]);
+    await images.pull(`${registry.host}/base:${tag}`, {
+      onProgress: () => undefined,
+      signal: soon(),
+    });
+  }
+  t.not((await images.content(image.id)).target.digest, image.targetDigest);
+
+  const build = buildImages({ admit: async () => undefined });
+  const base = await build.get({ reference: `${registry.host}/base:real`, platform: '' }, soon());
+  t.is((await build.content(base)).manifest.layers[0]?.digest, sha256(real.gzip));
+  const { name } = await upload(undefined, [real, junk], [junk.tar]);
+  t.is((await images.content(name)).manifest.layers[0]?.digest, sha256(real.gzip));
+});
+
+test.serial(
+  "a layer cannot have the chain ID of another owner's snapshot as its diff ID",
+  async (t) => {
+    const layers = [await layer('lower', 'of the blog'), await layer('upper', 'of the blog')];
+    await upload(
+      BLOG,
+      layers,
+      layers.map(({ tar }) => tar),
+    );
+    const tar = Buffer.from(diffIds(layers).join(' '));
+    const forged = { tar, gzip: gzipSync(tar) };
+    const expected = { code: 'invalid-argument', message: /is not a tar archive/ };
+    for (const file of [forged.tar, forged.gzip])
+      await t.throwsAsync(upload(SHOP, [forged], [file]), expected);
+    registry.image('forged', [forged]);
+    await t.throwsAsync(pullBase(SHOP, 'forged'), expected);
+  },
+);
+
+test.serial('an upload has limits for paths, layers and its configuration', async (t) => {
+  const long = 'x'.repeat(4_097);
+  for (const header of [{ name: long }, { name: 'a', type: 'symlink', linkname: long }] as const) {
+    const tar = pack();
+    tar.entry(header, '');
+    await t.throwsAsync(uploadArchive(SHOP, tar), { message: /more than 4096 bytes/ });
+  }
+  const one = await layer('one', 'of many');
+  await t.throwsAsync(upload(SHOP, Array(513).fill(one), [one.tar]), {
+    message: /too many layers/,
+  });
+  const tar = pack();
+  tar.entry({ name: 'config.json' }, JSON.stringify({ author: 'x'.repeat(1 << 20) }));
+  await t.throwsAsync(uploadArchive(SHOP, tar), { message: /configuration exceeds/ });
+});
+
+test.serial('an upload stops when the disk becomes nearly full', async (t) => {
+  const { checkFreeSpace } = BlobFiles.prototype;
+  t.teardown(() => {
+    BlobFiles.prototype.checkFreeSpace = checkFreeSpace;
+  });
+  let checks = 0;
+  BlobFiles.prototype.checkFreeSpace = async () => {
+    // The first two checks are for the configuration and the start of the layer.
+    if (++checks > 2) throw new ShoalError('resource-exhausted', 'the disk is full');
+  };
+  const large = await layer('large', 'x'.repeat(3 << 20));
+  const tar = pack();
+  tar.entry({ name: 'config.json' }, '{}');
+  tar.entry({ name: 'layer' }, large.tar);
+  tar.finalize();
+  const whole = Buffer.concat(await Array.fromAsync(tar as AsyncIterable<Buffer>));
+  const uploading = images.upload(Readable.from([gzipSync(whole)]), 'web', undefined, soon());
+  await t.throwsAsync(uploading, { code: 'resource-exhausted' });
+});
+
+test.serial("the signatures of a base image are read without the host's login", async (t) => {
+  registry.image('signed', [await layer('signed', 'base')]);
+  const sent = new Set<string | undefined>();
+  registry.fault = ({ url = '', headers }, response) => {
+    if (!url.endsWith('.sig')) return false;
+    sent.add(headers.authorization);
+    response.writeHead(401, { 'www-authenticate': 'Basic realm="test"' }).end();
+    return true;
+  };
+  const remote = new RegistrySignatures({ credentials: async () => HOST_LOGIN });
+  const parts = Object.assign(new TrustParts(), { remote });
+  parts.policy = { signedBy: ['key'], for: [`${registry.host}/*`], command: [] };
+  const name = { reference: `${registry.host}/base:signed`, platform: '' };
+  await t.throwsAsync(buildImages(new ImageTrust(parts)).get(name, soon()), {
+    code: 'permission-denied',
+  });
+  t.deepEqual([...sent], [undefined]);
 });

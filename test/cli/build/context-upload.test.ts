@@ -5,7 +5,9 @@ import {
   appendFileSync,
   mkdirSync,
   readdirSync,
+  statfsSync,
   symlinkSync,
+  truncateSync,
   utimesSync,
   writeFileSync,
 } from 'node:fs';
@@ -67,4 +69,24 @@ test('the builder receives the exact context, and only changed chunks are upload
   await engine.post('/build/prune');
   t.throws(stored, { code: 'ENOENT' });
   await build();
+});
+
+test('a context that does not fit in the cache is sent as an archive', async (t) => {
+  const host = await EngineHost.start();
+  t.teardown(() => host.close());
+  host.images.images.set(BUILT_ID, imageFixture({ id: BUILT_ID, tags: [] }));
+  let received = '';
+  host.builder.work = async ({ context }, _, signal) => {
+    received = describe((await context?.directory(['.'], signal)) ?? '');
+  };
+  const [directory, chunks] = [join(host.folder, 'project'), join(host.folder, 'chunks')];
+  for (const each of [directory, chunks]) mkdirSync(each);
+  writeFileSync(join(directory, 'Dockerfile'), 'FROM scratch\n');
+  // A sparse file fills the cache without using the disk.
+  const { blocks, bsize } = statfsSync(chunks);
+  writeFileSync(join(chunks, 'sparse'), '');
+  truncateSync(join(chunks, 'sparse'), Math.ceil(blocks * 0.021) * bsize);
+  await serviceBuilder(new Engine(`unix://${host.socketPath}`))('web', buildOptions(directory, {}));
+  t.is(received, describe(directory));
+  t.deepEqual(readdirSync(chunks), ['sparse']);
 });

@@ -2,13 +2,14 @@
 // image's tag, and are open to operators without the hosts permission.
 import {
   BUILD_PATH,
+  CHUNKS_FULL_STATUS,
   CHUNKS_PATH,
   type ContentListJson,
   LOAD_PATH,
   MISSING_PATH,
   type ServiceImageJson,
 } from '../../../../shared/docker/api/service-images.ts';
-import { ShoalError } from '../../../../shared/errors.ts';
+import { isShoalError, ShoalError } from '../../../../shared/errors.ts';
 import { exact, texts } from '../../../../shared/json/codec.ts';
 import { denied } from '../../../builder/confinement.ts';
 import { contextArchive, framedChunks } from '../../../builder/context/io/chunked-context.ts';
@@ -58,7 +59,12 @@ async function missing({ images, contextChunks }: Deps, call: Call): Promise<Rep
 }
 
 async function storeChunks({ contextChunks }: Deps, call: Call): Promise<Reply> {
-  await contextChunks.store(framedChunks(decompressed(call.body())), ownerOf(call.caller));
+  try {
+    await contextChunks.store(framedChunks(decompressed(call.body())), ownerOf(call.caller));
+  } catch (error) {
+    if (!isShoalError(error, 'resource-exhausted')) throw error;
+    throw new HttpError(CHUNKS_FULL_STATUS, error.message);
+  }
   return empty(204);
 }
 

@@ -20,8 +20,10 @@ const HOUR_MS = 3_600_000;
 /** A chunk that was used within this time is never evicted, because its build may not have started yet. */
 const IN_USE_MS = HOUR_MS;
 const UNUSED_MS = 30 * 24 * HOUR_MS;
-/** Fraction of the disk above which the least recently used chunks are evicted. */
+/** Maximum fraction of the disk for chunks. */
 const MAX_DISK_RATIO = 0.02;
+/** Fraction of the limit to which eviction reduces the chunks, so that the next chunk does not start another eviction. */
+const EVICTED_RATIO = 0.9;
 /** Fraction of the disk that must remain free. */
 const MIN_FREE_RATIO = 0.02;
 
@@ -32,9 +34,13 @@ const MIN_FREE_RATIO = 0.02;
 export class ContextChunks {
   readonly #directory: string;
   readonly #clock: Pick<Clock, 'now'>;
+  readonly #maxDiskRatio: number;
+  /** Blocks that the last eviction left, plus those written since. */
+  #usedBlocks = 0;
   #evictedAtMs = Number.NEGATIVE_INFINITY;
 
-  constructor(directory: string, clock: Pick<Clock, 'now'>) {
+  constructor(directory: string, clock: Pick<Clock, 'now'>, maxDiskRatio = MAX_DISK_RATIO) {
+    this.#maxDiskRatio = maxDiskRatio;
     this.#directory = directory;
     this.#clock = clock;
   }
@@ -51,19 +57,32 @@ export class ContextChunks {
     return missing;
   }
 
-  /** Stores chunks under their digests. Throws `resource-exhausted` if the disk is nearly full. */
+  /** Stores chunks under their digests. Throws `resource-exhausted` if the disk is nearly full or chunks in use fill the cache. */
   async store(chunks: AsyncIterable<Uint8Array>, owner: string | undefined): Promise<void> {
     await mkdir(this.#directory, { recursive: true, mode: 0o700 });
-    await this.#evict();
+    if (Math.abs(this.#clock.now() - this.#evictedAtMs) >= HOUR_MS) await this.#evict();
+    let isFull = false;
     for await (const chunk of chunks) {
-      const { blocks, bavail, files, ffree } = await statfs(this.#directory);
+      // Read the rest of the upload, so that the client receives the error and can send the context as an archive.
+      if (isFull) continue;
+      const { blocks, bsize, bavail, files, ffree } = await statfs(this.#directory);
       if (bavail < blocks * MIN_FREE_RATIO || ffree < files * MIN_FREE_RATIO) {
         const message = `not enough disk space for the build context in ${this.#directory}`;
         throw new ShoalError('resource-exhausted', message);
       }
+      const needed = blocksOf(chunk.length, bsize);
+      const fits = () => this.#usedBlocks + needed <= blocks * this.#maxDiskRatio;
+      if (!fits()) await this.#evict();
+      isFull = !fits();
+      if (isFull) continue;
+      this.#usedBlocks += needed;
       const temporary = join(this.#directory, `new-${randomUUID()}`);
       await writeFile(temporary, chunk, { mode: 0o600 });
       await rename(temporary, this.#pathOf(sha256(chunk), owner));
+    }
+    if (isFull) {
+      const message = 'the cache of build contexts is full: send the context as an archive';
+      throw new ShoalError('resource-exhausted', message);
     }
   }
 
@@ -100,10 +119,9 @@ export class ContextChunks {
     return join(this.#directory, `${owner}-${hex}`);
   }
 
-  /** Removes old chunks, at most once an hour. */
+  /** Removes old chunks, and the least recently used chunks that exceed the limit. */
   async #evict(): Promise<void> {
     const nowMs = this.#clock.now();
-    if (Math.abs(nowMs - this.#evictedAtMs) < HOUR_MS) return;
     this.#evictedAtMs = nowMs;
     const files: { path: string; size: number; ageMs: number }[] = [];
     for (const name of await readdir(this.#directory)) {
@@ -112,12 +130,20 @@ export class ContextChunks {
       if (file !== undefined) files.push({ path, size: file.size, ageMs: nowMs - file.mtimeMs });
     }
     const { blocks, bsize } = await statfs(this.#directory);
-    let leftBytes = blocks * bsize * MAX_DISK_RATIO;
+    let leftBlocks = blocks * this.#maxDiskRatio * EVICTED_RATIO;
+    let keptBlocks = 0;
     for (const { path, size, ageMs } of files.sort((a, b) => a.ageMs - b.ageMs)) {
-      leftBytes -= size;
-      if (ageMs > (leftBytes < 0 ? IN_USE_MS : UNUSED_MS)) await rm(path, { force: true });
+      leftBlocks -= blocksOf(size, bsize);
+      if (ageMs > (leftBlocks < 0 ? IN_USE_MS : UNUSED_MS)) await rm(path, { force: true });
+      else keptBlocks += blocksOf(size, bsize);
     }
+    this.#usedBlocks = keptBlocks;
   }
+}
+
+/** Returns the number of blocks that a file counts for. An empty file counts for one, because it uses an inode. */
+function blocksOf(sizeBytes: number, blockBytes: number): number {
+  return Math.max(1, Math.ceil(sizeBytes / blockBytes));
 }
 
 /** Returns undefined if the file of an operation does not exist. */

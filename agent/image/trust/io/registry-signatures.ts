@@ -3,7 +3,7 @@ import { isShoalError, messageOf } from '../../../../shared/errors.ts';
 import { sha256 } from '../../io/digest.ts';
 import { PushRepository } from '../../io/push-repository.ts';
 import { Repository } from '../../io/registry.ts';
-import type { RegistryOptions } from '../../io/registry-host.ts';
+import { type RegistryOptions, withoutHostCredentials } from '../../io/registry-host.ts';
 import { OCI_MANIFEST } from '../../manifest.ts';
 import type { RegistryAuth } from '../../types.ts';
 import {
@@ -28,8 +28,10 @@ export class RegistrySignatures implements RemoteSignatures {
     digest: string,
     auth: RegistryAuth | undefined,
     signal: AbortSignal,
+    omitsHostCredentials = false,
   ): Promise<FoundSignatures> {
-    const registry = new Repository(repository, auth, this.#options);
+    const options = omitsHostCredentials ? withoutHostCredentials(this.#options) : this.#options;
+    const registry = new Repository(repository, auth, options);
     const { manifest, missing } = await manifestOf(registry, digest, signal);
     if (manifest === undefined) return { signatures: [], missing };
     const signatures: Signature[] = [];

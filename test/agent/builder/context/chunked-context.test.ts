@@ -1,4 +1,4 @@
-import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readdirSync, rmSync, statfsSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
@@ -49,6 +49,21 @@ test('chunks that no build has used for 30 days are evicted', async (t) => {
   t.deepEqual(await chunks.missing(['used', 'unused', 'new'].map(sha256), undefined), [
     sha256('unused'),
   ]);
+});
+
+test('tiny chunks count one block each, and only chunks that are not in use are evicted for them', async (t) => {
+  const { directory, time } = openChunks(t);
+  const tenBlocks = 10.5 / statfsSync(directory).blocks;
+  const chunks = new ContextChunks(directory, { now: () => time.nowMs }, tenBlocks);
+  const upload = stream(...'abcdefghijklmnop');
+  await t.throwsAsync(chunks.store(upload, 'shop'), { code: 'resource-exhausted' });
+  t.is(readdirSync(directory).length, 10);
+  t.true(upload.readableEnded);
+  await t.throwsAsync(chunks.store(stream('z'), 'blog'), { code: 'resource-exhausted' });
+  time.nowMs += DAY_MS;
+  await chunks.store(stream('z'), 'blog');
+  t.deepEqual(await chunks.missing([sha256('z')], 'blog'), []);
+  t.is(readdirSync(directory).length, 10);
 });
 
 const BROKEN: readonly (readonly [index: string, data: string, message: RegExp])[] = [
