@@ -15,8 +15,8 @@ import {
 /** Maximum number of files in an archive. Old Docker versions write four files per layer. */
 const MAX_FILES = 65_536;
 const MAX_LINKS = 8;
-/** Maximum length of a name or link target. All of them stay in memory until the archive has been read. */
-const MAX_PATH_BYTES = 4_096;
+/** Maximum total length of the names and link targets, which stay in memory until the archive has been read. */
+const MAX_PATHS_MIB = 16;
 
 /** A file from an archive, stored as a blob. */
 export type ArchivedFile = Blob & Readonly<{ compression: Compression }>;
@@ -37,6 +37,7 @@ export async function storeArchive(
 ): Promise<ArchivedFiles> {
   const files = new Map<string, ArchivedFile>();
   const links = new Map<string, string>();
+  let pathBytes = 0;
   const run = randomUUID();
   const entries = extract();
   const failed = pipeline(decompressed(tar), entries, { signal }).then(
@@ -46,10 +47,9 @@ export async function storeArchive(
   try {
     for await (const entry of entries) {
       const { type, linkname } = entry.header;
-      if (
-        [entry.header.name, linkname ?? ''].some((path) => Buffer.byteLength(path) > MAX_PATH_BYTES)
-      ) {
-        const message = `the archive has a name or link target of more than ${MAX_PATH_BYTES} bytes`;
+      pathBytes += Buffer.byteLength(entry.header.name) + Buffer.byteLength(linkname ?? '');
+      if (pathBytes > MAX_PATHS_MIB * 2 ** 20) {
+        const message = `the archive has more than ${MAX_PATHS_MIB} MiB of names and link targets`;
         throw new ShoalError('invalid-argument', message);
       }
       const name = clean(entry.header.name);

@@ -185,11 +185,11 @@ test.serial(
 );
 
 test.serial('an upload has limits for paths, layers and its configuration', async (t) => {
-  const long = 'x'.repeat(4_097);
+  const long = 'x'.repeat(2 ** 20);
   for (const header of [{ name: long }, { name: 'a', type: 'symlink', linkname: long }] as const) {
     const tar = pack();
-    tar.entry(header, '');
-    await t.throwsAsync(uploadArchive(SHOP, tar), { message: /more than 4096 bytes/ });
+    for (let count = 0; count < 17; count++) tar.entry({ ...header }, '');
+    await t.throwsAsync(uploadArchive(SHOP, tar), { message: /more than 16 MiB of names/ });
   }
   const one = await layer('one', 'of many');
   await t.throwsAsync(upload(SHOP, Array(513).fill(one), [one.tar]), {
