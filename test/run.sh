@@ -12,6 +12,8 @@ set -uo pipefail
 cd "$(dirname "$0")/.."
 export PATH="$PWD/node_modules/.bin:$PATH"
 out=$(mktemp -d)
+# Some tests run programs as other users, who must reach the temporary files.
+chmod 711 "$out"
 mkdir "$out/tmp" "$out/selected"
 : >"$out/counts"
 : >"$out/durations"
