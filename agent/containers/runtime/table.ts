@@ -383,6 +383,9 @@ export class ContainerTable {
   /** Records a start. Must be called inside `entry.serial`, so that the start event precedes the exit event. */
   async recordStart(entry: Entry, pid: number, startedAtMs: number): Promise<void> {
     const { config } = entry;
+    // The shim watches for OOM kills only after it has started the process, and can miss an early one.
+    if (config.resources.memoryBytes > 0 && this.#options.cgroups.oomKills(entry.cgroup) > 0)
+      entry.markOomKilled();
     entry.markStarted(pid, startedAtMs);
     this.#events.emit({ kind: 'start', id: config.id, config });
     await this.saveStatus(entry);
