@@ -1,12 +1,11 @@
 import { overlapWarnings } from '../../../shared/model/network/host-routes.ts';
 import { MESH_PORT } from '../../../shared/model/network/mesh.ts';
 import { SLOW_ROUND_TRIP_MS } from '../../../shared/net/round-trip.ts';
-import { WIREGUARD_OVERHEAD_BYTES } from '../../network/model/encryption.ts';
+import { VXLAN_OVERHEAD_BYTES, WIREGUARD_OVERHEAD_BYTES } from '../../network/model/encryption.ts';
 import type { MeshPeerStatus } from '../../network/model/mesh.ts';
 import { ok, problem, warning } from './finding.ts';
 import type { Finding, NetworkCheck, TcpPath } from './types.ts';
 
-const VXLAN_OVERHEAD_BYTES = 50;
 /** Minimum number and fraction of lost TCP segments for a warning. Smaller losses also occur on a healthy link. */
 const MIN_LOST_SEGMENTS = 3;
 const MIN_LOSS_RATIO = 0.005;

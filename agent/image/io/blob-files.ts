@@ -5,9 +5,7 @@ import { IntrospectionService } from '../../../shared/gen/containerd/introspecti
 import { syncDirectory } from '../../../shared/io/disk-sync.ts';
 import { ifNotFound } from '../../../shared/io/if-not-found.ts';
 import type { ContainerdClient } from '../../host/containerd/io/containerd.ts';
-
-/** Fraction of the disk that must remain free. */
-const MIN_FREE_RATIO = 0.02;
+import { isNearlyFull } from '../../host/disk/free-space.ts';
 
 /**
  * The files behind containerd's content store. containerd syncs the content of a blob and its own record of it. Older versions do
@@ -31,8 +29,7 @@ export class BlobFiles {
   /** Throws `resource-exhausted` if the disk is nearly full. */
   async checkFreeSpace(): Promise<void> {
     const root = await this.#rootDirectory();
-    const { blocks, bavail, files, ffree } = await statfs(root);
-    if (bavail < blocks * MIN_FREE_RATIO || ffree < files * MIN_FREE_RATIO) {
+    if (isNearlyFull(await statfs(root))) {
       throw new ShoalError('resource-exhausted', `not enough disk space for the image in ${root}`);
     }
   }

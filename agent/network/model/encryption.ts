@@ -8,7 +8,7 @@ import { isIpv4 } from './names.ts';
 /** WireGuard's overhead per packet over IPv4, which is 20 bytes for IP, 8 for UDP and 32 for WireGuard. */
 export const WIREGUARD_OVERHEAD_BYTES = 60;
 /** VXLAN's overhead per packet, which is the IPv4, UDP and VXLAN headers plus one Ethernet header. */
-export const VXLAN_BYTES = 50;
+export const VXLAN_OVERHEAD_BYTES = 50;
 export const KEEPALIVE_SECONDS = 25;
 
 /** Matches a valid base64 key of 32 bytes. One invalid key would make `wg` reject the configuration for all peers. */
@@ -58,7 +58,11 @@ export function planTunnel(
   for (const host of hosts.values()) {
     const { dataPathAddress, wireguardKey = '' } = host;
     // Compare addresses rather than node IDs, because a former node on this host has the same address.
-    if (dataPathAddress !== hostAddress && KEY.test(wireguardKey) && isIpv4(dataPathAddress)) {
+    if (
+      dataPathAddress !== hostAddress &&
+      isWireguardKey(wireguardKey) &&
+      isIpv4(dataPathAddress)
+    ) {
       peers.set(dataPathAddress, wireguardKey);
       const destination = packetDestination(phase, host) ?? dataPathAddress;
       if (destination !== dataPathAddress) detours.set(dataPathAddress, destination);
@@ -67,7 +71,7 @@ export function planTunnel(
   return {
     address: hostAddress,
     port: dataPathPort + 1,
-    mtu: mtu + VXLAN_BYTES - WIREGUARD_OVERHEAD_BYTES,
+    mtu: mtu + VXLAN_OVERHEAD_BYTES - WIREGUARD_OVERHEAD_BYTES,
     peers,
     ...(detours.size > 0 && { detours }),
     announcedKey: hosts.get(nodeId)?.wireguardKey ?? '',

@@ -7,7 +7,7 @@ import { MESH_LINKS } from '../kernel/firewalls.ts';
 import type { Kernel } from '../kernel/kernel.ts';
 import type { PortReserver } from '../kernel/ports.ts';
 import type { RuleChange } from '../kernel/rule-changes.ts';
-import { type EncryptedTunnel, planTunnel, VXLAN_BYTES } from '../model/encryption.ts';
+import { type EncryptedTunnel, planTunnel, VXLAN_OVERHEAD_BYTES } from '../model/encryption.ts';
 import type { AttachedTask } from '../model/facts.ts';
 import type { Mesh, MeshLoader } from '../model/mesh.ts';
 import {
@@ -449,7 +449,7 @@ export class NetworkController implements DataPlane, TrafficMeter {
     this.#filtersChanged ||= this.#mesh === undefined;
     this.#mesh ??= await this.#openMesh();
     await this.#mesh?.apply(
-      { ...settings, mtu: settings.mtu + VXLAN_BYTES },
+      { ...settings, mtu: settings.mtu + VXLAN_OVERHEAD_BYTES },
       view.hosts,
       verifying,
     );

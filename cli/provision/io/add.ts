@@ -3,6 +3,7 @@ import type { InfoJson } from '../../../shared/docker/api/engine.ts';
 import type { ClusterJson, NodeJson, SwarmJson } from '../../../shared/docker/api/swarm.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import { SSH_ADDRESS_LABEL } from '../../../shared/labels/names.ts';
+import { joinHostPort } from '../../../shared/model/network/host-port.ts';
 import { parseAddress } from '../../../shared/net/address.ts';
 import { CONTROL_PORT } from '../../../shared/process/manager-start.ts';
 import { requireContext, writeContext } from '../../engine/io/contexts.ts';
@@ -55,7 +56,7 @@ export async function addNodes(
       await install(server, packageOf);
       const remotes = managers
         .filter(({ host }) => server.facts.reachableManagers.includes(host))
-        .map(({ host, port }) => `${host.includes(':') ? `[${host}]` : host}:${port}`);
+        .map(({ host, port }) => joinHostPort(host, port));
       await joins.run(() => enroll(api, server, remotes, options));
     });
     const healthy = await eachServer(added, async (server) => {

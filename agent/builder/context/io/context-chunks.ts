@@ -13,6 +13,8 @@ import {
 import { join } from 'node:path';
 import type { Clock } from '../../../../shared/clock.ts';
 import { ShoalError } from '../../../../shared/errors.ts';
+import { ifNotFound } from '../../../../shared/io/if-not-found.ts';
+import { isNearlyFull } from '../../../host/disk/free-space.ts';
 import { sha256 } from '../../../image/io/digest.ts';
 
 const DIGEST = /^sha256:([0-9a-f]{64})$/;
@@ -24,8 +26,6 @@ const UNUSED_MS = 30 * 24 * HOUR_MS;
 const MAX_DISK_RATIO = 0.02;
 /** Fraction of the limit to which eviction reduces the chunks, so that the next chunk does not start another eviction. */
 const EVICTED_RATIO = 0.9;
-/** Fraction of the disk that must remain free. */
-const MIN_FREE_RATIO = 0.02;
 
 /**
  * Caches the chunks of build contexts, so that a client uploads only those that changed. Each owner has its own chunks.
@@ -51,7 +51,8 @@ export class ContextChunks {
     const now = new Date(this.#clock.now());
     for (const digest of new Set(digests)) {
       const isStored = (await this.#readIntact(digest, owner)) !== undefined;
-      if (isStored) await ifExists(utimes(this.#pathOf(digest, owner), now, now));
+      if (isStored)
+        await utimes(this.#pathOf(digest, owner), now, now).catch(ifNotFound(undefined));
       else missing.push(digest);
     }
     return missing;
@@ -65,13 +66,13 @@ export class ContextChunks {
     for await (const chunk of chunks) {
       // Read the rest of the upload, so that the client receives the error and can send the context as an archive.
       if (isFull) continue;
-      const { blocks, bsize, bavail, files, ffree } = await statfs(this.#directory);
-      if (bavail < blocks * MIN_FREE_RATIO || ffree < files * MIN_FREE_RATIO) {
+      const disk = await statfs(this.#directory);
+      if (isNearlyFull(disk)) {
         const message = `not enough disk space for the build context in ${this.#directory}`;
         throw new ShoalError('resource-exhausted', message);
       }
-      const needed = blocksOf(chunk.length, bsize);
-      const fits = () => this.#usedBlocks + needed <= blocks * this.#maxDiskRatio;
+      const needed = blocksOf(chunk.length, disk.bsize);
+      const fits = () => this.#usedBlocks + needed <= disk.blocks * this.#maxDiskRatio;
       if (!fits()) await this.#evict();
       isFull = !fits();
       if (isFull) continue;
@@ -104,7 +105,7 @@ export class ContextChunks {
   }
 
   async #readIntact(digest: string, owner: string | undefined): Promise<Uint8Array | undefined> {
-    const chunk = await ifExists(readFile(this.#pathOf(digest, owner)));
+    const chunk = await readFile(this.#pathOf(digest, owner)).catch(ifNotFound(undefined));
     return chunk !== undefined && sha256(chunk) === digest ? chunk : undefined;
   }
 
@@ -126,7 +127,7 @@ export class ContextChunks {
     const files: { path: string; size: number; ageMs: number }[] = [];
     for (const name of await readdir(this.#directory)) {
       const path = join(this.#directory, name);
-      const file = await ifExists(stat(path));
+      const file = await stat(path).catch(ifNotFound(undefined));
       if (file !== undefined) files.push({ path, size: file.size, ageMs: nowMs - file.mtimeMs });
     }
     const { blocks, bsize } = await statfs(this.#directory);
@@ -144,12 +145,4 @@ export class ContextChunks {
 /** Returns the number of blocks that a file counts for. An empty file counts for one, because it uses an inode. */
 function blocksOf(sizeBytes: number, blockBytes: number): number {
   return Math.max(1, Math.ceil(sizeBytes / blockBytes));
-}
-
-/** Returns undefined if the file of an operation does not exist. */
-function ifExists<T>(operation: Promise<T>): Promise<T | undefined> {
-  return operation.catch((error: NodeJS.ErrnoException) => {
-    if (error.code === 'ENOENT') return undefined;
-    throw error;
-  });
 }

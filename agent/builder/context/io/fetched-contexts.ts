@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import type { Clock, Timer } from '../../../../shared/clock.ts';
 import { ShoalError } from '../../../../shared/errors.ts';
 import type { ProxySettings } from '../../../../shared/model/network/http-proxy.ts';
+import { isNearlyFull } from '../../../host/disk/free-space.ts';
 import type { FileTool } from '../../../host/file-tool/io/file-tool.ts';
 import { compressionOf, decompressed, peek } from '../../../image/io/decompress.ts';
 import type { ClientSecrets } from '../../types.ts';
@@ -13,8 +14,6 @@ import { fetchRepository } from './git.ts';
 
 /** Maximum size of a Dockerfile or ignore file. Real files are far smaller. */
 const MAX_TEXT_BYTES = 8 * 1024 * 1024;
-/** Fraction of the disk's space and inodes that must remain free. */
-const MIN_FREE_RATIO = 0.02;
 const FREE_SPACE_CHECK_MS = 500;
 const TAR_HEADER_BYTES = 512;
 /** All files in a context are owned by root, regardless of their original owner. */
@@ -122,10 +121,7 @@ export class FetchedContexts implements Contexts {
     let timer: Timer | undefined;
     let isOver = false;
     const check = async () => {
-      const { blocks, bavail, files, ffree } = await statfs(directory);
-      const isFull =
-        bavail < blocks * MIN_FREE_RATIO || (files > 0 && ffree < files * MIN_FREE_RATIO);
-      if (isFull) {
+      if (isNearlyFull(await statfs(directory))) {
         const message = `not enough disk space for the build context in ${this.#options.folder}`;
         full.abort(new ShoalError('resource-exhausted', message));
       } else if (!isOver) scheduleCheck();

@@ -8,10 +8,10 @@ import { FEATURES } from '../../../../shared/version-gates/table.ts';
 import { ENGINE_VERSION } from '../../../api/engine/version.ts';
 import { isOwnBridge } from '../../../network/bridge/names.ts';
 import { networkFeatures } from '../../../network/kernel/io/network-features.ts';
+import { VXLAN_OVERHEAD_BYTES } from '../../../network/model/encryption.ts';
 import { MESH_LINK } from '../../../network/model/names.ts';
 import type { InterfaceAddress } from '../address.ts';
 
-const VXLAN_OVERHEAD_BYTES = 50; // outer Ethernet, IPv4, UDP and VXLAN headers
 const DEFAULT_MTU = 1500;
 const PLUGINS = [
   'Network/overlay',
