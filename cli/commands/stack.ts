@@ -1,6 +1,7 @@
 import { removeStack } from '../../shared/compose/apply.ts';
 import type { ServiceJson, TaskJson } from '../../shared/docker/api/swarm.ts';
 import { STACK_LABEL } from '../../shared/labels/names.ts';
+import { completions } from '../../shared/model/jobs/completions.ts';
 import { BUILD_ON_FLAG } from '../build/build-options.ts';
 import { type ServiceBuilder, serviceBuilder } from '../build/io/service-builder.ts';
 import { oneArgument, requireArguments, UsageError } from '../command-line/arguments.ts';
@@ -8,7 +9,6 @@ import { command, type Flags, type Group, type Values } from '../command-line/co
 import { parseTimeoutMs, TIMEOUT_FLAG } from '../command-line/timeout-flag.ts';
 import type { Engine } from '../engine/io/engine.ts';
 import { registryLogins } from '../image/io/registry-logins.ts';
-import { completions } from '../jobs/job-progress.ts';
 import { printLine, printList, printOutput, warn } from '../output/io/output.ts';
 import { serviceRows, taskRows } from '../output/rows.ts';
 import { interruptible } from '../service/io/service-watch.ts';

@@ -1,4 +1,5 @@
 import type { ServiceJson } from '../../shared/docker/api/swarm.ts';
+import { completions } from '../../shared/model/jobs/completions.ts';
 
 const MODES = {
   Replicated: 'replicated',
@@ -11,16 +12,6 @@ const MODES = {
 export function modeText({ Spec }: ServiceJson): string {
   const keys = Object.keys(MODES) as (keyof typeof MODES)[];
   return MODES[keys.find((key) => Spec.Mode[key] !== undefined) ?? 'Replicated'];
-}
-
-/** Returns the completed and total task counts of a job, or undefined if the service is not a job. */
-export function completions(service: ServiceJson): { done: number; total: number } | undefined {
-  const { Mode } = service.Spec;
-  const { CompletedTasks: done = 0, DesiredTasks: desired = 0 } = service.ServiceStatus ?? {};
-  if (Mode.ReplicatedJob !== undefined) {
-    return { done, total: Mode.ReplicatedJob.TotalCompletions ?? 1 };
-  }
-  return Mode.GlobalJob === undefined ? undefined : { done, total: done + desired };
 }
 
 /** Formats the replica count, such as `3/5` for a service or `2/2 (3/5 completed)` for a job. */

@@ -2,11 +2,20 @@ import { applyStep } from '../../shared/compose/apply.ts';
 import { checkSteps } from '../../shared/compose/check-steps.ts';
 import type { Step } from '../../shared/compose/plan.ts';
 import type { Need } from '../../shared/compose/stack.ts';
+import {
+  dependenciesOf,
+  inDependencyOrder,
+  isSettled,
+  optionalServices,
+  satisfied,
+  unblocked,
+  unreadyWarnings,
+} from '../../shared/deploy/order.ts';
+import type { ServiceStates } from '../../shared/deploy/service-state.ts';
 import { messageOf } from '../../shared/errors.ts';
 import type { Engine } from '../engine/io/engine.ts';
 import { printLine, warn } from '../output/io/output.ts';
 import { type WatchOptions, watchServices } from '../service/io/service-watch.ts';
-import type { ServiceState } from '../service/service-state.ts';
 import { changeLocation } from '../volume/io/locations.ts';
 import { replaceVolumeSecrets } from '../volume/io/volume-update.ts';
 import { removeUnused } from './file-versions.ts';
@@ -34,23 +43,14 @@ export async function refusalsOf(
   engine: Engine,
   { steps, needs }: Pick<StackChange, 'steps' | 'needs'>,
 ): Promise<string[]> {
-  const ordered = steps.filter((step) => !isService(step));
-  for (let waiting = steps.filter(isService); waiting.length > 0; ) {
-    const next = unblocked(waiting, needs);
-    ordered.push(...next);
-    waiting = waiting.filter((step) => !next.includes(step));
-  }
+  const ordered = [
+    ...steps.filter((step) => !isService(step)),
+    ...inDependencyOrder(steps.filter(isService), needs),
+  ];
   const refusals = await checkSteps(engine, ordered);
   return refusals.map(
     ({ step, message }) => `cannot ${STEP_LABELS[step.kind][0]} ${step.name}: ${message}`,
   );
-}
-
-/** Returns the waiting steps whose dependencies have all been created or updated. */
-function unblocked(waiting: readonly Step[], needs: readonly Need[]): Step[] {
-  const open = new Set(waiting.map(({ name }) => name));
-  const blocked = new Set(needs.filter(({ on }) => open.has(on)).map(({ service }) => service));
-  return waiting.filter(({ name }) => !blocked.has(name));
 }
 
 /**
@@ -66,8 +66,7 @@ export async function deploy(
   const updated = new Set(steps.filter(({ kind }) => kind === 'update').map(({ name }) => name));
   const refusals = await refusalsOf(engine, { steps, needs });
   if (refusals.length > 0) throw new Error([...refusals, 'Nothing was changed.'].join('\n'));
-  const required = new Set(needs.filter(({ isOptional }) => !isOptional).map(({ on }) => on));
-  const optional = new Set(needs.map(({ on }) => on).filter((name) => !required.has(name)));
+  const optional = optionalServices(needs);
   const watch = { ...options, updated, optional };
   const run = async (step: Step) => {
     watch.signal.throwIfAborted();
@@ -95,26 +94,13 @@ export async function deploy(
 
   let waiting = steps.filter(isService);
   while (waiting.length > 0) {
-    const needsOf = ({ name }: Step) => needs.filter(({ service }) => service === name);
-    const ready = await firstReady(engine, unblocked(waiting, needs), needsOf, watch);
+    const ready = await firstReady(engine, unblocked(waiting, needs), needs, watch);
     for (const step of ready) await run(step);
     waiting = waiting.filter((step) => !ready.includes(step));
   }
   if (detach) return;
-  let unready: readonly ServiceState[] = [];
-  await watchServices(engine, services, watch, (states) => {
-    unready = [...states.values()].filter((each) => !(each.reached.healthy && each.isListening));
-    return unready.every(
-      ({ name, failure, isRepeating }) => isRepeating || (optional.has(name) && failure),
-    );
-  });
-  for (const { name, failure } of unready) {
-    warn(
-      failure === undefined
-        ? `${name} exited with status 0 and will be restarted: to run it once, set restart: "no"`
-        : `${name}, which no service requires: ${failure}`,
-    );
-  }
+  const states = await watchServices(engine, services, watch, (all) => isSettled(all, optional));
+  for (const warning of unreadyWarnings(states)) warn(warning);
   for (const { kind, objects } of outdated) await removeUnused(engine, kind, objects);
 }
 
@@ -122,21 +108,12 @@ export async function deploy(
 async function firstReady(
   engine: Engine,
   steps: readonly Step[],
-  needsOf: (step: Step) => readonly Need[],
+  needs: readonly Need[],
   watch: WatchOptions,
 ): Promise<readonly Step[]> {
-  const free = steps.filter((step) => needsOf(step).length === 0);
+  const free = satisfied(steps, needs, new Map());
   if (free.length > 0) return free;
-  let ready: readonly Step[] = [];
-  const names = [...new Set(steps.flatMap(needsOf).map(({ on }) => on))];
-  await watchServices(engine, names, watch, (states) => {
-    ready = steps.filter((step) =>
-      needsOf(step).every(({ on, until, isOptional }) => {
-        const state = states.get(on);
-        return state?.reached[until] === true || (isOptional && state?.failure !== undefined);
-      }),
-    );
-    return ready.length > 0;
-  });
-  return ready;
+  const isOver = (states: ServiceStates) => satisfied(steps, needs, states).length > 0;
+  const states = await watchServices(engine, dependenciesOf(steps, needs), watch, isOver);
+  return satisfied(steps, needs, states);
 }

@@ -31,6 +31,8 @@ security:
 tags:
   - name: Services
     description: Placement, dry runs and control of updates. See docs/guides/placement.md and docs/guides/updates.md.
+  - name: Releases
+    description: The deployments and rollbacks of stacks. See docs/guides/releases.md.
   - name: Autoscaling
     description: Settings and decisions of the service autoscaler. See docs/guides/scaling.md.
   - name: Diagnostics
@@ -391,6 +393,274 @@ paths:
       responses:
         '200':
           description: The request succeeded.
+        default:
+          $ref: '#/components/responses/Error'
+  /stacks/{name}/releases:
+    get:
+      operationId: ReleaseList
+      tags:
+        - Releases
+      summary: List the releases of a stack
+      x-shoal-permission:
+        role: viewer
+        scoped: true
+        hosts: false
+      parameters:
+        - name: name
+          in: path
+          description: Name of the stack.
+          required: true
+          schema:
+            type: string
+        - name: specs
+          in: query
+          description: Includes the specs of the services.
+          required: false
+          schema:
+            type: boolean
+      responses:
+        '200':
+          description: The retained releases, newest first.
+          content:
+            application/json:
+              schema:
+                type: array
+                items:
+                  $ref: '#/components/schemas/Release'
+        default:
+          $ref: '#/components/responses/Error'
+    post:
+      operationId: ReleaseCreate
+      tags:
+        - Releases
+      summary: Deploy the services of a stack
+      description: Validates and authorizes all changes, and records them as a release. The networks, secrets, configs and volumes must exist. A request that repeats the release in progress returns that release. If the stack already matches its newest release and the request, the response has no release and nothing is applied.
+      x-shoal-permission:
+        role: operator
+        scoped: true
+        hosts: false
+      parameters:
+        - name: name
+          in: path
+          description: Name of the stack.
+          required: true
+          schema:
+            type: string
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              properties:
+                Changes:
+                  type: array
+                  items:
+                    type: object
+                    properties:
+                      Action:
+                        type: string
+                        enum:
+                          - create
+                          - update
+                          - remove
+                      Name:
+                        type: string
+                      Spec:
+                        $ref: '#/components/schemas/ServiceSpec'
+                      RegistryAuth:
+                        description: The value of the header `X-Registry-Auth`.
+                        type: string
+                    required:
+                      - Action
+                      - Name
+                Watch:
+                  description: The unchanged services that must also be ready.
+                  type: array
+                  items:
+                    type: string
+                Needs:
+                  description: The dependencies between the services.
+                  type: array
+                  items:
+                    type: object
+                    properties:
+                      Service:
+                        type: string
+                      'On':
+                        type: string
+                      Until:
+                        type: string
+                        enum:
+                          - started
+                          - healthy
+                          - completed
+                      Optional:
+                        type: boolean
+                    required:
+                      - Service
+                      - 'On'
+                      - Until
+                Atomic:
+                  description: Rolls back all services if one fails.
+                  type: boolean
+                ExpiresInMs:
+                  description: The time until the stack is removed. 0 makes it permanent.
+                  type: integer
+                  format: int64
+                Note:
+                  description: One line of at most 500 characters, such as a commit.
+                  type: string
+                TimeoutMs:
+                  description: The maximum duration of each wait for services. The default is 15 minutes.
+                  type: integer
+                  format: int64
+      responses:
+        '200':
+          description: The release was recorded, and the leader executes it.
+          content:
+            application/json:
+              schema:
+                type: object
+                properties:
+                  Release:
+                    $ref: '#/components/schemas/Release'
+                  Warnings:
+                    description: Problems with images and proxies.
+                    type: array
+                    items:
+                      type: string
+                required:
+                  - Warnings
+        default:
+          $ref: '#/components/responses/Error'
+    delete:
+      operationId: ReleaseDeleteAll
+      tags:
+        - Releases
+      summary: Remove the history of a stack
+      description: Also stops a release in progress and cancels the expiry. The services are kept.
+      x-shoal-permission:
+        role: operator
+        scoped: true
+        hosts: false
+      parameters:
+        - name: name
+          in: path
+          description: Name of the stack.
+          required: true
+          schema:
+            type: string
+      responses:
+        '200':
+          description: The history was removed.
+          content:
+            application/json:
+              schema:
+                type: object
+                properties:
+                  Removed:
+                    description: Number of releases.
+                    type: integer
+                    format: int64
+                required:
+                  - Removed
+        default:
+          $ref: '#/components/responses/Error'
+  /stacks/{name}/releases/{number}:
+    get:
+      operationId: ReleaseInspect
+      tags:
+        - Releases
+      summary: Inspect a release
+      x-shoal-permission:
+        role: viewer
+        scoped: true
+        hosts: false
+      parameters:
+        - name: name
+          in: path
+          description: Name of the stack.
+          required: true
+          schema:
+            type: string
+        - name: number
+          in: path
+          description: Number of the release.
+          required: true
+          schema:
+            type: string
+        - name: specs
+          in: query
+          description: Includes the specs of the services.
+          required: false
+          schema:
+            type: boolean
+      responses:
+        '200':
+          description: The release.
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/Release'
+        default:
+          $ref: '#/components/responses/Error'
+  /stacks/{name}/rollback:
+    post:
+      operationId: ReleaseRollback
+      tags:
+        - Releases
+      summary: Return a stack to an earlier release
+      description: The response has no release if the stack already matches the earlier one.
+      x-shoal-permission:
+        role: operator
+        scoped: true
+        hosts: false
+      parameters:
+        - name: name
+          in: path
+          description: Name of the stack.
+          required: true
+          schema:
+            type: string
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              properties:
+                To:
+                  description: The default is the previous successful release.
+                  type: integer
+                  format: int64
+                DryRun:
+                  description: Returns the planned release with its specs. Requires only the viewer role.
+                  type: boolean
+                Note:
+                  description: One line of at most 500 characters, such as a commit.
+                  type: string
+                TimeoutMs:
+                  description: The maximum duration of each wait for services. The default is 15 minutes.
+                  type: integer
+                  format: int64
+      responses:
+        '200':
+          description: The release was recorded, and the leader executes it.
+          content:
+            application/json:
+              schema:
+                type: object
+                properties:
+                  Release:
+                    $ref: '#/components/schemas/Release'
+                  Warnings:
+                    description: Problems with images and proxies.
+                    type: array
+                    items:
+                      type: string
+                required:
+                  - Warnings
         default:
           $ref: '#/components/responses/Error'
   /autoscale:
@@ -4804,6 +5074,119 @@ components:
           type: string
       required:
         - Name
+    Release:
+      type: object
+      properties:
+        Stack:
+          type: string
+        Number:
+          type: integer
+          format: int64
+        Kind:
+          description: '`undo` is the rollback of a failed atomic release. `baseline` records a stack that existed before its history.'
+          type: string
+          enum:
+            - deploy
+            - rollback
+            - undo
+            - baseline
+        State:
+          type: string
+          enum:
+            - deploying
+            - paused
+            - deployed
+            - failed
+            - superseded
+        Message:
+          description: Why the release is paused or has failed.
+          type: string
+        User:
+          type: string
+        Note:
+          type: string
+        Atomic:
+          type: boolean
+        CreatedAt:
+          type: string
+        FinishedAt:
+          type: string
+        ExpiresAt:
+          description: When the stack is removed. Only the newest release's value applies.
+          type: string
+        RollbackTo:
+          description: The release that a rollback returns to.
+          type: integer
+          format: int64
+        FailedService:
+          type: string
+        FailedTaskID:
+          description: The task whose exit caused the failure.
+          type: string
+        Warnings:
+          type: array
+          items:
+            type: string
+        Services:
+          description: The stack's services in the caller's scope.
+          type: array
+          items:
+            type: object
+            properties:
+              Name:
+                type: string
+              Action:
+                type: string
+                enum:
+                  - create
+                  - update
+                  - remove
+                  - keep
+              Applied:
+                description: The position of the change among the applied ones, or 0.
+                type: integer
+                format: int64
+              Spec:
+                $ref: '#/components/schemas/ServiceSpec'
+            required:
+              - Name
+              - Action
+              - Applied
+        Modified:
+          description: The services that were changed after the newest release.
+          type: array
+          items:
+            type: string
+        Waiting:
+          description: The services that a release in progress waits for.
+          type: array
+          items:
+            type: object
+            properties:
+              Name:
+                type: string
+              Text:
+                type: string
+              Notice:
+                type: string
+            required:
+              - Name
+              - Text
+              - Notice
+      required:
+        - Stack
+        - Number
+        - Kind
+        - State
+        - Message
+        - User
+        - Note
+        - Atomic
+        - CreatedAt
+        - Warnings
+        - Services
+        - Modified
+        - Waiting
     AutoscaleSpec:
       type: object
       properties:

@@ -99,6 +99,8 @@ const OPT_IN_KINDS: ReadonlySet<string> = new Set([
   'volume',
   'claim',
   'location',
+  'release',
+  'releaseSpec',
 ]);
 /**
  * Number of filtered-out changes after which a watch sends an empty message with the current index. The number is 1/16
@@ -388,6 +390,11 @@ export class Control {
       writer: { write: async (actions) => draft.write(actions, clock.now()) },
     });
     return await this.#plans.exclusive(() => run(control, { draft, clock }), signal);
+  }
+
+  /** Runs a write that consists of several checks and changes, while no other request changes services or networks. */
+  exclusively<T>(run: (deps: ControlDeps) => Promise<T>, signal?: AbortSignal): Promise<T> {
+    return this.#lock.exclusive(() => run(this.#deps), signal);
   }
 
   /** Attaches a standalone container on the given node to a cluster network. */

@@ -1,7 +1,12 @@
 import { ShoalError } from '../../shared/errors.ts';
 import type { Config, ConfigSpec, Secret, SecretSpec } from '../../shared/gen/shoal/v1/objects.ts';
 import { newId } from '../../shared/ids.ts';
-import { EVENT_SINK_LABEL, SIGN_IN_LABEL } from '../../shared/labels/names.ts';
+import {
+  EVENT_SINK_LABEL,
+  SHIPPED_LABEL,
+  SIGN_IN_LABEL,
+  STACK_LABEL,
+} from '../../shared/labels/names.ts';
 import { sameValue } from '../../shared/model/equal.ts';
 import { checkLabels } from '../../shared/model/labels.ts';
 import { PLUGIN_NAME } from '../../shared/plugins/plugin-file.ts';
@@ -86,6 +91,12 @@ export async function removeFile(
       `${kind} '${spec?.name}' is in use by the following ${services}: ${users.join(', ')}`,
     );
   }
+  const stack = kind === 'secret' ? retainingStack(store, id) : undefined;
+  if (stack !== undefined) {
+    throw invalid(
+      `secret '${spec?.name}' is in use by a release of stack ${stack}: it is removed when the release leaves the history`,
+    );
+  }
   const volumes = kind === 'secret' ? store.byKey('volume', 'secret', id) : [];
   if (volumes.length > 0) {
     const names = volumes.map((volume) => volume.spec?.name).sort();
@@ -102,6 +113,15 @@ export async function removeFile(
     );
   }
   await writer.write([removeAction(kind, id)], signal);
+}
+
+/** Returns the stack whose releases need a secret's shipped files. A stack without services is being removed. */
+function retainingStack(view: ReadView, id: string): string | undefined {
+  if (view.get('secret', id)?.spec?.labels[SHIPPED_LABEL] === undefined) return undefined;
+  return view
+    .byKey('releaseSpec', 'secret', id)
+    .map(({ stack }) => stack)
+    .find((stack) => view.countByKey('service', 'label', `${STACK_LABEL}=${stack}`) > 0);
 }
 
 function checkFileSpec(kind: FileKind, spec: FileSpec): void {

@@ -271,6 +271,8 @@ export class AssignmentIndex implements TopicContent {
       case 'credential':
       case 'issuer':
       case 'location':
+      case 'release':
+      case 'releaseSpec':
         break; // Only managers use these store tables, so nodes receive nothing.
       default:
         unreachable(change);

@@ -73,6 +73,15 @@ export const INDEXES: {
       ...(cleanups.length > 0 ? ['cleanup'] : []),
     ],
   },
+  release: {
+    stack: ({ stack }) => [stack],
+    state: ({ state, expiresAtMs }) => (expiresAtMs > 0 ? [state, 'expiring'] : [state]),
+  },
+  releaseSpec: {
+    stack: ({ stack }) => [stack],
+    secret: ({ service }) =>
+      service?.task?.container?.secrets.map(({ secretId }) => secretId) ?? [],
+  },
 };
 
 /** Returns both the requested and the allocated ports. Dynamic ports appear only among the allocated ones. */

@@ -29,6 +29,8 @@ export const TABLE_NAMES = [
   'credential',
   'issuer',
   'certificate',
+  'releaseSpec',
+  'release',
 ] as const satisfies readonly TableName[];
 
 const NAMED_TABLES = ['service', 'network', 'secret', 'config', 'user', 'volume'] as const;

@@ -8,6 +8,8 @@ import type {
   EventSink,
   Network,
   Node,
+  Release,
+  ReleaseSpec,
   RouteCertificate,
   Secret,
   Service,
@@ -39,6 +41,8 @@ export interface Tables {
   volume: Volume;
   claim: VolumeClaim;
   location: VolumeLocation;
+  release: Release;
+  releaseSpec: ReleaseSpec;
 }
 export type TableName = keyof Tables;
 
@@ -84,6 +88,10 @@ export interface IndexNames extends Record<TableName, string> {
    * `node` has the ids of the nodes with the current data, with earlier data, and with the copy of a move.
    */
   location: 'volume' | 'service' | 'node' | 'state';
+  /** The keys of `state` are the states of releases, and `expiring`. */
+  release: 'stack' | 'state';
+  /** `secret` has the ids of the secrets that a service's spec mounts. */
+  releaseSpec: 'stack' | 'secret';
   cluster: never;
   task: never;
   autoscaling: never;

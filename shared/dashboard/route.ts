@@ -18,6 +18,7 @@ const CALLS: Readonly<Record<string, readonly string[]>> = {
     `services/${NAME}(/logs|/autoscale|/failures)?`,
     `(tasks|containers)/${NAME}/logs`,
     `nodes/${NAME}`,
+    `stacks/${NAME}/releases(/\\d+)?`,
     `exec/${NAME}/(json|ws)`,
     // Image names can contain slashes, ports and tags.
     'distribution/[\\w.:/-]+/json',
@@ -26,6 +27,7 @@ const CALLS: Readonly<Record<string, readonly string[]>> = {
     `(services|nodes)/${NAME}/update`,
     '(services|networks|volumes|secrets|configs)/create',
     'services/check',
+    `stacks/${NAME}/(releases|rollback)`,
     `volumes/${NAME}/expand`,
     `containers/${NAME}/exec`,
     `exec/${NAME}/resize`,
@@ -33,6 +35,7 @@ const CALLS: Readonly<Record<string, readonly string[]>> = {
   DELETE: [
     `(services|networks|volumes|secrets|configs|containers)/${NAME}`,
     `nodes/${NAME}/volumes/${NAME}`,
+    `stacks/${NAME}/releases`,
   ],
 };
 const PATTERNS = new Map(

@@ -420,6 +420,14 @@ const TABLE = {
     restrictsTask: ({ serviceLabels }) =>
       /"kind":"(shipped|volume)"/.test(serviceLabels[BINDS_LABEL] ?? ''),
   },
+  'stack-releases': {
+    title: 'stack releases',
+    usage:
+      '`shoal stack deploy` and `shoal stack rollback`. Until all managers support it, the client executes a deployment and no release is recorded.',
+    since: '0.3.0',
+    detect: {},
+    requiredInLog: true,
+  },
   'volume-copies': {
     title: 'tasks that follow their local volumes',
     usage: `A service with \`${PLACE_VOLUME_LABEL}: follow\` or \`${PLACE_GROUP_LABEL}\`, or \`shoal node drain --keep-volumes\`. Once all managers support it, they record the node of each local volume. A move needs it on both nodes.`,

@@ -404,6 +404,27 @@ export const SAMPLES: Readonly<Record<string, readonly Sample[]>> = {
       },
     },
   ],
+  'GET /stacks/{name}/releases': [{ query: { specs: '1' } }],
+  'POST /stacks/{name}/releases': [
+    {
+      body: {
+        Changes: [
+          {
+            Action: 'create',
+            Name: 'new',
+            Spec: { ...service, Name: 'new', Labels: { 'com.docker.stack.namespace': TARGET } },
+          },
+        ],
+        Watch: ['new'],
+        Needs: [{ Service: 'other', On: 'new', Until: 'healthy', Optional: true }],
+        Atomic: true,
+        ExpiresInMs: 1000,
+        Note: 'note',
+        TimeoutMs: 1000,
+      },
+    },
+  ],
+  'POST /stacks/{name}/rollback': [{ body: { To: 1, DryRun: true, Note: '', TimeoutMs: 1 } }],
   'POST /services/plan': [{ body: { ...service, Name: 'new' } }],
   'POST /services/{id}/plan': [{ query: version, body: service }],
   'POST /services/{id}/update': [

@@ -81,6 +81,8 @@ import { findTaskContainer } from '../../manager/control/reads/task-container.ts
 import { serviceFailures } from '../../manager/control/services/service-failures.ts';
 import { findVolumeHost } from '../../manager/control/volumes/volume-host.ts';
 import { runOrchestrator } from '../../manager/orchestrator/runner.ts';
+import { Releases } from '../../manager/releases/releases.ts';
+import { runReleases } from '../../manager/releases/runner.ts';
 import { runScheduler } from '../../manager/scheduler/runner.ts';
 import { Store } from '../../manager/store/store.ts';
 import { createAction, taskStatusAction } from '../../manager/store/tables.ts';
@@ -168,6 +170,8 @@ const FACTS: HostFacts = {
 };
 
 export type Docker = Readonly<{ code: number; stdout: string; stderr: string }>;
+
+const NO_AUDIT: AuditTrail = { follow: (_caller, _subject, change) => change() };
 
 const EMPTY_ACCESS_LOG: NodeLog = {
   async *read() {
@@ -504,6 +508,7 @@ export class EngineHost {
       runAllocator(deps, signal),
       runOrchestrator(deps, signal),
       runScheduler(deps, signal),
+      runReleases({ ...deps, control: this.control, audit: NO_AUDIT }, signal),
       this.#playHosts(signal),
     );
     await this.#server.listen();
@@ -619,20 +624,23 @@ export class EngineHost {
   }
 
   #client(): ControlClient {
-    const { control } = this;
+    const { control, store, consensus } = this;
+    const releases = new Releases({ control, store, consensus, audit: NO_AUDIT }, SOCKET_CALLER);
     const value = <K extends ObjectKind>(kind: K, object: StoreObject | undefined): ObjectOf<K> => {
       if (object?.kind?.$case !== kind) throw new Error(`not a ${kind}`);
       return object.kind.value as ObjectOf<K>;
     };
     return {
       findTaskContainer: (request, signal = this.#stop.signal) => {
-        const audit: AuditTrail = { follow: (_caller, _subject, change) => change() };
-        const { store, consensus } = this;
-        return findTaskContainer({ store, consensus, audit }, SOCKET_CALLER, request, signal);
+        return findTaskContainer(
+          { store, consensus, audit: NO_AUDIT },
+          SOCKET_CALLER,
+          request,
+          signal,
+        );
       },
       findVolumeHost: (request) => {
-        const audit: AuditTrail = { follow: (_caller, _subject, change) => change() };
-        return findVolumeHost({ store: this.store, audit }, SOCKET_CALLER, request);
+        return findVolumeHost({ store, audit: NO_AUDIT }, SOCKET_CALLER, request);
       },
       get: async (kind, id, _signal, reads) => {
         const stale = reads?.stale ?? false;
@@ -678,6 +686,9 @@ export class EngineHost {
       },
       checkChanges: (changes) =>
         this.control.rehearse((draft, rehearsal) => checkChanges(rehearsal, draft, { changes })),
+      createRelease: (request) => releases.create(request),
+      listReleases: (request) => releases.list(request),
+      removeReleases: (stack) => releases.remove({ stack }),
       planService: (change) => this.control.planService({ change }),
       nodeLoads: async () => ({ [this.self.id]: { cpu: 0.25, memory: 0.5 } }),
       certificates: () => control.certificates(),

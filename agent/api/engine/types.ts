@@ -51,6 +51,13 @@ import type {
   ChangeRecoveryResponse,
 } from '../../../shared/gen/shoal/v1/recovery.ts';
 import type {
+  CreateReleaseRequest,
+  CreateReleaseResponse,
+  ListReleasesRequest,
+  ListReleasesResponse,
+  RemoveReleasesResponse,
+} from '../../../shared/gen/shoal/v1/releases.ts';
+import type {
   FindAccessLogsResponse,
   ListRoutesResponse,
 } from '../../../shared/gen/shoal/v1/route_status.ts';
@@ -248,6 +255,12 @@ export interface ControlClient {
   findUsageNodes(services: string[], signal?: AbortSignal): Promise<FindUsageNodesResponse>;
   /** Dry run that returns the errors that a list of changes would cause. */
   checkChanges(changes: CheckedChange[], signal?: AbortSignal): Promise<CheckChangesResponse>;
+  createRelease(
+    request: CreateReleaseRequest,
+    signal?: AbortSignal,
+  ): Promise<CreateReleaseResponse>;
+  listReleases(request: ListReleasesRequest, signal?: AbortSignal): Promise<ListReleasesResponse>;
+  removeReleases(stack: string, signal?: AbortSignal): Promise<RemoveReleasesResponse>;
   /** Dry run that returns the effect that creating or updating a service would have on its tasks. */
   planService(
     change: NonNullable<PlanServiceRequest['change']>,

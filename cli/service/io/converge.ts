@@ -1,7 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { ServiceJson } from '../../../shared/docker/api/swarm.ts';
+import { completions } from '../../../shared/model/jobs/completions.ts';
 import type { Engine } from '../../engine/io/engine.ts';
-import { completions } from '../../jobs/job-progress.ts';
 
 const POLL_MS = 200;
 const CONVERGE_TIMEOUT_MS = 300_000;

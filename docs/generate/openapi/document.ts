@@ -13,6 +13,7 @@ import { HOST } from './host.ts';
 import { HTTP_ROUTES } from './http-routes.ts';
 import { IMAGES } from './images.ts';
 import type { Body, Operation, Response, Section } from './operation.ts';
+import { RELEASES } from './releases.ts';
 import { object, ref, type Schema, string } from './schema.ts';
 import { SERVICES } from './services.ts';
 import { USERS } from './users.ts';
@@ -20,6 +21,7 @@ import { VOLUMES } from './volumes.ts';
 
 const SECTIONS: readonly Section[] = [
   SERVICES,
+  RELEASES,
   AUTOSCALING,
   ADVICE,
   HTTP_ROUTES,
@@ -66,6 +68,8 @@ const PATH_PARAMETERS: Readonly<Record<string, string>> = {
   'networks/{id}': 'ID or name of the network.',
   'nodes/{id}': 'ID or name of the node.',
   'nodes/{node}': 'ID or name of the node.',
+  'releases/{number}': 'Number of the release.',
+  'stacks/{name}': 'Name of the stack.',
   'ports/{port}': 'TCP port from 1 to 65535.',
   'secrets/{id}': 'ID or name of the secret.',
   'services/{id}': 'ID or name of the service.',

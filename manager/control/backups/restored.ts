@@ -6,6 +6,7 @@ import {
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../../shared/gen/shoal/v1/store.ts';
 import type { ManagerStart } from '../../../shared/process/manager-start.ts';
+import { interruptReleases } from '../../model/releases.ts';
 import { createAction, updateAction } from '../../store/tables.ts';
 import type { ReadView } from '../../store/types.ts';
 import { ownManagerNode } from '../nodes/own-node.ts';
@@ -13,7 +14,7 @@ import { ownManagerNode } from '../nodes/own-node.ts';
 /**
  * Returns the first transaction of a cluster that was restored from a backup onto a new node. All nodes in the backup
  * become workers and are marked down until they reconnect. The operator removes the nodes that are lost, and their
- * tasks are replaced. The backup schedule is suspended.
+ * tasks are replaced. The backup schedule is suspended, and releases in progress are ended.
  */
 export function restoredObjects(
   view: ReadView,
@@ -34,7 +35,12 @@ export function restoredObjects(
     );
   }
   const own = ownManagerNode(start, raftId, hostname, NodeAvailability.ACTIVE);
-  return [...actions, createAction('node', own), ...suspendBackups(view)];
+  return [
+    ...actions,
+    createAction('node', own),
+    ...suspendBackups(view),
+    ...interruptReleases(view),
+  ];
 }
 
 /**

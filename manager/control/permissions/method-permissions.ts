@@ -9,6 +9,7 @@ import { ShoalError } from '../../../shared/errors.ts';
 import type { AccessService } from '../../../shared/gen/shoal/v1/access.ts';
 import type { ControlService } from '../../../shared/gen/shoal/v1/control.ts';
 import type { StoreObject } from '../../../shared/gen/shoal/v1/objects.ts';
+import { STACK_LABEL } from '../../../shared/labels/names.ts';
 import { displayName } from '../../model/find.ts';
 import type { ReadView } from '../../store/types.ts';
 
@@ -43,6 +44,9 @@ export const METHOD_PERMISSIONS: Readonly<Record<AuthorizedPath, Rule>> = {
   '/shoal.v1.Control/FindUsageNodes': 'by-object',
   '/shoal.v1.Control/PlanService': 'by-object',
   '/shoal.v1.Control/CheckChanges': 'by-object',
+  '/shoal.v1.Control/CreateRelease': 'by-object',
+  '/shoal.v1.Control/ListReleases': 'by-object',
+  '/shoal.v1.Control/RemoveReleases': 'by-object',
   '/shoal.v1.Control/GetTaskSummary': 'by-object',
   '/shoal.v1.Control/GetTaskPage': 'by-object',
   '/shoal.v1.Control/ListCertificates': 'by-object',
@@ -129,6 +133,11 @@ export function subjectOf(view: Pick<ReadView, 'get'>, object: StoreObject): Acc
     case 'autoscaling': {
       const labels = view.get('service', kind.value.id)?.spec?.labels ?? {};
       return { kind: 'service', name: kind.value.serviceName, labels };
+    }
+    case 'release':
+    case 'releaseSpec': {
+      const { stack } = kind.value;
+      return { kind: 'service', name: `${stack}_`, labels: { [STACK_LABEL]: stack } };
     }
     case 'user':
     case 'credential':

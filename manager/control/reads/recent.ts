@@ -16,6 +16,8 @@ const TABLES_WITHOUT_EVENTS: ReadonlySet<string> = new Set([
   'issuer',
   'certificate',
   'claim',
+  'release',
+  'releaseSpec',
 ]);
 
 export type RecentChange = Readonly<{

@@ -24,6 +24,10 @@ export function redact(object: StoreObject): StoreObject {
     }
     case 'service':
       return { kind: { $case: 'service', value: redactService(kind.value) } };
+    case 'releaseSpec': {
+      const service = redactServiceSpec(kind.value.service);
+      return { kind: { $case: 'releaseSpec', value: { ...kind.value, service } } };
+    }
     case 'task':
       return { kind: { $case: 'task', value: redactTask(kind.value) } };
     case 'cluster':
@@ -102,7 +106,7 @@ function redactService(service: Service): Service {
   return { ...service, spec, previousSpec };
 }
 
-function redactServiceSpec(spec: ServiceSpec | undefined): ServiceSpec | undefined {
+export function redactServiceSpec(spec: ServiceSpec | undefined): ServiceSpec | undefined {
   const task = redactTaskSpec(spec?.task);
   return spec === undefined || task === spec.task ? spec : { ...spec, task };
 }

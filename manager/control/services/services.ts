@@ -54,6 +54,8 @@ import { checkUpdateCapacity } from './update-capacity.ts';
 export type ServiceUpdateOptions = Readonly<{
   version: number;
   rollback: boolean;
+  /** The spec that a rollback applies instead of the previous one. */
+  rollbackTo?: ServiceSpec;
   /** Source of the registry credentials if the new spec has none: `spec` (the default) or `previous-spec`. */
   registryAuthFrom: string;
   /** If true, a spec without `autoscale` removes the stored setting. Otherwise the stored setting is kept. */
@@ -119,7 +121,7 @@ export async function updateService(
 ): Promise<string> {
   const stored = find(store, 'service', reference);
   if (stored.meta?.version !== options.version) throw outOfSequence();
-  const wanted = options.rollback ? rollbackSpec(store, stored) : given;
+  const wanted = options.rollback ? (options.rollbackTo ?? rollbackSpec(store, stored)) : given;
   if (wanted === undefined) {
     throw options.rollback
       ? precondition(`service ${reference} does not have a previous spec`)

@@ -20,6 +20,7 @@ import type { LeaderLiveness } from '../../dispatcher/leader-liveness.ts';
 import type { LogBroker } from '../../logs/broker.ts';
 import { toMessages } from '../../logs/wire.ts';
 import type { Consensus } from '../../raft/client/consensus.ts';
+import type { Releases } from '../../releases/releases.ts';
 import { routeMetrics } from '../../traffic/metrics.ts';
 import type { TrafficMonitor } from '../../traffic/monitor.ts';
 import { listRoutes } from '../../traffic/route-status.ts';
@@ -43,6 +44,7 @@ type ControlHandlerDeps = BackupDeps &
     control: Control;
     /** Returns the control API restricted to the caller's permissions. */
     controlFor: (caller: Admitted) => AuthorizedControl;
+    releasesFor: (caller: Admitted) => Releases;
     hostnameOf: (nodeId: string) => string;
     autoscaler: Autoscaler;
     traffic: TrafficMonitor;
@@ -209,6 +211,21 @@ export function controlHandlers(methods: Methods, deps: ControlHandlerDeps) {
     checkChanges: handleUnary(
       methods.here(ControlService.checkChanges.path, (request, signal, caller) =>
         controlFor(caller).checkChanges(request, signal),
+      ),
+    ),
+    createRelease: handleUnary(
+      methods.onLeader(ControlService.createRelease, (request, signal, caller) =>
+        deps.releasesFor(caller).create(request, signal),
+      ),
+    ),
+    listReleases: handleUnary(
+      methods.here(ControlService.listReleases.path, (request, signal, caller) =>
+        deps.releasesFor(caller).list(request, signal),
+      ),
+    ),
+    removeReleases: handleUnary(
+      methods.onLeader(ControlService.removeReleases, (request, signal, caller) =>
+        deps.releasesFor(caller).remove(request, signal),
       ),
     ),
     planService: handleUnary(

@@ -34,6 +34,8 @@ import { affectsAgentClusterInfo, agentClusterInfo } from '../../model/agent-clu
 import type { ExternalDeps } from '../../model/external-signer.ts';
 import { taskPortClient } from '../../outbound/io/task-port.ts';
 import type { Consensus, StateMachine } from '../../raft/client/consensus.ts';
+import { Releases } from '../../releases/releases.ts';
+import { runReleases } from '../../releases/runner.ts';
 import type { WatchableStore, Writer } from '../../store/types.ts';
 import { runCanaryAnalysis } from '../../traffic/canary-loop.ts';
 import { TrafficMonitor } from '../../traffic/monitor.ts';
@@ -178,6 +180,11 @@ export function createManagerServices(deps: ManagerServicesDeps): ManagerService
       { control, store, consensus, audit: audit.by(hostnameOf(host)), readListeners },
       user,
     );
+  const releasesFor = ({ user, nodeId: host }: Admitted) =>
+    new Releases(
+      { control, store, consensus, audit: audit.by(hostnameOf(host)), readListeners },
+      user,
+    );
   const guard = new Guard({ store, consensus, clusterId, clock });
   const methods = new Methods({ nodeId, guard, channels, consensus, clock, stop: stop.signal });
 
@@ -185,6 +192,7 @@ export function createManagerServices(deps: ManagerServicesDeps): ManagerService
     const all = {
       ...deps,
       controlFor,
+      releasesFor,
       hostnameOf,
       access,
       authority,
@@ -223,6 +231,10 @@ export function createManagerServices(deps: ManagerServicesDeps): ManagerService
     register,
     run,
     leaderLoops: [
+      {
+        name: 'releases',
+        run: (signal) => runReleases({ ...deps, audit: audit.by(hostnameOf(nodeId)) }, signal),
+      },
       { name: 'liveness', run: (signal) => liveness.run(signal) },
       { name: 'traffic', run: (signal) => traffic.run(signal) },
       {

@@ -140,6 +140,12 @@ function controlClient(
       link.unary(ControlService.findUsageNodes, { services }, read(signal)),
     checkChanges: (changes, signal) =>
       link.unary(ControlService.checkChanges, { changes }, read(signal)),
+    createRelease: (request, signal) =>
+      link.unary(ControlService.createRelease, request, write(signal)),
+    listReleases: (request, signal) =>
+      link.unary(ControlService.listReleases, request, read(signal)),
+    removeReleases: (stack, signal) =>
+      link.unary(ControlService.removeReleases, { stack }, write(signal)),
     planService: (change, signal) =>
       link.unary(ControlService.planService, { change }, read(signal)),
     metrics: async (signal) =>

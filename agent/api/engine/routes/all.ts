@@ -31,6 +31,7 @@ import { nodeRoutes } from './nodes.ts';
 import { pluginRoutes } from './plugins.ts';
 import { portRoutes } from './ports.ts';
 import { pruneRoutes } from './prune.ts';
+import { releaseRoutes } from './releases.ts';
 import { serviceImageRoutes } from './service-images.ts';
 import { serviceRoutes } from './services.ts';
 import { signatureRoutes } from './signatures.ts';
@@ -59,6 +60,7 @@ export function engineRoutes(deps: EngineDeps): Route[] {
     ...nodeRoutes(deps),
     ...serviceRoutes(deps),
     ...checkChangeRoutes(deps),
+    ...releaseRoutes(deps),
     ...failureRoutes(deps),
     ...autoscaleRoutes(deps),
     ...httpRouteRoutes(deps),

@@ -36,7 +36,7 @@ import { joinElements, jsonList } from '../lists/json-list.ts';
 import { headOf } from '../lists/list-chunk.ts';
 import { type Filters, parseFilters, valuesIn } from '../query/filters.ts';
 import { autoscaleWarnings } from '../services/autoscale-warnings.ts';
-import { withPinnedImage } from '../services/cluster-image.ts';
+import { type PinnedSpec, withPinnedImage } from '../services/cluster-image.ts';
 import { ignoredSettingWarnings, withoutIgnoredSettings } from '../services/ignored-settings.ts';
 import { asRequested, comparesImages } from '../services/requested-image.ts';
 import { rollbackWarnings } from '../services/rollback-warnings.ts';
@@ -187,10 +187,20 @@ export function checkedServiceSpec(body: unknown): ServiceSpec {
   return withoutIgnoredSettings(given);
 }
 
-async function createdBy(deps: Deps, call: Call) {
-  const given = withCredentials(serviceSpec.decode(await call.json(), ''), call);
+/** Checks a spec, adds the caller's registry credentials, and pins its image. `before` is the stored spec, if any. */
+export function preparedSpec(
+  deps: Deps,
+  given: ServiceSpec,
+  call: Pick<Call, 'caller' | 'headers' | 'signal'>,
+  before?: ServiceSpec,
+): Promise<PinnedSpec> {
   checkTemplates(given);
-  const { spec, warnings } = await withPinnedImage(deps, withoutIgnoredSettings(given), call);
+  return withPinnedImage(deps, withoutIgnoredSettings(withCredentials(given, call)), call, before);
+}
+
+async function createdBy(deps: Deps, call: Call) {
+  const given = serviceSpec.decode(await call.json(), '');
+  const { spec, warnings } = await preparedSpec(deps, given, call);
   const object = { kind: { $case: 'service' as const, value: Service.fromPartial({ spec }) } };
   return { given, object, warnings };
 }
@@ -342,7 +352,7 @@ function isExplicitNull(body: unknown, field: string): boolean {
  * Copies the registry credentials from the request header into the spec. Clients send `e30=`, which is `{}`, for no
  * credentials.
  */
-function withCredentials(spec: ServiceSpec, call: Call): ServiceSpec {
+function withCredentials(spec: ServiceSpec, call: Pick<Call, 'headers'>): ServiceSpec {
   const registryAuth = call.headers['x-registry-auth'] ?? '';
   const container = spec.task?.container;
   if (registryAuth === '' || registryAuth === 'e30=' || container === undefined) return spec;

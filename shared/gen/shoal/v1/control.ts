@@ -44,6 +44,14 @@ import { LogMessage, LogSubscription } from "./logs.ts";
 import { Cluster, ClusterSpec, NodeRole, StoreObject, Task, TaskState, VolumeMove } from "./objects.ts";
 import { ChangeRecoveryRequest, ChangeRecoveryResponse } from "./recovery.ts";
 import {
+  CreateReleaseRequest,
+  CreateReleaseResponse,
+  ListReleasesRequest,
+  ListReleasesResponse,
+  RemoveReleasesRequest,
+  RemoveReleasesResponse,
+} from "./releases.ts";
+import {
   FindAccessLogsRequest,
   FindAccessLogsResponse,
   ListRoutesRequest,
@@ -5731,6 +5739,39 @@ export const ControlService = {
       Buffer.from(CheckChangesResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): CheckChangesResponse => CheckChangesResponse.decode(value),
   },
+  /** Validates, authorizes and records a deployment or a rollback of a stack. The leader then executes it. */
+  createRelease: {
+    path: "/shoal.v1.Control/CreateRelease" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: CreateReleaseRequest): Buffer => Buffer.from(CreateReleaseRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): CreateReleaseRequest => CreateReleaseRequest.decode(value),
+    responseSerialize: (value: CreateReleaseResponse): Buffer =>
+      Buffer.from(CreateReleaseResponse.encode(value).finish()),
+    responseDeserialize: (value: Buffer): CreateReleaseResponse => CreateReleaseResponse.decode(value),
+  },
+  listReleases: {
+    path: "/shoal.v1.Control/ListReleases" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: ListReleasesRequest): Buffer => Buffer.from(ListReleasesRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): ListReleasesRequest => ListReleasesRequest.decode(value),
+    responseSerialize: (value: ListReleasesResponse): Buffer =>
+      Buffer.from(ListReleasesResponse.encode(value).finish()),
+    responseDeserialize: (value: Buffer): ListReleasesResponse => ListReleasesResponse.decode(value),
+  },
+  /** Removes the history of a stack, which also stops a release in progress. */
+  removeReleases: {
+    path: "/shoal.v1.Control/RemoveReleases" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: RemoveReleasesRequest): Buffer =>
+      Buffer.from(RemoveReleasesRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): RemoveReleasesRequest => RemoveReleasesRequest.decode(value),
+    responseSerialize: (value: RemoveReleasesResponse): Buffer =>
+      Buffer.from(RemoveReleasesResponse.encode(value).finish()),
+    responseDeserialize: (value: Buffer): RemoveReleasesResponse => RemoveReleasesResponse.decode(value),
+  },
   /** Returns the node that runs a task's container, and records the action in the audit log. Called by the local shoald. */
   findTaskContainer: {
     path: "/shoal.v1.Control/FindTaskContainer" as const,
@@ -5849,6 +5890,11 @@ export interface ControlServer extends UntypedServiceImplementation {
   planService: handleUnaryCall<PlanServiceRequest, PlanServiceResponse>;
   /** Validates and authorizes a list of changes, each on top of the earlier ones. Changes nothing. */
   checkChanges: handleUnaryCall<CheckChangesRequest, CheckChangesResponse>;
+  /** Validates, authorizes and records a deployment or a rollback of a stack. The leader then executes it. */
+  createRelease: handleUnaryCall<CreateReleaseRequest, CreateReleaseResponse>;
+  listReleases: handleUnaryCall<ListReleasesRequest, ListReleasesResponse>;
+  /** Removes the history of a stack, which also stops a release in progress. */
+  removeReleases: handleUnaryCall<RemoveReleasesRequest, RemoveReleasesResponse>;
   /** Returns the node that runs a task's container, and records the action in the audit log. Called by the local shoald. */
   findTaskContainer: handleUnaryCall<FindTaskContainerRequest, TaskContainer>;
   /**
@@ -6254,6 +6300,53 @@ export interface ControlClient extends Client {
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: CheckChangesResponse) => void,
+  ): ClientUnaryCall;
+  /** Validates, authorizes and records a deployment or a rollback of a stack. The leader then executes it. */
+  createRelease(
+    request: CreateReleaseRequest,
+    callback: (error: ServiceError | null, response: CreateReleaseResponse) => void,
+  ): ClientUnaryCall;
+  createRelease(
+    request: CreateReleaseRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: CreateReleaseResponse) => void,
+  ): ClientUnaryCall;
+  createRelease(
+    request: CreateReleaseRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: CreateReleaseResponse) => void,
+  ): ClientUnaryCall;
+  listReleases(
+    request: ListReleasesRequest,
+    callback: (error: ServiceError | null, response: ListReleasesResponse) => void,
+  ): ClientUnaryCall;
+  listReleases(
+    request: ListReleasesRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: ListReleasesResponse) => void,
+  ): ClientUnaryCall;
+  listReleases(
+    request: ListReleasesRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: ListReleasesResponse) => void,
+  ): ClientUnaryCall;
+  /** Removes the history of a stack, which also stops a release in progress. */
+  removeReleases(
+    request: RemoveReleasesRequest,
+    callback: (error: ServiceError | null, response: RemoveReleasesResponse) => void,
+  ): ClientUnaryCall;
+  removeReleases(
+    request: RemoveReleasesRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: RemoveReleasesResponse) => void,
+  ): ClientUnaryCall;
+  removeReleases(
+    request: RemoveReleasesRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: RemoveReleasesResponse) => void,
   ): ClientUnaryCall;
   /** Returns the node that runs a task's container, and records the action in the audit log. Called by the local shoald. */
   findTaskContainer(

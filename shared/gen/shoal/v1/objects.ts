@@ -1508,6 +1508,101 @@ export interface Alert {
   message: string;
 }
 
+/** One deployment or rollback of a stack. The leader executes the newest release of each stack. */
+export interface Release {
+  /** STACK/NUMBER. */
+  id: string;
+  meta: Meta | undefined;
+  stack: string;
+  number: number;
+  /**
+   * deploy, rollback, undo (the automatic rollback of an atomic release), or baseline (the state of a stack that
+   * existed before its first release).
+   */
+  kind: string;
+  /** deploying, paused, deployed, failed or superseded. */
+  state: string;
+  /** Why the release is paused or has failed. */
+  message: string;
+  author: ReleaseAuthor | undefined;
+  note: string;
+  /** All services of the stack. The changes are listed in the order of execution. */
+  services: ReleaseService[];
+  needs: ReleaseNeed[];
+  /** If true, a failure starts a release of the kind undo. */
+  atomic: boolean;
+  /** The maximum duration of each wait for services. */
+  timeoutMs: number;
+  /** When the stack is removed, or 0 for a permanent stack. Only the newest release's value applies. */
+  expiresAtMs: number;
+  /** The number of the release that a rollback returns to. 0 if there is none. */
+  rollbackTo: number;
+  finishedAtMs: number;
+  failedService: string;
+  failedTaskId: string;
+  warnings: string[];
+}
+
+/** The caller that created a release, with the permissions at that time. The leader authorizes each change for it. */
+export interface ReleaseAuthor {
+  name: string;
+  role: string;
+  scope: AccessLimit[];
+  mayUseHosts: boolean;
+  /** socket, certificate, token or session. */
+  way: string;
+  from: string;
+}
+
+/** The fields that end in `spec_id` refer to ReleaseSpec records, and are empty if the service does not exist in that state. */
+export interface ReleaseService {
+  name: string;
+  /** create, update, remove or keep. */
+  action: string;
+  /** Empty until the service is created. */
+  serviceId: string;
+  /** The spec after the release. */
+  specId: string;
+  /** The spec when the release was recorded. It is cleared when the release has succeeded. */
+  baseSpecId: string;
+  /** The spec that an undo restores. It is cleared when the release has succeeded. */
+  undoSpecId: string;
+  /** The position of the change among the applied ones, starting at 1. It is set in the transaction of the change. */
+  applied: number;
+  /** If true, the release waits until the service is ready. */
+  isWatched: boolean;
+  /**
+   * True for a job without a schedule, and for a service that others wait for until it has completed. Rollbacks do not
+   * change such a service, because a change would run it again.
+   */
+  runsOnce: boolean;
+  /** If true, the service is removed only after the other services are ready. */
+  isDeferred: boolean;
+}
+
+/** A dependency. `service` is changed once the service `on` has reached the state `until`. */
+export interface ReleaseNeed {
+  service: string;
+  on: string;
+  /** started, healthy or completed. */
+  until: string;
+  /** If true, `service` is also changed when `on` fails. */
+  isOptional: boolean;
+}
+
+/**
+ * A service's spec, or a copy of a config that such a spec uses. The releases of a stack share these records, which
+ * never change. Exactly one of `service` and `config` is set.
+ */
+export interface ReleaseSpec {
+  /** A random id for a service, and STACK/CONFIG_ID for a config. */
+  id: string;
+  meta: Meta | undefined;
+  stack: string;
+  service: ServiceSpec | undefined;
+  config: ConfigSpec | undefined;
+}
+
 /** The part of the cluster that a user or token is limited to. Without prefixes and labels, it is the whole cluster. */
 export interface AccessLimit {
   /** Prefixes of object names. */
@@ -1632,6 +1727,8 @@ export interface StoreObject {
     | { $case: "volume"; value: Volume }
     | { $case: "claim"; value: VolumeClaim }
     | { $case: "location"; value: VolumeLocation }
+    | { $case: "release"; value: Release }
+    | { $case: "releaseSpec"; value: ReleaseSpec }
     | undefined;
 }
 
@@ -14206,6 +14303,786 @@ export const Alert: MessageFns<Alert> = {
   },
 };
 
+function createBaseRelease(): Release {
+  return {
+    id: "",
+    meta: undefined,
+    stack: "",
+    number: 0,
+    kind: "",
+    state: "",
+    message: "",
+    author: undefined,
+    note: "",
+    services: [],
+    needs: [],
+    atomic: false,
+    timeoutMs: 0,
+    expiresAtMs: 0,
+    rollbackTo: 0,
+    finishedAtMs: 0,
+    failedService: "",
+    failedTaskId: "",
+    warnings: [],
+  };
+}
+
+export const Release: MessageFns<Release> = {
+  encode(message: Release, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.id !== "") {
+      writer.uint32(10).string(message.id);
+    }
+    if (message.meta !== undefined) {
+      Meta.encode(message.meta, writer.uint32(18).fork()).join();
+    }
+    if (message.stack !== "") {
+      writer.uint32(26).string(message.stack);
+    }
+    if (message.number !== 0) {
+      writer.uint32(32).int64(message.number);
+    }
+    if (message.kind !== "") {
+      writer.uint32(42).string(message.kind);
+    }
+    if (message.state !== "") {
+      writer.uint32(50).string(message.state);
+    }
+    if (message.message !== "") {
+      writer.uint32(58).string(message.message);
+    }
+    if (message.author !== undefined) {
+      ReleaseAuthor.encode(message.author, writer.uint32(66).fork()).join();
+    }
+    if (message.note !== "") {
+      writer.uint32(74).string(message.note);
+    }
+    for (const v of message.services) {
+      ReleaseService.encode(v!, writer.uint32(82).fork()).join();
+    }
+    for (const v of message.needs) {
+      ReleaseNeed.encode(v!, writer.uint32(90).fork()).join();
+    }
+    if (message.atomic !== false) {
+      writer.uint32(96).bool(message.atomic);
+    }
+    if (message.timeoutMs !== 0) {
+      writer.uint32(104).int64(message.timeoutMs);
+    }
+    if (message.expiresAtMs !== 0) {
+      writer.uint32(112).int64(message.expiresAtMs);
+    }
+    if (message.rollbackTo !== 0) {
+      writer.uint32(120).int64(message.rollbackTo);
+    }
+    if (message.finishedAtMs !== 0) {
+      writer.uint32(128).int64(message.finishedAtMs);
+    }
+    if (message.failedService !== "") {
+      writer.uint32(138).string(message.failedService);
+    }
+    if (message.failedTaskId !== "") {
+      writer.uint32(146).string(message.failedTaskId);
+    }
+    for (const v of message.warnings) {
+      writer.uint32(154).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Release {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseRelease();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.id = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.meta = Meta.decode(reader, reader.uint32());
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.stack = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.number = longToNumber(reader.int64());
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.kind = reader.string();
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.state = reader.string();
+            continue;
+          }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.message = reader.string();
+            continue;
+          }
+          case 8: {
+            if (tag !== 66) {
+              break;
+            }
+
+            message.author = ReleaseAuthor.decode(reader, reader.uint32());
+            continue;
+          }
+          case 9: {
+            if (tag !== 74) {
+              break;
+            }
+
+            message.note = reader.string();
+            continue;
+          }
+          case 10: {
+            if (tag !== 82) {
+              break;
+            }
+
+            message.services.push(ReleaseService.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 11: {
+            if (tag !== 90) {
+              break;
+            }
+
+            message.needs.push(ReleaseNeed.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 12: {
+            if (tag !== 96) {
+              break;
+            }
+
+            message.atomic = reader.bool();
+            continue;
+          }
+          case 13: {
+            if (tag !== 104) {
+              break;
+            }
+
+            message.timeoutMs = longToNumber(reader.int64());
+            continue;
+          }
+          case 14: {
+            if (tag !== 112) {
+              break;
+            }
+
+            message.expiresAtMs = longToNumber(reader.int64());
+            continue;
+          }
+          case 15: {
+            if (tag !== 120) {
+              break;
+            }
+
+            message.rollbackTo = longToNumber(reader.int64());
+            continue;
+          }
+          case 16: {
+            if (tag !== 128) {
+              break;
+            }
+
+            message.finishedAtMs = longToNumber(reader.int64());
+            continue;
+          }
+          case 17: {
+            if (tag !== 138) {
+              break;
+            }
+
+            message.failedService = reader.string();
+            continue;
+          }
+          case 18: {
+            if (tag !== 146) {
+              break;
+            }
+
+            message.failedTaskId = reader.string();
+            continue;
+          }
+          case 19: {
+            if (tag !== 154) {
+              break;
+            }
+
+            message.warnings.push(reader.string());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<Release>): Release {
+    return Release.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<Release>): Release {
+    const message = createBaseRelease();
+    message.id = object.id ?? "";
+    message.meta = (object.meta !== undefined && object.meta !== null) ? Meta.fromPartial(object.meta) : undefined;
+    message.stack = object.stack ?? "";
+    message.number = object.number ?? 0;
+    message.kind = object.kind ?? "";
+    message.state = object.state ?? "";
+    message.message = object.message ?? "";
+    message.author = (object.author !== undefined && object.author !== null)
+      ? ReleaseAuthor.fromPartial(object.author)
+      : undefined;
+    message.note = object.note ?? "";
+    message.services = object.services?.map((e) => ReleaseService.fromPartial(e)) || [];
+    message.needs = object.needs?.map((e) => ReleaseNeed.fromPartial(e)) || [];
+    message.atomic = object.atomic ?? false;
+    message.timeoutMs = object.timeoutMs ?? 0;
+    message.expiresAtMs = object.expiresAtMs ?? 0;
+    message.rollbackTo = object.rollbackTo ?? 0;
+    message.finishedAtMs = object.finishedAtMs ?? 0;
+    message.failedService = object.failedService ?? "";
+    message.failedTaskId = object.failedTaskId ?? "";
+    message.warnings = object.warnings?.map((e) => e) || [];
+    return message;
+  },
+};
+
+function createBaseReleaseAuthor(): ReleaseAuthor {
+  return { name: "", role: "", scope: [], mayUseHosts: false, way: "", from: "" };
+}
+
+export const ReleaseAuthor: MessageFns<ReleaseAuthor> = {
+  encode(message: ReleaseAuthor, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.name !== "") {
+      writer.uint32(10).string(message.name);
+    }
+    if (message.role !== "") {
+      writer.uint32(18).string(message.role);
+    }
+    for (const v of message.scope) {
+      AccessLimit.encode(v!, writer.uint32(26).fork()).join();
+    }
+    if (message.mayUseHosts !== false) {
+      writer.uint32(32).bool(message.mayUseHosts);
+    }
+    if (message.way !== "") {
+      writer.uint32(42).string(message.way);
+    }
+    if (message.from !== "") {
+      writer.uint32(50).string(message.from);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ReleaseAuthor {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseReleaseAuthor();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.name = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.role = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.scope.push(AccessLimit.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.mayUseHosts = reader.bool();
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.way = reader.string();
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.from = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<ReleaseAuthor>): ReleaseAuthor {
+    return ReleaseAuthor.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<ReleaseAuthor>): ReleaseAuthor {
+    const message = createBaseReleaseAuthor();
+    message.name = object.name ?? "";
+    message.role = object.role ?? "";
+    message.scope = object.scope?.map((e) => AccessLimit.fromPartial(e)) || [];
+    message.mayUseHosts = object.mayUseHosts ?? false;
+    message.way = object.way ?? "";
+    message.from = object.from ?? "";
+    return message;
+  },
+};
+
+function createBaseReleaseService(): ReleaseService {
+  return {
+    name: "",
+    action: "",
+    serviceId: "",
+    specId: "",
+    baseSpecId: "",
+    undoSpecId: "",
+    applied: 0,
+    isWatched: false,
+    runsOnce: false,
+    isDeferred: false,
+  };
+}
+
+export const ReleaseService: MessageFns<ReleaseService> = {
+  encode(message: ReleaseService, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.name !== "") {
+      writer.uint32(10).string(message.name);
+    }
+    if (message.action !== "") {
+      writer.uint32(18).string(message.action);
+    }
+    if (message.serviceId !== "") {
+      writer.uint32(26).string(message.serviceId);
+    }
+    if (message.specId !== "") {
+      writer.uint32(34).string(message.specId);
+    }
+    if (message.baseSpecId !== "") {
+      writer.uint32(42).string(message.baseSpecId);
+    }
+    if (message.undoSpecId !== "") {
+      writer.uint32(50).string(message.undoSpecId);
+    }
+    if (message.applied !== 0) {
+      writer.uint32(56).int64(message.applied);
+    }
+    if (message.isWatched !== false) {
+      writer.uint32(64).bool(message.isWatched);
+    }
+    if (message.runsOnce !== false) {
+      writer.uint32(72).bool(message.runsOnce);
+    }
+    if (message.isDeferred !== false) {
+      writer.uint32(80).bool(message.isDeferred);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ReleaseService {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseReleaseService();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.name = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.action = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.serviceId = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.specId = reader.string();
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.baseSpecId = reader.string();
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.undoSpecId = reader.string();
+            continue;
+          }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.applied = longToNumber(reader.int64());
+            continue;
+          }
+          case 8: {
+            if (tag !== 64) {
+              break;
+            }
+
+            message.isWatched = reader.bool();
+            continue;
+          }
+          case 9: {
+            if (tag !== 72) {
+              break;
+            }
+
+            message.runsOnce = reader.bool();
+            continue;
+          }
+          case 10: {
+            if (tag !== 80) {
+              break;
+            }
+
+            message.isDeferred = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<ReleaseService>): ReleaseService {
+    return ReleaseService.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<ReleaseService>): ReleaseService {
+    const message = createBaseReleaseService();
+    message.name = object.name ?? "";
+    message.action = object.action ?? "";
+    message.serviceId = object.serviceId ?? "";
+    message.specId = object.specId ?? "";
+    message.baseSpecId = object.baseSpecId ?? "";
+    message.undoSpecId = object.undoSpecId ?? "";
+    message.applied = object.applied ?? 0;
+    message.isWatched = object.isWatched ?? false;
+    message.runsOnce = object.runsOnce ?? false;
+    message.isDeferred = object.isDeferred ?? false;
+    return message;
+  },
+};
+
+function createBaseReleaseNeed(): ReleaseNeed {
+  return { service: "", on: "", until: "", isOptional: false };
+}
+
+export const ReleaseNeed: MessageFns<ReleaseNeed> = {
+  encode(message: ReleaseNeed, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.service !== "") {
+      writer.uint32(10).string(message.service);
+    }
+    if (message.on !== "") {
+      writer.uint32(18).string(message.on);
+    }
+    if (message.until !== "") {
+      writer.uint32(26).string(message.until);
+    }
+    if (message.isOptional !== false) {
+      writer.uint32(32).bool(message.isOptional);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ReleaseNeed {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseReleaseNeed();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.service = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.on = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.until = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.isOptional = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<ReleaseNeed>): ReleaseNeed {
+    return ReleaseNeed.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<ReleaseNeed>): ReleaseNeed {
+    const message = createBaseReleaseNeed();
+    message.service = object.service ?? "";
+    message.on = object.on ?? "";
+    message.until = object.until ?? "";
+    message.isOptional = object.isOptional ?? false;
+    return message;
+  },
+};
+
+function createBaseReleaseSpec(): ReleaseSpec {
+  return { id: "", meta: undefined, stack: "", service: undefined, config: undefined };
+}
+
+export const ReleaseSpec: MessageFns<ReleaseSpec> = {
+  encode(message: ReleaseSpec, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.id !== "") {
+      writer.uint32(10).string(message.id);
+    }
+    if (message.meta !== undefined) {
+      Meta.encode(message.meta, writer.uint32(18).fork()).join();
+    }
+    if (message.stack !== "") {
+      writer.uint32(26).string(message.stack);
+    }
+    if (message.service !== undefined) {
+      ServiceSpec.encode(message.service, writer.uint32(34).fork()).join();
+    }
+    if (message.config !== undefined) {
+      ConfigSpec.encode(message.config, writer.uint32(42).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ReleaseSpec {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseReleaseSpec();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.id = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.meta = Meta.decode(reader, reader.uint32());
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.stack = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.service = ServiceSpec.decode(reader, reader.uint32());
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.config = ConfigSpec.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<ReleaseSpec>): ReleaseSpec {
+    return ReleaseSpec.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<ReleaseSpec>): ReleaseSpec {
+    const message = createBaseReleaseSpec();
+    message.id = object.id ?? "";
+    message.meta = (object.meta !== undefined && object.meta !== null) ? Meta.fromPartial(object.meta) : undefined;
+    message.stack = object.stack ?? "";
+    message.service = (object.service !== undefined && object.service !== null)
+      ? ServiceSpec.fromPartial(object.service)
+      : undefined;
+    message.config = (object.config !== undefined && object.config !== null)
+      ? ConfigSpec.fromPartial(object.config)
+      : undefined;
+    return message;
+  },
+};
+
 function createBaseAccessLimit(): AccessLimit {
   return { prefixes: [], labels: [] };
 }
@@ -15141,6 +16018,12 @@ export const StoreObject: MessageFns<StoreObject> = {
       case "location":
         VolumeLocation.encode(message.kind.value, writer.uint32(162).fork()).join();
         break;
+      case "release":
+        Release.encode(message.kind.value, writer.uint32(242).fork()).join();
+        break;
+      case "releaseSpec":
+        ReleaseSpec.encode(message.kind.value, writer.uint32(250).fork()).join();
+        break;
     }
     return writer;
   },
@@ -15294,6 +16177,22 @@ export const StoreObject: MessageFns<StoreObject> = {
             message.kind = { $case: "location", value: VolumeLocation.decode(reader, reader.uint32()) };
             continue;
           }
+          case 30: {
+            if (tag !== 242) {
+              break;
+            }
+
+            message.kind = { $case: "release", value: Release.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 31: {
+            if (tag !== 250) {
+              break;
+            }
+
+            message.kind = { $case: "releaseSpec", value: ReleaseSpec.decode(reader, reader.uint32()) };
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -15411,6 +16310,18 @@ export const StoreObject: MessageFns<StoreObject> = {
       case "location": {
         if (object.kind?.value !== undefined && object.kind?.value !== null) {
           message.kind = { $case: "location", value: VolumeLocation.fromPartial(object.kind.value) };
+        }
+        break;
+      }
+      case "release": {
+        if (object.kind?.value !== undefined && object.kind?.value !== null) {
+          message.kind = { $case: "release", value: Release.fromPartial(object.kind.value) };
+        }
+        break;
+      }
+      case "releaseSpec": {
+        if (object.kind?.value !== undefined && object.kind?.value !== null) {
+          message.kind = { $case: "releaseSpec", value: ReleaseSpec.fromPartial(object.kind.value) };
         }
         break;
       }

@@ -1,8 +1,8 @@
-import type { Wait } from '../../shared/compose/stack.ts';
-import type { ServiceJson, TaskJson } from '../../shared/docker/api/swarm.ts';
-import { CRON_SCHEDULE_LABEL } from '../../shared/labels/names.ts';
-import { routePorts, routesOf } from '../../shared/model/http/routes.ts';
-import { completions } from '../jobs/job-progress.ts';
+import type { Wait } from '../compose/stack.ts';
+import type { ServiceJson, TaskJson } from '../docker/api/swarm.ts';
+import { CRON_SCHEDULE_LABEL } from '../labels/names.ts';
+import { routePorts, routesOf } from '../model/http/routes.ts';
+import { completions } from '../model/jobs/completions.ts';
 
 /** The progress of a service in converging to its spec. */
 export type ServiceState = Readonly<{
@@ -27,6 +27,13 @@ export type ServiceState = Readonly<{
   /** A progress message for `lastError` that distinguishes a failed task from a waiting one. */
   notice: string | undefined;
 }>;
+
+/** The states of services, by name. */
+export type ServiceStates = ReadonlyMap<string, ServiceState>;
+
+/** Reports whether a service is not ready yet. */
+export const isOpen = ({ reached, isListening }: ServiceState): boolean =>
+  !(reached.healthy && isListening);
 
 const STOPPED = ['paused', 'rollback_paused'];
 const STARTED = ['starting', 'running', 'complete'];

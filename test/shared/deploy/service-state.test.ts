@@ -1,5 +1,5 @@
 import test from 'ava';
-import { serviceState } from '../../../cli/service/service-state.ts';
+import { serviceState } from '../../../shared/deploy/service-state.ts';
 import type { ServiceJson, TaskJson } from '../../../shared/docker/api/swarm.ts';
 
 const REPLICATED = { Replicated: { Replicas: 2 } };

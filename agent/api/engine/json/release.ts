@@ -1,0 +1,86 @@
+import type { ReleaseJson } from '../../../../shared/docker/api/release.ts';
+import type { ServiceSpecJson } from '../../../../shared/docker/api/service-spec.ts';
+import { Release, type ReleaseNeed } from '../../../../shared/gen/shoal/v1/objects.ts';
+import type { ReleaseStatus, ServiceChange } from '../../../../shared/gen/shoal/v1/releases.ts';
+import { exact, flag, list, maybe, text, texts, uint64 } from '../../../../shared/json/codec.ts';
+import { rfc3339 } from './meta.ts';
+import { serviceSpec } from './service.ts';
+import { shownSpec } from './service-defaults.ts';
+
+export type ChangeBody = ServiceChange & { registryAuth: string };
+
+const change = exact<ChangeBody>({
+  action: ['Action', text],
+  name: ['Name', text],
+  spec: ['Spec', maybe(serviceSpec)],
+  registryAuth: ['RegistryAuth', text],
+});
+
+const need = exact<ReleaseNeed>({
+  service: ['Service', text],
+  on: ['On', text],
+  until: ['Until', text],
+  isOptional: ['Optional', flag],
+});
+
+type Common = { note: string; timeoutMs: number | undefined };
+
+/** The body of `POST /stacks/{name}/releases`. */
+export const deploymentBody = exact<
+  Common & {
+    changes: ChangeBody[];
+    watched: string[];
+    needs: ReleaseNeed[];
+    atomic: boolean;
+    expiresInMs: number | undefined;
+  }
+>({
+  changes: ['Changes', list(change)],
+  watched: ['Watch', texts],
+  needs: ['Needs', list(need)],
+  atomic: ['Atomic', flag],
+  expiresInMs: ['ExpiresInMs', maybe(uint64)],
+  note: ['Note', text],
+  timeoutMs: ['TimeoutMs', maybe(uint64)],
+});
+
+/** The body of `POST /stacks/{name}/rollback`. */
+export const rollbackBody = exact<Common & { to: number; dryRun: boolean }>({
+  to: ['To', uint64],
+  dryRun: ['DryRun', flag],
+  note: ['Note', text],
+  timeoutMs: ['TimeoutMs', maybe(uint64)],
+});
+
+export function releaseJson(status: ReleaseStatus): ReleaseJson {
+  const { release = Release.create(), modified, specs, waiting } = status;
+  const { finishedAtMs, expiresAtMs, rollbackTo, failedService, failedTaskId } = release;
+  return {
+    Stack: release.stack,
+    Number: release.number,
+    Kind: release.kind as ReleaseJson['Kind'],
+    State: release.state as ReleaseJson['State'],
+    Message: release.message,
+    User: release.author?.name ?? '',
+    Note: release.note,
+    Atomic: release.atomic,
+    CreatedAt: rfc3339(release.meta?.createdAtMs ?? 0),
+    ...(finishedAtMs > 0 && { FinishedAt: rfc3339(finishedAtMs) }),
+    ...(expiresAtMs > 0 && { ExpiresAt: rfc3339(expiresAtMs) }),
+    ...(rollbackTo > 0 && { RollbackTo: rollbackTo }),
+    ...(failedService !== '' && { FailedService: failedService }),
+    ...(failedTaskId !== '' && { FailedTaskID: failedTaskId }),
+    Warnings: release.warnings,
+    Services: release.services.map(({ name, action, applied }) => {
+      const spec = Object.hasOwn(specs, name) ? specs[name] : undefined;
+      return {
+        Name: name,
+        Action: action as ReleaseJson['Services'][number]['Action'],
+        Applied: applied,
+        ...(spec && { Spec: serviceSpec.encode(shownSpec(spec)) as ServiceSpecJson }),
+      };
+    }),
+    Modified: modified,
+    Waiting: waiting.map(({ name, text, notice }) => ({ Name: name, Text: text, Notice: notice })),
+  };
+}

@@ -1,0 +1,90 @@
+import type { CreatedReleaseJson } from '../../../../shared/docker/api/release.ts';
+import type { ServiceChange } from '../../../../shared/gen/shoal/v1/releases.ts';
+import { routesOfSpec } from '../../../../shared/model/http/service-routes.ts';
+import { type Call, HttpError, isTrue, json, type Reply } from '../../http/http.ts';
+import type { Route } from '../../http/router.ts';
+import type { EngineDeps } from '../deps.ts';
+import { type ChangeBody, deploymentBody, releaseJson, rollbackBody } from '../json/release.ts';
+import { withStoredParts } from '../json/service-defaults.ts';
+import { proxyWarnings } from './proxy-warnings.ts';
+import { preparedSpec } from './services.ts';
+
+type Deps = Pick<EngineDeps, 'access' | 'clock' | 'images' | 'log' | 'membership'>;
+
+const DEFAULT_TIMEOUT_MS = 900_000;
+
+/** Routes for the releases of stacks. Docker has no equivalent. */
+export function releaseRoutes(deps: Deps): Route[] {
+  return [
+    ['GET /stacks/{name}/releases', async (call) => json(await list(deps, call, 0))],
+    ['GET /stacks/{name}/releases/{number}', (call) => inspect(deps, call)],
+    ['POST /stacks/{name}/releases', (call) => deploy(deps, call)],
+    ['POST /stacks/{name}/rollback', (call) => rollBack(deps, call)],
+    ['DELETE /stacks/{name}/releases', (call) => remove(deps, call)],
+  ];
+}
+
+async function list({ access }: Deps, { caller, params, query, signal }: Call, number: number) {
+  const request = { stack: params.name ?? '', number, withSpecs: isTrue(query.get('specs')) };
+  const { releases } = await access.control(caller).listReleases(request, signal);
+  return releases.map(releaseJson);
+}
+
+async function inspect(deps: Deps, call: Call): Promise<Reply> {
+  const { name, number = '' } = call.params;
+  if (!/^[1-9]\d{0,14}$/.test(number))
+    throw new HttpError(400, `invalid release "${number}": expected a positive number`);
+  const [release] = await list(deps, call, Number(number));
+  if (release === undefined)
+    throw new HttpError(404, `release ${number} of stack ${name} not found`);
+  return json(release);
+}
+
+async function deploy(deps: Deps, call: Call): Promise<Reply> {
+  const body = deploymentBody.decode(await call.json(), '');
+  const { note, timeoutMs = DEFAULT_TIMEOUT_MS, ...deployment } = body;
+  const changes: ServiceChange[] = [];
+  const warnings = new Set<string>();
+  for (const given of body.changes) changes.push(await changeOf(deps, call, given, warnings));
+  const plan = { $case: 'deployment', value: { ...deployment, changes } } as const;
+  const request = { stack: call.params.name ?? '', note, timeoutMs, plan };
+  const { release } = await deps.access.control(call.caller).createRelease(request, call.signal);
+  const routed = changes.find(({ spec }) => spec && routesOfSpec(spec).length > 0)?.spec;
+  const Warnings = [...warnings, ...(routed ? await proxyWarnings(deps, routed, call) : [])];
+  return created({ ...(release && { Release: releaseJson(release) }), Warnings });
+}
+
+/** Prepares a spec as the creation or update of a single service does. Adds the warnings about its image. */
+async function changeOf(
+  deps: Deps,
+  call: Call,
+  { action, name, spec: given, registryAuth }: ChangeBody,
+  warnings: Set<string>,
+): Promise<ServiceChange> {
+  if (given === undefined) return { action, name, spec: undefined };
+  const { caller, signal } = call;
+  const before =
+    action === 'update'
+      ? await deps.access.control(caller).get('service', name, signal)
+      : undefined;
+  const request = { caller, signal, headers: { 'x-registry-auth': registryAuth } };
+  const prepared = await preparedSpec(deps, given, request, before?.spec);
+  for (const warning of prepared.warnings) warnings.add(warning);
+  return { action, name, spec: before ? withStoredParts(prepared.spec, before) : prepared.spec };
+}
+
+async function rollBack({ access }: Deps, call: Call): Promise<Reply> {
+  const body = rollbackBody.decode(await call.json(), '');
+  const { note, timeoutMs = DEFAULT_TIMEOUT_MS, ...value } = body;
+  const plan = { $case: 'rollback', value } as const;
+  const request = { stack: call.params.name ?? '', note, timeoutMs, plan };
+  const { release } = await access.control(call.caller).createRelease(request, call.signal);
+  return created({ ...(release && { Release: releaseJson(release) }), Warnings: [] });
+}
+
+const created = (body: CreatedReleaseJson): Reply => json(body);
+
+async function remove({ access }: Deps, { caller, params, signal }: Call): Promise<Reply> {
+  const { removed } = await access.control(caller).removeReleases(params.name ?? '', signal);
+  return json({ Removed: removed });
+}

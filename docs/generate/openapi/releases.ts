@@ -1,0 +1,135 @@
+import { returns, type Section } from './operation.ts';
+import { array, boolean, integer, object, oneOf, ref, string } from './schema.ts';
+import { CHANGES, READS } from './services.ts';
+
+const SPECS = { 'specs?': boolean('Includes the specs of the services.') };
+const COMMON = {
+  'Note?': string('One line of at most 500 characters, such as a commit.'),
+  'TimeoutMs?': integer(
+    'The maximum duration of each wait for services. The default is 15 minutes.',
+  ),
+};
+const CREATED = returns(
+  'The release was recorded, and the leader executes it.',
+  object({
+    'Release?': ref('Release'),
+    Warnings: array(string(), 'Problems with images and proxies.'),
+  }),
+);
+
+export const RELEASES: Section = {
+  name: 'Releases',
+  description: 'The deployments and rollbacks of stacks. See docs/guides/releases.md.',
+  schemas: {
+    Release: object({
+      Stack: string(),
+      Number: integer(),
+      Kind: oneOf(
+        ['deploy', 'rollback', 'undo', 'baseline'],
+        '`undo` is the rollback of a failed atomic release. `baseline` records a stack that existed before its history.',
+      ),
+      State: oneOf(['deploying', 'paused', 'deployed', 'failed', 'superseded']),
+      Message: string('Why the release is paused or has failed.'),
+      User: string(),
+      Note: string(),
+      Atomic: boolean(),
+      CreatedAt: string(),
+      'FinishedAt?': string(),
+      'ExpiresAt?': string("When the stack is removed. Only the newest release's value applies."),
+      'RollbackTo?': integer('The release that a rollback returns to.'),
+      'FailedService?': string(),
+      'FailedTaskID?': string('The task whose exit caused the failure.'),
+      Warnings: array(string()),
+      Services: array(
+        object({
+          Name: string(),
+          Action: oneOf(['create', 'update', 'remove', 'keep']),
+          Applied: integer('The position of the change among the applied ones, or 0.'),
+          'Spec?': ref('ServiceSpec'),
+        }),
+        "The stack's services in the caller's scope.",
+      ),
+      Modified: array(string(), 'The services that were changed after the newest release.'),
+      Waiting: array(
+        object({ Name: string(), Text: string(), Notice: string() }),
+        'The services that a release in progress waits for.',
+      ),
+    }),
+  },
+  operations: {
+    'GET /stacks/{name}/releases': {
+      id: 'ReleaseList',
+      summary: 'List the releases of a stack',
+      ...READS,
+      query: SPECS,
+      responses: returns('The retained releases, newest first.', array(ref('Release'))),
+    },
+    'GET /stacks/{name}/releases/{number}': {
+      id: 'ReleaseInspect',
+      summary: 'Inspect a release',
+      ...READS,
+      query: SPECS,
+      responses: returns('The release.', ref('Release')),
+    },
+    'POST /stacks/{name}/releases': {
+      id: 'ReleaseCreate',
+      summary: 'Deploy the services of a stack',
+      description:
+        'Validates and authorizes all changes, and records them as a release. The networks, secrets, configs and volumes must exist. A request that repeats the release in progress returns that release. If the stack already matches its newest release and the request, the response has no release and nothing is applied.',
+      ...CHANGES,
+      body: {
+        schema: object({
+          'Changes?': array(
+            object({
+              Action: oneOf(['create', 'update', 'remove']),
+              Name: string(),
+              'Spec?': ref('ServiceSpec'),
+              'RegistryAuth?': string('The value of the header `X-Registry-Auth`.'),
+            }),
+          ),
+          'Watch?': array(string(), 'The unchanged services that must also be ready.'),
+          'Needs?': array(
+            object({
+              Service: string(),
+              On: string(),
+              Until: oneOf(['started', 'healthy', 'completed']),
+              'Optional?': boolean(),
+            }),
+            'The dependencies between the services.',
+          ),
+          'Atomic?': boolean('Rolls back all services if one fails.'),
+          'ExpiresInMs?': integer('The time until the stack is removed. 0 makes it permanent.'),
+          ...COMMON,
+        }),
+      },
+      responses: CREATED,
+    },
+    'POST /stacks/{name}/rollback': {
+      id: 'ReleaseRollback',
+      summary: 'Return a stack to an earlier release',
+      description: 'The response has no release if the stack already matches the earlier one.',
+      ...CHANGES,
+      body: {
+        schema: object({
+          'To?': integer('The default is the previous successful release.'),
+          'DryRun?': boolean(
+            'Returns the planned release with its specs. Requires only the viewer role.',
+          ),
+          ...COMMON,
+        }),
+      },
+      responses: CREATED,
+    },
+    'DELETE /stacks/{name}/releases': {
+      id: 'ReleaseDeleteAll',
+      summary: 'Remove the history of a stack',
+      description:
+        'Also stops a release in progress and cancels the expiry. The services are kept.',
+      ...CHANGES,
+      responses: returns(
+        'The history was removed.',
+        object({ Removed: integer('Number of releases.') }),
+      ),
+    },
+  },
+};

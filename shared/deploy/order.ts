@@ -1,0 +1,71 @@
+import type { Need } from '../compose/stack.ts';
+import { isOpen, type ServiceState, type ServiceStates } from './service-state.ts';
+
+type Change = Readonly<{ name: string }>;
+
+/** Returns the waiting changes whose dependencies have all been created or updated. */
+export function unblocked<T extends Change>(waiting: readonly T[], needs: readonly Need[]): T[] {
+  const open = new Set(waiting.map(({ name }) => name));
+  const blocked = new Set(needs.filter(({ on }) => open.has(on)).map(({ service }) => service));
+  return waiting.filter(({ name }) => !blocked.has(name));
+}
+
+/** Sorts changes so that each follows its dependencies. Changes that are part of a cycle, or wait for one, are omitted. */
+export function inDependencyOrder<T extends Change>(
+  changes: readonly T[],
+  needs: readonly Need[],
+): T[] {
+  const ordered = new Set<T>();
+  for (;;) {
+    const next = unblocked(
+      changes.filter((change) => !ordered.has(change)),
+      needs,
+    );
+    if (next.length === 0) return [...ordered];
+    for (const change of next) ordered.add(change);
+  }
+}
+
+/** Returns the names of the services that the changes depend on. */
+export function dependenciesOf(changes: readonly Change[], needs: readonly Need[]): string[] {
+  const names = new Set(changes.map(({ name }) => name));
+  return [...new Set(needs.filter(({ service }) => names.has(service)).map(({ on }) => on))];
+}
+
+/** Returns the changes whose dependencies have all reached the required state. */
+export function satisfied<T extends Change>(
+  changes: readonly T[],
+  needs: readonly Need[],
+  states: ServiceStates,
+): T[] {
+  const unmet = needs.filter(({ on, until, isOptional }) => {
+    const state = states.get(on);
+    return !(state?.reached[until] === true || (isOptional && state?.failure !== undefined));
+  });
+  const blocked = new Set(unmet.map(({ service }) => service));
+  return changes.filter(({ name }) => !blocked.has(name));
+}
+
+/** Returns the services that are only optional dependencies. Their failure does not stop a deployment. */
+export function optionalServices(needs: readonly Need[]): Set<string> {
+  const required = new Set(needs.filter(({ isOptional }) => !isOptional).map(({ on }) => on));
+  return new Set(needs.map(({ on }) => on).filter((name) => !required.has(name)));
+}
+
+/** Reports whether a deployment has nothing left to wait for. */
+export function isSettled(states: ServiceStates, optional: ReadonlySet<string>): boolean {
+  const isTolerated = ({ name, failure, isRepeating }: ServiceState) =>
+    isRepeating || (optional.has(name) && failure !== undefined);
+  return [...states.values()].filter(isOpen).every(isTolerated);
+}
+
+/** Returns a warning for each service of a settled stack that is not ready. */
+export function unreadyWarnings(states: ServiceStates): string[] {
+  return [...states.values()]
+    .filter(isOpen)
+    .map(({ name, failure }) =>
+      failure === undefined
+        ? `${name} exited with status 0 and will be restarted: to run it once, set restart: "no"`
+        : `${name}, which no service requires: ${failure}`,
+    );
+}

@@ -1,0 +1,71 @@
+import type { TaskJson } from '../docker/api/swarm.ts';
+import { isOpen, type ServiceStates } from './service-state.ts';
+
+/** How long a task may listen only on other ports than its route's. Some servers open a management port first. */
+const WRONG_PORT_MS = 60_000;
+
+export type WaitRules = Readonly<{
+  withinMs: number;
+  /** The services that were just updated. A rollback of one of them counts as a failure. */
+  updated: ReadonlySet<string>;
+  /** The services whose failure does not stop the wait. */
+  optional?: ReadonlySet<string>;
+}>;
+
+/** The monotonic times at which a wait began, and since when each service has listened on a wrong port. */
+export type WaitTimes = Readonly<{
+  sinceMs: number;
+  wrongPortSinceMs: ReadonlyMap<string, number>;
+}>;
+
+export type WaitFailure = Readonly<{
+  kind: 'failed';
+  message: string;
+  service: string;
+  /** The task whose exit caused the failure. */
+  task?: TaskJson | undefined;
+}>;
+
+export type WaitResult =
+  | Readonly<{ kind: 'over' }>
+  | Readonly<{ kind: 'open'; times: WaitTimes }>
+  | WaitFailure;
+
+export function beginWait(nowMs: number): WaitTimes {
+  return { sinceMs: nowMs, wrongPortSinceMs: new Map() };
+}
+
+/** Evaluates one observation of the services. `isOver` is whether they have reached the state that the caller waits for. */
+export function checkWait(
+  states: ServiceStates,
+  isOver: boolean,
+  { withinMs, updated, optional }: WaitRules,
+  times: WaitTimes,
+  nowMs: number,
+): WaitResult {
+  const all = [...states.values()];
+  const back = all.find(({ name, rollbackReason }) => rollbackReason && updated.has(name));
+  if (back) return failure(back.name, `the update was rolled back: ${back.rollbackReason}`);
+  if (isOver) return { kind: 'over' };
+  const open = all.filter(isOpen);
+  const failed = open.find(({ name, failure }) => failure !== undefined && !optional?.has(name));
+  if (failed?.failure) return { ...failure(failed.name, failed.failure), task: failed.failedTask };
+  const wrongPortSinceMs = new Map<string, number>();
+  for (const { name, wrongPort } of all) {
+    if (wrongPort === undefined) continue;
+    const sinceMs = times.wrongPortSinceMs.get(name) ?? nowMs;
+    if (nowMs - sinceMs >= WRONG_PORT_MS) return failure(name, wrongPort);
+    wrongPortSinceMs.set(name, sinceMs);
+  }
+  if (nowMs - times.sinceMs <= withinMs)
+    return { kind: 'open', times: { ...times, wrongPortSinceMs } };
+  const why = open.map(
+    ({ name, text, lastError }) => `${name}: ${text}${lastError ? `: ${lastError}` : ''}`,
+  );
+  const message = `services not ready after ${withinMs / 1000} s:\n${why.join('\n')}`;
+  return { kind: 'failed', service: open[0]?.name ?? '', message };
+}
+
+function failure(service: string, reason: string): WaitFailure {
+  return { kind: 'failed', service, message: `${service}: ${reason}` };
+}

@@ -1,0 +1,46 @@
+import type { ServiceSpecJson } from './service-spec.ts';
+
+/** A release of a stack, as `GET /stacks/{name}/releases` returns it. */
+export type ReleaseJson = Readonly<{
+  Stack: string;
+  Number: number;
+  /** `undo` is the automatic rollback of an atomic release. `baseline` records a stack that existed before its history. */
+  Kind: 'deploy' | 'rollback' | 'undo' | 'baseline';
+  State: 'deploying' | 'paused' | 'deployed' | 'failed' | 'superseded';
+  /** Why the release is paused or has failed. */
+  Message: string;
+  User: string;
+  Note: string;
+  Atomic: boolean;
+  CreatedAt: string;
+  FinishedAt?: string;
+  /** When the stack is removed. Only the newest release's value applies. */
+  ExpiresAt?: string;
+  /** The number of the release that a rollback returns to. */
+  RollbackTo?: number;
+  FailedService?: string;
+  /** The task whose exit caused the failure. */
+  FailedTaskID?: string;
+  Warnings: readonly string[];
+  Services: readonly ReleaseServiceJson[];
+  /** The services that were changed, removed or added after the release. It is empty except for the newest release. */
+  Modified: readonly string[];
+  /** The services that a release in progress waits for. */
+  Waiting: readonly Readonly<{ Name: string; Text: string; Notice: string }>[];
+}>;
+
+export type ReleaseServiceJson = Readonly<{
+  Name: string;
+  Action: 'create' | 'update' | 'remove' | 'keep';
+  /** The position of the change among the applied ones, starting at 1. It is 0 until the change is applied. */
+  Applied: number;
+  /** Present if the specs were requested, unless the release removes the service. */
+  Spec?: ServiceSpecJson;
+}>;
+
+/** The response of `POST /stacks/{name}/releases` and of `POST /stacks/{name}/rollback`. */
+export type CreatedReleaseJson = Readonly<{
+  /** Absent if the stack already matches the request and no release is in progress. */
+  Release?: ReleaseJson;
+  Warnings: readonly string[];
+}>;
