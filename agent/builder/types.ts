@@ -1,7 +1,7 @@
 import type { Descriptor } from '../image/manifest.ts';
 import type { RawImageConfig } from '../image/raw-config.ts';
 import type { ImageSource, LayersTarget } from '../image/source.ts';
-import type { RegistryAuth } from '../image/types.ts';
+import type { NewNames, RegistryAuth } from '../image/types.ts';
 import type { Plan } from './plan-types.ts';
 
 /**
@@ -183,7 +183,7 @@ export interface Built {
    * Stores the build as a runnable local image under these names. Without names, the image is only addressable by id.
    */
   store(
-    names: readonly string[],
+    names: NewNames,
     onEvent: (event: BuildEvent) => void,
     signal: AbortSignal,
     annotations?: readonly Annotation[],

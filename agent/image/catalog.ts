@@ -19,6 +19,8 @@ export type NamedImage = Readonly<{
    * image.
    */
   pulled: boolean;
+  /** Set if the name was created for a deployment. It is `pending` until that deployment has been submitted. */
+  disposal?: 'pending' | 'deployed';
 }>;
 
 const DANGLING = 'dangling@';
@@ -209,7 +211,7 @@ export function planRemoval(
   }
   if (isNeeded) {
     throw conflict(
-      `unable to delete ${short} (cannot be forced) - image is being used by the current or previous spec of a service`,
+      `unable to delete ${short} (cannot be forced) - image is being used by the current or previous spec of a service, or by a release of a stack`,
     );
   }
   const named = own

@@ -2,18 +2,21 @@ import type { Clock } from '../../shared/clock.ts';
 import { normalizedName, parseReference } from '../../shared/docker/reference.ts';
 import type { ContainerdClient } from '../host/containerd/io/containerd.ts';
 import { danglingName, findImage, noSuchImage } from './catalog.ts';
+import type { DisposableImages } from './disposable.ts';
 import type { ImageNames } from './image-names.ts';
 import { commitContainer } from './io/commit.ts';
 import type { ImageStore } from './io/image-store.ts';
 import { importRootfs } from './io/import.ts';
 import type { LocalImages } from './local-images.ts';
 import { type Descriptor, type Platform, parsePlatform } from './manifest.ts';
-import type { CommitOptions, Image, Images } from './types.ts';
+import { contentName } from './owner.ts';
+import type { CommitOptions, Image, Images, NewNames, ServiceImageName } from './types.ts';
 
 type ImageCreatorDeps = Readonly<{
   store: ImageStore;
   names: ImageNames;
   local: LocalImages;
+  disposable: DisposableImages;
   platform: Platform;
   clock: Clock;
   client: ContainerdClient;
@@ -24,6 +27,7 @@ export class ImageCreator {
   readonly #store: ImageStore;
   readonly #names: ImageNames;
   readonly #local: LocalImages;
+  readonly #disposable: DisposableImages;
   readonly #platform: Platform;
   readonly #clock: Clock;
   readonly #client: ContainerdClient;
@@ -32,6 +36,7 @@ export class ImageCreator {
     this.#store = deps.store;
     this.#names = deps.names;
     this.#local = deps.local;
+    this.#disposable = deps.disposable;
     this.#platform = deps.platform;
     this.#clock = deps.clock;
     this.#client = deps.client;
@@ -76,14 +81,15 @@ export class ImageCreator {
   }
 
   /**
-   * Calls `write` to write an image to the store under a containerd lease, and then tags it with `references`. If there
-   * are none, the image is kept as a dangling image.
+   * Calls `write` to write an image to the store under a containerd lease, and then gives it `names`. If there are
+   * none, the image is kept as a dangling image.
    */
   async add(
-    references: readonly string[],
+    names: NewNames,
     write: (store: ImageStore, lease: string) => Promise<Descriptor>,
   ): Promise<Image> {
-    const wanted = references.map((reference) => normalizedName(parseReference(reference)));
+    if ('repository' in names) return this.#addForService(names, write);
+    const wanted = names.map((reference) => normalizedName(parseReference(reference)));
     const target = await this.#store.content.withLease('build', async (lease) => {
       const created = await write(this.#store, lease);
       for (const name of wanted) await this.#names.set(name, created, {}, lease);
@@ -95,6 +101,20 @@ export class ImageCreator {
       return created;
     });
     if (wanted.length > 0) await this.#names.dropDangling(target.digest);
+    return this.#local.byTarget(target);
+  }
+
+  async #addForService(
+    { repository, isDisposable }: ServiceImageName,
+    write: (store: ImageStore, lease: string) => Promise<Descriptor>,
+  ): Promise<Image> {
+    const target = await this.#store.content.withLease('build', async (lease) => {
+      const created = await write(this.#store, lease);
+      const imageId = (await this.#store.describe(created))?.id;
+      if (imageId === undefined) throw noSuchImage(created.digest);
+      const name = contentName(repository, imageId);
+      return this.#disposable.name({ name, imageId, isDisposable }, created, lease);
+    });
     return this.#local.byTarget(target);
   }
 }

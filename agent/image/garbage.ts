@@ -1,3 +1,8 @@
+// Selects the images to remove automatically: pulled images above the `image-gc` limit, and the disposable images of
+// deployments that the cluster no longer needs.
+import { digestOfName } from '../../shared/docker/reference.ts';
+import { holdKeyOf, isPlaceholder, type NamedImage } from './catalog.ts';
+import type { NeededImages } from './hold-plan.ts';
 import { imageSizes } from './sizes.ts';
 import type { Image } from './types.ts';
 
@@ -49,4 +54,80 @@ export function garbage(
     removed.add(image);
   }
   return [...removed];
+}
+
+/** An image whose names were all created for deployments. */
+export type DisposableImage = Readonly<{
+  targetDigest: string;
+  imageId: string;
+  /** The names of the image, without its holds. */
+  names: readonly NamedImage[];
+}>;
+
+export type DisposalPlan = Readonly<{
+  /** The names to mark as `deployed`. */
+  deployed: readonly NamedImage[];
+  /** The images to remove, unless a container or a task uses them. */
+  due: readonly DisposableImage[];
+  unneededSinceMs: ReadonlyMap<string, number>;
+  /** The time at which the next image becomes due, or infinity. */
+  nextAtMs: number;
+}>;
+
+/** How long an image waits for the submission of its deployment. */
+const PENDING_MS = 24 * 3_600_000;
+/** How long a deployed image must be unneeded. The list of needed images can lag behind the leader's confirmation. */
+const SETTLE_MS = 5_000;
+const MAX_RECHECK_MS = 300_000;
+
+/** Returns the disposable images. They are identified by manifest, because several owners can have the same image ID. */
+export function disposableImages(all: readonly NamedImage[]): DisposableImage[] {
+  const visible = all.filter(({ name }) => holdKeyOf(name) === undefined);
+  return [...Map.groupBy(visible, ({ targetDigest }) => targetDigest)].flatMap(
+    ([targetDigest, names]) =>
+      names.every(({ disposal }) => disposal !== undefined)
+        ? [{ targetDigest, imageId: names[0]?.imageId ?? '', names }]
+        : [],
+  );
+}
+
+/**
+ * Decides which disposable images to remove. The holds among `all` must match `needed`. All times are monotonic.
+ *
+ * `before` has the time since which each digest has been unneeded. A pending image counts as deployed when it is needed
+ * and has such an entry. Being needed is not enough, because an image that a new deployment has rebuilt can still leave
+ * the history before that deployment is submitted.
+ */
+export function planDisposal(
+  all: readonly NamedImage[],
+  needed: NeededImages,
+  before: ReadonlyMap<string, number>,
+  { nowMs, confirmedAtMs }: Readonly<{ nowMs: number; confirmedAtMs: number }>,
+): DisposalPlan {
+  const held = new Set(all.flatMap((each) => (holdKeyOf(each.name) ? [each.targetDigest] : [])));
+  const deployed = all.filter(({ name, targetDigest, pulled, disposal }) => {
+    if (!held.has(targetDigest) || isPlaceholder(name)) return false;
+    if (disposal === 'pending') return before.has(targetDigest);
+    // This host has downloaded the image from the node that built it.
+    const isCopy = pulled && digestOfName(name) !== undefined;
+    return disposal === undefined && isCopy && needed.get(targetDigest)?.isDisposable === true;
+  });
+  const due: DisposableImage[] = [];
+  const unneededSinceMs = new Map<string, number>();
+  let nextAtMs = Number.POSITIVE_INFINITY;
+  for (const image of disposableImages(all)) {
+    if (held.has(image.targetDigest)) continue;
+    const sinceMs = before.get(image.targetDigest) ?? nowMs;
+    unneededSinceMs.set(image.targetDigest, sinceMs);
+    const isPending = image.names.some(({ disposal }) => disposal === 'pending');
+    const dueAtMs = sinceMs + (isPending ? PENDING_MS : SETTLE_MS);
+    if (dueAtMs <= confirmedAtMs) due.push(image);
+    else nextAtMs = Math.min(nextAtMs, dueAtMs);
+  }
+  return { deployed, due, unneededSinceMs, nextAtMs };
+}
+
+/** Returns when to check a due image again that a container uses. The interval grows with the wait. */
+export function recheckAtMs(unneededSinceMs: number, nowMs: number): number {
+  return nowMs + Math.min(MAX_RECHECK_MS, (nowMs - unneededSinceMs) / 2);
 }

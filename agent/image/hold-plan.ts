@@ -1,12 +1,14 @@
 import { isShoalError } from '../../shared/errors.ts';
 import { findImage, holdKeyOf, holdName, isPlaceholder, type NamedImage } from './catalog.ts';
 
-/** An image that a service's current or previous spec names. */
+/** An image that a service's current or previous spec, or a retained release, names. */
 export type NeededImage = Readonly<{
   /** Whether some node reports that the image is in no registry. */
   isUnpublished: boolean;
   /** Whether the managers have asked this node to keep a copy. */
   isCopiedHere: boolean;
+  /** Whether some node reports that the image was built or uploaded for a deployment. */
+  isDisposable?: boolean;
 }>;
 
 /** The needed images. A key is a manifest digest, or a tag or image id that a spec has without a digest. */

@@ -1,5 +1,5 @@
 import { Limiter } from '../../shared/async/limiter.ts';
-import { messageOf } from '../../shared/errors.ts';
+import { messageOf, ShoalError } from '../../shared/errors.ts';
 import { PULLED_LABEL } from '../../shared/labels/names.ts';
 import type { Log } from '../../shared/log.ts';
 import { danglingName, holdKeyOf, holdName } from './catalog.ts';
@@ -25,6 +25,11 @@ export class ImageHolds {
   /** Records the needed images, which the next `reconcile` or removal applies. */
   setNeeded(needed: NeededImages): void {
     this.#needed = needed;
+  }
+
+  /** Reports whether the list has this digest. Without a list, every image counts as needed. */
+  isNeeded(digest: string): boolean {
+    return this.#needed?.has(digest) ?? true;
   }
 
   /** Calls the listener when the images of this host may have changed. Returns a function that unsubscribes. */
@@ -68,6 +73,19 @@ export class ImageHolds {
         }),
       );
       return remove();
+    });
+  }
+
+  /** Like `whileStable`, but fails unless the holds match the list of needed images. */
+  whileCurrent<T>(work: (needed: NeededImages) => Promise<T>): Promise<T> {
+    return this.#lock.run(async () => {
+      if (this.#needed === undefined) {
+        throw new ShoalError('unavailable', 'no manager has sent the list of needed images');
+      }
+      // The list can change during the work.
+      const needed = new Map(this.#needed);
+      await this.#reconcile();
+      return work(needed);
     });
   }
 

@@ -1,7 +1,7 @@
 import type { Clock } from '../../shared/clock.ts';
 import { parseReference } from '../../shared/docker/reference.ts';
 import { isShoalError, messageOf } from '../../shared/errors.ts';
-import { PULLED_LABEL } from '../../shared/labels/names.ts';
+import { DISPOSABLE_LABEL, PULLED_LABEL } from '../../shared/labels/names.ts';
 import type { Log } from '../../shared/log.ts';
 import { danglingName, isPlaceholder, type NamedImage } from './catalog.ts';
 import type { ImageContent, ImageStore } from './io/image-store.ts';
@@ -106,7 +106,14 @@ export class ImageNames {
         if (content === undefined) continue;
         contents.set(target.digest, content);
         const pulled = labels[PULLED_LABEL] === 'true';
-        named.push({ name, targetDigest: target.digest, imageId: content.id, pulled });
+        const disposal = labels[DISPOSABLE_LABEL];
+        named.push({
+          name,
+          targetDigest: target.digest,
+          imageId: content.id,
+          pulled,
+          ...((disposal === 'pending' || disposal === 'deployed') && { disposal }),
+        });
       } catch (error) {
         if (isShoalError(error, 'unavailable')) throw error;
         this.#log.warn('skipping unreadable image', { name, error: messageOf(error) });

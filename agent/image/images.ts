@@ -4,6 +4,7 @@ import type { Log } from '../../shared/log.ts';
 import type { ContainerdClient } from '../host/containerd/io/containerd.ts';
 import { ImageArchives } from './archives.ts';
 import { ImageCreator } from './creator.ts';
+import { DisposableImages } from './disposable.ts';
 import { ImageHolds } from './holds.ts';
 import { ImageNames } from './image-names.ts';
 import { ContentStore } from './io/content.ts';
@@ -47,6 +48,7 @@ export class ContainerdImages implements Images {
   /** The interface for serving images to other nodes. */
   readonly shared: SharedImages;
   readonly holds: ImageHolds;
+  readonly disposable: DisposableImages;
   readonly #store: ImageStore;
   readonly #registryOptions: RegistryOptions;
   readonly #local: LocalImages;
@@ -73,14 +75,16 @@ export class ContainerdImages implements Images {
     const downloads = maxDownloads === undefined ? undefined : new Limiter(maxDownloads);
     this.shared = new HostImages(content, transfers, (name) => local.named(name));
     this.holds = new ImageHolds(common);
+    const disposable = new DisposableImages({ ...common, holds: this.holds, unpacker });
+    this.disposable = disposable;
     this.#store = store;
     this.#local = local;
     this.#registries = registries;
     this.#puller = new ImagePuller({ ...common, registries, unpacker, transfers, downloads });
     this.#pusher = new ImagePusher({ ...common, registries, uploads: new Limiter(maxUploads) });
     this.#archives = new ImageArchives(common);
-    this.#uploads = new ImageUploads({ ...common, registries });
-    this.#creator = new ImageCreator({ ...common, client });
+    this.#uploads = new ImageUploads({ ...common, registries, disposable });
+    this.#creator = new ImageCreator({ ...common, client, disposable });
     this.#tagger = new ImageTagger({ ...common, unpacker });
   }
 
@@ -122,6 +126,10 @@ export class ContainerdImages implements Images {
 
   findTagged(...args: Parameters<LocalImages['findTagged']>) {
     return this.#local.findTagged(...args);
+  }
+
+  findManifest(...args: Parameters<LocalImages['findManifest']>) {
+    return this.#local.findManifest(...args);
   }
 
   ensure(...args: Parameters<ImagePuller['ensure']>) {

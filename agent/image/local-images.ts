@@ -155,17 +155,24 @@ export class LocalImages {
     return content;
   }
 
-  /** Returns the image with this id if all of the references already point to it. */
+  /** Returns the image with this id if there are references, and all of them already point to it. */
   async findTagged(references: readonly string[], imageId: string): Promise<Image | undefined> {
     const catalog = await this.#names.read();
     const wanted = references.map((reference) => normalizedName(parseReference(reference)));
     const own = catalog.named.filter((each) => each.imageId === imageId);
-    // Images with the same id can have different manifests, so prefer the manifest that the references point to.
-    const first = own.find(({ name }) => wanted.includes(name)) ?? own[0];
+    // Images with the same id can have different manifests, so use the manifest that the references point to.
+    const first = own.find(({ name }) => wanted.includes(name));
     if (first === undefined || !wanted.every((name) => own.some((each) => each.name === name))) {
       return undefined;
     }
     return this.#image(first, catalog);
+  }
+
+  /** Returns the image with this manifest or index, if it is stored. */
+  async findManifest(digest: string): Promise<Image | undefined> {
+    const catalog = await this.#names.read();
+    const found = catalog.named.find(({ targetDigest }) => targetDigest === digest);
+    return found && this.#image(found, catalog);
   }
 
   /** Returns the image that a service's reference last resolved to, or that has its digest under any name. */
@@ -178,10 +185,9 @@ export class LocalImages {
 
   /** Returns the image whose manifest or index is `target`. */
   async byTarget(target: Descriptor): Promise<Image> {
-    const catalog = await this.#names.read();
-    const found = catalog.named.find(({ targetDigest }) => targetDigest === target.digest);
+    const found = await this.findManifest(target.digest);
     if (found === undefined) throw noSuchImage(target.digest);
-    return this.#image(found, catalog);
+    return found;
   }
 
   #image(found: NamedImage, { named, contents }: Catalog): Image {

@@ -5,6 +5,7 @@ import { can } from '../../shared/access/can.ts';
 import { parseReference } from '../../shared/docker/reference.ts';
 import { ShoalError } from '../../shared/errors.ts';
 import { sha256 } from './io/digest.ts';
+import type { NewNames } from './types.ts';
 
 /** RFC 2606 reserves the top-level domain, so these names never hide an image of a registry. */
 const DOMAIN = 'scope.invalid';
@@ -32,6 +33,11 @@ export function ownedRepository(owner: string | undefined, repository: string): 
 /** Returns the name of a service's image. The tag is derived from the ID, so only a changed image restarts tasks. */
 export function contentName(repository: string, imageId: string): string {
   return `${repository}:${shortId(imageId)}`;
+}
+
+/** Returns the references among the names for a built image. The name of a service's image is not known in advance. */
+export function referencesOf(names: NewNames): readonly string[] {
+  return 'repository' in names ? [] : names;
 }
 
 /** Returns the name of a base image that an owner's build pulled. */

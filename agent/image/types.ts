@@ -36,7 +36,7 @@ export type Image = Readonly<{
    * may not exist in any registry.
    */
   isLocallyCreated: boolean;
-  /** Set if the current or previous spec of a service names the image. Such an image cannot be deleted. */
+  /** Set if a service's current or previous spec, or a retained release, names the image. Such an image cannot be deleted. */
   isHeld?: true;
   architecture: string;
   /** The architecture variant, such as `v7`. */
@@ -109,6 +109,16 @@ export type ImageUser = Readonly<{ id: string; isRunning: boolean }>;
 
 /** The ID of an image, and the name under which it is stored. */
 export type StoredImage = Readonly<{ id: string; name: string }>;
+
+/** Describes the name of a service's image. The tag is derived from the image's ID. */
+export type ServiceImageName = Readonly<{
+  repository: string;
+  /** Whether the image is removed automatically when the cluster no longer needs it. */
+  isDisposable: boolean;
+}>;
+
+/** The names for a built image, which are either references or the name of a service's image. */
+export type NewNames = readonly string[] | ServiceImageName;
 
 export type RemovedImage = Readonly<{ untagged?: string; deleted?: string }>;
 
@@ -200,7 +210,7 @@ export interface Images {
   /** Stores the image of a service from an archive that omits the layers that are already stored. */
   upload(
     tar: AsyncIterable<Uint8Array>,
-    repository: string,
+    name: ServiceImageName,
     owner: string | undefined,
     signal: AbortSignal,
   ): Promise<StoredImage>;

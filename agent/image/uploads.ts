@@ -1,7 +1,6 @@
 import { CONFIG_FILE } from '../../shared/docker/api/service-images.ts';
-import { normalizedName, parseReference } from '../../shared/docker/reference.ts';
 import { ShoalError } from '../../shared/errors.ts';
-import { PULLED_LABEL } from '../../shared/labels/names.ts';
+import type { DisposableImages } from './disposable.ts';
 import type { ImageNames } from './image-names.ts';
 import { storeArchive } from './io/archive.ts';
 import { sha256 } from './io/digest.ts';
@@ -27,7 +26,7 @@ import {
 } from './manifest.ts';
 import { baseImageName, contentName, isOwnedBy } from './owner.ts';
 import type { Registries } from './registries.ts';
-import type { Image, RegistryAuth, StoredImage } from './types.ts';
+import type { Image, RegistryAuth, ServiceImageName, StoredImage } from './types.ts';
 
 /** Maximum size of the configuration of an owner's image. The daemon keeps the configurations of all images in memory. */
 const MAX_OWNED_CONFIG_BYTES = 1 << 20;
@@ -38,6 +37,7 @@ type ImageUploadsDeps = Readonly<{
   names: ImageNames;
   local: LocalImages;
   registries: Registries;
+  disposable: DisposableImages;
   platform: Platform;
 }>;
 
@@ -73,19 +73,19 @@ export class ImageUploads {
   /** Stores the image in an archive that has `CONFIG_FILE` and the missing layers. */
   upload(
     tar: AsyncIterable<Uint8Array>,
-    repository: string,
+    { repository, isDisposable }: ServiceImageName,
     owner: string | undefined,
     signal: AbortSignal,
   ): Promise<StoredImage> {
-    const { store, names, local } = this.#deps;
+    const { store, disposable } = this.#deps;
     const content = store.content.keepingFreeSpace();
     return store.content.withLease('load', async (lease) => {
       const files = await storeArchive(tar, content, lease, signal);
       const file = files.get(CONFIG_FILE);
       if (file === undefined) throw invalid(`the archive has no ${CONFIG_FILE}`);
       const [id, name] = [file.digest, contentName(repository, file.digest)];
-      // Keep the manifest of an existing image. Other blobs for the same layers would change its digest.
-      if ((await local.findTagged([name], id)) !== undefined) return { id, name };
+      const wanted = { name, imageId: id, isDisposable };
+      if ((await disposable.reuse(wanted)) !== undefined) return { id, name };
       const sent = new Map<string, Descriptor>();
       for (const each of files.all.filter((other) => other !== file)) {
         const { diffId, blob } = await verifiedLayer(each, content, { lease, signal });
@@ -100,7 +100,7 @@ export class ImageUploads {
       };
       const config = await content.document(id);
       const target = await this.#assemble({ config, owner, newLayer, lease, signal });
-      await names.set(normalizedName(parseReference(name)), target, {}, lease);
+      await disposable.name(wanted, target, lease);
       return { id, name };
     });
   }
@@ -114,7 +114,7 @@ export class ImageUploads {
     owner: string,
     options: Readonly<{ auth: RegistryAuth | undefined; platform: string; signal: AbortSignal }>,
   ): Promise<Readonly<{ image: Image; digest: string }>> {
-    const { store, names, local, registries } = this.#deps;
+    const { store, disposable, local, registries } = this.#deps;
     const { auth, signal } = options;
     const source = registries.sourceWithoutHostCredentials(reference, auth);
     const top = await withRetries(() => source.top(signal), signal);
@@ -122,9 +122,15 @@ export class ImageUploads {
     const { manifest } = await chooseManifest(source, top, platform, signal);
     const { digest } = top.descriptor;
     const id = manifest.config.digest;
-    const name = baseImageName(owner, id);
-    const known = await local.findTagged([name], id);
-    if (known !== undefined) return { image: known, digest };
+    // No deployment names a base image, so it stays pending and is removed a day after its last use.
+    const wanted = {
+      name: baseImageName(owner, id),
+      imageId: id,
+      isDisposable: true,
+      pulled: true,
+    };
+    const known = await disposable.reuse(wanted);
+    if (known !== undefined) return { image: await local.byTarget(known), digest };
     const config = await withRetries(() => documentFrom(source, id, signal), signal);
     const content = store.content.keepingFreeSpace();
     const target = await store.content.withLease('pull', async (lease) => {
@@ -138,9 +144,7 @@ export class ImageUploads {
         );
       };
       const created = await this.#assemble({ config, owner, newLayer, lease, signal });
-      // The label lets the garbage collector remove the image when it is no longer used.
-      await names.set(name, created, { [PULLED_LABEL]: 'true' }, lease);
-      return created;
+      return disposable.name(wanted, created, lease);
     });
     return { image: await local.byTarget(target), digest };
   }
@@ -162,7 +166,7 @@ export class ImageUploads {
     const digest = sha256(config);
     await store.content.writeBytes(config, { lease, digest });
     const manifest = { config: { mediaType: OCI_CONFIG, digest, size: config.length }, layers };
-    return storeManifest(manifest, store, { lease, platform, signal });
+    return storeManifest(manifest, store.keepingFreeSpace(), { lease, platform, signal });
   }
 
   /**

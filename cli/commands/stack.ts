@@ -97,7 +97,8 @@ const deploy = command({
   ],
   async run({ engine, flags, rest }) {
     await interruptible(async (signal) => {
-      const change = await changeOf(engine, flags, rest, serviceBuilder(engine, flags['build-on']));
+      const build = serviceBuilder(engine, flags['build-on'], { isDisposable: true });
+      const change = await changeOf(engine, flags, rest, build);
       for (const note of change.notes) warn(note);
       await deployChange(engine, change, {
         signal,

@@ -2815,6 +2815,12 @@ paths:
           required: true
           schema:
             type: string
+        - name: disposable
+          in: query
+          description: With `1`, the image is removed when no service or release needs it. This always applies to a caller without the hosts permission.
+          required: true
+          schema:
+            type: string
       requestBody:
         required: true
         content:
@@ -2859,6 +2865,12 @@ paths:
         - name: repo
           in: query
           description: The repository of the image. For a caller without the hosts permission, its last component is appended to the namespace of the scope.
+          required: true
+          schema:
+            type: string
+        - name: disposable
+          in: query
+          description: With `1`, the image is removed when no service or release needs it. This always applies to a caller without the hosts permission.
           required: true
           schema:
             type: string

@@ -25,7 +25,13 @@ export function planImage(view: ReadView, key: string): PlannedImage | undefined
   const missing = isUnpublished ? COPIES - holders.filter(servesImages).length : 0;
   const copyTo = missing > 0 ? copyTargets(view, holders, missing) : [];
   const reference = copyTo.length > 0 ? copyReference(view, key) : '';
-  return { image: { key, isUnpublished, copyTo, reference }, lacksCopies: missing > 0 };
+  const isDisposable = holders.some(({ description }) =>
+    description?.images?.disposable.includes(key),
+  );
+  return {
+    image: { key, isUnpublished, isDisposable, copyTo, reference },
+    lacksCopies: missing > 0,
+  };
 }
 
 /** Reports whether other nodes can download images from the node. */

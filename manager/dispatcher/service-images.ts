@@ -40,7 +40,9 @@ export class ServiceImageFeed {
         const after = action === 'remove' ? undefined : object;
         const [was, is] = [imagesOfNode(previous), imagesOfNode(after)];
         const isSame = sameValue(copyFactsOf(previous), copyFactsOf(after));
-        keys.push([...was, ...is].filter((key) => !isSame || was.has(key) !== is.has(key)));
+        keys.push(
+          [...was.keys(), ...is.keys()].filter((key) => !isSame || was.get(key) !== is.get(key)),
+        );
         haveNodesChanged ||= !isSame;
       }
     }
@@ -95,6 +97,8 @@ export class ServiceImageFeed {
   }
 }
 
-function imagesOfNode(node: Node | undefined): ReadonlySet<string> {
-  return new Set(node?.description?.images?.unpublished);
+/** Maps each digest that a node reports to whether the image is disposable. */
+function imagesOfNode(node: Node | undefined): ReadonlyMap<string, boolean> {
+  const disposable = new Set(node?.description?.images?.disposable);
+  return new Map(node?.description?.images?.unpublished.map((key) => [key, disposable.has(key)]));
 }

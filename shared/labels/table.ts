@@ -694,6 +694,14 @@ export const LABELS: Readonly<Record<LabelName, LabelInfo>> = {
     description:
       'Marks an image in containerd that was pulled from, or pushed to, the registry that its name refers to.',
   },
+  [names.DISPOSABLE_LABEL]: {
+    topic: 'internal',
+    objects: ['image'],
+    setBy: 'Shoal',
+    format: '`pending` or `deployed`',
+    description:
+      'Marks an image in containerd that was built or uploaded for a deployment, and that is removed when the cluster no longer needs it.',
+  },
   [names.LOCAL_MANIFEST_LABEL]: {
     topic: 'internal',
     objects: ['image'],

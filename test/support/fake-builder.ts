@@ -8,6 +8,7 @@ import type {
   CacheRecord,
   PruneRequest,
 } from '../../agent/builder/types.ts';
+import { referencesOf } from '../../agent/image/owner.ts';
 
 type Work = (
   request: BuildRequest,
@@ -39,7 +40,7 @@ export class FakeBuilder implements Builder {
       config: {},
       platform: request.platform || 'linux/amd64',
       store: async (names) => {
-        this.stored.push(names);
+        this.stored.push(referencesOf(names));
         return { imageId: BUILT_ID, manifestDigest: BUILT_ID };
       },
       shareSteps: () => Promise.reject(new Error('no layers here')),

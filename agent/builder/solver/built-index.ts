@@ -7,7 +7,9 @@ import { sha256 } from '../../image/io/digest.ts';
 import type { ImageStore } from '../../image/io/image-store.ts';
 import { manifestDocument, storeIndex } from '../../image/io/load.ts';
 import { type Descriptor, OCI_MANIFEST } from '../../image/manifest.ts';
+import { referencesOf } from '../../image/owner.ts';
 import type { LayersTarget } from '../../image/source.ts';
+import type { NewNames } from '../../image/types.ts';
 import { parsePlatform } from '../language/platform.ts';
 import type { Annotation, BuildEvent, Built, Origin } from '../types.ts';
 import { annotationsField, checkPlatforms } from './annotations.ts';
@@ -53,13 +55,14 @@ export class BuiltIndex implements Built {
   }
 
   store(
-    names: readonly string[],
+    names: NewNames,
     onEvent: (event: BuildEvent) => void,
     signal: AbortSignal,
     annotations: readonly Annotation[] = [],
   ): Promise<Readonly<{ imageId: string; manifestDigest: string }>> {
     const { images, clock } = this.#deps;
     const id = sha256(`export ${this.#parts.map(({ files }) => files.id).join(' ')}`);
+    const references = referencesOf(names);
     return withExportProgress(id, clock, onEvent, async (show) => {
       checkPlatforms(annotations, this.platform.split(','));
       const image = await images.add(names, async (store, lease) => {
@@ -79,14 +82,14 @@ export class BuiltIndex implements Built {
           if (!isAttested) continue;
           documents.push(
             await show('generating attestations', () =>
-              this.#attest(part, sent.digest, names, store, lease, signal),
+              this.#attest(part, sent.digest, references, store, lease, signal),
             ),
           );
         }
         manifests.push(...documents);
         return storeIndex({ manifests, ...annotationsField(annotations, 'index') }, store, lease);
       });
-      for (const name of names) await show(`naming to ${name}`, async () => undefined);
+      for (const name of references) await show(`naming to ${name}`, async () => undefined);
       return { imageId: image.id, manifestDigest: image.targetDigest };
     });
   }

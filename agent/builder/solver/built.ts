@@ -6,11 +6,12 @@ import type { ContainerdImages } from '../../image/images.ts';
 import type { ContentStore } from '../../image/io/content.ts';
 import { sha256 } from '../../image/io/digest.ts';
 import type { ImageStore } from '../../image/io/image-store.ts';
-import { storeManifest } from '../../image/io/load.ts';
+import { manifestDocument, storeManifest } from '../../image/io/load.ts';
 import { type Descriptor, OCI_CONFIG, type Platform } from '../../image/manifest.ts';
+import { referencesOf } from '../../image/owner.ts';
 import type { LayersTarget } from '../../image/source.ts';
 import type { ImageGate } from '../../image/trust/types.ts';
-import type { Image } from '../../image/types.ts';
+import type { Image, NewNames } from '../../image/types.ts';
 import type { FilesFrom, Plan } from '../plan-types.ts';
 import type { Annotation, BuildEvent, BuildRequest, Built, Origin } from '../types.ts';
 import { annotationsField, checkPlatforms } from './annotations.ts';
@@ -90,7 +91,7 @@ export class BuiltImage implements Built {
   }
 
   store(
-    names: readonly string[],
+    names: NewNames,
     onEvent: (event: BuildEvent) => void,
     signal: AbortSignal,
     annotations: readonly Annotation[] = [],
@@ -99,12 +100,15 @@ export class BuiltImage implements Built {
     return withExportProgress(sha256(`export ${this.files.id}`), clock, onEvent, async (show) => {
       checkPlatforms(annotations, [this.platform]);
       const here =
-        annotations.length > 0 ? undefined : await this.#findIdenticalImage(names, signal);
+        annotations.length > 0 || 'repository' in names
+          ? undefined
+          : await this.#findIdenticalImage(names, signal);
       if (here !== undefined) return { imageId: here.id, manifestDigest: here.targetDigest };
       const image = await images.add(names, (store, lease) =>
         this.writeImage(store, lease, show, annotations, signal),
       );
-      for (const name of names) await show(`naming to ${name}`, async () => undefined);
+      for (const name of referencesOf(names))
+        await show(`naming to ${name}`, async () => undefined);
       return { imageId: image.id, manifestDigest: image.targetDigest };
     });
   }
@@ -255,7 +259,11 @@ export class BuiltImage implements Built {
     if (this.request.squash || baseContext || own.length < this.#results().length) return undefined;
     const parent = await this.#parent(signal);
     const document = imageConfig(this.#plan, parent?.document, own, platform);
-    return images.findTagged(names, configOf(document).descriptor.digest);
+    const { descriptor: config } = configOf(document);
+    if (names.length > 0) return images.findTagged(names, config.digest);
+    // Another user's manifest can have the same configuration and other blobs.
+    const layers = [...(parent?.layers ?? []), ...own.map(({ blob }) => blob)];
+    return images.findManifest(manifestDocument({ config, layers }).digest);
   }
 
   /** Writes the image to the store without tagging it. */

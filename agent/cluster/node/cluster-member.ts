@@ -71,7 +71,10 @@ export type ClusterMemberDeps = Readonly<{
   /** Attachments of standalone containers to cluster networks. */
   guests: Pick<ClusterLinks, 'setAttachments' | 'leave'>;
   images: Readonly<{ findByName: Member['findImage']; close(): Promise<void> }>;
-  serviceImages: Pick<ServiceImageKeeper, 'receive' | 'disconnected' | 'run' | 'releaseAll'>;
+  serviceImages: Pick<
+    ServiceImageKeeper,
+    'receive' | 'seen' | 'disconnected' | 'run' | 'releaseAll'
+  >;
   clusterVolumeNames: Member['clusterVolumeNames'];
   publishLogs(change: LogSubscriptionChange): void;
   /** Reports changes of this host's volume drivers, routes, disk pressure and listening ports to the managers, until the signal aborts. */
@@ -162,7 +165,10 @@ export class ClusterMember implements Member {
         member().#deps.loadReporter.refresh();
       },
       update: (update) => member().#update(update),
-      seen: (atMs) => member().#deps.tasks.seen(atMs),
+      seen: (atMs) => {
+        member().#deps.tasks.seen(atMs);
+        member().#deps.serviceImages.seen(atMs);
+      },
       logs: (change) => member().#deps.publishLogs(change),
       images: (message) => member().#deps.serviceImages.receive(message),
       connected: (isConnected) => {

@@ -2,8 +2,11 @@ import { aborted } from '../../../shared/async/abort.ts';
 import { type Clock, sleepOrAbort } from '../../../shared/clock.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import type { ServiceImage, ServiceImages } from '../../../shared/gen/shoal/v1/dispatcher.ts';
+import type { NodeImages } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { Log } from '../../../shared/log.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
+import type { DisposableImages, LocalUses } from '../../image/disposable.ts';
+import type { NeededImage } from '../../image/hold-plan.ts';
 import type { ImageHolds } from '../../image/holds.ts';
 
 export type ServiceImageKeeperDeps = Readonly<{
@@ -12,9 +15,11 @@ export type ServiceImageKeeperDeps = Readonly<{
     ImageHolds,
     'setNeeded' | 'onImagesChanged' | 'reconcile' | 'unpublished' | 'releaseAll'
   >;
+  disposable: Pick<DisposableImages, 'digests' | 'collect'>;
+  localUses: LocalUses;
   /** Downloads an image from other nodes, unless this host has it. */
   copy(image: ServiceImage, signal: AbortSignal): Promise<void>;
-  /** Called when `unpublished` changes. */
+  /** Called when `report` changes. */
   onChange(): void;
   clock: Clock;
   log: Log;
@@ -29,15 +34,22 @@ const MAX_REPORTED = 2_000;
 
 /**
  * Follows the managers' list of the images that services need. Holds those that this host has, reports which of them
- * are in no registry, and downloads the copies that the managers assign to this node.
+ * are in no registry, and downloads the copies that the managers assign to this node. Removes the disposable images that
+ * have left the list.
  */
 export class ServiceImageKeeper {
   readonly #deps: ServiceImageKeeperDeps;
-  readonly #needed = new Map<string, { isUnpublished: boolean; isCopiedHere: boolean }>();
+  readonly #needed = new Map<string, NeededImage>();
   readonly #toCopy = new Map<string, ServiceImage>();
   /** The messages of an update that has not ended yet. */
   #parts: ServiceImages[] = [];
-  #unpublished: readonly string[] = [];
+  #report: NodeImages = { unpublished: [], disposable: [] };
+  /** Whether the current session has delivered the complete list. */
+  #hasList = false;
+  /** The last time at which the leader was known to be in contact with this node. Like `#collectAtMs`, it is monotonic. */
+  #confirmedAtMs = 0;
+  #collectAtMs = Number.POSITIVE_INFINITY;
+  #collectionDue = new AbortController();
   #holdsChanged = new AbortController();
   #copiesChanged = new AbortController();
 
@@ -46,13 +58,21 @@ export class ServiceImageKeeper {
   }
 
   /** The digests of the needed images that this host has and that are in no registry. */
-  get unpublished(): readonly string[] {
-    return this.#unpublished;
+  get report(): NodeImages {
+    return this.#report;
   }
 
   /** Discards an update that a lost session left unfinished. */
   disconnected(): void {
     this.#parts = [];
+    this.#hasList = false;
+  }
+
+  /** Records the leader's confirmation of a heartbeat. Only such a confirmation starts a collection. */
+  seen(atMs: number): void {
+    if (!this.#hasList) return;
+    this.#confirmedAtMs = atMs;
+    if (atMs >= this.#collectAtMs) this.#collectionDue.abort();
   }
 
   receive(message: ServiceImages): void {
@@ -60,6 +80,7 @@ export class ServiceImageKeeper {
     if (message.more) return;
     const copiesBefore = [...this.#toCopy.values()];
     if (message.complete) {
+      this.#hasList = true;
       this.#needed.clear();
       this.#toCopy.clear();
     }
@@ -70,7 +91,8 @@ export class ServiceImageKeeper {
       }
       for (const image of changed) {
         const isCopiedHere = image.copyTo.includes(this.#deps.nodeId);
-        this.#needed.set(image.key, { isUnpublished: image.isUnpublished, isCopiedHere });
+        const { isUnpublished, isDisposable } = image;
+        this.#needed.set(image.key, { isUnpublished, isDisposable, isCopiedHere });
         if (isCopiedHere) this.#toCopy.set(image.key, image);
         else this.#toCopy.delete(image.key);
       }
@@ -85,10 +107,15 @@ export class ServiceImageKeeper {
     const wake = () => {
       this.#holdsChanged.abort();
       this.#copiesChanged.abort();
+      this.#collectionDue.abort();
     };
     signal.addEventListener('abort', wake, { once: true });
     const unsubscribe = this.#deps.holds.onImagesChanged(() => this.#holdsChanged.abort());
-    await Promise.all([this.#followHolds(signal), this.#followCopies(signal)]);
+    await Promise.all([
+      this.#followHolds(signal),
+      this.#followCopies(signal),
+      this.#collect(signal),
+    ]);
     unsubscribe();
   }
 
@@ -98,21 +125,44 @@ export class ServiceImageKeeper {
   }
 
   async #followHolds(signal: AbortSignal): Promise<void> {
-    const { holds, onChange, clock, log } = this.#deps;
+    const { holds, disposable, onChange, clock, log } = this.#deps;
     while (!signal.aborted) {
       this.#holdsChanged = new AbortController();
       const changed = this.#holdsChanged.signal;
+      this.#collectNoLaterThan(clock.monotonicMs());
       try {
         await holds.reconcile();
-        const before = this.#unpublished;
-        this.#unpublished = (await holds.unpublished()).slice(0, MAX_REPORTED);
-        if (!sameValue(before, this.#unpublished)) onChange();
+        const before = this.#report;
+        const unpublished = (await holds.unpublished()).slice(0, MAX_REPORTED);
+        const digests = await disposable.digests();
+        this.#report = { unpublished, disposable: unpublished.filter((each) => digests.has(each)) };
+        if (!sameValue(before, this.#report)) onChange();
         await aborted(changed);
       } catch (error) {
         log.warn('failed to update the holds of service images', { error: messageOf(error) });
         await sleepOrAbort(clock, HOLD_RETRY_MS, signal);
       }
     }
+  }
+
+  async #collect(signal: AbortSignal): Promise<void> {
+    const { disposable, localUses, clock, log } = this.#deps;
+    while (!signal.aborted) {
+      this.#collectionDue = new AbortController();
+      await aborted(this.#collectionDue.signal);
+      if (signal.aborted) return;
+      this.#collectAtMs = Number.POSITIVE_INFINITY;
+      try {
+        this.#collectNoLaterThan(await disposable.collect(this.#confirmedAtMs, localUses));
+      } catch (error) {
+        log.warn('failed to remove the images of old releases', { error: messageOf(error) });
+        this.#collectNoLaterThan(clock.monotonicMs() + HOLD_RETRY_MS);
+      }
+    }
+  }
+
+  #collectNoLaterThan(atMs: number): void {
+    this.#collectAtMs = Math.min(this.#collectAtMs, atMs);
   }
 
   async #followCopies(signal: AbortSignal): Promise<void> {
@@ -126,7 +176,7 @@ export class ServiceImageKeeper {
       if (changed.aborted) await sleepOrAbort(clock, COPY_DELAY_MS, signal);
       for (const image of [...this.#toCopy.values()]) {
         if (signal.aborted) return;
-        if (!this.#toCopy.has(image.key) || this.#unpublished.includes(image.key)) continue;
+        if (!this.#toCopy.has(image.key) || this.#report.unpublished.includes(image.key)) continue;
         await copy(image, signal).catch((error: unknown) => {
           const fields = { image: image.reference, error: messageOf(error) };
           if (!signal.aborted) log.warn('failed to copy an image that is in no registry', fields);

@@ -18,6 +18,8 @@ const CHUNK_BYTES = 1 << 20;
 /** Maximum time to wait for another writer of the same blob. */
 const LOCKED_MAX_MS = 600_000;
 const LOCKED_BACKOFF_MS = [20, 50, 100, 250, 500] as const;
+/** A disk that writes 2 GB/s receives 40 MB between two checks. */
+const FREE_SPACE_CHECK_MS = 20;
 
 export type Blob = Readonly<{ digest: string; sizeBytes: number }>;
 export type NewBlob = Readonly<{
@@ -67,6 +69,26 @@ export class ContentStore {
       label: this.label.bind(this),
       read: this.read.bind(this),
     };
+  }
+
+  /**
+   * Runs work that writes an unknown amount of data to containerd's disk. Aborts the work and throws
+   * `resource-exhausted` if the disk is or becomes nearly full.
+   */
+  async whileSpaceIsFree<T>(work: (signal: AbortSignal) => Promise<T>): Promise<T> {
+    await this.#files.checkFreeSpace();
+    const full = new AbortController();
+    const check = () => this.#files.checkFreeSpace().catch((error: unknown) => full.abort(error));
+    const timer = setInterval(check, FREE_SPACE_CHECK_MS);
+    try {
+      const result = await work(full.signal);
+      await this.#files.checkFreeSpace();
+      return result;
+    } catch (error) {
+      throw full.signal.aborted ? full.signal.reason : error;
+    } finally {
+      clearInterval(timer);
+    }
   }
 
   /** Reports whether the store has a blob. If the blob's file was lost or truncated, deletes its record so that it can be stored again. */

@@ -41,6 +41,8 @@ export type LayerWork = Readonly<{
   layer: Descriptor;
   diffId: string;
   lease: string;
+  /** Whether unpacking stops with `resource-exhausted` when the disk becomes nearly full. */
+  keepsFreeSpace?: boolean;
 }>;
 
 const MAX_CACHED = 512;
@@ -172,6 +174,17 @@ export class ImageStore {
     this.#byTarget.delete(targetDigest);
   }
 
+  /** Returns a view of the store whose `unpack` throws `resource-exhausted` when the disk becomes nearly full. */
+  keepingFreeSpace(): Pick<ImageStore, 'snapshotter' | 'content' | 'unpack' | 'repair'> {
+    return {
+      snapshotter: this.snapshotter,
+      content: this.content,
+      unpack: (manifest, diffIds, lease, signal, onLayer) =>
+        this.unpack(manifest, diffIds, lease, signal, onLayer, true),
+      repair: this.repair.bind(this),
+    };
+  }
+
   /** Creates the missing snapshots of an image, lowest layer first. Each layer's digest is verified. */
   async unpack(
     manifest: Manifest,
@@ -179,6 +192,7 @@ export class ImageStore {
     lease: string,
     signal: AbortSignal,
     onLayer: (layer: Descriptor, step: 'extracting' | 'done') => void = () => undefined,
+    keepsFreeSpace = false,
   ): Promise<void> {
     if (manifest.layers.length !== diffIds.length) {
       throw new ShoalError(
@@ -190,7 +204,7 @@ export class ImageStore {
     for (const [index, layer] of manifest.layers.entries()) {
       const name = chain[index] ?? '';
       const parent = index === 0 ? '' : (chain[index - 1] ?? '');
-      const work = { name, parent, layer, diffId: diffIds[index] ?? '', lease };
+      const work = { name, parent, layer, diffId: diffIds[index] ?? '', lease, keepsFreeSpace };
       await this.unpackLayer(work, signal, () => onLayer(layer, 'extracting'));
       onLayer(layer, 'done');
     }
@@ -306,11 +320,16 @@ export class ImageStore {
     );
     try {
       const { mediaType, digest, size } = layer;
-      const { applied } = await this.#client.call(
-        DiffService.apply,
-        { diff: { mediaType, digest, size, annotations: {} }, mounts },
-        { lease, deadlineMs: LONG_DEADLINE_MS },
-      );
+      const apply = (signal?: AbortSignal) =>
+        this.#client.call(
+          DiffService.apply,
+          { diff: { mediaType, digest, size, annotations: {} }, mounts },
+          { lease, deadlineMs: LONG_DEADLINE_MS, signal },
+        );
+      // The size of a blob does not limit the space of its files, which can be compressed, sparse or tiny.
+      const { applied } = await (work.keepsFreeSpace
+        ? this.content.whileSpaceIsFree(apply)
+        : apply());
       if (applied?.digest !== diffId) {
         throw new ShoalError(
           'invalid-argument',

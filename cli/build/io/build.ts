@@ -1,5 +1,9 @@
 import { Readable } from 'node:stream';
-import { BUILD_PATH, type ServiceImageJson } from '../../../shared/docker/api/service-images.ts';
+import {
+  BUILD_PATH,
+  type ServiceImageJson,
+  type ServiceImageQuery,
+} from '../../../shared/docker/api/service-images.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import type { Engine } from '../../engine/io/engine.ts';
 import { buildLogins } from '../../image/io/registry-logins.ts';
@@ -19,12 +23,10 @@ export async function buildImage(engine: Engine, options: BuildOptions): Promise
 /** Builds the image of a service on the daemon, after uploading the changes of its context. Returns the image's reference. */
 export async function buildOnCluster(
   engine: Engine,
-  repository: string,
+  name: ServiceImageQuery,
   options: BuildOptions,
 ): Promise<string> {
-  const query = queryOf(options);
-  query.set('repo', repository);
-  const path = `${BUILD_PATH}?${query}`;
+  const path = `${BUILD_PATH}?${queryOf(options)}&${new URLSearchParams(name)}`;
   const chunks = isRemoteContext(options.directory)
     ? undefined
     : await uploadContext(engine, () => archiveOf(options));

@@ -1,7 +1,7 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { MISSING_PATH } from '../../../shared/docker/api/service-images.ts';
+import { MISSING_PATH, type ServiceImageQuery } from '../../../shared/docker/api/service-images.ts';
 import type { NodeJson } from '../../../shared/docker/api/swarm.ts';
 import { UsageError } from '../../command-line/arguments.ts';
 import { type Engine, EngineError } from '../../engine/io/engine.ts';
@@ -18,21 +18,36 @@ import { LocalDocker } from './local-docker.ts';
  */
 export type ServiceBuilder = (repository: string, options: BuildOptions) => Promise<string>;
 
-/** Returns the builder for the value of `--build-on`. */
-export function serviceBuilder(engine: Engine, place = 'cluster'): ServiceBuilder {
-  if (place === 'local') return (repository, options) => buildLocally(engine, repository, options);
+/**
+ * Returns the builder for the value of `--build-on`. The cluster removes a disposable image when no service or release
+ * needs it.
+ */
+export function serviceBuilder(
+  engine: Engine,
+  place = 'cluster',
+  { isDisposable = false } = {},
+): ServiceBuilder {
+  const nameOf = (repo: string): ServiceImageQuery => ({
+    repo,
+    ...(isDisposable && { disposable: '1' }),
+  });
+  if (place === 'local')
+    return (repository, options) => buildLocally(engine, nameOf(repository), options);
   if (place !== 'cluster') {
     throw new UsageError(`invalid --build-on "${place}": expected cluster or local`);
   }
   return async (repository, options) =>
-    ((await acceptsUploads(engine)) ? buildOnCluster : buildAndPin)(engine, repository, options);
+    (await acceptsUploads(engine))
+      ? buildOnCluster(engine, nameOf(repository), options)
+      : buildAndPin(engine, repository, options);
 }
 
 async function buildLocally(
   engine: Engine,
-  repository: string,
+  name: ServiceImageQuery,
   options: BuildOptions,
 ): Promise<string> {
+  const repository = name.repo;
   if (!(await acceptsUploads(engine))) {
     throw new Error('--build-on local requires Shoal 0.3.0 on the manager: upgrade the cluster');
   }
@@ -43,7 +58,7 @@ async function buildLocally(
   const directory = await mkdtemp(join(tmpdir(), 'shoal-image-'));
   try {
     const image = await docker.build(repository, options, platform, directory);
-    return await uploadImage(engine, repository, image);
+    return await uploadImage(engine, name, image);
   } finally {
     await rm(directory, { recursive: true, force: true });
   }

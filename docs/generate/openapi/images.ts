@@ -9,6 +9,12 @@ const IN_SCOPE = { role: 'operator', isScoped: true } as const;
 const REPOSITORY = string(
   'The repository of the image. For a caller without the hosts permission, its last component is appended to the namespace of the scope.',
 );
+const NAME = {
+  repo: REPOSITORY,
+  disposable: string(
+    'With `1`, the image is removed when no service or release needs it. This always applies to a caller without the hosts permission.',
+  ),
+};
 
 export const IMAGES: Section = {
   name: 'Images',
@@ -51,7 +57,7 @@ export const IMAGES: Section = {
       description:
         'Takes the parameters of `POST /build` except `t`, `session`, `buildid` and `version`. The body can also be a tar archive.',
       ...IN_SCOPE,
-      query: { repo: REPOSITORY },
+      query: NAME,
       body: {
         schema: fromCodec(chunkedContext, {
           Index:
@@ -70,7 +76,7 @@ export const IMAGES: Section = {
       description:
         'The archive has the image configuration as `config.json`, and one file for each missing layer.',
       ...IN_SCOPE,
-      query: { repo: REPOSITORY },
+      query: NAME,
       body: { type: 'application/x-tar' },
       responses: returns(
         'The image is stored.',

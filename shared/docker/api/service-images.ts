@@ -7,6 +7,9 @@ export const CHUNKS_FULL_STATUS = 507;
 export const BUILD_PATH = '/service-images/build';
 export const LOAD_PATH = '/service-images/load';
 
+/** The parameters that name the image of `BUILD_PATH` and `LOAD_PATH`. */
+export type ServiceImageQuery = Readonly<{ repo: string; disposable?: '1' }>;
+
 /** The diff IDs of layers and the digests of context chunks that a client asks for, or that the host lacks. */
 export type ContentListJson = Readonly<{ Layers: readonly string[]; Chunks: readonly string[] }>;
 

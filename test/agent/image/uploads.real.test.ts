@@ -1,4 +1,6 @@
 // Tests uploads of missing layers and the base images of scoped builds on a private containerd.
+import { globSync, readdirSync } from 'node:fs';
+import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { gzipSync } from 'node:zlib';
 import anyTest, { type TestFn } from 'ava';
@@ -10,11 +12,13 @@ import { ownedRepository } from '../../../agent/image/owner.ts';
 import { ImageTrust } from '../../../agent/image/trust/image-trust.ts';
 import { RegistrySignatures } from '../../../agent/image/trust/io/registry-signatures.ts';
 import { ShoalError } from '../../../shared/errors.ts';
+import { systemClock } from '../../../shared/io/system.ts';
 import { buildRequest } from '../../support/build-plans.ts';
 import { soon } from '../../support/container-host.ts';
 import { TestContainerd } from '../../support/containerd.ts';
 import { FakeRegistry, layer, sha256 } from '../../support/fake-registry.ts';
 import { TrustParts } from '../../support/trust-parts.ts';
+import { until } from '../../support/until.ts';
 
 type Layer = Awaited<ReturnType<typeof layer>>;
 
@@ -40,7 +44,12 @@ test.after.always('nothing is left', async (t) => {
 const diffIds = (layers: readonly Layer[]) => layers.map(({ tar }) => sha256(tar));
 
 /** Uploads an image with these layers, in an archive that contains only `files`. */
-function upload(owner: string | undefined, layers: readonly Layer[], files: readonly Buffer[]) {
+function upload(
+  owner: string | undefined,
+  layers: readonly Layer[],
+  files: readonly Buffer[],
+  isDisposable = true,
+) {
   const rootfs = { type: 'layers', diff_ids: diffIds(layers) };
   const tar = pack();
   tar.entry(
@@ -48,13 +57,18 @@ function upload(owner: string | undefined, layers: readonly Layer[], files: read
     JSON.stringify({ architecture: 'amd64', os: 'linux', rootfs }),
   );
   for (const [index, file] of files.entries()) tar.entry({ name: `${index}` }, file);
-  return uploadArchive(owner, tar);
+  return uploadArchive(owner, tar, isDisposable);
 }
 
-function uploadArchive(owner: string | undefined, tar: Pack) {
+function uploadArchive(owner: string | undefined, tar: Pack, isDisposable = true) {
   tar.finalize();
   const body = Readable.from(tar as AsyncIterable<Buffer>);
-  return images.upload(body, ownedRepository(owner, 'web'), owner, soon());
+  return images.upload(
+    body,
+    { repository: ownedRepository(owner, 'web'), isDisposable },
+    owner,
+    soon(),
+  );
 }
 
 const pullBase = (owner: string, tag: string, auth?: typeof HOST_LOGIN) =>
@@ -216,8 +230,100 @@ test.serial('an upload stops when the disk becomes nearly full', async (t) => {
   tar.entry({ name: 'layer' }, large.tar);
   tar.finalize();
   const whole = Buffer.concat(await Array.fromAsync(tar as AsyncIterable<Buffer>));
-  const uploading = images.upload(Readable.from([gzipSync(whole)]), 'web', undefined, soon());
+  const name = { repository: 'web', isDisposable: false };
+  const uploading = images.upload(Readable.from([gzipSync(whole)]), name, undefined, soon());
   await t.throwsAsync(uploading, { code: 'resource-exhausted' });
+});
+
+test.serial('unpacking an upload stops when the disk becomes nearly full', async (t) => {
+  const { checkFreeSpace } = BlobFiles.prototype;
+  t.teardown(() => {
+    BlobFiles.prototype.checkFreeSpace = checkFreeSpace;
+  });
+  const files = pack();
+  for (let count = 0; count < 20_000; count++) files.entry({ name: `tiny-${count}` }, 'x');
+  files.finalize();
+  const tar = Buffer.concat(await Array.fromAsync(files as AsyncIterable<Buffer>));
+  const tiny = { tar, gzip: gzipSync(tar) };
+  const snapshots = join(daemon.paths.root, 'io.containerd.snapshotter.v1.overlayfs/snapshots');
+  const unpacked = () =>
+    readdirSync(snapshots).flatMap((id) => globSync('fs/tiny-*', { cwd: join(snapshots, id) }))
+      .length;
+  let unpackedWhenFull = 0;
+  BlobFiles.prototype.checkFreeSpace = async () => {
+    unpackedWhenFull ||= unpacked();
+    if (unpackedWhenFull > 0) throw new ShoalError('resource-exhausted', 'the disk is full');
+  };
+  await t.throwsAsync(upload(SHOP, [tiny], [tiny.gzip]), { code: 'resource-exhausted' });
+  t.true(unpackedWhenFull < 20_000, 'the space is checked during the unpacking');
+  await until('the removal of the files', async () => unpacked() === 0);
+  t.deepEqual(await images.missingLayers(diffIds([tiny]), SHOP), diffIds([tiny]));
+});
+
+test.serial('disposable images are removed when nothing needs them', async (t) => {
+  const add = async (text: string, owner?: string, isDisposable = true) => {
+    const own = await layer('collected', text);
+    const { name } = await upload(owner, [own], [own.tar], isDisposable);
+    return { name, digest: (await images.named(name))?.digest ?? '' };
+  };
+  const need = (...all: { digest: string }[]) =>
+    images.holds.setNeeded(
+      new Map(all.map(({ digest }) => [digest, { isUnpublished: true, isCopiedHere: false }])),
+    );
+  const used = new Set<string>();
+  const collect = (afterMs: number) =>
+    images.disposable.collect(
+      systemClock.monotonicMs() + afterMs,
+      async () =>
+        ({ targetDigest }) =>
+          used.has(targetDigest),
+    );
+  need();
+  const all = {
+    old: await add('old', SHOP),
+    running: await add('running'),
+    tagged: await add('tagged'),
+    rebuilt: await add('rebuilt'),
+    resubmitted: await add('resubmitted'),
+    manual: await add('manual', undefined, false),
+    rebuiltManually: await add('rebuilt manually'),
+    unsubmitted: await add('unsubmitted', SHOP),
+  };
+  const stored = async () => {
+    const tags = (await images.list()).flatMap((image) => image.tags);
+    return Object.entries(all).flatMap(([key, { name }]) => (tags.includes(name) ? key : []));
+  };
+  need(...Object.values(all).filter((each) => each !== all.unsubmitted));
+  await collect(60_000);
+  t.deepEqual(await stored(), Object.keys(all));
+
+  used.add(all.running.digest);
+  await images.tag(all.tagged.name, 'mine:1');
+  for (const text of ['rebuilt', 'resubmitted', 'manual']) await add(text);
+  await add('rebuilt manually', undefined, false);
+  images.disposable.submitted([all.resubmitted.digest]);
+  await collect(0);
+  need();
+  await collect(60_000);
+  t.deepEqual(await stored(), [
+    'running',
+    'tagged',
+    'rebuilt',
+    'manual',
+    'rebuiltManually',
+    'unsubmitted',
+  ]);
+  t.is(await images.findManifest(all.old.digest), undefined);
+
+  used.clear();
+  await collect(25 * 3_600_000);
+  t.deepEqual(await stored(), ['tagged', 'manual', 'rebuiltManually']);
+  const tags = (await images.list()).flatMap((image) => image.tags);
+  t.deepEqual(
+    tags.filter((tag) => tag.startsWith('scope.invalid/')),
+    [],
+    'base images too',
+  );
 });
 
 test.serial("the signatures of a base image are read without the host's login", async (t) => {

@@ -29,7 +29,7 @@ function describe(directory: string): string {
 test('the builder receives the exact context, and only changed chunks are uploaded', async (t) => {
   const host = await EngineHost.start();
   t.teardown(() => host.close());
-  host.images.images.set(BUILT_ID, imageFixture({ id: BUILT_ID, tags: [] }));
+  host.images.images.set(BUILT_ID, imageFixture({ id: BUILT_ID, tags: ['web:abababababab'] }));
   let received = '';
   host.builder.work = async ({ context }, _, signal) => {
     received = describe((await context?.directory(['.'], signal)) ?? '');
@@ -74,7 +74,7 @@ test('the builder receives the exact context, and only changed chunks are upload
 test('a context that does not fit in the cache is sent as an archive', async (t) => {
   const host = await EngineHost.start();
   t.teardown(() => host.close());
-  host.images.images.set(BUILT_ID, imageFixture({ id: BUILT_ID, tags: [] }));
+  host.images.images.set(BUILT_ID, imageFixture({ id: BUILT_ID, tags: ['web:abababababab'] }));
   let received = '';
   host.builder.work = async ({ context }, _, signal) => {
     received = describe((await context?.directory(['.'], signal)) ?? '');

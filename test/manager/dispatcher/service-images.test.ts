@@ -17,6 +17,7 @@ const DIGEST = digestOf(1);
 
 function node(id: string, ...traits: string[]): Node {
   const has = (trait: string) => traits.includes(trait);
+  const unpublished = traits.filter((each) => each.includes(':'));
   const { description, spec } = nodeFixture({ id });
   return Node.fromPartial({
     id,
@@ -28,7 +29,9 @@ function node(id: string, ...traits: string[]): Node {
       ...(has('arm') && { platform: { architecture: 'aarch64' } }),
       imagePort: 7947,
       diskPressure: has('full') ? 'full' : undefined,
-      images: has('old') ? undefined : { unpublished: traits.filter((each) => each.includes(':')) },
+      images: has('old')
+        ? undefined
+        : { unpublished, disposable: has('deployed') ? unpublished : [] },
     },
   });
 }
@@ -93,6 +96,17 @@ test('only the node that must copy an image receives its sources', (t) => {
   t.throws(() => sourcesFor('c'), { code: 'permission-denied' });
 });
 
+test('the list follows whether a node reports an image as disposable', (t) => {
+  const store = storeWith(node('a', DIGEST), node('b', DIGEST));
+  const feed = new ServiceImageFeed(store);
+  const read = follower(feed);
+  t.false(read().images.get(DIGEST)?.isDisposable);
+  store.onCommit((batch) => feed.committed(batch));
+  const reported = { ...node('a', DIGEST, 'deployed'), meta: store.get('node', 'a')?.meta };
+  applyDirect(store, [updateAction('node', reported)]);
+  t.true(read().images.get(DIGEST)?.isDisposable);
+});
+
 test('the keys of a service cover both specs, image mounts and references without a digest', (t) => {
   const mounts = [
     { type: 'image', source: `files@${digestOf(2)}` },
@@ -111,7 +125,16 @@ test('sessions that read at any time reach the list that a new manager derives',
   store.onCommit((batch) => feed.committed(batch));
   const followers = [follower(feed), follower(feed)];
   const listOf = (read: ReturnType<typeof follower>) => Object.fromEntries(read().images);
-  const TRAITS = ['down', 'full', 'manager', 'drained', 'arm', 'old', ...[0, 1, 2].map(digestOf)];
+  const TRAITS = [
+    'down',
+    'full',
+    'manager',
+    'drained',
+    'arm',
+    'old',
+    'deployed',
+    ...[0, 1, 2].map(digestOf),
+  ];
   for (let step = 0; step < 1_500; step++) {
     const table = pick(2) === 0 ? 'node' : 'service';
     const id = `${table}${pick(4)}`;

@@ -11,6 +11,7 @@ import type {
   PruneRequest,
 } from '../../../builder/types.ts';
 import { publishBuilt } from '../../../containers/events/image-events.ts';
+import type { ServiceImageName } from '../../../image/types.ts';
 import { ProgressLog } from '../../buildkit/progress-log.ts';
 import { type Call, empty, HttpError, json, notSupported, type Reply } from '../../http/http.ts';
 import type { Route } from '../../http/router.ts';
@@ -44,6 +45,8 @@ type Job = Readonly<{
   signal: AbortSignal;
   /** See `BuildRequest.owner`. */
   owner?: string | undefined;
+  /** Replaces the names in the query. */
+  serviceName?: ServiceImageName;
   /** Runs after a successful build, and returns the `aux` field of the last line of the output. */
   onBuilt?: (imageId: string) => Promise<object>;
 }>;
@@ -153,7 +156,7 @@ async function buildAndTag(deps: BuildDeps, job: Job, onEvent: OnEvent): Promise
   try {
     const built = await builder.build({ ...request, owner }, onEvent, signal).catch(throwWithLine);
     try {
-      const { imageId } = await built.store(query.names, onEvent, signal);
+      const { imageId } = await built.store(job.serviceName ?? query.names, onEvent, signal);
       publishBuilt(deps.events, imageId, query.names);
       return imageId;
     } finally {

@@ -15,7 +15,7 @@ import { denied } from '../../../builder/confinement.ts';
 import { contextArchive, framedChunks } from '../../../builder/context/io/chunked-context.ts';
 import { decompressed } from '../../../image/io/decompress.ts';
 import { contentName, ownedRepository, ownerOf } from '../../../image/owner.ts';
-import type { StoredImage } from '../../../image/types.ts';
+import type { ServiceImageName, StoredImage } from '../../../image/types.ts';
 import { type Call, empty, HttpError, json, notSupported, type Reply } from '../../http/http.ts';
 import type { Route } from '../../http/router.ts';
 import { parseBuildQuery } from '../build/query.ts';
@@ -79,15 +79,14 @@ async function build(deps: Deps, call: Call): Promise<Reply> {
   const query = parseBuildQuery(call.query);
   const owner = ownerOf(call.caller);
   if (owner !== undefined && query.remote !== '') throw denied('building from a URL');
-  const repository = repositoryOf(call);
+  const serviceName = nameOf(call);
   const onBuilt = async (id: string) => {
-    const name = contentName(repository, id);
-    await images.tag(id, name);
+    const name = contentName(serviceName.repository, id);
     publishImageEvent(deps, 'tag', await images.get(name), name);
     return imageJson(deps, { id, name });
   };
   const body = await archiveOf(deps, call);
-  const job = { builder, query, call: { headers, body }, signal, owner, onBuilt };
+  const job = { builder, query, call: { headers, body }, signal, owner, serviceName, onBuilt };
   return progress(await primed(classicOutput(deps, job)), deps.disk);
 }
 
@@ -102,15 +101,18 @@ async function archiveOf({ contextChunks }: Deps, call: Call): Promise<Call['bod
 async function load(deps: Deps, call: Call): Promise<Reply> {
   const { images } = deps;
   const owner = ownerOf(call.caller);
-  const stored = await images.upload(call.body(), repositoryOf(call), owner, call.signal);
+  const stored = await images.upload(call.body(), nameOf(call), owner, call.signal);
   publishImageEvent(deps, 'load', await images.get(stored.name), stored.name);
   return json(await imageJson(deps, stored));
 }
 
-function repositoryOf({ query, caller }: Call): string {
+function nameOf({ query, caller }: Call): ServiceImageName {
   const repository = query.get('repo') ?? '';
   if (repository === '') throw new HttpError(400, 'repo is required');
-  return ownedRepository(ownerOf(caller), repository);
+  const owner = ownerOf(caller);
+  // An owner is not allowed to remove images, so its images are always removed automatically.
+  const isDisposable = owner !== undefined || query.get('disposable') === '1';
+  return { repository: ownedRepository(owner, repository), isDisposable };
 }
 
 async function imageJson({ images }: Deps, { id, name }: StoredImage): Promise<ServiceImageJson> {

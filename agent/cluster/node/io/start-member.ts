@@ -1,6 +1,7 @@
 import { aborted } from '../../../../shared/async/abort.ts';
 import { sleepOrAbort } from '../../../../shared/clock.ts';
 import { CSI_RELAY_PROTOCOL } from '../../../../shared/csi/io/relay-frames.ts';
+import { digestOfName } from '../../../../shared/docker/reference.ts';
 import { messageOf, ShoalError } from '../../../../shared/errors.ts';
 import { NodeDescription } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { listeningPorts } from '../../../../shared/io/listening-ports.ts';
@@ -19,6 +20,7 @@ import {
 } from '../../../../shared/process/manager-start.ts';
 import { reportListeners } from '../../../api/access/listener-report.ts';
 import { registryAuth } from '../../../api/engine/images/registry-auth.ts';
+import { imageUsers } from '../../../containers/common/image-users.ts';
 import { cgroupMounts } from '../../../containers/runtime/cgroups/io/cgroup-files.ts';
 import { BlobStore } from '../../../containers/shipped/io/blob-store.ts';
 import type { PeerSignature } from '../../../image/peers/types.ts';
@@ -162,6 +164,13 @@ export async function startMember(
   const serviceImages = new ServiceImageKeeper({
     nodeId: record.nodeId,
     holds: parts.images.holds,
+    disposable: parts.images.disposable,
+    async localUses() {
+      const users = await imageUsers(parts.runtime);
+      const ofTasks = new Set(tasks.images().map(digestOfName));
+      return ({ imageId, targetDigest }) =>
+        users(imageId) !== undefined || ofTasks.has(targetDigest);
+    },
     async copy({ key, reference: name }, signal) {
       const neighbours = sharing.sourcesOfCopy(key);
       const image = await parts.images.ensure(name, undefined, signal, neighbours);
@@ -223,7 +232,7 @@ export async function startMember(
       storage: { csi: csi.drivers.describe(), replication: replication.support },
       tls: tlsFacts(identity.current()),
       imagePort: sharing.port,
-      images: { unpublished: [...serviceImages.unpublished] },
+      images: serviceImages.report,
       diskPressure: parts.disk.pressure,
       ...(host.networkFeatures.includes('encrypted') && {
         wireguardKey: dataPlane.encryption.announced,

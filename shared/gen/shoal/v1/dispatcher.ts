@@ -159,6 +159,8 @@ export interface ServiceImage {
   copyTo: string[];
   /** The name for those copies, as `repository@digest`. */
   reference: string;
+  /** True if a node reports the image as disposable. The other nodes then remove their copies when it leaves the list. */
+  isDisposable: boolean;
 }
 
 /** Each address is the host:port of another node's image server. */
@@ -1782,7 +1784,7 @@ export const ServiceImages: MessageFns<ServiceImages> = {
 };
 
 function createBaseServiceImage(): ServiceImage {
-  return { key: "", isUnpublished: false, copyTo: [], reference: "" };
+  return { key: "", isUnpublished: false, copyTo: [], reference: "", isDisposable: false };
 }
 
 export const ServiceImage: MessageFns<ServiceImage> = {
@@ -1798,6 +1800,9 @@ export const ServiceImage: MessageFns<ServiceImage> = {
     }
     if (message.reference !== "") {
       writer.uint32(34).string(message.reference);
+    }
+    if (message.isDisposable !== false) {
+      writer.uint32(40).bool(message.isDisposable);
     }
     return writer;
   },
@@ -1847,6 +1852,14 @@ export const ServiceImage: MessageFns<ServiceImage> = {
             message.reference = reader.string();
             continue;
           }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.isDisposable = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1868,6 +1881,7 @@ export const ServiceImage: MessageFns<ServiceImage> = {
     message.isUnpublished = object.isUnpublished ?? false;
     message.copyTo = object.copyTo?.map((e) => e) || [];
     message.reference = object.reference ?? "";
+    message.isDisposable = object.isDisposable ?? false;
     return message;
   },
 };

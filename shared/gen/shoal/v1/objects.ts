@@ -899,6 +899,11 @@ export interface NodeStorage {
 export interface NodeImages {
   /** The digests of the node's images that a service names and that are in no registry. */
   unpublished: string[];
+  /**
+   * The digests in `unpublished` that were built or uploaded for a deployment. An older manager drops this field, and the
+   * other nodes then keep their copies.
+   */
+  disposable: string[];
 }
 
 /** The TLS material that a node currently uses. Digests have the same format as in join tokens. */
@@ -8856,13 +8861,16 @@ export const NodeStorage: MessageFns<NodeStorage> = {
 };
 
 function createBaseNodeImages(): NodeImages {
-  return { unpublished: [] };
+  return { unpublished: [], disposable: [] };
 }
 
 export const NodeImages: MessageFns<NodeImages> = {
   encode(message: NodeImages, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.unpublished) {
       writer.uint32(10).string(v!);
+    }
+    for (const v of message.disposable) {
+      writer.uint32(18).string(v!);
     }
     return writer;
   },
@@ -8888,6 +8896,14 @@ export const NodeImages: MessageFns<NodeImages> = {
             message.unpublished.push(reader.string());
             continue;
           }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.disposable.push(reader.string());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -8906,6 +8922,7 @@ export const NodeImages: MessageFns<NodeImages> = {
   fromPartial(object: DeepPartial<NodeImages>): NodeImages {
     const message = createBaseNodeImages();
     message.unpublished = object.unpublished?.map((e) => e) || [];
+    message.disposable = object.disposable?.map((e) => e) || [];
     return message;
   },
 };

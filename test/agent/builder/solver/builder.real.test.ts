@@ -25,6 +25,9 @@ import type { BuildEvent, BuildRequest } from '../../../../agent/builder/types.t
 import { cgroupMounts } from '../../../../agent/containers/runtime/cgroups/io/cgroup-files.ts';
 import { commandLine, processIds } from '../../../../agent/host/process/io/processes.ts';
 import { ContentStore } from '../../../../agent/image/io/content.ts';
+import { storeManifest } from '../../../../agent/image/io/load.ts';
+import { contentName } from '../../../../agent/image/owner.ts';
+import type { NewNames } from '../../../../agent/image/types.ts';
 import { systemClock, systemRandom } from '../../../../shared/io/system.ts';
 import { silentLog } from '../../../../shared/log.ts';
 import { NO_PROXIES } from '../../../../shared/model/network/http-proxy.ts';
@@ -78,7 +81,7 @@ test.after.always('nothing is left', async (t) => {
 async function build(
   dockerfile: string,
   request: Partial<BuildRequest> = {},
-  names: readonly string[] = ['made:1'],
+  names: NewNames = ['made:1'],
 ) {
   const events: BuildEvent[] = [];
   const onEvent = (event: BuildEvent) => events.push(event);
@@ -91,7 +94,7 @@ async function build(
     soon(),
   );
   try {
-    const { imageId } = await built.store(names, onEvent, soon());
+    const { imageId, manifestDigest } = await built.store(names, onEvent, soon());
     const output = events.flatMap((event) =>
       event.kind === 'log' ? `${Buffer.from(event.data)}` : [],
     );
@@ -102,7 +105,7 @@ async function build(
         ? event.vertex.isCached
         : [],
     );
-    return { imageId, output: output.join(''), cached, events };
+    return { imageId, manifestDigest, output: output.join(''), cached, events };
   } finally {
     await built.close();
   }
@@ -116,6 +119,27 @@ function context(files: Readonly<Record<string, string>>): string {
   }
   return folder;
 }
+
+test.serial('a build does not adopt another manifest with the same configuration', async (t) => {
+  const { images } = host;
+  const steps = 'FROM box:1\nRUN echo twin > /twin';
+  const own = await build(steps, {}, ['twin:1']);
+  const { manifest } = await images.content('twin:1');
+  // The snapshots exist, so nothing unpacks the foreign manifest's last layer.
+  const foreign = await images.add(['a.example/twin:1'], (store, lease) => {
+    const layers = [...manifest.layers.slice(0, -1), ...manifest.layers.slice(0, 1)];
+    const options = { lease, platform: { os: 'linux', architecture: 'amd64' }, signal: soon() };
+    return storeManifest({ ...manifest, layers }, store, options);
+  });
+  t.is(foreign.id, own.imageId);
+  await images.remove('twin:1', { force: false, inUse: () => undefined });
+
+  const repository = 'scope.invalid/shop/twin';
+  await build(steps, {}, { repository, isDisposable: true });
+  t.is((await images.named(contentName(repository, own.imageId)))?.digest, own.manifestDigest);
+  t.is((await build(steps, {}, [])).manifestDigest, own.manifestDigest);
+  await images.remove(own.imageId, { force: true, inUse: () => undefined });
+});
 
 test.serial(
   'an image built with RUN and COPY runs immediately, and a rebuild uses the cache',

@@ -12,6 +12,8 @@ function start(t: ExecutionContext) {
     failures: 0,
     tries: 0,
     reports: 0,
+    collections: [] as number[],
+    nextCollectionAtMs: Number.POSITIVE_INFINITY,
   };
   let imagesChanged: () => void = () => undefined;
   const keeper = new ServiceImageKeeper({
@@ -28,6 +30,14 @@ function start(t: ExecutionContext) {
       releaseAll: async () => undefined,
       unpublished: async () => host.stored.filter((key) => host.needed.includes(key)),
     },
+    disposable: {
+      digests: async () => new Set(['a', 'unneeded']),
+      async collect(confirmedAtMs) {
+        host.collections.push(confirmedAtMs);
+        return host.nextCollectionAtMs;
+      },
+    },
+    localUses: async () => () => false,
     async copy({ key }) {
       if (++host.tries <= host.failures) throw new Error('unreachable');
       host.stored.push(key);
@@ -72,10 +82,34 @@ test('a copy is retried until it succeeds, and is reported until it is released'
   });
   await clock.advance(600_000);
   t.like(host, { stored: ['a'], tries: 4, reports: 1 });
-  t.deepEqual(keeper.unpublished, ['a']);
+  t.deepEqual(keeper.report, { unpublished: ['a'], disposable: ['a'] });
   receive({ removed: ['a'] });
   await clock.advance(600_000);
-  t.deepEqual([keeper.unpublished, clock.timers], [[], 0]);
+  t.deepEqual([keeper.report.unpublished, clock.timers], [[], 0]);
+});
+
+test('images are collected only when the leader confirms a session that has the list', async (t) => {
+  const { clock, host, keeper, receive } = start(t);
+  /** Returns the number of collections that a heartbeat starts a minute later. */
+  const beat = async (leaderSilentMs = 0) => {
+    await clock.advance(60_000);
+    keeper.seen(clock.monotonicMs() - leaderSilentMs);
+    await clock.advance(1);
+    return host.collections.splice(0).length;
+  };
+  t.is(await beat(), 0, 'no list');
+  receive({ complete: true, more: true });
+  t.is(await beat(), 0, 'a part of the list');
+  receive({ complete: true });
+  t.deepEqual([await beat(), await beat()], [1, 0], 'nothing is waiting after the first');
+
+  receive({ removed: ['a'] });
+  t.is(await beat(61_000), 0, 'the manager has no leader');
+  keeper.disconnected();
+  t.is(await beat(), 0, 'a new session without a list');
+  host.nextCollectionAtMs = clock.monotonicMs() + 150_000;
+  receive({ complete: true });
+  t.deepEqual([await beat(), await beat(), await beat()], [1, 0, 1]);
 });
 
 test('a copy that is withdrawn at once does not start', async (t) => {

@@ -1,0 +1,153 @@
+import { Limiter } from '../../shared/async/limiter.ts';
+import type { Clock } from '../../shared/clock.ts';
+import { normalizedName, parseReference } from '../../shared/docker/reference.ts';
+import { DISPOSABLE_LABEL, PULLED_LABEL } from '../../shared/labels/names.ts';
+import type { Log } from '../../shared/log.ts';
+import type { NamedImage } from './catalog.ts';
+import { type DisposableImage, disposableImages, planDisposal, recheckAtMs } from './garbage.ts';
+import type { ImageHolds } from './holds.ts';
+import type { ImageNames } from './image-names.ts';
+import type { ImageStore } from './io/image-store.ts';
+import type { Descriptor } from './manifest.ts';
+import type { ImageUnpacker } from './unpacker.ts';
+
+type DisposableImagesDeps = Readonly<{
+  store: ImageStore;
+  names: ImageNames;
+  holds: ImageHolds;
+  unpacker: ImageUnpacker;
+  clock: Clock;
+  log: Log;
+}>;
+
+/** A name whose tag is derived from the image's ID (see `contentName`). */
+export type ContentName = Readonly<{
+  name: string;
+  imageId: string;
+  isDisposable: boolean;
+  pulled?: boolean;
+}>;
+
+/** Returns a function that reports whether a container or a task on this host uses an image. */
+export type LocalUses = () => Promise<(image: DisposableImage) => boolean>;
+
+/**
+ * Names the images that were built or uploaded for a deployment, and removes them when the cluster no longer needs
+ * them. `planDisposal` has the rules.
+ */
+export class DisposableImages {
+  readonly #deps: DisposableImagesDeps;
+  /** Prevents the removal of an image while a new deployment claims it. */
+  readonly #lock = new Limiter(1);
+  /** See `planDisposal`. A restart of shoald only delays the removals. */
+  #unneededSinceMs = new Map<string, number>();
+
+  constructor(deps: DisposableImagesDeps) {
+    this.#deps = deps;
+  }
+
+  /**
+   * Keeps the image that already has this name and ID for a new deployment, and returns its manifest. Returns undefined
+   * if there is no such image.
+   */
+  reuse(wanted: ContentName): Promise<Descriptor | undefined> {
+    return this.#lock.run(() => this.#reuse(wanted));
+  }
+
+  /** Like `reuse`, but gives the name to `target` if no image has it. */
+  name(wanted: ContentName, target: Descriptor, lease: string): Promise<Descriptor> {
+    return this.#lock.run(async () => {
+      // Keep the manifest of an existing image. Other blobs for the same layers would change its digest.
+      const existing = await this.#reuse(wanted);
+      if (existing === undefined) await this.#claim(wanted, target, lease);
+      return existing ?? target;
+    });
+  }
+
+  /** Records that a deployment with these digests has been submitted, also if the cluster already needed them. */
+  submitted(digests: readonly string[]): void {
+    for (const digest of digests) this.#unneededSinceMs.set(digest, this.#deps.clock.monotonicMs());
+    this.#deps.names.changed();
+  }
+
+  /** Returns the digests of the disposable images. */
+  async digests(): Promise<ReadonlySet<string>> {
+    const { named } = await this.#deps.names.read();
+    return new Set(disposableImages(named).map(({ targetDigest }) => targetDigest));
+  }
+
+  /**
+   * Removes the images that are due. `confirmedAtMs` is the monotonic time at which the list of needed images was last
+   * known to be current. Returns the monotonic time of the next check, which is infinite if no image is waiting.
+   */
+  collect(confirmedAtMs: number, localUses: LocalUses): Promise<number> {
+    const { names, holds, clock } = this.#deps;
+    return holds.whileCurrent((needed) =>
+      this.#lock.run(async () => {
+        const { named, contents } = await names.read();
+        const nowMs = clock.monotonicMs();
+        const plan = planDisposal(named, needed, this.#unneededSinceMs, { nowMs, confirmedAtMs });
+        this.#unneededSinceMs = new Map(plan.unneededSinceMs);
+        for (const each of plan.deployed) {
+          const target = contents.get(each.targetDigest)?.target;
+          if (target) await names.set(each.name, target, labelsOf(each.pulled, 'deployed'));
+        }
+        let { nextAtMs } = plan;
+        const isUsed = plan.due.length > 0 ? await localUses() : () => true;
+        for (const image of plan.due) {
+          // The list can change during the removals.
+          if (holds.isNeeded(image.targetDigest)) continue;
+          if (!isUsed(image)) await this.#remove(image);
+          else {
+            const sinceMs = plan.unneededSinceMs.get(image.targetDigest) ?? nowMs;
+            nextAtMs = Math.min(nextAtMs, recheckAtMs(sinceMs, nowMs));
+          }
+        }
+        return nextAtMs;
+      }),
+    );
+  }
+
+  async #reuse(wanted: ContentName): Promise<Descriptor | undefined> {
+    const { named, contents } = await this.#deps.names.read();
+    const name = normalizedName(parseReference(wanted.name));
+    const found = named.find((each) => each.name === name && each.imageId === wanted.imageId);
+    const target = found && contents.get(found.targetDigest)?.target;
+    // A name that a user created stays permanent.
+    if (target && found.disposal) await this.#claim({ ...wanted, pulled: found.pulled }, target);
+    return target;
+  }
+
+  async #claim(wanted: ContentName, target: Descriptor, lease?: string): Promise<void> {
+    const { names, holds, clock } = this.#deps;
+    const labels = labelsOf(wanted.pulled, wanted.isDisposable ? 'pending' : undefined);
+    await names.set(normalizedName(parseReference(wanted.name)), target, labels, lease);
+    if (holds.isNeeded(target.digest)) this.#unneededSinceMs.delete(target.digest);
+    else this.#unneededSinceMs.set(target.digest, clock.monotonicMs());
+  }
+
+  async #remove({ targetDigest, imageId, names: own }: DisposableImage): Promise<void> {
+    const { store, names, unpacker, log } = this.#deps;
+    try {
+      for (const { name } of own) await store.removeName(name, false);
+    } finally {
+      store.forget(targetDigest);
+      unpacker.forget(imageId);
+      names.changed();
+    }
+    log.info('removed an image that no service or release needs', {
+      image: own[0]?.name ?? '',
+      id: imageId,
+    });
+  }
+}
+
+function labelsOf(
+  pulled: boolean | undefined,
+  disposal: NamedImage['disposal'],
+): Record<string, string> {
+  return {
+    ...(pulled && { [PULLED_LABEL]: 'true' }),
+    ...(disposal && { [DISPOSABLE_LABEL]: disposal }),
+  };
+}
