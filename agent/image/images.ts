@@ -108,6 +108,10 @@ export class ContainerdImages implements Images {
     return this.holds.isUnpublished(digest);
   }
 
+  submitted(digests: readonly string[]) {
+    this.disposable.submitted(digests);
+  }
+
   index(...args: Parameters<LocalImages['index']>) {
     return this.#local.index(...args);
   }

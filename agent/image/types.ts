@@ -166,6 +166,8 @@ export interface Images {
   named(name: string): Promise<FoundImage | undefined>;
   /** Reports whether a service's image was built or loaded on a node, and not pulled from a registry. */
   isUnpublished(digest: string): Promise<boolean>;
+  /** Records that a deployment with these manifest digests has been submitted. Its images then no longer wait for it. */
+  submitted(digests: readonly string[]): void;
   pull(
     reference: string,
     options: {

@@ -15,11 +15,13 @@ export type PlannedImage = Readonly<{
 }>;
 
 /**
- * Returns the state of an image that services need, or undefined if no spec names it. The result depends only on the
+ * Returns the state of an image that services or their releases need, or undefined if no spec names it. The result depends only on the
  * store, so all managers choose the same nodes for the copies.
  */
 export function planImage(view: ReadView, key: string): PlannedImage | undefined {
-  if (view.countByKey('service', 'image', key) === 0) return undefined;
+  const uses =
+    view.countByKey('service', 'image', key) + view.countByKey('releaseSpec', 'image', key);
+  if (uses === 0) return undefined;
   const holders = view.byKey('node', 'image', key);
   const isUnpublished = holders.length > 0;
   const missing = isUnpublished ? COPIES - holders.filter(servesImages).length : 0;
@@ -70,10 +72,12 @@ function rankOf({ spec, managerStatus }: Node): number {
   return (spec?.availability === NodeAvailability.ACTIVE ? 0 : 2) + (managerStatus ? 0 : 1);
 }
 
-/** Returns `repository@digest` for a digest that a service names. */
+/** Returns `repository@digest` for a digest that a service or a release names. */
 function copyReference(view: ReadView, digest: string): string {
-  const [first = ''] = view
-    .byKey('service', 'image', digest)
+  const retained = view
+    .byKey('releaseSpec', 'image', digest)
+    .map(({ service }) => ({ spec: service }));
+  const [first = ''] = [...view.byKey('service', 'image', digest), ...retained]
     .flatMap(imagesOfService)
     .filter((reference) => digestOfName(reference) === digest)
     .sort();

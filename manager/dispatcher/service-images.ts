@@ -1,7 +1,7 @@
 import type { ServiceImage } from '../../shared/gen/shoal/v1/dispatcher.ts';
 import type { Node } from '../../shared/gen/shoal/v1/objects.ts';
 import { sameValue } from '../../shared/model/equal.ts';
-import { imageKeys } from '../store/image-keys.ts';
+import { imageKeys, retainedImageKeys } from '../store/image-keys.ts';
 import type { ChangeBatch, ReadView } from '../store/types.ts';
 import { copyFactsOf, planImage } from './image-copies.ts';
 import { encodeMessage } from './wire.ts';
@@ -11,7 +11,7 @@ const MAX_LOG_ENTRIES = 2_048;
 const IMAGES_PER_MESSAGE = 1_000;
 
 /**
- * Derives the list of images that services need from the store, and encodes its changes for the sessions. The cost of a
+ * Derives the list of images that services and releases need from the store, and encodes its changes for the sessions. The cost of a
  * commit is proportional to the images that it affects, and sessions at the same position share the encoded messages.
  */
 export class ServiceImageFeed {
@@ -26,7 +26,11 @@ export class ServiceImageFeed {
 
   constructor(view: ReadView) {
     this.#view = view;
-    for (const key of new Set([...view.all('service')].flatMap(imageKeys))) this.#refresh(key);
+    const keys = [
+      ...[...view.all('service')].flatMap(imageKeys),
+      ...[...view.all('releaseSpec')].flatMap(retainedImageKeys),
+    ];
+    for (const key of new Set(keys)) this.#refresh(key);
   }
 
   /** Must be called for every commit, while the view is at that commit's index. Reports whether the list changed. */
@@ -36,6 +40,8 @@ export class ServiceImageFeed {
     for (const { table, action, object, previous } of changes) {
       if (table === 'service') {
         keys.push(imageKeys(object), previous === undefined ? [] : imageKeys(previous));
+      } else if (table === 'releaseSpec') {
+        keys.push(retainedImageKeys(object));
       } else if (table === 'node') {
         const after = action === 'remove' ? undefined : object;
         const [was, is] = [imagesOfNode(previous), imagesOfNode(after)];

@@ -1,8 +1,10 @@
 import { digestOfName } from '../../shared/docker/reference.ts';
-import type { Service } from '../../shared/gen/shoal/v1/objects.ts';
+import type { ReleaseSpec, Service } from '../../shared/gen/shoal/v1/objects.ts';
+
+type Specs = Readonly<Partial<Pick<Service, 'spec' | 'previousSpec'>>>;
 
 /** Returns the image references in the current and the previous spec of a service. */
-export function imagesOfService({ spec, previousSpec }: Service): string[] {
+export function imagesOfService({ spec, previousSpec }: Specs): string[] {
   return [spec, previousSpec].flatMap((each) => {
     const { image = '', mounts = [] } = each?.task?.container ?? {};
     const mounted = mounts.filter(({ type }) => type === 'image').map(({ source }) => source);
@@ -11,6 +13,11 @@ export function imagesOfService({ spec, previousSpec }: Service): string[] {
 }
 
 /** Returns the `ServiceImage.key` of each image of a service. */
-export function imageKeys(service: Service): string[] {
+export function imageKeys(service: Specs): string[] {
   return imagesOfService(service).map((reference) => digestOfName(reference) ?? reference);
+}
+
+/** Returns the `ServiceImage.key` of each image of a spec that a release retains. */
+export function retainedImageKeys({ service }: ReleaseSpec): string[] {
+  return imageKeys({ spec: service });
 }

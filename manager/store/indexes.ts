@@ -3,7 +3,7 @@ import { routeSecrets } from '../../shared/model/http/routes.ts';
 import { portKey } from '../../shared/model/network/port-key.ts';
 import { clusterMounts } from '../../shared/model/volume/cluster-mounts.ts';
 import { holdersOf } from '../../shared/replication/record.ts';
-import { imageKeys } from './image-keys.ts';
+import { imageKeys, retainedImageKeys } from './image-keys.ts';
 import { claimedRoutes, routeDomainKeys, routeKeys } from './route-keys.ts';
 import type { IndexNames, TableName, Tables } from './types.ts';
 
@@ -78,6 +78,7 @@ export const INDEXES: {
     state: ({ state, expiresAtMs }) => (expiresAtMs > 0 ? [state, 'expiring'] : [state]),
   },
   releaseSpec: {
+    image: retainedImageKeys,
     stack: ({ stack }) => [stack],
     secret: ({ service }) =>
       service?.task?.container?.secrets.map(({ secretId }) => secretId) ?? [],

@@ -91,7 +91,7 @@ export interface IndexNames extends Record<TableName, string> {
   /** The keys of `state` are the states of releases, and `expiring`. */
   release: 'stack' | 'state';
   /** `secret` has the ids of the secrets that a service's spec mounts. */
-  releaseSpec: 'stack' | 'secret';
+  releaseSpec: 'stack' | 'secret' | 'image';
   cluster: never;
   task: never;
   autoscaling: never;

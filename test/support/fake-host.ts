@@ -366,6 +366,10 @@ export class FakeImages implements Images {
     return { digest, mediaType, sizeBytes, architecture, os, createdAt, isPulled };
   }
 
+  submitted(): void {
+    // This host collects no images.
+  }
+
   async isUnpublished(digest: string): Promise<boolean> {
     return [...this.images.values()].some(
       ({ targetDigest, repoDigests }) => targetDigest === digest && repoDigests.length === 0,

@@ -6,7 +6,12 @@ import { imageKeys } from '../../../manager/store/image-keys.ts';
 import { Store } from '../../../manager/store/store.ts';
 import { createAction, removeAction, updateAction } from '../../../manager/store/tables.ts';
 import { ManagerMessage, type ServiceImage } from '../../../shared/gen/shoal/v1/dispatcher.ts';
-import { Node, NodeAvailability, NodeState } from '../../../shared/gen/shoal/v1/objects.ts';
+import {
+  Node,
+  NodeAvailability,
+  NodeState,
+  ReleaseSpec,
+} from '../../../shared/gen/shoal/v1/objects.ts';
 import { randomInt } from '../../../shared/random.ts';
 import { nodeFixture, serviceFixture } from '../../support/objects.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
@@ -105,6 +110,25 @@ test('the list follows whether a node reports an image as disposable', (t) => {
   const reported = { ...node('a', DIGEST, 'deployed'), meta: store.get('node', 'a')?.meta };
   applyDirect(store, [updateAction('node', reported)]);
   t.true(read().images.get(DIGEST)?.isDisposable);
+});
+
+test('an image that only a release names is listed and copied until it leaves the history', (t) => {
+  const digest = digestOf(3);
+  const store = storeWith(node('a', digest), node('b'));
+  const feed = new ServiceImageFeed(store);
+  store.onCommit((batch) => feed.committed(batch));
+  const read = follower(feed);
+  t.false(read().images.has(digest));
+  const record = ReleaseSpec.fromPartial({ id: 'r', stack: 'shop', service: service('s', 3).spec });
+  applyDirect(store, [createAction('releaseSpec', record)]);
+  for (const each of [read, follower(new ServiceImageFeed(store))])
+    t.like(each().images.get(digest), {
+      copyTo: ['b'],
+      reference: `docker.io/library/web@${digest}`,
+    });
+  t.like(copySources(store, 'b', digest, new SeededRandom(1)), { holders: ['a:7947'] });
+  applyDirect(store, [removeAction('releaseSpec', 'r')]);
+  t.false(read().images.has(digest));
 });
 
 test('the keys of a service cover both specs, image mounts and references without a digest', (t) => {

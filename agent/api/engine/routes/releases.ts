@@ -1,4 +1,5 @@
 import type { CreatedReleaseJson } from '../../../../shared/docker/api/release.ts';
+import { digestOfName } from '../../../../shared/docker/reference.ts';
 import type { ServiceChange } from '../../../../shared/gen/shoal/v1/releases.ts';
 import { routesOfSpec } from '../../../../shared/model/http/service-routes.ts';
 import { type Call, HttpError, isTrue, json, type Reply } from '../../http/http.ts';
@@ -48,10 +49,29 @@ async function deploy(deps: Deps, call: Call): Promise<Reply> {
   for (const given of body.changes) changes.push(await changeOf(deps, call, given, warnings));
   const plan = { $case: 'deployment', value: { ...deployment, changes } } as const;
   const request = { stack: call.params.name ?? '', note, timeoutMs, plan };
+  const digests = await digestsOf(deps, call, changes, body.watched);
   const { release } = await deps.access.control(call.caller).createRelease(request, call.signal);
+  deps.images.submitted(digests);
   const routed = changes.find(({ spec }) => spec && routesOfSpec(spec).length > 0)?.spec;
   const Warnings = [...warnings, ...(routed ? await proxyWarnings(deps, routed, call) : [])];
   return created({ ...(release && { Release: releaseJson(release) }), Warnings });
+}
+
+/** Returns the digests of a deployment's images. The client also builds those of the services that it only watches. */
+async function digestsOf(
+  { access }: Deps,
+  { caller, signal }: Call,
+  changes: readonly ServiceChange[],
+  watched: readonly string[],
+): Promise<string[]> {
+  const exactNames = watched.filter((name) => !changes.some((change) => change.name === name));
+  const kept =
+    exactNames.length === 0
+      ? []
+      : (await access.control(caller).list('service', { exactNames }, signal)).objects;
+  return [...changes, ...kept].flatMap(
+    ({ spec }) => digestOfName(spec?.task?.container?.image ?? '') ?? [],
+  );
 }
 
 /** Prepares a spec as the creation or update of a single service does. Adds the warnings about its image. */

@@ -137,7 +137,7 @@ export interface LocateImageRequest {
 }
 
 /**
- * The images that the current and previous specs of all services name. Sent only to agents that have
+ * The images that the current and previous specs of all services and the retained releases name. Sent only to agents that have
  * `NodeDescription.images`. The manager sends the complete list first, and then its changes.
  */
 export interface ServiceImages {
