@@ -51,6 +51,7 @@ if [ "${1:-}" = --test ]; then
   need ssh-agent openssh-client
   need redis-server redis-server
   need nats-server nats-server
+  need aiosmtpd python3-aiosmtpd
   need iptables iptables
   need mkfs.ext4 e2fsprogs
   need dnsmasq dnsmasq-base
@@ -113,6 +114,7 @@ else
   bash test/support/haproxy-versions.sh
   bash test/support/docker-clients.sh
   bash test/support/docker-daemon.sh
+  bash test/support/ntfy.sh
   bash test/support/openssh.sh
   bash test/support/pebble.sh
   bash test/support/prometheus.sh

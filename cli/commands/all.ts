@@ -1,4 +1,5 @@
 import type { Command, Group } from '../command-line/command.ts';
+import { alertSink } from './alert-sink.ts';
 import { attach } from './attach.ts';
 import { audit } from './audit.ts';
 import { backup } from './backup.ts';
@@ -50,6 +51,7 @@ export const COMMANDS: readonly (Command | Group)[] = [
   volume,
   top,
   dashboard,
+  alertSink,
   user,
   token,
   audit,

@@ -8,7 +8,7 @@ import { writeOutput } from '../output.ts';
 import { type BundleIndex, OWN_TARGET, packOrigin, WORD_BYTES } from './format.ts';
 
 /** Packages that only optional features load. They stay in `node_modules`, so that they cost nothing until then. */
-const EXTERNAL = ['@grpc/proto-loader', '@nats-io/*', 'ioredis', 'openid-client'];
+const EXTERNAL = ['@grpc/proto-loader', '@nats-io/*', 'ioredis', 'nodemailer', 'openid-client'];
 
 const COMMON = {
   bundle: true,

@@ -43,6 +43,8 @@ tags:
     description: Node load, backups, the image policy and node autoscaling.
   - name: Certificates
     description: The TLS certificates of HTTP routes.
+  - name: Alert sinks
+    description: The sinks for Slack, Discord, ntfy and email. A sink is a config with the label `shoal.event-sink`.
   - name: Users
     description: Users, API tokens and the audit log. See docs/guides/access.md.
   - name: Images
@@ -2226,6 +2228,77 @@ paths:
         - name: host
           in: path
           description: A host name of a route, as written in the route.
+          required: true
+          schema:
+            type: string
+      responses:
+        '200':
+          description: The request succeeded.
+        default:
+          $ref: '#/components/responses/Error'
+  /cluster/alert-sinks:
+    get:
+      operationId: AlertSinkList
+      tags:
+        - Alert sinks
+      summary: List the alert sinks
+      x-shoal-permission:
+        role: admin
+        scoped: false
+        hosts: false
+      responses:
+        '200':
+          description: The sinks, sorted by name.
+          content:
+            application/json:
+              schema:
+                type: array
+                items:
+                  type: object
+                  properties:
+                    ID:
+                      description: The ID of the sink's config.
+                      type: string
+                    Name:
+                      type: string
+                    Type:
+                      type: string
+                      enum:
+                        - slack
+                        - discord
+                        - ntfy
+                        - email
+                    Secrets:
+                      type: array
+                      items:
+                        description: The name of a secret that the sink uses.
+                        type: string
+                    Error:
+                      description: The error of the current leader's last attempt to send a message, or empty.
+                      type: string
+                  required:
+                    - ID
+                    - Name
+                    - Type
+                    - Secrets
+                    - Error
+        default:
+          $ref: '#/components/responses/Error'
+  /cluster/alert-sinks/{name}/test:
+    post:
+      operationId: AlertSinkTest
+      tags:
+        - Alert sinks
+      summary: Send a test message
+      description: The leader sends the message once. The request fails unless the service accepts it for all recipients.
+      x-shoal-permission:
+        role: admin
+        scoped: false
+        hosts: false
+      parameters:
+        - name: name
+          in: path
+          description: The name of the sink.
           required: true
           schema:
             type: string

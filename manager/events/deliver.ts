@@ -70,7 +70,7 @@ export async function deliver(
 }
 
 /** Reports whether a watch failed because its history was evicted, either at the start or while reading. */
-function isHistoryExpired(error: unknown): boolean {
+export function isHistoryExpired(error: unknown): boolean {
   return isShoalError(error, 'failed-precondition') || isShoalError(error, 'resource-exhausted');
 }
 

@@ -1,4 +1,4 @@
-import { sleep } from '../../shared/clock.ts';
+import { sleepOrAbort } from '../../shared/clock.ts';
 import { messageOf } from '../../shared/errors.ts';
 import type { LeaderDeps } from '../model/loop.ts';
 import { WakeSignal } from '../model/wake-signal.ts';
@@ -16,6 +16,7 @@ export class Position {
   readonly #id: string;
   readonly #wakeup = new WakeSignal();
   #index: number;
+  #saving = Promise.resolve(true);
 
   /** `firstIndex` is the starting position if none is stored. */
   constructor(deps: LeaderDeps, id: string, firstIndex: number) {
@@ -41,24 +42,37 @@ export class Position {
 
   /** Stores the sink's delivery position whenever it has advanced, until the signal aborts. Never rejects. */
   async keep(signal: AbortSignal): Promise<void> {
-    const { store, writer, clock, log } = this.#deps;
     while (!signal.aborted) {
       await this.#wakeup.wait(signal);
-      try {
-        await sleep(clock, STORE_INTERVAL_MS, signal);
-        this.#wakeup.clear();
-        const stored = store.get('sink', this.#id);
-        const sink = { id: this.#id, meta: stored?.meta, acknowledgedIndex: this.#index };
-        const action =
-          stored === undefined ? createAction('sink', sink) : updateAction('sink', sink);
-        await writer.write([action], signal);
-      } catch (error) {
-        if (signal.aborted) return;
-        log.debug('failed to store the delivery position of an event sink, retrying', {
-          error: messageOf(error),
-        });
-        this.#wakeup.notify();
-      }
+      await sleepOrAbort(this.#deps.clock, STORE_INTERVAL_MS, signal);
+      if (!signal.aborted) await this.save(signal);
+    }
+  }
+
+  /** Stores the position now, and reports whether that succeeded. After a failure, `keep` tries again. */
+  save(signal: AbortSignal): Promise<boolean> {
+    // Concurrent writes would conflict, because both would be based on the same version.
+    this.#saving = this.#saving.then(() => this.#write(signal));
+    return this.#saving;
+  }
+
+  async #write(signal: AbortSignal): Promise<boolean> {
+    const { store, writer, log } = this.#deps;
+    if (signal.aborted) return false;
+    this.#wakeup.clear();
+    const stored = store.get('sink', this.#id);
+    const sink = { id: this.#id, meta: stored?.meta, acknowledgedIndex: this.#index };
+    const action = stored === undefined ? createAction('sink', sink) : updateAction('sink', sink);
+    try {
+      await writer.write([action], signal);
+      return true;
+    } catch (error) {
+      if (signal.aborted) return false;
+      log.debug('failed to store the delivery position of an event sink, retrying', {
+        error: messageOf(error),
+      });
+      this.#wakeup.notify();
+      return false;
     }
   }
 }

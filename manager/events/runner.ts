@@ -1,10 +1,14 @@
 import { sleepOrAbort } from '../../shared/clock.ts';
 import { messageOf } from '../../shared/errors.ts';
 import type { Config } from '../../shared/gen/shoal/v1/objects.ts';
+import { isAlertSink } from '../../shared/model/cluster/alert-sink.ts';
 import { WakeSignal } from '../model/wake-signal.ts';
 import { removeAction } from '../store/tables.ts';
+import type { AlertSinks } from './alert-sinks.ts';
 import { type DeliveryDeps, deliver } from './deliver.ts';
 import { isSink } from './settings.ts';
+
+type RunnerDeps = DeliveryDeps & Readonly<{ alertSinks: Pick<AlertSinks, 'deliver'> }>;
 
 const RESTART_AFTER_MS = 10_000;
 
@@ -14,7 +18,7 @@ type Delivery = Readonly<{ stop: AbortController; ended: Promise<void> }>;
  * Runs the leader loop that keeps one event delivery running for each declared sink. Without sinks, the loop only
  * watches for config changes.
  */
-export async function runEvents(deps: DeliveryDeps, signal: AbortSignal): Promise<void> {
+export async function runEvents(deps: RunnerDeps, signal: AbortSignal): Promise<void> {
   const { store } = deps;
   const deliveries = new Map<string, Delivery>();
   const wakeup = new WakeSignal();
@@ -46,7 +50,7 @@ export async function runEvents(deps: DeliveryDeps, signal: AbortSignal): Promis
   }
 }
 
-function start(deps: DeliveryDeps, config: Config, signal: AbortSignal): Delivery {
+function start(deps: RunnerDeps, config: Config, signal: AbortSignal): Delivery {
   const stop = new AbortController();
   const log = deps.log.with({ sink: config.spec?.name ?? config.id });
   return {
@@ -57,13 +61,14 @@ function start(deps: DeliveryDeps, config: Config, signal: AbortSignal): Deliver
 
 /** Restarts a delivery after a failure, so that a broken sink does not affect the others. */
 async function keepDelivering(
-  deps: DeliveryDeps,
+  deps: RunnerDeps,
   config: Config,
   signal: AbortSignal,
 ): Promise<void> {
   while (!signal.aborted) {
     try {
-      await deliver(deps, config, signal);
+      if (isAlertSink(config.spec)) await deps.alertSinks.deliver(config, signal);
+      else await deliver(deps, config, signal);
     } catch (error) {
       deps.log.error('event sink delivery failed, restarting', { error: messageOf(error) });
       await sleepOrAbort(deps.clock, RESTART_AFTER_MS, signal);
@@ -73,7 +78,7 @@ async function keepDelivering(
 
 /** Deletes the positions of removed sinks. A failure is retried on the next sink change or by the next leader. */
 async function forget(
-  { store, writer, log }: DeliveryDeps,
+  { store, writer, log }: RunnerDeps,
   ids: ReadonlySet<string>,
   signal: AbortSignal,
 ): Promise<void> {

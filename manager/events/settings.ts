@@ -3,10 +3,18 @@ import type { SourceAuth } from '../../shared/gen/shoal/v1/autoscale.ts';
 import type { Config } from '../../shared/gen/shoal/v1/objects.ts';
 import { isObject } from '../../shared/json/fields.ts';
 import { EVENT_SINK_LABEL } from '../../shared/labels/names.ts';
+import { isAlertSinkType } from '../../shared/model/cluster/alert-sink.ts';
 import { parseHttpUrl, parseNatsUrls, parseRedisAddresses } from '../../shared/net/address.ts';
 import { decodeJsonText } from '../../shared/text/text.ts';
+import { isMailAddress, parseMailServer } from './messages/mail.ts';
+import type { HttpService } from './messages/services.ts';
+
+type AlertTarget =
+  | Readonly<{ kind: HttpService; urlSecret: string }>
+  | Readonly<{ kind: 'email'; url: string; from: string; to: readonly string[] }>;
 
 export type SinkTarget =
+  | AlertTarget
   | Readonly<{ kind: 'webhook'; url: string; signatureSecret: string }>
   | Readonly<{ kind: 'nats'; url: string; subject: string }>
   | Readonly<{ kind: 'redis'; url: string; stream: string; maxLength: number }>;
@@ -21,15 +29,24 @@ export type SinkSettings = Readonly<{
   pendingSeconds: number;
 }>;
 
+export type AlertSinkSettings = Omit<SinkSettings, 'target'> & Readonly<{ target: AlertTarget }>;
+
 const DEFAULT_PENDING_SECONDS = 60;
 const DEFAULT_MAX_LENGTH = 100_000;
+/** An SMTP server must accept this many recipients (RFC 5321). */
+const MAX_RECIPIENTS = 100;
 const EVENT_TYPES = ['service', 'node', 'network', 'secret', 'config', 'cluster', 'host', 'alert'];
 const COMMON = ['type', 'url', 'events', 'pending-seconds', 'ca-secret', 'certificate-secret'];
+const ALERTS = ['type', 'pending-seconds', 'ca-secret'];
 const LOGIN = ['username', 'password-secret', 'token-secret'];
 const KEYS: Readonly<Record<SinkTarget['kind'], readonly string[]>> = {
   webhook: [...COMMON, ...LOGIN, 'signature-secret'],
   nats: [...COMMON, ...LOGIN, 'credentials-secret', 'subject'],
   redis: [...COMMON, 'username', 'password-secret', 'stream', 'max-length'],
+  slack: [...ALERTS, 'url-secret'],
+  discord: [...ALERTS, 'url-secret'],
+  ntfy: [...ALERTS, 'url-secret', ...LOGIN],
+  email: [...ALERTS, 'url', 'from', 'to', 'username', 'password-secret'],
 };
 
 export function isSink(config: Config | undefined): boolean {
@@ -40,8 +57,11 @@ export function isSink(config: Config | undefined): boolean {
 export function parseSink(data: Uint8Array): SinkSettings {
   const values = parseObject(data);
   const kind = values.type;
-  if (kind !== 'webhook' && kind !== 'nats' && kind !== 'redis') {
-    throw invalidSetting('type', 'use "webhook", "nats" or "redis"');
+  if (kind !== 'webhook' && kind !== 'nats' && kind !== 'redis' && !isAlertSinkType(kind)) {
+    throw invalidSetting(
+      'type',
+      'use "webhook", "nats", "redis", "slack", "discord", "ntfy" or "email"',
+    );
   }
   const unknown = Object.keys(values).find((key) => !KEYS[kind].includes(key));
   if (unknown !== undefined) {
@@ -63,7 +83,9 @@ export function parseSink(data: Uint8Array): SinkSettings {
     return value;
   };
   return {
-    target: targetOf(kind, text, count),
+    target: isAlertSinkType(kind)
+      ? alertTargetOf(kind, text, values.to)
+      : targetOf(kind, text, count),
     auth: {
       username: text('username'),
       passwordSecret: text('password-secret'),
@@ -75,6 +97,22 @@ export function parseSink(data: Uint8Array): SinkSettings {
     events: eventTypes(values.events),
     pendingSeconds: count('pending-seconds', DEFAULT_PENDING_SECONDS),
   };
+}
+
+/** Like `parseSink`, for a config that is known to declare an alert sink. */
+export function parseAlertSink(data: Uint8Array): AlertSinkSettings {
+  const { target, ...settings } = parseSink(data);
+  if (target.kind === 'email' || 'urlSecret' in target) return { ...settings, target };
+  throw new TypeError(`a ${target.kind} sink is not an alert sink`);
+}
+
+/** Returns the names of the secrets that a sink uses. */
+export function secretsOf({ target, auth: { username: _, ...secrets } }: SinkSettings): string[] {
+  return [
+    'urlSecret' in target ? target.urlSecret : '',
+    target.kind === 'webhook' ? target.signatureSecret : '',
+    ...Object.values<string>(secrets),
+  ].filter((name) => name !== '');
 }
 
 /**
@@ -92,7 +130,7 @@ export function pendingSecondsOf({ spec }: Config): number {
 }
 
 function targetOf(
-  kind: SinkTarget['kind'],
+  kind: Exclude<SinkTarget, AlertTarget>['kind'],
   text: (key: string, fallback?: string) => string,
   count: (key: string, fallback: number) => number,
 ): SinkTarget {
@@ -118,6 +156,36 @@ function targetOf(
       return { kind, url, stream, maxLength: count('max-length', DEFAULT_MAX_LENGTH) };
     }
   }
+}
+
+function alertTargetOf(
+  kind: AlertTarget['kind'],
+  text: (key: string) => string,
+  recipients: unknown,
+): AlertTarget {
+  if ((text('username') === '') !== (text('password-secret') === ''))
+    throw invalidSetting('username', 'must be set together with password-secret');
+  if (kind !== 'email') {
+    if (text('token-secret') !== '' && text('username') !== '')
+      throw invalidSetting('token-secret', 'cannot be combined with username');
+    const urlSecret = text('url-secret');
+    // The check keeps a pasted URL out of the config, which every viewer can read.
+    if (!/^[\w.-]+$/.test(urlSecret))
+      throw invalidSetting('url-secret', 'must be the name of a secret that holds the URL');
+    return { kind, urlSecret };
+  }
+  const [url, from] = [text('url'), text('from')];
+  if (parseMailServer(url).tls === 'none' && text('username') !== '')
+    throw invalidSetting('url', 'a password requires TLS: use smtp:// or smtps://');
+  if (!isMailAddress(from))
+    throw invalidSetting('from', 'must be an address such as shoal@example.com');
+  const to: readonly unknown[] = Array.isArray(recipients) ? recipients : [];
+  if (to.length === 0 || to.length > MAX_RECIPIENTS || !to.every(isMailAddress))
+    throw invalidSetting(
+      'to',
+      `must be a list of 1 to ${MAX_RECIPIENTS} addresses such as ops@example.com`,
+    );
+  return { kind, url, from, to };
 }
 
 function eventTypes(value: unknown): string[] {

@@ -1,5 +1,7 @@
 import type { CloudEvent } from './cloud-event.ts';
-import type { SinkSettings } from './settings.ts';
+import type { Message } from './messages/message.ts';
+import type { Outcome } from './messages/outcome.ts';
+import type { AlertSinkSettings, SinkSettings } from './settings.ts';
 
 /** A destination for events. Only one batch is in flight at a time. */
 export interface Sink {
@@ -10,3 +12,10 @@ export interface Sink {
 
 /** Creates a sink. It connects on the first batch and reconnects after each error. */
 export type OpenSink = (settings: SinkSettings) => Sink;
+
+/** Makes one attempt to send a message to an alert sink. Neither the outcome nor a rejection contains a secret. */
+export type SendMessage = (
+  settings: AlertSinkSettings,
+  message: Message,
+  signal: AbortSignal,
+) => Promise<Outcome>;

@@ -72,7 +72,11 @@ export function openLeader({ start, log }: ManagerContext) {
     { name: 'host-pool', run: (signal) => runHostPool({ ...deps, program, rootDigest }, signal) },
     {
       name: 'events',
-      run: (signal) => runEvents({ ...deps, openSink: sinkOpener(store, clock) }, signal),
+      run: (signal) =>
+        runEvents(
+          { ...deps, openSink: sinkOpener(store, clock), alertSinks: services.alertSinks },
+          signal,
+        ),
     },
     {
       name: 'backups',

@@ -76,6 +76,8 @@ export const ACCESS: Readonly<Record<MethodPath, readonly CallerKind[]>> = {
   '/shoal.v1.Control/ChangeVolumeLocation': ADMINISTRATORS,
   '/shoal.v1.Control/ChangeRecovery': ADMINISTRATORS,
   '/shoal.v1.Control/ReadAcmeDirectory': ADMINISTRATORS,
+  '/shoal.v1.Control/ListAlertSinks': ADMINISTRATORS,
+  '/shoal.v1.Control/TestAlertSink': ADMINISTRATORS,
   '/shoal.v1.Control/GetUnlockKey': THIS_HOST,
   '/shoal.v1.Control/FollowUnlockKey': THIS_HOST,
   '/shoal.v1.Control/Backup': THIS_HOST, // A backup contains the cluster's CA key.

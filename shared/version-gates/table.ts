@@ -31,6 +31,7 @@ import {
 } from '../labels/names.ts';
 import { needsRoute } from '../model/autoscale/autoscale.ts';
 import { specInLabels } from '../model/autoscale/labels.ts';
+import { isAlertSink } from '../model/cluster/alert-sink.ts';
 import { usesContainerOptions } from '../model/container/container-options.ts';
 import { GPU_RESOURCE } from '../model/container/devices.ts';
 import { hasCustomIngressSettings } from '../model/http/ingress-settings.ts';
@@ -51,7 +52,7 @@ export type Subjects = Readonly<{
   network: NetworkSpec;
   service: ServiceSpec;
   secret: Pick<SecretSpec, 'driver'>;
-  config: Pick<ConfigSpec, 'labels'>;
+  config: Pick<ConfigSpec, 'labels' | 'data'>;
   user: User;
   volume: VolumeSpec;
 }>;
@@ -471,6 +472,15 @@ const TABLE = {
     requiredInLog: true,
     // An older node cannot mount the volume.
     restrictsTask: ({ spec }) => clusterMounts(spec).length > 0,
+  },
+  'alert-sinks': {
+    title: 'alert sinks',
+    usage:
+      '`shoal alert-sink add`, or an event sink of the type `slack`, `discord`, `ntfy` or `email`',
+    since: '0.3.0',
+    // An older leader would send no messages, and would let operators use the sink's secrets.
+    detect: { config: isAlertSink },
+    requiredInLog: true,
   },
   'existing-volumes': {
     title: 'existing CSI volumes',

@@ -80,6 +80,8 @@ const require = createRequire(import.meta.url);
 async function main() {
   const functions = [
     (await import('ioredis')).Redis,
+    (await import('nodemailer/lib/smtp-connection')).default,
+    (await import('nodemailer/lib/mail-composer')).default,
     (await import('@nats-io/transport-node')).connect,
     (await import('@nats-io/jetstream')).jetstream,
     (await import('openid-client')).discovery,

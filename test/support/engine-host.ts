@@ -696,6 +696,10 @@ export class EngineHost {
       changeRecovery: (request) => control.changeRecovery(request),
       changeVolumeLocation: (request) => control.changeVolumeLocation(request),
       renewCertificate: (host) => control.renewCertificate(host),
+      alertSinks: async () => [
+        { id: 'c', name: 'ops', type: 'slack', secrets: ['url'], error: '' },
+      ],
+      testAlertSink: async () => undefined,
       readAcmeDirectory: async ({ directory }) => ({
         termsUrl: `${directory}/terms`,
         requiresEab: directory.endsWith('/eab'),

@@ -136,6 +136,8 @@ function withRpcErrors(client: ControlClient, by: Reads | undefined): ControlCli
     nodeLoads: (signal) => client.nodeLoads(signal).catch(raise),
     certificates: (signal) => client.certificates(signal).catch(raise),
     renewCertificate: (host, signal) => client.renewCertificate(host, signal).catch(raise),
+    alertSinks: (signal) => client.alertSinks(signal).catch(raise),
+    testAlertSink: (name, signal) => client.testAlertSink(name, signal).catch(raise),
     readAcmeDirectory: (settings, signal) =>
       client.readAcmeDirectory(settings, signal).catch(raise),
     listVolumeLocations: (request, signal) =>

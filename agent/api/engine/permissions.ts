@@ -29,6 +29,8 @@ export const UNRESTRICTED_ROUTES: ReadonlySet<string> = new Set([
   'POST /cluster/image-policy',
   'GET /cluster/hosts',
   'POST /cluster/hosts',
+  'GET /cluster/alert-sinks',
+  'POST /cluster/alert-sinks/{name}/test',
   'GET /cluster/ingress',
   'POST /cluster/ingress',
   'GET /cluster/ingress/acme',

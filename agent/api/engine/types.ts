@@ -8,6 +8,7 @@ import type {
   ListCertificatesResponse,
 } from '../../../shared/gen/shoal/v1/certificates.ts';
 import type {
+  AlertSinkStatus,
   CheckChangesResponse,
   CheckedChange,
   ClusterInfo,
@@ -275,6 +276,9 @@ export interface ControlClient {
   renewCertificate(host: string, signal?: AbortSignal): Promise<void>;
   /** Reads an ACME directory from the leader's host. */
   readAcmeDirectory(settings: AcmeSettings, signal?: AbortSignal): Promise<AcmeDirectory>;
+  alertSinks(signal?: AbortSignal): Promise<AlertSinkStatus[]>;
+  /** Sends a test message from the leader. Rejects unless the service accepts the message. */
+  testAlertSink(name: string, signal?: AbortSignal): Promise<void>;
   /** Returns the task counts of nodes and the reasons why services lack replicas. */
   taskSummary(signal?: AbortSignal): Promise<GetTaskSummaryResponse>;
   /** Returns one page of the dashboard's task table. */

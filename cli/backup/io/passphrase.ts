@@ -1,6 +1,5 @@
-import { createInterface } from 'node:readline';
-import { Writable } from 'node:stream';
 import { inputFile } from '../../files/io/input-file.ts';
+import { promptHidden } from '../../terminal/io/prompt.ts';
 import { type Passphrase, passphraseOf, passphraseOfFile } from '../passphrase-variants.ts';
 
 const VARIABLE = 'SHOAL_PASSPHRASE';
@@ -38,17 +37,4 @@ export async function keyPassphrase(file: string | undefined, twice: boolean): P
   const given = process.env.COSIGN_PASSWORD;
   if (file === undefined && given !== undefined) return given;
   return (await passphrase(file, twice, 'the key')).value;
-}
-
-/** Prompts on the terminal without echoing the input. */
-async function promptHidden(question: string): Promise<string> {
-  process.stderr.write(question);
-  const silent = new Writable({ write: (_chunk, _encoding, done) => done() });
-  const lines = createInterface({ input: process.stdin, output: silent, terminal: true });
-  try {
-    return await new Promise<string>((resolve) => lines.question('', resolve));
-  } finally {
-    lines.close();
-    process.stderr.write('\n');
-  }
 }

@@ -3,6 +3,7 @@ import { OPERATOR_ROUTES, UNRESTRICTED_ROUTES } from '../../../agent/api/engine/
 import { API_VERSION } from '../../../agent/api/engine/version.ts';
 import { SHOAL_VERSION } from '../../../shared/version.ts';
 import { ADVICE } from './advice.ts';
+import { ALERT_SINKS } from './alert-sinks.ts';
 import { AUTOSCALING } from './autoscaling.ts';
 import { BINDS } from './binds.ts';
 import { CERTIFICATES } from './certificates.ts';
@@ -27,6 +28,7 @@ const SECTIONS: readonly Section[] = [
   HTTP_ROUTES,
   CLUSTER,
   CERTIFICATES,
+  ALERT_SINKS,
   USERS,
   IMAGES,
   VOLUMES,
@@ -76,6 +78,7 @@ const PATH_PARAMETERS: Readonly<Record<string, string>> = {
   'snapshots/{snapshot}': 'ID or name of the snapshot.',
   'tasks/{id}': 'ID of the task.',
   'tokens/{id}': 'ID or name of the token.',
+  'sinks/{name}': 'The name of the sink.',
   'certificates/{host}': 'A host name of a route, as written in the route.',
   'users/{name}': 'Name of the user.',
   'volumes/{name}': 'Name of the volume.',

@@ -13,8 +13,11 @@ import {
   parseNatsUrls,
   parseRedisAddresses,
 } from '../../../shared/net/address.ts';
+import { decodeText } from '../../../shared/text/text.ts';
 import { parseProvider } from '../../access/provider.ts';
-import { isSink, parseSink, type SinkSettings } from '../../events/settings.ts';
+import { parseMailServer } from '../../events/messages/mail.ts';
+import { parseServiceUrl } from '../../events/messages/services.ts';
+import { isSink, parseSink, type SinkSettings, secretsOf } from '../../events/settings.ts';
 import { resolveAddress, type ServiceLookup } from '../../outbound/resolve.ts';
 import {
   type NetworkLookup,
@@ -113,9 +116,8 @@ export function clusterSecret(name: string, { view }: Context): string[] {
   if ([backups?.passphraseSecret, backups?.credentialsSecret, backups?.caSecret].includes(name)) {
     uses.push('backups');
   }
-  for (const { auth, target } of sinksOf(view)) {
-    const signature = target.kind === 'webhook' ? [target.signatureSecret] : [];
-    if ([...secretsIn(auth), ...signature].includes(name)) uses.push('an event sink');
+  for (const sink of sinksOf(view)) {
+    if (secretsOf(sink).includes(name)) uses.push('an event sink');
   }
   for (const { spec } of view.all('config')) {
     if (spec?.labels[SIGN_IN_LABEL] === undefined) continue;
@@ -205,13 +207,17 @@ function neighborName(lookup: NetworkLookup, referrer: ServiceSpec, host: string
 
 function clusterAddresses(view: ReadView): Address[] {
   const endpoint = view.cluster()?.spec?.backupSchedule?.endpoint ?? '';
-  const urls = sinksOf(view).map(({ target }) => ({
-    isRedis: target.kind === 'redis',
-    url: target.url,
-  }));
-  return [{ isRedis: false, url: endpoint }, ...urls].flatMap(({ isRedis, url }) =>
-    url === '' ? [] : parseAddresses(url, isRedis),
-  );
+  return [
+    ...(endpoint === '' ? [] : parseAddresses(endpoint, false)),
+    ...sinksOf(view).flatMap(({ target }) => sinkAddresses(view, target)),
+  ];
+}
+
+function sinkAddresses(view: ReadView, target: SinkSettings['target']): Address[] {
+  if (target.kind === 'email') return [parseMailServer(target.url)];
+  if ('url' in target) return parseAddresses(target.url, target.kind === 'redis');
+  const data = view.byName('secret', target.urlSecret)?.spec?.data ?? new Uint8Array();
+  return ifValid(() => [addressOf(parseServiceUrl(target.kind, decodeText(data).text))]);
 }
 
 function sinksOf(view: ReadView): SinkSettings[] {

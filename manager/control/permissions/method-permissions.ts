@@ -52,6 +52,8 @@ export const METHOD_PERMISSIONS: Readonly<Record<AuthorizedPath, Rule>> = {
   '/shoal.v1.Control/ListCertificates': 'by-object',
   '/shoal.v1.Control/RenewCertificate': 'by-object',
   '/shoal.v1.Control/ReadAcmeDirectory': CHANGES_CLUSTER,
+  '/shoal.v1.Control/ListAlertSinks': CHANGES_CLUSTER,
+  '/shoal.v1.Control/TestAlertSink': CHANGES_CLUSTER,
   '/shoal.v1.Control/GetUnlockKey': CHANGES_CLUSTER,
   '/shoal.v1.Control/FollowUnlockKey': 'nobody',
   '/shoal.v1.Control/Backup': 'nobody',

@@ -25,13 +25,15 @@ export function sinkOpener(
           dialer,
           natsPublisher(target.subject),
         );
-      default:
+      case 'redis':
         return new ServerSink(
           parseRedisAddresses(target.url),
           auth,
           dialer,
           redisPublisher(target),
         );
+      default:
+        throw new TypeError(`a ${target.kind} sink does not receive events`);
     }
   };
 }

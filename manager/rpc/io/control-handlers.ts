@@ -17,6 +17,7 @@ import { findTaskContainer } from '../../control/reads/task-container.ts';
 import { serviceFailures } from '../../control/services/service-failures.ts';
 import { findVolumeHost } from '../../control/volumes/volume-host.ts';
 import type { LeaderLiveness } from '../../dispatcher/leader-liveness.ts';
+import type { AlertSinks } from '../../events/alert-sinks.ts';
 import type { LogBroker } from '../../logs/broker.ts';
 import { toMessages } from '../../logs/wire.ts';
 import type { Consensus } from '../../raft/client/consensus.ts';
@@ -47,6 +48,7 @@ type ControlHandlerDeps = BackupDeps &
     releasesFor: (caller: Admitted) => Releases;
     hostnameOf: (nodeId: string) => string;
     autoscaler: Autoscaler;
+    alertSinks: AlertSinks;
     traffic: TrafficMonitor;
     logs: LogBroker;
     liveness: LeaderLiveness;
@@ -153,6 +155,17 @@ export function controlHandlers(methods: Methods, deps: ControlHandlerDeps) {
       methods.onLeader(ControlService.changeRecovery, (request, signal, caller) =>
         controlFor(caller).changeRecovery(request, signal),
       ),
+    ),
+    listAlertSinks: handleUnary(
+      methods.onLeader(ControlService.listAlertSinks, async () => ({
+        sinks: deps.alertSinks.list(),
+      })),
+    ),
+    testAlertSink: handleUnary(
+      methods.onLeader(ControlService.testAlertSink, async ({ name }, signal) => {
+        await deps.alertSinks.test(name, signal);
+        return {};
+      }),
     ),
     readAcmeDirectory: handleUnary(
       methods.onLeader(ControlService.readAcmeDirectory, (settings, signal) =>

@@ -26,6 +26,8 @@ import { Dispatcher } from '../../dispatcher/dispatcher.ts';
 import type { PluginCall } from '../../dispatcher/driver-secret.ts';
 import { tcpConnections } from '../../dispatcher/io/tcp-connections.ts';
 import { LeaderLiveness } from '../../dispatcher/leader-liveness.ts';
+import { AlertSinks } from '../../events/alert-sinks.ts';
+import { messageSender } from '../../events/io/messages.ts';
 import type { LeaderLoop } from '../../leader/leadership.ts';
 import { LogBroker } from '../../logs/broker.ts';
 import { runMembers } from '../../members/loop.ts';
@@ -84,6 +86,7 @@ export type ManagerServices = Readonly<{
   members: Members;
   authority: CertificateAuthority;
   logs: LogBroker;
+  alertSinks: AlertSinks;
 }>;
 
 /** Creates and connects the manager's RPC services. */
@@ -173,6 +176,8 @@ export function createManagerServices(deps: ManagerServicesDeps): ManagerService
     rootDigest,
     provider: new ProviderSignIn(store, oidcClient),
   });
+  const sendMessage = messageSender(store, clock);
+  const alertSinks = new AlertSinks({ store, writer, clock, random, log, sendMessage });
   const hostnameOf = (id: string) => store.get('node', id)?.description?.hostname || id;
   const readListeners = async () => ({ nodeId, ports: await listeningPorts() });
   const controlFor = ({ user, nodeId: host }: Admitted) =>
@@ -195,6 +200,7 @@ export function createManagerServices(deps: ManagerServicesDeps): ManagerService
       releasesFor,
       hostnameOf,
       access,
+      alertSinks,
       authority,
       autoscaler,
       traffic,
@@ -249,5 +255,6 @@ export function createManagerServices(deps: ManagerServicesDeps): ManagerService
     members,
     authority,
     logs,
+    alertSinks,
   };
 }

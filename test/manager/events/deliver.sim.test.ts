@@ -4,6 +4,7 @@
 import test from 'ava';
 import { type CloudEvent, eventsOf } from '../../../manager/events/cloud-event.ts';
 import { runEvents } from '../../../manager/events/runner.ts';
+import type { SinkSettings } from '../../../manager/events/settings.ts';
 import type { Sink } from '../../../manager/events/sink.ts';
 import { Store } from '../../../manager/store/store.ts';
 import { createAction, removeAction, updateAction } from '../../../manager/store/tables.ts';
@@ -67,9 +68,10 @@ class World {
   lead(): void {
     const stop = new AbortController();
     const { store, writer, clock, random } = this;
-    const openSink = ({ target }: { target: { url: string } }) =>
-      this.#sink(new URL(target.url).host);
-    const deps = { store, writer, clock, random, log: silentLog, openSink };
+    const openSink = ({ target }: SinkSettings) =>
+      this.#sink('url' in target ? new URL(target.url).host : '');
+    const alertSinks = { deliver: () => Promise.reject(new Error('there is no alert sink')) };
+    const deps = { store, writer, clock, random, log: silentLog, openSink, alertSinks };
     this.#leader = { stop, ended: runEvents(deps, stop.signal) };
   }
 

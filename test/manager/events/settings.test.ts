@@ -25,6 +25,8 @@ test('parseSink() fills in defaults', (t) => {
 
 test('parseSink() names the invalid key', (t) => {
   const nats = { type: 'nats', url: 'nats://n' };
+  const email = { type: 'email', url: 'smtp://mail', from: 'a@b', to: ['c@d'] };
+  const login = { username: 'a', 'password-secret': 'p' };
   const cases: readonly (readonly [unknown, RegExp])[] = [
     [[], /must be a JSON object/],
     [{}, /type: use "webhook"/],
@@ -41,6 +43,18 @@ test('parseSink() names the invalid key', (t) => {
     [{ ...nats, 'pending-seconds': 0 }, /pending-seconds: must be a positive integer/],
     [{ ...nats, username: 5 }, /username: must be a string/],
     [{ type: 'redis', url: 'r', 'max-length': 1.5 }, /max-length: must be a positive integer/],
+    [{ type: 'slack', url: 'https://a/b' }, /url: unknown key for a slack sink/],
+    [
+      { type: 'discord', 'url-secret': 'https://a/b' },
+      /url-secret: must be the name of a secret that holds the URL$/,
+    ],
+    [{ type: 'ntfy', 'url-secret': 'u', ...login, 'token-secret': 't' }, /cannot be combined/],
+    [{ ...email, url: 'smtp://a:hunter2@mail' }, /^invalid mail server: (?!.*hunter2)/],
+    [{ ...email, url: 'smtp+insecure://mail', ...login }, /a password requires TLS/],
+    [{ ...email, username: 'a' }, /must be set together with password-secret/],
+    [{ ...email, from: 'a@b\r\nBcc: e@f' }, /from: must be an address/],
+    [{ ...email, to: ['c@d, e@f'] }, /to: must be a list of 1 to 100 addresses/],
+    [{ ...email, to: 'c@d' }, /to: must be a list/],
   ];
   for (const [value, message] of cases)
     t.throws(() => parse(value), { message }, JSON.stringify(value));

@@ -62,7 +62,8 @@ test('a webhook receives signed events, which are retried until it responds with
   const stop = new AbortController();
   const openSink = sinkOpener(store, systemClock);
   const deps = { store, writer, random, clock: systemClock, log: silentLog, openSink };
-  const ended = runEvents(deps, stop.signal);
+  const alertSinks = { deliver: () => Promise.reject(new Error('there is no alert sink')) };
+  const ended = runEvents({ ...deps, alertSinks }, stop.signal);
   await writer.write([createAction('service', serviceFixture({ spec: { name: 'web' } }))]);
   await soon(() => received.length >= 2);
   stop.abort();

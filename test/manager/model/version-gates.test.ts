@@ -147,3 +147,21 @@ test('an older worker is promoted only while the cluster uses no feature that it
   await putJob({});
   await t.notThrowsAsync(promote());
 });
+
+test('an alert sink requires managers that announce it, also if an update adds the label', async (t) => {
+  const data = Buffer.from('{"type": "slack", "url-secret": "url"}');
+  const config = (labels: object) =>
+    StoreObject.fromPartial({
+      kind: { $case: 'config', value: { spec: { name: 'ops', labels: { ...labels }, data } } },
+    });
+  const rejection = { message: /^cannot use alert sinks: .* requires 0\.3\.0/ };
+  const older = await setUp(B03E9246_FEATURES);
+  await t.throwsAsync(older.create(config(SINK)), rejection);
+  await older.create(config({}));
+  const { id = '', meta } = older.store.byName('config', 'ops') ?? {};
+  const labeled = { spec: { name: 'ops', labels: SINK } };
+  await t.throwsAsync(older.updateObject('config', id, meta?.version ?? 0, labeled), rejection);
+  const current = await setUp([...B03E9246_FEATURES, 'alert-sinks']);
+  await current.create(config(SINK));
+  t.is(unsupportedFeatureInUse(current.store, B03E9246_FEATURES), 'alert-sinks');
+});

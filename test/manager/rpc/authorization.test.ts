@@ -63,6 +63,8 @@ const EXPECTED: Readonly<Record<string, string>> = {
   'Control/ChangeRecovery': '                         no  no  yes yes',
   'Control/RenewCertificate': '                       no  no  yes yes',
   'Control/ReadAcmeDirectory': '                      no  no  yes yes',
+  'Control/ListAlertSinks': '                         no  no  yes yes',
+  'Control/TestAlertSink': '                          no  no  yes yes',
   'Control/GetUnlockKey': '                           no  no  no  yes',
   'Control/FollowUnlockKey': '                        no  no  no  yes',
   'Control/Backup': '                                 no  no  no  yes',

@@ -41,6 +41,7 @@ test('every name that was ever announced is still announced', (t) => {
     'port-addresses',
     'container-options',
     'cluster-volumes',
+    'alert-sinks',
     'existing-volumes',
     'mesh',
   ];
@@ -78,6 +79,7 @@ test('supports() accepts commit b03e9246 for the features that it has, and faa16
       'port-addresses',
       'container-options',
       'cluster-volumes',
+      'alert-sinks',
       'existing-volumes',
       'mesh',
     ],

@@ -156,6 +156,11 @@ function controlClient(
     renewCertificate: async (host, signal) => {
       await link.unary(ControlService.renewCertificate, { host }, write(signal));
     },
+    alertSinks: async (signal) =>
+      (await link.unary(ControlService.listAlertSinks, {}, read(signal))).sinks,
+    testAlertSink: async (name, signal) => {
+      await link.unary(ControlService.testAlertSink, { name }, write(signal));
+    },
     readAcmeDirectory: (settings, signal) =>
       link.unary(ControlService.readAcmeDirectory, settings, read(signal)),
     listVolumeLocations: (request, signal) =>

@@ -3,6 +3,7 @@ import type { Route } from '../../http/router.ts';
 import { ExecTable } from '../containers/exec-table.ts';
 import type { EngineDeps } from '../deps.ts';
 import { withDiskGuard } from '../disk-guard.ts';
+import { alertSinkRoutes } from './alert-sinks.ts';
 import { archiveRoutes } from './archive.ts';
 import { attachRoutes } from './attach.ts';
 import { autoscaleRoutes } from './autoscale.ts';
@@ -56,6 +57,7 @@ export function engineRoutes(deps: EngineDeps): Route[] {
     ...swarmRoutes(deps),
     ...clusterRoutes(deps),
     ...certificateRoutes(deps),
+    ...alertSinkRoutes(deps),
     ...userRoutes(deps),
     ...nodeRoutes(deps),
     ...serviceRoutes(deps),

@@ -513,6 +513,31 @@ export interface UpdateClusterRequest {
   rootKeyPem: string;
 }
 
+export interface ListAlertSinksRequest {
+}
+
+export interface ListAlertSinksResponse {
+  sinks: AlertSinkStatus[];
+}
+
+export interface AlertSinkStatus {
+  /** The id and the name of the sink's config. */
+  id: string;
+  name: string;
+  type: string;
+  /** The names of the secrets that the sink uses. */
+  secrets: string[];
+  /** The error of the last attempt to send a message. Empty after a success or a leader change. */
+  error: string;
+}
+
+export interface TestAlertSinkRequest {
+  name: string;
+}
+
+export interface TestAlertSinkResponse {
+}
+
 export interface GetUnlockKeyRequest {
 }
 
@@ -5055,6 +5080,305 @@ export const UpdateClusterRequest: MessageFns<UpdateClusterRequest> = {
   },
 };
 
+function createBaseListAlertSinksRequest(): ListAlertSinksRequest {
+  return {};
+}
+
+export const ListAlertSinksRequest: MessageFns<ListAlertSinksRequest> = {
+  encode(_: ListAlertSinksRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ListAlertSinksRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseListAlertSinksRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<ListAlertSinksRequest>): ListAlertSinksRequest {
+    return ListAlertSinksRequest.fromPartial(base ?? {});
+  },
+  fromPartial(_: DeepPartial<ListAlertSinksRequest>): ListAlertSinksRequest {
+    const message = createBaseListAlertSinksRequest();
+    return message;
+  },
+};
+
+function createBaseListAlertSinksResponse(): ListAlertSinksResponse {
+  return { sinks: [] };
+}
+
+export const ListAlertSinksResponse: MessageFns<ListAlertSinksResponse> = {
+  encode(message: ListAlertSinksResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.sinks) {
+      AlertSinkStatus.encode(v!, writer.uint32(10).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ListAlertSinksResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseListAlertSinksResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.sinks.push(AlertSinkStatus.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<ListAlertSinksResponse>): ListAlertSinksResponse {
+    return ListAlertSinksResponse.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<ListAlertSinksResponse>): ListAlertSinksResponse {
+    const message = createBaseListAlertSinksResponse();
+    message.sinks = object.sinks?.map((e) => AlertSinkStatus.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBaseAlertSinkStatus(): AlertSinkStatus {
+  return { id: "", name: "", type: "", secrets: [], error: "" };
+}
+
+export const AlertSinkStatus: MessageFns<AlertSinkStatus> = {
+  encode(message: AlertSinkStatus, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.id !== "") {
+      writer.uint32(10).string(message.id);
+    }
+    if (message.name !== "") {
+      writer.uint32(18).string(message.name);
+    }
+    if (message.type !== "") {
+      writer.uint32(26).string(message.type);
+    }
+    for (const v of message.secrets) {
+      writer.uint32(34).string(v!);
+    }
+    if (message.error !== "") {
+      writer.uint32(42).string(message.error);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): AlertSinkStatus {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseAlertSinkStatus();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.id = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.name = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.type = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.secrets.push(reader.string());
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.error = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<AlertSinkStatus>): AlertSinkStatus {
+    return AlertSinkStatus.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<AlertSinkStatus>): AlertSinkStatus {
+    const message = createBaseAlertSinkStatus();
+    message.id = object.id ?? "";
+    message.name = object.name ?? "";
+    message.type = object.type ?? "";
+    message.secrets = object.secrets?.map((e) => e) || [];
+    message.error = object.error ?? "";
+    return message;
+  },
+};
+
+function createBaseTestAlertSinkRequest(): TestAlertSinkRequest {
+  return { name: "" };
+}
+
+export const TestAlertSinkRequest: MessageFns<TestAlertSinkRequest> = {
+  encode(message: TestAlertSinkRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.name !== "") {
+      writer.uint32(10).string(message.name);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): TestAlertSinkRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseTestAlertSinkRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.name = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<TestAlertSinkRequest>): TestAlertSinkRequest {
+    return TestAlertSinkRequest.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<TestAlertSinkRequest>): TestAlertSinkRequest {
+    const message = createBaseTestAlertSinkRequest();
+    message.name = object.name ?? "";
+    return message;
+  },
+};
+
+function createBaseTestAlertSinkResponse(): TestAlertSinkResponse {
+  return {};
+}
+
+export const TestAlertSinkResponse: MessageFns<TestAlertSinkResponse> = {
+  encode(_: TestAlertSinkResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): TestAlertSinkResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseTestAlertSinkResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<TestAlertSinkResponse>): TestAlertSinkResponse {
+    return TestAlertSinkResponse.fromPartial(base ?? {});
+  },
+  fromPartial(_: DeepPartial<TestAlertSinkResponse>): TestAlertSinkResponse {
+    const message = createBaseTestAlertSinkResponse();
+    return message;
+  },
+};
+
 function createBaseGetUnlockKeyRequest(): GetUnlockKeyRequest {
   return {};
 }
@@ -5682,6 +6006,29 @@ export const ControlService = {
     responseSerialize: (value: AcmeDirectory): Buffer => Buffer.from(AcmeDirectory.encode(value).finish()),
     responseDeserialize: (value: Buffer): AcmeDirectory => AcmeDirectory.decode(value),
   },
+  /** Returns the alert sinks, with the leader's last error for each. */
+  listAlertSinks: {
+    path: "/shoal.v1.Control/ListAlertSinks" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: ListAlertSinksRequest): Buffer =>
+      Buffer.from(ListAlertSinksRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): ListAlertSinksRequest => ListAlertSinksRequest.decode(value),
+    responseSerialize: (value: ListAlertSinksResponse): Buffer =>
+      Buffer.from(ListAlertSinksResponse.encode(value).finish()),
+    responseDeserialize: (value: Buffer): ListAlertSinksResponse => ListAlertSinksResponse.decode(value),
+  },
+  /** Sends a test message from the leader to an alert sink. */
+  testAlertSink: {
+    path: "/shoal.v1.Control/TestAlertSink" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: TestAlertSinkRequest): Buffer => Buffer.from(TestAlertSinkRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): TestAlertSinkRequest => TestAlertSinkRequest.decode(value),
+    responseSerialize: (value: TestAlertSinkResponse): Buffer =>
+      Buffer.from(TestAlertSinkResponse.encode(value).finish()),
+    responseDeserialize: (value: Buffer): TestAlertSinkResponse => TestAlertSinkResponse.decode(value),
+  },
   /** Explains why each task of a service is pending or was placed on its node. */
   explainService: {
     path: "/shoal.v1.Control/ExplainService" as const,
@@ -5880,6 +6227,10 @@ export interface ControlServer extends UntypedServiceImplementation {
   renewCertificate: handleUnaryCall<RenewCertificateRequest, RenewCertificateResponse>;
   /** Reads an ACME directory from the leader's host. Changes nothing. */
   readAcmeDirectory: handleUnaryCall<AcmeSettings, AcmeDirectory>;
+  /** Returns the alert sinks, with the leader's last error for each. */
+  listAlertSinks: handleUnaryCall<ListAlertSinksRequest, ListAlertSinksResponse>;
+  /** Sends a test message from the leader to an alert sink. */
+  testAlertSink: handleUnaryCall<TestAlertSinkRequest, TestAlertSinkResponse>;
   /** Explains why each task of a service is pending or was placed on its node. */
   explainService: handleUnaryCall<ExplainServiceRequest, ExplainServiceResponse>;
   /** Returns the recent failures of a service's tasks, and when the tasks restart. */
@@ -6220,6 +6571,38 @@ export interface ControlClient extends Client {
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: AcmeDirectory) => void,
+  ): ClientUnaryCall;
+  /** Returns the alert sinks, with the leader's last error for each. */
+  listAlertSinks(
+    request: ListAlertSinksRequest,
+    callback: (error: ServiceError | null, response: ListAlertSinksResponse) => void,
+  ): ClientUnaryCall;
+  listAlertSinks(
+    request: ListAlertSinksRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: ListAlertSinksResponse) => void,
+  ): ClientUnaryCall;
+  listAlertSinks(
+    request: ListAlertSinksRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: ListAlertSinksResponse) => void,
+  ): ClientUnaryCall;
+  /** Sends a test message from the leader to an alert sink. */
+  testAlertSink(
+    request: TestAlertSinkRequest,
+    callback: (error: ServiceError | null, response: TestAlertSinkResponse) => void,
+  ): ClientUnaryCall;
+  testAlertSink(
+    request: TestAlertSinkRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: TestAlertSinkResponse) => void,
+  ): ClientUnaryCall;
+  testAlertSink(
+    request: TestAlertSinkRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: TestAlertSinkResponse) => void,
   ): ClientUnaryCall;
   /** Explains why each task of a service is pending or was placed on its node. */
   explainService(

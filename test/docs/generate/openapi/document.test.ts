@@ -157,6 +157,7 @@ test('cluster routes match their schemas', async (t) => {
     Email: 'ops@example.com',
     AcceptTerms: true,
   });
+  await check(t, 'GET /cluster/alert-sinks');
   await check(t, 'GET /cluster/ingress/acme');
   await check(t, 'DELETE /cluster/ingress/acme');
   await check(t, 'GET /cluster/ingress/certificates');

@@ -21,6 +21,8 @@ test('every user-facing RPC method has a permission rule', (t) => {
 const ALLOWED: Readonly<Record<string, string>> = {
   'Control/GetUnlockKey': 'admin',
   'Control/ReadAcmeDirectory': 'admin',
+  'Control/ListAlertSinks': 'admin',
+  'Control/TestAlertSink': 'admin',
   'Control/FollowUnlockKey': '',
   'Control/Backup': '',
   'Control/GetMetrics': 'admin',

@@ -77,6 +77,8 @@ async function setUp() {
       file('secret', name),
     ),
     file('config', 'sink', { 'shoal.event-sink': '' }, JSON.stringify(sink)),
+    file('secret', 'shop_topic', {}, 'http://ntfy/topic\n'),
+    file('config', 'push', { 'shoal.event-sink': '' }, '{"type":"ntfy","url-secret":"shop_topic"}'),
     file('config', 'provider', { 'shoal.sign-in': '' }, JSON.stringify(provider)),
     file('config', 'settings'),
     ...['shop_net', 'shop_shared', 'blog_net'].map((name) => object('network', { name })),
@@ -214,6 +216,7 @@ for (const [what, parts, message] of RESTRICTED) {
 const GRANTS: readonly [string, object, RegExp][] = [
   ['the backup passphrase', { secrets: [{ secretName: 'shop_passphrase' }] }, /for backups/],
   ["a sink's secret", { secrets: [{ secretName: 'shop_sink' }] }, /for an event sink/],
+  ["an alert sink's URL", { secrets: [{ secretName: 'shop_topic' }] }, /for an event sink/],
   ['the sign-in secret', { secrets: [{ secretName: 'shop_oidc' }] }, /for sign-in/],
   [
     'a volume plugin',
@@ -304,6 +307,7 @@ const DENIED_OBJECTS: readonly [string, Caller, StoreObject, RegExp][] = [
     /DNS name db/,
   ],
   ["a service that would receive a sink's events", operator, inShop('shop_hook'), /hook:80/],
+  ["a service that would receive an alert sink's URL", operator, inShop('shop_ntfy'), /ntfy:80/],
   ['a service that would receive the backups', operator, inShop('shop_minio'), /minio:80/],
   [
     "a service that would receive another team's metric requests",

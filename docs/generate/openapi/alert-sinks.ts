@@ -1,0 +1,39 @@
+import { ALERT_SINK_TYPES } from '../../../shared/model/cluster/alert-sink.ts';
+import { DONE, returns, type Section } from './operation.ts';
+import { array, object, oneOf, string } from './schema.ts';
+
+export const ALERT_SINKS: Section = {
+  name: 'Alert sinks',
+  description:
+    'The sinks for Slack, Discord, ntfy and email. A sink is a config with the label `shoal.event-sink`.',
+  schemas: {},
+  operations: {
+    'GET /cluster/alert-sinks': {
+      id: 'AlertSinkList',
+      summary: 'List the alert sinks',
+      role: 'admin',
+      responses: returns(
+        'The sinks, sorted by name.',
+        array(
+          object({
+            ID: string("The ID of the sink's config."),
+            Name: string(),
+            Type: oneOf([...ALERT_SINK_TYPES]),
+            Secrets: array(string('The name of a secret that the sink uses.')),
+            Error: string(
+              "The error of the current leader's last attempt to send a message, or empty.",
+            ),
+          }),
+        ),
+      ),
+    },
+    'POST /cluster/alert-sinks/{name}/test': {
+      id: 'AlertSinkTest',
+      summary: 'Send a test message',
+      description:
+        'The leader sends the message once. The request fails unless the service accepts it for all recipients.',
+      role: 'admin',
+      responses: DONE,
+    },
+  },
+};

@@ -1,0 +1,32 @@
+import { ShoalError } from '../../../shared/errors.ts';
+import { type Address, parseAddress } from '../../../shared/net/address.ts';
+
+export type MailServer = Address & Readonly<{ tls: 'starttls' | 'implicit' | 'none' }>;
+
+const SCHEMES = new Map<string, Omit<MailServer, 'host'>>([
+  ['smtp', { tls: 'starttls', port: 587 }],
+  ['smtps', { tls: 'implicit', port: 465 }],
+  ['smtp+insecure', { tls: 'none', port: 25 }],
+]);
+
+/** Parses the URL of an SMTP server. Throws ShoalError `invalid-argument`, without quoting a password. */
+export function parseMailServer(text: string): MailServer {
+  const [, scheme = '', address = ''] = /^([a-z+]+):\/\/([^/@?#]+)\/?$/.exec(text) ?? [];
+  const defaults = SCHEMES.get(scheme);
+  if (defaults === undefined) {
+    throw new ShoalError(
+      'invalid-argument',
+      'invalid mail server: use smtp://HOST:PORT for STARTTLS or smtps://HOST:PORT for TLS, without a user name or password',
+    );
+  }
+  return { ...parseAddress(address, defaults.port), tls: defaults.tls };
+}
+
+/** Reports whether a value is one plain mail address, without a display name, quotes or comments. */
+export function isMailAddress(value: unknown): value is string {
+  return (
+    typeof value === 'string' &&
+    value.length <= 254 &&
+    /^[\w!#$%&'*+/=?^`{|}~.-]+@[a-z0-9][a-z0-9.-]*$/i.test(value)
+  );
+}
