@@ -37,6 +37,7 @@ import { BlobStore } from '../containers/shipped/io/blob-store.ts';
 import type { VolumeSpace } from '../containers/volume/cluster-mounts.ts';
 import { VolumeUsage } from '../containers/volume/io/volume-usage.ts';
 import { CONTAINERD, FILE_TOOL } from '../host/open.ts';
+import { PackageStore } from '../host/packages/io/package-store.ts';
 import { IMAGES, TRUST } from '../image/open.ts';
 import { hostRoutes } from '../network/host-routes/io/host-routes.ts';
 import { HOST_NETWORKS } from '../network/open.ts';
@@ -72,6 +73,7 @@ import { checkTcpHosts } from './engine/io/tcp-listeners.ts';
 import { engineRoutes } from './engine/routes/all.ts';
 import { metricsRoutes } from './engine/routes/metrics.ts';
 import type { Membership } from './engine/types.ts';
+import { maintenanceRoutes } from './maintenance/routes.ts';
 import { recommendationRoutes, usageRoutes } from './recommend/routes.ts';
 import { handoverRoutes, nodeHandoverRoutes } from './recovery/handover-routes.ts';
 import { recoveryRoutes } from './recovery/recovery-routes.ts';
@@ -252,6 +254,7 @@ async function serve(context: DaemonContext, options: ServeOptions): Promise<voi
     ...volumeRestoreRoutes({ ...deps, ...relay, pausedUsers }),
     ...bindSourceRoutes({ ...relay, access, probe, clock }),
     ...recoveryRoutes({ access }),
+    ...maintenanceRoutes({ ...relay, access, packages: new PackageStore(paths.upgrade) }),
     ...handoverRoutes({ ...relay, access, clock }),
     ...blobRoutes({ access, blobs, replicas }),
     ...recommendationRoutes({ ...relay, access, usage, clock }),

@@ -1,5 +1,6 @@
 import { messageOf, ShoalError } from '../../shared/errors.ts';
 import type { GenericResource } from '../../shared/gen/shoal/v1/objects.ts';
+import { PLAN_KINDS, type PlanKind } from '../../shared/maintenance/plan.ts';
 import type { ProxySettings } from '../../shared/model/network/http-proxy.ts';
 import { IMAGE_PORT, RAFT_PORT } from '../../shared/process/manager-start.ts';
 import { NO_TASK_DEFAULTS, type TaskDefaults } from '../containers/common/task-defaults.ts';
@@ -33,6 +34,8 @@ export type AgentFlags = Readonly<{
   replication: Readonly<{ volumeGroup: string; directory: string }>;
   /** The watchdog device that resets this host if it cannot fence a CSI volume. Empty if there is none. */
   watchdogDevice: string;
+  /** The kinds of maintenance plan that this host follows. */
+  maintenance: readonly PlanKind[];
   /** Address that serves the dashboard over HTTPS. Undefined disables it. */
   dashboard: DashboardAddress | undefined;
   hostname: string;
@@ -177,6 +180,7 @@ function validateFlags(
       path('replication-directory', ''),
     ),
     watchdogDevice: path('volume-watchdog-device', ''),
+    maintenance: maintenanceOf(text('maintenance', 'all')),
     dashboard: dashboardOf(
       text('dashboard-addr', ''),
       path('dashboard-cert', ''),
@@ -233,6 +237,12 @@ function metricsAddress(value: string): TcpAddress | undefined {
     );
   }
   return address;
+}
+
+function maintenanceOf(value: string): readonly PlanKind[] {
+  const kinds = PLAN_KINDS.filter((kind) => value === 'all' || value === `${kind}s`);
+  if (kinds.length > 0 || value === 'none') return kinds;
+  throw invalidFlag('maintenance', value, 'all, upgrades, reboots or none');
 }
 
 function replicationOf(volumeGroup: string, directory: string): AgentFlags['replication'] {

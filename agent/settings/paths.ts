@@ -35,6 +35,7 @@ export function hostPaths(
     serviceUsage: state('service-usage.json'),
     shippedBlobs: state('shipped'),
     signatures: state('signatures'),
+    upgrade: state('upgrade'),
     volumes: state('volumes'),
 
     // The run directory survives a restart of shoald, but not a reboot.

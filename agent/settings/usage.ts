@@ -55,6 +55,11 @@ export const FLAGS = [
     'Watchdog device that resets the host if it cannot fence a CSI volume in time',
   ],
   [
+    'maintenance',
+    'MODE',
+    'What the cluster is allowed to do to this host: all, upgrades, reboots or none (default: all)',
+  ],
+  [
     'dashboard-addr',
     'ADDRESS:PORT',
     'Serve the dashboard over HTTPS on this address, for example 0.0.0.0:2378 or 127.0.0.1:2378 (managers only)',

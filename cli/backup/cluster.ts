@@ -10,7 +10,9 @@ import type { Passphrase } from './passphrase-variants.ts';
 
 /** Writes the cluster state to a file that is encrypted with the passphrase. */
 export async function clusterBackup(
-  engine: Engine,
+  engine: Readonly<{
+    stream(path: string): Promise<AsyncIterable<Uint8Array> & { destroy(): void }>;
+  }>,
   file: string,
   passphrase: string,
   progress: Progress,

@@ -4,6 +4,7 @@ import { oneArgument, UsageError } from '../command-line/arguments.ts';
 import { command, type Flags, type Group } from '../command-line/command.ts';
 import { inputFile } from '../files/io/input-file.ts';
 import { printLine, printOutput, showProgress } from '../output/io/output.ts';
+import { clusterMaintenance, clusterReboot, clusterUpgrade } from './maintenance.ts';
 import { clusterInit } from './provision.ts';
 import { DRILL, PASSPHRASE } from './stored-backups.ts';
 
@@ -181,6 +182,16 @@ const hosts = command({
 
 export const cluster: Group = {
   name: 'cluster',
-  about: 'Create a cluster, and manage its backups, the image policy and node autoscaling',
-  commands: [clusterInit, backup, restore, policy, hosts],
+  about:
+    'Create, upgrade and reboot a cluster, and manage its backups, the image policy and node autoscaling',
+  commands: [
+    clusterInit,
+    clusterUpgrade,
+    clusterReboot,
+    clusterMaintenance,
+    backup,
+    restore,
+    policy,
+    hosts,
+  ],
 };

@@ -1,5 +1,6 @@
+import { quote } from '../../shared/maintenance/shell.ts';
 import type { Address } from '../../shared/net/address.ts';
-import { CURL, quote } from './scripts.ts';
+import { CURL } from './scripts.ts';
 
 export type Listener = Readonly<{ port: number; protocol: string; program: string }>;
 

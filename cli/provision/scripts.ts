@@ -1,47 +1,13 @@
 // The POSIX shell scripts that run on a server. They contain no secrets, because the server's process list shows them.
 
+import { APT, quote } from '../../shared/maintenance/shell.ts';
+
 export const SOCKET = '/run/shoal/shoal.sock';
 /** Holds the uploaded files until the installation has succeeded. */
 export const WORK_DIRECTORY = '/var/cache/shoal-setup';
 
-/** Returns `text` as one word of a shell command. */
-export function quote(text: string): string {
-  return `'${text.replaceAll("'", `'\\''`)}'`;
-}
-
 /** `-q` ignores the user's .curlrc. */
 export const CURL = `curl -q -sS --noproxy '*' --unix-socket ${SOCKET}`;
-
-/**
- * Defines `patiently COMMAND...`, which waits up to 20 minutes until apt and dpkg are idle, and then runs the command.
- * apt's own lock timeout does not cover `apt-get update` or dpkg. Another process can take a lock first, so the command
- * has three attempts.
- */
-const APT = String.raw`
-export DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1
-lock_holder() { lslocks -rn -o COMMAND,PATH | awk '$2 ~ /^\/var\/(lib\/(dpkg|apt\/lists)|cache\/apt\/archives)\/lock/ {print $1; exit}'; }
-patiently() {
-  for attempt in 1 2 3; do
-    waited=0
-    while holder=$(lock_holder); [ -n "$holder" ]; do
-      [ $waited -lt 1200 ] || { echo "$holder has held the lock of the package manager for 20 minutes"; return 1; }
-      [ $((waited % 30)) != 0 ] || echo "waiting for $holder to release the lock of the package manager"
-      waited=$((waited + 1))
-      sleep 1
-    done
-    if "$@"; then return; fi
-  done
-  return 1
-}
-# An interrupted dpkg blocks apt. Packages with missing dependencies stay unconfigured until apt installs those.
-patiently dpkg --force-confdef --force-confold --configure -a || true
-# An unreachable repository matters only if the installation needs it.
-patiently apt-get -q update || true
-# The recommendations of wireguard-tools can include another kernel.
-apt_install() {
-  patiently apt-get -qy --no-remove --no-install-recommends --fix-broken -o Dpkg::Options::=--force-confdef -o Dpkg::Options::=--force-confold install "$@"
-}
-`;
 
 /** Installs a package file. apt never removes another package for it, such as Docker's. */
 export function installScript(path: string): string {

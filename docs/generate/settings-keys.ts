@@ -32,6 +32,9 @@ export const FLAG_DETAILS: Readonly<Partial<Record<(typeof FLAGS)[number][0], Fl
     note: "Read DRBD's warning in [Files instead of LVM](../guides/replicated-volumes.md#files-instead-of-lvm) first.",
   },
   'volume-watchdog-device': { note: 'See [The watchdog](cluster-volumes.md#the-watchdog).' },
+  maintenance: {
+    note: 'See [Upgrades](../guides/upgrade.md) and [Reboots](../guides/reboots.md).',
+  },
   'host-program': { note: 'See [Node autoscaling](../guides/node-autoscaling.md).' },
   'dashboard-addr': { note: 'See [The dashboard](../guides/dashboard.md).' },
   'ip-forward': {

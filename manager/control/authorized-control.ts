@@ -31,6 +31,10 @@ import type {
   ChangeVolumeLocationResponse,
 } from '../../shared/gen/shoal/v1/locations.ts';
 import type { LogSubscription } from '../../shared/gen/shoal/v1/logs.ts';
+import type {
+  ChangeMaintenanceRequest,
+  ChangeMaintenanceResponse,
+} from '../../shared/gen/shoal/v1/maintenance.ts';
 import type { StoreObject } from '../../shared/gen/shoal/v1/objects.ts';
 import { RouteCertificate, VolumeLocation } from '../../shared/gen/shoal/v1/objects.ts';
 import type {
@@ -178,6 +182,17 @@ export class AuthorizedControl {
     return this.#change('update', undefined, signal, authorize, () =>
       this.#deps.control.updateCluster(request, signal),
     );
+  }
+
+  changeMaintenance(
+    request: ChangeMaintenanceRequest,
+    signal?: AbortSignal,
+  ): Promise<ChangeMaintenanceResponse> {
+    const authorize = () => checkPermission(this.#caller, 'change', nameless('cluster'));
+    const carryOut = () => this.#deps.control.changeMaintenance(request, signal);
+    const { action, spec, window } = request;
+    const command = [action, spec?.kind, spec?.version, window?.times].filter(Boolean).join(' ');
+    return this.#change('maintenance', undefined, signal, authorize, carryOut, command);
   }
 
   changeRecovery(

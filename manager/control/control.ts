@@ -34,6 +34,10 @@ import type {
   ListVolumeLocationsRequest,
   ListVolumeLocationsResponse,
 } from '../../shared/gen/shoal/v1/locations.ts';
+import type {
+  ChangeMaintenanceRequest,
+  ChangeMaintenanceResponse,
+} from '../../shared/gen/shoal/v1/maintenance.ts';
 import type { Service, StoreObject } from '../../shared/gen/shoal/v1/objects.ts';
 import type {
   ChangeRecoveryRequest,
@@ -49,6 +53,7 @@ import type { Change, ChangeBatch, Tables, WatchOptions } from '../store/types.t
 import { changeRecovery } from './backups/recovery.ts';
 import type { Rehearsal } from './check-changes.ts';
 import { clusterInfo, updateCluster } from './cluster/cluster.ts';
+import { changeMaintenance } from './cluster/maintenance.ts';
 import type { ControlDeps } from './deps.ts';
 import { createFile, removeFile, updateFile } from './files.ts';
 import { listCertificates, renewCertificate } from './ingress/certificates.ts';
@@ -451,6 +456,14 @@ export class Control {
   ): Promise<ChangeVolumeLocationResponse> {
     await this.#barrier(false, signal);
     return { locations: await changeVolumeLocation(this.#deps, request, signal) };
+  }
+
+  async changeMaintenance(
+    request: ChangeMaintenanceRequest,
+    signal?: AbortSignal,
+  ): Promise<ChangeMaintenanceResponse> {
+    await this.#barrier(false, signal);
+    return changeMaintenance(this.#deps, request, signal);
   }
 
   async changeRecovery(

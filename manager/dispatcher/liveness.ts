@@ -7,6 +7,7 @@ import {
   type NodeStatus,
 } from '../../shared/gen/shoal/v1/objects.ts';
 import type { LivenessDigest, NodeSession } from '../../shared/gen/shoal/v1/peer.ts';
+import { allowedSilenceMs } from '../../shared/maintenance/plan.ts';
 import { sameValue } from '../../shared/model/equal.ts';
 import { DEFAULT_HEARTBEAT_MS, MISSED_HEARTBEATS, type SessionTiming } from '../model/heartbeat.ts';
 import type { ReadView } from '../store/types.ts';
@@ -57,6 +58,7 @@ const SLOW_LINK_TTL_MS = 10_000;
 const RECHECK_MS = 250;
 /** During a mass failure, at most 1/SLICE of the nodes are marked as down per heartbeat period. */
 const SLICE = 10;
+const SILENT_HOST = { hostResponds: false, maintenanceMs: 0 };
 
 /**
  * Collects the managers' digests on the leader, and decides which nodes are up. A node is down when it sends a goodbye or
@@ -159,7 +161,8 @@ export class Liveness {
     const changes: NodeChange[] = [];
     let lost: NodeChange[] = [];
     for (const { node, seen, isUp } of nodes) {
-      const { atMs, rule, timeoutAtMs } = nodeDeadline(seen, answers(node.id), cluster, nowMs);
+      const host = { hostResponds: answers(node.id), maintenanceMs: allowedSilenceMs(node) };
+      const { atMs, rule, timeoutAtMs } = nodeDeadline(seen, host, cluster, nowMs);
       const change = evaluateNode(node, seen, { timeoutAtMs, periodMs, nowMs });
       if (change !== undefined) changes.push(change);
       if (timeoutAtMs > nowMs) {
@@ -194,7 +197,7 @@ export class Liveness {
       const node = view.get('node', nodeId);
       if (node === undefined) continue;
       const seen = this.#seen(nodeId, nowMs);
-      const { timeoutAtMs } = nodeDeadline(seen, false, this.#cluster, nowMs);
+      const { timeoutAtMs } = nodeDeadline(seen, SILENT_HOST, this.#cluster, nowMs);
       const change = evaluateNode(node, seen, { timeoutAtMs, periodMs: this.#periodMs, nowMs });
       if (change !== undefined) changes.push(change);
       if (timeoutAtMs > nowMs || !isDown(node)) {

@@ -17,6 +17,7 @@ export type DeadlineRule =
   | 'overload'
   | 'host-responds'
   | 'mass-failure'
+  | 'maintenance'
   | 'last-node';
 
 /** The last report of a node's session in a manager's digest. */
@@ -39,6 +40,13 @@ export type NodeEvidence = {
   /** The last report of a slow round trip. It outlasts the session, because a new one reports none at first. */
   slowLink: { roundTripMs: number; atMs: number } | undefined;
 };
+
+export type HostConditions = Readonly<{
+  /** True if another process on the node's host responds, which shows that its containers are running. */
+  hostResponds: boolean;
+  /** How long the node can be silent because a maintenance plan restarts it, or 0. */
+  maintenanceMs: number;
+}>;
 
 export type ClusterConditions = SessionTiming &
   Readonly<{
@@ -79,11 +87,10 @@ const MAX_OVERLOAD_MS = 300_000;
 
 /**
  * Returns the time at which a silent node is marked as down, and the rule that set it. A rule can only add time.
- * `hostResponds` is true if another process on the node's host responds, which shows that its containers are running.
  */
 export function nodeDeadline(
   { restartedAtMs, heard, rhythm, slowLink }: Readonly<NodeEvidence>,
-  hostResponds: boolean,
+  { hostResponds, maintenanceMs }: HostConditions,
   cluster: ClusterConditions,
   nowMs: number,
 ): Deadline {
@@ -132,6 +139,7 @@ export function nodeDeadline(
   const timeoutAtMs = atMs;
   if (hostResponds) extend('host-responds', timeoutAtMs + normalMs);
   if (cluster.isMassFailure) extend('mass-failure', timeoutAtMs + normalMs);
+  extend('maintenance', fromMs + maintenanceMs);
   // No other node could take the tasks, and on a slow host the agent can need longer to start than the timeout.
   if (hostResponds && cluster.upCount === 1) extend('last-node', Number.POSITIVE_INFINITY);
   return { atMs, rule, timeoutAtMs };

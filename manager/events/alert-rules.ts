@@ -33,6 +33,8 @@ export type AlertKind =
   | 'certificate-failed'
   | 'certificate-expiring'
   | 'quorum-at-risk'
+  | 'upgrade-stopped'
+  | 'reboot-stopped'
   | 'backup-suspended'
   | 'backup-shrunk'
   | 'backup-unreadable'
@@ -229,6 +231,12 @@ export function volumeBackupFailed(cluster: Cluster | undefined): Finding {
   if (cluster?.spec?.backupSchedule?.volumes === undefined || error === '') return {};
   if (volumes === undefined) return { message: error };
   return volumes.failed > 0 ? { message: volumes.errors.join('; ') } : {};
+}
+
+/** Detects a maintenance plan that a failure has stopped. The alert ends when the plan is resumed or cancelled. */
+export function planStopped(cluster: Cluster | undefined, kind: 'upgrade' | 'reboot'): Finding {
+  const plan = cluster?.maintenance?.plan;
+  return plan?.state === 'stopped' && plan.spec?.kind === kind ? { message: plan.message } : {};
 }
 
 export function backupSuspended(cluster: Cluster | undefined): Finding {

@@ -20,6 +20,7 @@ import {
   type Finding,
   nodeDown,
   pendingTasks,
+  planStopped,
   quorumAtRisk,
   unreadableMetric,
 } from './alert-rules.ts';
@@ -113,7 +114,7 @@ class Alerts implements LoopBody {
     const nowMs = clock.now();
     for (const [id, recheckAtMs] of this.#recheckAtMs)
       if (recheckAtMs <= nowMs) this.#services.add(id);
-    const actions = [...this.#ofCertificates(nowMs), ...this.#ofBackups()];
+    const actions = [...this.#ofCertificates(nowMs), ...this.#ofCluster()];
     for (const id of this.#services) actions.push(...this.#ofService(id, nowMs, this.#pendingMs));
     for (const id of this.#nodes) {
       const node = store.get('node', id);
@@ -188,10 +189,12 @@ class Alerts implements LoopBody {
     return actions;
   }
 
-  #ofBackups(): StoreAction[] {
+  #ofCluster(): StoreAction[] {
     const cluster = this.#deps.store.cluster();
     const subject = { id: cluster?.id ?? '', name: cluster?.spec?.name ?? '' };
     return [
+      ...this.#change('upgrade-stopped', subject, planStopped(cluster, 'upgrade')),
+      ...this.#change('reboot-stopped', subject, planStopped(cluster, 'reboot')),
       ...this.#change('backup-suspended', subject, backupSuspended(cluster)),
       ...this.#change('backup-shrunk', subject, backupShrunk(cluster)),
       ...this.#change('backup-unreadable', subject, backupUnreadable(cluster)),

@@ -21,6 +21,7 @@ import { runVolumeAlerts } from '../events/volume-alerts.ts';
 import { runHostPool } from '../host-pool/runner.ts';
 import { openVolumeCopier } from '../local-volumes/io/volume-copier.ts';
 import { runLocalVolumes } from '../local-volumes/runner.ts';
+import { runMaintenance } from '../maintenance/runner.ts';
 import { runMesh } from '../mesh/runner.ts';
 import type { LeaderDeps } from '../model/loop.ts';
 import { runCron } from '../orchestrator/cron-runner.ts';
@@ -69,6 +70,7 @@ export function openLeader({ start, log }: ManagerContext) {
     { name: 'config-collector', run: (signal) => runConfigCollector(deps, signal) },
     { name: 'local-volumes', run: (signal) => runLocalVolumes({ ...deps, copier }, signal) },
     { name: 'rebalancer', run: (signal) => runRebalancer(deps, signal) },
+    { name: 'maintenance', run: (signal) => runMaintenance({ ...deps, consensus }, signal) },
     { name: 'host-pool', run: (signal) => runHostPool({ ...deps, program, rootDigest }, signal) },
     {
       name: 'events',

@@ -4,6 +4,7 @@ import type {
   SessionUpdate,
 } from '../../shared/gen/shoal/v1/dispatcher.ts';
 import { ImagePolicy, Node } from '../../shared/gen/shoal/v1/objects.ts';
+import { isOpen } from '../../shared/maintenance/plan.ts';
 import { sameValue } from '../../shared/model/equal.ts';
 import type { ChangeBatch, ReadView } from '../store/types.ts';
 import { sessionTiming } from './heartbeat.ts';
@@ -25,6 +26,7 @@ export type AgentClusterInfo = Readonly<{
   hasClusterVolumes: boolean;
   drill: boolean | undefined;
   unreachableNodeIds: readonly string[];
+  isUpgrading: true | undefined;
 }>;
 
 /** Limits the size of a session update. */
@@ -43,6 +45,7 @@ export function agentClusterInfo(view: ReadView): AgentClusterInfo {
   const managers = raftManagers(view);
   const cluster = view.cluster();
   const root = cluster?.rootCa;
+  const plan = cluster?.maintenance?.plan;
   return {
     managers: managers.map(({ id, managerStatus }) => ({
       nodeId: id,
@@ -60,6 +63,7 @@ export function agentClusterInfo(view: ReadView): AgentClusterInfo {
     hostUsers: hostUsersOf(view),
     hasClusterVolumes: view.count('volume') > 0,
     drill: cluster?.spec?.drill,
+    isUpgrading: (isOpen(plan) && plan?.spec?.kind === 'upgrade') || undefined,
     unreachableNodeIds: outwardOnlyNodes(view)
       .filter(isUnreachable)
       .map(({ id }) => id)
@@ -110,9 +114,15 @@ export function affectsAgentClusterInfo(batch: ChangeBatch): boolean {
  * Builds the session update for a node. It includes the node's spec, but not the data that the agent reported itself.
  */
 export function updateFor(node: Node, facts: AgentClusterInfo): SessionUpdate {
-  const { id, meta, spec, certificateRole } = node;
+  const { id, meta, spec, certificateRole, maintenance } = node;
   return {
-    node: Node.fromPartial({ id, ...(meta && { meta }), ...(spec && { spec }), certificateRole }),
+    node: Node.fromPartial({
+      id,
+      ...(meta && { meta }),
+      ...(spec && { spec }),
+      ...(maintenance && { maintenance }),
+      certificateRole,
+    }),
     managers: [...facts.managers],
     rootCaPem: facts.rootCaPem,
     signingRootPem: facts.signingRootPem,
@@ -125,6 +135,7 @@ export function updateFor(node: Node, facts: AgentClusterInfo): SessionUpdate {
     hostUsers: facts.hostUsers,
     hasClusterVolumes: facts.hasClusterVolumes,
     drill: facts.drill,
+    isUpgrading: facts.isUpgrading,
     unreachableNodeIds: [...facts.unreachableNodeIds],
   };
 }
@@ -137,6 +148,7 @@ export function sameForAgent(before: Node | undefined, after: Node): boolean {
   return (
     before !== undefined &&
     before.certificateRole === after.certificateRole &&
-    sameValue(before.spec, after.spec)
+    sameValue(before.spec, after.spec) &&
+    sameValue(before.maintenance, after.maintenance)
   );
 }

@@ -1,4 +1,5 @@
 import type { StoreAction } from '../../shared/gen/shoal/v1/store.ts';
+import { isOpen } from '../../shared/maintenance/plan.ts';
 import { blockingNode, supports, unsupportedMessage } from '../../shared/version-gates/support.ts';
 import { type Feature, type Subjects, VERSION_GATES } from '../../shared/version-gates/table.ts';
 import { changedFeatures, usedFeatures } from '../../shared/version-gates/usage.ts';
@@ -57,5 +58,7 @@ function* featuresInUse(view: ReadView): Generator<Feature, void, void> {
   if (view.count('location') > 0) yield 'volume-copies';
   if (view.count('release') > 0) yield 'stack-releases';
   if (view.cluster()?.recovery?.isFinished === false) yield 'recovery';
+  const { plan, window } = view.cluster()?.maintenance ?? {};
+  if (window !== undefined || isOpen(plan)) yield 'maintenance';
   yield* usedFeatures('cluster', view.cluster()?.spec);
 }

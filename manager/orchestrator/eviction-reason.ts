@@ -1,11 +1,21 @@
 import { NodeAvailability, type Service, type Task } from '../../shared/gen/shoal/v1/objects.ts';
+import { stopsAllTasks } from '../../shared/maintenance/plan.ts';
+import { rebootEffect } from '../model/reboot.ts';
 import { isDirty, nodeOf, type ServiceContext } from './context.ts';
+import { isOnNode } from './draft.ts';
 import { isDown, isDrained, meets } from './nodes.ts';
 import { leavesUnreachableNode } from './outward-only.ts';
 import { awaitsFailover, isNeededPlugin, localTie, losesVolume } from './volumes.ts';
 
 /** The reason why a task cannot stay on its node. */
-export type EvictionReason = 'gone' | 'down' | 'drained' | 'constraint' | 'volume' | 'unreachable';
+export type EvictionReason =
+  | 'gone'
+  | 'down'
+  | 'drained'
+  | 'constraint'
+  | 'volume'
+  | 'unreachable'
+  | 'reboot';
 
 /**
  * Returns why a task must leave its node, if it must. An up-to-date task is checked against the service's current
@@ -20,6 +30,11 @@ export function evictionReasonOf(
   const node = nodeOf(context, task);
   if (node === undefined) return 'gone';
   if (losesVolume(context.cluster, task)) return 'volume';
+  if (rebootEffect(context.cluster.locations, node, service, task) === 'restart') {
+    // The replacement waits for the node, even if the node is marked as down.
+    if (!isOnNode(task)) return undefined;
+    if (stopsAllTasks(node)) return 'reboot';
+  }
   if (isDown(node)) return awaitsFailover(context.cluster, task) ? undefined : 'down';
   const tie = localTie(context.cluster, service, task);
   if (tie?.kind === 'leave') return 'volume';

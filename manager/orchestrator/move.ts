@@ -2,6 +2,7 @@ import { adjustDeadline } from '../../shared/clock-steps.ts';
 import { type Service, type Task, TaskState } from '../../shared/gen/shoal/v1/objects.ts';
 import { isTerminal } from '../../shared/model/service/task-state.ts';
 import { MOVE_TIMEOUT_MS, VOLUME_HOLD_MS } from '../model/move-timeouts.ts';
+import { rebootEffect } from '../model/reboot.ts';
 import type { ClusterContext, ServiceContext } from './context.ts';
 import { type Entry, isRunning, observed, type ServiceDraft, type Slot } from './draft.ts';
 import { isDown, isDrained } from './nodes.ts';
@@ -19,7 +20,7 @@ const UP_TIMEOUT_MS = 60_000;
 
 /**
  * Returns a predicate for tasks that should move gracefully, because their node is being drained and its deadline has
- * not passed, or because a move was requested. Only tasks of replicated services can move.
+ * not passed, because their node is about to reboot, or because a move was requested. Only tasks of replicated services can move.
  */
 export function leavingCheck(service: Service, cluster: ClusterContext): (task: Task) => boolean {
   const mode = service.spec?.mode?.$case ?? 'replicated';
@@ -29,7 +30,9 @@ export function leavingCheck(service: Service, cluster: ClusterContext): (task: 
     if (task.nodeId === '') return false;
     const node = cluster.node(task.nodeId);
     if (node === undefined || isDown(node)) return false;
-    if (!isDrained(node) && !requested.has(task.id)) return false;
+    const effect = rebootEffect(cluster.locations, node, service, task);
+    if (effect === 'restart') return false;
+    if (!isDrained(node) && !requested.has(task.id) && effect !== 'move') return false;
     if (localTie(cluster, service, task) !== undefined) return false;
     if (losesVolume(cluster, task) || isNeededPlugin(cluster, service, node.id)) return false;
     return !isDrained(node) || drainUntilMs(task, cluster) > cluster.nowMs;
@@ -63,7 +66,11 @@ export function moveTasks(draft: ServiceDraft, service: Service, context: Servic
   const serves = (slot: Slot) => Number(slot.wanted.some(isServing));
   for (const slot of slots.sort((a, b) => serves(a) - serves(b) || a.number - b.number)) {
     const old = slot.wanted.filter(({ task }) => leaving(task));
-    for (const { task } of old) draft.wakeAt(untilMsOf(task, service, cluster));
+    for (const { task } of old) {
+      // A move for a reboot has no deadline. The maintenance plan ends it.
+      const untilMs = untilMsOf(task, service, cluster);
+      if (untilMs > nowMs) draft.wakeAt(untilMs);
+    }
     // Skip a slot that has a replacement. `finishSlot` stops the old task when the new one is ready.
     if (slot.wanted.some((entry) => !old.includes(entry) && !isTerminal(observed(entry)))) continue;
     const isUp = old.some(isServing);

@@ -1,4 +1,5 @@
 import { type Node, NodeAvailability, NodeState } from '../../shared/gen/shoal/v1/objects.ts';
+import { isCordoned } from '../../shared/maintenance/plan.ts';
 import { meetsConstraints, parseConstraints } from '../../shared/model/service/constraint.ts';
 
 export function isDown(node: Node): boolean {
@@ -12,7 +13,9 @@ export function isDrained(node: Node): boolean {
 /** Reports whether a global service can start a task on the node. */
 export function takesNewTasks(node: Node): boolean {
   return (
-    node.status?.state === NodeState.READY && node.spec?.availability === NodeAvailability.ACTIVE
+    node.status?.state === NodeState.READY &&
+    node.spec?.availability === NodeAvailability.ACTIVE &&
+    !isCordoned(node)
   );
 }
 

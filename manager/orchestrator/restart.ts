@@ -1,7 +1,8 @@
 import { type Service, type Task, TaskState } from '../../shared/gen/shoal/v1/objects.ts';
 import { isTerminal, isWanted } from '../../shared/model/service/task-state.ts';
 import { isUnderAnalysis } from '../model/canary.ts';
-import { isDirty, type ServiceContext } from './context.ts';
+import { rebootEffect } from '../model/reboot.ts';
+import { isDirty, nodeOf, type ServiceContext } from './context.ts';
 import { type Entry, observed, type ServiceDraft, type Slot, stateOf } from './draft.ts';
 import { type EvictionReason, evictionReasonOf } from './eviction-reason.ts';
 import { UNREACHABLE_REASON } from './outward-only.ts';
@@ -114,6 +115,7 @@ export function moveAway(
   const tie = evictionReason === 'volume' ? localTie(cluster, service, task) : undefined;
   if (tie?.kind === 'leave') entry.task = { ...task, stopReason: tie.reason };
   if (evictionReason === 'unreachable') entry.task = { ...task, stopReason: UNREACHABLE_REASON };
+  if (evictionReason === 'reboot') entry.task = { ...task, stopReason: 'its node reboots' };
   // A job must complete, so its restart policy applies only to failed tasks and not to tasks that lost their node.
   const isNeverRestarted =
     restartPolicyOf(task).condition === 'none' && task.jobIteration === undefined;
@@ -135,12 +137,15 @@ function replace(
 ): void {
   const { cluster } = context;
   draft.setDesiredState(entry, TaskState.SHUTDOWN);
-  const isLater = startNotBeforeMs > 0 || mustStopFirst(slot, context);
+  const node = nodeOf(context, entry.task);
+  const staysOnNode = rebootEffect(cluster.locations, node, service, entry.task) === 'restart';
+  const isLater = startNotBeforeMs > 0 || staysOnNode || mustStopFirst(slot, context);
   const desiredState = isLater ? TaskState.READY : TaskState.RUNNING;
   if (startNotBeforeMs > 0) draft.wakeAt(startNotBeforeMs);
   // While an update is paused, restart the task with its current spec so that the update does not spread.
   const like = isPaused(service) ? { like: entry.task } : {};
-  draft.create(slot, newTask(cluster, service, { slot, desiredState, startNotBeforeMs, ...like }));
+  const next = newTask(cluster, service, { slot, desiredState, startNotBeforeMs, ...like });
+  draft.create(slot, staysOnNode ? { ...next, nodeId: entry.task.nodeId } : next);
 }
 
 export function isPaused(service: Service): boolean {

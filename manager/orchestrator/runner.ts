@@ -369,6 +369,7 @@ function changedAtMs(node: Node): number {
 function affectsTasks(before: Node, after: Node): boolean {
   return (
     before.spec !== after.spec ||
+    before.maintenance?.phase !== after.maintenance?.phase ||
     before.status?.state !== after.status?.state ||
     before.status?.address !== after.status?.address ||
     !sameValue(before.description, after.description) ||

@@ -1,5 +1,7 @@
 import { type Node, type Service, TaskState } from '../../shared/gen/shoal/v1/objects.ts';
 import { POOL_HOST_LABEL } from '../../shared/labels/names.ts';
+import { stopsAllTasks } from '../../shared/maintenance/plan.ts';
+import { isJob } from '../../shared/model/jobs/jobs.ts';
 import { replicasOf } from '../../shared/model/service/replicas.ts';
 import { type ClusterContext, isDirty, type ServiceContext } from './context.ts';
 import { isRunning, type ServiceDraft, type Slot, stateOf } from './draft.ts';
@@ -122,7 +124,8 @@ export function nodesFor(service: Service, { cluster }: ServiceContext): Node[] 
 }
 
 function canKeep(service: Service, node: Node, cluster: ClusterContext): boolean {
-  if (isDrained(node) && !isNeededPlugin(cluster, service, node.id)) return false;
+  const isEmptied = isDrained(node) || (stopsAllTasks(node) && !isJob(service.spec));
+  if (isEmptied && !isNeededPlugin(cluster, service, node.id)) return false;
   return meets(service.spec?.task?.placement?.constraints ?? [], node);
 }
 

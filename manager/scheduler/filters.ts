@@ -5,6 +5,7 @@ import {
   type Platform,
   type Task,
 } from '../../shared/gen/shoal/v1/objects.ts';
+import { isCordoned } from '../../shared/maintenance/plan.ts';
 import {
   type Constraint,
   meetsConstraint,
@@ -108,10 +109,13 @@ const readyFilter: Filter = {
   isStatic: true,
   changes: false,
   passes: ({ node }) =>
-    node.status?.state === NodeState.READY && node.spec?.availability === NodeAvailability.ACTIVE,
+    node.status?.state === NodeState.READY &&
+    node.spec?.availability === NodeAvailability.ACTIVE &&
+    !isCordoned(node),
   explain: (count) => `${nodes(count)} not available for new tasks`,
   detail: ({ node }) => {
     if (node.status?.state !== NodeState.READY) return 'not ready';
+    if (isCordoned(node)) return 'being rebooted';
     return node.spec?.availability === NodeAvailability.DRAIN ? 'drained' : 'paused';
   },
 };

@@ -154,6 +154,7 @@ export class Mirror implements ClusterView {
     if (change.action === 'remove' || previous === undefined) return true;
     return (
       previous.spec !== object.spec ||
+      previous.maintenance?.phase !== object.maintenance?.phase ||
       !sameValue(previous.description, object.description) ||
       previous.status?.state !== object.status?.state ||
       previous.certificateRole !== object.certificateRole

@@ -7,6 +7,7 @@ import type { Random } from '../../shared/random.ts';
 import { drillActions } from '../control/backups/drill.ts';
 import { restoredObjects } from '../control/backups/restored.ts';
 import { bootstrapObjects } from '../control/cluster/bootstrap.ts';
+import { abandonActions } from '../maintenance/actions.ts';
 import type { ConsensusStart } from '../raft/io/start.ts';
 import { beginRecovery } from '../recovery/begin.ts';
 import type { Store } from '../store/store.ts';
@@ -50,11 +51,13 @@ export function restoreCluster(
     ...restoredObjects(store, start, raftId, hostname),
     ...distrustActions(store, deps.clock.now()),
   ]);
+  const abandoned = abandonActions(store);
+  if (abandoned.length > 0) apply(deps, 'cancel the maintenance plan', store.index + 1, abandoned);
   if (drill)
     apply(
       deps,
       'isolate the drill',
-      index + 2,
+      store.index + 1,
       drillActions(store, start.nodeId, drill.rootKeyPem),
     );
   if (recovery) {

@@ -1,6 +1,7 @@
 import type { Volume, VolumeClaim } from '../../shared/gen/shoal/v1/objects.ts';
 import { NodeAvailability } from '../../shared/gen/shoal/v1/objects.ts';
 import { ClaimState } from '../../shared/gen/shoal/v1/storage.ts';
+import { isCordoned } from '../../shared/maintenance/plan.ts';
 import { isWanted } from '../../shared/model/service/task-state.ts';
 import { fenceDelayMs } from '../../shared/model/volume/lease.ts';
 import {
@@ -84,6 +85,7 @@ function releaseOf(
     !isUnverified(claim) &&
     !isLost(node) &&
     node?.spec?.availability === NodeAvailability.ACTIVE &&
+    !isCordoned(node) &&
     (volume.spec?.availability || 'active') === 'active' &&
     [volume.spec?.name ?? '', `group:${volume.spec?.group}`].some(
       (source) => view.countByKey('service', 'volume', source) > 0,

@@ -209,6 +209,14 @@ const TABLE = {
     detect: {},
     requiredInLog: true,
   },
+  maintenance: {
+    title: 'cluster upgrades and coordinated reboots',
+    usage: '`shoal cluster upgrade` or `shoal cluster reboot`. A plan skips older workers.',
+    since: '0.3.0',
+    // An older leader would drop the plan, and replace the tasks of a node that reboots.
+    detect: {},
+    requiredInLog: true,
+  },
   'secret-drivers': {
     title: 'secret drivers',
     usage: '`docker secret create --driver`',

@@ -34,6 +34,7 @@ import type {
   ObjectOf,
 } from '../../agent/api/engine/types.ts';
 import type { Reply } from '../../agent/api/http/http.ts';
+import { maintenanceRoutes } from '../../agent/api/maintenance/routes.ts';
 import { recommendationRoutes, usageRoutes } from '../../agent/api/recommend/routes.ts';
 import { handoverRoutes, nodeHandoverRoutes } from '../../agent/api/recovery/handover-routes.ts';
 import { recoveryRoutes } from '../../agent/api/recovery/recovery-routes.ts';
@@ -66,6 +67,7 @@ import { LocalVolumes } from '../../agent/containers/volume/io/local-volumes.ts'
 import { kernelMounter } from '../../agent/containers/volume/io/mounter.ts';
 import { VolumeUsage } from '../../agent/containers/volume/io/volume-usage.ts';
 import { FileTool } from '../../agent/host/file-tool/io/file-tool.ts';
+import { PackageStore } from '../../agent/host/packages/io/package-store.ts';
 import type { FoundImage } from '../../agent/image/found-image.ts';
 import { ImageTrust } from '../../agent/image/trust/image-trust.ts';
 import { plainHostWarnings, type TcpHost } from '../../agent/settings/tcp-host.ts';
@@ -462,6 +464,11 @@ export class EngineHost {
       ...volumeRestoreRoutes({ ...deps, ...relay, ...ownArchives }),
       ...bindSourceRoutes({ ...relay, ...deps, probe: probe('own') }),
       ...recoveryRoutes(deps),
+      ...maintenanceRoutes({
+        ...relay,
+        access,
+        packages: new PackageStore(join(folder, 'upgrade')),
+      }),
       ...handoverRoutes({ ...relay, ...deps }),
       ...blobRoutes({
         access,
@@ -693,6 +700,7 @@ export class EngineHost {
       nodeLoads: async () => ({ [this.self.id]: { cpu: 0.25, memory: 0.5 } }),
       certificates: () => control.certificates(),
       listVolumeLocations: (request) => this.control.listVolumeLocations(request),
+      changeMaintenance: (request) => control.changeMaintenance(request),
       changeRecovery: (request) => control.changeRecovery(request),
       changeVolumeLocation: (request) => control.changeVolumeLocation(request),
       renewCertificate: (host) => control.renewCertificate(host),

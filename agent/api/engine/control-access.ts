@@ -142,6 +142,7 @@ function withRpcErrors(client: ControlClient, by: Reads | undefined): ControlCli
       client.readAcmeDirectory(settings, signal).catch(raise),
     listVolumeLocations: (request, signal) =>
       client.listVolumeLocations(request, signal).catch(raise),
+    changeMaintenance: (request, signal) => client.changeMaintenance(request, signal).catch(raise),
     changeRecovery: (request, signal) => client.changeRecovery(request, signal).catch(raise),
     changeVolumeLocation: (request, signal) =>
       client.changeVolumeLocation(request, signal).catch(raise),

@@ -31,6 +31,7 @@ export const UNRESTRICTED_ROUTES: ReadonlySet<string> = new Set([
   'POST /cluster/hosts',
   'GET /cluster/alert-sinks',
   'POST /cluster/alert-sinks/{name}/test',
+  'GET /cluster/maintenance',
   'GET /cluster/ingress',
   'POST /cluster/ingress',
   'GET /cluster/ingress/acme',

@@ -40,6 +40,10 @@ import type {
 } from '../../../shared/gen/shoal/v1/locations.ts';
 import type { LogMessage, LogSubscription } from '../../../shared/gen/shoal/v1/logs.ts';
 import type {
+  ChangeMaintenanceRequest,
+  ChangeMaintenanceResponse,
+} from '../../../shared/gen/shoal/v1/maintenance.ts';
+import type {
   ClusterSpec,
   GenericResource,
   Network,
@@ -242,6 +246,10 @@ export interface ControlClient {
     request: ChangeRecoveryRequest,
     signal?: AbortSignal,
   ): Promise<ChangeRecoveryResponse>;
+  changeMaintenance(
+    request: ChangeMaintenanceRequest,
+    signal?: AbortSignal,
+  ): Promise<ChangeMaintenanceResponse>;
   changeVolumeLocation(
     request: ChangeVolumeLocationRequest,
     signal?: AbortSignal,

@@ -15,6 +15,7 @@ import type { Log } from '../../../shared/log.ts';
 import type { IdentityHolder, IdentitySource, TlsIdentity } from '../../../shared/pki/identity.ts';
 import type { ClusterLinks } from '../../network/guests/cluster-links.ts';
 import type { DataPlane } from '../../network/model/types.ts';
+import type { MaintenanceFollower } from '../maintenance/follower.ts';
 import type { ProxyController } from '../proxy/controller.ts';
 import type { ManagerDirectory } from '../session/managers.ts';
 import type { Session, SessionHandler } from '../session/types.ts';
@@ -75,6 +76,7 @@ export type ClusterMemberDeps = Readonly<{
     ServiceImageKeeper,
     'receive' | 'seen' | 'disconnected' | 'run' | 'releaseAll'
   >;
+  maintenance: Pick<MaintenanceFollower, 'update' | 'close'>;
   clusterVolumeNames: Member['clusterVolumeNames'];
   publishLogs(change: LogSubscriptionChange): void;
   /** Reports changes of this host's volume drivers, routes, disk pressure and listening ports to the managers, until the signal aborts. */
@@ -342,6 +344,7 @@ export class ClusterMember implements Member {
     await loadReporter.close();
     await this.#deps.images.close();
     await session.close();
+    this.#deps.maintenance.close();
     await this.#deps.proxy.remove();
     await removeTasksAndVolumes(tasks, this.#deps.volumes, this.#deps.clock);
     await this.#deps.serviceImages.releaseAll();
@@ -359,6 +362,7 @@ export class ClusterMember implements Member {
     await loadReporter.close();
     await this.#deps.images.close();
     await session.close();
+    this.#deps.maintenance.close();
     await this.#deps.proxy.close();
     await this.#deps.volumes.close();
     this.#deps.guests.leave(false);
@@ -417,6 +421,7 @@ export class ClusterMember implements Member {
     const { tasks, certificates, log } = this.#deps;
     this.#roles.update(update);
     certificates.update(update);
+    this.#deps.maintenance.update(update);
     tasks.setDataPathPort(update.dataPathPort);
     if (update.drill) tasks.blockEgress();
     const { imagePolicy, hostUsers, unreachableNodeIds } = update;

@@ -9,7 +9,10 @@ const TIMEOUT_MS = 3600_000;
  * Requests an immediate backup to the target of the backup schedule and waits for it. Rejects with the reason if the
  * backup fails.
  */
-export async function runBackup(engine: Engine, path: string): Promise<BackupJson> {
+export async function runBackup(
+  engine: Pick<Engine, 'get' | 'post'>,
+  path: string,
+): Promise<BackupJson> {
   const { Requests } = await engine.post<{ Requests: number }>(`${path}/run`);
   const endMs = performance.now() + TIMEOUT_MS;
   for (;;) {

@@ -2,6 +2,7 @@ import { execFile } from 'node:child_process';
 import { lookup } from 'node:dns/promises';
 import { promisify } from 'node:util';
 import { messageOf } from '../../../shared/errors.ts';
+import { quote } from '../../../shared/maintenance/shell.ts';
 import type { Address } from '../../../shared/net/address.ts';
 import { printable } from '../../../shared/text/text.ts';
 import { EngineError } from '../../engine/io/engine.ts';
@@ -9,7 +10,7 @@ import { type SshTarget, sshAddress, sshArguments } from '../../engine/io/ssh.ts
 import { printNote } from '../../output/io/output.ts';
 import { advertiseAddress, type Dialed } from '../address.ts';
 import { type Facts, factsScript, parseFacts } from '../facts.ts';
-import { CURL, quote, uploadScript, WORK_DIRECTORY } from '../scripts.ts';
+import { CURL, uploadScript, WORK_DIRECTORY } from '../scripts.ts';
 import { sha256 } from './package-files.ts';
 import { Shell } from './shell.ts';
 

@@ -1,7 +1,7 @@
 import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { createInterface } from 'node:readline';
-import { quote } from '../scripts.ts';
+import { quote } from '../../../shared/maintenance/shell.ts';
 
 /** The number of lines of output in an error message. */
 const ERROR_LINES = 15;

@@ -1,12 +1,13 @@
 import { hostPoolSpec } from '../../../agent/api/engine/json/host-pool.ts';
 import { ingressJson } from '../../../agent/api/engine/json/ingress.ts';
 import { policyJson, scheduleJson, statusJson } from '../../../agent/api/engine/routes/cluster.ts';
+import { maintenanceChange } from '../../../agent/api/maintenance/routes.ts';
 import { handoverJson } from '../../../agent/api/recovery/handover-routes.ts';
 import { recoveryChange } from '../../../agent/api/recovery/recovery-routes.ts';
 import { BACKUP_CONTENT_TYPE } from '../../../shared/backups/wire.ts';
 import { TASK_FILTERS } from '../../../shared/dashboard/tasks.ts';
 import { POOL_HOST_STATES } from '../../../shared/model/cluster/host-pool.ts';
-import { DONE, returns, type Section } from './operation.ts';
+import { DONE, NO_CONTENT, returns, type Section } from './operation.ts';
 import {
   array,
   boolean,
@@ -211,6 +212,72 @@ export const CLUSTER: Section = {
       description:
         'As `POST /cluster/restore`, but the cluster contacts no other system, and its tasks have no outbound network.',
       ...RESTORE,
+    },
+    'GET /cluster/maintenance': {
+      id: 'MaintenanceInspect',
+      summary: 'Get the progress of an upgrade or of reboots',
+      role: 'viewer',
+      responses: returns(
+        'The current or last plan, the reboot window, and all nodes.',
+        object({
+          'Plan?': object({
+            ID: string(),
+            Kind: string('`upgrade` or `reboot`.'),
+            State: string(
+              '`running`, `paused`, `stopped`, `cancelling`, `cancelled` or `completed`.',
+            ),
+            Message: string('Why the plan has stopped, or why it cannot start the next node.'),
+            Version: string('The version of an upgrade.'),
+            StartedAt: time('When the plan was started.'),
+            Scheduled: boolean('Whether the reboot window has started the plan.'),
+          }),
+          'Window?': object({ Times: string(), TimeZone: string() }),
+          Nodes: array(
+            object({
+              ID: string(),
+              Hostname: string(),
+              Manager: boolean(),
+              Version: string("The node's version of Shoal."),
+              FollowsPlans: boolean('Whether that version supports plans.'),
+              NeedsReboot: boolean(),
+              Phase: string('Empty if the plan does not include the node.'),
+              Note: string('What the node waits for, or why it is skipped.'),
+              Error: string('Why the node has stopped the plan.'),
+            }),
+          ),
+        }),
+      ),
+    },
+    'POST /cluster/maintenance': {
+      id: 'MaintenanceChange',
+      summary: 'Start or control an upgrade or reboots',
+      role: 'admin',
+      body: {
+        schema: fromCodec(maintenanceChange, {
+          Action: '`start`, `pause`, `resume`, `cancel` or `set-window`.',
+          Plan: 'The plan to start.',
+          Kind: '`upgrade` or `reboot`.',
+          TimeoutMs: 'The time for each node to come back. 0 selects the default.',
+          Force: 'Whether to include nodes that already run the version, or that need no reboot.',
+          Nodes: 'If not empty, the names or IDs of the only nodes to include.',
+          Version: 'The version of the packages.',
+          Packages:
+            'The SHA-256 of each package that was uploaded to this manager, by Debian architecture.',
+          BatchSize: 'The number of workers to upgrade together. 0 selects the default.',
+          Window: 'The reboot window. If absent, `set-window` removes it.',
+          Times: 'For example `Sun 03:00-05:00`.',
+          TimeZone: 'IANA time zone. The default is UTC.',
+        }),
+      },
+      responses: returns('The current or last plan.', object({ ID: string() })),
+    },
+    'POST /cluster/packages/{digest}': {
+      id: 'MaintenancePackageUpload',
+      summary: 'Upload a Debian package for an upgrade',
+      description: 'The body is the package, and `digest` is its SHA-256.',
+      role: 'admin',
+      body: { type: 'application/octet-stream' },
+      responses: NO_CONTENT,
     },
     'GET /cluster/recovery': {
       id: 'RecoveryInspect',

@@ -64,6 +64,7 @@ export const METHOD_PERMISSIONS: Readonly<Record<AuthorizedPath, Rule>> = {
   '/shoal.v1.Control/FindVolumeHost': 'by-object',
   '/shoal.v1.Control/ListVolumeLocations': { action: 'use', kind: 'host' },
   '/shoal.v1.Control/ChangeVolumeLocation': 'by-object',
+  '/shoal.v1.Control/ChangeMaintenance': 'by-object',
   '/shoal.v1.Control/ChangeRecovery': 'by-object',
 
   '/shoal.v1.Access/Identify': 'nobody',

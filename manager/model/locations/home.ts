@@ -9,6 +9,7 @@ import {
   TaskState,
   type VolumeLocation,
 } from '../../../shared/gen/shoal/v1/objects.ts';
+import { isCordoned } from '../../../shared/maintenance/plan.ts';
 import { hostnameOf, isLost } from '../claims.ts';
 import {
   activeTasks,
@@ -43,7 +44,8 @@ export function homeOf(view: LocationView, set: VolumeSet): Home {
     const there = `volume ${apart.volume} is on ${hostnameOf(view, apart.nodeId)}`;
     return { kind: 'wait', reason: `${here}, but ${there}${note}` };
   }
-  const ignoresDrain = move?.isInUse === true && isLeaving(view.get('node', nodeId));
+  const node = view.get('node', nodeId);
+  const ignoresDrain = move?.isInUse === true && isLeaving(node) && !isCordoned(node);
   return { kind: 'node', nodeId, reason: here, note, ignoresDrain };
 }
 
@@ -91,7 +93,8 @@ export function lossReason(view: LocationView, set: VolumeSet): string | undefin
   const awaited = placedLocations(set).find(({ nodeId, move, isArriving }) => {
     const node = view.get('node', nodeId);
     if (!isLost(node)) return false;
-    const isExpected = move !== undefined || isArriving || node?.spec?.keepVolumes === true;
+    const isExpected =
+      move !== undefined || isArriving || node?.spec?.keepVolumes === true || isCordoned(node);
     return set.policy !== 'prefer' || (node !== undefined && isExpected);
   });
   if (awaited === undefined) return undefined;

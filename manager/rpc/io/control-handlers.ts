@@ -151,6 +151,11 @@ export function controlHandlers(methods: Methods, deps: ControlHandlerDeps) {
         controlFor(caller).changeVolumeLocation(request, signal),
       ),
     ),
+    changeMaintenance: handleUnary(
+      methods.onLeader(ControlService.changeMaintenance, (request, signal, caller) =>
+        controlFor(caller).changeMaintenance(request, signal),
+      ),
+    ),
     changeRecovery: handleUnary(
       methods.onLeader(ControlService.changeRecovery, (request, signal, caller) =>
         controlFor(caller).changeRecovery(request, signal),

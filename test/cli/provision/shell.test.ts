@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto';
 import test, { type ExecutionContext } from 'ava';
 import { sha256 } from '../../../cli/provision/io/package-files.ts';
 import { ScriptError, Shell } from '../../../cli/provision/io/shell.ts';
-import { quote } from '../../../cli/provision/scripts.ts';
+import { quote } from '../../../shared/maintenance/shell.ts';
 
 async function open(t: ExecutionContext, program = 'sh'): Promise<Shell> {
   const shell = await Shell.open('sh', ['-c', `printf 'output of a profile'; exec ${program}`]);

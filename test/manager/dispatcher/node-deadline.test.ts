@@ -36,6 +36,7 @@ type Given = Readonly<{
   node?: Partial<NodeEvidence>;
   report?: Partial<SessionReport>;
   hostResponds?: boolean;
+  maintenanceMs?: number;
   cluster?: Partial<ClusterConditions>;
 }>;
 type Row = readonly [title: string, Given, DeadlineRule, atMs: number, timeoutAtMs?: number];
@@ -82,20 +83,27 @@ const ROWS: readonly Row[] = [
   ['a host that responds', { hostResponds: true }, 'host-responds', 16_000, 13_000],
   ['a mass failure', { cluster: { isMassFailure: true } }, 'mass-failure', 16_000, 13_000],
   ['a host that responds during a mass failure', { hostResponds: true, cluster: { isMassFailure: true } }, 'host-responds', 16_000, 13_000],
+  ['a node that a plan restarts', { maintenanceMs: 60_000 }, 'maintenance', 70_000, 13_000],
+  ['a restarting node after an election', { maintenanceMs: 60_000, node: { heard: undefined, restartedAtMs: 11_000 } }, 'maintenance', 71_000, 14_000],
   ['the last node while its host responds', { hostResponds: true, cluster: { upCount: 1 } }, 'last-node', Number.POSITIVE_INFINITY, 13_000],
   ['the last node if its host does not respond', { cluster: { upCount: 1 } }, 'missed-heartbeats', 13_000],
 ];
 
 for (const [
   title,
-  { node, report, hostResponds = false, cluster },
+  { node, report, hostResponds = false, maintenanceMs = 0, cluster },
   rule,
   atMs,
   timeoutAtMs = atMs,
 ] of ROWS) {
   test(`nodeDeadline() applies ${rule} to ${title}`, (t) => {
     const evidence = { ...NODE, heard: { ...REPORT, ...report }, ...node };
-    const deadline = nodeDeadline(evidence, hostResponds, { ...CLUSTER, ...cluster }, NOW_MS);
+    const deadline = nodeDeadline(
+      evidence,
+      { hostResponds, maintenanceMs },
+      { ...CLUSTER, ...cluster },
+      NOW_MS,
+    );
     t.deepEqual(deadline, { atMs, rule, timeoutAtMs });
   });
 }

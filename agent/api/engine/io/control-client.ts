@@ -165,6 +165,8 @@ function controlClient(
       link.unary(ControlService.readAcmeDirectory, settings, read(signal)),
     listVolumeLocations: (request, signal) =>
       link.unary(ControlService.listVolumeLocations, request, read(signal)),
+    changeMaintenance: (request, signal) =>
+      link.unary(ControlService.changeMaintenance, request, write(signal)),
     changeRecovery: (request, signal) =>
       link.unary(ControlService.changeRecovery, request, write(signal)),
     changeVolumeLocation: (request, signal) =>

@@ -50,6 +50,7 @@ export type ImageSharingDeps = Readonly<{
   managerSocket: string;
   images: SharedImages;
   shipped: NonNullable<PeerServerDeps['shipped']>;
+  packages: NonNullable<PeerServerDeps['packages']>;
   /** Returns the signatures that this host stores for an image. */
   signatures: (digest: string) => Promise<readonly PeerSignature[]>;
   /** Handles connections from managers to this host's tasks, which use the same port. */
@@ -104,6 +105,7 @@ export class ImageSharing {
       images,
       signatures: deps.signatures,
       shipped: deps.shipped,
+      packages: deps.packages,
       finder,
       desk: new PeerRequestHandler({ images, finder, clock }),
       isManager: (nodeId) => managers.all().some((each) => each.nodeId === nodeId),
@@ -138,6 +140,11 @@ export class ImageSharing {
   /** Returns the peers for an image that the managers have asked this node to copy. */
   sourcesOfCopy(digest: string): ImagePeers {
     return this.#neighbours({ taskId: '', digest });
+  }
+
+  /** Streams the package of a cluster upgrade from another node. */
+  fetchPackage(address: string, digest: string, signal: AbortSignal): AsyncIterable<Uint8Array> {
+    return this.#client.package(address, digest, signal);
   }
 
   /** Searches all nodes for an image by name. This works only on a manager. */

@@ -22,7 +22,9 @@ import { reportListeners } from '../../../api/access/listener-report.ts';
 import { registryAuth } from '../../../api/engine/images/registry-auth.ts';
 import { imageUsers } from '../../../containers/common/image-users.ts';
 import { cgroupMounts } from '../../../containers/runtime/cgroups/io/cgroup-files.ts';
+import { bootId } from '../../../containers/runtime/io/boot-id.ts';
 import { BlobStore } from '../../../containers/shipped/io/blob-store.ts';
+import { PackageStore } from '../../../host/packages/io/package-store.ts';
 import type { PeerSignature } from '../../../image/peers/types.ts';
 import type { ImageTrust } from '../../../image/trust/image-trust.ts';
 import { hostRoutes } from '../../../network/host-routes/io/host-routes.ts';
@@ -31,6 +33,8 @@ import { InstalledHaproxy } from '../../../network/proxy/io/installed-haproxy.ts
 import { ContainerReader } from '../../load-metrics/io/container-reader.ts';
 import { LoadReporter } from '../../load-metrics/load-reporter.ts';
 import { LogPublisher } from '../../logs/publisher.ts';
+import { MaintenanceFollower } from '../../maintenance/follower.ts';
+import { SystemdHost } from '../../maintenance/io/systemd-host.ts';
 import { managerLink } from '../../session/io/manager-link.ts';
 import { ManagerDirectory } from '../../session/managers.ts';
 import { AgentSession } from '../../session/session.ts';
@@ -56,7 +60,7 @@ import type { NodeStore } from './node-store.ts';
 import { renewCertificate } from './renew.ts';
 import { createTaskRuntime, describeNode, type HostParts } from './task-runtime.ts';
 
-/** Interval at which volume plugins and routes are checked for changes. */
+/** Interval at which volume plugins, routes and the reboot marker are checked for changes. */
 const DRIVERS_MS = 10_000;
 
 type MemberParts = HostParts &
@@ -143,7 +147,9 @@ export async function startMember(
   });
   await csi.adopt();
   const blobs = new BlobStore(parts.paths.shippedBlobs);
+  const packages = new PackageStore(parts.paths.upgrade);
   const sharing = new ImageSharing({
+    packages: (digest) => packages.read(digest),
     shipped: (digest) => blobs.read(digest),
     nodeId: record.nodeId,
     identity,
@@ -180,6 +186,21 @@ export async function startMember(
     clock,
     log: log.with({ part: 'service images' }),
   });
+  const maintenance = new MaintenanceFollower({
+    host: new SystemdHost({
+      allowed: flags.maintenance,
+      bootId: bootId(parts.paths.runDir),
+      packages,
+      apiSocket: parts.paths.apiSocket,
+      isManager: () => member.record.role === 'manager',
+      diskPressure: () => parts.disk.pressure,
+      fetch: (address, digest, signal) => sharing.fetchPackage(address, digest, signal),
+    }),
+    onChange: () => session.describe(description()),
+    clock,
+    log: log.with({ part: 'maintenance' }),
+  });
+  await maintenance.refresh();
   await sharing.listen(listening.host, flags.imagePort);
   const host = describeNode(flags, record.dataPathAddress);
   let plugins = host.plugins;
@@ -234,6 +255,7 @@ export async function startMember(
       imagePort: sharing.port,
       images: serviceImages.report,
       diskPressure: parts.disk.pressure,
+      maintenance: maintenance.report,
       ...(host.networkFeatures.includes('encrypted') && {
         wireguardKey: dataPlane.encryption.announced,
       }),
@@ -252,6 +274,7 @@ export async function startMember(
       const inventoryNow = readInventory(silentLog);
       const problemNow = await haproxy.problem();
       if (
+        (await maintenance.refresh()) ||
         problemNow !== haproxyProblem ||
         !sameValue([now, routesNow, inventoryNow], [plugins, routes, inventory])
       ) {
@@ -384,6 +407,7 @@ export async function startMember(
     guests: parts.guests,
     images: sharing,
     serviceImages,
+    maintenance,
     followHost: async (signal) => {
       await Promise.all([
         followDrivers(signal),

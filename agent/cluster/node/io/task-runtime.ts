@@ -65,6 +65,9 @@ export type HostParts = Readonly<{
     | 'replicatedState'
     | 'shippedBlobs'
     | 'shippedFiles'
+    | 'upgrade'
+    | 'runDir'
+    | 'apiSocket'
   >;
   runtime: ContainerdRuntime;
   detachedCommand: ProxyLauncherOptions['place'];

@@ -6,6 +6,7 @@ import {
   BLOBS,
   DOCUMENTS,
   NAMES,
+  PACKAGES,
   SHIPPED,
   SIGNATURES,
   TICKET_HEADER,
@@ -127,8 +128,17 @@ export class PeerClient implements Peers {
   }
 
   /** Streams the encrypted archive of shipped files from a manager node. */
-  async *shipped(address: string, digest: string, signal: AbortSignal): AsyncGenerator<Uint8Array> {
-    const response = await this.#get(address, SHIPPED + digest, {}, signal);
+  shipped(address: string, digest: string, signal: AbortSignal): AsyncGenerator<Uint8Array> {
+    return this.#stream(address, SHIPPED + digest, signal);
+  }
+
+  /** Streams the package of a cluster upgrade from another node. */
+  package(address: string, digest: string, signal: AbortSignal): AsyncGenerator<Uint8Array> {
+    return this.#stream(address, PACKAGES + digest, signal);
+  }
+
+  async *#stream(address: string, path: string, signal: AbortSignal): AsyncGenerator<Uint8Array> {
+    const response = await this.#get(address, path, {}, signal);
     if (response.status !== 200) {
       response.body.resume();
       throw new ShoalError('unavailable', `${address} responded with status ${response.status}`);

@@ -16,6 +16,7 @@ import {
   BLOBS,
   DOCUMENTS,
   NAMES,
+  PACKAGES,
   SHIPPED,
   SIGNATURES,
   TICKET_HEADER,
@@ -44,6 +45,8 @@ export type PeerServerDeps = Readonly<{
   images: SharedImages;
   /** Streams an encrypted archive of shipped files. Throws ShoalError `not-found`. */
   shipped?: (digest: string) => AsyncIterable<Uint8Array>;
+  /** Streams the package of a cluster upgrade. Throws ShoalError `not-found`. */
+  packages?: (digest: string) => AsyncIterable<Uint8Array>;
   /** Returns the locally stored signatures of an image. */
   signatures: (digest: string) => Promise<readonly PeerSignature[]>;
   /**
@@ -178,6 +181,10 @@ export class PeerServer {
       }
       if (path.startsWith(SHIPPED) && this.#deps.shipped) {
         await pipeline(this.#deps.shipped(path.slice(SHIPPED.length)), response);
+        return;
+      }
+      if (path.startsWith(PACKAGES) && this.#deps.packages) {
+        await pipeline(this.#deps.packages(path.slice(PACKAGES.length)), response);
         return;
       }
       if (path.startsWith(SIGNATURES)) {

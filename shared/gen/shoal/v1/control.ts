@@ -41,6 +41,7 @@ import {
   ListVolumeLocationsResponse,
 } from "./locations.ts";
 import { LogMessage, LogSubscription } from "./logs.ts";
+import { ChangeMaintenanceRequest, ChangeMaintenanceResponse } from "./maintenance.ts";
 import { Cluster, ClusterSpec, NodeRole, StoreObject, Task, TaskState, VolumeMove } from "./objects.ts";
 import { ChangeRecoveryRequest, ChangeRecoveryResponse } from "./recovery.ts";
 import {
@@ -6168,6 +6169,18 @@ export const ControlService = {
       Buffer.from(ChangeVolumeLocationResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): ChangeVolumeLocationResponse => ChangeVolumeLocationResponse.decode(value),
   },
+  /** Starts, pauses, resumes or cancels an upgrade or a series of reboots, or sets the reboot window. */
+  changeMaintenance: {
+    path: "/shoal.v1.Control/ChangeMaintenance" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: ChangeMaintenanceRequest): Buffer =>
+      Buffer.from(ChangeMaintenanceRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): ChangeMaintenanceRequest => ChangeMaintenanceRequest.decode(value),
+    responseSerialize: (value: ChangeMaintenanceResponse): Buffer =>
+      Buffer.from(ChangeMaintenanceResponse.encode(value).finish()),
+    responseDeserialize: (value: Buffer): ChangeMaintenanceResponse => ChangeMaintenanceResponse.decode(value),
+  },
   /** Performs one step of a disaster recovery. */
   changeRecovery: {
     path: "/shoal.v1.Control/ChangeRecovery" as const,
@@ -6257,6 +6270,8 @@ export interface ControlServer extends UntypedServiceImplementation {
   listVolumeLocations: handleUnaryCall<ListVolumeLocationsRequest, ListVolumeLocationsResponse>;
   /** Chooses the current copy of a local volume, or requests a move. */
   changeVolumeLocation: handleUnaryCall<ChangeVolumeLocationRequest, ChangeVolumeLocationResponse>;
+  /** Starts, pauses, resumes or cancels an upgrade or a series of reboots, or sets the reboot window. */
+  changeMaintenance: handleUnaryCall<ChangeMaintenanceRequest, ChangeMaintenanceResponse>;
   /** Performs one step of a disaster recovery. */
   changeRecovery: handleUnaryCall<ChangeRecoveryRequest, ChangeRecoveryResponse>;
 }
@@ -6797,6 +6812,22 @@ export interface ControlClient extends Client {
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: ChangeVolumeLocationResponse) => void,
+  ): ClientUnaryCall;
+  /** Starts, pauses, resumes or cancels an upgrade or a series of reboots, or sets the reboot window. */
+  changeMaintenance(
+    request: ChangeMaintenanceRequest,
+    callback: (error: ServiceError | null, response: ChangeMaintenanceResponse) => void,
+  ): ClientUnaryCall;
+  changeMaintenance(
+    request: ChangeMaintenanceRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: ChangeMaintenanceResponse) => void,
+  ): ClientUnaryCall;
+  changeMaintenance(
+    request: ChangeMaintenanceRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: ChangeMaintenanceResponse) => void,
   ): ClientUnaryCall;
   /** Performs one step of a disaster recovery. */
   changeRecovery(

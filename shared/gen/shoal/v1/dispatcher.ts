@@ -359,6 +359,8 @@ export interface SessionUpdate {
     | undefined;
   /** The nodes that overlay traffic does not reach. */
   unreachableNodeIds: string[];
+  /** True until a cluster upgrade has ended. Nodes keep its packages for that time. */
+  isUpgrading?: boolean | undefined;
 }
 
 /**
@@ -3347,6 +3349,7 @@ function createBaseSessionUpdate(): SessionUpdate {
     drill: undefined,
     reconnectSpreadMs: undefined,
     unreachableNodeIds: [],
+    isUpgrading: undefined,
   };
 }
 
@@ -3393,6 +3396,9 @@ export const SessionUpdate: MessageFns<SessionUpdate> = {
     }
     for (const v of message.unreachableNodeIds) {
       writer.uint32(98).string(v!);
+    }
+    if (message.isUpgrading !== undefined) {
+      writer.uint32(560).bool(message.isUpgrading);
     }
     return writer;
   },
@@ -3522,6 +3528,14 @@ export const SessionUpdate: MessageFns<SessionUpdate> = {
             message.unreachableNodeIds.push(reader.string());
             continue;
           }
+          case 70: {
+            if (tag !== 560) {
+              break;
+            }
+
+            message.isUpgrading = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -3557,6 +3571,7 @@ export const SessionUpdate: MessageFns<SessionUpdate> = {
     message.drill = object.drill ?? undefined;
     message.reconnectSpreadMs = object.reconnectSpreadMs ?? undefined;
     message.unreachableNodeIds = object.unreachableNodeIds?.map((e) => e) || [];
+    message.isUpgrading = object.isUpgrading ?? undefined;
     return message;
   },
 };

@@ -6,6 +6,7 @@ import { BinaryReader, BinaryWriter } from "../../../protobuf/io/wire.ts";
 import { AutoscaleSpec, LoadModel, ScaleMemory, ScaleRecord } from "./autoscale.ts";
 import { AcmeOrder, AcmeSettings, CertificateFailure, IssuedCertificate, OrderAttempt } from "./certificates.ts";
 import { HttpIngressSettings } from "./ingress.ts";
+import { Maintenance, MaintenanceReport, NodeMaintenance } from "./maintenance.ts";
 import { Recovery, RecoveryHold } from "./recovery.ts";
 import { Replication, ReplicationSupport } from "./replication.ts";
 import {
@@ -840,7 +841,11 @@ export interface NodeDescription {
     | OverlayReach
     | undefined;
   /** Absent unless the node has received its `Node.mesh`. */
-  mesh?: MeshReport | undefined;
+  mesh?:
+    | MeshReport
+    | undefined;
+  /** Absent before version 0.3.0. */
+  maintenance?: MaintenanceReport | undefined;
 }
 
 export interface NodeDescription_EngineLabelsEntry {
@@ -950,7 +955,11 @@ export interface Node {
   /** Digest of the public key in the most recently issued certificate. */
   certificateKeyDigest: string;
   /** Set by the leader while the cluster uses the mesh, or switches to or from it. */
-  mesh?: MeshMember | undefined;
+  mesh?:
+    | MeshMember
+    | undefined;
+  /** Set by the leader once a maintenance plan has reached the node. It does not change the availability. */
+  maintenance?: NodeMaintenance | undefined;
 }
 
 export interface IpamConfig {
@@ -1484,6 +1493,7 @@ export interface Cluster {
     | undefined;
   /** Set if `shoal backup recover` created the cluster. */
   recovery?: Recovery | undefined;
+  maintenance?: Maintenance | undefined;
 }
 
 /** The delivery progress of an event sink, written by the leader. Its id is that of the config that defines the sink. */
@@ -8020,6 +8030,7 @@ function createBaseNodeDescription(): NodeDescription {
     inventory: undefined,
     overlayReach: undefined,
     mesh: undefined,
+    maintenance: undefined,
   };
 }
 
@@ -8102,6 +8113,9 @@ export const NodeDescription: MessageFns<NodeDescription> = {
     }
     if (message.mesh !== undefined) {
       MeshReport.encode(message.mesh, writer.uint32(178).fork()).join();
+    }
+    if (message.maintenance !== undefined) {
+      MaintenanceReport.encode(message.maintenance, writer.uint32(562).fork()).join();
     }
     return writer;
   },
@@ -8330,6 +8344,14 @@ export const NodeDescription: MessageFns<NodeDescription> = {
             message.mesh = MeshReport.decode(reader, reader.uint32());
             continue;
           }
+          case 70: {
+            if (tag !== 562) {
+              break;
+            }
+
+            message.maintenance = MaintenanceReport.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -8392,6 +8414,9 @@ export const NodeDescription: MessageFns<NodeDescription> = {
     message.overlayReach = object.overlayReach ?? undefined;
     message.mesh = (object.mesh !== undefined && object.mesh !== null)
       ? MeshReport.fromPartial(object.mesh)
+      : undefined;
+    message.maintenance = (object.maintenance !== undefined && object.maintenance !== null)
+      ? MaintenanceReport.fromPartial(object.maintenance)
       : undefined;
     return message;
   },
@@ -9211,6 +9236,7 @@ function createBaseNode(): Node {
     certificateRole: 0,
     certificateKeyDigest: "",
     mesh: undefined,
+    maintenance: undefined,
   };
 }
 
@@ -9242,6 +9268,9 @@ export const Node: MessageFns<Node> = {
     }
     if (message.mesh !== undefined) {
       MeshMember.encode(message.mesh, writer.uint32(82).fork()).join();
+    }
+    if (message.maintenance !== undefined) {
+      NodeMaintenance.encode(message.maintenance, writer.uint32(562).fork()).join();
     }
     return writer;
   },
@@ -9331,6 +9360,14 @@ export const Node: MessageFns<Node> = {
             message.mesh = MeshMember.decode(reader, reader.uint32());
             continue;
           }
+          case 70: {
+            if (tag !== 562) {
+              break;
+            }
+
+            message.maintenance = NodeMaintenance.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -9364,6 +9401,9 @@ export const Node: MessageFns<Node> = {
     message.certificateKeyDigest = object.certificateKeyDigest ?? "";
     message.mesh = (object.mesh !== undefined && object.mesh !== null)
       ? MeshMember.fromPartial(object.mesh)
+      : undefined;
+    message.maintenance = (object.maintenance !== undefined && object.maintenance !== null)
+      ? NodeMaintenance.fromPartial(object.maintenance)
       : undefined;
     return message;
   },
@@ -13942,6 +13982,7 @@ function createBaseCluster(): Cluster {
     backupStatus: undefined,
     hostPool: undefined,
     recovery: undefined,
+    maintenance: undefined,
   };
 }
 
@@ -13979,6 +14020,9 @@ export const Cluster: MessageFns<Cluster> = {
     }
     if (message.recovery !== undefined) {
       Recovery.encode(message.recovery, writer.uint32(402).fork()).join();
+    }
+    if (message.maintenance !== undefined) {
+      Maintenance.encode(message.maintenance, writer.uint32(562).fork()).join();
     }
     return writer;
   },
@@ -14084,6 +14128,14 @@ export const Cluster: MessageFns<Cluster> = {
             message.recovery = Recovery.decode(reader, reader.uint32());
             continue;
           }
+          case 70: {
+            if (tag !== 562) {
+              break;
+            }
+
+            message.maintenance = Maintenance.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -14121,6 +14173,9 @@ export const Cluster: MessageFns<Cluster> = {
       : undefined;
     message.recovery = (object.recovery !== undefined && object.recovery !== null)
       ? Recovery.fromPartial(object.recovery)
+      : undefined;
+    message.maintenance = (object.maintenance !== undefined && object.maintenance !== null)
+      ? Maintenance.fromPartial(object.maintenance)
       : undefined;
     return message;
   },

@@ -56,6 +56,7 @@ function sideOf(written: Role, certificate: Role) {
   const session = Promise.withResolvers<void>();
   const managers = new ManagerDirectory('n1', [{ nodeId: 'n2', address: 'n2:1' }], systemRandom);
   const parts = partialFake<ClusterMemberDeps>({
+    maintenance: { update: () => undefined, close: () => undefined },
     record: {
       role: written,
       nodeId: 'n1',

@@ -1,0 +1,154 @@
+import { denialReason } from '../../../shared/access/can.ts';
+import type {
+  MaintenanceJson,
+  MaintenanceNodeJson,
+} from '../../../shared/docker/api/maintenance.ts';
+import { ShoalError } from '../../../shared/errors.ts';
+import type {
+  ChangeMaintenanceRequest,
+  MaintenancePlan,
+  MaintenanceSpec,
+  RebootWindow,
+} from '../../../shared/gen/shoal/v1/maintenance.ts';
+import { type Node, NodeRole } from '../../../shared/gen/shoal/v1/objects.ts';
+import {
+  exact,
+  flag,
+  maybe,
+  text,
+  textMap,
+  texts,
+  uint32,
+  uint64,
+  via,
+} from '../../../shared/json/codec.ts';
+import { isOpen, recordIn } from '../../../shared/maintenance/plan.ts';
+import { isAwaiting, skipReason } from '../../../shared/maintenance/selection.ts';
+import {
+  blockingNode,
+  shoalVersionOf,
+  supports,
+  unsupportedMessage,
+} from '../../../shared/version-gates/support.ts';
+import type { ControlAccess } from '../engine/control-access.ts';
+import { type Call, empty, HttpError, json, type Reply } from '../http/http.ts';
+import type { Route } from '../http/router.ts';
+
+type Deps = Readonly<{
+  access: Pick<ControlAccess, 'control'>;
+  packages: Readonly<{
+    has(digest: string): boolean;
+    write(digest: string, chunks: AsyncIterable<Uint8Array>): Promise<void>;
+  }>;
+  /** Returns the id of this node. */
+  nodeId: () => string;
+}>;
+
+const specJson = via(
+  exact<Omit<MaintenanceSpec, 'originNodeId'>>({
+    kind: ['Kind', text],
+    timeoutMs: ['TimeoutMs', uint64],
+    force: ['Force', flag],
+    nodeIds: ['Nodes', texts],
+    version: ['Version', text],
+    packages: ['Packages', textMap],
+    batchSize: ['BatchSize', uint32],
+  }),
+  (spec): MaintenanceSpec => ({ ...spec, originNodeId: '' }),
+  (spec) => spec,
+);
+
+const windowJson = via(
+  exact<Omit<RebootWindow, 'usedAtMs'>>({ times: ['Times', text], timeZone: ['TimeZone', text] }),
+  (window): RebootWindow => ({ ...window, usedAtMs: 0 }),
+  (window) => window,
+);
+
+export const maintenanceChange = exact<ChangeMaintenanceRequest>({
+  action: ['Action', text],
+  spec: ['Plan', maybe(specJson)],
+  window: ['Window', maybe(windowJson)],
+});
+
+/** Returns the routes of `shoal cluster upgrade`, `reboot` and `maintenance`. */
+export function maintenanceRoutes(deps: Deps): Route[] {
+  return [
+    ['GET /cluster/maintenance', (call) => inspect(deps, call)],
+    ['POST /cluster/maintenance', (call) => change(deps, call)],
+    ['POST /cluster/packages/{digest}', (call) => upload(deps, call)],
+  ];
+}
+
+async function inspect({ access }: Deps, { caller, signal }: Call): Promise<Reply> {
+  const control = access.control(caller);
+  // The plan is read first, so that the nodes of a plan that has ended show their final phases.
+  const { cluster } = await control.getCluster(signal);
+  const { objects: nodes } = await control.list('node', {}, signal);
+  const { plan, window } = cluster?.maintenance ?? {};
+  const hasAutolock = cluster?.spec?.autolockManagers === true;
+  return json({
+    Plan: plan && {
+      ID: plan.id,
+      Kind: plan.spec?.kind ?? '',
+      State: plan.state,
+      Message: plan.message,
+      Version: plan.spec?.version ?? '',
+      StartedAt: new Date(plan.startedAtMs).toISOString(),
+      Scheduled: plan.isScheduled,
+    },
+    Window: window && { Times: window.times, TimeZone: window.timeZone },
+    Nodes: nodes.map((node) => nodeJson(node, plan, hasAutolock)),
+  } satisfies MaintenanceJson);
+}
+
+function nodeJson(
+  node: Node,
+  plan: MaintenancePlan | undefined,
+  hasAutolock: boolean,
+): MaintenanceNodeJson {
+  const record = plan && recordIn(plan, node);
+  const isQueued = plan !== undefined && isOpen(plan) && isAwaiting(plan, node);
+  return {
+    ID: node.id,
+    Hostname: node.description?.hostname ?? '',
+    Manager: node.managerStatus !== undefined,
+    Version: shoalVersionOf(node),
+    FollowsPlans: supports(node.description?.features, 'maintenance'),
+    NeedsReboot: node.description?.maintenance?.needsReboot ?? false,
+    Phase: record?.phase ?? (isQueued ? 'waiting' : ''),
+    Note: (isQueued ? skipReason(plan, node, hasAutolock) : record?.note) ?? '',
+    Error: record?.error ?? '',
+  };
+}
+
+async function change({ access, packages, nodeId }: Deps, call: Call): Promise<Reply> {
+  checkAdministrator(call);
+  const request = maintenanceChange.decode(await call.json(), '');
+  const control = access.control(call.caller);
+  // An older leader does not have the call at all.
+  const { objects } = await control.list('node', { roles: [NodeRole.MANAGER] }, call.signal);
+  const older = blockingNode(objects, 'maintenance');
+  if (older !== undefined && request.action === 'start')
+    throw new HttpError(400, unsupportedMessage(older, 'maintenance'));
+  const missing = Object.values(request.spec?.packages ?? {}).find(
+    (digest) => !packages.has(digest),
+  );
+  if (missing !== undefined)
+    throw new HttpError(400, `package ${missing} was not uploaded to this manager`);
+  const spec = request.spec && { ...request.spec, originNodeId: nodeId() };
+  const { planId } = await control.changeMaintenance({ ...request, spec }, call.signal);
+  return json({ ID: planId });
+}
+
+async function upload({ access, packages }: Deps, call: Call): Promise<Reply> {
+  checkAdministrator(call);
+  // This throws unless the host is a manager.
+  await access.control(call.caller).getCluster(call.signal);
+  await packages.write(call.params.digest ?? '', call.body());
+  return empty(204);
+}
+
+function checkAdministrator({ caller }: Call): void {
+  const denial = denialReason(caller, 'change', { kind: 'cluster', name: '', labels: {} });
+  if (denial !== undefined) throw new ShoalError('permission-denied', denial);
+}

@@ -1,0 +1,166 @@
+// `cluster upgrade`, `reboot` and `maintenance`. Their implementation is imported lazily, so that other commands do not load it.
+import type { MaintenanceJson } from '../../shared/docker/api/maintenance.ts';
+import { parseDuration } from '../../shared/docker/duration.ts';
+import { DEFAULT_BATCH_SIZE, DEFAULT_TIMEOUT_MS } from '../../shared/maintenance/plan.ts';
+import { positiveInteger, UsageError } from '../command-line/arguments.ts';
+import { command, type Flags } from '../command-line/command.ts';
+import { parseSshTarget } from '../engine/io/ssh.ts';
+import { statusText } from '../maintenance/text.ts';
+import { printLine, printOutput } from '../output/io/output.ts';
+import { PASSPHRASE } from './stored-backups.ts';
+
+const plans = () => import('../maintenance/io/follow.ts');
+const upgrades = () => import('../maintenance/io/upgrade.ts');
+
+const DETACH = {
+  detach: { short: 'd', about: 'Exit immediately instead of following the progress' },
+} as const satisfies Flags;
+
+/** The state in which a plan comes to rest after each action. */
+const ACTIONS: Readonly<Record<string, string>> = {
+  follow: 'completed',
+  pause: 'paused',
+  resume: 'completed',
+  cancel: 'cancelled',
+};
+
+export const clusterUpgrade = command({
+  name: 'upgrade',
+  about:
+    "Back up the cluster and upgrade its nodes in turn, by default to this client's version (administrators only)",
+  takes: '[PACKAGE...]',
+  flags: {
+    checksums: {
+      value: 'FILE|URL',
+      about: 'SHA-256 checksums of the packages (default: the SHA256SUMS next to each package)',
+    },
+    'backup-file': {
+      value: 'FILE',
+      about:
+        'Write the backup to this file (default: the target of the backup schedule, or a new file in the current directory)',
+    },
+    ...PASSPHRASE,
+    'no-backup': { about: 'Do not take a backup' },
+    batch: {
+      value: 'N',
+      about: `Number of workers to upgrade together (default: ${DEFAULT_BATCH_SIZE})`,
+    },
+    timeout: { value: 'DURATION', about: 'Time for each node to come back (default: 2m)' },
+    force: { about: 'Also install the package on nodes that already run its version' },
+    ssh: {
+      value: '[USER@]HOST[:PORT]',
+      many: true,
+      about: 'Server of a node that needs SSH (default: the address that the node advertises)',
+    },
+    ...DETACH,
+  },
+  examples: [
+    'shoal cluster upgrade',
+    'shoal cluster upgrade shoal_0.3.0_amd64.deb shoal_0.3.0_arm64.deb --batch 10',
+  ],
+  async run({ engine, flags, rest }) {
+    const { 'backup-file': file, 'passphrase-file': passphraseFile, checksums } = flags;
+    if (flags['no-backup'] && (file ?? passphraseFile) !== undefined)
+      throw new UsageError(
+        '--no-backup cannot be combined with --backup-file or --passphrase-file',
+      );
+    if (checksums !== undefined && rest.length === 0)
+      throw new UsageError('--checksums requires a package');
+    const options = {
+      packages: rest,
+      checksums,
+      backup: flags['no-backup'] ? undefined : { file, passphraseFile },
+      ssh: (flags.ssh ?? []).map(parseSshTarget),
+      timeoutMs: timeoutMs(flags.timeout) ?? DEFAULT_TIMEOUT_MS.upgrade,
+      batchSize: positiveInteger('--batch', flags.batch) || DEFAULT_BATCH_SIZE,
+      force: flags.force === true,
+      detach: flags.detach === true,
+    };
+    await (await upgrades()).upgradeCluster(engine, options);
+  },
+});
+
+export const clusterReboot = command({
+  name: 'reboot',
+  about:
+    'Reboot the nodes that need it one at a time, now or in a weekly window (administrators only)',
+  takes: '[NODE...]',
+  flags: {
+    force: { about: 'Reboot all nodes, including those that need no reboot' },
+    timeout: {
+      value: 'DURATION',
+      about: 'Time for each node to come back, and for its tasks to move (default: 10m)',
+    },
+    window: {
+      value: 'TIMES',
+      about:
+        'Instead of rebooting now, set the weekly window, for example "Sun 03:00-05:00", or remove it with "off"',
+    },
+    'time-zone': {
+      value: 'ZONE',
+      about: 'Time zone of the window, for example Europe/Berlin (default: UTC)',
+    },
+    ...DETACH,
+  },
+  failover: 'any-time',
+  examples: [
+    'shoal cluster reboot',
+    'shoal cluster reboot h2 h3',
+    'shoal cluster reboot --window "Sun 03:00-05:00" --time-zone Europe/Berlin',
+  ],
+  async run({ engine, flags, rest }) {
+    const { window, 'time-zone': TimeZone = '', force: Force = false, detach = false } = flags;
+    const TimeoutMs = timeoutMs(flags.timeout) ?? 0;
+    const { MAINTENANCE_PATH, runPlan } = await plans();
+    if (window !== undefined) {
+      if (rest.length > 0 || Force || TimeoutMs > 0)
+        throw new UsageError('--window cannot be combined with nodes, --force or --timeout');
+      const Window = window === 'off' ? undefined : { Times: window, TimeZone };
+      await engine.post(MAINTENANCE_PATH, { Action: 'set-window', Window });
+      const times = `${window} ${TimeZone || 'UTC'}`;
+      return printLine(
+        Window ? `nodes that need it reboot during ${times}` : 'the reboot window is off',
+      );
+    }
+    if (TimeZone !== '') throw new UsageError('--time-zone requires --window');
+    if (rest.length === 0 && !Force) {
+      const { Nodes } = await engine.get<MaintenanceJson>(MAINTENANCE_PATH);
+      if (!Nodes.some(({ NeedsReboot }) => NeedsReboot))
+        return printLine('no node needs a reboot: to reboot anyway, name the nodes or add --force');
+    }
+    await (await upgrades()).warnAboutAutolock(engine);
+    await runPlan(engine, { Kind: 'reboot', Nodes: rest, Force, TimeoutMs }, detach);
+  },
+});
+
+export const clusterMaintenance = command({
+  name: 'maintenance',
+  about:
+    'Show the versions of the nodes and their need for a reboot, or control the current upgrade or reboot',
+  takes: '[follow|pause|resume|cancel]',
+  flags: DETACH,
+  failover: 'any-time',
+  examples: ['shoal cluster maintenance', 'shoal cluster maintenance pause'],
+  async run({ engine, flags, rest }) {
+    const [action] = rest;
+    if (rest.length > 1 || (action !== undefined && !Object.hasOwn(ACTIONS, action)))
+      throw new UsageError(
+        `invalid action "${rest.join(' ')}": expected follow, pause, resume or cancel`,
+      );
+    const { MAINTENANCE_PATH, followPlan } = await plans();
+    const status = await engine.get<MaintenanceJson>(MAINTENANCE_PATH);
+    if (action === undefined) return printOutput(flags, { json: status, text: statusText(status) });
+    if (status.Plan === undefined) throw new Error('no upgrade or reboot is in progress');
+    if (action !== 'follow') await engine.post(MAINTENANCE_PATH, { Action: action });
+    if (!flags.detach) await followPlan(engine, status.Plan.ID, ACTIONS[action]);
+  },
+});
+
+function timeoutMs(text: string | undefined): number | undefined {
+  const ms = text === undefined ? undefined : parseDuration(text);
+  if (text !== undefined && !(ms !== undefined && ms >= 5_000))
+    throw new UsageError(
+      `invalid --timeout "${text}": expected a duration of at least 5s, for example 5m`,
+    );
+  return ms && Math.ceil(ms);
+}

@@ -1,0 +1,66 @@
+import { setTimeout as delay } from 'node:timers/promises';
+import type { MaintenanceJson } from '../../../shared/docker/api/maintenance.ts';
+import { messageOf } from '../../../shared/errors.ts';
+import { type Engine, EngineError } from '../../engine/io/engine.ts';
+import { printLine, printNote, warn } from '../../output/io/output.ts';
+import { outcomeOf, progressLines } from '../text.ts';
+
+export const MAINTENANCE_PATH = '/cluster/maintenance';
+
+const POLL_MS = 300;
+const RETRY_MS = 1_000;
+/** The manager that the client uses is restarted too, and a reboot can take this long. */
+const UNREACHABLE_LIMIT_MS = 30 * 60_000;
+
+/** Starts a plan, and follows it unless `detach` is set. */
+export async function runPlan(engine: Engine, plan: object, detach: boolean): Promise<void> {
+  const { ID } = await engine.post<{ ID: string }>(MAINTENANCE_PATH, {
+    Action: 'start',
+    Plan: plan,
+  });
+  if (detach) return printLine('started: to see the progress, run "shoal cluster maintenance"');
+  printNote(
+    'the cluster continues if you interrupt this command: see "shoal cluster maintenance"\n',
+  );
+  await followPlan(engine, ID);
+}
+
+/** Prints the progress of a plan until it ends, stops or pauses. Throws unless its state is then `expected`. */
+export async function followPlan(
+  engine: Engine,
+  id: string,
+  expected = 'completed',
+): Promise<void> {
+  let shown = new Map<string, string>();
+  for (; ; await delay(POLL_MS)) {
+    const status = await patiently(() => engine.get<MaintenanceJson>(MAINTENANCE_PATH));
+    const { Plan, Nodes } = status;
+    if (Plan?.ID !== id) throw new Error('the plan has ended, and another one has replaced it');
+    const lines = progressLines(status);
+    for (const [key, line] of lines) if (shown.get(key) !== line) printNote(`${line}\n`);
+    shown = lines;
+    const outcome = outcomeOf(Plan, Nodes);
+    if (outcome === undefined) continue;
+    if (outcome.isSuccess || (Plan.State === expected && expected !== 'completed'))
+      return printLine(outcome.text);
+    throw new Error(outcome.text);
+  }
+}
+
+/** Repeats a read while the manager is unreachable or the cluster has no leader. */
+export async function patiently<T>(
+  read: () => Promise<T>,
+  limitMs = UNREACHABLE_LIMIT_MS,
+): Promise<T> {
+  const endMs = performance.now() + limitMs;
+  for (let failures = 1; ; failures += 1) {
+    try {
+      return await read();
+    } catch (error) {
+      const isRefusal = error instanceof EngineError && error.status < 500;
+      if (isRefusal || performance.now() > endMs) throw error;
+      if (failures === 10) warn(`waiting for the manager: ${messageOf(error)}`);
+    }
+    await delay(failures < 10 ? RETRY_MS : 5 * RETRY_MS);
+  }
+}

@@ -1,0 +1,63 @@
+import type { NodeJson } from '../../../shared/docker/api/swarm.ts';
+import { messageOf } from '../../../shared/errors.ts';
+import { type SshTarget, sshAddress } from '../../engine/io/ssh.ts';
+import { callApi, connect, inspect, report, type Server } from '../../provision/io/server.ts';
+import type { Shell } from '../../provision/io/shell.ts';
+
+/** The SSH connections to the nodes of a cluster. Open them one at a time, because their prompts share the terminal. */
+export class NodeServers {
+  readonly #byNodeId = new Map<string, Server>();
+  readonly #shells: Shell[] = [];
+  readonly #given: SshTarget[];
+  readonly #user: string | undefined;
+
+  /** A node that is not among the `given` servers is reached at its advertised address, as the first user of those. */
+  constructor(given: readonly SshTarget[]) {
+    this.#given = [...given];
+    this.#user = given.find(({ user }) => user !== undefined)?.user;
+  }
+
+  /** Logs in to a server, and records which node it is. */
+  async open(target: SshTarget): Promise<Server> {
+    const known = [...this.#byNodeId.values()].find(
+      (it) => sshAddress(it.target) === sshAddress(target),
+    );
+    if (known !== undefined) return known;
+    report({ target }, 'checking the server');
+    try {
+      const shell = await connect(target);
+      this.#shells.push(shell);
+      if ((await shell.run('id -u')) !== '0')
+        throw new Error('the user needs root or sudo without a password');
+      const server = await inspect(target, shell, [], undefined);
+      const { Swarm } = await callApi<{ Swarm: { NodeID: string } }>(server, '/info');
+      this.#byNodeId.set(Swarm.NodeID, server);
+      return server;
+    } catch (cause) {
+      throw new Error(`cannot use ${sshAddress(target)}: ${messageOf(cause)}`, { cause });
+    }
+  }
+
+  async of({ ID, Description, Status }: NodeJson): Promise<Server> {
+    while (!this.#byNodeId.has(ID)) {
+      const target = this.#given.shift();
+      if (target === undefined) break;
+      await this.open(target);
+    }
+    const advice = `name the server of ${Description.Hostname} with --ssh`;
+    if (!this.#byNodeId.has(ID)) {
+      await this.open({ host: Status.Addr ?? '', ...(this.#user && { user: this.#user }) }).catch(
+        (cause: unknown) => {
+          throw new Error(`${messageOf(cause)}\n${advice}`, { cause });
+        },
+      );
+    }
+    const server = this.#byNodeId.get(ID);
+    if (server === undefined) throw new Error(`${Status.Addr} is another host: ${advice}`);
+    return server;
+  }
+
+  close(): void {
+    for (const shell of this.#shells) shell.close();
+  }
+}

@@ -1,0 +1,262 @@
+import { basename } from 'node:path';
+import { Readable } from 'node:stream';
+import type { MaintenanceJson } from '../../../shared/docker/api/maintenance.ts';
+import type { NodeJson } from '../../../shared/docker/api/swarm.ts';
+import { compareVersions, debianArchitecture } from '../../../shared/maintenance/selection.ts';
+import { SHOAL_VERSION } from '../../../shared/version.ts';
+import type { BackupJson } from '../../backup/backup.ts';
+import { clusterBackup } from '../../backup/cluster.ts';
+import { passphrase } from '../../backup/io/passphrase.ts';
+import { runBackup } from '../../backup/io/run-backup.ts';
+import { UsageError } from '../../command-line/arguments.ts';
+import { parseAddress } from '../../engine/io/address.ts';
+import { NoDaemonError } from '../../engine/io/connection.ts';
+import { type Engine, EngineError } from '../../engine/io/engine.ts';
+import type { SshTarget } from '../../engine/io/ssh.ts';
+import { printLine, printNote, warn } from '../../output/io/output.ts';
+import { type Api, apiOf } from '../../provision/io/nodes.ts';
+import { packageLocations, readPackage, sha256 } from '../../provision/io/package-files.ts';
+import { preparePackages } from '../../provision/io/packages.ts';
+import { nameOf, type Server } from '../../provision/io/server.ts';
+import { ScriptError } from '../../provision/io/shell.ts';
+import { CURL } from '../../provision/scripts.ts';
+import { countText } from '../text.ts';
+import { MAINTENANCE_PATH, runPlan } from './follow.ts';
+import { restoreHeartbeat } from './heartbeat.ts';
+import { NodeServers } from './node-servers.ts';
+import {
+  isTooOld,
+  isUp,
+  type OldNode,
+  upgradeManagers,
+  upgradeWorkers,
+  withPackage,
+} from './ssh-upgrade.ts';
+
+export type UpgradeOptions = Readonly<{
+  /** Files or URLs. If there are none, the client's own version is built on the servers. */
+  packages: readonly string[];
+  checksums: string | undefined;
+  /** Undefined if no backup is to be taken. */
+  backup: Readonly<{ file: string | undefined; passphraseFile: string | undefined }> | undefined;
+  ssh: readonly SshTarget[];
+  timeoutMs: number;
+  batchSize: number;
+  force: boolean;
+  detach: boolean;
+}>;
+
+type ClusterApi = Api & Readonly<{ stream(path: string): Promise<Readable> }>;
+
+/** The nodes that need the upgrade. `old` nodes are upgraded over SSH, and `planned` nodes by a plan. */
+type Survey = Readonly<{ old: NodeJson[]; planned: NodeJson[]; skipped: string[] }>;
+
+const SCHEDULE_PATH = '/cluster/backup-schedule';
+
+/** Upgrades all nodes. Repeating the command continues with the nodes that still need it. */
+export async function upgradeCluster(engine: Engine, options: UpgradeOptions): Promise<void> {
+  const locations = packageLocations(options.packages);
+  const version = versionOf(options.packages);
+  const packages = new Map<string, Uint8Array>();
+  for (const [architecture, location] of locations)
+    packages.set(architecture, await readPackage(location, options.checksums));
+  const address = parseAddress(engine.url);
+  const own = address.kind === 'ssh' ? address.target : undefined;
+  const servers = new NodeServers([...(own ? [own] : []), ...options.ssh]);
+  try {
+    const api = await clusterApi(engine, own, servers);
+    await restoreHeartbeat(api);
+    const { old, planned, skipped } = await survey(api, servers, version, options.force);
+    if (old.length + planned.length === 0) {
+      if (skipped.length > 0) throw new Error(['no node can be upgraded', ...skipped].join('\n'));
+      return printLine(`all nodes run ${version}: to install the package anyway, add --force`);
+    }
+    if (old.length > 0 && options.detach)
+      throw new UsageError(
+        '--detach cannot be used, because some nodes have to be upgraded over SSH',
+      );
+    for (const node of [...old, ...planned].filter(isUp)) {
+      const architecture = architectureOf(node);
+      if (packages.has(architecture)) continue;
+      if (locations.size > 0)
+        throw new Error(
+          `${node.Description.Hostname} needs a package for ${architecture}: add it to the command`,
+        );
+      const packageOf = await preparePackages([], { locations, checksums: undefined });
+      packages.set(architecture, await packageOf(await servers.of(node)));
+    }
+    await warnAboutAutolock(api);
+    if (options.backup) await backUp(api, version, options.backup);
+
+    const prepared: OldNode[] = [];
+    for (const node of old) {
+      const bytes = packages.get(architectureOf(node)) ?? new Uint8Array();
+      prepared.push(await withPackage(node, await servers.of(node), bytes));
+    }
+    const ssh = { ...options, api };
+    await upgradeManagers(
+      prepared.filter(({ node }) => node.ManagerStatus),
+      ssh,
+    );
+    if (planned.length > 0) {
+      const { timeoutMs: TimeoutMs, batchSize: BatchSize, force: Force } = options;
+      const Nodes = old.length + skipped.length > 0 ? planned.map(({ ID }) => ID) : [];
+      const Packages = await uploadPackages(engine, packages);
+      const plan = {
+        Kind: 'upgrade',
+        Version: version,
+        Packages,
+        Nodes,
+        TimeoutMs,
+        BatchSize,
+        Force,
+      };
+      await runPlan(engine, plan, options.detach);
+    }
+    await upgradeWorkers(
+      prepared.filter(({ node }) => !node.ManagerStatus),
+      ssh,
+    );
+    if (old.length > 0) printLine(`upgraded ${countText(old.length)} to ${version} over SSH`);
+    for (const line of skipped) printLine(line);
+  } finally {
+    servers.close();
+  }
+}
+
+export async function warnAboutAutolock(api: Api): Promise<void> {
+  const { Spec } = await api.get<{ Spec: { EncryptionConfig?: { AutoLockManagers?: boolean } } }>(
+    '/swarm',
+  );
+  if (Spec.EncryptionConfig?.AutoLockManagers)
+    warn('autolock is enabled: run "docker swarm unlock" on each manager when it has restarted');
+}
+
+function versionOf(packages: readonly string[]): string {
+  const versions = packages.map((location) => {
+    const name = basename(location.replace(/\?.*/, ''));
+    const [, version] = /_(\d+\.\d+\.\d+[\w.+~-]*)_[a-z\d]+\.deb$/.exec(name) ?? [];
+    if (version === undefined)
+      throw new UsageError(
+        `invalid package "${name}": expected a name such as shoal_0.3.0_amd64.deb`,
+      );
+    return version;
+  });
+  if (new Set(versions).size > 1)
+    throw new UsageError(`the packages have different versions: ${versions.join(', ')}`);
+  return versions[0] ?? SHOAL_VERSION;
+}
+
+/** Returns the engine, or the API behind a shell if the manager is too old for `ssh://` addresses. */
+async function clusterApi(
+  engine: Engine,
+  own: SshTarget | undefined,
+  servers: NodeServers,
+): Promise<ClusterApi> {
+  try {
+    await engine.get('/version');
+    return engine;
+  } catch (error) {
+    if (own === undefined || !(error instanceof NoDaemonError)) throw error;
+    const server = await servers.open(own);
+    if (server.facts.hasRelay) throw error;
+    return { ...apiOf(server), stream: (path) => download(server, path) };
+  }
+}
+
+/** A response that breaks off lacks the end of the backup, which the reader checks. */
+async function download({ shell }: Server, path: string): Promise<Readable> {
+  const text = await shell.run(`${CURL} -f http://shoal${path} 2>/dev/null | base64 -w 65536`);
+  return Readable.from([Buffer.from(text, 'base64')]);
+}
+
+async function survey(
+  api: Api,
+  servers: NodeServers,
+  version: string,
+  force: boolean,
+): Promise<Survey> {
+  const status = await api.get<MaintenanceJson>(MAINTENANCE_PATH).catch((error: unknown) => {
+    if (error instanceof EngineError && error.status === 404) return undefined;
+    throw error;
+  });
+  const { Kind, State = 'completed' } = status?.Plan ?? {};
+  if (State !== 'completed' && State !== 'cancelled')
+    throw new Error(
+      `the last ${Kind} is ${State}: see "shoal cluster maintenance", and let it finish or cancel it`,
+    );
+  const nodes = await api.get<NodeJson[]>('/nodes');
+  const found: Survey = { old: [], planned: [], skipped: [] };
+  for (const node of nodes.toSorted((a, b) =>
+    a.Description.Hostname.localeCompare(b.Description.Hostname),
+  )) {
+    const known = status?.Nodes.find(({ ID }) => ID === node.ID);
+    let runs = known?.Version ?? '';
+    if (!known?.FollowsPlans) {
+      if (node.Status.State !== 'ready') {
+        found.skipped.push(`skipped ${node.Description.Hostname}: the node is down`);
+        continue;
+      }
+      const server = await servers.of(node);
+      runs = await packageVersion(server);
+      if (await isTooOld(server)) {
+        found.old.push(node);
+        continue;
+      }
+    }
+    if (force || compareVersions(runs, version) !== 0) found.planned.push(node);
+  }
+  return found;
+}
+
+function packageVersion({ shell, target }: Server): Promise<string> {
+  return shell.run(`dpkg-query -W -f '\${Version}' shoal`).catch((cause: unknown) => {
+    if (!(cause instanceof ScriptError)) throw cause;
+    throw new Error(`${nameOf(target)} does not have Shoal's Debian package: upgrade it manually`, { cause });
+  });
+}
+
+/** Uses the target of the backup schedule if there is one, and a local file otherwise. */
+async function backUp(
+  api: ClusterApi,
+  version: string,
+  { file, passphraseFile }: NonNullable<UpgradeOptions['backup']>,
+) {
+  const schedule = file === undefined ? await api.get<BackupJson>(SCHEDULE_PATH) : undefined;
+  if (schedule?.Target && !schedule.Suspended) {
+    printNote(`backing up to ${schedule.Target}\n`);
+    printLine(`backed up to ${(await runBackup(api, SCHEDULE_PATH)).Status.Name}`);
+    return;
+  }
+  const time = new Date().toISOString().replace(/[-:]|\.\d+/g, '');
+  const { value } = await passphrase(passphraseFile, true, 'the backup before the upgrade');
+  printLine(
+    await clusterBackup(
+      api,
+      file ?? `shoal-before-${version}-${time}.backup`,
+      value,
+      () => undefined,
+    ),
+  );
+}
+
+/** Uploads the packages to the manager, and returns their digests by architecture. */
+async function uploadPackages(engine: Engine, packages: ReadonlyMap<string, Uint8Array>) {
+  const digests: Record<string, string> = {};
+  for (const [architecture, bytes] of packages) {
+    printNote(
+      `uploading the package for ${architecture} (${Math.ceil(bytes.length / 2 ** 20)} MiB)\n`,
+    );
+    digests[architecture] = sha256(bytes);
+    await engine.send(
+      `/cluster/packages/${digests[architecture]}`,
+      Readable.from([bytes]),
+      'application/octet-stream',
+    );
+  }
+  return digests;
+}
+
+function architectureOf({ Description }: NodeJson): string {
+  return debianArchitecture(Description.Platform?.Architecture);
+}
