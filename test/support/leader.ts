@@ -202,6 +202,12 @@ export class SimulatedCluster {
     await this.changeNode(id, (node) => withState(node, NodeState.READY));
   }
 
+  /** Stops or resumes the reports of a host without changing its node. */
+  silence(id: string, isSilent: boolean): void {
+    if (isSilent) this.#silent.add(id);
+    else this.#silent.delete(id);
+  }
+
   // ---- Queries ----
 
   service(id: string): Service {

@@ -43,6 +43,7 @@ test('every name that was ever announced is still announced', (t) => {
     'cluster-volumes',
     'alert-sinks',
     'existing-volumes',
+    'maintenance',
     'mesh',
   ];
   const of020 = ['scheduled-jobs', 'event-sinks', 'backup-schedules', 'image-policy'];
@@ -60,6 +61,7 @@ test('supports() accepts commit b03e9246 for the features that it has, and faa16
       'drills',
       'backup-verification',
       'recovery',
+      'maintenance',
       'extended-specs',
       'route-certificates',
       'acme-profiles',
