@@ -80,9 +80,9 @@ export function checksOf(view: ReadView, members: readonly MemberStatus[], nowMs
       const name = claim && view.get('volume', claim.volumeId)?.spec?.name;
       return name && `waiting for volume ${name} to be released`;
     },
-    unrecovered({ id, meta }) {
+    unrecovered({ id, maintenance }) {
       const own = members.find(({ member }) => member.nodeId === id);
-      if (own && !(own.active && own.matchIndex >= (meta?.version ?? 0)))
+      if (own && !(own.active && own.matchIndex >= (maintenance?.returnedAtIndex ?? 0)))
         return 'waiting for the manager to catch up';
       const behind = view
         .byKey('volume', 'copy', id)

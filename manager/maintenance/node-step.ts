@@ -8,6 +8,8 @@ import type { Checks } from './checks.ts';
 
 export type Context = Readonly<{
   checks: Checks;
+  /** The index of the store. */
+  index: number;
   /** Returns for how long every step has asked for `key`. The first call returns 0. */
   elapsedMs(key: string): number;
 }>;
@@ -31,6 +33,10 @@ export function stepNode(node: Node, record: NodeMaintenance, context: Context):
     `timed out after ${durationText(limitMs)} ${note}`;
   const waitFor = (note: string, limitMs: number) =>
     isLate(limitMs) ? failed(record, late(limitMs, note)) : { ...record, note };
+  // The phase itself shows that the node's agent is working.
+  const waitForAgent = (note: string, limitMs: number) =>
+    isLate(limitMs) ? failed(record, late(limitMs, note)) : record;
+  const returned = () => ({ ...enter(record, 'verifying'), returnedAtIndex: context.index });
   const report = node.description?.maintenance;
   const result = report?.attempt === attempt && report.phase === phase ? report : undefined;
 
@@ -44,12 +50,12 @@ export function stepNode(node: Node, record: NodeMaintenance, context: Context):
   switch (phase) {
     case 'downloading':
       if (result !== undefined) return enter(record, 'downloaded');
-      return waitFor('waiting for the download', AGENT_LIMIT_MS);
+      return waitForAgent('waiting for the download', AGENT_LIMIT_MS);
     case 'installing': {
       if (result === undefined)
-        return waitFor('waiting for the installation', AGENT_LIMIT_MS + 2 * timeoutMs);
+        return waitForAgent('waiting for the installation', AGENT_LIMIT_MS + 2 * timeoutMs);
       const version = shoalVersionOf(node);
-      if (compareVersions(version, record.version) === 0) return enter(record, 'verifying');
+      if (compareVersions(version, record.version) === 0) return returned();
       return failed(record, `the node runs ${version} after the installation of ${record.version}`);
     }
     case 'moving': {
@@ -66,9 +72,9 @@ export function stepNode(node: Node, record: NodeMaintenance, context: Context):
     }
     case 'rebooting':
       if (report !== undefined && report.bootId !== record.bootId)
-        return enter(record, 'verifying');
+        return returned();
       // A node that is off is marked as down before this limit, so the limit applies to one that never shuts down.
-      return waitFor('waiting for the reboot', 2 * timeoutMs + 60_000);
+      return waitForAgent('waiting for the reboot', 2 * timeoutMs + 60_000);
     case 'verifying': {
       const note = checks.unrecovered(node) ?? checks.unready(record);
       if (note === undefined)

@@ -73,6 +73,7 @@ class MaintenanceLoop implements LoopBody {
       hasAutolock: hasAutolock(cluster),
       mayStartNodes:
         !before.isScheduled || openedAtMs(cluster.maintenance?.window, nowMs) !== undefined,
+      index: store.index,
       checks: checksOf(store, members, nowMs),
       elapsedMs: (key) => {
         const sinceMs = earlier.get(key) ?? monotonicMs;

@@ -20,7 +20,8 @@ const UP_TIMEOUT_MS = 60_000;
 
 /**
  * Returns a predicate for tasks that should move gracefully, because their node is being drained and its deadline has
- * not passed, because their node is about to reboot, or because a move was requested. Only tasks of replicated services can move.
+ * not passed, because their node is about to reboot, or because a move was requested.
+ * Only tasks of replicated services can move.
  */
 export function leavingCheck(service: Service, cluster: ClusterContext): (task: Task) => boolean {
   const mode = service.spec?.mode?.$case ?? 'replicated';

@@ -63,5 +63,6 @@ export function isHealthyReplica(
 ): boolean {
   const task = tasks.length === 1 ? tasks[0] : undefined;
   if (task?.desiredState !== TaskState.RUNNING || stateOf(task) > TaskState.RUNNING) return false;
-  return !isDirty(context, task) && evictionReasonOf(context, service, task) === undefined;
+  if (isDirty(context, task) || context.leaving(task)) return false;
+  return evictionReasonOf(context, service, task) === undefined;
 }

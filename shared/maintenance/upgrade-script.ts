@@ -27,7 +27,7 @@ repack() {
   while IFS= read -r name; do
     if [ -f "$name" ] || { [ -L "$name" ] && ! grep -qF "$name/" listed; }; then printf '%s\n' "$name"; fi
   done <listed >files
-  [ -s files ] && xargs -d '\n' cp -P --preserve=mode,timestamps --parents -t tree <files || return
+  [ -s files ] && tar -cf files.tar -T files && tar -C tree -xpf files.tar && rm files.tar || return
   dpkg-query --status shoal >status || return
   sed -e '/^\(Status\|Config-Version\|Conffiles\):/d' -e '/^ \//d' status >tree/DEBIAN/control
   sed -n 's|^ \(/[^ ]*\) .*|\1|p' status | grep -xFf files >tree/DEBIAN/conffiles
@@ -50,7 +50,7 @@ umask 022
 mkdir -p ${quote(directory)} && cd ${quote(directory)} || exit
 marker=${quote(sessionMarker ?? '')}
 finish() {
-  rm -rf tree
+  rm -rf tree files.tar
   printf '%s\\n' "$1" >result.part && sync result.part && mv result.part ${RESULT_FILE}
   [ "$1" != ${RESULT_OK} ] || exit 0
   echo "$1"

@@ -74,16 +74,18 @@ async function write(host: Host): Promise<void> {
 /** Sends requests and writes to the hosts in turn while `work` runs. Returns the errors of each kind. */
 async function underLoad(t: ExecutionContext, work: () => Promise<void>) {
   let isOver = false;
+  const isOff = (host: Host) => existsSync(hosts.pathOf(host, 'rebooting'));
   const repeat = async (send: (host: Host) => Promise<void>, pauseMs: number) => {
     const errors: string[] = [];
+    const rebooted = new Set<Host>();
     let count = 0;
     for (; !isOver; count += 1, await delay(pauseMs)) {
       const host = cluster.host(1 + (count % 5));
-      // A load balancer would not use a host that is off.
-      if (existsSync(hosts.pathOf(host, 'rebooting'))) continue;
-      await send(host).catch((error) => {
-        if (!existsSync(hosts.pathOf(host, 'rebooting'))) errors.push(`${new Date().toISOString()} ${host.name}: ${error}`);
-      });
+      const error = isOff(host) ? 'off' : await send(host).catch(String);
+      // Like a load balancer, ignore a host from its reboot until it responds again.
+      if (isOff(host)) rebooted.add(host);
+      else if (error === undefined) rebooted.delete(host);
+      else if (!rebooted.has(host)) errors.push(`${new Date().toISOString()} ${host.name}: ${error}`);
     }
     t.log(`${count} calls of ${send.name}(), ${errors.length} failed`);
     return errors;

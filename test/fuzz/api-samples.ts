@@ -526,6 +526,11 @@ export const SAMPLES: Readonly<Record<string, readonly Sample[]>> = {
       },
     },
   ],
+  // Hosts that do not run under their own systemd refuse every plan.
+  'POST /cluster/maintenance': [
+    { body: { Action: 'start', Plan: { Kind: 'reboot', TimeoutMs: 60_000, Force: true } } },
+    { body: { Action: 'set-window', Window: { Times: 'Sun 03:00-05:00', TimeZone: 'UTC' } } },
+  ],
   'POST /cluster/hosts': [
     { body: { Max: 0, Min: 0, Adding: 1, Pending: SECOND, Idle: 60 * SECOND, Pack: false } },
   ],

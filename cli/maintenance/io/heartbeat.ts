@@ -17,10 +17,14 @@ const MISSED_HEARTBEATS = 3;
 const STEP_MS = 1_000;
 const UPDATE_LIMIT_MS = 60_000;
 
-/** Runs `work` with a heartbeat period that lets nodes be silent for `silenceMs`. */
+/**
+ * Runs `work` with a heartbeat period that lets nodes be silent for `silenceMs`. After an interruption the period stays,
+ * because Ctrl-C also ends ssh, and an installation can still be running.
+ */
 export async function withLongHeartbeat(
   api: Api,
   silenceMs: number,
+  signal: AbortSignal,
   work: () => Promise<void>,
 ): Promise<void> {
   await updateSpec(api, ({ Labels, Dispatcher: { HeartbeatPeriod } }) => ({
@@ -36,7 +40,7 @@ export async function withLongHeartbeat(
   try {
     await work();
   } finally {
-    await restoreHeartbeat(api).catch((error: unknown) =>
+    if (!signal.aborted) await restoreHeartbeat(api).catch((error: unknown) =>
       warn(`cannot restore the heartbeat period: ${messageOf(error)}. Run the command again`),
     );
   }

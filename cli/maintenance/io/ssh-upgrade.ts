@@ -23,8 +23,8 @@ type ServiceJson = Readonly<{
 }>;
 
 const INTERRUPTION = {
-  note: 'stopping after the current nodes',
-  reason: 'the upgrade was interrupted: run the command again to continue',
+  note: 'interrupted: run the command again to continue, and to restore the heartbeat period',
+  reason: 'the upgrade was interrupted',
 };
 
 /** Reports whether the server's shoald lacks maintenance plans. A worker that has them responds that it is no manager. */
@@ -77,7 +77,7 @@ async function inTurns(
   const { api, timeoutMs } = options;
   if (all.length === 0) return;
   await untilStopped(INTERRUPTION, (signal) =>
-    withLongHeartbeat(api, 2 * timeoutMs, async () => {
+    withLongHeartbeat(api, 2 * timeoutMs, signal, async () => {
       for (let remaining = all; remaining.length > 0; ) {
         signal.throwIfAborted();
         const batch = choose(

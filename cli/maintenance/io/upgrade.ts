@@ -65,8 +65,8 @@ export async function upgradeCluster(engine: Engine, options: UpgradeOptions): P
   const servers = new NodeServers([...(own ? [own] : []), ...options.ssh]);
   try {
     const api = await clusterApi(engine, own, servers);
-    await restoreHeartbeat(api);
     const { old, planned, skipped } = await survey(api, servers, version, options.force);
+    if (old.length === 0) await restoreHeartbeat(api);
     if (old.length + planned.length === 0) {
       if (skipped.length > 0) throw new Error(['no node can be upgraded', ...skipped].join('\n'));
       return printLine(`all nodes run ${version}: to install the package anyway, add --force`);
@@ -194,7 +194,7 @@ async function survey(
     let runs = known?.Version ?? '';
     if (!known?.FollowsPlans) {
       if (node.Status.State !== 'ready') {
-        found.skipped.push(`skipped ${node.Description.Hostname}: the node is down`);
+        found.skipped.push(downText(node));
         continue;
       }
       const server = await servers.of(node);
@@ -206,7 +206,12 @@ async function survey(
     }
     if (force || compareVersions(runs, version) !== 0) found.planned.push(node);
   }
-  return found;
+  if (found.planned.some(({ Status }) => Status.State === 'ready')) return found;
+  return { ...found, planned: [], skipped: [...found.skipped, ...found.planned.map(downText)] };
+}
+
+function downText({ Description }: NodeJson): string {
+  return `skipped ${Description.Hostname}: the node is down`;
 }
 
 function packageVersion({ shell, target }: Server): Promise<string> {

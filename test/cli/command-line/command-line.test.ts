@@ -77,6 +77,9 @@ backup verify --all --passphrase-file=F
 backup resume
 backup off
 cluster hosts --max=1 --min=1 --adding=1 --pending=1s --join-within=1m --idle=1m --cool-down=1m --pack=yes
+cluster upgrade --checksums=F --backup-file=F --passphrase-file=F --no-backup --batch=1 --timeout=D --force --ssh=S --detach -d | package
+cluster reboot --force --timeout=D --window=W --time-zone=Z --detach -d | h1
+cluster maintenance --detach -d | pause
 service pause | web
 service resume | web
 service promote | web

@@ -33,6 +33,7 @@ export class SimulatedHost implements MaintainedHost {
   hasDied = false;
   /** While set, downloads, installations and reboots fail. */
   isBroken = false;
+  refusals: Record<string, string> = {};
   readonly #deps: HostDeps;
   readonly #installations = new Map<string, Installation>();
   #needsReboot = true;
@@ -45,7 +46,7 @@ export class SimulatedHost implements MaintainedHost {
   }
 
   async state() {
-    return { bootId: `${this.id}/${this.boots}`, needsReboot: this.#needsReboot, refusals: {} };
+    return { bootId: `${this.id}/${this.boots}`, needsReboot: this.#needsReboot, refusals: this.refusals };
   }
 
   async download(): Promise<void> {

@@ -10,7 +10,7 @@ export const PHASES: Readonly<Record<PlanKind, readonly Phase[]>> = {
   reboot: ['moving', 'stopping', 'rebooting', 'verifying'],
 };
 
-/** Each fault is injected when a node enters a phase. */
+/** Each fault is injected shortly after a node enters a phase. */
 export const FAULTS = {
   'the leader changes': (world) => world.loseLeader(),
   'its daemon crashes': (_, host) => host.restartDaemon(200, 1_000),
@@ -29,6 +29,7 @@ const MANAGERS = 3;
 const WORKERS = { upgrade: 4, reboot: 1 };
 /** A write of the leader can be delayed, so a plan cannot react to more recent events. */
 const REACTION_MS = 3_000;
+const MAX_FAULT_DELAY_TICKS = 6;
 const OPERATOR_DELAY_MS = 5_000;
 
 /** Runs one plan to its end with a fault, and throws if an invariant is violated. Returns the plan's final state. */
@@ -39,16 +40,19 @@ export async function runScenario({ kind, phase, fault, seed }: Scenario, produc
     const observer = new Observer(world, kind, await createWorkload(world));
     const victim = world.hosts[Math.floor(world.random.next() * world.hosts.length)] as SimulatedHost;
     let [isInjected, idleSinceMs] = [false, world.nowMs];
+    let delayTicks = Math.floor(world.random.next() * MAX_FAULT_DELAY_TICKS);
     await world.start(kind);
     for (const endMs = world.nowMs + 400_000; isOpen(world.plan); await world.tick()) {
       observer.check();
       assert(world.nowMs < endMs, `the plan does not end: ${world.describe()}`);
-      if (!isInjected && observer.hasReached(victim, phase)) {
+      if (!isInjected && observer.hasReached(victim, phase) && delayTicks-- <= 0) {
         isInjected = true;
         await FAULTS[fault](world, victim);
       }
       // The operator repairs all hosts and resumes, once the plan has come to rest or the quorum is lost.
-      if (world.leader && (world.plan?.state === 'running' || world.plan?.state === 'cancelling')) idleSinceMs = world.nowMs;
+      const { state } = world.plan ?? {};
+      const isBusy = world.hosts.some((host) => isInProgress(world.node(host).maintenance));
+      if (world.leader && state !== 'stopped' && (state !== 'paused' || isBusy)) idleSinceMs = world.nowMs;
       if (world.nowMs - idleSinceMs < OPERATOR_DELAY_MS + (world.leader ? 0 : TIMEOUT_MS)) continue;
       for (const host of world.hosts) host.repair();
       await world.run(2_000);
@@ -143,6 +147,7 @@ class Observer {
       this.#expect(world.plan?.state === 'cancelled' || isOver, `${host.id} was left out`);
       host.repair();
     }
+    this.check();
     const { counts } = this.#workload;
     await world.until('the services', () => [...counts].every(([id, count]) => world.ready(id).length === count));
     if (this.#kind === 'upgrade' && !this.#hasOutage)

@@ -56,6 +56,8 @@ export class World {
   onPowerOff: (host: SimulatedHost) => void = () => undefined;
   onDown: (host: SimulatedHost) => void = () => undefined;
   #leaderChangedAtMs = 0;
+  /** Followers are up to one tick behind the leader. */
+  #replicatedIndex = 0;
   readonly #lostTasks: StoreAction[] = [];
 
   private constructor(cluster: SimulatedCluster, { seed, managers, production = PRODUCTION }: WorldOptions) {
@@ -155,6 +157,7 @@ export class World {
   }
 
   async tick(): Promise<void> {
+    this.#replicatedIndex = this.store.index;
     await this.cluster.fixture.clock.advance(TICK_MS);
     await this.#elect();
     if (this.leader === undefined) return;
@@ -202,7 +205,7 @@ export class World {
         member: RaftMember.fromPartial({ raftId: id, nodeId: id }),
         learner: false,
         active: follower !== undefined,
-        matchIndex: this.nowMs - changedAtMs >= CATCH_UP_MS ? this.store.index : 0,
+        matchIndex: this.nowMs - changedAtMs >= CATCH_UP_MS ? this.#replicatedIndex : 0,
       }));
     const raftId = this.leader?.id ?? '';
     const { index } = this.store;
