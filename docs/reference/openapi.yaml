@@ -1297,6 +1297,214 @@ paths:
                   - NodeID
         default:
           $ref: '#/components/responses/Error'
+  /cluster/maintenance:
+    get:
+      operationId: MaintenanceInspect
+      tags:
+        - Cluster
+      summary: Get the progress of an upgrade or of reboots
+      x-shoal-permission:
+        role: viewer
+        scoped: false
+        hosts: false
+      responses:
+        '200':
+          description: The current or last plan, the reboot window, and all nodes.
+          content:
+            application/json:
+              schema:
+                type: object
+                properties:
+                  Plan:
+                    type: object
+                    properties:
+                      ID:
+                        type: string
+                      Kind:
+                        description: '`upgrade` or `reboot`.'
+                        type: string
+                      State:
+                        description: '`running`, `paused`, `stopped`, `cancelling`, `cancelled` or `completed`.'
+                        type: string
+                      Message:
+                        description: Why the plan has stopped, or why it cannot start the next node.
+                        type: string
+                      Version:
+                        description: The version of an upgrade.
+                        type: string
+                      StartedAt:
+                        description: When the plan was started.
+                        type: string
+                        format: date-time
+                      Scheduled:
+                        description: Whether the reboot window has started the plan.
+                        type: boolean
+                    required:
+                      - ID
+                      - Kind
+                      - State
+                      - Message
+                      - Version
+                      - StartedAt
+                      - Scheduled
+                  Window:
+                    type: object
+                    properties:
+                      Times:
+                        type: string
+                      TimeZone:
+                        type: string
+                    required:
+                      - Times
+                      - TimeZone
+                  Nodes:
+                    type: array
+                    items:
+                      type: object
+                      properties:
+                        ID:
+                          type: string
+                        Hostname:
+                          type: string
+                        Manager:
+                          type: boolean
+                        Version:
+                          description: The node's version of Shoal.
+                          type: string
+                        FollowsPlans:
+                          description: Whether that version supports plans.
+                          type: boolean
+                        NeedsReboot:
+                          type: boolean
+                        Phase:
+                          description: Empty if the plan does not include the node.
+                          type: string
+                        Note:
+                          description: What the node waits for, or why it is skipped.
+                          type: string
+                        Error:
+                          description: Why the node has stopped the plan.
+                          type: string
+                      required:
+                        - ID
+                        - Hostname
+                        - Manager
+                        - Version
+                        - FollowsPlans
+                        - NeedsReboot
+                        - Phase
+                        - Note
+                        - Error
+                required:
+                  - Nodes
+        default:
+          $ref: '#/components/responses/Error'
+    post:
+      operationId: MaintenanceChange
+      tags:
+        - Cluster
+      summary: Start or control an upgrade or reboots
+      x-shoal-permission:
+        role: admin
+        scoped: false
+        hosts: true
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              properties:
+                Action:
+                  description: '`start`, `pause`, `resume`, `cancel` or `set-window`.'
+                  type: string
+                Plan:
+                  description: The plan to start.
+                  type: object
+                  properties:
+                    Kind:
+                      description: '`upgrade` or `reboot`.'
+                      type: string
+                    TimeoutMs:
+                      description: The time for each node to come back. 0 selects the default.
+                      type: integer
+                      format: int64
+                      minimum: 0
+                    Force:
+                      description: Whether to include nodes that already run the version, or that need no reboot.
+                      type: boolean
+                    Nodes:
+                      description: If not empty, the names or IDs of the only nodes to include.
+                      type: array
+                      items:
+                        type: string
+                    Version:
+                      description: The version of the packages.
+                      type: string
+                    Packages:
+                      description: The SHA-256 of each package that was uploaded to this manager, by Debian architecture.
+                      type: object
+                      additionalProperties:
+                        type: string
+                    BatchSize:
+                      description: The number of workers to upgrade together. 0 selects the default.
+                      type: integer
+                      format: int64
+                      minimum: 0
+                      maximum: 4294967295
+                  additionalProperties: false
+                Window:
+                  description: The reboot window. If absent, `set-window` removes it.
+                  type: object
+                  properties:
+                    Times:
+                      description: For example `Sun 03:00-05:00`.
+                      type: string
+                    TimeZone:
+                      description: IANA time zone. The default is UTC.
+                      type: string
+                  additionalProperties: false
+              additionalProperties: false
+      responses:
+        '200':
+          description: The current or last plan.
+          content:
+            application/json:
+              schema:
+                type: object
+                properties:
+                  ID:
+                    type: string
+                required:
+                  - ID
+        default:
+          $ref: '#/components/responses/Error'
+  /cluster/packages/{digest}:
+    post:
+      operationId: MaintenancePackageUpload
+      tags:
+        - Cluster
+      summary: Upload a Debian package for an upgrade
+      x-shoal-permission:
+        role: admin
+        scoped: false
+        hosts: true
+      parameters:
+        - name: digest
+          in: path
+          description: SHA-256 of the package.
+          required: true
+          schema:
+            type: string
+      requestBody:
+        required: true
+        content:
+          application/octet-stream: {}
+      responses:
+        '204':
+          description: The request succeeded.
+        default:
+          $ref: '#/components/responses/Error'
   /cluster/recovery:
     get:
       operationId: RecoveryInspect

@@ -1,5 +1,5 @@
-import { isCordoned } from '../../shared/maintenance/plan.ts';
 import type { Node, Task } from '../../shared/gen/shoal/v1/objects.ts';
+import { isCordoned } from '../../shared/maintenance/plan.ts';
 import { isWanted } from '../../shared/model/service/task-state.ts';
 import type { ClusterView } from '../scheduler/cluster-view.ts';
 import { type Group, groupKey, plan } from '../scheduler/plan.ts';
@@ -37,7 +37,8 @@ export function spareNodes(view: SpareView): Set<string> {
   for (const id of [...view.pool].sort((a, b) => count(a) - count(b) || (a < b ? -1 : 1))) {
     const moving = tasks.get(id) ?? [];
     // A node that is being rebooted only looks idle. Its tasks with local data are waiting for it.
-    if (moving.some(hasLocalData) || isCordoned(view.nodes.find((node) => node.id === id))) continue;
+    if (moving.some(hasLocalData) || isCordoned(view.nodes.find((node) => node.id === id)))
+      continue;
     const others = view.nodes.filter((node) => node.id !== id && !spare.has(node.id));
     const cluster: ClusterView = {
       nodes: () => others,

@@ -27,7 +27,7 @@ export function fitCheck(view: ReadView, nowMs: number): (node: Node) => Fit {
       mirror = new Mirror();
       mirror.load(view, nowMs);
     }
-    return fit(view, mirror, node, tasks);
+    return fitOf(view, mirror, node, tasks);
   };
 }
 
@@ -44,7 +44,7 @@ function restartObstacle(view: ReadView, node: Node, tasks: readonly Task[]): st
   return moving && `volume ${moving.volume} is being moved`;
 }
 
-function fit(view: ReadView, mirror: Mirror, node: Node, tasks: readonly Task[]): Fit {
+function fitOf(view: ReadView, mirror: Mirror, node: Node, tasks: readonly Task[]): Fit {
   const moving = tasks.filter((task) => {
     const service = view.get('service', task.serviceId);
     return service && isReplicatedService(service) && !hasDataOnNode(view, service, task);

@@ -71,8 +71,7 @@ export function stepNode(node: Node, record: NodeMaintenance, context: Context):
       return { ...enter(record, 'rebooting'), bootId: report?.bootId ?? '' };
     }
     case 'rebooting':
-      if (report !== undefined && report.bootId !== record.bootId)
-        return returned();
+      if (report !== undefined && report.bootId !== record.bootId) return returned();
       // A node that is off is marked as down before this limit, so the limit applies to one that never shuts down.
       return waitForAgent('waiting for the reboot', 2 * timeoutMs + 60_000);
     case 'verifying': {

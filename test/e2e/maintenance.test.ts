@@ -40,9 +40,18 @@ test.before(async () => {
   const database = '--user 999 --stop-signal INT -p 5432:5432 --mount src=db,dst=/pgdata';
   await cluster.ok(h1, `service create -d --name db ${database} shoal-databases:1 start-postgres`);
   await cluster.running(h1, 'web', 5);
-  await until('the table', () => sql(h1, 'create table if not exists writes (n int)').catch(() => undefined), 180_000);
+  await until(
+    'the table',
+    () => sql(h1, 'create table if not exists writes (n int)').catch(() => undefined),
+    180_000,
+  );
   for (const host of cluster.hosts) {
-    await until(`the route on ${host.name}`, () => request(host).then(() => true, () => false));
+    await until(`the route on ${host.name}`, () =>
+      request(host).then(
+        () => true,
+        () => false,
+      ),
+    );
     await until(`the database on ${host.name}`, () => sql(host, 'select 1').catch(() => undefined));
   }
 });
@@ -60,7 +69,9 @@ function request({ address }: Host): Promise<void> {
     const signal = AbortSignal.timeout(20_000);
     get({ ...options, signal, agent: false, rejectUnauthorized: false }, (response) => {
       response.resume().on('error', fail);
-      response.on('end', () => (response.statusCode === 200 ? done() : fail(new Error(`status ${response.statusCode}`))));
+      response.on('end', () =>
+        response.statusCode === 200 ? done() : fail(new Error(`status ${response.statusCode}`)),
+      );
     }).on('error', fail);
   });
 }
@@ -85,7 +96,8 @@ async function underLoad(t: ExecutionContext, work: () => Promise<void>) {
       // Like a load balancer, ignore a host from its reboot until it responds again.
       if (isOff(host)) rebooted.add(host);
       else if (error === undefined) rebooted.delete(host);
-      else if (!rebooted.has(host)) errors.push(`${new Date().toISOString()} ${host.name}: ${error}`);
+      else if (!rebooted.has(host))
+        errors.push(`${new Date().toISOString()} ${host.name}: ${error}`);
     }
     t.log(`${count} calls of ${send.name}(), ${errors.length} failed`);
     return errors;
@@ -109,7 +121,8 @@ async function checkUpgrade(t: ExecutionContext, work: () => Promise<void>): Pro
     );
   const downs = async () => {
     const logs = cluster.hosts.map(({ socket }) => join(dirname(socket), 'shoald.log'));
-    return (await run('sh', ['-c', 'grep -h "heartbeat failure" "$@" || true', 'sh', ...logs])).stdout;
+    return (await run('sh', ['-c', 'grep -h "heartbeat failure" "$@" || true', 'sh', ...logs]))
+      .stdout;
   };
   const before = [await containers(), await downs()];
   t.deepEqual(await underLoad(t, work), { requests: [], writes: [] });
@@ -120,7 +133,12 @@ async function checkUpgrade(t: ExecutionContext, work: () => Promise<void>): Pro
 function shoal(args: readonly string[], env: Readonly<Record<string, string>> = {}) {
   const options = {
     cwd: hosts.directory,
-    env: { ...process.env, DOCKER_HOST: `unix://${cluster.host(1).socket}`, SHOAL_PASSPHRASE: 'secret', ...env },
+    env: {
+      ...process.env,
+      DOCKER_HOST: `unix://${cluster.host(1).socket}`,
+      SHOAL_PASSPHRASE: 'secret',
+      ...env,
+    },
   };
   return new Promise<{ code: unknown; text: string }>((done) => {
     execFile(`${ROOT}/deploy/shoal`, ['cluster', ...args], options, (error, stdout, stderr) =>
@@ -131,7 +149,9 @@ function shoal(args: readonly string[], env: Readonly<Record<string, string>> = 
 
 async function versions(): Promise<string[]> {
   const { body } = await cluster.api(cluster.host(1), 'GET', '/cluster/maintenance');
-  const nodes = (body as MaintenanceJson).Nodes.toSorted((a, b) => a.Hostname.localeCompare(b.Hostname));
+  const nodes = (body as MaintenanceJson).Nodes.toSorted((a, b) =>
+    a.Hostname.localeCompare(b.Hostname),
+  );
   return nodes.map(({ Version, FollowsPlans }) => (FollowsPlans ? Version : 'old'));
 }
 
@@ -143,50 +163,65 @@ async function managerOrder(): Promise<string[]> {
 
 const backups = () => readdirSync(hosts.directory).filter((name) => name.endsWith('.backup'));
 
-(HAS_RELEASE ? test.serial : test.serial.skip)('the client upgrades nodes of release 2ad154a9 over SSH', async (t) => {
-  const ssh = await SshFixture.create();
-  t.teardown(() => ssh.close());
-  for (const host of cluster.hosts)
-    await (await ssh.serveHost(cluster, host, { checkout: RELEASED })).shell(hosts.afterSshd);
-  const file = await hosts.packageOf(ROOT, SHOAL_VERSION);
-  const order = [...(await managerOrder()), ...WORKERS];
-  await checkUpgrade(t, async () => {
-    const DOCKER_HOST = `ssh://root@${cluster.host(1).address}`;
-    const { code, text } = await shoal(['upgrade', file], { ...ssh.env, DOCKER_HOST });
-    t.is(code, 0, text);
-    t.regex(text, /backed up \d+ objects.*upgraded 5 nodes to \S+ over SSH/s);
-  });
-  t.deepEqual(hosts.takeHistory().map(({ host }) => host), order);
-  t.deepEqual(await versions(), Array(5).fill(SHOAL_VERSION));
-  const spec = await cluster.api(cluster.host(1), 'GET', '/swarm');
-  t.like(spec.body, { Spec: { Dispatcher: { HeartbeatPeriod: 2e9 } } });
-  t.notRegex(spec.text, /upgrade-heartbeat/);
-  t.is(backups().length, 1);
-});
+(HAS_RELEASE ? test.serial : test.serial.skip)(
+  'the client upgrades nodes of release 2ad154a9 over SSH',
+  async (t) => {
+    const ssh = await SshFixture.create();
+    t.teardown(() => ssh.close());
+    for (const host of cluster.hosts)
+      await (await ssh.serveHost(cluster, host, { checkout: RELEASED })).shell(hosts.afterSshd);
+    const file = await hosts.packageOf(ROOT, SHOAL_VERSION);
+    const order = [...(await managerOrder()), ...WORKERS];
+    await checkUpgrade(t, async () => {
+      const DOCKER_HOST = `ssh://root@${cluster.host(1).address}`;
+      const { code, text } = await shoal(['upgrade', file], { ...ssh.env, DOCKER_HOST });
+      t.is(code, 0, text);
+      t.regex(text, /backed up \d+ objects.*upgraded 5 nodes to \S+ over SSH/s);
+    });
+    t.deepEqual(
+      hosts.takeHistory().map(({ host }) => host),
+      order,
+    );
+    t.deepEqual(await versions(), Array(5).fill(SHOAL_VERSION));
+    const spec = await cluster.api(cluster.host(1), 'GET', '/swarm');
+    t.like(spec.body, { Spec: { Dispatcher: { HeartbeatPeriod: 2e9 } } });
+    t.notRegex(spec.text, /upgrade-heartbeat/);
+    t.is(backups().length, 1);
+  },
+);
 
-test.serial('an upgrade stops at a worker that fails, rolls it back, and can be resumed', async (t) => {
-  const file = await hosts.packageOf(await hosts.checkoutWith(NEXT_VERSION), NEXT_VERSION);
-  const order = [...(await managerOrder()), ...WORKERS];
-  const earlierBackups = backups().length;
-  const failure = hosts.pathOf(cluster.host(4), 'fails');
-  writeFileSync(failure, '');
-  await checkUpgrade(t, async () => {
-    const stopped = await shoal(['upgrade', file]);
-    t.is(stopped.code, 1, stopped.text);
-    t.regex(stopped.text, /stopped: h4: the installation failed: .*postinst failed.*previous package was reinstalled/);
-    t.deepEqual(await versions(), [...Array(3).fill(NEXT_VERSION), SHOAL_VERSION, SHOAL_VERSION]);
-    rmSync(failure);
-    const resumed = await shoal(['maintenance', 'resume']);
-    t.is(resumed.code, 0, resumed.text);
-    t.regex(resumed.text, /upgraded 5 nodes to 99\.0\.0/);
-  });
-  t.deepEqual([...new Set(hosts.takeHistory().map(({ host }) => host))], order);
-  t.deepEqual(await versions(), Array(5).fill(NEXT_VERSION));
-  t.is(backups().length, earlierBackups + 1);
-  t.regex((await shoal(['upgrade', file])).text, /all nodes run 99\.0\.0/);
-  for (const { name, socket } of cluster.hosts)
-    await until(`${name} to remove the package`, async () => readdirSync(join(dirname(socket), 'state/upgrade')).length === 0);
-});
+test.serial(
+  'an upgrade stops at a worker that fails, rolls it back, and can be resumed',
+  async (t) => {
+    const file = await hosts.packageOf(await hosts.checkoutWith(NEXT_VERSION), NEXT_VERSION);
+    const order = [...(await managerOrder()), ...WORKERS];
+    const earlierBackups = backups().length;
+    const failure = hosts.pathOf(cluster.host(4), 'fails');
+    writeFileSync(failure, '');
+    await checkUpgrade(t, async () => {
+      const stopped = await shoal(['upgrade', file]);
+      t.is(stopped.code, 1, stopped.text);
+      t.regex(
+        stopped.text,
+        /stopped: h4: the installation failed: .*postinst failed.*previous package was reinstalled/,
+      );
+      t.deepEqual(await versions(), [...Array(3).fill(NEXT_VERSION), SHOAL_VERSION, SHOAL_VERSION]);
+      rmSync(failure);
+      const resumed = await shoal(['maintenance', 'resume']);
+      t.is(resumed.code, 0, resumed.text);
+      t.regex(resumed.text, /upgraded 5 nodes to 99\.0\.0/);
+    });
+    t.deepEqual([...new Set(hosts.takeHistory().map(({ host }) => host))], order);
+    t.deepEqual(await versions(), Array(5).fill(NEXT_VERSION));
+    t.is(backups().length, earlierBackups + 1);
+    t.regex((await shoal(['upgrade', file])).text, /all nodes run 99\.0\.0/);
+    for (const { name, socket } of cluster.hosts)
+      await until(
+        `${name} to remove the package`,
+        async () => readdirSync(join(dirname(socket), 'state/upgrade')).length === 0,
+      );
+  },
+);
 
 test.serial('the nodes that need it reboot in turn without a lost write', async (t) => {
   const h1 = cluster.host(1);
@@ -202,7 +237,10 @@ test.serial('the nodes that need it reboot in turn without a lost write', async 
     t.regex(text, /rebooted 5 nodes/);
   });
   t.deepEqual(requests, [], 'the hosts that are up serve every request');
-  t.deepEqual(hosts.takeHistory().map(({ host, event }) => `${event} ${host}`), order.map((name) => `reboot ${name}`));
+  t.deepEqual(
+    hosts.takeHistory().map(({ host, event }) => `${event} ${host}`),
+    order.map((name) => `reboot ${name}`),
+  );
   t.is(await waiting(), 0);
 
   const [restarted] = await cluster.running(h1, 'db', 1);
@@ -210,7 +248,10 @@ test.serial('the nodes that need it reboot in turn without a lost write', async 
   t.is(restarted?.NodeID, database?.NodeID);
   await write(h1);
   const stored = new Set((await sql(h1, 'select n from writes')).split('\n').map(Number));
-  t.deepEqual(acknowledged.filter((value) => !stored.has(value)), []);
+  t.deepEqual(
+    acknowledged.filter((value) => !stored.has(value)),
+    [],
+  );
   t.log(`${acknowledged.length} acknowledged writes`);
   await until('web to spread over all nodes again', async () => {
     const tasks = await cluster.running(h1, 'web', 5);

@@ -1,11 +1,27 @@
 // Creates the programs and packages for tests of upgrades and reboots. See fake-system.sh.
 import { execFile } from 'node:child_process';
 import { createHash } from 'node:crypto';
-import { appendFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import {
+  appendFileSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { basename, join } from 'node:path';
 import { promisify } from 'node:util';
 
-export const FAKED_PROGRAMS = ['systemctl', 'systemd-run', 'reboot', 'apt-get', 'dpkg', 'dpkg-query', 'lslocks'];
+export const FAKED_PROGRAMS = [
+  'systemctl',
+  'systemd-run',
+  'reboot',
+  'apt-get',
+  'dpkg',
+  'dpkg-query',
+  'lslocks',
+];
 
 const ARCHITECTURE = process.arch === 'x64' ? 'amd64' : process.arch;
 
@@ -13,7 +29,8 @@ const ARCHITECTURE = process.arch === 'x64' ? 'amd64' : process.arch;
 export function fakePrograms(parent: string): string {
   const directory = join(parent, 'bin');
   mkdirSync(directory, { recursive: true });
-  for (const name of FAKED_PROGRAMS) symlinkSync(join(import.meta.dirname, 'fake-system.sh'), join(directory, name));
+  for (const name of FAKED_PROGRAMS)
+    symlinkSync(join(import.meta.dirname, 'fake-system.sh'), join(directory, name));
   return directory;
 }
 
@@ -22,7 +39,12 @@ export function controlFile(version: string): string {
 }
 
 /** Builds a package whose only file, `root` in the directory `system`, has `content`. Adds it to `directory/SHA256SUMS`. */
-export async function fakePackage(directory: string, version: string, system: string, content: string): Promise<string> {
+export async function fakePackage(
+  directory: string,
+  version: string,
+  system: string,
+  content: string,
+): Promise<string> {
   const tree = mkdtempSync(join(directory, 'tree-'));
   const path = join(directory, `shoal_${version}_${ARCHITECTURE}.deb`);
   mkdirSync(join(tree, 'DEBIAN'), { mode: 0o755 });

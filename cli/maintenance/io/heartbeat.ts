@@ -40,9 +40,10 @@ export async function withLongHeartbeat(
   try {
     await work();
   } finally {
-    if (!signal.aborted) await restoreHeartbeat(api).catch((error: unknown) =>
-      warn(`cannot restore the heartbeat period: ${messageOf(error)}. Run the command again`),
-    );
+    if (!signal.aborted)
+      await restoreHeartbeat(api).catch((error: unknown) =>
+        warn(`cannot restore the heartbeat period: ${messageOf(error)}. Run the command again`),
+      );
   }
 }
 

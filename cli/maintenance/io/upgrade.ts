@@ -217,7 +217,9 @@ function downText({ Description }: NodeJson): string {
 function packageVersion({ shell, target }: Server): Promise<string> {
   return shell.run(`dpkg-query -W -f '\${Version}' shoal`).catch((cause: unknown) => {
     if (!(cause instanceof ScriptError)) throw cause;
-    throw new Error(`${nameOf(target)} does not have Shoal's Debian package: upgrade it manually`, { cause });
+    throw new Error(`${nameOf(target)} does not have Shoal's Debian package: upgrade it manually`, {
+      cause,
+    });
   });
 }
 

@@ -274,7 +274,6 @@ export const CLUSTER: Section = {
     'POST /cluster/packages/{digest}': {
       id: 'MaintenancePackageUpload',
       summary: 'Upload a Debian package for an upgrade',
-      description: 'The body is the package, and `digest` is its SHA-256.',
       role: 'admin',
       body: { type: 'application/octet-stream' },
       responses: NO_CONTENT,

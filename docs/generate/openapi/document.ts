@@ -70,6 +70,7 @@ const PATH_PARAMETERS: Readonly<Record<string, string>> = {
   'networks/{id}': 'ID or name of the network.',
   'nodes/{id}': 'ID or name of the node.',
   'nodes/{node}': 'ID or name of the node.',
+  'packages/{digest}': 'SHA-256 of the package.',
   'releases/{number}': 'Number of the release.',
   'stacks/{name}': 'Name of the stack.',
   'ports/{port}': 'TCP port from 1 to 65535.',

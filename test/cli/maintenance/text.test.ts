@@ -2,11 +2,24 @@ import test from 'ava';
 import { outcomeOf } from '../../../cli/maintenance/text.ts';
 import type { MaintenanceNodeJson } from '../../../shared/docker/api/maintenance.ts';
 
-const PLAN = { ID: 'p', Kind: 'upgrade', Message: 'h2: it failed', Version: '0.4.0', StartedAt: '', Scheduled: false };
+const PLAN = {
+  ID: 'p',
+  Kind: 'upgrade',
+  Message: 'h2: it failed',
+  Version: '0.4.0',
+  StartedAt: '',
+  Scheduled: false,
+};
 
 function nodes(phases: readonly string[]): MaintenanceNodeJson[] {
   const common = { Manager: false, Version: '', FollowsPlans: true, NeedsReboot: false, Error: '' };
-  return phases.map((Phase, i) => ({ ...common, ID: `n${i}`, Hostname: `h${i + 1}`, Phase, Note: 'the node is down' }));
+  return phases.map((Phase, i) => ({
+    ...common,
+    ID: `n${i}`,
+    Hostname: `h${i + 1}`,
+    Phase,
+    Note: 'the node is down',
+  }));
 }
 
 // biome-ignore format: one row per line

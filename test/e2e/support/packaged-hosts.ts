@@ -6,7 +6,12 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { promisify } from 'node:util';
-import { controlFile, FAKED_PROGRAMS, fakePackage, fakePrograms } from '../../support/fake-system.ts';
+import {
+  controlFile,
+  FAKED_PROGRAMS,
+  fakePackage,
+  fakePrograms,
+} from '../../support/fake-system.ts';
 import type { Host, TestCluster } from './cluster.ts';
 
 const ROOT = resolve(import.meta.dirname, '../../..');
@@ -86,7 +91,11 @@ ${copy}/deploy/shoald --version`;
       const path = this.pathOf(host, 'history');
       const lines = existsSync(path) ? readFileSync(path, 'utf8').trim().split('\n') : [];
       rmSync(path, { force: true });
-      return lines.map((line) => ({ host: host.name, atMs: Number.parseInt(line, 10), event: line.replace(/^\d+ /, '') }));
+      return lines.map((line) => ({
+        host: host.name,
+        atMs: Number.parseInt(line, 10),
+        event: line.replace(/^\d+ /, ''),
+      }));
     });
     return entries.sort((a, b) => a.atMs - b.atMs);
   }
@@ -108,6 +117,8 @@ ${copy}/deploy/shoald --version`;
   }
 
   async down(): Promise<void> {
-    await this.#cluster.down().finally(() => rmSync(this.directory, { recursive: true, force: true }));
+    await this.#cluster
+      .down()
+      .finally(() => rmSync(this.directory, { recursive: true, force: true }));
   }
 }

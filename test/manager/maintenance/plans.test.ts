@@ -3,7 +3,12 @@ import test, { type ExecutionContext } from 'ava';
 import { planStopped } from '../../../manager/events/alert-rules.ts';
 import { abandonActions } from '../../../manager/maintenance/actions.ts';
 import { unsupportedFeatureInUse } from '../../../manager/model/version-gates.ts';
-import { NodeAvailability, NodeSpec, NodeState, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
+import {
+  NodeAvailability,
+  NodeSpec,
+  NodeState,
+  TaskState,
+} from '../../../shared/gen/shoal/v1/objects.ts';
 import { isCordoned, isOpen } from '../../../shared/maintenance/plan.ts';
 import { FEATURES } from '../../../shared/version-gates/table.ts';
 import type { SimulatedHost } from '../../sim/maintenance/host.ts';
@@ -16,7 +21,11 @@ const HOUR_MS = 3_600_000;
 async function start(t: ExecutionContext, managers: number, workers: number) {
   const world = await World.start({ seed: 1, managers, workers });
   t.teardown(() => world.close());
-  const service = async (name: string, replicas: number, task: Parameters<typeof taskSpecFixture>[0] = {}) => {
+  const service = async (
+    name: string,
+    replicas: number,
+    task: Parameters<typeof taskSpecFixture>[0] = {},
+  ) => {
     const id = await world.createService(name, replicas, { task: taskSpecFixture(task) });
     await world.until(name, () => world.ready(id).length === replicas);
     return { id, host: world.host(world.ready(id)[0]?.nodeId ?? '') };
@@ -25,7 +34,8 @@ async function start(t: ExecutionContext, managers: number, workers: number) {
     world,
     service,
     host: (index: number) => world.hosts[index] as SimulatedHost,
-    rest: () => world.until('the plan', () => !['running', 'cancelling'].includes(world.plan?.state ?? '')),
+    rest: () =>
+      world.until('the plan', () => !['running', 'cancelling'].includes(world.plan?.state ?? '')),
     phases: () =>
       world.hosts.map((host) => {
         const { phase = '', note = '' } = world.node(host).maintenance ?? {};
@@ -48,9 +58,17 @@ test('an upgrade skips and lists the nodes that are down, refuse it or run a new
   await world.start('upgrade');
   await rest();
   t.is(world.plan?.state, 'completed');
-  t.deepEqual(phases(), ['done', 'skipped: the node is down', 'skipped: refused by a setting', 'skipped: the node runs the newer 1.0.0', 'done']);
+  t.deepEqual(phases(), [
+    'done',
+    'skipped: the node is down',
+    'skipped: refused by a setting',
+    'skipped: the node runs the newer 1.0.0',
+    'done',
+  ]);
   t.deepEqual(host(2).installs, []);
-  await t.throwsAsync(world.start('upgrade'), { message: /cannot upgrade any node \(.*the node is down/ });
+  await t.throwsAsync(world.start('upgrade'), {
+    message: /cannot upgrade any node \(.*the node is down/,
+  });
 });
 
 test('a host refuses an order that its setting forbids, even if the leader sends one', async (t) => {
@@ -77,7 +95,10 @@ test('a node that does not return stops the plan, raises an alert, and keeps its
   t.deepEqual(planStopped(world.store.cluster(), 'upgrade'), {});
   await t.throwsAsync(world.start('upgrade'), { message: /the last reboot is stopped/ });
   // An update replaces the waiting task, and must not start the new one on another node.
-  await world.cluster.update(db.id, (spec) => ({ ...spec, task: spec.task && { ...spec.task, forceUpdate: 1 } }));
+  await world.cluster.update(db.id, (spec) => ({
+    ...spec,
+    task: spec.task && { ...spec.task, forceUpdate: 1 },
+  }));
   await world.run(70_000);
   t.deepEqual(world.cluster.running(db.id), []);
 
@@ -97,7 +118,10 @@ test('a reboot does not start while the tasks fit nowhere else', async (t) => {
   const before = world.ready(id);
   await world.start('reboot');
   await rest();
-  t.regex(world.plan?.message ?? '', /service big does not fit on the other nodes.*insufficient resources/);
+  t.regex(
+    world.plan?.message ?? '',
+    /service big does not fit on the other nodes.*insufficient resources/,
+  );
   t.deepEqual(world.ready(id), before);
   await world.change({ action: 'cancel' });
   await rest();
@@ -106,7 +130,9 @@ test('a reboot does not start while the tasks fit nowhere else', async (t) => {
 
 test('tasks that their placement rules keep on a node restart in place', async (t) => {
   const { world, host, service, rest, phases } = await start(t, 1, 1);
-  const pinned = await service('pinned', 1, { placement: { constraints: [`node.id==${host(1).id}`] } });
+  const pinned = await service('pinned', 1, {
+    placement: { constraints: [`node.id==${host(1).id}`] },
+  });
   const spread = await service('spread', 2, { placement: { maxReplicasPerNode: 1 } });
   await world.start('reboot');
   await rest();
@@ -136,13 +162,20 @@ test('one of two managers is upgraded, but not rebooted', async (t) => {
 test('a reboot lets a job finish, and refuses a task that would not start again', async (t) => {
   const { world, host, service, rest } = await start(t, 1, 1);
   const placement = { constraints: [`node.id==${host(1).id}`] };
-  world.cluster.behaviour = ({ serviceName }) => (serviceName === 'job' ? { end: { state: TaskState.COMPLETE, afterMs: 10_000 } } : {});
-  const mode = { $case: 'replicatedJob', value: { maxConcurrent: 1, totalCompletions: 1 } } as const;
+  world.cluster.behaviour = ({ serviceName }) =>
+    serviceName === 'job' ? { end: { state: TaskState.COMPLETE, afterMs: 10_000 } } : {};
+  const mode = {
+    $case: 'replicatedJob',
+    value: { maxConcurrent: 1, totalCompletions: 1 },
+  } as const;
   const job = await world.createService('job', 1, { mode, task: taskSpecFixture({ placement }) });
   await world.until('the job', () => world.cluster.running(job).length === 1);
   await world.start('reboot', [host(1).id]);
   await rest();
-  t.deepEqual(world.cluster.tasks(job).map(({ status }) => status?.state), [TaskState.COMPLETE]);
+  t.deepEqual(
+    world.cluster.tasks(job).map(({ status }) => status?.state),
+    [TaskState.COMPLETE],
+  );
   t.is(host(1).reboots, 1);
 
   await service('once', 1, { placement, restart: { condition: 'none' } });
@@ -154,12 +187,19 @@ test('a reboot lets a job finish, and refuses a task that would not start again'
 test('a reboot skips a paused node, and leaves a drained node drained', async (t) => {
   const { world, host, rest, phases } = await start(t, 1, 2);
   const set = (index: number, availability: NodeAvailability) =>
-    world.cluster.changeNode(host(index).id, (node) => ({ ...node, spec: NodeSpec.fromPartial({ ...node.spec, availability }) }));
+    world.cluster.changeNode(host(index).id, (node) => ({
+      ...node,
+      spec: NodeSpec.fromPartial({ ...node.spec, availability }),
+    }));
   await set(1, NodeAvailability.PAUSE);
   await set(2, NodeAvailability.DRAIN);
   await world.start('reboot');
   await rest();
-  t.deepEqual(phases(), ['done', 'skipped: the node is paused, so its tasks could not start again', 'done']);
+  t.deepEqual(phases(), [
+    'done',
+    'skipped: the node is paused, so its tasks could not start again',
+    'done',
+  ]);
   t.is(world.node(host(2)).spec?.availability, NodeAvailability.DRAIN);
 });
 
@@ -206,8 +246,13 @@ test('a plan needs managers that support it, and keeps older ones from joining',
   t.is(unsupportedFeatureInUse(world.store, features), 'maintenance');
   await rest();
   t.is(unsupportedFeatureInUse(world.store, features), undefined);
-  await world.cluster.changeNode(host(0).id, (node) => ({ ...node, description: node.description && { ...node.description, features } }));
-  await t.throwsAsync(world.start('reboot'), { message: /cannot use cluster upgrades and coordinated reboots/ });
+  await world.cluster.changeNode(host(0).id, (node) => ({
+    ...node,
+    description: node.description && { ...node.description, features },
+  }));
+  await t.throwsAsync(world.start('reboot'), {
+    message: /cannot use cluster upgrades and coordinated reboots/,
+  });
 });
 
 test('invalid requests are rejected and store nothing', async (t) => {

@@ -27,7 +27,9 @@ async function upgrade(t: ExecutionContext, content: string, rollsBack: boolean,
     writeFileSync(join(system, 'pid'), String(++pid));
     if (installed() !== 'disconnected') writeFileSync(sessionMarker, '');
   }, 20);
-  const server = createServer((_, response) => response.end(installed() === 'unready' ? 'not ready: no disk\n' : 'ok\n')).listen(socket);
+  const server = createServer((_, response) =>
+    response.end(installed() === 'unready' ? 'not ready: no disk\n' : 'ok\n'),
+  ).listen(socket);
   t.teardown(() => {
     clearInterval(daemon);
     server.close();
@@ -35,9 +37,18 @@ async function upgrade(t: ExecutionContext, content: string, rollsBack: boolean,
   });
   const packagePath = await fakePackage(root, '0.4.0', system, content);
   const timeoutMs = content === 'good' ? 60_000 : 3_000;
-  const script = upgradeScript({ directory, packagePath, socket, timeoutMs, rollsBack, sessionMarker });
+  const script = upgradeScript({
+    directory,
+    packagePath,
+    socket,
+    timeoutMs,
+    rollsBack,
+    sessionMarker,
+  });
   const env = { PATH: `${fakePrograms(root)}:${process.env.PATH}`, FAKE_SYSTEM: system };
-  const isOk = await new Promise((resolve) => execFile('sh', ['-ec', script], { env }, (error) => resolve(error === null)));
+  const isOk = await new Promise((resolve) =>
+    execFile('sh', ['-ec', script], { env }, (error) => resolve(error === null)),
+  );
   return {
     isOk,
     result: readFileSync(join(directory, RESULT_FILE), 'utf8').trim(),
@@ -48,7 +59,12 @@ async function upgrade(t: ExecutionContext, content: string, rollsBack: boolean,
 }
 
 test('the installer succeeds once the new version is ready and has a session', async (t) => {
-  t.like(await upgrade(t, 'good', true), { isOk: true, result: 'ok', installed: 'good', version: '0.4.0' });
+  t.like(await upgrade(t, 'good', true), {
+    isOk: true,
+    result: 'ok',
+    installed: 'good',
+    version: '0.4.0',
+  });
 });
 
 for (const [content, reason] of [
@@ -57,13 +73,21 @@ for (const [content, reason] of [
 ] as const) {
   test(`the installer reinstalls the previous package if the new version is ${content}`, async (t) => {
     const result = `shoald was not ready within 3 s (${reason}); the previous package was reinstalled`;
-    t.like(await upgrade(t, content, true), { isOk: false, result, installed: 'previous', version: '0.3.0' });
+    t.like(await upgrade(t, content, true), {
+      isOk: false,
+      result,
+      installed: 'previous',
+      version: '0.3.0',
+    });
   });
 }
 
 test('the installer reinstalls the previous package if apt fails', async (t) => {
   const { result, installed } = await upgrade(t, 'good', true, true);
-  t.regex(result, /^the installation failed: .*postinst failed.*; the previous package was reinstalled$/);
+  t.regex(
+    result,
+    /^the installation failed: .*postinst failed.*; the previous package was reinstalled$/,
+  );
   t.is(installed, 'previous');
 });
 

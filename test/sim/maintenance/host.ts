@@ -1,4 +1,8 @@
-import type { Installation, MaintainedHost, MaintenanceFollower } from '../../../agent/cluster/maintenance/follower.ts';
+import type {
+  Installation,
+  MaintainedHost,
+  MaintenanceFollower,
+} from '../../../agent/cluster/maintenance/follower.ts';
 import type { Clock } from '../../../shared/clock.ts';
 import type { NodeMaintenance } from '../../../shared/gen/shoal/v1/maintenance.ts';
 import { silentLog } from '../../../shared/log.ts';
@@ -46,7 +50,11 @@ export class SimulatedHost implements MaintainedHost {
   }
 
   async state() {
-    return { bootId: `${this.id}/${this.boots}`, needsReboot: this.#needsReboot, refusals: this.refusals };
+    return {
+      bootId: `${this.id}/${this.boots}`,
+      needsReboot: this.#needsReboot,
+      refusals: this.refusals,
+    };
   }
 
   async download(): Promise<void> {
@@ -68,7 +76,9 @@ export class SimulatedHost implements MaintainedHost {
       if (this.boots !== boots || !this.isOn) return;
       const error = this.isBroken ? 'the installation failed' : '';
       if (error === '') this.version = version;
-      this.restartDaemon(500, 5_000, () => this.#after(0, 500, () => this.#installations.set(attempt, { error })));
+      this.restartDaemon(500, 5_000, () =>
+        this.#after(0, 500, () => this.#installations.set(attempt, { error })),
+      );
     });
   }
 
@@ -121,7 +131,8 @@ export class SimulatedHost implements MaintainedHost {
     this.stopDaemon();
     if (!this.isOn) return;
     this.isOn = false;
-    for (const [attempt, state] of this.#installations) if (state === 'running') this.#installations.delete(attempt);
+    for (const [attempt, state] of this.#installations)
+      if (state === 'running') this.#installations.delete(attempt);
     this.#deps.onPower(this, false);
   }
 

@@ -17,15 +17,30 @@ for (const kind of PLAN_KINDS) {
     for (const fault of FAULT_NAMES) {
       for (let i = 0; i < CASES; i++) {
         const scenario = { kind, phase, fault, seed: seed++ };
-        test.serial(`${kind}: a node is ${phase} and ${fault}, seed ${scenario.seed}`, async (t) => {
-          t.is(await runScenario(scenario), fault === 'the operator cancels' ? 'cancelled' : 'completed');
-        });
+        test.serial(
+          `${kind}: a node is ${phase} and ${fault}, seed ${scenario.seed}`,
+          async (t) => {
+            t.is(
+              await runScenario(scenario),
+              fault === 'the operator cancels' ? 'cancelled' : 'completed',
+            );
+          },
+        );
       }
     }
   }
 }
 
-type Mutant = readonly [bug: string, file: string, find: string, replace: string, PlanKind, Scenario['phase'], Scenario['fault'], RegExp];
+type Mutant = readonly [
+  bug: string,
+  file: string,
+  find: string,
+  replace: string,
+  PlanKind,
+  Scenario['phase'],
+  Scenario['fault'],
+  RegExp,
+];
 
 // biome-ignore format: one mutant per line
 const MUTANTS: readonly Mutant[] = [
@@ -47,12 +62,19 @@ const MUTANTS: readonly Mutant[] = [
 
 async function load([bug, file, find, replace]: Mutant): Promise<Production> {
   const edited = (directory: string, entry: string) =>
-    loadEdited(bug, [{ file, find, replace }], entry, new URL(`../../../${directory}/`, import.meta.url).href);
+    loadEdited(
+      bug,
+      [{ file, find, replace }],
+      entry,
+      new URL(`../../../${directory}/`, import.meta.url).href,
+    );
   if (file !== 'follower.ts') {
     const { runMaintenance } = (await edited('manager/maintenance', 'runner.ts')) as Production;
     return { ...PRODUCTION, runMaintenance };
   }
-  const module = (await edited('agent/cluster/maintenance', file)) as { MaintenanceFollower: Production['Follower'] };
+  const module = (await edited('agent/cluster/maintenance', file)) as {
+    MaintenanceFollower: Production['Follower'];
+  };
   return { ...PRODUCTION, Follower: module.MaintenanceFollower };
 }
 
@@ -61,7 +83,8 @@ for (const mutant of MUTANTS) {
   test.serial(`the simulation detects a version that ${bug}`, async (t) => {
     const production = await load(mutant);
     const search = async () => {
-      for (let seed = 1; seed <= 20; seed++) await runScenario({ kind, phase, fault, seed }, production);
+      for (let seed = 1; seed <= 20; seed++)
+        await runScenario({ kind, phase, fault, seed }, production);
     };
     await t.throwsAsync(search, { message });
   });

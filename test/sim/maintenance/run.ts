@@ -1,9 +1,23 @@
 import assert from 'node:assert/strict';
 import { NodeAvailability, ServiceSpec, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
-import { isCordoned, isInProgress, isOpen, type Phase, type PlanKind, phaseOf } from '../../../shared/maintenance/plan.ts';
+import {
+  isCordoned,
+  isInProgress,
+  isOpen,
+  type Phase,
+  type PlanKind,
+  phaseOf,
+} from '../../../shared/maintenance/plan.ts';
 import { taskSpecFixture } from '../../support/objects.ts';
 import type { SimulatedHost } from './host.ts';
-import { BATCH_SIZE, CATCH_UP_MS, NEW_VERSION, type Production, TIMEOUT_MS, World } from './world.ts';
+import {
+  BATCH_SIZE,
+  CATCH_UP_MS,
+  NEW_VERSION,
+  type Production,
+  TIMEOUT_MS,
+  World,
+} from './world.ts';
 
 export const PHASES: Readonly<Record<PlanKind, readonly Phase[]>> = {
   upgrade: ['downloading', 'downloaded', 'installing', 'verifying'],
@@ -18,12 +32,18 @@ export const FAULTS = {
   'its programs fail': (_, host) => {
     host.isBroken = true;
   },
-  'another manager dies': (world, host) => world.hosts.find((other) => other.isManager && other !== host)?.die(),
+  'another manager dies': (world, host) =>
+    world.hosts.find((other) => other.isManager && other !== host)?.die(),
   'the operator pauses': (world) => world.change({ action: 'pause' }),
   'the operator cancels': (world) => world.change({ action: 'cancel' }),
 } satisfies Record<string, (world: World, host: SimulatedHost) => unknown>;
 
-export type Scenario = Readonly<{ kind: PlanKind; phase: Phase; fault: keyof typeof FAULTS; seed: number }>;
+export type Scenario = Readonly<{
+  kind: PlanKind;
+  phase: Phase;
+  fault: keyof typeof FAULTS;
+  seed: number;
+}>;
 
 const MANAGERS = 3;
 const WORKERS = { upgrade: 4, reboot: 1 };
@@ -33,12 +53,22 @@ const MAX_FAULT_DELAY_TICKS = 6;
 const OPERATOR_DELAY_MS = 5_000;
 
 /** Runs one plan to its end with a fault, and throws if an invariant is violated. Returns the plan's final state. */
-export async function runScenario({ kind, phase, fault, seed }: Scenario, production?: Production): Promise<string> {
-  const options = { seed, managers: MANAGERS, workers: WORKERS[kind], hasWriteFaults: seed % 2 === 0 };
+export async function runScenario(
+  { kind, phase, fault, seed }: Scenario,
+  production?: Production,
+): Promise<string> {
+  const options = {
+    seed,
+    managers: MANAGERS,
+    workers: WORKERS[kind],
+    hasWriteFaults: seed % 2 === 0,
+  };
   const world = await World.start({ ...options, ...(production && { production }) });
   try {
     const observer = new Observer(world, kind, await createWorkload(world));
-    const victim = world.hosts[Math.floor(world.random.next() * world.hosts.length)] as SimulatedHost;
+    const victim = world.hosts[
+      Math.floor(world.random.next() * world.hosts.length)
+    ] as SimulatedHost;
     let [isInjected, idleSinceMs] = [false, world.nowMs];
     let delayTicks = Math.floor(world.random.next() * MAX_FAULT_DELAY_TICKS);
     await world.start(kind);
@@ -52,11 +82,13 @@ export async function runScenario({ kind, phase, fault, seed }: Scenario, produc
       // The operator repairs all hosts and resumes, once the plan has come to rest or the quorum is lost.
       const { state } = world.plan ?? {};
       const isBusy = world.hosts.some((host) => isInProgress(world.node(host).maintenance));
-      if (world.leader && state !== 'stopped' && (state !== 'paused' || isBusy)) idleSinceMs = world.nowMs;
+      if (world.leader && state !== 'stopped' && (state !== 'paused' || isBusy))
+        idleSinceMs = world.nowMs;
       if (world.nowMs - idleSinceMs < OPERATOR_DELAY_MS + (world.leader ? 0 : TIMEOUT_MS)) continue;
       for (const host of world.hosts) host.repair();
       await world.run(2_000);
-      if (world.plan?.state === 'stopped' || world.plan?.state === 'paused') await world.change({ action: 'resume' });
+      if (world.plan?.state === 'stopped' || world.plan?.state === 'paused')
+        await world.change({ action: 'resume' });
       idleSinceMs = world.nowMs;
     }
     assert(isInjected, `the fault was not injected: ${world.describe()}`);
@@ -67,11 +99,17 @@ export async function runScenario({ kind, phase, fault, seed }: Scenario, produc
   }
 }
 
-type Workload = Readonly<{ counts: ReadonlyMap<string, number>; web: string; withData: readonly string[] }>;
+type Workload = Readonly<{
+  counts: ReadonlyMap<string, number>;
+  web: string;
+  withData: readonly string[];
+}>;
 
 async function createWorkload(world: World): Promise<Workload> {
   const mounting = (type: string, source: string) => ({
-    task: taskSpecFixture({ container: { image: 'db:1', mounts: [{ type, source, target: '/data' }] } }),
+    task: taskSpecFixture({
+      container: { image: 'db:1', mounts: [{ type, source, target: '/data' }] },
+    }),
   });
   const { update } = ServiceSpec.fromPartial({ update: { order: 'start-first', parallelism: 1 } });
   const all = world.hosts.length;
@@ -81,8 +119,15 @@ async function createWorkload(world: World): Promise<Workload> {
     world.createService('files', 1, mounting('bind', '/srv')),
     world.createService('logs', all, { mode: { $case: 'global', value: {} } }),
   ]);
-  const counts = new Map([[web, 4], [db, 1], [files, 1], [logs, all]]);
-  await world.until('the services', () => [...counts].every(([id, count]) => world.ready(id).length === count));
+  const counts = new Map([
+    [web, 4],
+    [db, 1],
+    [files, 1],
+    [logs, all],
+  ]);
+  await world.until('the services', () =>
+    [...counts].every(([id, count]) => world.ready(id).length === count),
+  );
   await world.addVolume(world.hosts[MANAGERS] as SimulatedHost, world.hosts[0] as SimulatedHost);
   return { counts, web, withData: [db, files] };
 }
@@ -106,14 +151,16 @@ class Observer {
     this.#workload = workload;
     this.#homes = new Map(workload.withData.map((id) => [id, world.ready(id)[0]?.nodeId]));
     this.#firstTasks = this.#taskIds();
-    world.onDown = (host) => this.#expect(host.hasDied, `${host.id} is marked as down for its restart`);
+    world.onDown = (host) =>
+      this.#expect(host.hasDied, `${host.id} is marked as down for its restart`);
     world.onPowerOff = (host) => {
       if (host.isDead) this.#hasOutage = true;
       else this.#onReboot(host);
     };
     world.store.onCommit(({ changes }) => {
       for (const { table, object, previous } of changes) {
-        if (table !== 'node' || object.maintenance?.phase === previous?.maintenance?.phase) continue;
+        if (table !== 'node' || object.maintenance?.phase === previous?.maintenance?.phase)
+          continue;
         this.#onPhase(world.host(object.id), phaseOf(object.maintenance));
       }
       this.#state = world.plan?.state ?? '';
@@ -129,7 +176,10 @@ class Observer {
     if (!this.#hasOutage) {
       this.#expect(world.ready(this.#workload.web).length >= 4, 'web has lost capacity');
       for (const [id, home] of this.#homes)
-        this.#expect(world.cluster.running(id).every(({ nodeId }) => nodeId === home), 'a task has left its data');
+        this.#expect(
+          world.cluster.running(id).every(({ nodeId }) => nodeId === home),
+          'a task has left its data',
+        );
     }
     assert.deepEqual(this.#violations, [], `${this.#violations[0]}: ${world.describe()}`);
   }
@@ -142,16 +192,24 @@ class Observer {
       this.#expect(!isInProgress(node.maintenance), `${host.id} is left in maintenance`);
       this.#expect(node.spec?.availability === NodeAvailability.ACTIVE, `${host.id} is not active`);
       this.#expect(host.reboots <= 1, `${host.id} has rebooted twice`);
-      this.#expect(host.hasDied || new Set(host.installs).size === host.installs.length, 'an order ran twice');
+      this.#expect(
+        host.hasDied || new Set(host.installs).size === host.installs.length,
+        'an order ran twice',
+      );
       const isOver = phase === 'done' || host.hasDied;
       this.#expect(world.plan?.state === 'cancelled' || isOver, `${host.id} was left out`);
       host.repair();
     }
     this.check();
     const { counts } = this.#workload;
-    await world.until('the services', () => [...counts].every(([id, count]) => world.ready(id).length === count));
+    await world.until('the services', () =>
+      [...counts].every(([id, count]) => world.ready(id).length === count),
+    );
     if (this.#kind === 'upgrade' && !this.#hasOutage)
-      this.#expect(this.#taskIds().join() === this.#firstTasks.join(), 'the upgrade has replaced a task');
+      this.#expect(
+        this.#taskIds().join() === this.#firstTasks.join(),
+        'the upgrade has replaced a task',
+      );
     this.check();
   }
 
@@ -162,12 +220,17 @@ class Observer {
     const inPhase = (hosts: readonly SimulatedHost[], ...phases: Phase[]) =>
       hosts.filter((other) => phases.includes(phaseOf(world.node(other).maintenance)));
     if (phase === 'done') {
-      this.#expect(this.#kind === 'upgrade' ? host.version === NEW_VERSION : host.boots > 0, 'an untouched node is done');
+      this.#expect(
+        this.#kind === 'upgrade' ? host.version === NEW_VERSION : host.boots > 0,
+        'an untouched node is done',
+      );
       const hasCaughtUp = world.nowMs - host.changedAtMs >= CATCH_UP_MS || host.hasDied;
       this.#expect(!host.isManager || hasCaughtUp, 'a manager is done before it has caught up');
     }
     if ((phase === 'installing' || phase === 'rebooting') && host.isManager) {
-      const lost = others.filter((it) => it.isManager && !it.follower && world.nowMs - it.changedAtMs > REACTION_MS);
+      const lost = others.filter(
+        (it) => it.isManager && !it.follower && world.nowMs - it.changedAtMs > REACTION_MS,
+      );
       this.#expect(lost.length === 0, 'a restart breaks the quorum');
     }
     if (phase !== 'installing' && phase !== 'moving') return;
@@ -176,27 +239,48 @@ class Observer {
     this.#expect(inPhase(others, 'failed').length === 0, 'a node starts after a failure');
     const busy = others.filter((other) => isInProgress(world.node(other).maintenance));
     if (phase === 'moving') {
-      this.#expect(busy.length === 0 && !others.some((other) => isCordoned(world.node(other))), 'two nodes reboot together');
+      this.#expect(
+        busy.length === 0 && !others.some((other) => isCordoned(world.node(other))),
+        'two nodes reboot together',
+      );
       for (const [id, count] of this.#workload.counts)
-        this.#expect(this.#hasOutage || world.ready(id).length >= count, 'a node starts before the services are ready');
+        this.#expect(
+          this.#hasOutage || world.ready(id).length >= count,
+          'a node starts before the services are ready',
+        );
       return;
     }
     const isProven = inPhase(others, 'done').some(({ isManager }) => !isManager);
-    this.#expect(busy.length < (isProven && !host.isManager ? BATCH_SIZE : 1), 'too many nodes are upgraded together');
-    const managers = inPhase(others, 'downloaded').filter(({ isManager, hasDied }) => isManager && !hasDied);
-    this.#expect((host.isManager && host !== world.leader) || managers.length === 0, 'a node precedes a follower');
+    this.#expect(
+      busy.length < (isProven && !host.isManager ? BATCH_SIZE : 1),
+      'too many nodes are upgraded together',
+    );
+    const managers = inPhase(others, 'downloaded').filter(
+      ({ isManager, hasDied }) => isManager && !hasDied,
+    );
+    this.#expect(
+      (host.isManager && host !== world.leader) || managers.length === 0,
+      'a node precedes a follower',
+    );
   }
 
   #onReboot(host: SimulatedHost): void {
     const { store } = this.#world;
-    const isEmpty = [...store.tasksOfNode(host.id)].every(({ status }) => status?.state !== TaskState.RUNNING);
+    const isEmpty = [...store.tasksOfNode(host.id)].every(
+      ({ status }) => status?.state !== TaskState.RUNNING,
+    );
     this.#expect(isEmpty, 'a host reboots with running tasks');
     const current = store.get('volume', 'volume')?.replication?.current ?? [];
-    this.#expect(this.#hasOutage || current.some((id) => id !== host.id), 'a host reboots with the only current copy');
+    this.#expect(
+      this.#hasOutage || current.some((id) => id !== host.id),
+      'a host reboots with the only current copy',
+    );
   }
 
   #taskIds(): string[] {
-    return [...this.#workload.counts.keys()].flatMap((id) => this.#world.ready(id).map((task) => task.id)).sort();
+    return [...this.#workload.counts.keys()]
+      .flatMap((id) => this.#world.ready(id).map((task) => task.id))
+      .sort();
   }
 
   #expect(holds: boolean, violation: string): void {

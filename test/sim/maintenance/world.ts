@@ -5,7 +5,10 @@ import { agentClusterInfo, updateFor } from '../../../manager/model/agent-cluste
 import type { ConsensusStatus } from '../../../manager/raft/client/consensus.ts';
 import { createAction, taskStatusAction, updateAction } from '../../../manager/store/tables.ts';
 import { isShoalError } from '../../../shared/errors.ts';
-import { ChangeMaintenanceRequest, type MaintenancePlan } from '../../../shared/gen/shoal/v1/maintenance.ts';
+import {
+  ChangeMaintenanceRequest,
+  type MaintenancePlan,
+} from '../../../shared/gen/shoal/v1/maintenance.ts';
 import {
   ManagerStatus,
   type Node,
@@ -25,7 +28,10 @@ import { SeededRandom } from '../../support/seeded-random.ts';
 import { OLD_VERSION, SimulatedHost } from './host.ts';
 
 /** The production code under test, which a mutant replaces. */
-export type Production = Readonly<{ runMaintenance: typeof runMaintenance; Follower: typeof MaintenanceFollower }>;
+export type Production = Readonly<{
+  runMaintenance: typeof runMaintenance;
+  Follower: typeof MaintenanceFollower;
+}>;
 export const PRODUCTION: Production = { runMaintenance, Follower: MaintenanceFollower };
 
 export type WorldOptions = Readonly<{
@@ -60,7 +66,10 @@ export class World {
   #replicatedIndex = 0;
   readonly #lostTasks: StoreAction[] = [];
 
-  private constructor(cluster: SimulatedCluster, { seed, managers, production = PRODUCTION }: WorldOptions) {
+  private constructor(
+    cluster: SimulatedCluster,
+    { seed, managers, production = PRODUCTION }: WorldOptions,
+  ) {
     this.cluster = cluster;
     this.random = new SeededRandom(seed);
     const deps = {
@@ -80,14 +89,20 @@ export class World {
     const cluster = await SimulatedCluster.start({
       nodes: managers + workers,
       seed,
-      behaviour: ({ serviceName }) => ({ startMs: 300, stopMs: 500, readyMs: serviceName === 'db' ? 4_000 : 600 }),
+      behaviour: ({ serviceName }) => ({
+        startMs: 300,
+        stopMs: 500,
+        readyMs: serviceName === 'db' ? 4_000 : 600,
+      }),
       ...(options.hasWriteFaults && { faults: new SeededRandom(seed + 1) }),
       loop: (deps, signal) => production.runMaintenance({ ...deps, consensus }, signal),
     });
     world = new World(cluster, options);
     for (const host of world.hosts) {
       await host.startDaemon();
-      const managerStatus = host.isManager ? ManagerStatus.fromPartial({ raftId: host.id }) : undefined;
+      const managerStatus = host.isManager
+        ? ManagerStatus.fromPartial({ raftId: host.id })
+        : undefined;
       await cluster.changeNode(host.id, (node) => ({ ...node, managerStatus }));
     }
     await world.tick();
@@ -116,22 +131,34 @@ export class World {
 
   createService(name: string, replicas: number, spec: Partial<ServiceSpec> = {}): Promise<string> {
     const mode = { $case: 'replicated', value: { replicas } } as const;
-    return this.cluster.create(serviceFixture({ spec: { name, mode, task: taskSpecFixture(), ...spec } }));
+    return this.cluster.create(
+      serviceFixture({ spec: { name, mode, task: taskSpecFixture(), ...spec } }),
+    );
   }
 
   /** Creates a replicated volume. The second copy is outdated until its host has been up for `CATCH_UP_MS`. */
   async addVolume(first: SimulatedHost, second: SimulatedHost): Promise<void> {
     second.changedAtMs = this.nowMs;
     const replication = { copies: [first.id, second.id], current: [first.id], formatted: true };
-    const volume = Volume.fromPartial({ id: 'volume', meta: {}, spec: { name: 'shared' }, replication });
+    const volume = Volume.fromPartial({
+      id: 'volume',
+      meta: {},
+      spec: { name: 'shared' },
+      replication,
+    });
     await this.cluster.fixture.writer.write([createAction('volume', volume)]);
   }
 
   ready(serviceId: string) {
-    return this.cluster.tasks(serviceId).filter(
-      ({ status, desiredState, nodeId }) =>
-        desiredState === TaskState.RUNNING && status?.state === TaskState.RUNNING && status.healthy && this.host(nodeId).isOn,
-    );
+    return this.cluster
+      .tasks(serviceId)
+      .filter(
+        ({ status, desiredState, nodeId }) =>
+          desiredState === TaskState.RUNNING &&
+          status?.state === TaskState.RUNNING &&
+          status.healthy &&
+          this.host(nodeId).isOn,
+      );
   }
 
   change(request: Parameters<typeof ChangeMaintenanceRequest.fromPartial>[0]) {
@@ -139,8 +166,15 @@ export class World {
   }
 
   start(kind: PlanKind, nodeIds: string[] = []) {
-    const upgrade = { version: NEW_VERSION, packages: { amd64: 'a'.repeat(64) }, batchSize: BATCH_SIZE };
-    return this.change({ action: 'start', spec: { kind, timeoutMs: TIMEOUT_MS, nodeIds, ...upgrade } });
+    const upgrade = {
+      version: NEW_VERSION,
+      packages: { amd64: 'a'.repeat(64) },
+      batchSize: BATCH_SIZE,
+    };
+    return this.change({
+      action: 'start',
+      spec: { kind, timeoutMs: TIMEOUT_MS, nodeIds, ...upgrade },
+    });
   }
 
   async until(what: string, holds: () => boolean, limitMs = 200_000): Promise<void> {
@@ -192,7 +226,12 @@ export class World {
     const running = managers.filter(({ follower }) => follower !== undefined);
     const hasQuorum = running.length > managers.length / 2;
     if (!hasQuorum || this.leader?.follower === undefined) await this.loseLeader();
-    if (this.leader !== undefined || !hasQuorum || this.nowMs < this.#leaderChangedAtMs + ELECTION_MS) return;
+    if (
+      this.leader !== undefined ||
+      !hasQuorum ||
+      this.nowMs < this.#leaderChangedAtMs + ELECTION_MS
+    )
+      return;
     this.leader = running[Math.floor(this.random.next() * running.length)];
     this.#leaderChangedAtMs = this.nowMs;
     this.cluster.lead();
@@ -209,7 +248,16 @@ export class World {
       }));
     const raftId = this.leader?.id ?? '';
     const { index } = this.store;
-    return { raftId, leaderRaftId: raftId, isLeader: true, term: 1, members, appliedIndex: index, commitIndex: index, leaderHeardAtMs: 0 };
+    return {
+      raftId,
+      leaderRaftId: raftId,
+      isLeader: true,
+      term: 1,
+      members,
+      appliedIndex: index,
+      commitIndex: index,
+      leaderHeardAtMs: 0,
+    };
   }
 
   /** Delivers the node's order and its report, each with a random delay, or else applies the node's deadline. */
@@ -217,18 +265,30 @@ export class World {
     const node = this.node(host);
     const { follower, changedAtMs, version } = host;
     this.cluster.silence(host.id, follower === undefined);
-    const withState = (state: NodeState) => ({ ...node, status: { message: '', address: '', ...node.status, state } });
+    const withState = (state: NodeState) => ({
+      ...node,
+      status: { message: '', address: '', ...node.status, state },
+    });
     if (follower === undefined) {
       const silentMs = this.nowMs - Math.max(changedAtMs, this.#leaderChangedAtMs);
-      if (node.status?.state === NodeState.DOWN || silentMs <= Math.max(HEARTBEAT_TIMEOUT_MS, allowedSilenceMs(node))) return;
+      if (
+        node.status?.state === NodeState.DOWN ||
+        silentMs <= Math.max(HEARTBEAT_TIMEOUT_MS, allowedSilenceMs(node))
+      )
+        return;
       this.onDown(host);
       return this.#write([updateAction('node', withState(NodeState.DOWN))]);
     }
     if (this.random.next() < 0.7) follower.update(updateFor(node, agentClusterInfo(this.store)));
-    const description = node.description && { ...node.description, shoalVersion: version, maintenance: follower.report };
+    const description = node.description && {
+      ...node.description,
+      shoalVersion: version,
+      maintenance: follower.report,
+    };
     const next = { ...withState(NodeState.READY), description };
     const isFirst = node.description?.shoalVersion === undefined && version === OLD_VERSION;
-    if (!sameValue(next, node) && (isFirst || this.random.next() < 0.7)) await this.#write([updateAction('node', next)]);
+    if (!sameValue(next, node) && (isFirst || this.random.next() < 0.7))
+      await this.#write([updateAction('node', next)]);
   }
 
   /** A copy is outdated while its host is off, and current again some time later. The last current copy stays current. */
@@ -241,7 +301,9 @@ export class World {
       return isOn && (before.includes(id) || this.nowMs - changedAtMs >= CATCH_UP_MS);
     });
     if (current.length === 0 || sameValue(current, before)) return;
-    await this.#write([updateAction('volume', { ...volume, replication: { ...volume.replication, current } })]);
+    await this.#write([
+      updateAction('volume', { ...volume, replication: { ...volume.replication, current } }),
+    ]);
   }
 
   #onPower(host: SimulatedHost, isOn: boolean): void {
@@ -252,7 +314,9 @@ export class World {
     }
     for (const { id, status } of this.store.tasksOfNode(host.id)) {
       if (status?.state !== TaskState.RUNNING) continue;
-      this.#lostTasks.push(taskStatusAction(id, TaskStatus.fromPartial({ state: TaskState.SHUTDOWN })));
+      this.#lostTasks.push(
+        taskStatusAction(id, TaskStatus.fromPartial({ state: TaskState.SHUTDOWN })),
+      );
     }
   }
 

@@ -73,6 +73,8 @@ export interface NodeMaintenance {
   timeoutMs: number;
   /** The number of ready tasks before the maintenance, for each service with a task on the node. */
   readyTasks: { [key: string]: number };
+  /** The store index at which the node came back. A manager has caught up once its Raft log has reached that index. */
+  returnedAtIndex: number;
   /** The remaining fields apply to upgrades. */
   version: string;
   packageDigest: string;
@@ -636,6 +638,7 @@ function createBaseNodeMaintenance(): NodeMaintenance {
     error: "",
     timeoutMs: 0,
     readyTasks: {},
+    returnedAtIndex: 0,
     version: "",
     packageDigest: "",
     sources: [],
@@ -670,6 +673,9 @@ export const NodeMaintenance: MessageFns<NodeMaintenance> = {
     globalThis.Object.entries(message.readyTasks).forEach(([key, value]: [string, number]) => {
       NodeMaintenance_ReadyTasksEntry.encode({ key: key as any, value }, writer.uint32(66).fork()).join();
     });
+    if (message.returnedAtIndex !== 0) {
+      writer.uint32(72).int64(message.returnedAtIndex);
+    }
     if (message.version !== "") {
       writer.uint32(82).string(message.version);
     }
@@ -768,6 +774,14 @@ export const NodeMaintenance: MessageFns<NodeMaintenance> = {
             }
             continue;
           }
+          case 9: {
+            if (tag !== 72) {
+              break;
+            }
+
+            message.returnedAtIndex = longToNumber(reader.int64());
+            continue;
+          }
           case 10: {
             if (tag !== 82) {
               break;
@@ -841,6 +855,7 @@ export const NodeMaintenance: MessageFns<NodeMaintenance> = {
       },
       {},
     );
+    message.returnedAtIndex = object.returnedAtIndex ?? 0;
     message.version = object.version ?? "";
     message.packageDigest = object.packageDigest ?? "";
     message.sources = object.sources?.map((e) => e) || [];

@@ -24,7 +24,10 @@ async function send(role: Role, target: string, json: unknown) {
   });
   const routes = maintenanceRoutes({
     access: { control: () => control },
-    packages: { has: (digest) => digest === STORED, write: async () => void changes.push('upload') },
+    packages: {
+      has: (digest) => digest === STORED,
+      write: async () => void changes.push('upload'),
+    },
     nodeId: () => 'own',
   });
   const body = Buffer.from(JSON.stringify(json));
@@ -42,7 +45,10 @@ async function send(role: Role, target: string, json: unknown) {
   return ['status' in reply && reply.status, ...changes];
 }
 
-const upgrade = (amd64: string) => ({ Action: 'start', Plan: { Kind: 'upgrade', Packages: { amd64 } } });
+const upgrade = (amd64: string) => ({
+  Action: 'start',
+  Plan: { Kind: 'upgrade', Packages: { amd64 } },
+});
 
 test('only administrators can upload a package and start a plan', async (t) => {
   for (const role of ['viewer', 'operator'] as const) {
@@ -50,7 +56,10 @@ test('only administrators can upload a package and start a plan', async (t) => {
     t.deepEqual(await send(role, '/cluster/maintenance', upgrade(STORED)), [403]);
   }
   t.deepEqual(await send('admin', `/cluster/packages/${STORED}`, ''), [204, 'upload']);
-  t.deepEqual(await send('admin', '/cluster/maintenance', upgrade(STORED)), [200, 'start from own']);
+  t.deepEqual(await send('admin', '/cluster/maintenance', upgrade(STORED)), [
+    200,
+    'start from own',
+  ]);
 });
 
 test('an upgrade is rejected unless this manager has its packages', async (t) => {

@@ -2,8 +2,12 @@ import { createHash } from 'node:crypto';
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { Readable } from 'node:stream';
 import test from 'ava';
-import { SystemdHost, type SystemdHostOptions } from '../../../../agent/cluster/maintenance/io/systemd-host.ts';
+import {
+  SystemdHost,
+  type SystemdHostOptions,
+} from '../../../../agent/cluster/maintenance/io/systemd-host.ts';
 import { PackageStore } from '../../../../agent/host/packages/io/package-store.ts';
 import { NodeMaintenance } from '../../../../shared/gen/shoal/v1/maintenance.ts';
 import { fakePackage, fakePrograms } from '../../../support/fake-system.ts';
@@ -24,7 +28,7 @@ function hostWith(options: Partial<SystemdHostOptions> = {}) {
     apiSocket: join(root, 'api.sock'),
     isManager: () => false,
     diskPressure: () => undefined,
-    async *fetch() {},
+    fetch: () => Readable.from([]),
     ...options,
   });
   return { host, packages };
@@ -49,11 +53,18 @@ test('download() tries the next source after a wrong digest, and checks the vers
     },
   });
   const download = (sources: string[], version: string) =>
-    host.download(NodeMaintenance.fromPartial({ packageDigest, sources, version }), AbortSignal.timeout(60_000));
-  await t.throwsAsync(download(['bad'], '0.4.0'), { message: /cannot download the package: .*wrong digest/ });
+    host.download(
+      NodeMaintenance.fromPartial({ packageDigest, sources, version }),
+      AbortSignal.timeout(60_000),
+    );
+  await t.throwsAsync(download(['bad'], '0.4.0'), {
+    message: /cannot download the package: .*wrong digest/,
+  });
   t.deepEqual(readdirSync(packages.directory), []);
   await download(['bad', 'good'], '0.4.0');
-  await t.throwsAsync(download([], '0.5.0'), { message: /the package is "shoal 0\.4\.0 \w+", but "shoal 0\.5\.0/ });
+  await t.throwsAsync(download([], '0.5.0'), {
+    message: /the package is "shoal 0\.4\.0 \w+", but "shoal 0\.5\.0/,
+  });
   await host.removeFiles(60_000);
   t.true(packages.has(packageDigest));
   await host.removeFiles(0);
