@@ -22,15 +22,16 @@ export const RESULT_OK = 'ok';
 const REPACK = String.raw`
 repack() {
   rm -rf tree && mkdir -p tree/DEBIAN || return
-  dpkg-query --listfiles shoal >listed || return
+  dpkg-query --listfiles shoal >listed && dpkg-query --status shoal >status || return
+  # dpkg keeps the configuration files that a package omits. If this one had the edited files, dpkg would regard them as
+  # unedited, and the next upgrade would replace them.
+  sed -n 's|^ \(/[^ ]*\) .*|\1|p' status >conffiles
   # With a merged /usr, the package's directory /lib is a link on the host. Such a link must not be copied.
   while IFS= read -r name; do
     if [ -f "$name" ] || { [ -L "$name" ] && ! grep -qF "$name/" listed; }; then printf '%s\n' "$name"; fi
-  done <listed >files
+  done <listed | grep -vxFf conffiles >files
   [ -s files ] && tar -cf files.tar -T files && tar -C tree -xpf files.tar && rm files.tar || return
-  dpkg-query --status shoal >status || return
   sed -e '/^\(Status\|Config-Version\|Conffiles\):/d' -e '/^ \//d' status >tree/DEBIAN/control
-  sed -n 's|^ \(/[^ ]*\) .*|\1|p' status | grep -xFf files >tree/DEBIAN/conffiles
   for name in $(dpkg-query --control-list shoal); do
     dpkg-query --control-show shoal "$name" >"tree/DEBIAN/$name" || return
     case $name in pre* | post*) chmod 755 "tree/DEBIAN/$name" ;; esac

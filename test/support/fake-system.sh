@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Stands in for the programs with which Shoal upgrades and reboots a host. Link to it under their names.
 # The host's state is in the directory $FAKE_SYSTEM, and a package consists of the one file `root` in that directory.
-#   control     The control file of the installed package.
+#   control     The control file of the installed package, which also stands in for its configuration file.
 #   pid         The process ID of shoald, whose parent starts it again when it exits.
 #   fails       If it exists, the next installation fails after it has restarted shoald.
 #   rebooting   Created by a reboot, for the test to restart the host.
@@ -44,8 +44,8 @@ case "$(basename "$0") $*" in
 'apt-get '*' install '*) install_package "${*: -1}" ;;
 'apt-get -q update' | 'dpkg '*' --configure -a' | 'lslocks '*) ;;
 'dpkg --print-architecture') sed -n 's/^Architecture: //p' "$system/control" ;;
-'dpkg-query --listfiles shoal') printf '%s\n' /. "$system" "$system/root" ;;
-'dpkg-query --status shoal') sed '1a Status: install ok installed' "$system/control" ;;
+'dpkg-query --listfiles shoal') printf '%s\n' /. "$system" "$system/root" "$system/control" ;;
+'dpkg-query --status shoal') sed "1a Status: install ok installed\\nConffiles:\\n $system/control 0" "$system/control" ;;
 'dpkg-query --control-list shoal') ;;
 'dpkg-query -W -f ${Version} shoal') sed -n 's/^Version: //p' "$system/control" ;;
 'dpkg-query -W -f ${db:Status-Status} shoal') echo installed ;;

@@ -1,5 +1,5 @@
 // Runs the installer with the real sh, curl and dpkg-deb. apt and systemd are the fakes of test/support/fake-system.sh.
-import { execFile } from 'node:child_process';
+import { execFile, execFileSync } from 'node:child_process';
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { tmpdir } from 'node:os';
@@ -49,12 +49,15 @@ async function upgrade(t: ExecutionContext, content: string, rollsBack: boolean,
   const isOk = await new Promise((resolve) =>
     execFile('sh', ['-ec', script], { env }, (error) => resolve(error === null)),
   );
+  const copy = join(directory, 'previous.deb');
   return {
     isOk,
     result: readFileSync(join(directory, RESULT_FILE), 'utf8').trim(),
     installed: installed(),
     version: /Version: (.*)/.exec(readFileSync(join(system, 'control'), 'utf8'))?.[1],
-    hasCopy: existsSync(join(directory, 'previous.deb')),
+    copiedFiles: existsSync(copy)
+      ? execFileSync('dpkg-deb', ['-c', copy], { encoding: 'utf8' }).match(/\w+$/gm)
+      : undefined,
   };
 }
 
@@ -83,14 +86,19 @@ for (const [content, reason] of [
 }
 
 test('the installer reinstalls the previous package if apt fails', async (t) => {
-  const { result, installed } = await upgrade(t, 'good', true, true);
+  const { result, installed, copiedFiles } = await upgrade(t, 'good', true, true);
   t.regex(
     result,
     /^the installation failed: .*postinst failed.*; the previous package was reinstalled$/,
   );
   t.is(installed, 'previous');
+  t.deepEqual(copiedFiles, ['root'], 'the copy omits configuration files');
 });
 
 test('the installer never downgrades a manager', async (t) => {
-  t.like(await upgrade(t, 'unready', false), { isOk: false, installed: 'unready', hasCopy: false });
+  t.like(await upgrade(t, 'unready', false), {
+    isOk: false,
+    installed: 'unready',
+    copiedFiles: undefined,
+  });
 });
