@@ -86,7 +86,8 @@ export function taskRows(
   return {
     headings: ['ID', 'NAME', 'IMAGE', 'NODE', 'DESIRED STATE', 'CURRENT STATE', 'ERROR'],
     rows: sorted.map((task) => {
-      const name = `${nameOf(task)}.${task.Slot ?? task.NodeID ?? ''}`;
+      const step = task.PreStartStep && `pre-start-${task.PreStartStep}`;
+      const name = `${nameOf(task)}.${step ?? task.Slot ?? task.NodeID ?? ''}`;
       const shown = name === last ? ` \\_ ${name}` : name;
       last = name;
       return [

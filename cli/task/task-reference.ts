@@ -30,10 +30,16 @@ export function chooseTask(
   const { service, slot, task } = reference;
   const hostOf = ({ NodeID }: TaskJson) =>
     nodes.find(({ ID }) => ID === NodeID)?.Description.Hostname ?? NodeID ?? '';
-  const slotOf = (each: TaskJson) => (each.Slot ? String(each.Slot) : hostOf(each));
+  const slotOf = (each: TaskJson) =>
+    each.PreStartStep
+      ? `pre-start-${each.PreStartStep}`
+      : each.Slot
+        ? String(each.Slot)
+        : hostOf(each);
   const matches = (each: TaskJson) =>
     (task === '' || each.ID === task) &&
-    (slot === '' || slotOf(each) === slot || (!each.Slot && each.NodeID === slot));
+    (slotOf(each) === slot ||
+      (!each.PreStartStep && (slot === '' || (!each.Slot && each.NodeID === slot))));
   const rank = ({ Status }: TaskJson) => (Status.State === 'running' ? 0 : 1);
   const matching = tasks.filter(matches).sort(
     (a, b) =>

@@ -6283,7 +6283,7 @@ components:
           type: integer
           format: int64
         Outcome:
-          description: The state of the replacement. `abandoned` means that the restart policy allows none, and `stopped` that none is needed.
+          description: The state of the replacement. `abandoned` means that the restart policy allows none, and `stopped` that none is needed. A failed `pre_start` step is `paused` while it holds up the update, and `superseded` afterwards.
           type: string
           enum:
             - waiting
@@ -6292,6 +6292,8 @@ components:
             - completed
             - stopped
             - abandoned
+            - paused
+            - superseded
         BackoffMs:
           description: The restart delay, while the outcome is `waiting`.
           type: integer
@@ -7075,9 +7077,50 @@ components:
           description: Whether the schedule is suspended.
           type: boolean
       additionalProperties: false
+    PreStartStep:
+      type: object
+      properties:
+        Image:
+          description: The default is the service's image.
+          type: string
+        Command:
+          description: Replaces the entrypoint. Without `Image`, the default is the service's entrypoint.
+          type: array
+          items:
+            type: string
+        Args:
+          description: The arguments of the entrypoint.
+          type: array
+          items:
+            type: string
+        Env:
+          description: Adds to the service's variables, or overrides them.
+          type: array
+          items:
+            type: string
+        Dir:
+          description: The default is the service's working directory.
+          type: string
+        User:
+          description: The default is the service's user, or that of `Image`.
+          type: string
+        Privileged:
+          description: Whether the step runs in privileged mode.
+          type: boolean
+        Timeout:
+          description: Time limit in nanoseconds. The default is 30 minutes.
+          type: integer
+          format: int64
     ServiceSpec:
       type: object
       properties:
+        PreStart:
+          description: Commands that run once before the service's tasks are created or replaced. An update that omits this field keeps the current steps, and an empty list or null removes them.
+          anyOf:
+            - type: array
+              items:
+                $ref: '#/components/schemas/PreStartStep'
+            - type: 'null'
         Autoscale:
           description: Takes precedence over the `autoscale.*` labels. An update that omits this field keeps the current settings, and null removes them.
           anyOf:
@@ -7134,6 +7177,23 @@ components:
           required:
             - Replicas
             - SetByHand
+        PreStartStatus:
+          description: Present until all `PreStart` steps have succeeded.
+          type: object
+          properties:
+            Completed:
+              description: Number of steps that have succeeded.
+              type: integer
+              format: int64
+            Failed:
+              description: Whether the next step has failed.
+              type: boolean
+            TaskID:
+              description: The task of the next step.
+              type: string
+          required:
+            - Completed
+            - Failed
         AllocationError:
           description: Why addresses or ports could not be allocated.
           type: string
@@ -7196,6 +7256,10 @@ components:
     Task:
       type: object
       properties:
+        PreStartStep:
+          description: The number of the step that the task runs, from 1. Such a task has no `Slot`.
+          type: integer
+          format: int64
         Status:
           type: object
           properties:

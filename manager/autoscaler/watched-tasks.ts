@@ -1,5 +1,6 @@
 import type { TaskSample } from '../../shared/gen/shoal/v1/autoscale.ts';
 import { type Task, TaskState } from '../../shared/gen/shoal/v1/objects.ts';
+import { isPreStart } from '../../shared/model/service/pre-start.ts';
 import { isTerminal, isWanted } from '../../shared/model/service/task-state.ts';
 import type { Signal } from '../model/scaling.ts';
 import { SampleRing, type Windows } from './signals.ts';
@@ -134,7 +135,8 @@ export class WatchedTasks {
 }
 
 function concerns(task: Task): boolean {
-  return isWanted(task.desiredState) && !isTerminal(task.status?.state ?? TaskState.NEW);
+  const hasEnded = isTerminal(task.status?.state ?? TaskState.NEW);
+  return isWanted(task.desiredState) && !hasEnded && !isPreStart(task);
 }
 
 function phaseOf({ nodeId, status }: Task): TaskView['phase'] {

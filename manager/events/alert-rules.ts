@@ -14,6 +14,7 @@ import {
 } from '../../shared/gen/shoal/v1/objects.ts';
 import { isMeasuredPerTask, metricName } from '../../shared/model/autoscale/autoscale.ts';
 import { effectiveAutoscale } from '../../shared/model/autoscale/labels.ts';
+import { isPreStart } from '../../shared/model/service/pre-start.ts';
 import { isWanted } from '../../shared/model/service/task-state.ts';
 import { leftDataText } from '../../shared/model/volume/left-data.ts';
 import { NEARLY_FULL_PERCENT, usedPercent } from '../../shared/volumes/row-text.ts';
@@ -134,7 +135,7 @@ export function crashLoop(
   for (const task of tasks) {
     const state = task.status?.state ?? TaskState.NEW;
     if (state !== TaskState.FAILED && state !== TaskState.REJECTED) continue;
-    if (task.specVersion !== service.specVersion) continue;
+    if (task.specVersion !== service.specVersion || isPreStart(task)) continue;
     const slot = task.slot > 0 ? `slot ${task.slot}` : `node ${task.nodeId}`;
     const failed = slots.get(slot);
     if (failed === undefined) slots.set(slot, [task]);

@@ -20,6 +20,7 @@ import { isAttachment } from '../../shared/model/network/attachment.ts';
 import { withoutPrefix } from '../../shared/model/network/cidr.ts';
 import { MESH_OVERHEAD_BYTES, meshAddress } from '../../shared/model/network/mesh.ts';
 import { hasHostAddress } from '../../shared/model/network/port-address.ts';
+import { isPreStart } from '../../shared/model/service/pre-start.ts';
 import { taskName } from '../../shared/model/service/task-name.ts';
 import { isTerminal, isWanted } from '../../shared/model/service/task-state.ts';
 import { allowedServices } from './allow-from.ts';
@@ -99,7 +100,7 @@ export function endpointOf(task: Task, networkId: string, onlineNode: boolean) {
   const { address, address6 } = byFamily(attachment?.addresses ?? []);
   if (address === '') return undefined;
   const isRunning = stateOf(task) === TaskState.RUNNING;
-  const canServe = isRunning && isWanted(task.desiredState) && onlineNode;
+  const canServe = isRunning && isWanted(task.desiredState) && onlineNode && !isPreStart(task);
   const isHealthy = task.status?.healthy === true;
   const endpoint: Endpoint = {
     networkId,

@@ -9,6 +9,7 @@ import { sameValue } from '../../shared/model/equal.ts';
 import { routesOfSpec, routesOfTask } from '../../shared/model/http/service-routes.ts';
 import { hasHostAddress } from '../../shared/model/network/port-address.ts';
 import { portKey } from '../../shared/model/network/port-key.ts';
+import { isPreStart } from '../../shared/model/service/pre-start.ts';
 
 /**
  * Reports whether tasks of the two specs are interchangeable. Registry credentials are ignored, because they only
@@ -41,6 +42,7 @@ export function predatesRoutes(task: Task, service: Service): boolean {
  * separately.
  */
 export function isUpToDate(task: Task, service: Service): boolean {
+  if (isPreStart(task)) return false;
   if (task.specVersion >= service.specVersion) return true;
   if (task.jobIteration !== undefined) return false; // The task belongs to an earlier run of the job.
   if (taskPortsKey(task.ports) !== taskPortsKey(service.spec?.endpoint?.ports ?? [])) return false;

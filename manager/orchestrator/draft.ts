@@ -1,5 +1,6 @@
 import { type Service, type Task, TaskState } from '../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../shared/gen/shoal/v1/store.ts';
+import { isPreStart } from '../../shared/model/service/pre-start.ts';
 import { newestFirst } from '../../shared/model/service/task-order.ts';
 import { isTerminal, isWanted } from '../../shared/model/service/task-state.ts';
 import type { Unit } from '../model/loop.ts';
@@ -85,6 +86,8 @@ export class ServiceDraft {
   service: Service | undefined;
   readonly #storedService: Service | undefined;
   readonly slots = new Map<string, Slot>();
+  /** The tasks of `pre_start` steps, which belong to no slot. */
+  readonly steps = new Slot('', 0, '');
   /** Whether clients connect to the service's tasks. `update.ts` computes it on demand. */
   hasClients: boolean | undefined;
   /** When to reconcile again even if nothing changes. */
@@ -96,8 +99,9 @@ export class ServiceDraft {
     this.#storedService = service;
     for (const task of tasks) {
       const entry = { task, stored: task, removed: false };
-      this.slot(task.slot, task.nodeId).entries.push(entry);
+      (isPreStart(task) ? this.steps : this.slot(task.slot, task.nodeId)).entries.push(entry);
     }
+    this.steps.entries.sort((a, b) => newestFirst(a.task, b.task));
     for (const { entries } of this.slots.values())
       if (entries.length > 1) entries.sort((a, b) => newestFirst(a.task, b.task));
   }
@@ -145,14 +149,15 @@ export class ServiceDraft {
   }
 
   /**
-   * Returns the store writes in atomic groups. One group updates the service, and one group per slot stops old tasks
-   * and creates new ones.
+   * Returns the store writes in atomic groups. One group updates the service and the tasks of its `pre_start` steps, and
+   * one group per slot stops old tasks and creates new ones.
    */
   units(): Unit[] {
-    const units: Unit[] = [];
+    const ofService = this.steps.entries.flatMap(actionsOf);
     if (this.service !== undefined && this.service !== this.#storedService) {
-      units.push([updateAction('service', this.service)]);
+      ofService.unshift(updateAction('service', this.service));
     }
+    const units: Unit[] = ofService.length > 0 ? [ofService] : [];
     for (const slot of this.slots.values()) {
       if (slot.entries.every(isUnchanged)) continue;
       const unit = slot.entries.flatMap(actionsOf);

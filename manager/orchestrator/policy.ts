@@ -2,6 +2,7 @@ import { nsToMs } from '../../shared/docker/units.ts';
 import { type Service, type Task, TaskState } from '../../shared/gen/shoal/v1/objects.ts';
 import { type UpdateOrder, updateOrderOf } from '../../shared/model/http/update-order.ts';
 import { isJob } from '../../shared/model/jobs/jobs.ts';
+import { isPreStart } from '../../shared/model/service/pre-start.ts';
 import { replicasOf } from '../../shared/model/service/replicas.ts';
 import { rolloutOf } from '../../shared/model/service/rollout-labels.ts';
 import { isTerminal, isWanted } from '../../shared/model/service/task-state.ts';
@@ -74,7 +75,9 @@ export function spareTasks(service: Service, tasks: Iterable<Task>): number {
   // Count slots rather than tasks, because a slot with an old and a new task is about to lose the old one.
   const serving = new Set<number | string>();
   const nodes = new Set<string>();
-  for (const { desiredState, status, nodeId, slot } of tasks) {
+  for (const task of tasks) {
+    if (isPreStart(task)) continue;
+    const { desiredState, status, nodeId, slot } = task;
     // Include tasks that are being stopped, because their replacements may not exist yet.
     if (!isTerminal(status?.state ?? TaskState.NEW)) nodes.add(nodeId);
     if (!isWanted(desiredState)) continue;

@@ -1,11 +1,13 @@
 import type { Service, Task } from '../../shared/gen/shoal/v1/objects.ts';
 import { cronOf } from '../../shared/model/jobs/cron-labels.ts';
+import { runnableVersion } from '../model/pre-start.ts';
 import type { ClusterContext, Outcome, ServiceContext } from './context.ts';
 import { reconcileCron } from './cron-jobs.ts';
 import { DirtyCheck } from './dirty.ts';
 import { ServiceDraft, type SlotId } from './draft.ts';
 import { stepJob } from './jobs.ts';
 import { explainMoves, forgetVolumeMove, leavingCheck, moveTasks } from './move.ts';
+import { stepPreStart } from './pre-start.ts';
 import { orphanLost, reapSlot } from './reap.ts';
 import { replacePreempted, superviseSlot } from './restart.ts';
 import { recordRouteTargets } from './routes.ts';
@@ -32,27 +34,30 @@ export function reconcileService(
   const draft = new ServiceDraft(serviceId, service, tasks);
   const mode = service?.spec?.mode?.$case ?? 'replicated';
   const context = contextOf(service ?? emptyService, cluster);
-  for (const slot of draft.slots.values()) orphanLost(draft, slot, context);
+  for (const slot of [...draft.slots.values(), draft.steps]) orphanLost(draft, slot, context);
+  const runnable = service && runnableVersion(service);
   if (service !== undefined) recordRouteTargets(draft, service);
   if (service === undefined) {
-    for (const slot of draft.slots.values()) removeAll(draft, slot);
+    for (const slot of [...draft.slots.values(), draft.steps]) removeAll(draft, slot);
   } else if (mode === 'replicated') {
     for (const slot of draft.slots.values()) {
       superviseSlot(draft, service, slot, context);
       replacePreempted(draft, service, slot, context);
     }
-    scaleReplicated(draft, service, context);
+    if (runnable) scaleReplicated(draft, runnable, context);
     moveTasks(draft, service, context);
     roll(draft, service, context);
     explainMoves(draft, service, context);
     forgetVolumeMove(draft, context.cluster);
   } else if (mode === 'global') {
-    scaleGlobal(draft, service, context);
+    if (runnable) scaleGlobal(draft, runnable, context);
     for (const slot of draft.slots.values()) superviseSlot(draft, service, slot, context);
     roll(draft, service, context);
   } else {
     stepJob(draft, service, context);
   }
+  stepPreStart(draft, context);
+  reapSlot(draft, draft.steps, context, false);
   const updating = draft.service !== undefined && isUpdating(draft.service);
   for (const slot of draft.slots.values()) reapSlot(draft, slot, context, updating);
   const steady = service && steadyStateOf(draft, service, context);

@@ -148,7 +148,9 @@ function replace(
   draft.create(slot, staysOnNode ? { ...next, nodeId: entry.task.nodeId } : next);
 }
 
+/** Reports whether the current spec must not spread to further tasks, which includes the time of its `pre_start` steps. */
 export function isPaused(service: Service): boolean {
+  if (service.preStart !== undefined) return true;
   const state = service.updateStatus?.state;
   return state === 'paused' || state === 'rollback_paused' || isUnderAnalysis(service);
 }

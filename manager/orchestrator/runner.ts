@@ -10,6 +10,7 @@ import { newId } from '../../shared/ids.ts';
 import { NETWORK_OF_LABEL } from '../../shared/labels/names.ts';
 import { sameValue } from '../../shared/model/equal.ts';
 import { isAttachment } from '../../shared/model/network/attachment.ts';
+import { isPreStart } from '../../shared/model/service/pre-start.ts';
 import { isTerminal } from '../../shared/model/service/task-state.ts';
 import { peersOf, setOfLocation } from '../model/locations/volume-set.ts';
 import {
@@ -226,8 +227,8 @@ export class Orchestrator implements LoopBody {
     }
     if (previous === undefined) return;
     const [was, is] = [stateOf(previous), stateOf(object)];
-    // States before RUNNING need no action, except for errors that an update reports (see below).
-    if (is !== was && is >= TaskState.RUNNING) {
+    // States before RUNNING need no action, except for those of steps and for errors that an update reports (see below).
+    if (is !== was && (is >= TaskState.RUNNING || isPreStart(object))) {
       this.#recordLifetime(object, nowMs);
       this.#dirty.add(object.serviceId);
     } else if (

@@ -3,6 +3,7 @@ import { replicasOf } from '../../shared/model/service/replicas.ts';
 import { isDirty, type ServiceContext } from './context.ts';
 import { type ServiceDraft, type Slot, stateOf } from './draft.ts';
 import { evictionReasonOf } from './eviction-reason.ts';
+import { hasOpenSteps } from './pre-start.ts';
 import { isPaused } from './restart.ts';
 import { isOccupied } from './scale.ts';
 import { isDirtySlot, isUpdating } from './update.ts';
@@ -15,7 +16,7 @@ export type SteadyState = Readonly<{
 
 /**
  * Returns the steady state that a service has once the draft's writes are committed. Returns undefined while a decision
- * spans several slots, as during an update or a move, and for a replicated job.
+ * spans several slots, as during an update, its `pre_start` steps or a move, and for a replicated job.
  */
 export function steadyStateOf(
   draft: ServiceDraft,
@@ -26,6 +27,7 @@ export function steadyStateOf(
   if (mode === 'replicatedJob' || draft.service !== service || isUpdating(service))
     return undefined;
   if (service.moves !== undefined || service.volumeMove !== undefined) return undefined;
+  if (hasOpenSteps(draft)) return undefined;
   const numbers: number[] = [];
   let highest = 0;
   for (const slot of draft.slots.values()) {

@@ -1,4 +1,5 @@
 import { type Service, type Task, TaskState } from '../../shared/gen/shoal/v1/objects.ts';
+import { isPreStart } from '../../shared/model/service/pre-start.ts';
 import { replicasOf } from '../../shared/model/service/replicas.ts';
 import { isWanted } from '../../shared/model/service/task-state.ts';
 import { clusterMounts } from '../../shared/model/volume/cluster-mounts.ts';
@@ -143,10 +144,10 @@ function movedTasks(service: Service, nowMs: number): number {
 
 /** Returns the running tasks, excluding those that `shoal.partition` keeps assigned to a down node. */
 function runningTasks(store: ReadView, { id }: Service): Task[] {
-  return [...store.tasksOfService(id)].filter(({ status, desiredState, nodeId }) => {
-    const node = store.get('node', nodeId);
-    if (node === undefined || isDown(node)) return false;
-    return status?.state === TaskState.RUNNING && isWanted(desiredState);
+  return [...store.tasksOfService(id)].filter((task) => {
+    const node = store.get('node', task.nodeId);
+    if (node === undefined || isDown(node) || isPreStart(task)) return false;
+    return task.status?.state === TaskState.RUNNING && isWanted(task.desiredState);
   });
 }
 

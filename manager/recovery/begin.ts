@@ -6,10 +6,12 @@ import {
 } from '../../shared/gen/shoal/v1/objects.ts';
 import { Recovery } from '../../shared/gen/shoal/v1/recovery.ts';
 import type { StoreAction } from '../../shared/gen/shoal/v1/store.ts';
+import { isPreStart } from '../../shared/model/service/pre-start.ts';
 import { newestFirst } from '../../shared/model/service/task-order.ts';
 import type { RecoveryStart } from '../../shared/process/manager-start.ts';
 import { slotVolumes } from '../model/locations/slot-volumes.ts';
 import { isActive, locate } from '../model/locations/volume-set.ts';
+import { progressAfter, runnableVersion, withFailedStep } from '../model/pre-start.ts';
 import { Slot } from '../orchestrator/draft.ts';
 import { newTask } from '../orchestrator/tasks.ts';
 import { createAction, removeAction, updateAction } from '../store/tables.ts';
@@ -33,10 +35,23 @@ export function beginRecovery(
     updateAction('cluster', { ...cluster, recovery: Recovery.fromPartial(start) }),
     ...missingLocations(view, services).map((location) => createAction('location', location)),
     ...services.flatMap((service) => [
-      updateAction('service', { ...service, hold, moves: undefined, volumeMove: undefined }),
+      updateAction('service', {
+        ...withoutRunningStep(service),
+        hold,
+        moves: undefined,
+        volumeMove: undefined,
+      }),
       ...restartSlots(view, service, context),
     ]),
   ];
+}
+
+/** A step that was outstanding at the time of the backup may have run since, so only a user can start it. */
+function withoutRunningStep(service: Service): Service {
+  const { preStart } = service;
+  if (preStart === undefined || preStart.failed) return service;
+  const reason = 'the cluster was restored from a backup, so its result is unknown';
+  return withFailedStep({ ...service, preStart: progressAfter(preStart.completed) }, reason);
 }
 
 /** Returns the records of the local volumes whose node only the task history names, as in backups of earlier versions. */
@@ -66,20 +81,21 @@ function missingLocations(view: ReadView, services: readonly Service[]): VolumeL
  * or a partition policy, and would not restart a task with the restart condition `none`.
  */
 function restartSlots(view: ReadView, service: Service, context: Context): StoreAction[] {
-  if (service.spec?.mode?.$case !== 'replicated') return [];
+  const runnable = runnableVersion(service);
+  if (runnable?.spec?.mode?.$case !== 'replicated') return [];
   const creation = { ...context, defaultLogDriver: view.cluster()?.spec?.defaultLogDriver };
   return [...slotsOf(view, service)].flatMap(([number, tasks]) => {
     if (!tasks.some(isActive)) return [];
     const slot = new Slot('', number, '');
     for (const task of tasks) slot.entries.push({ task, stored: task, removed: false });
-    const task = newTask(creation, service, { slot, desiredState: TaskState.RUNNING });
+    const task = newTask(creation, runnable, { slot, desiredState: TaskState.RUNNING });
     return [...tasks.map(({ id }) => removeAction('task', id)), createAction('task', task)];
   });
 }
 
 /** Returns the tasks of each slot, newest first. */
 function slotsOf(view: ReadView, { id }: Service): Map<number, Task[]> {
-  const tasks = [...view.tasksOfService(id)].filter(({ slot }) => slot > 0);
+  const tasks = [...view.tasksOfService(id)].filter((task) => task.slot > 0 && !isPreStart(task));
   const slots = Map.groupBy(tasks, ({ slot }) => slot);
   for (const ofSlot of slots.values()) ofSlot.sort(newestFirst);
   return slots;

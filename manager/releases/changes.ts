@@ -57,7 +57,8 @@ export async function applyChange(
     caller.scope.length === 0
       ? undefined
       : (other: ServiceSpec | undefined) => canChange(caller, other);
-  if (before === undefined) return spec ? createService(draft, spec, undefined, inScope) : '';
+  if (before === undefined)
+    return spec ? createService(draft, spec, undefined, inScope, { rollback: isRollback }) : '';
   if (spec === undefined) {
     await removeService(draft, before.id);
     return before.id;

@@ -1,9 +1,11 @@
 // Plans the release of a deployment from the changes that the client has computed.
+
 import { inDependencyOrder } from '../../shared/deploy/order.ts';
 import type { Release, Service, ServiceSpec } from '../../shared/gen/shoal/v1/objects.ts';
 import type { Deployment, ServiceChange } from '../../shared/gen/shoal/v1/releases.ts';
 import { STACK_LABEL } from '../../shared/labels/names.ts';
 import { invalid, notFound, precondition } from '../model/errors.ts';
+import { runnableVersion } from '../model/pre-start.ts';
 import { isRunning } from '../model/releases.ts';
 import type { ReadView } from '../store/types.ts';
 import type { Actor, Draft } from './changes.ts';
@@ -47,7 +49,10 @@ export async function planDeployment(
       changed.get(name) ?? {};
     const isWatched = watched.has(name) && action !== 'remove';
     const runsOnce = isWatched ? awaited.has(name) || isUnscheduledJob(spec) : kept.runsOnce;
-    const undoSpec = undoSpecOf(draft.store, name, kept.live, newest);
+    const earlier = undoSpecOf(draft.store, name, kept.live, newest);
+    // An undo runs no `pre_start` steps, so it must not return to a spec that still needs them.
+    const needsSteps = action !== 'keep' && kept.live?.preStart && isEquivalent(earlier, kept.spec);
+    const undoSpec = needsSteps ? declaredSpec(kept.live && runnableVersion(kept.live)) : earlier;
     return { ...kept, action, spec, undoSpec, isWatched, runsOnce };
   });
   const planned = atomic ? withDeferredRemovals(wanted) : wanted;

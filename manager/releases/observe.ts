@@ -36,7 +36,7 @@ export function observe(
 
 /** Returns the fields of the Engine API's JSON that `serviceState` reads. */
 function shownService(view: ReadView, service: Service): ServiceJson {
-  const { id, spec, updateStatus } = service;
+  const { id, spec, updateStatus, preStart } = service;
   const { runningTasks, desiredTasks, completedTasks } = countTasks(view, service);
   const restart = spec?.task?.restart;
   const RestartPolicy = {
@@ -54,6 +54,13 @@ function shownService(view: ReadView, service: Service): ServiceJson {
     },
     ...(updateStatus && {
       UpdateStatus: { State: updateStatus.state, Message: updateStatus.message },
+    }),
+    ...(preStart && {
+      PreStartStatus: {
+        Completed: preStart.completed,
+        Failed: preStart.failed,
+        ...(view.get('task', preStart.taskId) && { TaskID: preStart.taskId }),
+      },
     }),
     ServiceStatus: {
       RunningTasks: runningTasks,

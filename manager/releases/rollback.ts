@@ -41,11 +41,21 @@ export async function planRollback(
     ...specsOf(store, target),
   ]);
   const planned = await planReturn(files, actor, history[0] ?? target, target, targets);
+  checkSteps(target, planned.entries);
   const { entries, refusals } = rehearsal
     ? await rehearse(rehearsal, actor, planned.entries, true)
     : { ...planned, refusals: [] };
   checkRefusals(refusals);
   return { ...planned, kind: 'rollback', entries, rollbackTo: target.number };
+}
+
+/** A rollback runs no `pre_start` steps, so it cannot apply a spec whose steps may not have succeeded. */
+function checkSteps({ state, number }: Release, entries: readonly Entry[]): void {
+  const found = entries.find(({ action, spec }) => action !== 'keep' && spec?.preStart);
+  if (state === 'deployed' || found === undefined) return;
+  throw precondition(
+    `release ${number} did not succeed, so the pre_start steps of ${found.name} may not have run: deploy that version instead`,
+  );
 }
 
 /** Plans the rollback of everything that a failed atomic release has changed. The arguments are as in `planRollback`. */

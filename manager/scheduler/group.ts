@@ -1,4 +1,5 @@
 import type { Service, Task } from '../../shared/gen/shoal/v1/objects.ts';
+import { isPreStart } from '../../shared/model/service/pre-start.ts';
 import { isWanted } from '../../shared/model/service/task-state.ts';
 import { clusterMounts } from '../../shared/model/volume/cluster-mounts.ts';
 import { needsPlugin } from '../model/claims.ts';
@@ -67,7 +68,10 @@ export function separateGroupOf(
       ({ secretId }) => store.get('secret', secretId)?.spec?.driver,
     ),
     imagePolicy: store.cluster()?.spec?.imagePolicy,
-    neighbours: affinityRulesOf(store, cluster, first.serviceId),
+    // A step runs beside the replicas of its service, even if those have to stay apart.
+    neighbours: affinityRulesOf(store, cluster, first.serviceId).filter(
+      ({ serviceId }) => !isPreStart(first) || serviceId !== first.serviceId,
+    ),
     rules: cluster.rulesOf(first.serviceId),
     volumeMove: store.get('service', first.serviceId)?.volumeMove,
     hold: store.get('service', first.serviceId)?.hold?.reason,

@@ -1,4 +1,5 @@
 import type { Node, Task, VolumeMove } from '../../shared/gen/shoal/v1/objects.ts';
+import { isPreStart } from '../../shared/model/service/pre-start.ts';
 import type { NetworkCapability, TaskContext } from '../../shared/version-gates/table.ts';
 import type { StorageView } from '../model/claims.ts';
 import type { Home } from '../model/locations/home.ts';
@@ -66,7 +67,9 @@ export function plan(cluster: ClusterView, groups: readonly Group[]): Decision[]
 }
 
 export function groupKey(task: Task): string {
-  return task.serviceId === '' ? `task/${task.id}` : `${task.serviceId}/${task.specVersion}`;
+  return task.serviceId === '' || isPreStart(task)
+    ? `task/${task.id}`
+    : `${task.serviceId}/${task.specVersion}`;
 }
 
 export function candidateOf(

@@ -1,5 +1,6 @@
 import type { Node, Task } from '../../shared/gen/shoal/v1/objects.ts';
 import { CSI_ID_LABEL } from '../../shared/labels/names.ts';
+import { isPreStart } from '../../shared/model/service/pre-start.ts';
 import { slotName } from '../../shared/model/service/task-name.ts';
 import { isWanted } from '../../shared/model/service/task-state.ts';
 import { DEFAULT_MAX_PREEMPTED } from '../model/placement-labels.ts';
@@ -194,8 +195,9 @@ function victimsOn(
   return fewest(node, open, usage, fits, { most, occupancy, spareOf, needs });
 }
 
-/** CSI drivers are never stopped, because the volumes of other tasks depend on them. */
+/** CSI drivers are never stopped, because the volumes of other tasks depend on them. A step cannot be repeated. */
 function canStop(task: Task): boolean {
+  if (isPreStart(task)) return false;
   return isOnNode(task) && isWanted(task.desiredState) && !(CSI_ID_LABEL in task.serviceLabels);
 }
 

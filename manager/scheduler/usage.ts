@@ -7,6 +7,7 @@ import {
 import { isAttachment } from '../../shared/model/network/attachment.ts';
 import { hasHostAddress, hostAddressesOf } from '../../shared/model/network/port-address.ts';
 import { portKey } from '../../shared/model/network/port-key.ts';
+import { isPreStart } from '../../shared/model/service/pre-start.ts';
 import { isTerminal, isWanted } from '../../shared/model/service/task-state.ts';
 import { type Counts, MutableCounts } from './counts.ts';
 
@@ -67,7 +68,7 @@ export function claimOf(task: Task): Claim {
     generic: genericUnits(reserved),
     names: task.assignedResources.filter(({ value }) => value?.$case === 'named').map(nameKey),
     hostPorts: hostPortsOf(task),
-    countsFor: isWanted(task.desiredState) ? task.serviceId : undefined,
+    countsFor: isWanted(task.desiredState) && !isPreStart(task) ? task.serviceId : undefined,
   };
 }
 

@@ -1,5 +1,6 @@
 import type { Mount, Node, Task, Volume, VolumeClaim } from '../../shared/gen/shoal/v1/objects.ts';
 import type { VolumeAttachment } from '../../shared/gen/shoal/v1/storage.ts';
+import { isPreStart } from '../../shared/model/service/pre-start.ts';
 import { slotName } from '../../shared/model/service/task-name.ts';
 import { isWanted } from '../../shared/model/service/task-state.ts';
 import { clusterMounts, groupOfSource } from '../../shared/model/volume/cluster-mounts.ts';
@@ -69,7 +70,9 @@ export class VolumeLedger {
       const volume = volumes.find((one) => {
         // Two mounts of one group get different volumes.
         if (isGroup && chosen.some(({ volumeId }) => volumeId === one.id)) return false;
-        const found = this.#refusalOn(node, task, one, chosen);
+        const found =
+          this.#companionRefusal(node, task, mount, one) ??
+          this.#refusalOn(node, task, one, chosen);
         refusal ??= found;
         return found === undefined;
       });
@@ -125,7 +128,8 @@ export class VolumeLedger {
       (other) =>
         isWanted(other.desiredState) &&
         (sharing === 'none' || writesTo(other, volume.id)) &&
-        slotName(other) !== slotName(task),
+        slotName(other) !== slotName(task) &&
+        !areCompanions(task, other),
     );
   }
 
@@ -136,7 +140,9 @@ export class VolumeLedger {
     const known = this.#reservations.get(group) ?? reservationsOf(this.#view, group);
     this.#reservations.set(group, known);
     const conflicts = (other: Reservation) =>
-      isExclusive(volume, mount) && isExclusive(volume, other.mount);
+      isExclusive(volume, mount) &&
+      isExclusive(volume, other.mount) &&
+      !areCompanions(task, other.task);
     return known.get(volume.id)?.find(conflicts)?.task;
   }
 
@@ -149,15 +155,14 @@ export class VolumeLedger {
     }
     const isSingle = isSingleNode(volume);
     if (!isSingle && !isExclusive(volume, mount)) return undefined;
-    const user = (isExclusive(volume, mount) ? this.#users(volume, task) : []).find(
-      (other) => sharing === 'none' || writesTo(other, volume.id),
-    );
+    const rivals = this.#rivals(task, mount, volume);
+    const user = rivals.find((other) => !areCompanions(task, other));
     // The stored tasks do not list the writers on a removed node, or those that started after a restored backup.
     const blocking = this.#claims(volume).filter(
       (claim) =>
         this.#view.get('node', claim.nodeId) === undefined ||
         isUnverified(claim) ||
-        (isReleased(claim) && (isSingle || claim.nodeId === user?.nodeId)),
+        (isReleased(claim) && (isSingle || claim.nodeId === (user ?? rivals[0])?.nodeId)),
     );
     const first = blocking.find(isReleased) ?? blocking[0];
     if (first !== undefined) return this.#blockedBy(volume, first);
@@ -172,6 +177,20 @@ export class VolumeLedger {
     return isWanted(user.desiredState)
       ? `volume ${nameOf(volume)} is in use by ${where}, and its sharing mode is ${sharing}`
       : `volume ${nameOf(volume)} is in use by ${where}, which is stopping`;
+  }
+
+  /** Returns the other tasks whose use of the volume conflicts with the mount. */
+  #rivals(task: Task, mount: Mount, volume: Volume): Task[] {
+    if (!isExclusive(volume, mount)) return [];
+    return this.#users(volume, task).filter(
+      (other) => sharingOf(volume) === 'none' || writesTo(other, volume.id),
+    );
+  }
+
+  /** The only rivals that `#obstacle` accepts are companions, and they must be on the same node. */
+  #companionRefusal(node: Node, task: Task, mount: Mount, volume: Volume): string | undefined {
+    const other = this.#rivals(task, mount, volume).find(({ nodeId }) => nodeId !== node.id);
+    return other && this.#attachedTo(volume, other.nodeId);
   }
 
   #refusalOn(
@@ -234,6 +253,14 @@ export class VolumeLedger {
   #attachedTo(volume: Volume, nodeId: string): string {
     return `volume ${nameOf(volume)} is attached to ${hostnameOf(this.#view, nodeId)}`;
   }
+}
+
+/**
+ * Reports whether one task is a `pre_start` step and the other is a replica of the same service. They can share a
+ * single-writer volume on one node, because the old version keeps running during a step.
+ */
+function areCompanions(a: Task, b: Task): boolean {
+  return a.serviceId === b.serviceId && isPreStart(a) !== isPreStart(b);
 }
 
 /** Reports whether the mount excludes the other mounts for which this is true. */

@@ -1,5 +1,6 @@
 import { digestOfName } from '../../shared/docker/reference.ts';
 import type { ReleaseSpec, Service } from '../../shared/gen/shoal/v1/objects.ts';
+import { preStartSteps } from '../../shared/model/service/pre-start.ts';
 
 type Specs = Readonly<Partial<Pick<Service, 'spec' | 'previousSpec'>>>;
 
@@ -8,7 +9,8 @@ export function imagesOfService({ spec, previousSpec }: Specs): string[] {
   return [spec, previousSpec].flatMap((each) => {
     const { image = '', mounts = [] } = each?.task?.container ?? {};
     const mounted = mounts.filter(({ type }) => type === 'image').map(({ source }) => source);
-    return [image, ...mounted].filter((reference) => reference !== '');
+    const ofSteps = preStartSteps(each).map((step) => step.image);
+    return [image, ...mounted, ...ofSteps].filter((reference) => reference !== '');
   });
 }
 

@@ -5,6 +5,7 @@ import {
   type TaskSpec,
   TaskState,
 } from '../../shared/gen/shoal/v1/objects.ts';
+import { isPreStart } from '../../shared/model/service/pre-start.ts';
 import { isWanted } from '../../shared/model/service/task-state.ts';
 import type { TaskCounts, TaskGroup } from './types.ts';
 
@@ -118,8 +119,8 @@ export class TaskIndex {
     }
     const isComplete = state === TaskState.COMPLETE;
     const isFinishedJob = isComplete && jobIteration !== undefined;
-    if (isComplete) counts.completed += by;
-    if (isWanted(task.desiredState) && !isFinishedJob) counts.wanted += by;
+    if (isComplete && !isPreStart(task)) counts.completed += by;
+    if (isWanted(task.desiredState) && !isFinishedJob && !isPreStart(task)) counts.wanted += by;
     if (isRunning(task) && !this.#downNodes.has(task.nodeId)) counts.running += by;
     if (isPending(task)) group.pending += by;
     counts.all += by;
@@ -132,8 +133,10 @@ export function isPending({ desiredState, status }: Task): boolean {
   return isWanted(desiredState) && (status?.state ?? TaskState.NEW) <= TaskState.PENDING;
 }
 
-function isRunning({ desiredState, status }: Task): boolean {
-  return status?.state === TaskState.RUNNING && isWanted(desiredState);
+function isRunning(task: Task): boolean {
+  return (
+    task.status?.state === TaskState.RUNNING && isWanted(task.desiredState) && !isPreStart(task)
+  );
 }
 
 function hasSameTallies(task: Task, other: Task | undefined): boolean {

@@ -1,5 +1,6 @@
 import { type Service, type Task, TaskState } from '../../shared/gen/shoal/v1/objects.ts';
 import { routesOfSpec } from '../../shared/model/http/service-routes.ts';
+import { isPreStart } from '../../shared/model/service/pre-start.ts';
 import { canaryRulesOf } from '../../shared/model/service/rollout-labels.ts';
 import { slotName } from '../../shared/model/service/task-name.ts';
 import { isUnderAnalysis } from '../model/canary.ts';
@@ -120,7 +121,7 @@ class CanaryLoop implements LoopBody {
     return [...this.#deps.store.tasksOfService(id)].filter((task) => {
       const state = task.status?.state;
       const hasExited = state === TaskState.FAILED || state === TaskState.COMPLETE;
-      return hasExited && task.specVersion === specVersion;
+      return hasExited && task.specVersion === specVersion && !isPreStart(task);
     });
   }
 }

@@ -14,6 +14,7 @@ import type {
 import { ingressSettingsOf } from '../../shared/model/http/ingress-settings.ts';
 import { routesOfSpec } from '../../shared/model/http/service-routes.ts';
 import { meetsConstraints, parseConstraints } from '../../shared/model/service/constraint.ts';
+import { isPreStart } from '../../shared/model/service/pre-start.ts';
 import { slotName } from '../../shared/model/service/task-name.ts';
 import { isWanted } from '../../shared/model/service/task-state.ts';
 import { supports } from '../../shared/version-gates/support.ts';
@@ -51,7 +52,9 @@ export function listRoutes(view: ReadView, traffic: Traffic): ListRoutesResponse
 }
 
 function statusesOf(view: ReadView, traffic: Traffic, service: Service): RouteStatus[] {
-  const wanted = [...view.tasksOfService(service.id)].filter((task) => isWanted(task.desiredState));
+  const wanted = [...view.tasksOfService(service.id)].filter(
+    (task) => isWanted(task.desiredState) && !isPreStart(task),
+  );
   const ready = wanted.filter(
     ({ status, nodeId }) =>
       status?.state === TaskState.RUNNING &&

@@ -55,7 +55,19 @@ export function withEnvironment(service: Node, context: Context): Node {
     const place = own?.place ?? files?.place ?? service.place;
     entries.set(into, { value: new Map([...fromFiles, ...inline]), place });
   }
+  const steps = childOf(service, 'pre_start');
+  if (steps !== undefined && isList(steps.value)) {
+    const value = steps.value.map((step) => withStepValues(step, context));
+    entries.set('pre_start', { ...steps, value });
+  }
   return withEntries(service, entries);
+}
+
+function withStepValues(step: Node, context: Context): Node {
+  const own = childOf(step, 'environment');
+  if (own === undefined) return step;
+  const value = new Map(withValues(entriesOf(pairsAsMapping(own)), context));
+  return withEntries(step, new Map([...entriesOf(step), ['environment', { ...own, value }]]));
 }
 
 const valuesOf = (pairs: Pairs): Variables =>

@@ -5,7 +5,8 @@ import { withoutDefaults } from './without-defaults.ts';
 import { writeStack } from './write-stack.ts';
 
 /** The values of these keys often contain passwords, and a deployment's output often goes to a CI log. */
-const CONFIDENTIAL = /^(environment|command|entrypoint|healthcheck|labels(?!\.shoal\.)|logging)\b/;
+const CONFIDENTIAL =
+  /^(environment|command|entrypoint|healthcheck|labels(?!\.shoal\.)|logging|pre_start)\b/;
 
 /**
  * Describes how the spec of a service changes from the Swarm meaning to the Compose meaning, with one line for each

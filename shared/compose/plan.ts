@@ -62,8 +62,10 @@ export function planOf(
       // With a route, a default that is sent back would become a setting.
       const base = (live: ServiceSpecJson) =>
         addressesOf(spec).length > 0 ? withoutUpdateDefaults(live) : live;
+      // An update that omits the steps would keep them.
+      const next = was.PreStart ? { PreStart: [], ...spec } : spec;
       const change = (live: ServiceSpecJson) =>
-        merged(base(live) as unknown as Tree, was as unknown as Tree, spec as unknown as Tree);
+        merged(base(live) as unknown as Tree, was as unknown as Tree, next as unknown as Tree);
       return [
         {
           kind: 'update',

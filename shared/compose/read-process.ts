@@ -24,6 +24,13 @@ export function clearsEntrypoint(service: Entry): boolean {
   return entrypoint.isGiven && entrypoint.command.length <= 1 && !entrypoint.command[0];
 }
 
+/** Converts `environment` to a sorted list. A name without a value unsets the image's variable. */
+export function readEnvironment({ pairs }: Entry, meaning: Meaning): readonly string[] {
+  return [...new Map(pairs)]
+    .map(([key, value]) => (value === undefined ? key : `${key}=${variableValue(value, meaning)}`))
+    .sort();
+}
+
 /** Matches a template that uses the fields of a task, or that already escapes its braces. */
 const TASK_TEMPLATE = /\{\{[^{}]*(\.(Service|Node|Task)\b|["`]\{\{)/;
 
@@ -31,7 +38,7 @@ const TASK_TEMPLATE = /\{\{[^{}]*(\.(Service|Node|Task)\b|["`]\{\{)/;
  * Returns the value of an environment variable for the spec. Nodes expand values as Go templates, so braces that are
  * meant for the application are escaped.
  */
-export function variableValue(value: string, meaning: Meaning): string {
+function variableValue(value: string, meaning: Meaning): string {
   const isLiteral = meaning === 'compose' && !TASK_TEMPLATE.test(value);
   return isLiteral ? value.replaceAll('{{', '{{"{{"}}') : value;
 }

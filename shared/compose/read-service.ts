@@ -12,12 +12,12 @@ import { INTERFACE_OPTION } from '../model/network/endpoint-options.ts';
 import { capabilities } from './capabilities.ts';
 import { readOptionLabels } from './container-options.ts';
 import { withReservedGpus } from './gpus.ts';
-import type { Meaning } from './meaning.ts';
 import { readNetworkMode } from './network-mode.ts';
+import { readPreStart } from './pre-start.ts';
 import { readPrivileges, readSwap } from './privileges.ts';
 import { readMounts } from './read-mounts.ts';
 import { readPorts } from './read-ports.ts';
-import { preStopLabels, readCommand, variableValue } from './read-process.ts';
+import { preStopLabels, readCommand, readEnvironment } from './read-process.ts';
 import { isOneShot, readRestart } from './read-restart.ts';
 import { Entry, filled, invalidValue, isFilled, PlaceError } from './reader.ts';
 import type { StackContext } from './stack-context.ts';
@@ -91,6 +91,7 @@ export function readService(name: string, service: Entry, around: StackContext):
       ...deploy.at('endpoint_mode').as('Mode', ({ text }) => text),
       ...service.at('ports').as('Ports', () => readPorts(service, around)),
     }),
+    ...readPreStart(service, meaning),
   };
 }
 
@@ -210,7 +211,7 @@ function container(
       ...(Object.keys(labels).length > 0 && { Labels: labels }),
       ...readCommand(service, around.meaning),
       ...at('hostname').as('Hostname', ({ text }) => text),
-      ...at('environment').as('Env', (entry) => environment(entry, around.meaning)),
+      ...at('environment').as('Env', (entry) => readEnvironment(entry, around.meaning)),
       ...at('working_dir').as('Dir', ({ text }) => text),
       ...at('user').as('User', ({ text }) => text),
       ...at('stop_signal').as('StopSignal', ({ text }) => text),
@@ -254,14 +255,6 @@ function container(
 
 /** Sorts unordered lists as docker does, so that both clients produce the same spec. */
 const compare = (a = '', b = '') => (a < b ? -1 : a > b ? 1 : 0);
-
-/** Converts `environment` to a sorted list. A name without a value unsets the image's variable. */
-function environment({ pairs }: Entry, meaning: Meaning): readonly string[] {
-  const last = new Map(pairs);
-  return [...last]
-    .map(([key, value]) => (value === undefined ? key : `${key}=${variableValue(value, meaning)}`))
-    .sort(compare);
-}
 
 /** Converts `extra_hosts` entries from `name:address` to the API's `address name`. */
 function hosts(entry: Entry): readonly string[] {

@@ -258,8 +258,21 @@ const service = keys({
     ),
   ),
   post_start: ignored("run the command from the service's entrypoint"),
-  pre_start: ignored(
-    'run the command as a separate service, and wait for it with service_completed_successfully',
+  pre_start: byMeaning(
+    list(
+      keys({
+        command: texts,
+        entrypoint: texts,
+        environment: pairs,
+        image: text,
+        per_replica: flag,
+        privileged: flag,
+        user: text,
+        working_dir: text,
+        'x-timeout': duration,
+      }),
+    ),
+    ignored(ACCEPT_CHANGES),
   ),
   pre_stop: list(
     keys({

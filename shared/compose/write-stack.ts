@@ -19,6 +19,7 @@ import { withOptionKeys } from './container-options.ts';
 import { escaped } from './interpolate.ts';
 import { ALL_COMPOSE, type MeaningOf } from './meaning.ts';
 import { BIND_RECURSIVE, hasTmpfsOptions } from './mount-options.ts';
+import { writePreStart } from './pre-start.ts';
 import { writePrivilegesAndSwap } from './privileges.ts';
 import { isTree, type Tree } from './reader.ts';
 import { withoutDefaults } from './without-defaults.ts';
@@ -161,6 +162,7 @@ function serviceTree(
           : networks.map(([key]) => key),
     ports: (endpoint?.Ports ?? []).flatMap(portEntries),
     logging: tree({ driver: task.LogDriver?.Name, options: task.LogDriver?.Options }),
+    pre_start: writePreStart(spec),
     deploy: deployTree(spec),
   });
 }

@@ -13,7 +13,7 @@ export type ServiceState = Readonly<{
   /** The reason why the service cannot converge without intervention. */
   failure: string | undefined;
   /** The task whose exit caused `failure`. */
-  failedTask: TaskJson | undefined;
+  failedTask: Pick<TaskJson, 'ID' | 'Spec'> | undefined;
   /** Whether the running tasks listen on the ports of their routes. A dependent service may be the one that opens them. */
   isListening: boolean;
   /** The error of a task that listens, but not on the port of a route. The task may still open that port. */
@@ -41,7 +41,8 @@ const ENDED = ['complete', 'shutdown', 'failed', 'rejected', 'remove', 'orphaned
 
 /** Computes the progress of a service. `tasks` must contain only tasks that match their service's current spec. */
 export function serviceState(service: ServiceJson, tasks: readonly TaskJson[]): ServiceState {
-  const { Spec, ServiceStatus, UpdateStatus } = service;
+  const { Spec, ServiceStatus, UpdateStatus, PreStartStatus } = service;
+  if (PreStartStatus !== undefined) return preStartState(service, PreStartStatus);
   const own = tasks.filter(({ ServiceID }) => ServiceID === service.ID);
   const states = own.map(({ Status }) => Status.State);
   const started = own.filter(
@@ -113,6 +114,28 @@ export function serviceState(service: ServiceJson, tasks: readonly TaskJson[]): 
         : undefined,
     lastError,
     notice: lastError && `a task ${outcome}: ${lastError}`,
+  };
+}
+
+/** Returns the state of a service whose `pre_start` steps have not all succeeded. Its tasks belong to an earlier spec. */
+function preStartState(
+  { Spec, UpdateStatus }: ServiceJson,
+  { Failed, TaskID }: NonNullable<ServiceJson['PreStartStatus']>,
+): ServiceState {
+  const { State = '', Message = '' } = UpdateStatus ?? {};
+  const isStopped = STOPPED.includes(State);
+  return {
+    name: Spec.Name,
+    text: Message,
+    reached: { started: false, healthy: false, completed: false },
+    failure: isStopped ? `the update is paused: ${Message}` : undefined,
+    failedTask: Failed && TaskID !== undefined ? { ID: TaskID, Spec: {} } : undefined,
+    isListening: true,
+    wrongPort: undefined,
+    isRepeating: false,
+    rollbackReason: undefined,
+    lastError: undefined,
+    notice: isStopped || !Message.startsWith('pre_start') ? undefined : Message,
   };
 }
 

@@ -1,5 +1,4 @@
-import type { TaskJson } from '../docker/api/swarm.ts';
-import { isOpen, type ServiceStates } from './service-state.ts';
+import { isOpen, type ServiceState, type ServiceStates } from './service-state.ts';
 
 /** How long a task may listen only on other ports than its route's. Some servers open a management port first. */
 const WRONG_PORT_MS = 60_000;
@@ -23,7 +22,7 @@ export type WaitFailure = Readonly<{
   message: string;
   service: string;
   /** The task whose exit caused the failure. */
-  task?: TaskJson | undefined;
+  task?: ServiceState['failedTask'];
 }>;
 
 export type WaitResult =

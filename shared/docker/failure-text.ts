@@ -48,4 +48,6 @@ const OUTCOMES: Readonly<Record<string, string>> = {
   completed: 'a replacement has completed',
   stopped: 'no replacement is needed',
   abandoned: 'the restart policy allows no further attempt',
+  paused: 'the update is paused: deploy again to repeat the step',
+  superseded: 'the service has been deployed again or rolled back',
 };

@@ -4,6 +4,7 @@
 export const ALLOW_FROM_LABEL = 'shoal.allow-from';
 export const DRAIN_DELAY_LABEL = 'shoal.drain-delay';
 export const PARTITION_LABEL = 'shoal.partition';
+export const PRE_START_STEP_LABEL = 'shoal.pre-start-step';
 export const PRE_STOP_LABEL = 'shoal.pre-stop';
 
 /** Container labels of a service that hold the options of `model/container/container-options.ts`. */

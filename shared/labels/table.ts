@@ -670,6 +670,13 @@ export const LABELS: Readonly<Record<LabelName, LabelInfo>> = {
     format: 'An address, such as `ssh://root@203.0.113.1`',
     description: 'Records the address at which `cluster init` or `node add` reached the node.',
   },
+  [names.PRE_START_STEP_LABEL]: {
+    topic: 'internal',
+    objects: ['container'],
+    setBy: 'Shoal',
+    format: 'A number, from 1',
+    description: 'Marks the container of a `pre_start` step.',
+  },
   [names.RECOVERY_MOUNT_LABEL]: {
     topic: 'internal',
     objects: ['service'],

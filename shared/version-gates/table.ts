@@ -44,6 +44,7 @@ import { isEncrypted } from '../model/network/network-options.ts';
 import { isNodeLocal } from '../model/network/node-local.ts';
 import { hasHostAddress } from '../model/network/port-address.ts';
 import { partitionPolicyOf } from '../model/service/partition.ts';
+import { isPreStart } from '../model/service/pre-start.ts';
 import { clusterMounts } from '../model/volume/cluster-mounts.ts';
 
 /** The stored data that can use a feature, by the name of its table. */
@@ -471,6 +472,15 @@ const TABLE = {
     requiredInLog: true,
     // An older node would run the task without these options.
     restrictsTask: ({ spec }) => usesContainerOptions(spec),
+  },
+  'pre-start': {
+    title: 'pre_start steps',
+    usage: 'A service with `pre_start`',
+    since: '0.3.0',
+    detect: { service: ({ preStart }) => preStart !== undefined },
+    requiredInLog: true,
+    // An older node could run a step again after losing its container.
+    restrictsTask: isPreStart,
   },
   'cluster-volumes': {
     title: 'cluster volumes',

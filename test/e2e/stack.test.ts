@@ -153,3 +153,69 @@ test.serial(
     t.is(await cluster.ok(host, 'service ls -q'), '');
   },
 );
+
+/** Each step appends a line to a volume. The second step fails while the volume has the file `block`. */
+const migrating = (version: number, check = 'true') => `
+services:
+  check: {image: ${IMAGE}, command: [sh, -c, "${check}"], restart: "no"}
+  web:
+    image: ${IMAGE}
+    command: [sleep, "1002"]
+    stop_grace_period: 0s
+    environment: {VERSION: "${version}"}
+    healthcheck: {test: "true", interval: 100ms}
+    secrets: [key]
+    volumes: ["data:/data"]
+    depends_on: {check: {condition: service_completed_successfully}}
+    deploy: {update_config: {monitor: 100ms}, rollback_config: {monitor: 100ms}}
+    pre_start:
+      - command: [sh, -c, "echo migrate $$VERSION $$(cat /run/secrets/key) >>/data/log"]
+      - command: [sh, -c, "echo seed $$VERSION >>/data/log; ! cat /data/block"]
+secrets:
+  key: {content: secret}
+volumes:
+  data:
+`;
+
+test.serial('pre_start steps run once, and a failure leaves the old version running', async (t) => {
+  const host = cluster.host(1);
+  const file = join(folder, 'migrating.yaml');
+  const deploy = async (text: string) => {
+    await writeFile(file, text);
+    return cluster.shoal(host, 'stack', 'deploy', '-c', file, 'steps');
+  };
+  /** Runs a command in the only replica, and returns its output. */
+  const inReplica = async (script: string) => {
+    const [task] = await cluster.running(host, 'steps_web', 1);
+    return task && (await cluster.execIn(task, 'sh', '-c', script)).stdout;
+  };
+  /** Returns the version of the replica, and the steps that have run since the last call. */
+  const news = () => inReplica('echo version $VERSION; cat /data/log; : >/data/log');
+
+  await t.throwsAsync(deploy(migrating(1, 'echo no database; exit 3')), {
+    message: /steps_check: .*will not be retried: .*exit \(3\)\nLast log lines:\n {2}no database/,
+  });
+  t.is((await cluster.tasks(host, 'steps_check', [])).length, 1);
+  await deploy(migrating(1));
+  t.is(await news(), 'version 1\nmigrate 1 secret\nseed 1\n');
+
+  await inReplica('echo table is locked >/data/block');
+  await t.throwsAsync(deploy(migrating(2)), {
+    message: /pre_start step 2 of 2 failed: .*exit \(1\)\nLast log lines:\n {2}table is locked/,
+  });
+  t.like((await cluster.api(host, 'GET', '/services/steps_web/failures')).body, {
+    Slots: [{ Name: 'steps_web.pre-start-2', ExitCode: 1, Outcome: 'paused' }],
+    Log: { Lines: ['table is locked'] },
+  });
+  t.is(await news(), 'version 1\nmigrate 2 secret\nseed 2\n');
+  await inReplica('rm /data/block');
+  await deploy(migrating(2));
+  t.is(await news(), 'version 2\nseed 2\n');
+
+  // The docker client does not know the steps. They are kept, and a restart does not run them.
+  await cluster.ok(host, 'service update --force steps_web');
+  t.is(await news(), 'version 2\n');
+  await cluster.ok(host, 'service update --env-add VERSION=3 steps_web');
+  t.is(await news(), 'version 3\nmigrate 3 secret\nseed 3\n');
+  await cluster.shoal(host, 'stack', 'rm', 'steps');
+});

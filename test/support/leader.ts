@@ -55,6 +55,8 @@ export type SimulatedClusterOptions = Readonly<{
   historyChanges?: number;
   /** Random source that makes some of the leader's writes fail. Without it, writes never fail. */
   faults?: Random;
+  /** Replaces the orchestrator, for example with one that has a planted bug. */
+  orchestrator?: typeof runOrchestrator;
   /** An additional loop that each leader runs. */
   loop?: (deps: LeaderDeps, signal: AbortSignal) => Promise<unknown>;
 }>;
@@ -71,6 +73,7 @@ export class SimulatedCluster {
   readonly #errors: string[] = [];
   readonly #faulty: FaultyWriter | undefined;
   readonly #loop: SimulatedClusterOptions['loop'];
+  readonly #orchestrator: typeof runOrchestrator;
   #leader: { stop: AbortController; ended: Promise<unknown> } | undefined;
   /** Time at which each pending task transition is due. */
   readonly #dueMs = new Map<string, number>();
@@ -81,6 +84,7 @@ export class SimulatedCluster {
     this.nodes = nodes;
     this.behaviour = options.behaviour ?? (() => ({}));
     this.#loop = options.loop;
+    this.#orchestrator = options.orchestrator ?? runOrchestrator;
     this.#faulty = options.faults && new FaultyWriter(fixture.writer, options.faults);
     const error = (message: string, fields?: LogFields) => {
       this.#errors.push(`${message} ${JSON.stringify(fields)}`);
@@ -136,7 +140,7 @@ export class SimulatedCluster {
     const stop = new AbortController();
     const ended = Promise.all([
       runAllocator(deps, stop.signal),
-      runOrchestrator(deps, stop.signal),
+      this.#orchestrator(deps, stop.signal),
       runCron(deps, stop.signal),
       runScheduler(deps, stop.signal),
       this.#loop?.(deps, stop.signal),

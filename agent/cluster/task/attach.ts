@@ -6,6 +6,7 @@ import { ShoalError } from '../../../shared/errors.ts';
 import type { Network, PortConfig, Task } from '../../../shared/gen/shoal/v1/objects.ts';
 import { isId } from '../../../shared/ids.ts';
 import {
+  PRE_START_STEP_LABEL,
   SERVICE_ID_LABEL,
   SERVICE_NAME_LABEL,
   TASK_ID_LABEL,
@@ -17,6 +18,7 @@ import {
   hostAddressesOf,
   portNameFor,
 } from '../../../shared/model/network/port-address.ts';
+import { isPreStart } from '../../../shared/model/service/pre-start.ts';
 import { taskName } from '../../../shared/model/service/task-name.ts';
 import type { HostFacts } from '../../containers/common/task-template.ts';
 import type { ContainerConfig, ContainerEndpoint } from '../../containers/runtime/types.ts';
@@ -60,7 +62,7 @@ export async function attachTask(
   const endpoints = nodeLocal.map(({ networkId, aliases }, index) => ({
     network: networkId,
     definition: definitionOf(networkId, deps.network(networkId)),
-    aliases: [task.serviceName, ...aliases],
+    aliases: isPreStart(task) ? [] : [task.serviceName, ...aliases],
     ...addressesOf(endpointsOf(container).find((each) => each.networkId === networkId)),
     ...interfaceNameSetting(
       local.interfaceNames?.[networkId],
@@ -175,10 +177,11 @@ export function nodeLocalAttachment(config: ContainerConfig): HostAttachment | u
       if (!isNodeLocalEnd(endpoint)) return [];
       return {
         network: endpoint.networkId,
-        // The service name is not an alias on networks added with `docker network connect`.
-        aliases: isId(endpoint.networkId)
-          ? [labels[SERVICE_NAME_LABEL] ?? name, ...endpoint.aliases]
-          : endpoint.aliases,
+        // The service name is not an alias on networks added with `docker network connect`, or of a `pre_start` step.
+        aliases:
+          isId(endpoint.networkId) && labels[PRE_START_STEP_LABEL] === undefined
+            ? [labels[SERVICE_NAME_LABEL] ?? name, ...endpoint.aliases]
+            : endpoint.aliases,
         ...addressesOf(endpoint),
         ...interfaceNameSetting(endpoint.interfaceName, isShared ? index : undefined),
       };

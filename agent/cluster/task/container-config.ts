@@ -9,6 +9,7 @@ import {
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import {
   NODE_ID_LABEL,
+  PRE_START_STEP_LABEL,
   SERVICE_ID_LABEL,
   SERVICE_NAME_LABEL,
   TASK_ID_LABEL,
@@ -275,6 +276,7 @@ function swarmLabels(task: Task, nodeId: string): Record<string, string> {
     [TASK_LABEL]: '',
     [TASK_ID_LABEL]: task.id,
     [TASK_NAME_LABEL]: taskName(task),
+    ...(task.preStart && { [PRE_START_STEP_LABEL]: String(task.preStart.step) }),
   };
 }
 

@@ -1,6 +1,7 @@
 import { aborted } from '../../../shared/async/abort.ts';
 import { messageOf, ShoalError } from '../../../shared/errors.ts';
 import { type Task, TaskState, type TaskStatus } from '../../../shared/gen/shoal/v1/objects.ts';
+import { isPreStart } from '../../../shared/model/service/pre-start.ts';
 import { isTerminal, isWanted } from '../../../shared/model/service/task-state.ts';
 import { unreachable } from '../../../shared/unreachable.ts';
 import type { Container } from '../../containers/runtime/types.ts';
@@ -139,6 +140,8 @@ export class TaskRunner {
       kind: 'inspected',
       container: this.#existing?.state,
       isTerminal: isTerminal(observed),
+      // The managers let a step run only after it was reported as READY.
+      mayHaveRun: isPreStart(this.#task) && this.#task.desiredState === TaskState.RUNNING,
     };
   }
 

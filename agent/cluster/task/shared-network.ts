@@ -1,8 +1,10 @@
 // A task with the label `shoal.network-of` joins the network namespace of another service's task, the owner. The namespace
 // loses its interfaces when the owner stops, so the task then fails, and its replacement joins the owner's replacement.
+
 import { ShoalError } from '../../../shared/errors.ts';
 import type { Task } from '../../../shared/gen/shoal/v1/objects.ts';
 import { NETWORK_OF_LABEL } from '../../../shared/labels/names.ts';
+import { isPreStart } from '../../../shared/model/service/pre-start.ts';
 import { isWanted } from '../../../shared/model/service/task-state.ts';
 import type { ContainerConfig, Runtime } from '../../containers/runtime/types.ts';
 
@@ -30,7 +32,10 @@ export async function findNetworkOwner(
 ): Promise<ContainerConfig> {
   const [best] = deps
     .startedTasks()
-    .filter(({ task }) => task.serviceName === service && isWanted(task.desiredState))
+    .filter(
+      ({ task }) =>
+        task.serviceName === service && isWanted(task.desiredState) && !isPreStart(task),
+    )
     .sort(
       ({ task: a }, { task: b }) =>
         Number(b.slot === slot) - Number(a.slot === slot) || b.specVersion - a.specVersion,

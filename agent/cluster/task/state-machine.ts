@@ -46,6 +46,8 @@ export type Result = Readonly<
       container: Pick<Container['state'], 'status' | 'pid'> | undefined;
       /** Whether the managers have already recorded a terminal state for the task. */
       isTerminal: boolean;
+      /** Whether the task is a `pre_start` step whose container was created, and may have run. */
+      mayHaveRun?: boolean;
     }
   | { kind: 'done' }
   | { kind: 'started'; pid: number }
@@ -112,6 +114,7 @@ export function step(state: RunnerState, event: RunnerEvent, isStopRequested: bo
       if (container)
         return transitionTo({ phase: 'running', pid: container.pid, isReported: false });
       if (isStopRequested) return finish(ACCEPTED, SHUTDOWN);
+      if (event.mayHaveRun) return fail(FAILED, 'its container was lost, so its result is unknown');
       return transitionTo({ phase: 'preparing' }, ACCEPTED, PREPARING);
     }
 

@@ -42,7 +42,7 @@ export function templateData(task: Task, host: HostFacts): Fields {
 }
 
 /** Throws ShoalError `invalid-argument` if a template would cause every task of the service to be rejected. */
-export function checkTemplates({ name, labels, task }: ServiceSpec): void {
+export function checkTemplates({ name, labels, task, preStart }: ServiceSpec): void {
   const { hostname = '', env = [], mounts = [] } = task?.container ?? {};
   // Expand the service's templates with placeholder values that are as long as the longest hostname, because a template
   // can take a substring of a value.
@@ -71,7 +71,8 @@ export function checkTemplates({ name, labels, task }: ServiceSpec): void {
     }
   };
   check('the hostname', hostname);
-  for (const entry of env) check(`the variable ${entry.split('=')[0]}`, entry);
+  for (const entry of [...env, ...(preStart?.steps ?? []).flatMap((step) => step.env)])
+    check(`the variable ${entry.split('=')[0]}`, entry);
   for (const { source, target, volume } of mounts) {
     const texts = [volume?.driverOptions ?? {}, volume?.labels ?? {}].flatMap(Object.values);
     check(`the mount ${target}`, source, target, ...texts);

@@ -32,7 +32,10 @@ const LAST_LINES = 20;
 const LAST_OUTPUT_TIMEOUT_MS = 10_000;
 
 /** Returns the last log lines of a task under a heading, or the reason why they are not available. */
-export async function lastOutput(engine: Engine, { ID, Spec }: TaskJson): Promise<string[]> {
+export async function lastOutput(
+  engine: Engine,
+  { ID, Spec }: Pick<TaskJson, 'ID' | 'Spec'>,
+): Promise<string[]> {
   const chunks: Uint8Array[] = [];
   try {
     const response = await engine.stream(`/tasks/${ID}/logs?stdout=1&stderr=1&tail=${LAST_LINES}`);

@@ -1,4 +1,5 @@
 import { cronSettings } from '../../../agent/api/engine/json/cron.ts';
+import { preStartStep } from '../../../agent/api/engine/json/pre-start.ts';
 import { MANUALLY_SET } from './autoscaling.ts';
 import { HANG_UP } from './host.ts';
 import { DONE, type Operation, type Section } from './operation.ts';
@@ -64,7 +65,21 @@ export const DOCKER_ADDITIONS: Section = {
       KeepFailed: 'Number of failed runs to keep, in addition to the newest run.',
       Suspend: 'Whether the schedule is suspended.',
     }),
+    PreStartStep: fromCodec(preStartStep, {
+      Image: "The default is the service's image.",
+      Command: "Replaces the entrypoint. Without `Image`, the default is the service's entrypoint.",
+      Args: 'The arguments of the entrypoint.',
+      Env: "Adds to the service's variables, or overrides them.",
+      Dir: "The default is the service's working directory.",
+      User: "The default is the service's user, or that of `Image`.",
+      Privileged: 'Whether the step runs in privileged mode.',
+      Timeout: 'Time limit in nanoseconds. The default is 30 minutes.',
+    }),
     ServiceSpec: openObject({
+      'PreStart?': nullable(
+        array(ref('PreStartStep')),
+        "Commands that run once before the service's tasks are created or replaced. An update that omits this field keeps the current steps, and an empty list or null removes them.",
+      ),
       'Autoscale?': nullable(
         ref('AutoscaleSpec'),
         'Takes precedence over the `autoscale.*` labels. An update that omits this field keeps the current settings, and null removes them.',
@@ -91,6 +106,14 @@ export const DOCKER_ADDITIONS: Section = {
           'LastScale?': time('Time at which the autoscaler last changed the count.'),
         },
         'Present when you inspect an autoscaled service, if the leader responds in time.',
+      ),
+      'PreStartStatus?': object(
+        {
+          Completed: integer('Number of steps that have succeeded.'),
+          Failed: boolean('Whether the next step has failed.'),
+          'TaskID?': string('The task of the next step.'),
+        },
+        'Present until all `PreStart` steps have succeeded.',
       ),
       'AllocationError?': ALLOCATION_ERROR,
     }),
@@ -126,6 +149,9 @@ export const DOCKER_ADDITIONS: Section = {
       }),
     }),
     Task: openObject({
+      'PreStartStep?': integer(
+        'The number of the step that the task runs, from 1. Such a task has no `Slot`.',
+      ),
       Status: openObject({
         'ClosedPorts?': openObject(
           {

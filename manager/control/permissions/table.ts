@@ -468,6 +468,18 @@ export const SERVICE: OfService<ServiceSpec> = {
     ports: { name: own, protocol: own, targetPort: own, publishedPort, publishMode: own },
   },
   autoscale: AUTOSCALE,
+  preStart: {
+    steps: {
+      image: workload,
+      command: workload,
+      args: workload,
+      env: workload,
+      dir: workload,
+      user: workload,
+      privileged: (value) => hostGrant(value, 'a privileged pre_start step'),
+      timeoutNs: own,
+    },
+  },
 };
 
 // ---- Permission rules for the fields of network, secret, config and volume specs ------------

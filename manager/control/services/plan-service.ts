@@ -12,6 +12,8 @@ import {
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../../shared/gen/shoal/v1/store.ts';
 import { newId } from '../../../shared/ids.ts';
+import { shownDesiredState } from '../../../shared/model/jobs/jobs.ts';
+import { isPreStart } from '../../../shared/model/service/pre-start.ts';
 import { replicasOf } from '../../../shared/model/service/replicas.ts';
 import { slotName } from '../../../shared/model/service/task-name.ts';
 import { newestFirst } from '../../../shared/model/service/task-order.ts';
@@ -231,7 +233,8 @@ class DryRun implements TransactionBase {
     const actions: StoreAction[] = [];
     for (const task of this.#tasks.values()) {
       if (!isOnNode(task)) continue;
-      const state = isWanted(task.desiredState) ? task.desiredState : TaskState.SHUTDOWN;
+      const wanted = isPreStart(task) ? shownDesiredState(task) : task.desiredState;
+      const state = isWanted(task.desiredState) ? wanted : TaskState.SHUTDOWN;
       if (stateOf(task) >= state) continue;
       actions.push(taskStatusAction(task.id, statusOf(task, state, this.#nowMs)));
       this.#lifetimes.set(task.id, { runningSinceMs: this.#nowMs });
@@ -243,7 +246,7 @@ class DryRun implements TransactionBase {
   #bySlot(): Map<string, Task> {
     const found = new Map<string, Task>();
     for (const task of this.#tasks.values()) {
-      if (!isWanted(task.desiredState) || isTerminal(stateOf(task))) continue;
+      if (!isWanted(task.desiredState) || isTerminal(stateOf(task)) || isPreStart(task)) continue;
       const name = slotName(task);
       const other = found.get(name);
       if (other === undefined || newestFirst(task, other) < 0) found.set(name, task);

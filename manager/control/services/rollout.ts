@@ -7,6 +7,7 @@ import {
 } from '../../model/canary.ts';
 import { invalid, outOfSequence, precondition } from '../../model/errors.ts';
 import { find } from '../../model/find.ts';
+import { progressAfter } from '../../model/pre-start.ts';
 import { updateAction } from '../../store/tables.ts';
 import type { ControlDeps } from '../deps.ts';
 
@@ -29,7 +30,9 @@ export async function changeRollout(
   if (action === undefined)
     throw invalid(`unknown action "${actionName}": use ${ACTIONS.join(', ')}`);
   const updateStatus = changedStatus(service, action, clock.now());
-  await writer.write([updateAction('service', { ...service, updateStatus })], signal);
+  // Resuming an update runs its failed `pre_start` step again.
+  const retry = service.preStart?.failed && { preStart: progressAfter(service.preStart.completed) };
+  await writer.write([updateAction('service', { ...service, ...retry, updateStatus })], signal);
   return service.id;
 }
 

@@ -4,6 +4,7 @@ import type {
 } from '../../../shared/gen/shoal/v1/advice.ts';
 import { type Service, type Task, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
 import { jobIterationOf } from '../../../shared/model/jobs/jobs.ts';
+import { isPreStart } from '../../../shared/model/service/pre-start.ts';
 import { slotName } from '../../../shared/model/service/task-name.ts';
 import { newestFirst } from '../../../shared/model/service/task-order.ts';
 import { isWanted } from '../../../shared/model/service/task-state.ts';
@@ -15,7 +16,7 @@ import type { ReadView } from '../../store/types.ts';
 /** Older failures are reported only for a slot that has not recovered. */
 const RECENT_MS = 3_600_000;
 const MAX_SLOTS = 5;
-const UNRECOVERED = new Set(['waiting', 'starting', 'abandoned']);
+const UNRECOVERED = new Set(['waiting', 'starting', 'abandoned', 'paused']);
 
 type Next = Pick<FailedSlot, 'outcome'> &
   Partial<Pick<FailedSlot, 'backoffMs' | 'nextAttemptAtMs'>>;
@@ -33,7 +34,7 @@ export function serviceFailures(
     const [latest] = failed;
     const [newest] = tasks;
     if (latest === undefined || newest === undefined) continue;
-    const next = nextOf(service, newest, nowMs);
+    const next = isPreStart(latest) ? nextOfStep(service, latest) : nextOf(service, newest, nowMs);
     const recent = failed.filter((task) => nowMs - (task.status?.atMs ?? 0) <= RECENT_MS);
     if (recent.length === 0 && !UNRECOVERED.has(next.outcome)) continue;
     // A task with a restart delay replaced a failed task. If it is the oldest, that predecessor has been deleted.
@@ -44,7 +45,7 @@ export function serviceFailures(
       taskId: latest.id,
       name: slotName(latest),
       hostname: node === undefined ? '' : displayName('node', node),
-      status: latest.status,
+      status: isPreStart(latest) ? statusOfStep(latest) : latest.status,
       memoryLimitBytes: latest.spec?.resources?.limits?.memoryBytes ?? 0,
       failures: Math.max(1, recent.length),
       backoffMs: 0,
@@ -52,7 +53,8 @@ export function serviceFailures(
       ...next,
     });
   }
-  const rank = ({ outcome }: FailedSlot) => Number(UNRECOVERED.has(outcome));
+  const rank = ({ outcome }: FailedSlot) =>
+    Number(UNRECOVERED.has(outcome)) + Number(outcome === 'paused');
   affected.sort((a, b) => rank(b) - rank(a) || (b.status?.atMs ?? 0) - (a.status?.atMs ?? 0));
   return {
     serviceId: service.id,
@@ -66,7 +68,8 @@ export function serviceFailures(
 
 /** Returns the tasks of each slot that has a failed task, newest first. */
 function slotsWithFailures(view: ReadView, service: Service): Task[][] {
-  const keyOf = ({ slot, nodeId, jobIteration }: Task) => `${jobIteration}/${slot || nodeId}`;
+  const keyOf = (task: Task) =>
+    isPreStart(task) ? 'steps' : `${task.jobIteration}/${task.slot || task.nodeId}`;
   const slots = new Map<string, Task[]>();
   for (const task of view.tasksOfService(service.id)) {
     if (isFailure(task)) slots.set(keyOf(task), []);
@@ -81,7 +84,17 @@ function isFailure(task: Task): boolean {
   if (task.desiredState === TaskState.REMOVE) return false;
   const state = stateOf(task);
   if (state === TaskState.COMPLETE) return restartPolicyOf(task).condition === 'any';
+  if (isPreStart(task) && task.stopReason !== undefined) return true;
   return state === TaskState.FAILED || state === TaskState.REJECTED;
+}
+
+/** Returns the status of a failed step. If the managers stopped the step, their reason is its error. */
+function statusOfStep({ status, stopReason }: Task): Task['status'] {
+  return status && { ...status, err: stopReason || status.err || status.message };
+}
+
+function nextOfStep({ preStart }: Service, failed: Task): Next {
+  return { outcome: preStart?.taskId === failed.id ? 'paused' : 'superseded' };
 }
 
 /** Describes the state of a slot by its newest task. */

@@ -30,6 +30,7 @@ import {
   unimplemented,
 } from '../../model/errors.ts';
 import { find } from '../../model/find.ts';
+import { progressAfter, progressAfterUpdate } from '../../model/pre-start.ts';
 import { replacesTasks } from '../../model/spec-change.ts';
 import {
   checkFeature,
@@ -78,11 +79,13 @@ export function needsExclusiveLock(spec: ServiceSpec | undefined): boolean {
   return claimsPorts(spec) || routesOf(spec?.labels ?? {}).length > 0;
 }
 
+/** Creates a service. If a rollback brings back a removed service, its `pre_start` steps do not run. */
 export async function createService(
   { store, writer, random, clock, roots }: ControlDeps,
   given: ServiceSpec,
   signal?: AbortSignal,
   inScope?: InScope,
+  { rollback }: Pick<ServiceUpdateOptions, 'rollback'> = { rollback: false },
 ): Promise<string> {
   const id = newId(random);
   // Docker generates a random name if none is given. Shoal derives the name from the id.
@@ -106,6 +109,8 @@ export async function createService(
     lastExecutionAtMs: isJob(spec) && !hasSchedule ? nowMs : undefined,
     cron: hasSchedule ? { followedUntilMs: nowMs, openRuns: [] } : undefined,
     ...automaticOrderOf(store, spec),
+    ...(spec.preStart &&
+      !rollback && { preStart: progressAfter(0), updateStatus: startedUpdate(false, nowMs) }),
   };
   const required = checkFeatures(store, spec);
   await writer.write([...required, createAction('service', service)], signal);
@@ -269,24 +274,31 @@ function updatedService(
   // As in Docker, every update reruns a job, even if the spec is unchanged. Jobs have no rolling updates.
   if (cronOf(spec) !== undefined) return updatedCron(stored, spec, rollback, nowMs);
   const job = isJob(spec);
-  const replaces = job || replacesTasks(before, spec);
+  const preStart = rollback ? undefined : progressAfterUpdate(stored, spec);
+  const replaces = job || replacesTasks(before, spec) || preStart !== stored.preStart;
   const { heldBy } = stored.updateStatus ?? {};
-  if ((heldBy !== undefined || isInCanaryRollout(stored)) && !replaces) {
-    // Scaling or redeploying the same file does not affect an update that is paused or awaiting promotion.
+  if ((heldBy !== undefined || preStart !== undefined || isInCanaryRollout(stored)) && !replaces) {
+    // Scaling or redeploying the same file does not affect an update that is paused, or waits for its steps or its promotion.
     const previousSpec = stored.previousSpec && withCountOf(stored.previousSpec, spec);
     return { ...stored, spec, declaredReplicas, previousSpec };
   }
   // A canary version that was never promoted does not become the rollback target.
   const isCanary = heldBy === 'canary' || pendingCanaryOf(stored) !== undefined;
   const wasTried = isCanary && !rollback && stored.previousSpec !== undefined;
+  const keepsTarget = wasTried || (needsTarget && sameValue(before, spec));
+  // A spec whose steps have not succeeded never becomes the rollback target, because a rollback runs no steps.
+  const lastRunnable = rollback ? undefined : stored.previousSpec;
   return {
     ...stored,
     spec,
     declaredReplicas,
+    preStart,
     previousSpec:
-      wasTried || (needsTarget && sameValue(before, spec))
-        ? (stored.previousSpec ?? before)
-        : before,
+      stored.preStart !== undefined
+        ? lastRunnable
+        : keepsTarget
+          ? (stored.previousSpec ?? before)
+          : before,
     specVersion: replaces ? stored.specVersion + 1 : stored.specVersion,
     updateStatus: replaces && !job ? startedUpdate(rollback, nowMs) : undefined,
     lastExecutionAtMs: job ? nowMs : undefined,

@@ -37,6 +37,7 @@ import { checkContainerSpec } from './container-spec.ts';
 import { checkEndpoint, completeEndpoint } from './endpoint.ts';
 import { MAX_REPLICAS } from './limits.ts';
 import { checkServiceName } from './names.ts';
+import { checkPreStart } from './pre-start.ts';
 import { checkResources } from './resources.ts';
 import { checkRestartPolicy, checkUpdateConfig } from './update-config.ts';
 
@@ -45,7 +46,13 @@ import { checkRestartPolicy, checkUpdateConfig } from './update-config.ts';
  * equivalent specs would compare as different.
  */
 export function completeServiceSpec(spec: ServiceSpec): ServiceSpec {
-  return { ...spec, mode: completeMode(spec.mode), endpoint: completeEndpoint(spec.endpoint) };
+  const { preStart, ...rest } = spec;
+  return {
+    ...rest,
+    mode: completeMode(spec.mode),
+    endpoint: completeEndpoint(spec.endpoint),
+    ...(preStart?.steps.length && { preStart }),
+  };
 }
 
 function completeMode(mode: ServiceSpec['mode']): ServiceSpec['mode'] {
@@ -105,6 +112,7 @@ export function checkServiceSpec(spec: ServiceSpec): void {
   checkContainerOptions(spec);
   checkAutoscale(spec);
   checkCron(spec);
+  checkPreStart(spec);
 }
 
 /**

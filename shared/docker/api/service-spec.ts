@@ -11,7 +11,15 @@ export type ServiceSpecJson = Readonly<{
   /** Docker's API before version 1.44 can have the networks here instead of in `TaskTemplate`. */
   Networks?: readonly NetworkAttachmentJson[];
   EndpointSpec?: Readonly<{ Mode?: string; Ports?: readonly PortJson[] }>;
+  /** Not in Docker's API. An update that omits the field keeps the current steps. */
+  PreStart?: readonly PreStartStepJson[];
 }>;
+
+export type PreStartStepJson = Pick<
+  ContainerSpecJson,
+  'Image' | 'Command' | 'Args' | 'Env' | 'Dir' | 'User'
+> &
+  Readonly<{ Privileged?: boolean; Timeout?: number }>;
 
 export type ServiceModeJson = Readonly<{
   Replicated?: Readonly<{ Replicas?: number }>;

@@ -43,6 +43,8 @@ export type ServiceJson = SwarmObjectJson &
     PreviousSpec?: ServiceSpecJson;
     Endpoint?: Readonly<{ Ports?: readonly PortJson[] | null }>;
     UpdateStatus?: Readonly<{ State?: string; Message?: string }>;
+    /** Set until all `pre_start` steps of the spec have succeeded. */
+    PreStartStatus?: Readonly<{ Completed: number; Failed: boolean; TaskID?: string }>;
     /** Run times of a job. `LastExecution` is set if it has run, and `NextExecution` if it has a schedule. */
     JobStatus?: Readonly<{ LastExecution?: string; NextExecution?: string }>;
     /** The reason why the service's addresses or ports could not be allocated. */
@@ -59,6 +61,8 @@ export type TaskJson = Readonly<{
   /** Absent or empty for the network attachment of a standalone container. */
   ServiceID?: string;
   Slot?: number;
+  /** The number of the `pre_start` step that the task runs, from 1. */
+  PreStartStep?: number;
   NodeID?: string;
   Spec: TaskSpecJson;
   DesiredState: string;

@@ -3,6 +3,7 @@
 import type { HttpRoute } from '../../gen/shoal/v1/ingress.ts';
 import type { ServiceSpec, Task, TaskSpec } from '../../gen/shoal/v1/objects.ts';
 import { isJob } from '../jobs/jobs.ts';
+import { isPreStart } from '../service/pre-start.ts';
 import type { HttpRoute as ParsedRoute } from './http-route.ts';
 import { routesOf } from './routes.ts';
 
@@ -27,11 +28,12 @@ export function routesOfSpec(spec: ServiceSpec | undefined): HttpRoute[] {
  * network, and also serves the routes that its service gets later.
  */
 export function routesOfTask(
-  task: Pick<Task, 'serviceLabels' | 'jobIteration' | 'spec'>,
+  task: Pick<Task, 'serviceLabels' | 'jobIteration' | 'preStart' | 'spec'>,
 ): HttpRoute[] {
   const routes = routesOf(task.serviceLabels);
   if (routes.length === 0) return routes;
-  return task.jobIteration === undefined && !isolatedNetwork(task.spec) ? routes : NO_ROUTES;
+  const isReplica = task.jobIteration === undefined && !isPreStart(task);
+  return isReplica && !isolatedNetwork(task.spec) ? routes : NO_ROUTES;
 }
 
 /** Returns the reason why a service cannot have routes, if there is one. */

@@ -15,12 +15,14 @@ export function jobIterationOf({
 }
 
 /**
- * Returns the desired state as Docker reports it, which is COMPLETE for a job's task. While the task has work to do,
- * the stored state is RUNNING, so that nodes treat it like any other task.
+ * Returns the desired state as Docker reports it, which is COMPLETE for the task of a job or of a `pre_start` step.
+ * While the task has work to do, the stored state is RUNNING, so that nodes treat it like any other task.
  */
-export function shownDesiredState(task: Pick<Task, 'desiredState' | 'jobIteration'>): TaskState {
-  const { desiredState, jobIteration } = task;
-  return jobIteration !== undefined && desiredState === TaskState.RUNNING
+export function shownDesiredState(
+  task: Pick<Task, 'desiredState' | 'jobIteration' | 'preStart'>,
+): TaskState {
+  const { desiredState, jobIteration, preStart } = task;
+  return (jobIteration ?? preStart) !== undefined && desiredState === TaskState.RUNNING
     ? TaskState.COMPLETE
     : desiredState;
 }

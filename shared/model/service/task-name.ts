@@ -1,16 +1,16 @@
 import type { Task } from '../../gen/shoal/v1/objects.ts';
 import { shownSlot } from '../jobs/jobs.ts';
 
-type Named = Pick<Task, 'id' | 'serviceName' | 'slot' | 'nodeId' | 'jobIteration'>;
+type Named = Pick<Task, 'id' | 'serviceName' | 'slot' | 'nodeId' | 'jobIteration' | 'preStart'>;
 
 /** Returns Docker's name for a task and its container: `web.3.ID`, or `web.NODE.ID` for a global service. */
 export function taskName(task: Named): string {
   return `${slotName(task)}.${task.id}`;
 }
 
-/** Returns the name that `docker service ps` prints, such as `web.3`. */
+/** Returns the name that `docker service ps` prints, such as `web.3`, or `web.pre-start-1` for a step. */
 export function slotName(task: Omit<Named, 'id'>): string {
-  return `${task.serviceName}.${slotText(task)}`;
+  return `${task.serviceName}.${task.preStart ? `pre-start-${task.preStart.step}` : slotText(task)}`;
 }
 
 /** Returns the slot number of a task, or the node ID for a task of a global service. */

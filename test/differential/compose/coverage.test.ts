@@ -27,6 +27,7 @@ const NOT_COMPARED = {
     'services.*.pre_stop.environment',
     'services.*.pre_stop.working_dir',
   ],
+  'the oldest supported Compose predates the key': ['services.*.pre_start*'],
   'a build cache needs a registry': ['services.*.build.cache_*'],
   'Shoal rejects the build option': [
     ...['additional_contexts', 'dockerfile_inline', 'entitlements', 'extra_hosts', 'isolation'],

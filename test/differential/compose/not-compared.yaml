@@ -34,7 +34,6 @@ services:
     oom_kill_disable: true
     ports: [{target: 80, name: web, app_protocol: http}]
     post_start: [{command: warm-up}]
-    pre_start: [{command: prepare}]
     pre_stop: [{command: flush, user: root, privileged: true}]
     provider: {type: cloud}
     pull_refresh_after: 1d
@@ -77,6 +76,9 @@ services:
   hooked:
     image: example.test/app:1
     pre_stop: [{command: flush, working_dir: /tmp, environment: {MODE: fast}}]
+    pre_start:
+      - {command: migrate, environment: {MODE: fast}, user: root, working_dir: /tmp, x-timeout: 1m}
+      - {image: example.test/tool:1, entrypoint: prepare, per_replica: false, privileged: true}
 
   built:
     build:

@@ -133,3 +133,18 @@ test('a closed port counts only while a route uses it', (t) => {
   });
   t.like(stateWith({}), { isListening: true, wrongPort: undefined });
 });
+
+test('a service is not ready while it has outstanding steps, even if its tasks are up to date', (t) => {
+  const during = (State: string, Failed: boolean) =>
+    stateOf(REPLICATED, ['running', 'running'], {
+      UpdateStatus: { State, Message: 'pre_start step 1 of 1' },
+      PreStartStatus: { Completed: 0, Failed, TaskID: 'step' },
+    });
+  const reached = { started: false, healthy: false };
+  t.like(during('updating', false), { reached, failure: undefined, failedTask: undefined });
+  t.like(during('paused', true), {
+    reached,
+    failure: 'the update is paused: pre_start step 1 of 1',
+    failedTask: { ID: 'step' },
+  });
+});

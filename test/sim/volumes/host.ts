@@ -102,7 +102,9 @@ export class Host {
       ({ volumeId }) =>
         this.mounts.has(volumeId) && this.#assignedClaim(volumeId)?.state === ClaimState.PUBLISHED,
     );
-    if (isMounted === false || task.desiredState < TaskState.RUNNING) return undefined;
+    if (isMounted === false) return undefined;
+    // Only a step waits for the managers to see that it is ready.
+    if (task.desiredState < TaskState.RUNNING) return task.preStart && TaskState.READY;
     this.containers.set(task.id, task);
     this.#started.add(task.id);
     return TaskState.RUNNING;

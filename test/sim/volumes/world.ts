@@ -1,4 +1,5 @@
 // Runs the leader's loops against models of a CSI driver and of three hosts, and checks the invariants after each step.
+
 import { isSingleNode, sharingOf, writesTo } from '../../../manager/model/claims.ts';
 import { Store } from '../../../manager/store/store.ts';
 import { createAction, updateAction } from '../../../manager/store/tables.ts';
@@ -8,6 +9,7 @@ import { ShoalError } from '../../../shared/errors.ts';
 import { Node, NodeState, type Task, Volume } from '../../../shared/gen/shoal/v1/objects.ts';
 import { VolumeSpec } from '../../../shared/gen/shoal/v1/storage.ts';
 import { type Log, silentLog } from '../../../shared/log.ts';
+import { isPreStart } from '../../../shared/model/service/pre-start.ts';
 import { FEATURES } from '../../../shared/version-gates/table.ts';
 import { settle } from '../../support/manual-clock.ts';
 import {
@@ -209,7 +211,14 @@ export class World {
       const writers = hosts.flatMap((host) =>
         [...host.containers.values()].filter((task) => writesTo(task, id)),
       );
-      this.check(writers.length <= 1 || sharingOf(volume) === 'all', 'two writers');
+      // A `pre_start` step counts as one writer with a replica of its service on the same node.
+      const [steps, replicas] = [
+        writers.filter(isPreStart),
+        writers.filter((task) => !isPreStart(task)),
+      ];
+      const places = new Set(writers.map(({ serviceId, nodeId }) => `${serviceId}/${nodeId}`));
+      const isSingle = steps.length <= 1 && replicas.length <= 1 && places.size <= 1;
+      this.check(isSingle || sharingOf(volume) === 'all', 'two writers');
       this.check(mounts.length <= 1 || !isSingleNode(volume), 'mounted on two nodes');
     }
   }

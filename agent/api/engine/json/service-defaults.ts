@@ -138,12 +138,16 @@ function hasInsertedDefaults(task: TaskSpec | undefined): boolean {
   return fields.every((field) => field !== undefined);
 }
 
-/** Constraints and registry credentials can change without replacing tasks, so they do not count as a difference. */
+/**
+ * Constraints and registry credentials can change without replacing tasks, and a forced update is only a restart. None of
+ * them counts as a difference.
+ */
 function withStoredTask(given: TaskSpec, stored: TaskSpec): TaskSpec {
-  const { container, placement } = given;
+  const { container, placement, forceUpdate } = given;
   const candidate = {
     ...stored,
     placement,
+    forceUpdate,
     container: stored.container && {
       ...stored.container,
       registryAuth: container?.registryAuth ?? '',

@@ -2,6 +2,7 @@ import { ShoalError } from '../../../../shared/errors.ts';
 import type {
   EndpointSpec,
   PortConfig,
+  PreStartProgress,
   Service,
   ServiceEndpoint,
   ServiceSpec,
@@ -30,6 +31,7 @@ import { withLargeIntegers } from '../../../containers/common/large-integers.ts'
 import { autoscaleSpec } from './autoscale.ts';
 import { type CronField, cronField, cronJson, withCron } from './cron.ts';
 import { metaFields, rfc3339 } from './meta.ts';
+import { preStart } from './pre-start.ts';
 import { shownServiceSpec, shownSpec } from './service-defaults.ts';
 import { anyCase, networkAttachmentConfig, taskSpec } from './task-spec.ts';
 
@@ -141,11 +143,12 @@ export const serviceSpec: Codec<ServiceSpec> = via(
     networks: ['Networks', sparse(list(networkAttachmentConfig))],
     endpoint: ['EndpointSpec', maybe(endpointSpec)],
     autoscale: ['Autoscale', maybe(autoscaleSpec)],
+    preStart: ['PreStart', preStart],
     cron: ['Cron', cronField],
   }),
   ({ networks, task, cron, ...rest }) =>
     withCron({ ...rest, task: task.networks.length === 0 ? { ...task, networks } : task }, cron),
-  ({ name, labels, task, mode, update, rollback, endpoint, autoscale }) => ({
+  ({ name, labels, task, mode, update, rollback, endpoint, autoscale, preStart }) => ({
     name,
     labels,
     task: task ?? taskSpec.decode(undefined, ''),
@@ -154,6 +157,7 @@ export const serviceSpec: Codec<ServiceSpec> = via(
     rollback,
     endpoint,
     autoscale,
+    preStart,
     networks: [],
     cron: undefined,
   }),
@@ -173,6 +177,8 @@ export function serviceJson(service: Service, insertDefaults = false): Record<st
     }),
     Endpoint: endpointJson(service.endpoint, spec),
     ...(service.updateStatus && { UpdateStatus: updateStatusJson(service.updateStatus) }),
+    // Not in Docker's API.
+    ...(service.preStart && { PreStartStatus: preStartStatusJson(service.preStart) }),
     ...(iteration !== undefined && {
       JobStatus: {
         JobIteration: { Index: iteration },
@@ -208,6 +214,10 @@ function endpointJson(endpoint: ServiceEndpoint | undefined, spec: ServiceSpec) 
       })),
     }),
   };
+}
+
+function preStartStatusJson({ completed, taskId, failed }: PreStartProgress) {
+  return { Completed: completed, Failed: failed, ...(taskId !== '' && { TaskID: taskId }) };
 }
 
 function updateStatusJson(status: UpdateStatus) {

@@ -40,7 +40,10 @@ export function taskJson(task: Task, networkOf: (id: string) => Network | undefi
     Labels: {},
     Spec: spec,
     ...(task.serviceId !== '' && { ServiceID: task.serviceId }),
-    ...(task.slot > 0 && { Slot: shownSlot(task) }),
+    // `PreStartStep` is not in Docker's API. A step has no slot, because clients count replicas by their slots.
+    ...(task.preStart
+      ? { PreStartStep: task.preStart.step }
+      : task.slot > 0 && { Slot: shownSlot(task) }),
     ...(task.nodeId !== '' && { NodeID: task.nodeId }),
     Status: statusJson(task),
     DesiredState: taskState.encode(shownDesiredState(task)),

@@ -251,14 +251,17 @@ async function updateBy(deps: Deps, call: Call) {
     rollback === 'none'
       ? await withPinnedImage(deps, wanted, call, before.spec)
       : { spec: wanted, warnings: [] };
-  const spec = withStoredParts(pinned, before);
+  // Clients that do not support `PreStart` omit it. An empty list or null removes the steps.
+  const preStart =
+    fieldOf(body, 'prestart') === undefined ? before.spec?.preStart : pinned.preStart;
+  const spec = withStoredParts({ ...pinned, preStart }, before);
   const request: UpdateRequest = {
     id,
     version,
     object: { kind: { $case: 'service', value: Service.fromPartial({ id, spec }) } },
     rollback: rollback === 'previous',
     registryAuthFrom: call.query.get('registryAuthFrom') ?? '',
-    removeAutoscale: isExplicitNull(body, 'autoscale'),
+    removeAutoscale: fieldOf(body, 'autoscale') === null,
   };
   return { given, before, request, warnings };
 }
@@ -340,12 +343,10 @@ async function remove(deps: Deps, call: Call): Promise<Reply> {
   return empty();
 }
 
-/** Reports whether the body sets a field to an explicit null. Clients that do not support a field omit it instead. */
-function isExplicitNull(body: unknown, field: string): boolean {
-  return (
-    isObject(body) &&
-    Object.entries(body).some(([name, value]) => name.toLowerCase() === field && value === null)
-  );
+/** Returns the raw value of a field, given its name in lower case. Unlike decoding, this distinguishes null from absent. */
+function fieldOf(body: unknown, field: string): unknown {
+  if (!isObject(body)) return undefined;
+  return Object.entries(body).findLast(([name]) => name.toLowerCase() === field)?.[1];
 }
 
 /**

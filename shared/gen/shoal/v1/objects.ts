@@ -262,6 +262,10 @@ export interface Task {
   sequence?:
     | number
     | undefined;
+  /** Set if the task runs a `pre_start` step. It is then no replica, and `slot` only selects its volumes. */
+  preStart?:
+    | PreStartTask
+    | undefined;
   /** The cluster volumes that the scheduler assigned to the task. */
   volumes?:
     | TaskVolumes
@@ -553,12 +557,49 @@ export interface ServiceSpec {
     | EndpointSpec
     | undefined;
   /** If absent, the settings can come from labels (shared/model/autoscale/labels.ts). */
-  autoscale?: AutoscaleSpec | undefined;
+  autoscale?:
+    | AutoscaleSpec
+    | undefined;
+  /** Absent if the service has no steps. */
+  preStart?: PreStart | undefined;
 }
 
 export interface ServiceSpec_LabelsEntry {
   key: string;
   value: string;
+}
+
+/** Commands that run in order, once for the whole service, before its tasks are created or replaced. */
+export interface PreStart {
+  steps: PreStartStep[];
+}
+
+/** The differences between the container of a step and the container of its service (shared/model/service/pre-start.ts). */
+export interface PreStartStep {
+  image: string;
+  command: string[];
+  args: string[];
+  env: string[];
+  dir: string;
+  user: string;
+  privileged: boolean;
+  /** Includes the time to schedule the task and to pull its image. 0 selects the default. */
+  timeoutNs: number;
+}
+
+export interface PreStartProgress {
+  /** Number of steps that have succeeded. */
+  completed: number;
+  /** The task of the next step. Empty until that task is created. */
+  taskId: string;
+  /** True if the next step has failed. Only a user can start it again. */
+  failed: boolean;
+}
+
+export interface PreStartTask {
+  /** The number of the step, starting at 1. */
+  step: number;
+  timeoutMs: number;
 }
 
 export interface ReplicatedMode {
@@ -688,6 +729,13 @@ export interface Service {
    */
   automaticOrder?:
     | boolean
+    | undefined;
+  /**
+   * Set until all `pre_start` steps of the current spec have succeeded. Meanwhile, `previous_spec` is the last spec whose
+   * tasks were allowed to start.
+   */
+  preStart?:
+    | PreStartProgress
     | undefined;
   /** Set from the start of a disaster recovery until the service can run. */
   hold?: RecoveryHold | undefined;
@@ -2263,6 +2311,7 @@ function createBaseTask(): Task {
     stopReason: undefined,
     volumeNodeId: undefined,
     sequence: undefined,
+    preStart: undefined,
     volumes: undefined,
     localVolumes: undefined,
   };
@@ -2326,6 +2375,9 @@ export const Task: MessageFns<Task> = {
     }
     if (message.sequence !== undefined) {
       writer.uint32(152).int64(message.sequence);
+    }
+    if (message.preStart !== undefined) {
+      PreStartTask.encode(message.preStart, writer.uint32(162).fork()).join();
     }
     if (message.volumes !== undefined) {
       TaskVolumes.encode(message.volumes, writer.uint32(242).fork()).join();
@@ -2504,6 +2556,14 @@ export const Task: MessageFns<Task> = {
             message.sequence = longToNumber(reader.int64());
             continue;
           }
+          case 20: {
+            if (tag !== 162) {
+              break;
+            }
+
+            message.preStart = PreStartTask.decode(reader, reader.uint32());
+            continue;
+          }
           case 30: {
             if (tag !== 242) {
               break;
@@ -2566,6 +2626,9 @@ export const Task: MessageFns<Task> = {
     message.stopReason = object.stopReason ?? undefined;
     message.volumeNodeId = object.volumeNodeId ?? undefined;
     message.sequence = object.sequence ?? undefined;
+    message.preStart = (object.preStart !== undefined && object.preStart !== null)
+      ? PreStartTask.fromPartial(object.preStart)
+      : undefined;
     message.volumes = (object.volumes !== undefined && object.volumes !== null)
       ? TaskVolumes.fromPartial(object.volumes)
       : undefined;
@@ -5938,6 +6001,7 @@ function createBaseServiceSpec(): ServiceSpec {
     rollback: undefined,
     endpoint: undefined,
     autoscale: undefined,
+    preStart: undefined,
   };
 }
 
@@ -5977,6 +6041,9 @@ export const ServiceSpec: MessageFns<ServiceSpec> = {
     }
     if (message.autoscale !== undefined) {
       AutoscaleSpec.encode(message.autoscale, writer.uint32(90).fork()).join();
+    }
+    if (message.preStart !== undefined) {
+      PreStart.encode(message.preStart, writer.uint32(98).fork()).join();
     }
     return writer;
   },
@@ -6085,6 +6152,14 @@ export const ServiceSpec: MessageFns<ServiceSpec> = {
             message.autoscale = AutoscaleSpec.decode(reader, reader.uint32());
             continue;
           }
+          case 12: {
+            if (tag !== 98) {
+              break;
+            }
+
+            message.preStart = PreStart.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -6150,6 +6225,9 @@ export const ServiceSpec: MessageFns<ServiceSpec> = {
       : undefined;
     message.autoscale = (object.autoscale !== undefined && object.autoscale !== null)
       ? AutoscaleSpec.fromPartial(object.autoscale)
+      : undefined;
+    message.preStart = (object.preStart !== undefined && object.preStart !== null)
+      ? PreStart.fromPartial(object.preStart)
       : undefined;
     return message;
   },
@@ -6218,6 +6296,346 @@ export const ServiceSpec_LabelsEntry: MessageFns<ServiceSpec_LabelsEntry> = {
     const message = createBaseServiceSpec_LabelsEntry();
     message.key = object.key ?? "";
     message.value = object.value ?? "";
+    return message;
+  },
+};
+
+function createBasePreStart(): PreStart {
+  return { steps: [] };
+}
+
+export const PreStart: MessageFns<PreStart> = {
+  encode(message: PreStart, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.steps) {
+      PreStartStep.encode(v!, writer.uint32(10).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): PreStart {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBasePreStart();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.steps.push(PreStartStep.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<PreStart>): PreStart {
+    return PreStart.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<PreStart>): PreStart {
+    const message = createBasePreStart();
+    message.steps = object.steps?.map((e) => PreStartStep.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBasePreStartStep(): PreStartStep {
+  return { image: "", command: [], args: [], env: [], dir: "", user: "", privileged: false, timeoutNs: 0 };
+}
+
+export const PreStartStep: MessageFns<PreStartStep> = {
+  encode(message: PreStartStep, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.image !== "") {
+      writer.uint32(10).string(message.image);
+    }
+    for (const v of message.command) {
+      writer.uint32(18).string(v!);
+    }
+    for (const v of message.args) {
+      writer.uint32(26).string(v!);
+    }
+    for (const v of message.env) {
+      writer.uint32(34).string(v!);
+    }
+    if (message.dir !== "") {
+      writer.uint32(42).string(message.dir);
+    }
+    if (message.user !== "") {
+      writer.uint32(50).string(message.user);
+    }
+    if (message.privileged !== false) {
+      writer.uint32(56).bool(message.privileged);
+    }
+    if (message.timeoutNs !== 0) {
+      writer.uint32(64).int64(message.timeoutNs);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): PreStartStep {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBasePreStartStep();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.image = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.command.push(reader.string());
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.args.push(reader.string());
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.env.push(reader.string());
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.dir = reader.string();
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.user = reader.string();
+            continue;
+          }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.privileged = reader.bool();
+            continue;
+          }
+          case 8: {
+            if (tag !== 64) {
+              break;
+            }
+
+            message.timeoutNs = longToNumber(reader.int64());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<PreStartStep>): PreStartStep {
+    return PreStartStep.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<PreStartStep>): PreStartStep {
+    const message = createBasePreStartStep();
+    message.image = object.image ?? "";
+    message.command = object.command?.map((e) => e) || [];
+    message.args = object.args?.map((e) => e) || [];
+    message.env = object.env?.map((e) => e) || [];
+    message.dir = object.dir ?? "";
+    message.user = object.user ?? "";
+    message.privileged = object.privileged ?? false;
+    message.timeoutNs = object.timeoutNs ?? 0;
+    return message;
+  },
+};
+
+function createBasePreStartProgress(): PreStartProgress {
+  return { completed: 0, taskId: "", failed: false };
+}
+
+export const PreStartProgress: MessageFns<PreStartProgress> = {
+  encode(message: PreStartProgress, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.completed !== 0) {
+      writer.uint32(8).int64(message.completed);
+    }
+    if (message.taskId !== "") {
+      writer.uint32(18).string(message.taskId);
+    }
+    if (message.failed !== false) {
+      writer.uint32(24).bool(message.failed);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): PreStartProgress {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBasePreStartProgress();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.completed = longToNumber(reader.int64());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.taskId = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.failed = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<PreStartProgress>): PreStartProgress {
+    return PreStartProgress.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<PreStartProgress>): PreStartProgress {
+    const message = createBasePreStartProgress();
+    message.completed = object.completed ?? 0;
+    message.taskId = object.taskId ?? "";
+    message.failed = object.failed ?? false;
+    return message;
+  },
+};
+
+function createBasePreStartTask(): PreStartTask {
+  return { step: 0, timeoutMs: 0 };
+}
+
+export const PreStartTask: MessageFns<PreStartTask> = {
+  encode(message: PreStartTask, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.step !== 0) {
+      writer.uint32(8).int64(message.step);
+    }
+    if (message.timeoutMs !== 0) {
+      writer.uint32(16).int64(message.timeoutMs);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): PreStartTask {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBasePreStartTask();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.step = longToNumber(reader.int64());
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.timeoutMs = longToNumber(reader.int64());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<PreStartTask>): PreStartTask {
+    return PreStartTask.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<PreStartTask>): PreStartTask {
+    const message = createBasePreStartTask();
+    message.step = object.step ?? 0;
+    message.timeoutMs = object.timeoutMs ?? 0;
     return message;
   },
 };
@@ -7023,6 +7441,7 @@ function createBaseService(): Service {
     volumeMove: undefined,
     rebalanced: [],
     automaticOrder: undefined,
+    preStart: undefined,
     hold: undefined,
   };
 }
@@ -7073,6 +7492,9 @@ export const Service: MessageFns<Service> = {
     }
     if (message.automaticOrder !== undefined) {
       writer.uint32(120).bool(message.automaticOrder);
+    }
+    if (message.preStart !== undefined) {
+      PreStartProgress.encode(message.preStart, writer.uint32(130).fork()).join();
     }
     if (message.hold !== undefined) {
       RecoveryHold.encode(message.hold, writer.uint32(402).fork()).join();
@@ -7213,6 +7635,14 @@ export const Service: MessageFns<Service> = {
             message.automaticOrder = reader.bool();
             continue;
           }
+          case 16: {
+            if (tag !== 130) {
+              break;
+            }
+
+            message.preStart = PreStartProgress.decode(reader, reader.uint32());
+            continue;
+          }
           case 50: {
             if (tag !== 402) {
               break;
@@ -7267,6 +7697,9 @@ export const Service: MessageFns<Service> = {
       : undefined;
     message.rebalanced = object.rebalanced?.map((e) => RebalancedTasks.fromPartial(e)) || [];
     message.automaticOrder = object.automaticOrder ?? undefined;
+    message.preStart = (object.preStart !== undefined && object.preStart !== null)
+      ? PreStartProgress.fromPartial(object.preStart)
+      : undefined;
     message.hold = (object.hold !== undefined && object.hold !== null)
       ? RecoveryHold.fromPartial(object.hold)
       : undefined;

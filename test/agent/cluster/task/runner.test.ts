@@ -822,3 +822,13 @@ test('a change of readiness has a later time than the previous status, even if t
   await clock.advance(3_300);
   t.like(reports.at(-1), { healthy: true, atMs: unreadyMs + 1 });
 });
+
+test('a pre_start step that may have run fails instead of getting a second container', async (t) => {
+  const { deps, reports, runtime } = setUp();
+  new TaskRunner(deps, wanted({ preStart: { step: 1 } }), undefined);
+  await settle();
+  t.like(reports, [
+    { state: TaskState.FAILED, err: 'its container was lost, so its result is unknown' },
+  ]);
+  t.deepEqual(runtime.log, []);
+});

@@ -257,6 +257,21 @@ for (const [what, container, message] of GRANTS) {
   });
 }
 
+test('an operator cannot add a privileged step, or any step to a service with access to the host', async (t) => {
+  const the = await setUp();
+  const withStep = (step: object) => ({ preStart: { steps: [step] } });
+  const privileged = service(withStep({ privileged: true }));
+  await t.throwsAsync(the.by(operator).create({ object: privileged }), DENIED);
+  await the
+    .by(operator)
+    .create({ object: service({ name: 'shop_a', ...withStep({ args: ['a'] }) }) });
+  const container = { labels: { 'shoal.pid': 'host' } };
+  await the.create(service({ container }));
+  for (const step of [{ args: ['sh'] }, { command: ['sh'] }, { image: 'other' }]) {
+    await t.throwsAsync(the.update(operator, { container, ...withStep(step) }), DENIED);
+  }
+});
+
 const network = (fields: object) => object('network', { name: 'shop_new', ...fields });
 const inShop = (name: string) => service({ name, labels: { [STACK]: 'shop' }, ...port(8080) });
 

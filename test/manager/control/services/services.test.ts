@@ -511,3 +511,26 @@ test('a service with thousands of placement preferences is rejected', async (t) 
     message: /at most 100 placement preferences/,
   });
 });
+
+test('pre_start steps are validated, and require support from all managers', async (t) => {
+  const preStart = { steps: [{ args: ['migrate'] }] };
+  const old = nodeFixture({ spec: { role: NodeRole.MANAGER }, description: { hostname: 'h1' } });
+  await t.throwsAsync((await controlFixture({ node: [old] })).createService({ preStart }), {
+    message: /^cannot use pre_start steps: manager h1 runs .* requires 0\.3\.0/,
+  });
+  const { createService } = await controlFixture();
+  const second = (step: object) => ({
+    preStart: { steps: [...preStart.steps, { args: ['seed'], ...step }] },
+  });
+  for (const [spec, message] of [
+    [{ preStart, mode: { $case: 'globalJob', value: {} } }, /^PreStart: a job cannot/],
+    [{ preStart: { steps: Array(33).fill({}) } }, /^PreStart: .* at most 32 steps/],
+    [second({ args: [] }), /^PreStart: step 2: a step needs a command/],
+    [second({ timeoutNs: -1 }), /^PreStart: step 2: the timeout/],
+    [second({ image: 'Not An Image' }), /^PreStart: step 2: /],
+    [second({ dir: 'relative' }), /^PreStart: step 2: the working directory/],
+    [second({ env: ['=1'] }), /^PreStart: step 2: .*env/],
+  ] as const) {
+    await t.throwsAsync(createService(spec), { message });
+  }
+});

@@ -172,6 +172,23 @@ const spec: fc.Arbitrary<ServiceSpec> = fc.record({
   update: maybe(update),
   rollback: maybe(update),
   autoscale: maybe(anyAutoscale),
+  preStart: maybe(
+    fc.record({
+      steps: fc.array(
+        fc.record({
+          image: text,
+          command: texts,
+          args: texts,
+          env: texts,
+          dir: text,
+          user: text,
+          privileged: fc.boolean(),
+          timeoutNs: size,
+        }),
+        { minLength: 1, maxLength: 2 },
+      ),
+    }),
+  ),
   endpoint: maybe(
     fc.record({
       mode: text,
