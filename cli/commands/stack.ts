@@ -1,5 +1,9 @@
 import { removeStack } from '../../shared/compose/apply.ts';
+import { stackPath } from '../../shared/compose/release.ts';
+import { MAX_EXPIRY_MS, noteProblem } from '../../shared/deploy/limits.ts';
+import type { CreatedReleaseJson } from '../../shared/docker/api/release.ts';
 import type { ServiceJson, TaskJson } from '../../shared/docker/api/swarm.ts';
+import { parseDuration } from '../../shared/docker/duration.ts';
 import { STACK_LABEL } from '../../shared/labels/names.ts';
 import { completions } from '../../shared/model/jobs/completions.ts';
 import { BUILD_ON_FLAG } from '../build/build-options.ts';
@@ -13,10 +17,17 @@ import { printLine, printList, printOutput, warn } from '../output/io/output.ts'
 import { serviceRows, taskRows } from '../output/rows.ts';
 import { interruptible } from '../service/io/service-watch.ts';
 import { builtImages } from '../stack/compose-build.ts';
+import { followRelease } from '../stack/follow-release.ts';
 import { readProject } from '../stack/io/compose-files.ts';
 import { type ChangeOptions, type StackChange, stackChange } from '../stack/stack-change.ts';
 import { changeText } from '../stack/stack-change-text.ts';
 import { deploy as deployChange, refusalsOf } from '../stack/stack-deploy.ts';
+import {
+  historyText,
+  releasesOf,
+  requireReleases,
+  rollbackDifference,
+} from '../stack/stack-history.ts';
 import { defaultStack } from '../stack/stack-name.ts';
 import { traefikRoutes } from '../stack/traefik-routes.ts';
 import { nodesOfTasks } from '../task/io/task-nodes.ts';
@@ -81,6 +92,31 @@ async function changeOf(
 const isResolve = (word: string): word is ChangeOptions['resolveImage'] =>
   ['always', 'changed', 'never'].includes(word);
 
+const NOTE = {
+  note: { value: 'TEXT', about: 'Record a note with the release, such as the commit' },
+} as const satisfies Flags;
+
+function checkedNote(note: string | undefined): string | undefined {
+  const problem = noteProblem(note ?? '');
+  if (problem !== undefined) throw new UsageError(`invalid --note: ${problem}`);
+  return note;
+}
+
+function parseExpiryMs(expires: string | undefined): number | undefined {
+  if (expires === undefined) return undefined;
+  if (expires === 'never') return 0;
+  const ms = parseDuration(expires);
+  if (ms && ms <= MAX_EXPIRY_MS) return Math.ceil(ms);
+  throw new UsageError(
+    `invalid --expires "${expires}": expected a duration of at most ten years, for example 72h, or never`,
+  );
+}
+
+function parseRelease(flag: string, text: string): number {
+  if (/^[1-9]\d{0,14}$/.test(text)) return Number(text);
+  throw new UsageError(`invalid ${flag} "${text}": expected a number from "shoal stack history"`);
+}
+
 const deploy = command({
   name: 'deploy',
   about: 'Deploy a new stack or update an existing stack from Compose files',
@@ -90,21 +126,33 @@ const deploy = command({
     ...BUILD_ON_FLAG,
     ...TIMEOUT_FLAG,
     ...DETACH,
+    atomic: { about: 'Roll back all services if one of them fails' },
+    ...NOTE,
+    expires: {
+      value: 'DURATION',
+      about:
+        'Remove a new stack after this time, such as 72h. "never" makes such a stack permanent',
+    },
   },
   examples: [
     'shoal stack deploy -c compose.yaml shop',
+    'shoal stack deploy --atomic --note "$(git rev-parse --short HEAD)" shop',
+    'shoal stack deploy --expires 72h shop-pr-12',
     'shoal stack deploy -c compose.yaml -c production.yaml --prune shop',
   ],
   async run({ engine, flags, rest }) {
+    const options = {
+      detach: flags.detach ?? false,
+      withinMs: parseTimeoutMs(flags.timeout),
+      atomic: flags.atomic,
+      note: checkedNote(flags.note),
+      expiresInMs: parseExpiryMs(flags.expires),
+    };
     await interruptible(async (signal) => {
       const build = serviceBuilder(engine, flags['build-on'], { isDisposable: true });
       const change = await changeOf(engine, flags, rest, build);
       for (const note of change.notes) warn(note);
-      await deployChange(engine, change, {
-        signal,
-        detach: flags.detach ?? false,
-        withinMs: parseTimeoutMs(flags.timeout),
-      });
+      await deployChange(engine, change, { ...options, signal });
     });
   },
 });
@@ -113,9 +161,28 @@ const diff = command({
   name: 'diff',
   about: 'Show what "stack deploy" would change, without applying it',
   takes: '[STACK]',
-  flags: FILES,
-  examples: ['shoal stack diff -c compose.yaml shop'],
+  flags: {
+    ...FILES,
+    release: {
+      value: 'NUMBER',
+      about: 'Show what a rollback to this release would change, instead of reading Compose files',
+    },
+  },
+  examples: ['shoal stack diff -c compose.yaml shop', 'shoal stack diff --release 4 shop'],
   async run({ engine, flags, rest }) {
+    if (flags.release !== undefined) {
+      const other = (Object.keys(FILES) as (keyof typeof FILES)[]).find((name) => flags[name]);
+      if (other) throw new UsageError(`--release cannot be combined with --${other}`);
+      const [stack, to] = [
+        oneArgument(rest, 'a stack name'),
+        parseRelease('--release', flags.release),
+      ];
+      await requireReleases(engine, '--release');
+      const output = await rollbackDifference(engine, stack, to);
+      for (const note of output.json.notes) warn(note);
+      printOutput(flags, output);
+      return;
+    }
     const change = await changeOf(engine, flags, rest);
     for (const note of change.notes) warn(note);
     const refusals = await refusalsOf(engine, change);
@@ -133,6 +200,54 @@ const diff = command({
       traefik,
     };
     printOutput(flags, { json, text: changeText(change) + traefikText(traefik) });
+  },
+});
+
+const history = command({
+  name: 'history',
+  about: 'List the releases of a stack',
+  takes: 'STACK',
+  examples: ['shoal stack history shop'],
+  async run({ engine, flags, rest }) {
+    const stack = oneArgument(rest, 'a stack name');
+    await requireReleases(engine, '"stack history"');
+    const releases = await releasesOf(engine, stack);
+    if (releases.length === 0) {
+      await servicesOf(engine, stack);
+      warn(`stack ${stack} has no releases: "shoal stack deploy" records them`);
+    }
+    printOutput(flags, { json: releases, text: historyText(releases, Date.now()) });
+  },
+});
+
+const rollback = command({
+  name: 'rollback',
+  about:
+    'Return the services of a stack to an earlier release. Volumes and secrets keep their content',
+  takes: 'STACK',
+  flags: {
+    to: { value: 'NUMBER', about: 'Release to return to (default: the previous successful one)' },
+    ...NOTE,
+    ...TIMEOUT_FLAG,
+    ...DETACH,
+  },
+  examples: ['shoal stack rollback shop', 'shoal stack rollback --to 4 shop'],
+  async run({ engine, flags, rest }) {
+    const stack = oneArgument(rest, 'a stack name');
+    const body = {
+      To: flags.to === undefined ? 0 : parseRelease('--to', flags.to),
+      Note: checkedNote(flags.note),
+      TimeoutMs: Math.ceil(parseTimeoutMs(flags.timeout)),
+    };
+    await requireReleases(engine, '"stack rollback"');
+    await interruptible(async (signal) => {
+      const { Release } = await engine.post<CreatedReleaseJson>(
+        `${stackPath(stack)}/rollback`,
+        body,
+      );
+      if (Release === undefined) printLine('No changes.');
+      else await followRelease(engine, Release, { signal, detach: flags.detach ?? false });
+    });
   },
 });
 
@@ -200,7 +315,7 @@ const ps = command({
 const rm = command({
   name: 'rm',
   about:
-    'Remove one or more stacks with their services, secrets, configs and networks. Volumes are kept',
+    'Remove one or more stacks with their releases, services, secrets, configs and networks. Volumes are kept',
   takes: 'STACK...',
   examples: ['shoal stack rm shop'],
   async run({ engine, rest }) {
@@ -219,5 +334,5 @@ const rm = command({
 export const stack: Group = {
   name: 'stack',
   about: 'Manage stacks',
-  commands: [deploy, diff, ls, services, ps, rm],
+  commands: [deploy, diff, history, rollback, ls, services, ps, rm],
 };

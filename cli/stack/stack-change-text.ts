@@ -1,6 +1,6 @@
 import type { DifferenceLine } from '../../shared/compose/io/difference.ts';
 import type { StackChange } from './stack-change.ts';
-import { STEP_LABELS } from './stack-deploy.ts';
+import { STEP_LABELS } from './step-labels.ts';
 
 const SIGNS: Readonly<Record<DifferenceLine['kind'], string>> = {
   added: '+ ',
@@ -8,6 +8,12 @@ const SIGNS: Readonly<Record<DifferenceLine['kind'], string>> = {
   same: '  ',
   gap: '...',
 };
+
+/** Returns the lines of a difference, followed by an empty line if there are any. */
+export function differenceText(difference: readonly DifferenceLine[]): string[] {
+  const lines = difference.map(({ kind, text }) => `${SIGNS[kind]}${text}`);
+  return lines.length > 0 ? [...lines, ''] : [];
+}
 
 /** Formats the output of `stack diff`: the changed lines, followed by the steps that a deployment would take. */
 export function changeText({ steps, difference, others, storage }: StackChange): string {
@@ -26,8 +32,7 @@ export function changeText({ steps, difference, others, storage }: StackChange):
         `keep service ${name}, which is not in the Compose files (use --prune to remove it)`,
     );
   return [
-    ...difference.map(({ kind, text }) => `${SIGNS[kind]}${text}`),
-    ...(difference.length > 0 ? [''] : []),
+    ...differenceText(difference),
     ...storage.summary,
     ...(lines.length > 0 ? lines : ['No changes.']),
     ...kept,

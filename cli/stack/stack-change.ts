@@ -45,6 +45,11 @@ import { StackBinds, type StorageChange } from './stack-binds.ts';
 import { chooseMeanings, type HeldChange } from './stack-meanings.ts';
 
 export type StackChange = Readonly<{
+  stack: string;
+  /** Whether the stack has no services yet. */
+  isNew: boolean;
+  /** Whether all managers support releases. */
+  hasReleases: boolean;
   steps: readonly Step[];
   needs: readonly Need[];
   difference: readonly DifferenceLine[];
@@ -149,6 +154,9 @@ export async function stackChange(
   const liveVolumes = wanted.volumes.length > 0 ? await clusterVolumes(engine) : [];
   const volumes = planVolumes(after.volumes, liveVolumes);
   return {
+    stack,
+    isNew: specs.length === 0,
+    hasReleases: features.has('stack-releases'),
     steps: [
       ...files.steps,
       ...shipped.steps,

@@ -1,6 +1,11 @@
 import { applyStep } from '../../shared/compose/apply.ts';
 import { checkSteps } from '../../shared/compose/check-steps.ts';
 import type { Step } from '../../shared/compose/plan.ts';
+import {
+  changesService,
+  type ReleaseRequest,
+  submitRelease,
+} from '../../shared/compose/release.ts';
 import type { Need } from '../../shared/compose/stack.ts';
 import {
   dependenciesOf,
@@ -12,6 +17,7 @@ import {
   unreadyWarnings,
 } from '../../shared/deploy/order.ts';
 import type { ServiceStates } from '../../shared/deploy/service-state.ts';
+import type { ReleaseJson } from '../../shared/docker/api/release.ts';
 import { messageOf } from '../../shared/errors.ts';
 import type { Engine } from '../engine/io/engine.ts';
 import { printLine, warn } from '../output/io/output.ts';
@@ -19,22 +25,15 @@ import { type WatchOptions, watchServices } from '../service/io/service-watch.ts
 import { changeLocation } from '../volume/io/locations.ts';
 import { replaceVolumeSecrets } from '../volume/io/volume-update.ts';
 import { removeUnused } from './file-versions.ts';
+import { type FollowOptions, followRelease } from './follow-release.ts';
 import { uploadBlobs } from './shipments.ts';
 import type { StackChange } from './stack-change.ts';
+import { expiryText, releasesOf, withoutReleases } from './stack-history.ts';
+import { STEP_LABELS } from './step-labels.ts';
 
-export type DeployOptions = Omit<WatchOptions, 'updated' | 'optional'> &
-  Readonly<{ detach: boolean }>;
-
-export const STEP_LABELS: Readonly<Record<Step['kind'], readonly [will: string, doing: string]>> = {
-  'create-network': ['create network', 'Creating network'],
-  'create-secret': ['create secret', 'Creating secret'],
-  'create-config': ['create config', 'Creating config'],
-  'create-volume': ['create volume', 'Creating volume'],
-  'expand-volume': ['expand volume', 'Expanding volume'],
-  create: ['create service', 'Creating service'],
-  update: ['update service', 'Updating service'],
-  remove: ['remove service', 'Removing service'],
-};
+export type DeployOptions = FollowOptions &
+  Pick<WatchOptions, 'withinMs'> &
+  Pick<ReleaseRequest, 'note' | 'atomic' | 'expiresInMs'>;
 
 const isService = ({ kind }: Step) => kind === 'create' || kind === 'update';
 
@@ -54,36 +53,21 @@ export async function refusalsOf(
 }
 
 /**
- * Has the managers check all steps. Then applies the steps of a stack change, deploying each service after its dependencies. Then waits until all services are
- * running, and removes outdated secrets and configs. An interrupted deployment is not rolled back, and the next
- * deployment resumes it.
+ * Has the managers check all steps, and creates the objects that the services need. Then records a release and follows
+ * it. Finally removes outdated secrets and configs, unless the deployment has failed or is detached.
  */
 export async function deploy(
   engine: Engine,
-  { steps, needs, services, outdated, storage }: StackChange,
-  { detach, ...options }: DeployOptions,
+  change: StackChange,
+  options: DeployOptions,
 ): Promise<void> {
-  const updated = new Set(steps.filter(({ kind }) => kind === 'update').map(({ name }) => name));
+  const { steps, needs, outdated, storage } = change;
+  await checkReleaseOptions(engine, change, options);
   const refusals = await refusalsOf(engine, { steps, needs });
   if (refusals.length > 0) throw new Error([...refusals, 'Nothing was changed.'].join('\n'));
-  const optional = optionalServices(needs);
-  const watch = { ...options, updated, optional };
-  const run = async (step: Step) => {
-    watch.signal.throwIfAborted();
-    printLine(`${STEP_LABELS[step.kind][1]} ${step.name}`);
-    try {
-      const response = await applyStep(engine, step, false);
-      // Print only the warnings about images and proxies. Warnings about the Compose file were printed before the deployment.
-      for (const warning of response?.Warnings ?? [])
-        if (/^(image|proxy on) /.test(warning)) warn(warning);
-    } catch (error) {
-      throw new Error(`cannot ${STEP_LABELS[step.kind][0]} ${step.name}: ${messageOf(error)}`, {
-        cause: error,
-      });
-    }
-  };
   if (steps.length > 0) for (const line of storage.summary) printLine(line);
-  for (const step of steps.filter((each) => !isService(each))) await run(step);
+  for (const step of steps.filter((each) => !changesService(each)))
+    await run(engine, step, options.signal);
   for (const { kind, objects, current } of outdated) {
     if (kind === 'secret' && current !== undefined)
       await replaceVolumeSecrets(engine, new Set(objects.map(({ ID }) => ID)), current);
@@ -92,16 +76,85 @@ export async function deploy(
   for (const { volume, nodeId } of storage.adoptions)
     await changeLocation(engine, volume, { Action: 'restored', Node: nodeId });
 
+  const release = await recordRelease(engine, change, options);
+  if (release) await followRelease(engine, release, options);
+  else await changeServices(engine, change, options);
+  if (options.detach) return;
+  for (const { kind, objects } of outdated) await removeUnused(engine, kind, objects);
+}
+
+/** Rejects the options that the release would be refused for, before anything is created. */
+async function checkReleaseOptions(
+  engine: Engine,
+  { stack, hasReleases, isNew }: StackChange,
+  { atomic, expiresInMs, note }: DeployOptions,
+): Promise<void> {
+  if (!hasReleases) {
+    if (atomic || expiresInMs) throw withoutReleases(atomic ? '--atomic' : '--expires');
+    if (note) warn('the note is not recorded, because not all managers support stack releases');
+  } else if (expiresInMs && !isNew && !(await releasesOf(engine, stack))[0]?.ExpiresAt) {
+    throw new Error(`stack ${stack} is permanent, so it cannot expire: use another name`);
+  }
+}
+
+/** Returns undefined if the cluster has no releases, or if the stack already matches its newest release. */
+async function recordRelease(
+  engine: Engine,
+  { stack, hasReleases, steps, services, needs }: StackChange,
+  { signal, withinMs, note, atomic, expiresInMs }: DeployOptions,
+): Promise<ReleaseJson | undefined> {
+  if (!hasReleases || (services.length === 0 && !steps.some(changesService))) return undefined;
+  signal.throwIfAborted();
+  const { Release, Warnings } = await submitRelease(engine, stack, {
+    ...{ steps, services, needs, note, atomic, expiresInMs },
+    timeoutMs: Math.ceil(withinMs),
+    loginFor: (image) => engine.loginFor(image),
+  });
+  for (const warning of Warnings) warn(warning);
+  const { ExpiresAt } = Release ?? (await releasesOf(engine, stack))[0] ?? {};
+  const when = ExpiresAt && expiryText(ExpiresAt, Date.now());
+  if (when && expiresInMs) printLine(`Stack ${stack} expires ${when}`);
+  else if (when) warn(`stack ${stack} expires ${when}: to keep it, deploy with --expires never`);
+  return Release;
+}
+
+/**
+ * Changes each service after its dependencies, and then waits until all are ready. This is how a deployment without a
+ * release runs, and it stops when the client does.
+ */
+async function changeServices(
+  engine: Engine,
+  { steps, needs, services }: StackChange,
+  { detach, withinMs, signal }: DeployOptions,
+): Promise<void> {
+  const updated = new Set(steps.filter(({ kind }) => kind === 'update').map(({ name }) => name));
+  const optional = optionalServices(needs);
+  const watch = { withinMs, signal, updated, optional };
+  for (const step of steps.filter(({ kind }) => kind === 'remove')) await run(engine, step, signal);
   let waiting = steps.filter(isService);
   while (waiting.length > 0) {
     const ready = await firstReady(engine, unblocked(waiting, needs), needs, watch);
-    for (const step of ready) await run(step);
+    for (const step of ready) await run(engine, step, signal);
     waiting = waiting.filter((step) => !ready.includes(step));
   }
   if (detach) return;
   const states = await watchServices(engine, services, watch, (all) => isSettled(all, optional));
   for (const warning of unreadyWarnings(states)) warn(warning);
-  for (const { kind, objects } of outdated) await removeUnused(engine, kind, objects);
+}
+
+async function run(engine: Engine, step: Step, signal: AbortSignal): Promise<void> {
+  signal.throwIfAborted();
+  printLine(`${STEP_LABELS[step.kind][1]} ${step.name}`);
+  try {
+    const response = await applyStep(engine, step, false);
+    // Print only the warnings about images and proxies. Warnings about the Compose file were printed before the deployment.
+    for (const warning of response?.Warnings ?? [])
+      if (/^(image|proxy on) /.test(warning)) warn(warning);
+  } catch (error) {
+    throw new Error(`cannot ${STEP_LABELS[step.kind][0]} ${step.name}: ${messageOf(error)}`, {
+      cause: error,
+    });
+  }
 }
 
 /** Waits until the dependencies of at least one step are satisfied, and returns all such steps. */

@@ -7,6 +7,7 @@ import {
   type Cluster,
   type Node,
   NodeState,
+  type Release,
   type RouteCertificate,
   type Service,
   type Task,
@@ -29,6 +30,7 @@ export type AlertKind =
   | 'metric-unreadable'
   | 'data-unavailable'
   | 'data-left-behind'
+  | 'release-failed'
   | 'node-down'
   | 'disk-pressure'
   | 'certificate-failed'
@@ -168,6 +170,18 @@ export function unreadableMetric(scaling: Autoscaling | undefined, { spec }: Ser
   const ignored = new Set(metrics?.filter(isMeasuredPerTask).map(metricName));
   const failed = record?.metrics.find(({ name, error }) => error !== '' && !ignored.has(name));
   return failed === undefined ? {} : { message: `${failed.name}: ${failed.error}` };
+}
+
+/** Detects a stack whose last release has failed. The alert ends when a later deployment or manual rollback succeeds. */
+export function releaseFailed(releases: readonly Release[]): Finding {
+  const newestFirst = releases.toSorted((a, b) => b.number - a.number);
+  const at = newestFirst.findIndex(
+    ({ state, kind }) => state === 'failed' || (state === 'deployed' && kind !== 'undo'),
+  );
+  const last = newestFirst[at];
+  if (last?.state !== 'failed') return {};
+  const undo = newestFirst[at - 1]?.kind === 'undo' ? ' and is rolled back' : '';
+  return { message: `release ${last.number} failed${undo}: ${last.message}` };
 }
 
 export function nodeDown({ status }: Node): Finding {

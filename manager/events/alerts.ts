@@ -22,6 +22,7 @@ import {
   pendingTasks,
   planStopped,
   quorumAtRisk,
+  releaseFailed,
   unreadableMetric,
 } from './alert-rules.ts';
 import { isSink, pendingSecondsOf } from './settings.ts';
@@ -64,6 +65,8 @@ class Alerts implements LoopBody {
   /** The host names whose certificates have changed, and when to check each of the others again. */
   readonly #hosts = new Set<string>();
   readonly #hostRecheckAtMs = new Map<string, number>();
+  /** The stacks whose releases have changed. */
+  readonly #stacks = new Set<string>();
   #members: readonly MemberStatus[] = [];
   #isAtRisk = false;
   #atRiskSinceMs = 0;
@@ -91,7 +94,8 @@ class Alerts implements LoopBody {
     if (this.#pendingMs !== undefined) {
       for (const change of changes) this.#trackChange(change);
       const ofCluster = changes.some(({ table }) => table === 'cluster');
-      if (ofCluster || this.#services.size + this.#nodes.size + this.#hosts.size > 0) this.#plan();
+      const tracked = [this.#services, this.#nodes, this.#hosts, this.#stacks];
+      if (ofCluster || tracked.some(({ size }) => size > 0)) this.#plan();
     }
     return false;
   }
@@ -128,6 +132,11 @@ class Alerts implements LoopBody {
         ),
       );
     }
+    for (const name of this.#stacks) {
+      const finding = releaseFailed(store.byKey('release', 'stack', name));
+      actions.push(...this.#change('release-failed', { id: name, name }, finding));
+    }
+    this.#stacks.clear();
     this.#services.clear();
     this.#nodes.clear();
     const riskInMs = this.#atRiskSinceMs + AT_RISK_FOR_MS - clock.monotonicMs();
@@ -236,11 +245,13 @@ class Alerts implements LoopBody {
     for (const { id } of store.all('service')) this.#services.add(id);
     for (const { id } of store.all('node')) this.#nodes.add(id);
     for (const { id } of store.all('certificate')) this.#hosts.add(id);
+    for (const { stack } of store.all('release')) this.#stacks.add(stack);
     // Also check existing alerts, whose subject may have been removed. Node and service ids never collide.
     for (const { subjectId } of store.all('alert')) {
       this.#services.add(subjectId);
       this.#nodes.add(subjectId);
       this.#hosts.add(subjectId);
+      this.#stacks.add(subjectId);
     }
   }
 
@@ -249,6 +260,7 @@ class Alerts implements LoopBody {
     else if (table === 'service' || table === 'autoscaling') this.#services.add(object.id);
     else if (table === 'node') this.#nodes.add(object.id);
     else if (table === 'certificate') this.#hosts.add(object.id);
+    else if (table === 'release') this.#stacks.add(object.stack);
     else if (table === 'location') {
       const services = object.services.flatMap(
         (name) => this.#deps.store.byName('service', name) ?? [],

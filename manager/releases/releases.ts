@@ -1,4 +1,5 @@
 import type { Caller } from '../../shared/access/caller.ts';
+import { MAX_EXPIRY_MS, noteProblem } from '../../shared/deploy/limits.ts';
 import { ShoalError } from '../../shared/errors.ts';
 import type { Release, ServiceSpec } from '../../shared/gen/shoal/v1/objects.ts';
 import type {
@@ -36,9 +37,6 @@ export type ReleasesDeps = Pick<ControlDeps, 'store' | 'consensus'> &
     /** Reads the listening ports of this manager's node. */
     readListeners?: () => Promise<NodeListeners>;
   }>;
-
-const MAX_NOTE = 500;
-const MAX_EXPIRY_MS = 10 * 365 * 86_400_000;
 
 /** Implements the calls on releases for one caller. The calls only record releases, and `runner.ts` executes them. */
 export class Releases {
@@ -170,8 +168,8 @@ async function create(
 function checkRequest({ stack, note, timeoutMs, plan }: CreateReleaseRequest): void {
   if (!/^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,127}$/.test(stack))
     throw invalid('invalid stack name: use up to 128 letters, digits, ".", "-" and "_"');
-  if (note.length > MAX_NOTE || /\p{Cc}/u.test(note))
-    throw invalid(`the note must be one line of at most ${MAX_NOTE} characters`);
+  const problem = noteProblem(note);
+  if (problem !== undefined) throw invalid(problem);
   if (timeoutMs < 0) throw invalid('the timeout cannot be negative');
   if (plan === undefined) throw invalid('the request has neither a deployment nor a rollback');
   const expiresInMs = plan.$case === 'deployment' ? (plan.value.expiresInMs ?? 0) : 0;

@@ -1,5 +1,5 @@
 // Adapts a recorded spec to the present cluster, so that a rollback can apply it.
-import { isShoalError } from '../../shared/errors.ts';
+
 import {
   Config,
   type ConfigReference,
@@ -7,6 +7,7 @@ import {
   type Service,
   type ServiceSpec,
 } from '../../shared/gen/shoal/v1/objects.ts';
+import { newId } from '../../shared/ids.ts';
 import {
   EVENT_SINK_LABEL,
   SHIPPED_LABEL,
@@ -20,6 +21,7 @@ import { secretNamesOf, withoutVersion } from '../../shared/model/secret/version
 import { meetsConstraints, parseConstraints } from '../../shared/model/service/constraint.ts';
 import { createFile } from '../control/files.ts';
 import { inheritedLogin } from '../control/services/registry-login.ts';
+import { sameTaskSpec } from '../model/spec-change.ts';
 import { labelFilterKey } from '../store/indexes.ts';
 import { toStoreObject } from '../store/tables.ts';
 import type { ReadView, Tables } from '../store/types.ts';
@@ -85,8 +87,14 @@ export async function restoredSpec(
   const registryAuth =
     inheritedLogin(present?.container, task.container.image, true) || task.container.registryAuth;
   const container = { ...task.container, secrets, configs, registryAuth };
-  const forceUpdate = isUndo ? task.forceUpdate : (present ?? task).forceUpdate;
-  const spec = { ...recorded, labels, task: { ...task, container, placement, forceUpdate } };
+  const restored = { ...task, container, placement };
+  // Tasks that differ only by a forced restart keep running.
+  const restarted = { ...restored, forceUpdate: present?.forceUpdate ?? 0 };
+  const spec = {
+    ...recorded,
+    labels,
+    task: sameTaskSpec(restarted, present) ? restarted : restored,
+  };
   return { spec, warnings: [...warnings] };
 }
 
@@ -134,7 +142,7 @@ async function restoredConfig(
   );
   if (same?.spec) return { ...reference, configId: same.id, configName: same.spec.name };
   const name = store.byName('config', recorded.name)
-    ? `${original.slice(0, MAX_BASE_NAME)}.${reference.configId.slice(-10)}`
+    ? `${original.slice(0, MAX_BASE_NAME)}.${newId(files.random).slice(-10)}`
     : recorded.name;
   const own = Object.entries(recorded.labels).filter(([key]) => !DROPPED_LABELS.includes(key));
   const labels = {
@@ -142,12 +150,6 @@ async function restoredConfig(
     ...(name !== original && { [VERSION_OF_LABEL]: original }),
   };
   const spec = { ...recorded, name, labels };
-  try {
-    authorize(files, actor, undefined, toStoreObject('config', { ...Config.create(), spec }));
-    return { ...reference, configId: await createFile(files, 'config', spec), configName: name };
-  } catch (error) {
-    // An undo must continue with the other services. The update of this service reports the missing config.
-    if (actor.caller.role === 'admin' && isShoalError(error, 'already-exists')) return reference;
-    throw error;
-  }
+  authorize(files, actor, undefined, toStoreObject('config', { ...Config.create(), spec }));
+  return { ...reference, configId: await createFile(files, 'config', spec), configName: name };
 }

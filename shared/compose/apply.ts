@@ -150,7 +150,7 @@ export function ofStack(stack: string): string {
 }
 
 /**
- * Removes a stack's services, then its secrets, configs and networks. `report` receives the kind and name of each
+ * Removes a stack's releases and services, then its secrets, configs and networks. `report` receives the kind and name of each
  * object. Volumes are kept, and `keep` receives the reason for each secret that stays with them or with the backup
  * schedule. Returns false if the stack does not exist.
  */
@@ -160,7 +160,8 @@ export async function removeStack(
   report: (message: string) => void = () => undefined,
   keep: (reason: string) => void = () => undefined,
 ): Promise<boolean> {
-  let exists = false;
+  // This comes first, because a release in progress would create services again.
+  let exists = await removeReleases(api, stack);
   for (const kind of ['service', 'secret', 'config', 'network']) {
     for (const { ID, Id, Name, Spec } of await api.get<readonly Named[]>(
       `/${kind}s?${ofStack(stack)}`,
@@ -178,4 +179,17 @@ export async function removeStack(
     }
   }
   return exists;
+}
+
+/** Removes the history of a stack, and reports whether there was one. */
+async function removeReleases(api: ClusterApi, stack: string): Promise<boolean> {
+  const path = `/stacks/${encodeURIComponent(stack)}/releases`;
+  const releases = await api.get<readonly unknown[]>(path).catch((error: unknown) => {
+    // Docker and earlier versions of Shoal do not have this route.
+    if (error instanceof Error && 'status' in error && error.status === 404) return [];
+    throw error;
+  });
+  if (releases.length === 0) return false;
+  await api.remove(path);
+  return true;
 }

@@ -9,9 +9,9 @@ export const LONG = [
   '!test/e2e/{stack,tasks,tutorial}.test.ts',
   '!test/differential/{container,images}.test.ts',
   'test/sim/{managers,mutants}.sim.test.ts',
-  'test/sim/{autoscale/routed,cluster,maintenance,moves,replication,volumes}/*.sim.test.ts',
+  'test/sim/{autoscale/routed,cluster,maintenance,moves,releases,replication,volumes}/*.sim.test.ts',
   'test/manager/orchestrator/chaos.sim.test.ts',
-  'test/cli/stack-command.test.ts',
+  'test/cli/stack-{command,releases}.test.ts',
   'test/cli/engine/remote.real.test.ts',
   'test/agent/builder/solver/builder.real.test.ts',
   'test/agent/api/volumes/copy.real.test.ts',
@@ -25,7 +25,7 @@ export const LONG = [
 
 /** Files that saturate the CPU, measure CPU usage, or count requests that time out. Only one of them runs at a time. */
 export const ALONE =
-  'test/e2e/{autoscale,chaos,drain,failures,http-routes,load,maintenance,starved,trust}.test.ts';
+  'test/e2e/{autoscale,chaos,drain,failures,http-routes,load,maintenance,releases,starved,trust}.test.ts';
 
 /** Files that start first, in this order, so that a suite does not end with one slow file running alone. */
 export const SLOWEST = [

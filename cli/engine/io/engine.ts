@@ -73,6 +73,11 @@ export class Engine {
     this.#loginOf = loginOf;
   }
 
+  /** Returns the credentials for an image's registry, if `useLogins` was called. */
+  async loginFor(image: string): Promise<string | undefined> {
+    return this.#loginOf?.(image);
+  }
+
   async get<T>(path: string, filters?: Readonly<Record<string, readonly string[]>>): Promise<T> {
     const query = [
       ...(filters === undefined ? [] : [`filters=${encodeURIComponent(JSON.stringify(filters))}`]),

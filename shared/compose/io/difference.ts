@@ -1,4 +1,5 @@
 import { diffLines } from 'diff/lib/diff/line.js';
+import type { ServiceSpecJson } from '../../docker/api/service-spec.ts';
 import { isTree, type Tree } from '../reader.ts';
 import type { Stack } from '../stack.ts';
 import { writeStack } from '../write-stack.ts';
@@ -19,7 +20,34 @@ export function differenceOf(
     side === undefined
       ? ''
       : yamlText(sorted(writeStack(side.services, stack, (id) => id, side.volumes)));
-  const parts = diffLines(stackYaml(before), stackYaml(after));
+  return lineDifference(stackYaml(before), stackYaml(after));
+}
+
+/** Like `differenceOf`, for specs that the cluster has stored. `networks` has the names of the networks by id. */
+export function specDifference(
+  before: readonly ServiceSpecJson[],
+  after: readonly ServiceSpecJson[],
+  stack: string,
+  networks: ReadonlyMap<string, string>,
+): readonly DifferenceLine[] {
+  const stackYaml = (specs: readonly ServiceSpecJson[]) => {
+    if (specs.length === 0) return '';
+    const file = writeStack(specs, stack, (id) => networks.get(id) ?? id, []);
+    // Show the digests, because two releases can have different images with the same tag.
+    const images = new Map(specs.map((one) => [one.Name, one.TaskTemplate.ContainerSpec?.Image]));
+    const services = Object.entries(isTree(file.services) ? file.services : {}).map(
+      ([key, one]) => {
+        const image = images.get(`${stack}_${key}`) ?? images.get(key);
+        return [key, isTree(one) && image ? { ...one, image } : one];
+      },
+    );
+    return yamlText(sorted({ ...file, services: Object.fromEntries(services) }));
+  };
+  return lineDifference(stackYaml(before), stackYaml(after));
+}
+
+function lineDifference(before: string, after: string): readonly DifferenceLine[] {
+  const parts = diffLines(before, after);
   if (!parts.some(({ added, removed }) => added || removed)) return [];
   return parts.flatMap((part, at): readonly DifferenceLine[] => {
     const kind = part.added ? 'added' : part.removed ? 'removed' : 'same';

@@ -216,7 +216,7 @@ for (const [line, message] of [
   ],
   [
     'node ls -d',
-    'unknown flag -d for "shoal node ls": it is a flag of "service create" and "service scale" and "service update" and "service abort" and "service rebalance" and "service run-now" and "stack deploy" and "exec" and "volume create" and "volume rm" and "volume expand" and "volume snapshot" and "cluster upgrade" and "cluster reboot" and "cluster maintenance"',
+    'unknown flag -d for "shoal node ls": it is a flag of "service create" and "service scale" and "service update" and "service abort" and "service rebalance" and "service run-now" and "stack deploy" and "stack rollback" and "exec" and "volume create" and "volume rm" and "volume expand" and "volume snapshot" and "cluster upgrade" and "cluster reboot" and "cluster maintenance"',
   ],
   ['node ls --zebra', 'unknown flag --zebra: see "shoal node ls --help"'],
   ['--zebra node ls', 'unknown flag --zebra: see "shoal node ls --help"'],

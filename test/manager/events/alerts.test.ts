@@ -16,6 +16,7 @@ import {
 import {
   Autoscaling,
   NodeState,
+  Release,
   TaskState,
   TaskStatus,
 } from '../../../shared/gen/shoal/v1/objects.ts';
@@ -250,3 +251,21 @@ for (const [title, metrics, question, isActive] of [
     t.is(unreadableMetric(scaling, service).message !== undefined, isActive);
   });
 }
+
+test('a failed release raises one alert, which its undo keeps and the next success ends', async (t) => {
+  const { writer, clock, told, changeLeader, end } = await watched();
+  const record = async (number: number, kind: string, state: string, message = '') => {
+    const fields = { id: `shop/${number}`, stack: 'shop', number, kind, state, message };
+    await writer.write([createAction('release', Release.fromPartial(fields))]);
+    await clock.advance(2000);
+  };
+  await record(1, 'deploy', 'failed', 'shop_web: exit 1');
+  await record(2, 'undo', 'deployed');
+  await changeLeader();
+  await record(3, 'deploy', 'superseded');
+  t.is(told.length, 1);
+  t.regex(told[0] ?? '', /release-failed: release 1 failed: shop_web: exit 1$/);
+  await record(4, 'deploy', 'deployed');
+  t.is(told.length, 2);
+  await end();
+});

@@ -1,0 +1,144 @@
+// Shows the progress of a release that the leader executes.
+
+import { sleep } from '../../shared/clock.ts';
+import { stackPath } from '../../shared/compose/release.ts';
+import type { ReleaseJson } from '../../shared/docker/api/release.ts';
+import type { TaskJson } from '../../shared/docker/api/swarm.ts';
+import { messageOf } from '../../shared/errors.ts';
+import { systemClock as clock } from '../../shared/io/system.ts';
+import { type Engine, EngineError } from '../engine/io/engine.ts';
+import { printLine, warn } from '../output/io/output.ts';
+import { ProgressDisplay } from '../service/io/progress-display.ts';
+import { lastOutput } from '../service/io/service-logs.ts';
+import { STEP_LABELS } from './step-labels.ts';
+
+const POLL_MS = 200;
+/** How long the client keeps trying to read a release. It covers an election and the restart of a manager. */
+const OUTAGE_MS = 120_000;
+
+export type FollowOptions = Readonly<{
+  signal: AbortSignal;
+  /** If true, the client stops following once the services are changed, without waiting until they are ready. */
+  detach: boolean;
+}>;
+
+/**
+ * Prints each change of a release as the leader applies it, and returns when the release has succeeded. Throws if the
+ * release fails, after following its undo. Nothing that happens to the client affects the release.
+ */
+export async function followRelease(
+  engine: Engine,
+  first: ReleaseJson,
+  options: FollowOptions,
+): Promise<void> {
+  const { Stack, Number: number } = first;
+  // A repeated command joins the release in progress, whose earlier changes it does not print.
+  const applied = first.Services.filter(({ Applied }) => Applied > 0).length;
+  try {
+    const release = await untilEnded(engine, first, options, applied);
+    if (release.State === 'deployed' || release.State === 'deploying') return;
+    const problem = await problemOf(engine, release);
+    const mayBeUndone = release.State === 'failed' && release.Atomic;
+    const next = mayBeUndone ? await read(engine, Stack, number + 1, options.signal) : undefined;
+    if (next?.Kind !== 'undo') throw new Error(problem);
+    warn(problem);
+    const undo = await untilEnded(engine, next, { ...options, detach: false }, 0);
+    throw new Error(
+      undo.State === 'deployed'
+        ? `release ${number} failed, and stack ${Stack} was rolled back`
+        : `release ${number} failed, and its rollback did not finish: ${await problemOf(engine, undo)}`,
+    );
+  } catch (error) {
+    if (options.signal.aborted)
+      warn(`release ${number} continues in the cluster: see "shoal stack history ${Stack}"`);
+    throw error;
+  }
+}
+
+/** Returns the release once it is no longer deploying, or with `detach` once its services are changed. */
+async function untilEnded(
+  engine: Engine,
+  first: ReleaseJson,
+  { signal, detach }: FollowOptions,
+  skipped: number,
+): Promise<ReleaseJson> {
+  const display = new ProgressDisplay();
+  if (first.Kind !== 'deploy') printLine(rollbackHeading(first));
+  let [printed, warned] = [skipped, 0];
+  try {
+    for (let release: ReleaseJson | undefined = first; release !== undefined; ) {
+      display.clear();
+      const applied = release.Services.filter(({ Applied }) => Applied > printed);
+      for (const { Name, Action, Applied } of applied.sort((a, b) => a.Applied - b.Applied)) {
+        if (Action !== 'keep') printLine(`${STEP_LABELS[Action][1]} ${Name}`);
+        printed = Applied;
+      }
+      for (const warning of release.Warnings.slice(warned)) warn(warning);
+      warned = release.Warnings.length;
+      const isRunning = release.State === 'deploying' || release.State === 'paused';
+      if (detach && isRunning && isApplied(release)) return { ...release, State: 'deploying' };
+      if (release.State !== 'deploying') return release;
+      display.show(
+        release.Waiting.map(({ Name, Text, Notice }) => ({
+          name: Name,
+          text: Text,
+          notice: Notice,
+        })),
+      );
+      await sleep(clock, POLL_MS, signal);
+      release = await read(engine, first.Stack, first.Number, signal);
+    }
+    throw new Error(`stack ${first.Stack} was removed during release ${first.Number}`);
+  } finally {
+    display.clear();
+  }
+}
+
+function rollbackHeading({ Number: number, RollbackTo }: ReleaseJson): string {
+  return `Rolling back${RollbackTo ? ` to release ${RollbackTo}` : ''} as release ${number}`;
+}
+
+/** Reports whether only the removals are left that wait until the changed services are ready. */
+function isApplied({ Services }: ReleaseJson): boolean {
+  const changes = Services.filter(({ Action }) => Action !== 'keep');
+  const others = changes.filter(({ Action }) => Action !== 'remove');
+  return (others.length > 0 ? others : changes).every(({ Applied }) => Applied > 0);
+}
+
+async function problemOf(engine: Engine, release: ReleaseJson): Promise<string> {
+  const { State, Message, Number: number, FailedTaskID } = release;
+  if (State === 'superseded') return `release ${number} was superseded by a newer one`;
+  if (State === 'paused') return `${Message}\nRelease ${number} continues when the update does.`;
+  if (FailedTaskID === undefined) return Message;
+  const output = await engine.get<TaskJson>(`/tasks/${FailedTaskID}`).then(
+    (task) => lastOutput(engine, task),
+    (error: unknown) => [`Cannot read the log of task ${FailedTaskID}: ${messageOf(error)}`],
+  );
+  return [Message, ...output].join('\n');
+}
+
+/** Reads a release, and waits out the loss of a manager. Returns undefined if the release does not exist. */
+async function read(
+  engine: Engine,
+  stack: string,
+  number: number,
+  signal: AbortSignal,
+): Promise<ReleaseJson | undefined> {
+  const sinceMs = clock.monotonicMs();
+  for (let attempt = 1; ; attempt++) {
+    try {
+      return await engine.get<ReleaseJson>(`${stackPath(stack)}/releases/${number}`);
+    } catch (error) {
+      const status = error instanceof EngineError ? error.status : 503;
+      if (status === 404) return undefined;
+      if (status < 500 || clock.monotonicMs() - sinceMs > OUTAGE_MS) {
+        throw new Error(
+          `cannot follow release ${number}, which continues in the cluster: ${messageOf(error)}`,
+          { cause: error },
+        );
+      }
+      if (attempt === 1) warn(`waiting for the managers: ${messageOf(error)}`);
+      await sleep(clock, 5 * POLL_MS, signal);
+    }
+  }
+}

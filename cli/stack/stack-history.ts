@@ -1,0 +1,106 @@
+// Reads and formats the releases of a stack.
+
+import { ofStack } from '../../shared/compose/apply.ts';
+import { clusterFeatures } from '../../shared/compose/check-steps.ts';
+import { specDifference } from '../../shared/compose/io/difference.ts';
+import { specsAfterRollback, stackPath } from '../../shared/compose/release.ts';
+import type { NetworkJson } from '../../shared/docker/api/engine.ts';
+import type { CreatedReleaseJson, ReleaseJson } from '../../shared/docker/api/release.ts';
+import type { ServiceJson } from '../../shared/docker/api/swarm.ts';
+import { humanDuration } from '../../shared/docker/duration.ts';
+import { printable } from '../../shared/text/text.ts';
+import type { Engine } from '../engine/io/engine.ts';
+import { table } from '../terminal/table.ts';
+import { differenceText } from './stack-change-text.ts';
+import { STEP_LABELS } from './step-labels.ts';
+
+const MAX_LISTED_SERVICES = 3;
+
+/** Returns the error for a feature that needs releases, on a cluster that has none. */
+export function withoutReleases(feature: string): Error {
+  return new Error(
+    `cannot use ${feature}: stack releases require Shoal 0.3.0 on all managers. Upgrade them first`,
+  );
+}
+
+export async function requireReleases(engine: Engine, feature: string): Promise<void> {
+  if (!(await clusterFeatures(engine)).has('stack-releases')) throw withoutReleases(feature);
+}
+
+/** Returns the retained releases of a stack, newest first. */
+export function releasesOf(engine: Engine, stack: string): Promise<ReleaseJson[]> {
+  return engine.get(`${stackPath(stack)}/releases`);
+}
+
+/** Formats the output of `stack history`. `releases` is newest first, and the table is oldest first. */
+export function historyText(releases: readonly ReleaseJson[], nowMs: number): string {
+  const rows = releases
+    .toReversed()
+    .map((release) => [
+      String(release.Number),
+      `${humanDuration(nowMs - Date.parse(release.CreatedAt))} ago`,
+      printable(release.User),
+      `${release.State}${release.Modified.length > 0 ? ', modified' : ''}`,
+      changesText(release),
+      printable(release.Note),
+    ]);
+  const [newest] = releases;
+  const problem = releases
+    .slice(0, newest?.Kind === 'undo' ? 2 : 1)
+    .filter(({ Message }) => Message);
+  const remarks = [
+    ...problem.map(
+      ({ Number: number, State, Message }) =>
+        `Release ${number} ${State === 'paused' ? 'is paused' : 'failed'}: ${Message}`,
+    ),
+    ...(newest?.Waiting ?? []).map(
+      ({ Name, Text, Notice }) => `Waiting for ${Name}: ${Text}${Notice && `: ${Notice}`}`,
+    ),
+    ...(newest?.Modified.length
+      ? [`Changed after release ${newest.Number}: ${newest.Modified.join(', ')}`]
+      : []),
+    ...(newest?.ExpiresAt ? [`The stack expires ${expiryText(newest.ExpiresAt, nowMs)}.`] : []),
+  ].flatMap((remark) => remark.split('\n').map(printable));
+  const text = table(['RELEASE', 'CREATED', 'USER', 'STATE', 'CHANGES', 'NOTE'], rows);
+  return remarks.length === 0 ? text : `${text}\n${remarks.join('\n')}\n`;
+}
+
+export function expiryText(expiresAt: string, nowMs: number): string {
+  const atMs = Date.parse(expiresAt);
+  const time = new Date(atMs).toISOString().replace(/\.\d+Z$/, 'Z');
+  return `in ${humanDuration(atMs - nowMs).toLowerCase()}, at ${time}`;
+}
+
+function changesText({ Stack, Kind, RollbackTo, Services }: ReleaseJson): string {
+  if (Kind === 'baseline') return 'existing services';
+  const target = RollbackTo ? ` to ${RollbackTo}` : '';
+  if (Kind !== 'deploy') return `${Kind === 'undo' ? 'automatic ' : ''}rollback${target}`;
+  const names = Services.filter(({ Action }) => Action !== 'keep').map(({ Name }) =>
+    Name.startsWith(`${Stack}_`) ? Name.slice(Stack.length + 1) : Name,
+  );
+  if (names.length > MAX_LISTED_SERVICES) return `${names.length} services`;
+  return names.join(', ') || 'none';
+}
+
+/** Returns the output of `stack diff --release`, which shows what a rollback to that release would change. */
+export async function rollbackDifference(engine: Engine, stack: string, to: number) {
+  const body = { To: to, DryRun: true };
+  const { Release } = await engine.post<CreatedReleaseJson>(`${stackPath(stack)}/rollback`, body);
+  if (Release === undefined) throw new Error(`release ${to} of stack ${stack} not found`);
+  const live = (await engine.get<ServiceJson[]>(`/services?${ofStack(stack)}`)).map(
+    ({ Spec }) => Spec,
+  );
+  const networks = await engine.get<NetworkJson[]>('/networks');
+  const names = new Map(networks.map(({ Id, Name }) => [Id, Name]));
+  const difference = specDifference(live, specsAfterRollback(live, Release), stack, names);
+  const steps = Release.Services.flatMap(({ Action, Name }) =>
+    Action === 'keep' ? [] : [{ kind: Action, name: Name }],
+  );
+  const lines = steps.map(({ kind, name }) => `${STEP_LABELS[kind][0]} ${name}`);
+  return {
+    json: { steps, difference, notes: Release.Warnings },
+    text: [...differenceText(difference), ...(lines.length > 0 ? lines : ['No changes.']), ''].join(
+      '\n',
+    ),
+  };
+}

@@ -1,0 +1,76 @@
+// Submits the steps of a deployment as a release, and compares releases.
+import type { CreatedReleaseJson, ReleaseJson } from '../docker/api/release.ts';
+import type { ServiceSpecJson } from '../docker/api/service-spec.ts';
+import type { ServiceJson } from '../docker/api/swarm.ts';
+import type { ClusterApi } from './apply.ts';
+import type { Step } from './plan.ts';
+import type { Need } from './stack.ts';
+
+export type ReleaseRequest = Readonly<{
+  /** Only the steps that change services are submitted. The caller applies the others first. */
+  steps: readonly Step[];
+  /** The services that must be ready, in addition to the changed ones. */
+  services: readonly string[];
+  needs: readonly Need[];
+  note?: string | undefined;
+  atomic?: boolean | undefined;
+  timeoutMs?: number | undefined;
+  /** 0 makes the stack permanent. If undefined, the stack keeps its expiry. */
+  expiresInMs?: number | undefined;
+  /** Returns the credentials for an image's registry. */
+  loginFor?: (image: string) => Promise<string | undefined>;
+}>;
+
+export const stackPath = (stack: string): string => `/stacks/${encodeURIComponent(stack)}`;
+
+export function changesService({ kind }: Step): boolean {
+  return kind === 'create' || kind === 'update' || kind === 'remove';
+}
+
+/** Records a release, which the leader then executes. The cluster must have the feature `stack-releases`. */
+export async function submitRelease(
+  api: ClusterApi,
+  stack: string,
+  { steps, services, needs, loginFor, ...options }: ReleaseRequest,
+): Promise<CreatedReleaseJson> {
+  const Changes = [];
+  for (const step of steps.filter(changesService)) {
+    const Spec = await specAfter(api, step);
+    const RegistryAuth = Spec && (await loginFor?.(Spec.TaskTemplate.ContainerSpec?.Image ?? ''));
+    Changes.push({ Action: step.kind, Name: step.name, Spec, RegistryAuth });
+  }
+  return api.post(`${stackPath(stack)}/releases`, {
+    Changes,
+    Watch: services,
+    Needs: needs.map(({ service, on, until, isOptional }) => ({
+      Service: service,
+      On: on,
+      Until: until,
+      Optional: isOptional,
+    })),
+    Note: options.note,
+    Atomic: options.atomic,
+    TimeoutMs: options.timeoutMs,
+    ExpiresInMs: options.expiresInMs,
+  });
+}
+
+async function specAfter(api: ClusterApi, step: Step): Promise<ServiceSpecJson | undefined> {
+  if (step.kind === 'create') return step.spec;
+  if (step.kind !== 'update') return undefined;
+  const { Spec } = await api.getForUpdate<ServiceJson>(
+    `/services/${encodeURIComponent(step.name)}`,
+  );
+  return step.change(Spec);
+}
+
+/** Returns the specs that a stack has after a planned rollback. The services that it does not change keep their specs. */
+export function specsAfterRollback(
+  live: readonly ServiceSpecJson[],
+  { Services }: ReleaseJson,
+): ServiceSpecJson[] {
+  return Services.flatMap(({ Name, Action, Spec }) => {
+    const current = live.find((spec) => spec.Name === Name);
+    return (Action === 'keep' ? current : Spec) ?? [];
+  });
+}

@@ -1,0 +1,10 @@
+// The limits of a release, which the client checks before it changes anything.
+
+const MAX_NOTE = 500;
+export const MAX_EXPIRY_MS = 10 * 365 * 86_400_000;
+
+/** Returns why a text cannot be the note of a release, or undefined if it can. */
+export function noteProblem(note: string): string | undefined {
+  if (note.length <= MAX_NOTE && !/\p{Cc}/u.test(note)) return undefined;
+  return `the note must be one line of at most ${MAX_NOTE} characters`;
+}

@@ -1,0 +1,112 @@
+// Tests the commands for stack releases, with the real control plane.
+import { execFile } from 'node:child_process';
+import { writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import test from 'ava';
+import { updateAction } from '../../manager/store/tables.ts';
+import type { Node } from '../../shared/gen/shoal/v1/objects.ts';
+import { CLI } from '../support/cli.ts';
+import { type Docker, EngineHost } from '../support/engine-host.ts';
+
+let host: EngineHost;
+test.before(async () => {
+  host = await EngineHost.start();
+});
+test.after.always(() => host?.close());
+
+function stack(...args: string[]): Promise<Docker> {
+  const env = {
+    ...process.env,
+    DOCKER_HOST: `unix://${host.socketPath}`,
+    DOCKER_CONFIG: host.folder,
+  };
+  return new Promise((resolve) => {
+    execFile(
+      process.execPath,
+      [CLI, 'stack', ...args],
+      { cwd: host.folder, env },
+      (error, stdout, stderr) => resolve({ code: Number(error?.code ?? 0), stdout, stderr }),
+    );
+  });
+}
+
+/** The fake hosts reject the tasks of an image whose name starts with `missing`. */
+async function deploy(db: string, web: string, ...args: string[]): Promise<Docker> {
+  const deploy = 'deploy: {update_config: {monitor: 1ms}, rollback_config: {monitor: 1ms}}';
+  const file = `services:
+  web: {image: "${web}", depends_on: {db: {condition: service_started}}, ${deploy}}
+  db: {image: "${db}", ${deploy}}`;
+  await writeFile(join(host.folder, 'compose.yaml'), file);
+  return stack('deploy', '--resolve-image', 'never', ...args);
+}
+
+const images = (name: string) =>
+  ['db', 'web'].map(
+    (key) => host.store.byName('service', `${name}_${key}`)?.spec?.task?.container?.image,
+  );
+
+test.serial(
+  'a stack can be deployed atomically, compared with a release and rolled back',
+  async (t) => {
+    await deploy('db:1', 'web:1', '--note', 'first commit', 'shop');
+    const first = images('shop');
+    t.like(await deploy('db:1', 'web:2', 'shop'), {
+      code: 0,
+      stdout: 'Updating service shop_web\n',
+    });
+    const failed = await deploy('db:3', 'missing', '--atomic', 'shop');
+    t.is(failed.code, 1);
+    t.regex(failed.stdout, /shop_web\nRolling back to release 2 as release 4\n(Updating .*\n){2}$/);
+    t.regex(
+      failed.stderr,
+      /shop_web: the update is paused.*\n(.*\n)*.*release 3 failed, and stack shop was rolled back\n$/,
+    );
+    t.deepEqual(images('shop'), ['db:1', 'web:2']);
+
+    await host.docker(['service', 'update', '-d', '--label-add', 'by=hand', 'shop_db']);
+    const { stdout } = await stack('history', 'shop');
+    t.regex(stdout, /\n1 .* root +deployed +db, web +first commit\n/);
+    t.regex(stdout, /\n4 .* deployed, modified +automatic rollback to 2 *\n/);
+    t.regex(stdout, /\nRelease 3 failed: shop_web: .*\nChanged after release 4: shop_db\n$/);
+    const diff = await stack('diff', '--release', '1', 'shop');
+    t.regex(
+      diff.stdout,
+      /- +by: hand\n(.*\n)*- +image: web:2\n\+ +image: web:1@sha256:\w+\n(.*\n)*update service shop_web\n$/,
+    );
+    t.like(await stack('rollback', 'shop'), { code: 0, stderr: '' });
+    t.deepEqual(images('shop'), first);
+    t.like(await stack('diff', '--release', '1', 'shop'), { stdout: 'No changes.\n' });
+  },
+);
+
+test.serial('only a new stack can expire, and removing a stack removes its history', async (t) => {
+  const refused = await deploy('db:1', 'web:9', '--expires', '72h', 'shop');
+  t.like(refused, { code: 1, stdout: '' });
+  t.regex(refused.stderr, /stack shop is permanent/);
+  t.regex(
+    (await deploy('db:1', 'web:1', '--expires', '72h', 'pr')).stdout,
+    /Stack pr expires in 3 days/,
+  );
+  t.regex((await deploy('db:1', 'web:1', 'pr')).stderr, /deploy with --expires never/);
+  t.like(await deploy('db:1', 'web:1', '--expires', 'never', 'pr'), { code: 0, stderr: '' });
+  t.like(await stack('rm', 'shop', 'pr'), { code: 0 });
+  t.is(host.store.count('release'), 0);
+});
+
+test.serial('the client executes a deployment itself while a manager is older', async (t) => {
+  const node = host.store.get('node', host.self.id) as Node;
+  const description = node.description && {
+    ...node.description,
+    features: node.description.features.filter((name) => name !== 'stack-releases'),
+  };
+  await host.writer.write([updateAction('node', { ...node, description })]);
+  const refused = await deploy('db:1', 'web:1', '--atomic', 'old');
+  t.like(refused, { code: 1, stdout: '' });
+  t.regex(refused.stderr, /cannot use --atomic: .* Upgrade them first/);
+  t.like(await deploy('db:1', 'web:1', 'old'), {
+    code: 0,
+    stdout: 'Creating network old_default\nCreating service old_db\nCreating service old_web\n',
+  });
+  t.regex((await deploy('db:1', 'missing', 'old')).stderr, /old_web: the update is paused/);
+  t.is(host.store.count('release'), 0);
+});

@@ -1,0 +1,168 @@
+// Deploys releases with a real PostgreSQL migration under constant load, and kills the client and then the leader's
+// host in the middle of one.
+import { execFile, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { promisify } from 'node:util';
+import test from 'ava';
+import type { ReleaseJson } from '../../shared/docker/api/release.ts';
+import { CLI } from '../support/cli.ts';
+import { askHosts } from './support/ask-hosts.ts';
+import { type Host, IMAGE_TAR, type TaskView, TestCluster, until } from './support/cluster.ts';
+
+const SUPPORT = fileURLToPath(new URL('support/', import.meta.url));
+const ROOTFS = IMAGE_TAR.replace(/[^/]*$/, 'databases.tar');
+const LIMIT_MS = 240_000;
+const cluster = new TestCluster('e2e-rel', {
+  HTTPS_PROXY: 'http://127.0.0.1:9',
+  NO_PROXY: '10.0.0.0/8',
+});
+let directory = '';
+let leader: Host;
+let survivors: readonly Host[];
+let manager: Host;
+
+type Version = Readonly<{ version: number; sql?: string; worker?: string }>;
+
+/** The migration is not idempotent. Each run adds a row. */
+async function composeFile({ version, sql = 'select 1', worker = 'sleep 100000' }: Version) {
+  const rolling = '{order: start-first, monitor: 1s}';
+  const defaults = `image: shoal-databases:1
+    stop_grace_period: 1s
+    deploy:
+      placement: {constraints: ["node.hostname!=${leader.name}"]}
+      update_config: ${rolling}
+      rollback_config: ${rolling}`;
+  const migration = `create table if not exists runs (version int); insert into runs values (${version})`;
+  const file = join(directory, 'compose.yaml');
+  await writeFile(
+    file,
+    `services:
+  db:
+    command: [start-postgres]
+    user: postgres
+    volumes: [pgdata:/pgdata]
+    healthcheck: {test: "psql -h 127.0.0.1 -c 'select 1'", interval: 500ms, retries: 200}
+    ${defaults}
+  web:
+    command: [sh, -c, "mkdir /www; echo ${version} >/www/index.html; exec httpd -f -p 80 -h /www"]
+    ports: ["8080:80"]
+    depends_on: {db: {condition: service_healthy}}
+    pre_start:
+      - command: [psql, -h, db, -U, postgres, -v, ON_ERROR_STOP=1, -c, "${sql}; ${migration}"]
+    ${defaults}
+      replicas: 2
+  worker:
+    command: [sh, -c, "${worker}"]
+    depends_on: {web: {condition: service_healthy}}
+    ${defaults}
+volumes:
+  pgdata:
+`,
+  );
+  return file;
+}
+
+const deploy = async (version: Version, ...flags: string[]) =>
+  cluster.shoal(manager, 'stack', 'deploy', ...flags, '-c', await composeFile(version), 'shop');
+
+async function query(sql: string): Promise<string> {
+  const [db] = await cluster.running(manager, 'shop_db', 1);
+  return (await cluster.execIn(db as TaskView, 'psql -h 127.0.0.1 -At -c', sql)).stdout.trim();
+}
+
+const migrations = () => query("select string_agg(version::text, ' ' order by version) from runs");
+const page = () => cluster.fetchFrom(manager, `http://${manager.address}:8080/`);
+const webTasks = async () =>
+  (await cluster.running(manager, 'shop_web', 2)).map(({ ID }) => ID).sort();
+const specs = () =>
+  cluster.ok(manager, 'service inspect -f', '{{json .Spec}}', 'shop_db', 'shop_web', 'shop_worker');
+
+async function history(): Promise<string[]> {
+  const releases: ReleaseJson[] = JSON.parse(
+    await cluster.shoal(manager, 'stack', 'history', '--format', 'json', 'shop'),
+  );
+  return releases
+    .map(({ Kind, State, FailedService = '' }) => `${Kind} ${State} ${FailedService}`.trim())
+    .reverse();
+}
+
+test.before(async () => {
+  directory = await mkdtemp(join(tmpdir(), 'shoal-releases-'));
+  await Promise.all([
+    cluster.up(3, 3),
+    promisify(execFile)('bash', [`${SUPPORT}database-image.sh`, ROOTFS]),
+  ]);
+  leader = await cluster.leader(cluster.host(1));
+  survivors = cluster.hosts.filter((host) => host !== leader);
+  manager = survivors[0] as Host;
+  await cluster.ok(manager, 'import -c', 'ENV PATH=/bin:/usr/bin', ROOTFS, 'shoal-databases:1');
+  await deploy({ version: 1 });
+  for (const { address } of survivors)
+    await until('the published port', () => cluster.fetchFrom(manager, `http://${address}:8080/`));
+});
+test.after.always(async () => {
+  await cluster.down();
+  await rm(directory, { recursive: true, force: true });
+});
+
+test.serial(
+  'an atomic release rolls back without a lost request, after its client and its leader are killed',
+  async (t) => {
+    const before = await specs();
+    const stopLoad = await askHosts(cluster, manager, survivors, '8080/');
+    // The migration waits for a table, so the release is certain to be unfinished when the leader is killed.
+    const sql =
+      "do 'begin while not exists (select from pg_class where relname = ''go'') loop perform pg_sleep(0.1); end loop; end'";
+    const file = await composeFile({ version: 2, sql, worker: 'exit 1' });
+    const args = [
+      CLI,
+      '-H',
+      `unix://${manager.socket}`,
+      'stack',
+      'deploy',
+      '--atomic',
+      '-c',
+      file,
+      'shop',
+    ];
+    const client = spawn(process.execPath, args, { stdio: 'ignore' });
+    const exited = once(client, 'exit');
+    const isMigrating = "select count(*) from pg_stat_activity where query like 'do %'";
+    await until('the migration to run', async () => (await query(isMigrating)) === '1', LIMIT_MS);
+    const [db] = await cluster.running(manager, 'shop_db', 1);
+    client.kill('SIGKILL');
+    t.deepEqual(await exited, [null, 'SIGKILL']);
+    await cluster.local('kill', '--host', leader.name);
+    await cluster.execIn(db as TaskView, 'psql -h 127.0.0.1 -c', 'create table go ()');
+
+    await until('the new version to serve', async () => (await page()) === '2', LIMIT_MS);
+    await until('the rollback', async () => (await history()).at(-1) === 'undo deployed', LIMIT_MS);
+    const { asked, failed } = await stopLoad();
+    t.log(`${asked} requests`);
+    t.deepEqual(failed, []);
+    t.true(asked > 20);
+    t.deepEqual(await history(), ['deploy deployed', 'deploy failed shop_worker', 'undo deployed']);
+    t.deepEqual([await specs(), await page(), await migrations()], [before, '1', '1 2']);
+  },
+);
+
+test.serial(
+  'a failing migration prints its output and leaves the old version serving',
+  async (t) => {
+    const before = await webTasks();
+    const stopLoad = await askHosts(cluster, manager, survivors, '8080/');
+    await t.throwsAsync(deploy({ version: 3, sql: 'alter table missing add x int' }), {
+      code: 1,
+      message: /pre_start step 1 of 1 failed[\s\S]*relation "missing" does not exist/,
+    });
+    t.deepEqual([await webTasks(), await page()], [before, '1']);
+    await cluster.shoal(manager, 'stack', 'rollback', 'shop');
+    t.deepEqual((await stopLoad()).failed, []);
+    t.deepEqual((await history()).slice(3), ['deploy failed shop_web', 'rollback deployed']);
+    t.deepEqual([await webTasks(), await page(), await migrations()], [before, '1', '1 2']);
+  },
+);
