@@ -15,6 +15,7 @@ import { createAgent, fetchText, type HttpRoute } from '../../../shared/io/http-
 import { rootDigest } from '../../../shared/pki/io/x509.ts';
 import { fromPem, toPem } from '../../../shared/pki/pem.ts';
 import { holderOf } from '../../../shared/pki/roles.ts';
+import { decodeText } from '../../../shared/text/text.ts';
 import { type Connection, NoDaemonError, PROBE_TIMEOUT_MS } from './connection.ts';
 import { pingDaemon } from './ping.ts';
 
@@ -42,7 +43,7 @@ export function tokenOf(env: Readonly<Record<string, string | undefined>>): stri
 
 function readTokenFile(path: string): string {
   try {
-    return readFileSync(path, 'utf8');
+    return decodeText(readFileSync(path)).text;
   } catch (error) {
     // Omit the path, which is the token itself if the user confused the two variables.
     throw new Error(

@@ -132,8 +132,11 @@ test("BuildKit's upgrade needs the hosts permission, and closes when its token i
 
 test('tokenOf() reads the environment or a file, and never quotes a value', (t) => {
   const file = join(host.folder, 'token');
-  writeFileSync(file, `\uFEFF${TOKEN}\r\n`);
-  t.is(tokenOf({ SHOAL_TOKEN_FILE: file, SHOAL_TOKEN: '' }), TOKEN);
+  // Windows PowerShell redirects output as UTF-16.
+  for (const encoding of ['utf8', 'utf16le'] as const) {
+    writeFileSync(file, `\uFEFF${TOKEN}\r\n`, encoding);
+    t.is(tokenOf({ SHOAL_TOKEN_FILE: file, SHOAL_TOKEN: '' }), TOKEN);
+  }
   t.is(tokenOf({ SHOAL_TOKEN: `${TOKEN}\n` }), TOKEN);
   const wrong = [
     [{}, /set SHOAL_TOKEN or/],
