@@ -23,6 +23,8 @@ export type Intent = Readonly<{
   ports: readonly Port[];
   /** The addresses of the managers. Empty for a new cluster. */
   managers: readonly string[];
+  /** The host names of the cluster's nodes. */
+  hostnames: readonly string[];
   /** Reports whether a server that is already in a cluster is in the intended one. */
   isOwn(facts: Facts): boolean;
 }>;
@@ -210,7 +212,7 @@ function firewall(facts: Facts, intent: Intent): Finding[] {
 function network(
   { facts, advertise }: Candidate,
   others: readonly Candidate[],
-  { managers, isManager }: Intent,
+  { managers, isManager, hostnames }: Intent,
 ): Finding[] {
   const choose = 'set the address with --advertise-addr';
   if (advertise === undefined) return problem('network', 'the server has no IPv4 address', choose);
@@ -232,10 +234,10 @@ function network(
   if (twins.some((other) => other.advertise === advertise)) {
     return problem('network', 'the command lists this server twice', 'list it once');
   }
-  if (twins.length === 0) return [];
+  if (twins.length === 0 && !hostnames.includes(facts.hostname)) return [];
   return warning(
     'network',
-    `another server also has the host name ${facts.hostname}`,
+    `another ${twins.length > 0 ? 'server' : 'node'} also has the host name ${facts.hostname}`,
     'run "hostnamectl set-hostname NAME" and restart shoald, so that you can tell the nodes apart',
   );
 }

@@ -46,6 +46,7 @@ export async function addNodes(
     ...options,
     ports: nodePorts(isManager, hasMesh, cluster.DataPathPort || undefined),
     managers,
+    hostnames: nodes.map(({ Description }) => Description.Hostname),
     isOwn: ({ membership }: Facts) => nodes.some(({ ID }) => ID === membership?.NodeID),
   };
   await withCheckedServers(targets, preflight, async (servers) => {

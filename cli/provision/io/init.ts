@@ -40,6 +40,7 @@ export async function initCluster(target: SshTarget, options: InitOptions): Prom
     isManager: true,
     ports: nodePorts(true, options.hasMesh),
     managers: [],
+    hostnames: [],
     // Before the context is saved, the cluster of an interrupted call has only this node.
     isOwn: ({ membership }: Facts) =>
       membership?.ControlAvailable === true && (isListed || membership.Nodes === 1),

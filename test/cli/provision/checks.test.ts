@@ -8,6 +8,7 @@ const JOIN: Intent = {
   isManager: true,
   ports: nodePorts(true, true),
   managers: ['203.0.113.1'],
+  hostnames: ['h1'],
   isOwn: ({ membership }) => membership?.NodeID === 'own',
 };
 const server = (change: Partial<Facts>) => {
@@ -89,6 +90,7 @@ test('checkServer() distinguishes a repeated server from a repeated host name', 
   t.deepEqual(summary(server({}), [server({})], JOIN), ['problem network']);
   const twin = server({ routeSource: '203.0.113.3' });
   t.deepEqual(summary(server({}), [twin], JOIN), ['warning network']);
+  t.deepEqual(summary(server({ hostname: 'h1' }), [], JOIN), ['warning network']);
 });
 
 const firewallRemedy = (change: Partial<Facts>, hasMesh: boolean) =>

@@ -58,6 +58,7 @@ test('output that is cut at any position can be checked, and never passes', (t) 
     isManager: true,
     ports: nodePorts(true, true),
     managers: [],
+    hostnames: [],
     isOwn: () => false,
   };
   for (let at = 0; at < OUTPUT.length; at += 1) {
