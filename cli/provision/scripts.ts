@@ -52,6 +52,10 @@ done
 journalctl -u shoald -n 10 --no-pager -o cat
 exit 1`;
 
+/** Lets remote docker clients reach a server that has no docker client. See `deploy/docker-stub`. */
+export const DOCKER_STUB_SCRIPT = `stub=$(dirname "$(readlink -f "$(command -v shoal)")")/docker-stub
+command -v docker >/dev/null || [ ! -x "$stub" ] || [ ! -w /usr/local/bin ] || ln -sf "$stub" /usr/local/bin/docker`;
+
 /** Runs a build command on an uploaded archive, unless an earlier attempt has finished. The result is in `PATH.out`. */
 export function buildScript(command: string, path: string): string {
   return `[ ! -d ${path}.out ] || exit 0

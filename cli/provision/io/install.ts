@@ -1,4 +1,10 @@
-import { installScript, jobScript, START_SCRIPT, WORK_DIRECTORY } from '../scripts.ts';
+import {
+  DOCKER_STUB_SCRIPT,
+  installScript,
+  jobScript,
+  START_SCRIPT,
+  WORK_DIRECTORY,
+} from '../scripts.ts';
 import type { PackageOf, PackageSource } from './packages.ts';
 import { type Server, step, upload } from './server.ts';
 
@@ -24,6 +30,7 @@ export async function install(server: Server, packageOf: PackageOf): Promise<voi
       await shell.run(`rm -rf ${WORK_DIRECTORY}`);
     });
   }
+  await shell.run(DOCKER_STUB_SCRIPT);
   if (facts.membership === undefined)
     await step(server, 'starting shoald', () => shell.run(START_SCRIPT));
 }

@@ -13,6 +13,7 @@ import { ConnectionLostError } from '../../../cli/engine/io/connection.ts';
 import { Connector, type Failover } from '../../../cli/engine/io/connector.ts';
 import { writeContext } from '../../../cli/engine/io/contexts.ts';
 import { Engine } from '../../../cli/engine/io/engine.ts';
+import { DOCKER_STUB_SCRIPT } from '../../../cli/provision/scripts.ts';
 import { backupName } from '../../../shared/backups/names.ts';
 import { CLI } from '../../support/cli.ts';
 import { TEST_CACHE } from '../../support/docker-clients.ts';
@@ -261,4 +262,22 @@ test.serial('the docker CLI reaches the cluster through a context of shoal', asy
   t.regex((await start('docker', ['service', 'ls']).done).stdout, /web/);
   const migrate = await shoal('migrate', '--from', 'unix:///missing.sock').done;
   t.regex(migrate.stderr, /cannot use the remote address ssh:.*run it on the host/);
+});
+
+test.serial('the docker CLI reaches a server that has no docker client', async (t) => {
+  const server = await fixture.serveSocket(host.socketPath);
+  const setUp = `PATH=/usr/local/bin:/usr/bin; ${DOCKER_STUB_SCRIPT}`;
+  await server.shell(`rm -f /usr/bin/docker /usr/local/bin/docker; ${setUp}; ${setUp}`);
+  const docker = (user: string, socket: string, ...args: string[]) =>
+    start('docker', ['-H', `ssh://${user}@127.0.0.1:${server.port}${socket}`, ...args]);
+  t.regex((await docker('admin', host.socketPath, 'service', 'ls').done).stdout, /web/);
+  const secret = docker('member', '', 'secret', 'create', 'key', '-');
+  secret.child.stdin.end('value');
+  t.like(await secret.done, { code: 0, stderr: '' });
+
+  await t.throwsAsync(server.shell(`${setUp}; docker ps`), {
+    message: /docker client is not installed/,
+  });
+  await server.shell('echo "echo real client" | install /dev/stdin /usr/bin/docker');
+  t.is(await server.shell(`${setUp}; docker ps`), 'real client\n');
 });
