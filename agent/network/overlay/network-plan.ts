@@ -4,7 +4,13 @@ import { admittingMarks, type LocalPolicy, localPolicies } from '../kernel/polic
 import { assignSlots, type Backend, hashRangeFor, maxHashRange } from '../kernel/slots.ts';
 import { SLOT_MAPS, type SlotKind, slotChain } from '../kernel/tables.ts';
 import { TASK_COUNTERS, WAKEUP_SET } from '../kernel/traffic-rules.ts';
-import { disjoint, type HostPort, type LocalLink, subnetsOf } from '../model/facts.ts';
+import {
+  disjoint,
+  type HostPort,
+  isEncryptedNetwork,
+  type LocalLink,
+  subnetsOf,
+} from '../model/facts.ts';
 import { addressIn, type Family, familiesOf, nextHop } from '../model/family.ts';
 import { packetDestination } from '../model/mesh.ts';
 import {
@@ -209,7 +215,10 @@ export class NetworkPlan implements Plan<NetworkInputs> {
     if (!(isIngress || this.#slice.hasNode(nodeId))) return;
     const mac = vtepMac(address);
     // The mesh changes only this entry. Marks and MAC addresses stay, so connections survive a switch.
-    const destination = packetDestination(this.#settings.meshPhase, host);
+    // An encrypted network always sends to the underlay address, and its own tunnel takes the detour through the mesh.
+    const destination = isEncryptedNetwork(this.#slice.network)
+      ? address
+      : packetDestination(this.#settings.meshPhase, host);
     if (destination !== undefined) part.forwarding(mac, destination);
     for (const family of this.#families) {
       const hop = nextHop(family, address);
