@@ -101,6 +101,13 @@ function membership(facts: Facts, intent: Intent): Finding[] {
     );
   }
   if (intent.isOwn(facts)) return [];
+  if (intent.managers.length === 0 && facts.membership.ControlAvailable) {
+    return problem(
+      'cluster',
+      'the server is already a manager of a cluster',
+      'to manage that cluster from this computer, run "shoal context create NAME ssh://USER@HOST". To reuse the server, first remove it with "shoal node remove"',
+    );
+  }
   return problem(
     'cluster',
     `the server belongs to another cluster (node state: ${facts.membership.LocalNodeState})`,

@@ -1,6 +1,6 @@
 import { quote } from '../../shared/maintenance/shell.ts';
 import type { Address } from '../../shared/net/address.ts';
-import { CURL } from './scripts.ts';
+import { CURL, MEMBERSHIP_LOCK } from './scripts.ts';
 
 export type Listener = Readonly<{ port: number; protocol: string; program: string }>;
 
@@ -63,6 +63,7 @@ export function factsScript(managers: readonly Address[]): string {
 exec 2>/dev/null
 fact() { printf '\n@@ %s\n' "$1"; }
 fact time; date +%s%3N
+[ ! -r ${MEMBERSHIP_LOCK} ] || flock -w 600 ${MEMBERSHIP_LOCK} true
 fact hostname; uname -n
 fact os; cat /etc/os-release
 fact architecture; dpkg --print-architecture || uname -m

@@ -3,6 +3,11 @@
 import { APT, quote } from '../../shared/maintenance/shell.ts';
 
 export const SOCKET = '/run/shoal/shoal.sock';
+/**
+ * Is locked while the server creates or joins a cluster. That request outlives an interrupted command, and until it has
+ * finished, shoald listens on the cluster's ports but reports that it is in no cluster.
+ */
+export const MEMBERSHIP_LOCK = '/run/shoal/setup.lock';
 /** Holds the uploaded files until the installation has succeeded. */
 export const WORK_DIRECTORY = '/var/cache/shoal-setup';
 

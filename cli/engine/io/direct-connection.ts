@@ -64,7 +64,7 @@ export class DirectConnection implements Connection {
     // The request's body can fail with the same codes, for example if a file is missing.
     if (syscall === 'open') return error;
     if (code === 'ENOENT' || code === 'ECONNREFUSED') {
-      const hint = 'To use another daemon, set --host or DOCKER_HOST';
+      const hint = 'To use another daemon, set --host or DOCKER_HOST, or run "shoal context use"';
       return this.#unreachable(`is shoald running? ${hint}`, error);
     }
     if ('path' in this.#target) return error;

@@ -10,12 +10,13 @@ import { type SshTarget, sshAddress, sshArguments } from '../../engine/io/ssh.ts
 import { printNote } from '../../output/io/output.ts';
 import { advertiseAddress, type Dialed } from '../address.ts';
 import { type Facts, factsScript, parseFacts } from '../facts.ts';
-import { CURL, uploadScript, WORK_DIRECTORY } from '../scripts.ts';
+import { CURL, MEMBERSHIP_LOCK, uploadScript, WORK_DIRECTORY } from '../scripts.ts';
 import { sha256 } from './package-files.ts';
 import { Shell } from './shell.ts';
 
 const PROGRESS_INTERVAL_MS = 5_000;
 const API_TIMEOUT_SECONDS = 600;
+const MEMBERSHIP_PATHS = ['/swarm/init', '/swarm/join'];
 
 /** A server with an open SSH connection. */
 export type Server = Readonly<{
@@ -64,8 +65,9 @@ async function dialed(target: SshTarget): Promise<Dialed> {
 /** Calls the server's Engine API as root. The body is sent on standard input, so it can contain a token. */
 export async function callApi<T>({ shell }: Server, path: string, body?: unknown): Promise<T> {
   const data = body === undefined ? '' : `-H 'Content-Type: application/json' --data-binary @-`;
+  const lock = MEMBERSHIP_PATHS.includes(path) ? `umask 077; flock ${MEMBERSHIP_LOCK} ` : '';
   const output = await shell.run(
-    `${CURL} -m ${API_TIMEOUT_SECONDS} -w '\\n%{http_code}' ${data} ${quote(`http://shoal/v1.44${path}`)}`,
+    `${lock}${CURL} -m ${API_TIMEOUT_SECONDS} -w '\\n%{http_code}' ${data} ${quote(`http://shoal/v1.44${path}`)}`,
     body === undefined ? {} : { input: Buffer.from(JSON.stringify(body)) },
   );
   const status = Number(output.slice(-3));

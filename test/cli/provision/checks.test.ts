@@ -93,6 +93,18 @@ test('checkServer() distinguishes a repeated server from a repeated host name', 
   t.deepEqual(summary(server({ hostname: 'h1' }), [], JOIN), ['warning network']);
 });
 
+test('checkServer() suggests a context if "cluster init" finds an existing manager', (t) => {
+  const membership = {
+    NodeID: 'a',
+    NodeAddr: '',
+    LocalNodeState: 'active',
+    ControlAvailable: true,
+  };
+  const manager = server({ ...daemon('active'), membership });
+  t.regex(checkServer(manager, [], { ...JOIN, managers: [] })[0]?.remedy ?? '', /context create/);
+  t.regex(checkServer(manager, [], JOIN)[0]?.text ?? '', /another cluster/);
+});
+
 const firewallRemedy = (change: Partial<Facts>, hasMesh: boolean) =>
   checkServer(server(change), [], { ...JOIN, ports: nodePorts(true, hasMesh) })[0]?.remedy ?? '';
 
