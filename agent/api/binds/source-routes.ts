@@ -52,8 +52,10 @@ async function clusterSources(deps: BindSourceDeps, call: Call): Promise<Reply> 
   const Features = FEATURES.filter((feature) => blockingNode(nodes, feature) === undefined);
   if (!usesHosts(call.caller)) return json({ Features } satisfies BindSourcesJson);
   const limiter = new Limiter(CONCURRENT_NODES);
+  // A failed join leaves a node that has never connected. It has no data of the cluster, and would block deployments.
+  const joined = nodes.filter(({ description }) => description !== undefined);
   const Nodes = await Promise.all(
-    nodes.map((node) => limiter.run(() => nodeSources(deps, call, node, sources), call.signal)),
+    joined.map((node) => limiter.run(() => nodeSources(deps, call, node, sources), call.signal)),
   );
   return json({ Features, Nodes } satisfies BindSourcesJson);
 }
@@ -68,7 +70,7 @@ async function nodeSources(
   const base = { ID: node.id, Hostname: location.nodeName, Sources: {} };
   if (sources.length === 0) return base;
   if (node.id === deps.nodeId()) return { ...base, Sources: await deps.probe.states(sources) };
-  if (node.description !== undefined && !supports(node.description.features, 'stack-binds'))
+  if (!supports(node.description?.features, 'stack-binds'))
     return { ...base, Problem: 'it runs an older version of Shoal', Outdated: true };
   if (node.status?.state === NodeState.DOWN) return { ...base, Problem: 'it is down' };
   try {

@@ -41,6 +41,7 @@ test('only a caller with the hosts permission gets results, and none for a silen
     Node.fromPartial({ id: 'down', description, status: { state: NodeState.DOWN } }),
     Node.fromPartial({ id: 'cut', description }),
     Node.fromPartial({ id: 'old', description: {} }),
+    Node.fromPartial({ id: 'never-connected', status: { state: NodeState.DOWN } }),
   ];
   const [[, handler] = []] = bindSourceRoutes({
     access: { control: () => ({ list: async () => ({ objects }) }) as unknown as ControlClient },
