@@ -200,6 +200,8 @@ class Observer {
       this.#expect(world.plan?.state === 'cancelled' || isOver, `${host.id} was left out`);
       host.repair();
     }
+    // A host that is still restarting would now miss its deadline.
+    if (world.hosts.some(({ follower }) => follower === undefined)) await world.run(6_000);
     this.check();
     const { counts } = this.#workload;
     await world.until('the services', () =>
