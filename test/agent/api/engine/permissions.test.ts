@@ -7,6 +7,7 @@ import { engineDispatch, type RawRequest } from '../../../../agent/api/engine/di
 import { checkRoute, UNRESTRICTED_ROUTES } from '../../../../agent/api/engine/permissions.ts';
 import { engineRoutes } from '../../../../agent/api/engine/routes/all.ts';
 import { empty } from '../../../../agent/api/http/http.ts';
+import { maintenanceRoutes } from '../../../../agent/api/maintenance/routes.ts';
 import { recommendationRoutes } from '../../../../agent/api/recommend/routes.ts';
 import { type Caller, SOCKET_CALLER } from '../../../../shared/access/caller.ts';
 import { isShoalError } from '../../../../shared/errors.ts';
@@ -17,6 +18,7 @@ const ROUTES = [
   ...bindSourceRoutes({} as never),
   ...accessLogRoutes({} as never),
   ...blobRoutes({} as never),
+  ...maintenanceRoutes({} as never),
 ].map(([pattern]) => pattern);
 const caller = (rest: Partial<Caller>): Caller => ({
   ...SOCKET_CALLER,
