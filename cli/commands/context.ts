@@ -10,11 +10,13 @@ const ls = command({
   name: 'ls',
   about: 'List the contexts. The one that commands use is marked with *',
   examples: ['shoal context ls'],
-  async run({ engine, flags }) {
+  async run({ flags }) {
     const { listContexts } = await store();
+    const { selectedContext } = await import('../engine/io/destination.ts');
+    const current = selectedContext(flags);
     const contexts = listContexts().map(({ name, managers }) => ({
       Name: name,
-      Current: name === engine.context,
+      Current: name === current,
       Addresses: managers,
     }));
     const rows = contexts.map(({ Name, Current, Addresses }) => [
@@ -56,15 +58,12 @@ const update = command({
 
 const use = command({
   name: 'use',
-  about: 'Set the current context of shoal and docker. "default" selects the local daemon',
+  about: 'Set the current context of shoal, but not of docker. "default" selects the local daemon',
   takes: 'NAME',
   examples: ['shoal context use prod', 'shoal context use default'],
   async run({ rest }) {
     const name = oneArgument(rest, 'a context');
-    const { readContext, useContext, writeContext } = await store();
-    const stored = readContext(name);
-    // Mark a context of the docker CLI as Shoal's, so that it also applies on a host.
-    if (stored?.isShoal === false) await writeContext(name, stored.managers);
+    const { useContext } = await store();
     await useContext(name);
     printLine(name);
     for (const variable of ['DOCKER_HOST', 'DOCKER_CONTEXT'])

@@ -55,6 +55,7 @@ test('the tutorial leads from three empty hosts to an autoscaled stack that surv
     for (const name of hostNames) await runOn(cluster.host(Number(name.slice(1))), command);
     if (hostNames.length > 0) continue;
     t.log(`$ ${script}\n${await (holds ? observe(command, holds) : laptop.ok(command))}`);
+    t.is(await laptop.ok('docker context show'), 'default', `${script} does not redirect docker`);
     if (holds) t.true(holds(shown ?? ''), `the page shows the expected output of ${script}`);
   }
   t.deepEqual(expected, [], 'the page has every observation');

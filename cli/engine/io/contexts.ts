@@ -1,5 +1,6 @@
 // Reads and writes the docker CLI's contexts. A context has one host, so Shoal keeps its list of managers in the context's
-// metadata, which the docker CLI preserves and otherwise ignores.
+// metadata, which the docker CLI preserves and otherwise ignores. Each client has its own current context, so
+// that selecting a cluster for `shoal` does not redirect `docker compose down` to it.
 import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readdirSync, readFileSync, realpathSync, rmSync } from 'node:fs';
 import { homedir } from 'node:os';
@@ -9,6 +10,8 @@ import { replaceFile } from '../../../shared/io/replace-file.ts';
 
 /** The name that selects no stored context. */
 export const DEFAULT_CONTEXT = 'default';
+const DOCKER_CONFIG = 'config.json';
+const SHOAL_CONFIG = 'shoal.json';
 const MANAGERS_KEY = 'ShoalManagers';
 const NAME = /^[a-zA-Z0-9][a-zA-Z0-9_.+-]+$/;
 
@@ -28,10 +31,14 @@ export function dockerDirectory(): string {
   return process.env.DOCKER_CONFIG || join(homedir(), '.docker');
 }
 
-/** Returns the name that `docker context use` or `shoal context use` stored. */
-export function currentContext(directory = dockerDirectory()): string {
-  const name = readObject(join(directory, 'config.json'))?.currentContext;
-  return typeof name === 'string' && name !== '' ? name : DEFAULT_CONTEXT;
+/** Returns the name that `docker context use` stored. */
+export function dockerContext(directory = dockerDirectory()): string {
+  return readCurrent(join(directory, DOCKER_CONFIG)) ?? DEFAULT_CONTEXT;
+}
+
+/** Returns the name that `useContext` stored, or undefined if Shoal has no current context of its own. */
+export function shoalContext(directory = dockerDirectory()): string | undefined {
+  return readCurrent(join(directory, SHOAL_CONFIG));
 }
 
 /** Returns a stored context, or undefined if it does not exist. */
@@ -63,23 +70,6 @@ export function validateContextName(name: string): void {
   );
 }
 
-/**
- * Creates a context, or appends the managers that an existing context lacks, and makes it the current context. The
- * caller must ensure that an existing context belongs to the same cluster.
- */
-export async function saveContext(
-  name: string,
-  managers: readonly string[],
-  directory = dockerDirectory(),
-): Promise<void> {
-  await writeContext(
-    name,
-    [...(readContext(name, directory)?.managers ?? []), ...managers],
-    directory,
-  );
-  await useContext(name, directory);
-}
-
 /** Creates a context or replaces its managers. Its other settings and the current context stay unchanged. */
 export async function writeContext(
   name: string,
@@ -98,23 +88,29 @@ export async function writeContext(
   await writeFile(path, JSON.stringify(meta));
 }
 
-/** Makes a context the current one, for both `shoal` and `docker`. */
+/** Sets the current context of `shoal`. The current context of `docker` stays unchanged. */
 export async function useContext(name: string, directory = dockerDirectory()): Promise<void> {
   if (name !== DEFAULT_CONTEXT) requireContext(name, directory);
-  const path = join(directory, 'config.json');
-  const config = {
-    ...readObject(path),
-    currentContext: name === DEFAULT_CONTEXT ? undefined : name,
-  };
-  await writeFile(path, `${JSON.stringify(config, undefined, '\t')}\n`);
+  await writeCurrent(join(directory, SHOAL_CONFIG), name);
 }
 
-/** Removes a context and its TLS files. If it is the current context, the default context becomes current. */
+/** Removes a context and its TLS files, and unsets the current context of each client that uses it. */
 export async function removeContext(name: string, directory = dockerDirectory()): Promise<void> {
   requireContext(name, directory);
-  if (currentContext(directory) === name) await useContext(DEFAULT_CONTEXT, directory);
+  for (const path of [DOCKER_CONFIG, SHOAL_CONFIG].map((file) => join(directory, file)))
+    if (readCurrent(path) === name) await writeCurrent(path, undefined);
   for (const kind of ['meta', 'tls'])
     rmSync(join(directory, 'contexts', kind, idOf(name)), { recursive: true, force: true });
+}
+
+function readCurrent(path: string): string | undefined {
+  const name = readObject(path)?.currentContext;
+  return typeof name === 'string' && name !== '' ? name : undefined;
+}
+
+function writeCurrent(path: string, currentContext: string | undefined): Promise<void> {
+  const config = { ...readObject(path), currentContext };
+  return writeFile(path, `${JSON.stringify(config, undefined, '\t')}\n`);
 }
 
 function contextAt(directory: string, id: string): Context | undefined {

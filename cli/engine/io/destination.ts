@@ -5,7 +5,8 @@ import { DEFAULT_SOCKET } from './connection.ts';
 import type { Destination } from './connector.ts';
 import {
   type Context,
-  currentContext,
+  dockerContext,
+  shoalContext,
   DEFAULT_CONTEXT,
   dockerDirectory,
   readContext,
@@ -33,17 +34,23 @@ export type Client = Readonly<{
 
 /** Returns the addresses and the TLS settings that the flags, the environment and the current context select. */
 export function destinationOf(flags: ConnectionFlags, client = thisClient()): Destination {
+  const name = selectedContext(flags, client);
+  if (name === DEFAULT_CONTEXT) {
+    const host = flags.host ?? (client.env.DOCKER_HOST || `unix://${DEFAULT_SOCKET}`);
+    return { addresses: [host], tls: () => flagTls(flags, client) };
+  }
+  const context = requireContext(name, client.directory);
+  return { addresses: context.managers, context: name, tls: () => contextTls(context) };
+}
+
+/** Returns the name of the context that a command uses. That context might not exist. */
+export function selectedContext(flags: ConnectionFlags, client = thisClient()): string {
   const { env, directory } = client;
   if (flags.host !== undefined && flags.context !== undefined)
     throw new Error('conflicting options: either specify --host or --context, not both');
-  const host = flags.host ?? (env.DOCKER_HOST || undefined);
-  const name =
-    flags.context ??
-    (host === undefined ? env.DOCKER_CONTEXT || storedName(client) : DEFAULT_CONTEXT);
-  if (name === DEFAULT_CONTEXT)
-    return { addresses: [host ?? `unix://${DEFAULT_SOCKET}`], tls: () => flagTls(flags, client) };
-  const context = requireContext(name, directory);
-  return { addresses: context.managers, context: name, tls: () => contextTls(context) };
+  if (flags.context !== undefined) return flags.context;
+  if (flags.host !== undefined || env.DOCKER_HOST) return DEFAULT_CONTEXT;
+  return env.DOCKER_CONTEXT || (shoalContext(directory) ?? inheritedContext(client));
 }
 
 function thisClient(): Client {
@@ -53,13 +60,13 @@ function thisClient(): Client {
 }
 
 /**
- * Returns the current context. On a host, only a context that Shoal wrote replaces the local daemon, so that scripts are
- * not affected by a context that is meant for Docker, such as `rootless`.
+ * Returns the current context of `docker`. On a host, only a context that Shoal wrote replaces the local daemon, so that
+ * scripts are not affected by a context that is meant for Docker, such as `rootless`.
  */
-function storedName({ directory, isHost }: Client): string {
-  if (!isHost) return currentContext(directory);
+function inheritedContext({ directory, isHost }: Client): string {
+  if (!isHost) return dockerContext(directory);
   try {
-    const context = readContext(currentContext(directory), directory);
+    const context = readContext(dockerContext(directory), directory);
     return context?.isShoal ? context.name : DEFAULT_CONTEXT;
   } catch {
     // Like the docker CLI, use the local daemon if the configuration is unreadable.

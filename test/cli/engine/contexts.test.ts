@@ -4,11 +4,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import {
-  currentContext,
+  dockerContext,
+  shoalContext,
   listContexts,
   readContext,
   removeContext,
-  saveContext,
+  useContext,
   writeContext,
 } from '../../../cli/engine/io/contexts.ts';
 
@@ -23,9 +24,8 @@ function setUp(t: ExecutionContext) {
 
 test('the docker CLI reads a saved context and preserves its managers', async (t) => {
   const { directory, docker } = setUp(t);
-  await saveContext('prod', ['ssh://h1'], directory);
-  await saveContext('prod', ['ssh://h2', 'ssh://h1'], directory);
-  t.is(docker('context inspect --format {{.Name}},{{.Endpoints.docker.Host}}'), 'prod,ssh://h1');
+  await writeContext('prod', ['ssh://h1', 'ssh://h2', 'ssh://h1'], directory);
+  t.is(docker('--context prod context inspect --format {{.Endpoints.docker.Host}}'), 'ssh://h1');
   docker('context update prod --docker host=ssh://h2');
   t.deepEqual(readContext('prod', directory)?.managers, ['ssh://h2', 'ssh://h1']);
   docker('context update prod --docker host=ssh://elsewhere');
@@ -36,7 +36,7 @@ test('contexts of the docker CLI can be listed, changed and removed', async (t) 
   const { directory, docker } = setUp(t);
   docker('context create prod --description mine --docker host=ssh://h1');
   docker('context use prod');
-  t.is(currentContext(directory), 'prod');
+  t.is(dockerContext(directory), 'prod');
   t.like(listContexts(directory), [{ name: 'prod', managers: ['ssh://h1'], isShoal: false }]);
   await writeContext('prod', ['ssh://h2'], directory);
   t.is(JSON.parse(docker('context inspect'))[0].Metadata.Description, 'mine');
@@ -45,23 +45,38 @@ test('contexts of the docker CLI can be listed, changed and removed', async (t) 
   t.deepEqual(listContexts(directory), []);
 });
 
-test('saveContext() preserves the other settings and a linked config.json', async (t) => {
-  const { directory, config } = setUp(t);
-  writeFileSync(`${config}.real`, '{"auths":{"registry.example":{"auth":"YTpi"}}}');
-  symlinkSync(`${config}.real`, config);
-  await saveContext('prod', ['ssh://h1'], directory);
-  t.true(lstatSync(config).isSymbolicLink());
-  t.deepEqual(JSON.parse(readFileSync(config, 'utf8')), {
-    auths: { 'registry.example': { auth: 'YTpi' } },
-    currentContext: 'prod',
-  });
+test('useContext() leaves the current context of the docker CLI unchanged', async (t) => {
+  const { directory, docker } = setUp(t);
+  await writeContext('prod', ['ssh://h1'], directory);
+  await useContext('prod', directory);
+  t.deepEqual([shoalContext(directory), docker('context show')], ['prod', 'default']);
+  docker('context create desktop --docker host=unix:///desktop.sock');
+  docker('context use desktop');
+  await useContext('default', directory);
+  t.deepEqual([shoalContext(directory), docker('context show')], ['default', 'desktop']);
+  await useContext('prod', directory);
+  await t.throwsAsync(useContext('other', directory), { message: /does not exist/ });
+  await removeContext('prod', directory);
+  t.deepEqual([shoalContext(directory), docker('context show')], [undefined, 'desktop']);
 });
 
-test('saveContext() rejects invalid names and does not replace a damaged config.json', async (t) => {
+test('removeContext() preserves the other settings and a linked config.json', async (t) => {
+  const { directory, config } = setUp(t);
+  const auths = { 'registry.example': { auth: 'YTpi' } };
+  writeFileSync(`${config}.real`, JSON.stringify({ auths, currentContext: 'prod' }));
+  symlinkSync(`${config}.real`, config);
+  await writeContext('prod', ['ssh://h1'], directory);
+  await removeContext('prod', directory);
+  t.true(lstatSync(config).isSymbolicLink());
+  t.deepEqual(JSON.parse(readFileSync(config, 'utf8')), { auths });
+});
+
+test('invalid names are rejected, and a damaged config.json is not replaced', async (t) => {
   const { directory, config } = setUp(t);
   for (const name of ['default', 'a', '../x', '-x'])
-    await t.throwsAsync(saveContext(name, ['ssh://h1'], directory), { message: /context name/ });
+    await t.throwsAsync(writeContext(name, ['ssh://h1'], directory), { message: /context name/ });
   writeFileSync(config, '{"auths":');
-  await t.throwsAsync(saveContext('prod', ['ssh://h1'], directory), { message: /not valid JSON$/ });
+  await writeContext('prod', ['ssh://h1'], directory);
+  await t.throwsAsync(removeContext('prod', directory), { message: /not valid JSON$/ });
   t.is(readFileSync(config, 'utf8'), '{"auths":');
 });

@@ -10,7 +10,7 @@ import { text } from 'node:stream/consumers';
 import test, { type ExecutionContext } from 'ava';
 import { isRemoteAddress, parseAddress } from '../../../cli/engine/io/address.ts';
 import { Connector } from '../../../cli/engine/io/connector.ts';
-import { saveContext, writeContext } from '../../../cli/engine/io/contexts.ts';
+import { useContext, writeContext } from '../../../cli/engine/io/contexts.ts';
 import { type ConnectionFlags, destinationOf } from '../../../cli/engine/io/destination.ts';
 import { Engine } from '../../../cli/engine/io/engine.ts';
 import { certificatesOf } from '../../support/certificates.ts';
@@ -56,7 +56,8 @@ test('parseAddress() accepts the addresses of the docker CLI', (t) => {
 test('flags, variables and the current context have the precedence of the docker CLI', async (t) => {
   const { directory, docker, select } = setUp(t);
   for (const name of ['flag', 'variable', 'current'])
-    await saveContext(name, [`unix:///${name}`], directory);
+    await writeContext(name, [`unix:///${name}`], directory);
+  docker(['context', 'use', 'current']);
   const both = { DOCKER_HOST: 'unix:///host', DOCKER_CONTEXT: 'variable' };
   const cases: [ConnectionFlags, object][] = [
     [{}, {}],
@@ -76,13 +77,32 @@ test('flags, variables and the current context have the precedence of the docker
   t.throws(() => select({ context: 'other' }), { message: /"other" does not exist/ });
 });
 
-test('on a host, a current context applies only if Shoal wrote it', async (t) => {
+test("Shoal's current context overrides Docker's, but not the variables", async (t) => {
+  const { directory, docker, select } = setUp(t);
+  for (const name of ['desktop', 'prod'])
+    docker(['context', 'create', name, '--docker', `host=unix:///${name}`]);
+  docker(['context', 'use', 'desktop']);
+  await useContext('prod', directory);
+  for (const isHost of [false, true]) {
+    t.is(select({}, {}, isHost).context, 'prod');
+    t.is(select({}, { DOCKER_CONTEXT: 'desktop' }, isHost).context, 'desktop');
+    t.deepEqual(select({}, { DOCKER_HOST: 'unix:///host' }, isHost).addresses, ['unix:///host']);
+  }
+  // A command that is meant for a removed context must not reach another daemon.
+  docker(['context', 'rm', 'prod']);
+  t.throws(() => select({}), { message: /"prod" does not exist/ });
+  await useContext('default', directory);
+  t.deepEqual(select({}).addresses, LOCAL);
+});
+
+test("on a host, Docker's current context applies only if Shoal wrote it", async (t) => {
   const { directory, docker, select } = setUp(t);
   docker(['context', 'create', 'rootless', '--docker', 'host=unix:///docker.sock']);
   docker(['context', 'use', 'rootless']);
   t.deepEqual(select({}, {}, true).addresses, LOCAL);
   t.deepEqual(select({}, { DOCKER_CONTEXT: 'rootless' }, true).addresses, ['unix:///docker.sock']);
-  await saveContext('prod', ['ssh://h1', 'ssh://h2'], directory);
+  await writeContext('prod', ['ssh://h1', 'ssh://h2'], directory);
+  docker(['context', 'use', 'prod']);
   t.deepEqual(select({}, {}, true).addresses, ['ssh://h1', 'ssh://h2']);
   writeFileSync(join(directory, 'config.json'), '{');
   t.deepEqual(select({}, {}, true).addresses, LOCAL);
