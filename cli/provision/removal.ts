@@ -32,6 +32,22 @@ export function findNode(nodes: readonly NodeJson[], reference: string): NodeJso
   return node;
 }
 
+/** Returns the addresses at which the daemon of a node might respond. `managers` are those of the current context. */
+export function addressesToTry(
+  node: NodeJson,
+  reference: string,
+  managers: readonly string[],
+): string[] {
+  const given = /^ssh:\/\/|@/.test(reference) ? reference.replace(/^(ssh:\/\/)?/, 'ssh://') : '';
+  const ofSsh = [given, node.Spec.Labels?.[SSH_ADDRESS_LABEL] ?? ''];
+  return [
+    ...new Set([
+      ...ofSsh.filter((address) => address.startsWith('ssh://')),
+      ...(node.ManagerStatus ? managers : []),
+    ]),
+  ];
+}
+
 /** Returns why the cluster cannot do without a node. The managers check the quorum again at the demotion. */
 export function quorumProblem(nodes: readonly NodeJson[], node: NodeJson): string | undefined {
   if (node.ManagerStatus === undefined) return undefined;
@@ -48,12 +64,14 @@ export function quorumProblem(nodes: readonly NodeJson[], node: NodeJson): strin
 
 /**
  * Returns a line for each volume whose data the cluster would lose with the node. Before a drain, `locations` has the
- * node's records, and the volumes that the drain moves are left out. After the drain, it must be empty.
+ * node's records, and the volumes that the drain moves are left out. After the drain, it must be empty. `containers`
+ * are the node's containers, which identify its anonymous volumes.
  */
 export function stayingVolumes(
   node: NodeJson,
   { Volumes, Warnings }: Omit<VolumeOverviewJson, 'NodeID'>,
   locations: readonly VolumeLocationJson[],
+  containers: readonly ContainerJson[],
 ): string[] {
   const prefixes = [node.Description.Hostname, node.ID].map((name) => `node ${name}: `);
   const unknown = Warnings.filter((text) => prefixes.some((prefix) => text.startsWith(prefix)));
@@ -62,14 +80,23 @@ export function stayingVolumes(
     if (role === undefined || role === 'attached' || Copy === 'outdated') return [];
     if (role !== 'local') return [`replicated volume ${Name} has one of its copies there`];
     const record = locations.find(({ Volume, NodeID }) => Volume === Name && NodeID === node.ID);
-    // An anonymous volume belongs to one container, and is not kept when its task is replaced.
-    if (record === undefined && ANONYMOUS_VOLUME_LABEL in Labels) return [];
+    if (record === undefined && ANONYMOUS_VOLUME_LABEL in Labels)
+      return [anonymousVolumeLine(Name, containers)];
     if (record === undefined) return [`volume ${Name} does not move with a task`];
     if (record.Services.length === 0) return [`volume ${Name} is not used by any service`];
     if (['follow', 'prefer'].includes(record.Policy)) return [];
     return [`volume ${Name} has the policy "${record.Policy}"`];
   });
   return [...unknown, ...staying];
+}
+
+function anonymousVolumeLine(volume: string, containers: readonly ContainerJson[]): string {
+  const user = containers.find(({ Mounts }) => Mounts?.some(({ Name }) => Name === volume));
+  if (user === undefined) return `anonymous volume ${volume} does not move with a task`;
+  const name = user.Names[0]?.slice(1);
+  return user.Labels?.[TASK_ID_LABEL] === undefined
+    ? `anonymous volume ${volume} belongs to container ${name}`
+    : `anonymous volume ${volume} is deleted with task ${name}`;
 }
 
 /**

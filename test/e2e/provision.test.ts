@@ -3,6 +3,7 @@
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import test from 'ava';
+import { SSH_ADDRESS_LABEL } from '../../shared/labels/names.ts';
 import { type Pebble, startPebble } from '../support/pebble.ts';
 import type { Sshd } from '../support/sshd.ts';
 import { IMAGE, PAGE, spread, TestCluster, until } from './support/cluster.ts';
@@ -13,6 +14,7 @@ const [INIT = '', ADD = '', DEPLOY = ''] =
   /^shoal cluster init .*?(?=\n```)/ms.exec(README)?.[0].split('\n') ?? [];
 const COMPOSE = /^```yaml\n(.*?)^```/ms.exec(README)?.[1] ?? '';
 const WORKERS = 'guest@198.51.100.1:2204 root@198.51.100.2:2205';
+const CLOSED_PORT = 'ssh://root@203.0.113.3:23';
 const FORWARD_SSH = `
 add rule ip site pre ip daddr 198.51.100.1 tcp dport 2204 dnat to 10.0.5.4:22
 add rule ip site pre ip daddr 198.51.100.2 tcp dport 2205 dnat to 10.0.6.5:22
@@ -66,6 +68,7 @@ test.after.always(async () => {
 test.serial('cluster init creates a cluster at the public address with one login', async (t) => {
   t.log(await laptop.ok(init));
   t.is(servers[0]?.logins(), 1);
+  t.is(await laptop.ok('docker context show'), 'default');
   t.regex(await laptop.ok('shoal node ls'), /h1 +203\.0\.113\.1 +Ready +Active +Leader/);
 });
 
@@ -146,7 +149,7 @@ test.serial('node remove moves the data off the manager that the client uses', a
   await cluster.ok(first, 'volume create forgotten');
 
   const { stdout } = await laptop.run('shoal node remove h1');
-  t.regex(stdout, /data would stay on it:\n {2}volume forgotten does not move with a task\nMove/);
+  t.regex(stdout, /would lose data:\n {2}volume forgotten does not move with a task\nMove/);
   t.is(await cluster.ok(first, 'node inspect -f {{.Spec.Availability}} h1'), 'active');
 
   await cluster.ok(first, 'volume rm forgotten');
@@ -159,4 +162,43 @@ test.serial('node remove moves the data off the manager that the client uses', a
   await cluster.running(second, 'db', 1);
   t.is(await laptop.ok('shoal exec db cat /data/row'), 'kept');
   await until('h1 to leave', async () => (await stateOf(1)) === 'inactive');
+});
+
+test.serial('node remove needs --force for anonymous volumes and unchecked containers', async (t) => {
+  const [manager, worker] = [cluster.host(2), cluster.host(4)];
+  const refusal = async () => {
+    const { code, stdout } = await laptop.run('shoal node remove h4');
+    t.is(code, 1);
+    t.is(await cluster.ok(manager, 'node inspect -f {{.Spec.Availability}} h4'), 'active');
+    return stdout;
+  };
+  await cluster.ok(worker, `run --name solo -v /db ${IMAGE} sh -c`, 'echo kept >/db/row');
+  await cluster.create(manager, 'cache', '--constraint node.hostname==h4 --mount target=/cache');
+  await cluster.running(manager, 'cache', 1);
+  const listed = [
+    /anonymous volume \w{64} belongs to container solo/,
+    /anonymous volume \w{64} is deleted with task cache\.1/,
+  ];
+  const stdout = await refusal();
+  for (const line of listed) t.regex(stdout, line);
+
+  await cluster.ok(manager, 'node update --label-rm', SSH_ADDRESS_LABEL, 'h4');
+  t.regex(await refusal(), /containers cannot be checked for data:\n.*no known SSH address/);
+  await cluster.ok(manager, `node update --label-add ${SSH_ADDRESS_LABEL}=${CLOSED_PORT} h4`);
+  t.regex(await refusal(), /containers cannot be checked for data:\n.*refused/s);
+
+  const forced = await laptop.ok('shoal node remove --force --deadline 3s h4');
+  t.log(forced);
+  t.regex(forced, /check the standalone containers on h4.*anonymous volume.*h4 was removed/s);
+  t.regex(forced, /task cache\.1 is pending/);
+  await until('h4 to leave', async () => (await stateOf(4)) === 'inactive');
+  t.is(await cluster.ok(worker, `run --rm --volumes-from solo ${IMAGE} cat /db/row`), 'kept');
+});
+
+test.serial('node remove needs --force for a node that is down', async (t) => {
+  await cluster.local('kill', '--host', 'h5');
+  await until('h5 to be down', async () => / h5 .* Down /.test(await laptop.ok('shoal node ls')));
+  t.regex((await laptop.run('shoal node remove h5')).stdout, /it is down/);
+  t.regex(await laptop.ok('shoal node remove --force h5'), /h5 was removed/);
+  t.is((await cluster.nodes(cluster.host(2))).length, 2);
 });

@@ -52,6 +52,12 @@ export class Connector {
     return isRemoteAddress(parseAddress(this.url));
   }
 
+  /** Returns a connector for one other address, with the same TLS settings. */
+  withAddress(address: string): Connector {
+    const resolve = () => ({ ...this.destination, addresses: [address] });
+    return new Connector(resolve, this.#failover, this.#warn);
+  }
+
   async connection(): Promise<Connection> {
     if (this.#current?.connection.isOpen) return this.#current.connection;
     this.#opening ??= this.#select().finally(() => {

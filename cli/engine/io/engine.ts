@@ -68,6 +68,11 @@ export class Engine {
     return this.#connector.isRemote;
   }
 
+  /** Returns a client for another daemon of the cluster, with the same TLS settings. */
+  withAddress(address: string): Engine {
+    return new Engine(this.#connector.withAddress(address), this.#staleReads, this.#api);
+  }
+
   /** Makes later requests that refer to an image include the credentials for its registry. */
   useLogins(loginOf: (image: string) => Promise<string | undefined>): void {
     this.#loginOf = loginOf;

@@ -6,12 +6,13 @@ import type { VolumeOverviewJson } from '../../../shared/docker/api/volume-overv
 import { messageOf } from '../../../shared/errors.ts';
 import { SSH_ADDRESS_LABEL } from '../../../shared/labels/names.ts';
 import { requireContext, writeContext } from '../../engine/io/contexts.ts';
-import { Engine } from '../../engine/io/engine.ts';
+import type { Engine } from '../../engine/io/engine.ts';
 import { printLine, printNote, warn } from '../../output/io/output.ts';
 import { waitForDrain } from '../../service/io/wait-for-tasks.ts';
 import { waitForVolumes } from '../../volume/io/follow-moves.ts';
 import { readLocations } from '../../volume/io/locations.ts';
 import {
+  addressesToTry,
   type DatedTask,
   findNode,
   quorumProblem,
@@ -52,21 +53,32 @@ export async function removeNode(
       `cannot remove ${name}: it is down, so its data cannot move. Start it, or power it off permanently and use --force`,
     );
   }
-  const { engine, addresses } = await otherManager(connected, nodes, node, context);
+  const listed = context === undefined ? [] : requireContext(context).managers;
+  const { engine, addresses } = await otherManager(connected, nodes, node, listed);
 
   if (isUp) {
     const tasks = await engine.get<TaskJson[]>('/tasks', { node: [ID] });
-    const binds = stayingBinds(tasks, await containersOf(connected, node));
-    // Check before the drain too, because it would restart some tasks without their volumes.
-    if (!force)
-      await checkData(engine, node, await readLocations(engine, { node: ID }), binds, force);
+    const candidates = addressesToTry(node, reference, listed);
+    const containers = await containersOf(connected, node, candidates, force);
+    const staying = async (moving: readonly VolumeLocationJson[]) => {
+      const overview = await engine.get<VolumeOverviewJson>('/cluster/volumes');
+      return [
+        ...stayingVolumes(node, overview, moving, containers),
+        ...stayingBinds(tasks, containers),
+      ];
+    };
+    // Check before the drain too, because it restarts some tasks without their volumes and deletes anonymous ones.
+    const before = await staying(await readLocations(engine, { node: ID }));
+    checkData(name, before, force);
     await drain(engine, node, withinMs, force);
-    await checkData(engine, node, [], binds, force);
+    const after = (await staying([])).filter((line) => !before.includes(line));
+    checkData(name, after, force);
   }
   if (context !== undefined) {
-    const listed = requireContext(context).managers;
-    const others = listed.filter((address) => !addresses.includes(address));
-    if (others.length < listed.length && others.length > 0) await writeContext(context, others);
+    // Another command can have changed the context during the drain.
+    const { managers } = requireContext(context);
+    const others = managers.filter((address) => !addresses.includes(address));
+    if (others.length < managers.length && others.length > 0) await writeContext(context, others);
   }
   const wasManager = node.Spec.Role === 'manager' || node.ManagerStatus !== undefined;
   if (wasManager) await demote(engine, node);
@@ -81,14 +93,14 @@ async function otherManager(
   connected: Engine,
   nodes: readonly NodeJson[],
   node: NodeJson,
-  context: string | undefined,
+  listed: readonly string[],
 ): Promise<{ engine: Engine; addresses: readonly string[] }> {
   const addresses = [node.Spec.Labels?.[SSH_ADDRESS_LABEL] ?? ''];
   const { Swarm } = await connected.get<InfoJson>('/info');
   if (Swarm.NodeID !== node.ID) return { engine: connected, addresses };
-  for (const address of context === undefined ? [] : requireContext(context).managers) {
+  for (const address of listed) {
     if (addresses.includes(address)) continue;
-    const engine = new Engine(address);
+    const engine = connected.withAddress(address);
     const info = await engine.get<InfoJson>('/info').catch((error) => warn(messageOf(error)));
     const id = info?.Swarm.NodeID;
     if (id === node.ID) addresses.push(address);
@@ -100,45 +112,47 @@ async function otherManager(
   );
 }
 
-/** Lists a node's containers. The managers have no record of standalone containers, so this needs the node's own daemon. */
-async function containersOf(connected: Engine, node: NodeJson): Promise<ContainerJson[]> {
-  const isOwn = async (engine: Engine) =>
-    (await engine.get<InfoJson>('/info')).Swarm.NodeID === node.ID;
-  const list = (engine: Engine) => engine.get<ContainerJson[]>('/containers/json?all=1');
-  const address = node.Spec.Labels?.[SSH_ADDRESS_LABEL];
-  try {
-    if (await isOwn(connected)) return await list(connected);
-    if (!address?.startsWith('ssh://')) throw new Error('the node has no SSH address');
-    const engine = new Engine(address);
-    if (!(await isOwn(engine))) throw new Error(`${address} is another host`);
-    return await list(engine);
-  } catch (error) {
-    warn(
-      `cannot check the bind mounts of standalone containers on ${node.Description.Hostname}, so check them before you delete the server: ${messageOf(error)}`,
-    );
-    return [];
+/**
+ * Lists a node's containers. The managers have no record of standalone containers, so this needs the node's own daemon.
+ * Unless `force` is set, it throws if that is neither the connected daemon nor at one of the `candidates`.
+ */
+async function containersOf(
+  connected: Engine,
+  node: NodeJson,
+  candidates: readonly string[],
+  force: boolean,
+): Promise<ContainerJson[]> {
+  const errors: string[] = [];
+  for (const engine of [connected, ...candidates.map((one) => connected.withAddress(one))]) {
+    try {
+      const { Swarm } = await engine.get<InfoJson>('/info');
+      if (Swarm.NodeID === node.ID)
+        return await engine.get<ContainerJson[]>('/containers/json?all=1');
+    } catch (error) {
+      errors.push(messageOf(error));
+    }
   }
+  const name = node.Description.Hostname;
+  const reasons = indented(errors.length > 0 ? errors : ['the node has no known SSH address']);
+  if (!force) {
+    throw new Error(
+      `cannot remove ${name}, because its standalone containers cannot be checked for data:${reasons}\nSpecify the node as USER@${node.Status.Addr}, or check the server yourself and use --force`,
+    );
+  }
+  warn(`check the standalone containers on ${name} before you delete the server:${reasons}`);
+  return [];
 }
 
 const indented = (lines: readonly string[]) => lines.map((line) => `\n  ${line}`).join('');
 
-async function checkData(
-  engine: Engine,
-  node: NodeJson,
-  moving: readonly VolumeLocationJson[],
-  binds: readonly string[],
-  force: boolean,
-): Promise<void> {
-  const overview = await engine.get<VolumeOverviewJson>('/cluster/volumes');
-  const staying = [...stayingVolumes(node, overview, moving), ...binds];
+function checkData(name: string, staying: readonly string[], force: boolean): void {
   if (staying.length === 0) return;
-  const name = node.Description.Hostname;
   if (!force) {
     throw new Error(
-      `cannot remove ${name}, because data would stay on it:${indented(staying)}\nMove, back up or remove this data, or use --force to leave it on the server`,
+      `cannot remove ${name}, because the cluster would lose data:${indented(staying)}\nMove, back up or remove this data, or use --force to continue without it`,
     );
   }
-  warn(`this data stays on ${name}:${indented(staying)}`);
+  warn(`this data does not move off ${name}:${indented(staying)}`);
 }
 
 async function drain(

@@ -11,7 +11,7 @@ export type ContainerJson = Readonly<{
   Status: string;
   Created: number;
   Labels?: StringMap | null;
-  Mounts?: readonly Readonly<{ Type: string; Source: string; RW: boolean }>[] | null;
+  Mounts?: readonly Readonly<{ Type: string; Name?: string; Source: string; RW: boolean }>[] | null;
   Ports?: readonly Readonly<{ PrivatePort: number; PublicPort?: number; Type: string }>[] | null;
 }>;
 

@@ -1,5 +1,6 @@
 import test from 'ava';
 import {
+  addressesToTry,
   type DatedTask,
   findNode,
   quorumProblem,
@@ -55,6 +56,18 @@ for (const [states, expected] of [
   });
 }
 
+test("addressesToTry() returns the given and the recorded address, and a manager's context", (t) => {
+  const joined: NodeJson = { ...node(1), Spec: { Role: 'worker', Availability: 'active' } };
+  for (const [one, reference, expected] of [
+    [node(1), 'h1', ['ssh://root@server1']],
+    [node(1), 'ssh://root@server1', ['ssh://root@server1']],
+    [node(1, UP), 'ann@server1', ['ssh://ann@server1', 'ssh://root@server1', 'tcp://m']],
+    [joined, 'h1', []],
+    [joined, 'root@10.0.0.1', ['ssh://root@10.0.0.1']],
+  ] as const)
+    t.deepEqual(addressesToTry(one, reference, ['tcp://m']), [...expected]);
+});
+
 const on = (Role: string, ID = 'id1') => ({ Nodes: [{ ID, Hostname: '', Role }] });
 const VOLUMES: readonly (readonly [
   title: string,
@@ -71,7 +84,7 @@ const VOLUMES: readonly (readonly [
   ['a current copy after the drain', { Copy: 'current' }, undefined, true],
   ['data from before a failover', { Copy: 'left behind' }, { NodeID: 'id2' }, true],
   ['the source of a move', { Copy: 'outdated' }, undefined, false],
-  ['an anonymous volume', { Labels: { [ANONYMOUS_VOLUME_LABEL]: '' } }, undefined, false],
+  ['an anonymous volume', { Labels: { [ANONYMOUS_VOLUME_LABEL]: '' } }, undefined, true],
   ['a volume of another node', on('local', 'id2'), undefined, false],
   ['a CSI volume', on('attached'), undefined, false],
   ['a copy of a replicated volume', on('copy'), undefined, true],
@@ -81,13 +94,13 @@ for (const [title, change, record, stays] of VOLUMES) {
     const row = { Name: 'data', Labels: {}, ...on('local'), ...change } as VolumeRowJson;
     const usual = { Volume: 'data', NodeID: 'id1', Services: ['db'], Policy: 'follow' };
     const records = record ? [{ ...usual, ...record } as VolumeLocationJson] : [];
-    t.is(stayingVolumes(node(1), { Volumes: [row], Warnings: [] }, records).length, stays ? 1 : 0);
+    t.is(stayingVolumes(node(1), { Volumes: [row], Warnings: [] }, records, []).length, stays ? 1 : 0);
   });
 }
 
 test('stayingVolumes() reports that the volumes of the node are unknown', (t) => {
   const Warnings = ['node h1: cannot read its volumes', 'node h10: cannot read its volumes'];
-  t.deepEqual(stayingVolumes(node(1), { Volumes: [], Warnings }, []), Warnings.slice(0, 1));
+  t.deepEqual(stayingVolumes(node(1), { Volumes: [], Warnings }, [], []), Warnings.slice(0, 1));
 });
 
 function task(NodeID: string, State: string, DesiredState = 'running', Err = ''): DatedTask {
