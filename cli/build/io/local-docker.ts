@@ -5,6 +5,7 @@ import { isAbsolute, join } from 'node:path';
 import { promisify } from 'node:util';
 import { messageOf } from '../../../shared/errors.ts';
 import { warn } from '../../output/io/output.ts';
+import { passBuildArgs } from '../build-arg-passing.ts';
 import { type BuildOptions, isRemoteContext } from '../build-options.ts';
 import { readSavedImage, type SavedImage } from './saved-image.ts';
 
@@ -44,8 +45,9 @@ export class LocalDocker {
     // Another deployment can move the lasting tag before this image is saved.
     const tag = `${repository}:shoal-${randomUUID()}`;
     const tags = ['--tag', `${repository}:shoal`, '--tag', tag];
-    const args = ['build', '--platform', platform, ...tags, ...buildArguments(options)];
-    await succeeded(spawn('docker', args, { env: this.#env, stdio: ['ignore', 2, 2] }), 'build');
+    const { flags, env } = passBuildArgs(options.args, this.#env);
+    const args = ['build', '--platform', platform, ...tags, ...flags, ...buildArguments(options)];
+    await succeeded(spawn('docker', args, { env, stdio: ['ignore', 2, 2] }), 'build');
     try {
       const save = spawn('docker', ['save', tag], {
         env: this.#env,
@@ -72,16 +74,11 @@ export class LocalDocker {
 }
 
 function buildArguments(options: BuildOptions): string[] {
-  const { directory, dockerfile, args, labels, target, noCache, pull } = options;
+  const { directory, dockerfile, labels, target, noCache, pull } = options;
   const isRelative = !isRemoteContext(directory) && !isAbsolute(dockerfile);
-  const pairs = (flag: string, values: BuildOptions['args']) =>
-    Object.entries(values).flatMap(([key, value]) =>
-      value === null ? [] : [flag, `${key}=${value}`],
-    );
   return [
     ...['--file', isRelative ? join(directory, dockerfile) : dockerfile],
-    ...pairs('--build-arg', args),
-    ...pairs('--label', labels),
+    ...Object.entries(labels).flatMap(([key, value]) => ['--label', `${key}=${value}`]),
     ...(target === '' ? [] : ['--target', target]),
     ...(noCache ? ['--no-cache'] : []),
     ...(pull ? ['--pull'] : []),
