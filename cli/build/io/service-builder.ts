@@ -31,15 +31,17 @@ export function serviceBuilder(
     repo,
     ...(isDisposable && { disposable: '1' }),
   });
-  if (place === 'local')
-    return (repository, options) => buildLocally(engine, nameOf(repository), options);
-  if (place !== 'cluster') {
+  if (place !== 'cluster' && place !== 'local') {
     throw new UsageError(`invalid --build-on "${place}": expected cluster or local`);
   }
-  return async (repository, options) =>
-    (await acceptsUploads(engine))
-      ? buildOnCluster(engine, nameOf(repository), options)
-      : buildAndPin(engine, repository, options);
+  let canUpload: Promise<boolean> | undefined;
+  return async (repository, options) => {
+    canUpload ??= acceptsUploads(engine);
+    if (await canUpload)
+      return (place === 'local' ? buildLocally : buildOnCluster)(engine, nameOf(repository), options);
+    if (place === 'cluster') return buildAndPin(engine, repository, options);
+    throw new Error('--build-on local requires Shoal 0.3.0 on the manager: upgrade the cluster');
+  };
 }
 
 async function buildLocally(
@@ -48,9 +50,6 @@ async function buildLocally(
   options: BuildOptions,
 ): Promise<string> {
   const repository = name.repo;
-  if (!(await acceptsUploads(engine))) {
-    throw new Error('--build-on local requires Shoal 0.3.0 on the manager: upgrade the cluster');
-  }
   const platform = options.platform ?? (await clusterPlatform(engine, repository));
   const docker = await LocalDocker.open(
     (address) => address === engine.url || /^(ssh|https):/.test(address),

@@ -1,7 +1,8 @@
 import { execFile } from 'node:child_process';
 import { existsSync } from 'node:fs';
-import { homedir } from 'node:os';
+import { join } from 'node:path';
 import { isTree, type Tree } from '../../../shared/compose/reader.ts';
+import { dockerDirectory } from '../../engine/io/contexts.ts';
 import { registryOf } from '../../engine/registry-login.ts';
 import { inputFile } from '../../files/io/input-file.ts';
 import { IS_WINDOWS } from '../../files/io/local-system.ts';
@@ -39,7 +40,7 @@ export async function buildLogins(): Promise<string | undefined> {
 }
 
 async function dockerConfig(): Promise<Config> {
-  const path = `${process.env.DOCKER_CONFIG ?? `${homedir()}/.docker`}/config.json`;
+  const path = join(dockerDirectory(), 'config.json');
   const text = existsSync(path) ? (await inputFile(path)).text : '{}';
   return objectIn(text, `${path} is not valid JSON`);
 }

@@ -1,5 +1,6 @@
 import { chunkedContext, contentList } from '../../../agent/api/engine/routes/service-images.ts';
 import { signatureRequest, verifyRequest } from '../../../agent/api/engine/routes/signatures.ts';
+import { CHUNKS_FULL_STATUS } from '../../../shared/docker/api/service-images.ts';
 import { returns, type Section } from './operation.ts';
 import { array, fromCodec, object, openObject, ref, string } from './schema.ts';
 import { REGISTRY_AUTH } from './services.ts';
@@ -49,7 +50,13 @@ export const IMAGES: Section = {
         'Each chunk has at most 128 KiB and follows its length, which is a 32-bit big-endian integer. The body can be compressed.',
       ...IN_SCOPE,
       body: { type: 'application/octet-stream' },
-      responses: { 204: { description: 'The chunks are stored.' } },
+      responses: {
+        204: { description: 'The chunks are stored.' },
+        [CHUNKS_FULL_STATUS]: {
+          description: 'The cache has no space for the chunks. Send the context as a tar archive.',
+          schema: ref('Error'),
+        },
+      },
     },
     'POST /service-images/build': {
       id: 'ServiceImageBuild',

@@ -22,7 +22,7 @@ export type Operation = Readonly<{
   query?: Readonly<Record<string, Schema>>;
   headers?: Readonly<Record<string, Schema>>;
   body?: Body;
-  /** Responses by status code. Errors are described once for all routes. */
+  /** Responses by status code. Errors are described once for all routes, unless a client must handle one. */
   responses: Readonly<Record<number, Response>>;
 }>;
 

@@ -15,10 +15,11 @@ import { join } from 'node:path';
 import test from 'ava';
 import { buildOptions } from '../../../cli/build/build-options.ts';
 import { serviceBuilder } from '../../../cli/build/io/service-builder.ts';
-import { Engine } from '../../../cli/engine/io/engine.ts';
+import { Engine, EngineError } from '../../../cli/engine/io/engine.ts';
 import { EngineHost } from '../../support/engine-host.ts';
 import { BUILT_ID } from '../../support/fake-builder.ts';
 import { imageFixture } from '../../support/fake-host.ts';
+import { partialFake } from '../../support/partial-fake.ts';
 
 /** Lists the type, mode, modification time and content of each file. */
 function describe(directory: string): string {
@@ -89,4 +90,16 @@ test('a context that does not fit in the cache is sent as an archive', async (t)
   await serviceBuilder(new Engine(`unix://${host.socketPath}`))('web', buildOptions(directory, {}));
   t.is(received, describe(directory));
   t.deepEqual(readdirSync(chunks), ['sparse']);
+});
+
+test('a builder checks once whether the daemon accepts uploads', async (t) => {
+  const paths: string[] = [];
+  const post = (path: string) => {
+    paths.push(path);
+    return Promise.reject(new EngineError(404, 'page not found'));
+  };
+  const build = serviceBuilder(partialFake<Engine>({ post }), 'local');
+  for (const name of ['web', 'worker'])
+    await t.throwsAsync(build(name, buildOptions('.', {})), { message: /upgrade the cluster/ });
+  t.is(paths.length, 1);
 });
