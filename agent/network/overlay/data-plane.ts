@@ -7,7 +7,7 @@ import { MESH_LINKS } from '../kernel/firewalls.ts';
 import type { Kernel } from '../kernel/kernel.ts';
 import type { PortReserver } from '../kernel/ports.ts';
 import type { RuleChange } from '../kernel/rule-changes.ts';
-import { type EncryptedTunnel, planTunnel, VXLAN_OVERHEAD_BYTES } from '../model/encryption.ts';
+import { type EncryptedTunnel, planTunnel } from '../model/encryption.ts';
 import type { AttachedTask } from '../model/facts.ts';
 import type { Mesh, MeshLoader } from '../model/mesh.ts';
 import {
@@ -30,6 +30,7 @@ import type {
 } from '../model/types.ts';
 import { NO_CHANGES, type ViewDiff, ViewIndex } from '../model/view-index.ts';
 import type { ContainerPlan } from './local.ts';
+import { MeshLifecycle } from './mesh-lifecycle.ts';
 import { Namespaces } from './namespaces.ts';
 import type { HostSettings } from './plan.ts';
 import { RoundScheduler } from './rounds.ts';
@@ -93,6 +94,7 @@ export class NetworkController implements DataPlane, TrafficMeter {
   readonly #namespaces: Namespaces;
   readonly #traffic: TrafficReader;
   readonly #attacher: TaskAttacher;
+  readonly #mesh: MeshLifecycle;
   #view = new ViewIndex();
   #leaving: { entry: Entry; done: () => void }[] = [];
   readonly #listeners = new Set<(revision: number) => void>();
@@ -113,9 +115,6 @@ export class NetworkController implements DataPlane, TrafficMeter {
   /** Whether the hosts or the data path port have changed since WireGuard was last configured. */
   #isTunnelOutdated = false;
   #encryptionFault = '';
-  #mesh: Mesh | undefined;
-  #isMeshOutdated = false;
-  readonly #meshListeners = new Set<() => void>();
   /**
    * Whether `adopt` has been called. No reconciliation runs before that, because any namespace might belong to a
    * running container.
@@ -135,6 +134,12 @@ export class NetworkController implements DataPlane, TrafficMeter {
     this.#namespaces = new Namespaces(deps.kernel, deps.log);
     this.#traffic = new TrafficReader(deps.kernel);
     this.#rounds = new RoundScheduler(deps.clock, () => this.#round());
+    this.#mesh = new MeshLifecycle(deps.mesh, {
+      requestRound: () => this.#requestRound(0),
+      onLinksChange: () => {
+        this.#filtersChanged = true;
+      },
+    });
     this.#attacher = new TaskAttacher(deps, this.#tasks, this.#namespaces, {
       retry: () => this.#requestRound(RETRY.firstMs),
       abandon: (entry) => {
@@ -154,12 +159,12 @@ export class NetworkController implements DataPlane, TrafficMeter {
 
   /** Undefined in a cluster without the mesh. */
   get mesh(): Pick<Mesh, 'status' | 'peers'> | undefined {
-    return this.#mesh;
+    return this.#mesh.current;
   }
 
   /** Calls `listener` when the status of the mesh changes, and when the mesh is removed. */
   onMeshChange(listener: () => void): void {
-    this.#meshListeners.add(listener);
+    this.#mesh.onChange(listener);
   }
 
   onApplied(listener: (revision: number) => void): () => void {
@@ -242,7 +247,7 @@ export class NetworkController implements DataPlane, TrafficMeter {
     await this.#namespaces.removeHost();
     await this.#deps.encryption.remove();
     this.#encrypts = false;
-    await this.#removeMesh(true);
+    await this.#mesh.remove(true);
     // Reset to the initial state, because the host may join another cluster.
     this.#view = new ViewIndex();
     await this.#deps.onNames(this.#view, [], NO_CHANGES);
@@ -300,7 +305,7 @@ export class NetworkController implements DataPlane, TrafficMeter {
 
   async close(): Promise<void> {
     await this.#stop(stoppedError());
-    await this.#mesh?.close();
+    await this.#mesh.current?.close();
     await this.#deps.kernel.close();
   }
 
@@ -374,7 +379,7 @@ export class NetworkController implements DataPlane, TrafficMeter {
       return;
     }
     this.#failedRounds = 0;
-    this.#mesh?.applied();
+    this.#mesh.current?.applied();
     if (this.#namespaces.isChecking) this.#requestRound(COALESCE_MS);
     if (view !== undefined && view.revision !== this.#appliedRevision) {
       this.#appliedRevision = view.revision;
@@ -389,7 +394,7 @@ export class NetworkController implements DataPlane, TrafficMeter {
     this.#namespaces.note(diff);
     const haveHostsChanged = diff.hosts.size > 0 || dataPathPort !== this.#view.dataPathPort;
     this.#isTunnelOutdated ||= haveHostsChanged;
-    this.#isMeshOutdated ||= haveHostsChanged;
+    if (haveHostsChanged) this.#mesh.invalidate();
     return diff;
   }
 
@@ -412,7 +417,7 @@ export class NetworkController implements DataPlane, TrafficMeter {
     const settings = this.#settings(view);
     const existing = verifying ? new Set(await kernel.namespaces()) : undefined;
     const gone = view === undefined ? [] : namespaces.choose(view, this.#tasks.usedNetworks());
-    if (view !== undefined) await this.#applyMesh(settings, view, verifying);
+    if (view !== undefined) await this.#mesh.apply(settings, view, verifying);
     await this.#applyEncryption(settings, view, verifying);
     const { isChecking } = namespaces;
     const prepareStartMs = clock.monotonicMs();
@@ -439,45 +444,6 @@ export class NetworkController implements DataPlane, TrafficMeter {
     else if (isUsed !== this.#isUsed) this.#verifyLater(isUsed, 0);
     this.#isUsed = isUsed;
     return good;
-  }
-
-  /** Sets up the mesh if the cluster uses it, and removes it otherwise. */
-  async #applyMesh(settings: HostSettings, view: ViewIndex, verifying: boolean): Promise<void> {
-    if (!verifying && !this.#isMeshOutdated) return;
-    this.#isMeshOutdated = false;
-    if (settings.meshPhase === undefined) return this.#removeMesh(verifying);
-    this.#filtersChanged ||= this.#mesh === undefined;
-    this.#mesh ??= await this.#openMesh();
-    await this.#mesh?.apply(
-      { ...settings, mtu: settings.mtu + VXLAN_OVERHEAD_BYTES },
-      view.hosts,
-      verifying,
-    );
-  }
-
-  async #openMesh(): Promise<Mesh | undefined> {
-    return this.#deps.mesh?.open({
-      requestApply: () => {
-        this.#isMeshOutdated = true;
-        this.#requestRound(0);
-      },
-      onChange: () => this.#reportMesh(),
-    });
-  }
-
-  /** With `findLeftovers`, also removes a mesh that a previous process has set up. */
-  async #removeMesh(findLeftovers: boolean): Promise<void> {
-    if (findLeftovers && this.#deps.mesh?.hasDevice()) this.#mesh ??= await this.#openMesh();
-    const mesh = this.#mesh;
-    if (mesh === undefined) return;
-    this.#mesh = undefined;
-    this.#filtersChanged = true;
-    this.#reportMesh();
-    await mesh.remove();
-  }
-
-  #reportMesh(): void {
-    for (const listener of this.#meshListeners) listener();
   }
 
   /** Sets up WireGuard if this host is on an encrypted network, and removes it otherwise. */
@@ -518,7 +484,7 @@ export class NetworkController implements DataPlane, TrafficMeter {
     let warnings: readonly string[];
     try {
       warnings = await kernel.allowInFirewalls();
-      if (this.#mesh !== undefined)
+      if (this.#mesh.current !== undefined)
         warnings = [...warnings, ...(await kernel.allowInFirewalls(MESH_LINKS))];
     } catch (error) {
       warnings = [`cannot check for third-party firewall rules: ${messageOf(error)}`];
