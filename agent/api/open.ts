@@ -57,7 +57,8 @@ import { ContextCache } from './buildkit/io/context-cache.ts';
 import { openSessionInputs } from './buildkit/io/open-session-inputs.ts';
 import { BuildkitServer } from './buildkit/io/server.ts';
 import { Sessions } from './buildkit/sessions.ts';
-import { openHostDashboard } from './dashboard/io/host-dashboard.ts';
+import { openHostDashboard, openTokenApi } from './dashboard/io/host-dashboard.ts';
+import { followTokenApi, type TokenApiSetting } from './dashboard/token-port.ts';
 import { type ExamineDeps, examineHost } from './doctor/io/examine.ts';
 import { ControlAccess } from './engine/control-access.ts';
 import type { EngineDeps } from './engine/deps.ts';
@@ -98,6 +99,7 @@ export type NodePorts = Readonly<{
   membership: Membership & ExamineDeps['membership'];
   /** Returns the cluster's users. Throws if they cannot be read. */
   hostUsers: () => HostUsers | undefined;
+  tokenApi: TokenApiSetting;
   /** Returns the node's certificate and key while it is an active member. */
   identity: () => IdentitySource | undefined;
   /** Reads the node's certificate and key from disk. */
@@ -184,8 +186,8 @@ export function openApi(context: DaemonContext) {
 }
 
 /**
- * Starts serving the Engine API, to clients and to managers that relay calls. Then starts the metrics endpoint and the
- * dashboard if they are configured.
+ * Starts serving the Engine API, to clients and to managers that relay calls. Then starts the metrics endpoint, and
+ * the dashboard or the token API, if they are configured.
  */
 async function serve(context: DaemonContext, options: ServeOptions): Promise<void> {
   const { flags, paths, lifetime, log } = context;
@@ -281,20 +283,23 @@ async function serve(context: DaemonContext, options: ServeOptions): Promise<voi
     const dispatch = engineDispatch(metricsRoutes(deps));
     lifetime.defer(await serveMetrics(dispatch, flags.metricsAddress, log));
   }
-  if (flags.dashboard !== undefined) {
-    const dashboard = await openHostDashboard(flags.dashboard, {
-      api,
-      authenticator,
-      membership,
-      control: () => control.by(SOCKET_CALLER),
-      nodeIdentity: () => identity()?.current(),
-      http2,
-      hostname: flags.hostname,
-      clock,
-      log,
-    });
-    lifetime.defer(() => dashboard.close());
-  }
+  const https = {
+    api,
+    authenticator,
+    membership,
+    control: () => control.by(SOCKET_CALLER),
+    nodeIdentity: () => identity()?.current(),
+    http2,
+    hostname: flags.hostname,
+    clock,
+    log,
+  };
+  // The dashboard's port includes the token API, so a host's own address replaces the cluster's setting.
+  const listener =
+    flags.dashboard === undefined
+      ? followTokenApi(options.node.tokenApi, () => openTokenApi(https), log)
+      : await openHostDashboard(flags.dashboard, https);
+  lifetime.defer(() => listener.close());
 }
 
 async function engineDeps(

@@ -89,6 +89,7 @@ async function resume(context: DaemonContext, saved: SavedMembership): Promise<N
   return {
     membership,
     hostUsers: () => store.hostUsers,
+    tokenApi: store,
     identity: () => membership.member?.identity,
     volumeUsage: async (volumeId) => membership.member?.volumeUsage(volumeId),
     storedIdentity: async () => (await store.load())?.identity,

@@ -1,38 +1,93 @@
+import { TOKEN_API_PORT } from '../../shared/access/api-token.ts';
 import { sleep } from '../../shared/clock.ts';
 import type { NodeJson } from '../../shared/docker/api/swarm.ts';
-import { ShoalError } from '../../shared/errors.ts';
+import { messageOf, ShoalError } from '../../shared/errors.ts';
 import { systemClock } from '../../shared/io/system.ts';
+import { joinHostPort } from '../../shared/model/network/host-port.ts';
+import { parseAddress } from '../../shared/net/address.ts';
+import { CONTROL_PORT } from '../../shared/process/manager-start.ts';
 import { UsageError } from '../command-line/arguments.ts';
 import { command } from '../command-line/command.ts';
 import type { Engine } from '../engine/io/engine.ts';
-import { printLine, printNote } from '../output/io/output.ts';
+import { printLine, printNote, warn } from '../output/io/output.ts';
 
-type SwarmSpec = Readonly<{ Version: Readonly<{ Index: number }>; Spec: object }>;
+type SwarmSpec = Readonly<{
+  Version: Readonly<{ Index: number }>;
+  Spec: Readonly<{ TokenAPI?: object }>;
+}>;
 
 const POLL_MS = 250;
+const LISTEN_TIMEOUT_MS = 5_000;
 const SWITCH_TIMEOUT_MS = 120_000;
 
 export const update = command({
   name: 'update',
-  about: 'Turn the encrypted mesh on or off, and wait until all nodes have switched',
+  about: 'Turn the encrypted mesh or the token API on or off, and wait for the nodes',
   flags: {
     mesh: { about: 'Encrypt the traffic between nodes with a WireGuard mesh' },
     'no-mesh': { about: 'Turn the mesh off' },
+    'token-api': {
+      about: `Accept API tokens over HTTPS on port ${TOKEN_API_PORT} of the managers`,
+    },
+    'no-token-api': { about: 'Close that port' },
   },
-  examples: ['shoal swarm update --mesh', 'shoal swarm update --no-mesh'],
+  examples: [
+    'shoal swarm update --mesh',
+    'shoal swarm update --no-mesh',
+    'shoal swarm update --token-api',
+  ],
   async run({ engine, flags }) {
-    const isEnabled = flags.mesh === true;
-    if (!isEnabled && !flags['no-mesh'])
-      throw new UsageError('"swarm update" requires --mesh or --no-mesh');
+    const mesh = switchOf('mesh', flags.mesh, flags['no-mesh']);
+    const tokenApi = switchOf('token-api', flags['token-api'], flags['no-token-api']);
+    if (mesh === undefined && tokenApi === undefined)
+      throw new UsageError(
+        '"swarm update" requires --mesh, --no-mesh, --token-api or --no-token-api',
+      );
     const { Version, Spec } = await engine.getForUpdate<SwarmSpec>('/swarm');
     await engine.post(`/swarm/update?version=${Version.Index}`, {
       ...Spec,
-      Mesh: { Enabled: isEnabled },
+      ...(mesh && { Mesh: mesh }),
+      ...(tokenApi && { TokenAPI: tokenApi }),
     });
-    await awaitSwitch(engine, isEnabled);
-    printLine(isEnabled ? 'All traffic between nodes uses the mesh.' : 'The mesh is off.');
+    if (tokenApi?.Enabled) await reportTokenApi(engine);
+    else if (tokenApi) printLine('The token API is off, except on managers with dashboard-addr.');
+    if (mesh === undefined) return;
+    await awaitSwitch(engine, mesh.Enabled);
+    printLine(mesh.Enabled ? 'All traffic between nodes uses the mesh.' : 'The mesh is off.');
   },
 });
+
+function switchOf(name: string, isOn = false, isOff = false) {
+  if (isOn && isOff) throw new UsageError(`--${name} cannot be combined with --no-${name}`);
+  return isOn || isOff ? { Enabled: isOn } : undefined;
+}
+
+/** Prints the address of each manager whose token API this machine can reach, and warns about the others. */
+async function reportTokenApi(engine: Engine): Promise<void> {
+  // An older manager ignores the field.
+  if ((await engine.get<SwarmSpec>('/swarm')).Spec.TokenAPI === undefined)
+    throw new Error('--token-api requires Shoal 0.3.0 on the managers: upgrade the cluster');
+  const { requestRoots } = await import('../engine/io/token-connection.ts');
+  const check = async (host: string) => {
+    const url = `https://${joinHostPort(host, TOKEN_API_PORT)}`;
+    const untilMs = systemClock.monotonicMs() + LISTEN_TIMEOUT_MS;
+    for (; ; await sleep(systemClock, POLL_MS)) {
+      const problem = await requestRoots({ host, port: TOKEN_API_PORT }).then(
+        ({ status }) => (status === 200 ? undefined : `HTTP status ${status}`),
+        messageOf,
+      );
+      if (problem === undefined) return printLine(`${url} accepts API tokens.`);
+      if (systemClock.monotonicMs() < untilMs) continue;
+      return warn(
+        `the token API is on, but this machine cannot reach ${url}: ${problem.trim()}. Check the manager's firewall and the log of its shoald`,
+      );
+    }
+  };
+  const addresses = (await engine.get<readonly NodeJson[]>('/nodes')).flatMap(
+    ({ ManagerStatus }) => ManagerStatus?.Addr || [],
+  );
+  await Promise.all(addresses.map((address) => check(parseAddress(address, CONTROL_PORT).host)));
+}
 
 /** Waits for the nodes that are not down. The managers continue the switch if this command ends early. */
 async function awaitSwitch(engine: Engine, isEnabled: boolean): Promise<void> {

@@ -3076,6 +3076,12 @@ paths:
       responses:
         '204':
           description: The chunks are stored.
+        '507':
+          description: The cache has no space for the chunks. Send the context as a tar archive.
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/Error'
         default:
           $ref: '#/components/responses/Error'
   /service-images/build:

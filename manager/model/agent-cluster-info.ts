@@ -3,8 +3,8 @@ import type {
   ManagerPeer,
   SessionUpdate,
 } from '../../shared/gen/shoal/v1/dispatcher.ts';
-import { ImagePolicy, Node } from '../../shared/gen/shoal/v1/objects.ts';
 import { isOpen } from '../../shared/maintenance/plan.ts';
+import { ImagePolicy, Node, NodeRole } from '../../shared/gen/shoal/v1/objects.ts';
 import { sameValue } from '../../shared/model/equal.ts';
 import type { ChangeBatch, ReadView } from '../store/types.ts';
 import { sessionTiming } from './heartbeat.ts';
@@ -25,6 +25,7 @@ export type AgentClusterInfo = Readonly<{
   hostUsers: HostUsers;
   hasClusterVolumes: boolean;
   drill: boolean | undefined;
+  tokenApi: boolean | undefined;
   unreachableNodeIds: readonly string[];
   isUpgrading: true | undefined;
 }>;
@@ -64,6 +65,7 @@ export function agentClusterInfo(view: ReadView): AgentClusterInfo {
     hasClusterVolumes: view.count('volume') > 0,
     drill: cluster?.spec?.drill,
     isUpgrading: (isOpen(plan) && plan?.spec?.kind === 'upgrade') || undefined,
+    tokenApi: cluster?.spec?.tokenApi,
     unreachableNodeIds: outwardOnlyNodes(view)
       .filter(isUnreachable)
       .map(({ id }) => id)
@@ -136,6 +138,7 @@ export function updateFor(node: Node, facts: AgentClusterInfo): SessionUpdate {
     hasClusterVolumes: facts.hasClusterVolumes,
     drill: facts.drill,
     isUpgrading: facts.isUpgrading,
+    servesTokenApi: certificateRole === NodeRole.MANAGER ? facts.tokenApi : undefined,
     unreachableNodeIds: [...facts.unreachableNodeIds],
   };
 }

@@ -27,3 +27,6 @@ export function withPinnedRoot(token: string, rootDigest: string): string {
 export function pinnedRoot(token: string): string | undefined {
   return TOKEN.exec(token)?.[1];
 }
+
+/** The port of `shoal swarm update --token-api`. */
+export const TOKEN_API_PORT = 2378;

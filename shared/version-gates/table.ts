@@ -508,6 +508,13 @@ const TABLE = {
     detect: { volume: isExisting },
     requiredInLog: true,
   },
+  'token-api': {
+    title: 'the token API',
+    usage: '`shoal swarm update --token-api`',
+    since: '0.3.0',
+    detect: { cluster: ({ tokenApi }) => tokenApi },
+    requiredInLog: true,
+  },
   mesh: {
     title: 'the encrypted mesh',
     usage:

@@ -46,7 +46,6 @@ test.before(async () => {
   makeCertificates();
   const flags = {
     host: 'tcp://0.0.0.0:2376',
-    'dashboard-addr': '0.0.0.0:2378',
     tlscacert: `${FOLDER}/ca.pem`,
     tlscert: `${FOLDER}/hosts.pem`,
     tlskey: `${FOLDER}/hosts.key`,
@@ -182,7 +181,8 @@ function writeProject(steps = ''): void {
     `FROM scratch\nCOPY busybox asset /\n${steps}\nCOPY page /\nCMD ["/busybox", "sleep", "3600"]\n`,
   );
   const deploy = { mode: 'global', update_config: { parallelism: 0, monitor: '1ms' } };
-  const web = { build: '.', stop_signal: 'SIGKILL', deploy };
+  const build = { context: '.', args: { NOTE: 'a=b c' } };
+  const web = { build, stop_signal: 'SIGKILL', deploy };
   writeFileSync(`${PROJECT}/compose.yaml`, JSON.stringify({ services: { web } }));
 }
 
@@ -190,6 +190,14 @@ async function runnerOf(t: ExecutionContext) {
   const runner = await openRunner(cluster.host(1), `${FOLDER}/runner`);
   t.teardown(runner.close);
   return runner;
+}
+
+const CLOSED = '000';
+
+/** Returns the HTTP status of the first page at a host's port 2378. */
+async function statusOfPort(host: Host): Promise<string> {
+  const flags = ['-sk', '--noproxy', '*', '-o', '/dev/null', '-w', '%{http_code}'];
+  return (await cluster.exec(host, 'curl', ...flags, 'https://127.0.0.1:2378/')).stdout.trim();
 }
 
 const runningTasks = async () =>
@@ -224,9 +232,15 @@ async function checkDeployments(
 }
 
 test.serial('the commands of the CI guide build and deploy with a scoped token', async (t) => {
-  for (const line of guideBlocks('sh').join('').trim().split('\n')) {
-    token = (await cluster.shoal(cluster.host(1), ...line.split(' ').slice(1))).trim();
-  }
+  const [h1, h2] = [cluster.host(1), cluster.host(2)];
+  t.is(await statusOfPort(h1), CLOSED);
+  const outputs: string[] = [];
+  for (const line of guideBlocks('sh').join('').trim().split('\n'))
+    outputs.push((await cluster.shoal(h1, ...line.split(' ').slice(1))).trim());
+  t.is(outputs[0], `https://${h1.address}:2378 accepts API tokens.`);
+  token = outputs.at(-1) ?? '';
+  // The port has no sign-in page, and a worker does not open it.
+  t.deepEqual([await statusOfPort(h1), await statusOfPort(h2)], ['404', CLOSED]);
   writeProject('RUN ["/busybox", "touch", "/built"]');
   const runner = await runnerOf(t);
   const { github, gitlab } = guideSteps(token);
@@ -261,7 +275,7 @@ for (const [index, [store, version, settings]] of STORES.entries()) {
       const program = `${TEST_CACHE}/${version}/dockerd`;
       const { socket } = await startDocker(cluster, cluster.host(index + 1), offline, program);
 
-      writeProject();
+      writeProject('ARG NOTE\nENV NOTE=$NOTE');
       const runner = await runnerOf(t);
       const env = {
         DOCKER_HOST: `unix://${socket}`,
@@ -270,6 +284,8 @@ for (const [index, [store, version, settings]] of STORES.entries()) {
       await checkDeployments(t, () =>
         runner.shoal(token, 'stack deploy --build-on local shop', env),
       );
+      for (const task of await runningTasks())
+        t.regex((await cluster.execIn(task, '/busybox env')).stdout, /^NOTE=a=b c$/m);
     },
   );
 }
@@ -293,3 +309,16 @@ test.serial(
     t.is((await runner.shoal(token, 'service ls')).code, 1);
   },
 );
+
+test.serial('the token API follows the role of a node, until it is turned off', async (t) => {
+  const [h1, h2] = [cluster.host(1), cluster.host(2)];
+  const becomes = (host: Host, status: string) =>
+    until(`status ${status} at ${host.name}`, async () => (await statusOfPort(host)) === status);
+  await cluster.ok(h1, 'swarm update --task-history-limit 4');
+  await cluster.giveRole(h1, 'promote', 'h2');
+  await becomes(h2, '404');
+  await cluster.giveRole(h1, 'demote', 'h2');
+  await becomes(h2, CLOSED);
+  t.regex(await cluster.shoal(h1, 'swarm', 'update', '--no-token-api'), /is off/);
+  await becomes(h1, CLOSED);
+});

@@ -164,36 +164,39 @@ test.serial('node remove moves the data off the manager that the client uses', a
   await until('h1 to leave', async () => (await stateOf(1)) === 'inactive');
 });
 
-test.serial('node remove needs --force for anonymous volumes and unchecked containers', async (t) => {
-  const [manager, worker] = [cluster.host(2), cluster.host(4)];
-  const refusal = async () => {
-    const { code, stdout } = await laptop.run('shoal node remove h4');
-    t.is(code, 1);
-    t.is(await cluster.ok(manager, 'node inspect -f {{.Spec.Availability}} h4'), 'active');
-    return stdout;
-  };
-  await cluster.ok(worker, `run --name solo -v /db ${IMAGE} sh -c`, 'echo kept >/db/row');
-  await cluster.create(manager, 'cache', '--constraint node.hostname==h4 --mount target=/cache');
-  await cluster.running(manager, 'cache', 1);
-  const listed = [
-    /anonymous volume \w{64} belongs to container solo/,
-    /anonymous volume \w{64} is deleted with task cache\.1/,
-  ];
-  const stdout = await refusal();
-  for (const line of listed) t.regex(stdout, line);
+test.serial(
+  'node remove needs --force for anonymous volumes and unchecked containers',
+  async (t) => {
+    const [manager, worker] = [cluster.host(2), cluster.host(4)];
+    const refusal = async () => {
+      const { code, stdout } = await laptop.run('shoal node remove h4');
+      t.is(code, 1);
+      t.is(await cluster.ok(manager, 'node inspect -f {{.Spec.Availability}} h4'), 'active');
+      return stdout;
+    };
+    await cluster.ok(worker, `run --name solo -v /db ${IMAGE} sh -c`, 'echo kept >/db/row');
+    await cluster.create(manager, 'cache', '--constraint node.hostname==h4 --mount target=/cache');
+    await cluster.running(manager, 'cache', 1);
+    const listed = [
+      /anonymous volume \w{64} belongs to container solo/,
+      /anonymous volume \w{64} is deleted with task cache\.1/,
+    ];
+    const stdout = await refusal();
+    for (const line of listed) t.regex(stdout, line);
 
-  await cluster.ok(manager, 'node update --label-rm', SSH_ADDRESS_LABEL, 'h4');
-  t.regex(await refusal(), /containers cannot be checked for data:\n.*no known SSH address/);
-  await cluster.ok(manager, `node update --label-add ${SSH_ADDRESS_LABEL}=${CLOSED_PORT} h4`);
-  t.regex(await refusal(), /containers cannot be checked for data:\n.*refused/s);
+    await cluster.ok(manager, 'node update --label-rm', SSH_ADDRESS_LABEL, 'h4');
+    t.regex(await refusal(), /containers cannot be checked for data:\n.*no known SSH address/);
+    await cluster.ok(manager, `node update --label-add ${SSH_ADDRESS_LABEL}=${CLOSED_PORT} h4`);
+    t.regex(await refusal(), /containers cannot be checked for data:\n.*refused/s);
 
-  const forced = await laptop.ok('shoal node remove --force --deadline 3s h4');
-  t.log(forced);
-  t.regex(forced, /check the standalone containers on h4.*anonymous volume.*h4 was removed/s);
-  t.regex(forced, /task cache\.1 is pending/);
-  await until('h4 to leave', async () => (await stateOf(4)) === 'inactive');
-  t.is(await cluster.ok(worker, `run --rm --volumes-from solo ${IMAGE} cat /db/row`), 'kept');
-});
+    const forced = await laptop.ok('shoal node remove --force --deadline 3s h4');
+    t.log(forced);
+    t.regex(forced, /check the standalone containers on h4.*anonymous volume.*h4 was removed/s);
+    t.regex(forced, /task cache\.1 is pending/);
+    await until('h4 to leave', async () => (await stateOf(4)) === 'inactive');
+    t.is(await cluster.ok(worker, `run --rm --volumes-from solo ${IMAGE} cat /db/row`), 'kept');
+  },
+);
 
 test.serial('node remove needs --force for a node that is down', async (t) => {
   await cluster.local('kill', '--host', 'h5');

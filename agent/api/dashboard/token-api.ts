@@ -50,6 +50,13 @@ export function withTokenApi(dashboard: Dispatch, { api, roots }: TokenApiDeps):
   };
 }
 
+/** Responds in place of the dashboard on a port that serves only the token API. */
+export const noDashboard: Dispatch = async () => {
+  const message =
+    'this port serves only the token API: to enable the dashboard, set dashboard-addr';
+  return { reply: json({ message }, 404) };
+};
+
 /** Serves BuildKit's upgrades under `ENGINE_PREFIX`. Closing the result leaves `handler` open for its other listeners. */
 export function underEnginePrefix(handler: Http2Handler): Http2Handler {
   const inner = (path: string) => withoutPrefix(path).replace(/^\/v\d+\.\d+(?=\/)/, '');

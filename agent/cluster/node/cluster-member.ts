@@ -432,6 +432,7 @@ export class ClusterMember implements Member {
       ...(imagePolicy && { imagePolicy }),
       ...(hostUsers && { hostUsers }),
       hasClusterVolumes: update.hasClusterVolumes,
+      servesTokenApi: update.servesTokenApi,
       ...(update.drill && { isDrill: true }),
       isUnreachable: unreachableNodeIds.includes(this.#record.nodeId) || undefined,
       dataPathPort: update.dataPathPort || this.#record.dataPathPort,

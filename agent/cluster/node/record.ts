@@ -38,6 +38,8 @@ export type NodeRecord = Readonly<{
   hostUsers?: HostUsers;
   /** Whether the cluster had a cluster volume at the last contact. Undefined if that manager did not report it. */
   hasClusterVolumes?: boolean | undefined;
+  /** Whether this node is a manager of a cluster that has enabled the token API. */
+  servesTokenApi?: boolean | undefined;
   /** Whether the cluster is a drill, whose tasks have no outbound network. */
   isDrill?: boolean | undefined;
   /** Whether the managers listed this node as unreachable at the last contact. */

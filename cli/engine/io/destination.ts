@@ -5,12 +5,12 @@ import { DEFAULT_SOCKET } from './connection.ts';
 import type { Destination } from './connector.ts';
 import {
   type Context,
-  dockerContext,
-  shoalContext,
   DEFAULT_CONTEXT,
+  dockerContext,
   dockerDirectory,
   readContext,
   requireContext,
+  shoalContext,
 } from './contexts.ts';
 import type { TlsSettings } from './direct-connection.ts';
 

@@ -125,15 +125,20 @@ export class TokenConnection implements Connection {
   }
 }
 
-/** Downloads the root certificate with the pinned digest. The server is not verified yet, so it receives no token. */
-async function fetchRoot(url: string, server: Server, pin: string, warn: Warn): Promise<string> {
+/** Requests the cluster's root certificates. The server is not verified, so it receives no token. */
+export function requestRoots(server: Server) {
   const tls = { rejectUnauthorized: false, servername: MANAGER_SERVER_NAME };
   const signal = AbortSignal.timeout(PROBE_TIMEOUT_MS);
   const request = { ...server, secure: true, agent: false as const, tls, path: ROOTS_PATH, signal };
-  const { status, text } = await fetchText(request, MAX_ROOTS_BYTES).catch((error: unknown) => {
+  return fetchText(request, MAX_ROOTS_BYTES);
+}
+
+/** Downloads the root certificate with the pinned digest. */
+async function fetchRoot(url: string, server: Server, pin: string, warn: Warn): Promise<string> {
+  const { status, text } = await requestRoots(server).catch((error: unknown) => {
     throw unreachable(
       url,
-      `${messageOf(error).trim()}. The host must be a manager with dashboard-addr set to this port`,
+      `${messageOf(error).trim()}. The host must be a manager, and its firewall must allow the port. To open the port, run "shoal swarm update --token-api"`,
       error,
     );
   });

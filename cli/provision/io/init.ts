@@ -66,7 +66,9 @@ export async function initCluster(target: SshTarget, options: InitOptions): Prom
     await useContext(name);
     if (options.acme !== undefined) await enableAcme(server, options.acme);
     const problem = await examine(server, false);
-    printLine(`${nameOf(target)} is a manager of the cluster. The current context of shoal is "${name}".`);
+    printLine(
+      `${nameOf(target)} is a manager of the cluster. The current context of shoal is "${name}".`,
+    );
     for (const variable of ['DOCKER_HOST', 'DOCKER_CONTEXT'].filter((one) => process.env[one])) {
       warn(`${variable} overrides the current context: unset it to use the new cluster`);
     }

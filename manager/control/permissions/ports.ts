@@ -1,5 +1,6 @@
 // A published port receives the traffic for that port on every host, even if a process of the host listens on it.
 
+import { TOKEN_API_PORT } from '../../../shared/access/api-token.ts';
 import type { Node, PortConfig, ServiceSpec } from '../../../shared/gen/shoal/v1/objects.ts';
 import { MESH_PORT } from '../../../shared/model/network/mesh.ts';
 import { hostAddressesOf } from '../../../shared/model/network/port-address.ts';
@@ -13,7 +14,16 @@ import {
 import { type Context, ownsService, type Restriction, setting } from './rules.ts';
 
 /** SSH, the Engine API, the dashboard and the cluster's own ports. They stay reserved while their daemon is not running. */
-const RESERVED_PORTS = [22, 2375, 2376, 2378, CONTROL_PORT, RAFT_PORT, IMAGE_PORT, DATA_PATH_PORT];
+const RESERVED_PORTS = [
+  22,
+  2375,
+  2376,
+  TOKEN_API_PORT,
+  CONTROL_PORT,
+  RAFT_PORT,
+  IMAGE_PORT,
+  DATA_PATH_PORT,
+];
 
 export function publishedPort(
   number: number,

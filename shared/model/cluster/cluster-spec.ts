@@ -62,6 +62,7 @@ export function completeClusterSpec(given: ClusterSpec, before: ClusterSpec): Cl
     acme: given.acme ?? before.acme,
     drill: before.drill,
     mesh: (given.mesh ?? before.mesh) || undefined,
+    tokenApi: (given.tokenApi ?? before.tokenApi) || undefined,
   };
 }
 

@@ -5,10 +5,10 @@ import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import {
   dockerContext,
-  shoalContext,
   listContexts,
   readContext,
   removeContext,
+  shoalContext,
   useContext,
   writeContext,
 } from '../../../cli/engine/io/contexts.ts';

@@ -94,7 +94,10 @@ for (const [title, change, record, stays] of VOLUMES) {
     const row = { Name: 'data', Labels: {}, ...on('local'), ...change } as VolumeRowJson;
     const usual = { Volume: 'data', NodeID: 'id1', Services: ['db'], Policy: 'follow' };
     const records = record ? [{ ...usual, ...record } as VolumeLocationJson] : [];
-    t.is(stayingVolumes(node(1), { Volumes: [row], Warnings: [] }, records, []).length, stays ? 1 : 0);
+    t.is(
+      stayingVolumes(node(1), { Volumes: [row], Warnings: [] }, records, []).length,
+      stays ? 1 : 0,
+    );
   });
 }
 

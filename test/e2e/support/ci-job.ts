@@ -23,9 +23,9 @@ export function guideBlocks(language: string): string[] {
 
 /** Returns the `shoal` commands of the guide's workflows, with the variables that each CI system would set. */
 export function guideSteps(token: string): Record<'github' | 'gitlab', Step[]> {
-  const [, github, gitlab] = guideBlocks('yaml').map((text) =>
+  const [github, gitlab] = guideBlocks('yaml').map((text) =>
     load(text.replace(/\$\{\{ secrets\.SHOAL_TOKEN }}/, token)),
-  ) as [unknown, { jobs: { deploy: { steps: unknown } } }, { deploy: unknown }];
+  ) as [{ jobs: { deploy: { steps: unknown } } }, { deploy: unknown }];
   const ofShoal = (steps: Step[]) => steps.filter(({ command }) => command.startsWith('shoal '));
   const { script, variables } = gitlab.deploy as { script: string[]; variables: Variables };
   const steps = github.jobs.deploy.steps as { run?: string; env?: Variables }[];

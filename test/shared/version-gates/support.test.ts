@@ -45,6 +45,7 @@ test('every name that was ever announced is still announced', (t) => {
     'alert-sinks',
     'existing-volumes',
     'maintenance',
+    'token-api',
     'mesh',
   ];
   const of020 = ['scheduled-jobs', 'event-sinks', 'backup-schedules', 'image-policy'];
@@ -85,6 +86,7 @@ test('supports() accepts commit b03e9246 for the features that it has, and faa16
       'cluster-volumes',
       'alert-sinks',
       'existing-volumes',
+      'token-api',
       'mesh',
     ],
   );

@@ -1,3 +1,4 @@
+import { TOKEN_API_PORT } from '../../../../shared/access/api-token.ts';
 import type { Clock } from '../../../../shared/clock.ts';
 import type { Log } from '../../../../shared/log.ts';
 import type { TlsIdentity } from '../../../../shared/pki/identity.ts';
@@ -20,6 +21,7 @@ export type HostDashboardDeps = Readonly<{
   nodeIdentity: () => TlsIdentity | undefined;
   http2: Http2Handler;
   hostname: string;
+  isTokenOnly?: boolean;
   clock: Clock;
   log: Log;
 }>;
@@ -53,4 +55,11 @@ export async function openHostDashboard(at: DashboardAddress, deps: HostDashboar
   const roots = async (signal: AbortSignal) =>
     (await control().getCluster(signal, { stale: true })).knownRootsPem ?? '';
   return openDashboard(at, () => ({ ...deps, certificate, others, roots, log }), log);
+}
+
+/** Serves only the token API, on all addresses of the family that the node advertises. */
+export function openTokenApi(deps: HostDashboardDeps) {
+  const address = deps.membership.localStatus().nodeAddress.includes(':') ? '::' : '0.0.0.0';
+  const at = { address, port: TOKEN_API_PORT, files: undefined };
+  return openHostDashboard(at, { ...deps, isTokenOnly: true });
 }

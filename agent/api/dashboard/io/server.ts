@@ -9,6 +9,7 @@ import type { Http2Handler } from '../../http/io/http2.ts';
 import { type DashboardDeps, dashboardDispatch } from '../dispatch.ts';
 import {
   identifyByToken,
+  noDashboard,
   type TokenApiDeps,
   underEnginePrefix,
   withTokenApi,
@@ -22,6 +23,8 @@ export type DashboardServerOptions = Omit<DashboardDeps, 'file'> &
     /** Returns the certificate of this node, or undefined if it is in no cluster. */
     nodeIdentity: () => TlsIdentity | undefined;
     http2?: Http2Handler;
+    /** Omits the dashboard and its sign-in, so that only an API token gives access. */
+    isTokenOnly?: boolean;
     log: Log;
   }>;
 
@@ -39,7 +42,9 @@ export class DashboardServer {
   constructor(options: DashboardServerOptions) {
     this.#options = options;
     const { authenticator, http2, log, clock } = options;
-    const dashboard = dashboardDispatch({ ...options, file: pageFile });
+    const dashboard = options.isTokenOnly
+      ? noDashboard
+      : dashboardDispatch({ ...options, file: pageFile });
     this.#http = new EngineServer(withTokenApi(dashboard, options), {
       socketPath: '', // Unused, because connections are passed to accept().
       identify: identifyByToken(authenticator),

@@ -43,8 +43,10 @@ type WireSpec = {
   ca: { expiry: CertExpiry; forceRotate: number; servers: ExternalCa[] };
   tasks: { logDriver: LogDriver | undefined };
   encryption: { autolock: boolean };
-  mesh: { enabled: boolean } | undefined;
+  mesh: Switch | undefined;
+  tokenApi: Switch | undefined;
 };
+type Switch = { enabled: boolean };
 
 /** Default number of tasks retained per slot, as in Swarm. */
 const DEFAULT_TASK_HISTORY = 5;
@@ -75,6 +77,8 @@ const externalCa = struct<ExternalCa>({
   options: ['Options', sparse(textMap)],
   certificatePem: ['CACert', via(text, asciiText, (pem) => pem)],
 });
+
+const optionalSwitch = maybe(struct<Switch>({ enabled: ['Enabled', flag] }));
 
 export const clusterSpec: Codec<ClusterSpec> = via(
   struct<WireSpec>({
@@ -117,9 +121,10 @@ export const clusterSpec: Codec<ClusterSpec> = via(
       struct<{ autolock: boolean }>({ autolock: ['AutoLockManagers', flag] }),
     ],
     // Not in Docker's API.
-    mesh: ['Mesh', maybe(struct<{ enabled: boolean }>({ enabled: ['Enabled', flag] }))],
+    mesh: ['Mesh', optionalSwitch],
+    tokenApi: ['TokenAPI', optionalSwitch],
   }),
-  ({ name, labels, orchestration, raft, dispatcher, ca, tasks, encryption, mesh }) => ({
+  ({ name, labels, orchestration, raft, dispatcher, ca, tasks, encryption, mesh, tokenApi }) => ({
     name,
     labels,
     taskHistoryLimit: orchestration.taskHistoryLimit ?? DEFAULT_TASK_HISTORY,
@@ -131,6 +136,7 @@ export const clusterSpec: Codec<ClusterSpec> = via(
     autolockManagers: encryption.autolock,
     defaultLogDriver: tasks.logDriver,
     ...(mesh && { mesh: mesh.enabled }),
+    ...(tokenApi && { tokenApi: tokenApi.enabled }),
   }),
   (spec) => ({
     name: spec.name,
@@ -146,6 +152,7 @@ export const clusterSpec: Codec<ClusterSpec> = via(
     tasks: { logDriver: spec.defaultLogDriver },
     encryption: { autolock: spec.autolockManagers },
     mesh: spec.mesh ? { enabled: true } : undefined,
+    tokenApi: spec.tokenApi ? { enabled: true } : undefined,
   }),
 );
 

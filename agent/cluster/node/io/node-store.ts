@@ -58,6 +58,7 @@ export class NodeStore {
   #unlockKey: Uint8Array | undefined;
   #imagePolicy: ImagePolicy | undefined;
   #hostUsers: HostUsers | undefined;
+  #servesTokenApi = false;
   /** Set while `node.json` is damaged. */
   #damage: DamagedFileError | undefined;
   #isLoaded = false;
@@ -89,7 +90,11 @@ export class NodeStore {
     return this.#hostUsers;
   }
 
-  /** Calls `listener` when `imagePolicy` or `hostUsers` may have changed. Returns a function that unsubscribes. */
+  get servesTokenApi(): boolean {
+    return this.#servesTokenApi;
+  }
+
+  /** Calls `listener` when one of the cluster's settings may have changed. Returns a function that unsubscribes. */
   onChange(listener: () => void): () => void {
     this.#listeners.add(listener);
     return () => this.#listeners.delete(listener);
@@ -174,9 +179,10 @@ export class NodeStore {
     }
   }
 
-  #remember({ imagePolicy, hostUsers }: Pick<NodeRecord, 'imagePolicy' | 'hostUsers'>): void {
+  #remember({ imagePolicy, hostUsers, servesTokenApi }: Partial<NodeRecord>): void {
     this.#imagePolicy = imagePolicy;
     this.#hostUsers = hostUsers;
+    this.#servesTokenApi = servesTokenApi === true;
     this.#damage = undefined;
     this.#isLoaded = true;
     for (const listener of this.#listeners) listener();

@@ -360,7 +360,11 @@ export interface SessionUpdate {
   /** The nodes that overlay traffic does not reach. */
   unreachableNodeIds: string[];
   /** True until a cluster upgrade has ended. Nodes keep its packages for that time. */
-  isUpgrading?: boolean | undefined;
+  isUpgrading?:
+    | boolean
+    | undefined;
+  /** True if the node is a manager and ClusterSpec.token_api is set. */
+  servesTokenApi?: boolean | undefined;
 }
 
 /**
@@ -3350,6 +3354,7 @@ function createBaseSessionUpdate(): SessionUpdate {
     reconnectSpreadMs: undefined,
     unreachableNodeIds: [],
     isUpgrading: undefined,
+    servesTokenApi: undefined,
   };
 }
 
@@ -3399,6 +3404,9 @@ export const SessionUpdate: MessageFns<SessionUpdate> = {
     }
     if (message.isUpgrading !== undefined) {
       writer.uint32(560).bool(message.isUpgrading);
+    }
+    if (message.servesTokenApi !== undefined) {
+      writer.uint32(288).bool(message.servesTokenApi);
     }
     return writer;
   },
@@ -3536,6 +3544,14 @@ export const SessionUpdate: MessageFns<SessionUpdate> = {
             message.isUpgrading = reader.bool();
             continue;
           }
+          case 36: {
+            if (tag !== 288) {
+              break;
+            }
+
+            message.servesTokenApi = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -3572,6 +3588,7 @@ export const SessionUpdate: MessageFns<SessionUpdate> = {
     message.reconnectSpreadMs = object.reconnectSpreadMs ?? undefined;
     message.unreachableNodeIds = object.unreachableNodeIds?.map((e) => e) || [];
     message.isUpgrading = object.isUpgrading ?? undefined;
+    message.servesTokenApi = object.servesTokenApi ?? undefined;
     return message;
   },
 };

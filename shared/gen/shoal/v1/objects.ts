@@ -1286,7 +1286,11 @@ export interface ClusterSpec {
     | boolean
     | undefined;
   /** Whether the nodes exchange their traffic through a WireGuard mesh. If absent in a request, the stored value is kept. */
-  mesh?: boolean | undefined;
+  mesh?:
+    | boolean
+    | undefined;
+  /** Whether the managers serve the Engine API over HTTPS to API tokens. If absent in a request, the stored value is kept. */
+  tokenApi?: boolean | undefined;
 }
 
 export interface ClusterSpec_LabelsEntry {
@@ -12135,6 +12139,7 @@ function createBaseClusterSpec(): ClusterSpec {
     httpIngress: undefined,
     drill: undefined,
     mesh: undefined,
+    tokenApi: undefined,
   };
 }
 
@@ -12205,6 +12210,9 @@ export const ClusterSpec: MessageFns<ClusterSpec> = {
     }
     if (message.mesh !== undefined) {
       writer.uint32(280).bool(message.mesh);
+    }
+    if (message.tokenApi !== undefined) {
+      writer.uint32(288).bool(message.tokenApi);
     }
     return writer;
   },
@@ -12401,6 +12409,14 @@ export const ClusterSpec: MessageFns<ClusterSpec> = {
             message.mesh = reader.bool();
             continue;
           }
+          case 36: {
+            if (tag !== 288) {
+              break;
+            }
+
+            message.tokenApi = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -12460,6 +12476,7 @@ export const ClusterSpec: MessageFns<ClusterSpec> = {
       : undefined;
     message.drill = object.drill ?? undefined;
     message.mesh = object.mesh ?? undefined;
+    message.tokenApi = object.tokenApi ?? undefined;
     return message;
   },
 };
