@@ -2,11 +2,7 @@ import type { ContainerJson } from '../../shared/docker/api/container.ts';
 import type { NodeJson, TaskJson } from '../../shared/docker/api/swarm.ts';
 import type { VolumeLocationJson } from '../../shared/docker/api/volume-location.ts';
 import type { VolumeOverviewJson } from '../../shared/docker/api/volume-overview.ts';
-import {
-  ANONYMOUS_VOLUME_LABEL,
-  SSH_ADDRESS_LABEL,
-  TASK_ID_LABEL,
-} from '../../shared/labels/names.ts';
+import { SSH_ADDRESS_LABEL, TASK_ID_LABEL } from '../../shared/labels/names.ts';
 import { isOnEveryNode, isWithin } from '../stack/bind-paths.ts';
 
 /** The directories of devices and sockets. Their contents do not survive a reboot. */
@@ -75,14 +71,12 @@ export function stayingVolumes(
 ): string[] {
   const prefixes = [node.Description.Hostname, node.ID].map((name) => `node ${name}: `);
   const unknown = Warnings.filter((text) => prefixes.some((prefix) => text.startsWith(prefix)));
-  const staying = Volumes.flatMap(({ Name, Nodes, Copy, Labels }) => {
+  const staying = Volumes.flatMap(({ Name, Nodes, Copy }) => {
     const role = Nodes.find(({ ID }) => ID === node.ID)?.Role;
     if (role === undefined || role === 'attached' || Copy === 'outdated') return [];
     if (role !== 'local') return [`replicated volume ${Name} has one of its copies there`];
     const record = locations.find(({ Volume, NodeID }) => Volume === Name && NodeID === node.ID);
-    if (record === undefined && ANONYMOUS_VOLUME_LABEL in Labels)
-      return [anonymousVolumeLine(Name, containers)];
-    if (record === undefined) return [`volume ${Name} does not move with a task`];
+    if (record === undefined) return [unmovedVolumeLine(Name, containers)];
     if (record.Services.length === 0) return [`volume ${Name} is not used by any service`];
     if (['follow', 'prefer'].includes(record.Policy)) return [];
     return [`volume ${Name} has the policy "${record.Policy}"`];
@@ -90,13 +84,16 @@ export function stayingVolumes(
   return [...unknown, ...staying];
 }
 
-function anonymousVolumeLine(volume: string, containers: readonly ContainerJson[]): string {
-  const user = containers.find(({ Mounts }) => Mounts?.some(({ Name }) => Name === volume));
-  if (user === undefined) return `anonymous volume ${volume} does not move with a task`;
-  const name = user.Names[0]?.slice(1);
-  return user.Labels?.[TASK_ID_LABEL] === undefined
-    ? `anonymous volume ${volume} belongs to container ${name}`
-    : `anonymous volume ${volume} is deleted with task ${name}`;
+/** Describes a volume that no drain moves. The name of an anonymous volume is random, so the line names its container. */
+function unmovedVolumeLine(volume: string, containers: readonly ContainerJson[]): string {
+  const isAnonymous = /^[0-9a-f]{64}$/.test(volume);
+  const subject = `${isAnonymous ? 'anonymous ' : ''}volume ${volume}`;
+  const users = containers.filter(({ Mounts }) => Mounts?.some(({ Name }) => Name === volume));
+  const standalone = users.find(({ Labels }) => Labels?.[TASK_ID_LABEL] === undefined);
+  if (standalone) return `${subject} belongs to container ${standalone.Names[0]?.slice(1)}`;
+  if (isAnonymous && users[0])
+    return `${subject} is deleted with task ${users[0].Names[0]?.slice(1)}`;
+  return `${subject} does not move with a task`;
 }
 
 /**

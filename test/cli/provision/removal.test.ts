@@ -14,7 +14,7 @@ import type { MountJson } from '../../../shared/docker/api/service-spec.ts';
 import type { NodeJson } from '../../../shared/docker/api/swarm.ts';
 import type { VolumeLocationJson } from '../../../shared/docker/api/volume-location.ts';
 import type { VolumeRowJson } from '../../../shared/docker/api/volume-overview.ts';
-import { ANONYMOUS_VOLUME_LABEL, SSH_ADDRESS_LABEL } from '../../../shared/labels/names.ts';
+import { SSH_ADDRESS_LABEL } from '../../../shared/labels/names.ts';
 
 function node(number: number, Reachability?: string, Hostname = `h${number}`): NodeJson {
   const Labels = { [SSH_ADDRESS_LABEL]: `ssh://root@server${number}` };
@@ -84,7 +84,7 @@ const VOLUMES: readonly (readonly [
   ['a current copy after the drain', { Copy: 'current' }, undefined, true],
   ['data from before a failover', { Copy: 'left behind' }, { NodeID: 'id2' }, true],
   ['the source of a move', { Copy: 'outdated' }, undefined, false],
-  ['an anonymous volume', { Labels: { [ANONYMOUS_VOLUME_LABEL]: '' } }, undefined, true],
+  ['an anonymous volume', { Name: 'a'.repeat(64) }, undefined, true],
   ['a volume of another node', on('local', 'id2'), undefined, false],
   ['a CSI volume', on('attached'), undefined, false],
   ['a copy of a replicated volume', on('copy'), undefined, true],
