@@ -187,7 +187,7 @@ test.serial(
     await cluster.ok(manager, 'node update --label-rm', SSH_ADDRESS_LABEL, 'h4');
     t.regex(await refusal(), /containers cannot be checked for data:\n.*no known SSH address/);
     await cluster.ok(manager, `node update --label-add ${SSH_ADDRESS_LABEL}=${CLOSED_PORT} h4`);
-    t.regex(await refusal(), /containers cannot be checked for data:\n.*refused/s);
+    t.regex(await refusal(), /containers cannot be checked for data:\n.*:23: ssh failed/);
 
     const forced = await laptop.ok('shoal node remove --force --deadline 3s h4');
     t.log(forced);
