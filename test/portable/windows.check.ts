@@ -94,8 +94,11 @@ test.after.always(async () => {
 
 test.serial('npm installs the client, which rejects the commands of hosts', async (t) => {
   t.is(await succeed(['node', '-p', 'process.platform']), 'win32');
-  // npm's batch file prints nothing in Wine's cmd.exe, so these tests run the command that it contains.
-  t.regex(wine.read('C:\\bin\\shoal.cmd'), /_prog=node.*shoal-client\\deploy\\shoal"/s);
+  // npm's batch file leaves its own context with a jump to a missing label, at which Wine's cmd.exe stops.
+  const batch = wine.read('C:\\bin\\shoal.cmd').replace(/endLocal & goto .*?%COMSPEC% & /, '');
+  wine.write('C:\\bin', { 'shoal.cmd': batch });
+  t.regex(await succeed(['cmd', '/c', 'shoal', '--version']), /^shoal \d/);
+  t.is((await wine.run(['cmd', '/c', 'shoal', 'unknown'])).code, 2);
   t.regex(await shoal('--version'), /^shoal \d/);
   for (const command of ['setup', 'local']) {
     const { code, stderr } = await wine.run([...SHOAL, command]);
@@ -209,9 +212,10 @@ test.serial('the dashboard serves its page and its libraries', async (t) => {
         if (/http:\\S+\\s/.test((output += chunk))) break;
       const [url] = /http:\\S+/.exec(output);
       const first = await request(url);
+      const page = new URL(first.headers.refresh.split('url=')[1], url);
       const headers = { cookie: first.headers['set-cookie']?.[0].split(';')[0] ?? '' };
       for (const path of ['./', 'web/main.js', 'lib/preact.js', 'lib/xterm.js', 'lib/uplot.js', 'lib/yaml.js', 'lib/diff/index.js'])
-        console.log((await request(new URL(path, url), headers)).statusCode);
+        console.log((await request(new URL(path, page), headers)).statusCode);
       child.kill();`,
   });
   const statuses = await succeed(['node', 'dashboard.mjs', ...SHOAL.slice(1)], inProject());
