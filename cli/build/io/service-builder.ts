@@ -38,7 +38,11 @@ export function serviceBuilder(
   return async (repository, options) => {
     canUpload ??= acceptsUploads(engine);
     if (await canUpload)
-      return (place === 'local' ? buildLocally : buildOnCluster)(engine, nameOf(repository), options);
+      return (place === 'local' ? buildLocally : buildOnCluster)(
+        engine,
+        nameOf(repository),
+        options,
+      );
     if (place === 'cluster') return buildAndPin(engine, repository, options);
     throw new Error('--build-on local requires Shoal 0.3.0 on the manager: upgrade the cluster');
   };
