@@ -3,8 +3,8 @@ import type {
   ManagerPeer,
   SessionUpdate,
 } from '../../shared/gen/shoal/v1/dispatcher.ts';
-import { isOpen } from '../../shared/maintenance/plan.ts';
 import { ImagePolicy, Node, NodeRole } from '../../shared/gen/shoal/v1/objects.ts';
+import { isOpen } from '../../shared/maintenance/plan.ts';
 import { sameValue } from '../../shared/model/equal.ts';
 import type { ChangeBatch, ReadView } from '../store/types.ts';
 import { sessionTiming } from './heartbeat.ts';
