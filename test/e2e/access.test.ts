@@ -235,7 +235,7 @@ test.serial('the commands of the CI guide build and deploy with a scoped token',
   const [h1, h2] = [cluster.host(1), cluster.host(2)];
   t.is(await statusOfPort(h1), CLOSED);
   const outputs: string[] = [];
-  for (const line of guideBlocks('sh').join('').trim().split('\n'))
+  for (const line of (guideBlocks('sh')[0] ?? '').trim().split('\n'))
     outputs.push((await cluster.shoal(h1, ...line.split(' ').slice(1))).trim());
   t.is(outputs[0], `https://${h1.address}:2378 accepts API tokens.`);
   token = outputs.at(-1) ?? '';
