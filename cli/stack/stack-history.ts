@@ -3,7 +3,7 @@
 import { ofStack } from '../../shared/compose/apply.ts';
 import { clusterFeatures } from '../../shared/compose/check-steps.ts';
 import { specDifference } from '../../shared/compose/io/difference.ts';
-import { specsAfterRollback, stackPath } from '../../shared/compose/release.ts';
+import { changesText, specsAfterRollback, stackPath } from '../../shared/compose/release.ts';
 import type { NetworkJson } from '../../shared/docker/api/engine.ts';
 import type { CreatedReleaseJson, ReleaseJson } from '../../shared/docker/api/release.ts';
 import type { ServiceJson } from '../../shared/docker/api/swarm.ts';
@@ -13,8 +13,6 @@ import type { Engine } from '../engine/io/engine.ts';
 import { table } from '../terminal/table.ts';
 import { differenceText } from './stack-change-text.ts';
 import { STEP_LABELS } from './step-labels.ts';
-
-const MAX_LISTED_SERVICES = 3;
 
 /** Returns the error for a feature that needs releases, on a cluster that has none. */
 export function withoutReleases(feature: string): Error {
@@ -69,17 +67,6 @@ export function expiryText(expiresAt: string, nowMs: number): string {
   const atMs = Date.parse(expiresAt);
   const time = new Date(atMs).toISOString().replace(/\.\d+Z$/, 'Z');
   return `in ${humanDuration(atMs - nowMs).toLowerCase()}, at ${time}`;
-}
-
-function changesText({ Stack, Kind, RollbackTo, Services }: ReleaseJson): string {
-  if (Kind === 'baseline') return 'existing services';
-  const target = RollbackTo ? ` to ${RollbackTo}` : '';
-  if (Kind !== 'deploy') return `${Kind === 'undo' ? 'automatic ' : ''}rollback${target}`;
-  const names = Services.filter(({ Action }) => Action !== 'keep').map(({ Name }) =>
-    Name.startsWith(`${Stack}_`) ? Name.slice(Stack.length + 1) : Name,
-  );
-  if (names.length > MAX_LISTED_SERVICES) return `${names.length} services`;
-  return names.join(', ') || 'none';
 }
 
 /** Returns the output of `stack diff --release`, which shows what a rollback to that release would change. */

@@ -21,6 +21,8 @@ export type ReleaseRequest = Readonly<{
   loginFor?: (image: string) => Promise<string | undefined>;
 }>;
 
+const MAX_LISTED_SERVICES = 3;
+
 export const stackPath = (stack: string): string => `/stacks/${encodeURIComponent(stack)}`;
 
 export function changesService({ kind }: Step): boolean {
@@ -73,4 +75,16 @@ export function specsAfterRollback(
     const current = live.find((spec) => spec.Name === Name);
     return (Action === 'keep' ? current : Spec) ?? [];
   });
+}
+
+/** Summarizes the changes of a release for its row in the history. */
+export function changesText({ Stack, Kind, RollbackTo, Services }: ReleaseJson): string {
+  if (Kind === 'baseline') return 'existing services';
+  const target = RollbackTo ? ` to ${RollbackTo}` : '';
+  if (Kind !== 'deploy') return `${Kind === 'undo' ? 'automatic ' : ''}rollback${target}`;
+  const names = Services.filter(({ Action }) => Action !== 'keep').map(({ Name }) =>
+    Name.startsWith(`${Stack}_`) ? Name.slice(Stack.length + 1) : Name,
+  );
+  if (names.length > MAX_LISTED_SERVICES) return `${names.length} services`;
+  return names.join(', ') || 'none';
 }

@@ -7,6 +7,7 @@ import type { Browser, BrowserContext, Page } from 'playwright-core';
 import { DashboardServer } from '../../cli/dashboard/io/dashboard-server.ts';
 import { Engine } from '../../cli/engine/io/engine.ts';
 import { createAction, taskStatusAction } from '../../manager/store/tables.ts';
+import { changeObject } from '../../shared/compose/apply.ts';
 import type { ServiceJson } from '../../shared/docker/api/swarm.ts';
 import {
   NodeAvailability,
@@ -166,7 +167,9 @@ test.serial(
     await first.getByLabel('Stack name').fill('shop');
     await first.getByText('Create network shop_default').waitFor();
     await first.getByRole('button', { name: 'Deploy' }).click();
-    await first.waitFor({ state: 'detached' });
+    const stack = opened(page, 'Stack shop');
+    await stack.getByText('release 1 (deployed)').waitFor();
+    await stack.getByRole('button', { name: 'Close' }).click();
     await row(page, 'services', 'shop_cache').getByText('1 / 1').waitFor();
 
     await page.getByRole('link', { name: 'Stacks' }).click();
@@ -182,14 +185,47 @@ test.serial(
     await edit.getByText('Remove shop_cache').waitFor();
     t.truthy(serviceNamed(host, 'shop_cache'), 'nothing happens before the button');
     await edit.getByRole('button', { name: 'Apply' }).click();
-    await edit.waitFor({ state: 'detached' });
-    await row(page, 'stacks', 'shop').getByText('2 / 2').waitFor();
+    await stack.getByText('2 of 2 tasks running · release 2 (deployed)').waitFor();
     t.is(serviceNamed(host, 'shop_cache'), undefined);
-    await row(page, 'stacks', 'shop').click();
-    await opened(page, 'Stack shop').getByRole('button', { name: 'Remove…' }).click();
+    complaints.length = 0; // Ignore the errors about images that no registry has.
+  },
+);
+
+test.serial(
+  "a stack's history shows the changes of each release and later ones, and can roll back",
+  async (t) => {
+    const { host, engine, page, complaints } = t.context;
+    const stack = opened(page, 'Stack shop');
+    const history = stack.getByRole('list', { name: 'releases' }).getByRole('button');
+    const rollBack = stack.getByRole('button', { name: 'Roll back to this release…' });
+    await stack.locator('.difference .removed').getByText('cache:1').waitFor();
+    t.deepEqual([await history.count(), await rollBack.count()], [2, 0]);
+
+    await changeObject<ServiceJson>(engine, '/services/shop_web', (spec) => ({
+      ...spec,
+      Labels: { ...spec.Labels, manual: MARKUP },
+    }));
+    await stack.getByText('release 2 (deployed, modified)').waitFor();
+    await stack.getByText('Modified after this release: shop_web').waitFor();
+    await stack.locator('.difference .added').getByText(MARKUP).waitFor();
+
+    await history.last().click();
+    await rollBack.click();
+    const confirm = opened(page, 'Roll back shop to release 1');
+    await confirm.getByText('Create shop_cache').waitFor();
+    await confirm.locator('.removed').getByText(MARKUP).waitFor();
+    t.is(serviceNamed(host, 'shop_cache'), undefined, 'nothing happens before the button');
+    await confirm.getByRole('button', { name: 'Roll back' }).click();
+    await stack.getByText('release 3 (deployed)').waitFor();
+    await history.first().getByText('rollback to 1').waitFor();
+    t.truthy(serviceNamed(host, 'shop_cache'));
+    t.is(serviceNamed(host, 'shop_web')?.spec?.labels.manual, undefined);
+
+    await stack.getByRole('button', { name: 'Remove…' }).click();
     await opened(page, 'Remove shop').getByRole('button', { name: 'Remove' }).click();
     await row(page, 'stacks', 'shop').waitFor({ state: 'detached' });
-    complaints.length = 0; // Ignore the errors about images that no registry has.
+    t.deepEqual([...host.store.all('release')], []);
+    t.deepEqual(complaints, []);
   },
 );
 

@@ -8,14 +8,20 @@ import { errorAt, type Node, nodeOf } from '../../shared/compose/node.ts';
 import { planOf, recordingMeaning, type Step } from '../../shared/compose/plan.ts';
 import { clusterVolumesIn, planVolumes, withVolumes } from '../../shared/compose/plan-volumes.ts';
 import { isTree, PlaceError } from '../../shared/compose/reader.ts';
-import { readStack, type Stack, type StackFile } from '../../shared/compose/stack.ts';
+import { changesService, stackPath, submitRelease } from '../../shared/compose/release.ts';
+import { type Need, readStack, type Stack, type StackFile } from '../../shared/compose/stack.ts';
 import { withVolumePolicy } from '../../shared/compose/volume-policy.ts';
 import { writeStack } from '../../shared/compose/write-stack.ts';
 import type { ClusterVolumeBody } from '../../shared/docker/api/cluster-volume.ts';
 import type { NetworkJson, VolumeJson } from '../../shared/docker/api/engine.ts';
+import type { ReleaseJson } from '../../shared/docker/api/release.ts';
 import type { FileJson, ServiceJson } from '../../shared/docker/api/swarm.ts';
 import { cluster, get } from './api.ts';
 import { refresh } from './feeds.ts';
+
+const START_POLL_MS = 200;
+/** Maximum number of times that the editor checks whether its release has started. */
+const MAX_START_POLLS = 50;
 
 /** The object being edited: either a stack, or a single service that belongs to no stack. */
 export type Subject = Readonly<{ stack: string; service: string }>;
@@ -57,6 +63,7 @@ export async function loadOriginal({ stack, service }: Subject): Promise<Origina
 
 export type Plan = Readonly<{
   steps: readonly Step[];
+  needs: readonly Need[];
   notes: readonly Note[];
   difference: readonly DifferenceLine[];
 }>;
@@ -91,6 +98,7 @@ function planOver(stack: string, original: Original, file: Node): Plan {
   );
   return {
     steps: [...files, ...volumes.steps, ...steps],
+    needs: after.stack.needs,
     notes: [...after.notes, ...volumeNotes],
     difference: differenceOf(...withVolumes(before, after.stack, existing), stack),
   };
@@ -159,11 +167,15 @@ function fileStep(
   return { kind: `create-${kind}`, name, file };
 }
 
-/** Checks all steps of a deployment plan, then applies them in order, and calls `onUpdate` before each one. */
-export async function apply(
-  planned: readonly Step[],
+/**
+ * Checks all steps of a plan, then applies them in order, and calls `onUpdate` before each one. The changes of a stack's
+ * services are submitted as a release if the cluster supports that. Reports whether a release was recorded.
+ */
+export async function deploy(
+  stack: string,
+  { steps: planned, needs }: Plan,
   onUpdate: (step: Step) => void,
-): Promise<void> {
+): Promise<boolean> {
   const features = await clusterFeatures(cluster);
   const steps = planned.map((step) =>
     step.kind === 'create' ? { ...step, spec: withVolumePolicy(step.spec, features) } : step,
@@ -172,12 +184,31 @@ export async function apply(
   const refusals = steps.length > 1 ? await checkSteps(cluster, steps) : [];
   if (refusals.length > 0)
     throw new Error(refusals.map(({ step, message }) => `${step.name}: ${message}`).join('\n'));
+  const released =
+    stack !== '' && features.has('stack-releases') ? steps.filter(changesService) : [];
   try {
-    for (const step of steps) {
+    for (const step of steps.filter((each) => !released.includes(each))) {
       onUpdate(step);
       await applyStep(cluster, step, true);
     }
+    if (released[0] === undefined) return false;
+    onUpdate(released[0]);
+    const { Release } = await submitRelease(cluster, stack, { steps, services: [], needs });
+    if (Release !== undefined) await untilStarted(Release);
+    return Release !== undefined;
   } finally {
     refresh();
+  }
+}
+
+/** Waits for the first change of a release, and throws if it fails before. A stack without services has no page to show that. */
+async function untilStarted(first: ReleaseJson): Promise<void> {
+  let release = first;
+  for (let polls = 0; polls < MAX_START_POLLS; polls++) {
+    if (release.Services.some(({ Applied }) => Applied > 0)) return;
+    if (release.State === 'failed') throw new Error(release.Message);
+    if (release.State !== 'deploying') return;
+    await new Promise((resolve) => setTimeout(resolve, START_POLL_MS));
+    release = await cluster.get(`${stackPath(first.Stack)}/releases/${first.Number}`);
   }
 }

@@ -170,7 +170,7 @@ function OpenDialog({ route, shared }: Readonly<{ route: Route; shared: ViewCont
       return h(TaskView, { key, id, shared, tab, show, close });
     case 'stack': {
       const stack = stacksOf(cluster).find(({ name }) => name === id);
-      return stack && h(Stack, { key, stack, shared, close });
+      return stack && h(Stack, { key, stack, shared, tab, show, close });
     }
     case 'container':
       return h(Container, { key, id, shared, tab, show, close });
@@ -182,7 +182,8 @@ function OpenDialog({ route, shared }: Readonly<{ route: Route; shared: ViewCont
       const stack = kind === 'edit-stack' ? id : '';
       const service = kind === 'edit-service' ? id : '';
       const taken = new Set(cluster.services.map((each) => each.stack));
-      return h(Editor, { key, stack, service, taken, close });
+      const showReleases = (name: string) => navigate({ kind: 'stack', id: name, tab: 'releases' });
+      return h(Editor, { key, stack, service, taken, close, showReleases });
     }
     default:
       return null;

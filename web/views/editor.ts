@@ -1,12 +1,12 @@
 import { h } from 'preact';
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
 import { noteText } from '../../shared/compose/check.ts';
-import type { DifferenceLine } from '../../shared/compose/io/difference.ts';
 import type { Step } from '../../shared/compose/plan.ts';
 import { decodeText } from '../../shared/text/text.ts';
 import { messageOf } from '../io/feeds.ts';
-import { apply, loadOriginal, type Original, type Plan, planText } from '../io/stacks.ts';
+import { deploy, loadOriginal, type Original, type Plan, planText } from '../io/stacks.ts';
 import { Dialog } from './dialog.ts';
+import { Difference } from './difference.ts';
 import { Icon } from './icons.ts';
 
 type Props = Readonly<{
@@ -15,6 +15,8 @@ type Props = Readonly<{
   /** Existing stack names, which a new stack cannot use. */
   taken: ReadonlySet<string>;
   close: () => void;
+  /** Replaces the editor with the history of a stack, where the new release shows its progress. */
+  showReleases: (stack: string) => void;
 }>;
 
 const EXAMPLE = `services:
@@ -29,7 +31,7 @@ const EXAMPLE = `services:
 const DEBOUNCE_MS = 250;
 
 /** A Compose file editor with a preview of the changes. Nothing is applied until the user submits the form. */
-export function Editor({ stack, service, taken, close }: Props) {
+export function Editor({ stack, service, taken, close, showReleases }: Props) {
   const isNew = stack === '' && service === '';
   const [name, setName] = useState(stack);
   const [original, setOriginal] = useState<Original>();
@@ -62,8 +64,8 @@ export function Editor({ stack, service, taken, close }: Props) {
     if (!canApply || activeStep !== undefined) return;
     setProblem('');
     try {
-      await apply(plan.steps, setActiveStep);
-      close();
+      if (await deploy(name, plan, setActiveStep)) showReleases(name);
+      else close();
     } catch (error) {
       setProblem(messageOf(error));
       // The deployment steps before the failure were applied, so reload the deployed state that the next diff is based
@@ -198,18 +200,6 @@ export function Steps({ plan, doing }: Readonly<{ plan: Plan; doing: Step | unde
       ),
     ),
     plan.notes.map((note) => h('li', { key: note.path, class: 'quiet' }, noteText(note))),
-  );
-}
-
-const SIGNS = { added: '+ ', removed: '− ', same: '  ', gap: '⋯' } as const;
-
-function Difference({ lines }: Readonly<{ lines: readonly DifferenceLine[] }>) {
-  return h(
-    'pre',
-    { class: 'difference', 'aria-label': 'Difference', tabIndex: 0 },
-    lines.map(({ kind, text }, at) =>
-      h('span', { key: at, class: kind }, `${SIGNS[kind]}${text}\n`),
-    ),
   );
 }
 

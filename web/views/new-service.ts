@@ -1,7 +1,7 @@
 import { h } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { messageOf } from '../io/feeds.ts';
-import { apply, loadOriginal, type Original, planTree } from '../io/stacks.ts';
+import { deploy, loadOriginal, type Original, planTree } from '../io/stacks.ts';
 import { EMPTY_FORM, fileOfForm, type ServiceForm } from '../new-service.ts';
 import { Dialog, field } from './dialog.ts';
 
@@ -26,7 +26,7 @@ export function NewService({ close }: Readonly<{ close: () => void }>) {
     event.preventDefault();
     setBusy(true);
     try {
-      await apply(planTree(original, fileOfForm(form)).steps, () => undefined);
+      await deploy('', planTree(original, fileOfForm(form)), () => undefined);
       close();
     } catch (error) {
       // Strip the Compose line number and path from the message, because the form has neither.

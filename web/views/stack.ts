@@ -1,22 +1,39 @@
 import { h } from 'preact';
+import { useEffect, useState } from 'preact/hooks';
+import { stackPath } from '../../shared/compose/release.ts';
+import type { ReleaseJson } from '../../shared/docker/api/release.ts';
 import { removeStackAction } from '../io/actions.ts';
+import { cluster } from '../io/api.ts';
+import { watchValue } from '../io/feeds.ts';
 import type { ServiceRow } from '../model.ts';
 import { changeDeniedReason } from '../permissions.ts';
+import { stateText } from '../releases.ts';
 import type { StackRow } from '../stacks.ts';
 import { Details } from './details.ts';
+import { lazy } from './lazy.ts';
 import { List } from './list.ts';
 import { ActionButton, type ViewContext } from './parts.ts';
 import { drawService } from './rows.ts';
 
-type Props = Readonly<{ stack: StackRow; shared: ViewContext; close: () => void }>;
+type Props = Readonly<{
+  stack: StackRow;
+  shared: ViewContext;
+  tab: string;
+  show: (tab: string) => void;
+  close: () => void;
+}>;
 
-export function Stack({ stack, shared, close }: Props) {
+const Releases = lazy(async () => (await import('./releases.ts')).Releases);
+
+export function Stack({ stack, shared, tab, show, close }: Props) {
   const { session, confirm, navigate } = shared;
   const { name, services, running, wanted, level, reason } = stack;
   const deniedReason = changeDeniedReason(session.caller, 'service', {
     name: `${name}_`,
     stack: name,
   });
+  const releases = useReleases(name);
+  const newest = releases?.[0];
   return h(Details, {
     kind: 'Stack',
     name,
@@ -24,6 +41,7 @@ export function Stack({ stack, shared, close }: Props) {
     facts: [
       services.length === 1 ? '1 service' : `${services.length} services`,
       `${running} of ${wanted} tasks running`,
+      newest ? `release ${newest.Number} (${stateText(newest)})` : '',
     ],
     problem: reason,
     buttons: [
@@ -54,9 +72,29 @@ export function Stack({ stack, shared, close }: Props) {
             draw: drawService,
           }),
       },
+      {
+        name: 'releases',
+        label: 'Releases',
+        draw: () => {
+          const revision = services.map(({ updatedAt }) => updatedAt).join();
+          return releases && h(Releases, { releases, revision, deniedReason });
+        },
+      },
     ],
-    tab: '',
-    show: () => undefined,
+    tab,
+    show,
     close,
   });
+}
+
+/** Polls the releases of a stack, newest first. Returns undefined until they are loaded. */
+function useReleases(stack: string): readonly ReleaseJson[] | undefined {
+  const [releases, setReleases] = useState<readonly ReleaseJson[]>();
+  useEffect(() => {
+    const stop = new AbortController();
+    const read = () => cluster.get<ReleaseJson[]>(`${stackPath(stack)}/releases`);
+    watchValue(read, setReleases, stop.signal);
+    return () => stop.abort();
+  }, [stack]);
+  return releases;
 }
