@@ -146,3 +146,92 @@ test.serial(
     });
   },
 );
+
+test.serial(
+  "a stack's images outlast the host that built them, and are removed when they leave the history",
+  async (t) => {
+    const [builder, second, third] = [cluster.host(1), cluster.host(2), cluster.host(3)];
+    await cluster.local('start', '--host', third.name);
+    await cluster.ready(builder, 3);
+    await cluster.ok(builder, 'service rm app');
+    const usersBuilds = () => cluster.ok(builder, 'images -aq --filter label=app');
+    const before = await usersBuilds();
+    t.not(before, '');
+    await cluster.ok(builder, 'node promote', second.name, third.name);
+    const root = join(folder, 'root');
+    const deploy = async (version: number, replicas: number) => {
+      const steps = `COPY bin /bin\nLABEL shop=1\nCMD ["sleep", "80${version}"]`;
+      writeFileSync(join(root, 'Dockerfile'), `FROM scratch\n${steps}`);
+      const update_config = { parallelism: 0, monitor: '1ms' };
+      const web = {
+        build: '.',
+        image: '127.0.0.1:9/own/shop',
+        stop_signal: 'SIGKILL',
+        deploy: { replicas, update_config },
+      };
+      writeFileSync(join(root, 'compose.yaml'), JSON.stringify({ services: { web } }));
+      await cluster.shoal(builder, 'stack', 'deploy', '-c', join(root, 'compose.yaml'), 'shop');
+      const format = '{{.Spec.TaskTemplate.ContainerSpec.Image}}';
+      const image = await cluster.ok(builder, 'service inspect shop_web -f', format);
+      return cluster.ok(builder, 'image inspect -f {{.Id}}', image);
+    };
+    const imagesOf = async (host: Host) => {
+      // An image has a row for each of its tags.
+      const rows = await cluster.ok(host, 'images -aq --no-trunc --filter label=shop');
+      return [...new Set(rows.split('\n'))];
+    };
+    const [first, started, tagged] = [await deploy(1, 0), await deploy(2, 3), await deploy(3, 0)];
+    await deploy(4, 0);
+    await cluster.ok(builder, 'tag', tagged, 'mine:1');
+    t.regex((await cluster.docker(builder, 'rmi -f', first)).stderr, /release of a stack/);
+    await until('a copy of the first image', async () =>
+      [...(await imagesOf(second)), ...(await imagesOf(third))].includes(first),
+    );
+    await until('three managers', async () => {
+      const states = await cluster.ok(builder, 'node ls --format {{.ManagerStatus}}');
+      return states.match(/Leader|Reachable/g)?.length === 3;
+    });
+
+    await cluster.local('kill', '--host', builder.name);
+    const rollBack = (To: number) =>
+      until(`the rollback to ${To}`, async () => {
+        const { status, text } = await cluster.api(second, 'POST', '/stacks/shop/rollback', { To });
+        if (status !== 200) throw new Error(text);
+        return true;
+      });
+    await rollBack(1);
+    await until('the first spec', async () =>
+      (
+        await cluster.ok(
+          second,
+          'service inspect shop_web -f {{.Spec.TaskTemplate.ContainerSpec.Image}}',
+        )
+      ).includes(first.slice(7, 19)),
+    );
+    await cluster.ok(second, 'service scale -d shop_web=2');
+    await until('the first image to run', async () =>
+      `${await cluster.ok(second, 'ps')}${await cluster.ok(third, 'ps')}`.includes('sleep 801'),
+    );
+
+    // These releases alternate between the first and the last image, until no other is retained.
+    for (let to = 4; to < 13; to++) await rollBack(to);
+    await cluster.local('start', '--host', builder.name);
+    for (const host of cluster.hosts) {
+      await until(
+        `${host.name} to remove the second image`,
+        async () => !(await imagesOf(host)).includes(started),
+      );
+    }
+    t.true((await imagesOf(builder)).includes(first));
+
+    await cluster.shoal(second, 'stack', 'rm', 'shop');
+    for (const host of cluster.hosts) {
+      const kept = host === builder ? tagged : '';
+      await until(
+        `${host.name} to remove the stack's images`,
+        async () => (await imagesOf(host)).join() === kept,
+      );
+    }
+    t.is(await usersBuilds(), before, "the copies of a user's builds stay");
+  },
+);
