@@ -2,6 +2,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { FindingJson } from '../../../shared/docker/api/extensions.ts';
 import type { NodeJson } from '../../../shared/docker/api/swarm.ts';
+import { messageOf } from '../../../shared/errors.ts';
 import { type Engine, EngineError } from '../../engine/io/engine.ts';
 import { warn } from '../../output/io/output.ts';
 import { healthProblem } from '../health.ts';
@@ -13,8 +14,12 @@ const UPDATE_ATTEMPTS = 20;
 const SETTLE_MS = 20_000;
 /** Two nodes behind NAT use a relay only after both have reported that their direct path is down. */
 const MESH_SETTLE_MS = 60_000;
+/** The doctor's request can time out on a small server that has only just started its daemons. */
+const DOCTOR_RETRY_MS = 120_000;
 
 export type Api = Pick<Engine, 'get' | 'post'>;
+
+const isServerError = (error: unknown) => error instanceof EngineError && error.status >= 500;
 
 /** Returns the Engine API of a server, through its shell. */
 export function apiOf(server: Server): Api {
@@ -36,8 +41,7 @@ export async function updateNode(
       await api.post(`/nodes/${id}/update?version=${Version.Index}`, change(Spec));
       return;
     } catch (error) {
-      const isTransient = error instanceof EngineError && error.status >= 500;
-      if (!isTransient || attempt === UPDATE_ATTEMPTS) throw error;
+      if (!isServerError(error) || attempt === UPDATE_ATTEMPTS) throw error;
     }
     await delay(POLL_MS);
   }
@@ -55,7 +59,7 @@ export async function waitFor(
     try {
       if (await holds()) return;
     } catch (error) {
-      if (isLate || !(error instanceof EngineError && error.status >= 500)) throw error;
+      if (isLate || !isServerError(error)) throw error;
     }
     if (isLate) throw new Error(`timed out after ${withinMs / 1000} s waiting for ${what}`);
   }
@@ -64,11 +68,18 @@ export async function waitFor(
 /** Runs `shoal doctor` on a server and prints its warnings and problems. Returns why the node is not healthy, if it is not. */
 export async function examine(server: Server, hasMeshPeers: boolean): Promise<string | undefined> {
   report(server, 'running shoal doctor');
-  const endMs = performance.now() + (hasMeshPeers ? MESH_SETTLE_MS : SETTLE_MS);
+  const startMs = performance.now();
+  const isWithin = (limitMs: number) => performance.now() < startMs + limitMs;
   for (; ; await delay(4 * POLL_MS)) {
-    const { Findings } = await callApi<{ Findings: readonly FindingJson[] }>(server, '/doctor');
+    let Findings: readonly FindingJson[];
+    try {
+      ({ Findings } = await callApi<{ Findings: typeof Findings }>(server, '/doctor'));
+    } catch (cause) {
+      if (isServerError(cause) && isWithin(DOCTOR_RETRY_MS)) continue;
+      throw new Error(`running shoal doctor failed: ${messageOf(cause)}`, { cause });
+    }
     const problem = healthProblem(Findings, hasMeshPeers);
-    if (problem !== undefined && performance.now() < endMs) continue;
+    if (problem !== undefined && isWithin(hasMeshPeers ? MESH_SETTLE_MS : SETTLE_MS)) continue;
     for (const { Level, Check, Text, Remedy } of Findings.filter(({ Level }) => Level !== 'ok')) {
       report(server, `${Level === 'problem' ? 'PROBLEM' : Level} ${Check}: ${Text}`);
       if (Remedy !== '') report(server, `  -> ${Remedy}`);
