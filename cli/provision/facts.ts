@@ -33,6 +33,7 @@ export type Facts = Readonly<{
   firewalld: string;
   hasInputDropPolicy: boolean;
   hasDocker: boolean;
+  hasWireguardTools: boolean;
   /** `partial` is a package whose installation was interrupted. */
   shoal: 'absent' | 'partial' | 'installed';
   /** Whether the installed version serves `ssh://` clients. It then also has the command `shoal context`. */
@@ -78,6 +79,7 @@ fact firewalld
 for zone in $(firewall-cmd --get-active-zones | awk '/^[^ ]/ {print $1}'); do firewall-cmd --zone="$zone" --list-all; done
 fact drop; { nft list chains; iptables -S INPUT; } | grep -E 'hook input .*policy drop|^-P INPUT DROP|^-A INPUT -j (DROP|REJECT)'
 fact docker; command -v dockerd
+fact wireguard; command -v wg
 fact package; dpkg-query -W -f '$''{db:Status-Status}' shoal
 fact shoal; command -v shoal
 fact relay; shoal context --help >/dev/null && echo yes
@@ -127,6 +129,7 @@ export function parseFacts(output: string, startMs: number, endMs: number): Fact
     firewalld: text('firewalld'),
     hasInputDropPolicy: text('drop') !== '',
     hasDocker: text('docker') !== '',
+    hasWireguardTools: text('wireguard') !== '',
     shoal: isPartial ? 'partial' : text('shoal') === '' ? 'absent' : 'installed',
     hasRelay: text('relay') !== '',
     hasClusterState: text('state') !== '',

@@ -21,6 +21,10 @@ ${APT}
 apt_install --reinstall ${quote(path)} git wireguard-tools`;
 }
 
+/** Installs what the mesh needs on a server that already has Shoal. The package only suggests it. */
+export const WIREGUARD_SCRIPT = `${APT}
+apt_install wireguard-tools`;
+
 /**
  * Runs `script` in a session of its own, and prints its output. The script continues if the connection is lost, so that
  * dpkg is not interrupted. A second job waits for the first one.

@@ -54,7 +54,7 @@ export async function addNodes(
     // Raft changes its membership by one manager at a time.
     const joins = new Limiter(isManager ? 1 : servers.length);
     const added = await eachServer(servers, async (server) => {
-      await install(server, packageOf);
+      await install(server, packageOf, hasMesh);
       const remotes = managers
         .filter(({ host }) => server.facts.reachableManagers.includes(host))
         .map(({ host, port }) => joinHostPort(host, port));

@@ -54,7 +54,8 @@ export async function initCluster(target: SshTarget, options: InitOptions): Prom
       );
     }
     if (!isNew) await checkAdoption(server, options.hasMesh);
-    await install(server, await preparePackages([server].filter(needsPackage), options.packages));
+    const packageOf = await preparePackages([server].filter(needsPackage), options.packages);
+    await install(server, packageOf, options.hasMesh);
     if (isNew) await createCluster(server, options.hasMesh);
     else report(server, 'the cluster already exists');
     const { Swarm } = await callApi<InfoJson>(server, '/info');

@@ -3,6 +3,7 @@ import {
   installScript,
   jobScript,
   START_SCRIPT,
+  WIREGUARD_SCRIPT,
   WORK_DIRECTORY,
 } from '../scripts.ts';
 import type { PackageOf, PackageSource } from './packages.ts';
@@ -21,16 +22,26 @@ export function needsPackage({ facts }: Server): boolean {
 }
 
 /** Installs Shoal unless the server has it, and starts shoald. An installed version is never replaced. */
-export async function install(server: Server, packageOf: PackageOf): Promise<void> {
+export async function install(
+  server: Server,
+  packageOf: PackageOf,
+  hasMesh: boolean,
+): Promise<void> {
   const { shell, facts } = server;
   if (needsPackage(server)) {
     const path = await upload(server, 'the package', await packageOf(server), '.deb');
-    await step(server, 'installing the package', async (onLine) => {
-      await shell.run(jobScript(installScript(path)), { onLine });
-      await shell.run(`rm -rf ${WORK_DIRECTORY}`);
-    });
+    await runJob(server, 'installing the package', installScript(path));
+  } else if (hasMesh && !facts.hasWireguardTools) {
+    await runJob(server, 'installing wireguard-tools', WIREGUARD_SCRIPT);
   }
   await shell.run(DOCKER_STUB_SCRIPT);
   if (facts.membership === undefined)
     await step(server, 'starting shoald', () => shell.run(START_SCRIPT));
+}
+
+function runJob(server: Server, title: string, script: string): Promise<void> {
+  return step(server, title, async (onLine) => {
+    await server.shell.run(jobScript(script), { onLine });
+    await server.shell.run(`rm -rf ${WORK_DIRECTORY}`);
+  });
 }

@@ -15,6 +15,8 @@ ID=debian
 @@ listeners
 udp UNCONN 0      0            0.0.0.0:4789 0.0.0.0:*
 tcp LISTEN 0      511             [::]:80      [::]:* users:(("nginx",pid=7,fd=6),("nginx",pid=8,fd=6))
+@@ wireguard
+/usr/bin/wg
 @@ package
 unpacked
 @@ shoal
@@ -39,6 +41,7 @@ test('parseFacts() reads the output of the tools', (t) => {
       { protocol: 'udp', port: 4789, program: '' },
       { protocol: 'tcp', port: 80, program: 'nginx' },
     ],
+    hasWireguardTools: true,
     shoal: 'partial',
     membership: { LocalNodeState: 'inactive' },
     ssh: { client: '198.51.100.9', server: '10.0.3.1', port: 22 },

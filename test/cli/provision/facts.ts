@@ -16,6 +16,7 @@ export const EMPTY_SERVER: Facts = {
   firewalld: '',
   hasInputDropPolicy: false,
   hasDocker: false,
+  hasWireguardTools: false,
   shoal: 'absent',
   hasRelay: false,
   hasClusterState: false,
