@@ -26,27 +26,14 @@ set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 program=guests.sh
 . "$here/../../deploy/common.sh"
+. "$here/qemu.sh"
 name=${VM_NAME:-guests} suite=${VM_SUITE:-bookworm}
 cache=${VM_CACHE:-${TMPDIR:-/tmp}/shoal-vm}
 image=$cache/$suite-storage dir=$cache/cluster-$name
-cluster_dir=${SHOAL_LOCAL_STATE:-/var/lib/shoal-local}/$name switch=shoal-$name-sw
+cluster_dir=${SHOAL_LOCAL_STATE:-/var/lib/shoal-local}/$name switch=shoal-$name-sw prefix=g
 
 cluster() { "$root/deploy/local-cluster" "$1" --name "$name" "${@:2}"; }
-in_switch() { nsenter --net="/run/netns/$switch" "$@"; }
-guests() { find "$dir" -mindepth 1 -maxdepth 1 -type d -name 'g*' -printf '%f\n' 2>/dev/null | sort; }
-known() { [[ ${1:-} =~ ^g[1-9]$ && -d $dir/$1 ]] || die "guest '${1:-}' not found (guests: $(guests | xargs))"; }
 address() { if [ "$1" = h1 ]; then echo "$(cat "$cluster_dir/subnet").1"; else echo "$(cat "$cluster_dir/subnet").10${1#g}"; fi; }
-# Checks the command line as well, because the PID may have been reused.
-is_running() { [ -s "$dir/$1/pid" ] && grep -qsaF "$dir/$1/pid" "/proc/$(cat "$dir/$1/pid")/cmdline"; }
-
-# Runs FUNCTION for all guests concurrently, and fails if any call fails.
-each() { # each FUNCTION GUEST...
-  local guest pid pids=() code=0
-  for guest in "${@:2}"; do known "$guest"; done
-  for guest in "${@:2}"; do "$1" "$guest" & pids+=($!); done
-  for pid in "${pids[@]}"; do wait "$pid" || code=1; done
-  return $code
-}
 
 # Sends a request to the command server of guest-boot.sh. Returns the script's exit code, or 125 if the guest did not send one.
 run() { # run GUEST SCRIPT [INPUT_FILE]
@@ -56,13 +43,6 @@ run() { # run GUEST SCRIPT [INPUT_FILE]
     awk -F '\001exit ' 'BEGIN { code = 125 } NF == 2 { printf "%s", $1; code = $2; next } { print; fflush() } END { exit code }'
 }
 
-wait_for() { # wait_for GUEST SCRIPT
-  local deadline=$((SECONDS + 900))
-  until run "$1" "$2" >/dev/null 2>&1; do
-    is_running "$1" && [ $SECONDS -lt $deadline ] || die "$1 is not responding. Its console: $(tail -n 30 "$dir/$1/console")"
-    sleep 0.5
-  done
-}
 wait_for_api() { wait_for "$1" 'for _ in {1..60}; do [ -S /run/shoal/shoal.sock ] && break; sleep 1; done; curl -sf --unix-socket /run/shoal/shoal.sock http://shoal/_ping'; }
 
 # Packs the checkout in the layout of an installed package, so that a guest compiles nothing.
@@ -90,41 +70,21 @@ restart() {
 }
 
 create() {
-  mkdir "$dir/$1"
-  qemu-img create -q -f qcow2 -F raw -b "$image/disk" "$dir/$1/root"
+  create_guest "$1"
   truncate -s 4G "$dir/$1/data"
-  in_switch ip tuntap add "$1" mode tap
-  in_switch ip link set "$1" master br0 up
 }
 
 boot() {
-  local guest=$dir/$1 number=${1#g} accel=(-accel tcg,tb-size=512) options
-  ! is_running "$1" || return 0
-  [ "${VM_KVM:-}" = no ] || accel=(-accel kvm "${accel[@]}")
-  options="console=ttyS0 quiet no_timer_check mitigations=off apparmor=0 audit=0 net.ifnames=0 cryptomgr.notests init_on_alloc=0"
-  # With fixed addresses, QEMU reuses its translations of shared libraries, and short commands run three times faster.
-  options+=" norandmaps tsc=reliable systemd.unit=basic.target systemd.hostname=$1"
+  local number=${1#g} options="$kernel_options apparmor=0 audit=0 net.ifnames=0 systemd.unit=basic.target systemd.hostname=$1"
   options+=" systemd.setenv=VM_ADDRESS=$(address "$1") systemd.setenv=VM_SHOALD=${VM_SHOALD:-yes}"
-  in_switch nice -n "$((${VM_NICE:-0} - $(nice)))" qemu-system-x86_64 -name "shoal-$name-$1" -nodefaults -display none -daemonize -pidfile "$guest/pid" \
-    -M q35,sata=off,smbus=off "${accel[@]}" -cpu Westmere -smp 1 -m "${VM_MEMORY:-1536M}" \
-    -kernel "$image/vmlinuz" -initrd "$dir/initrd" -append "$options" \
-    -drive "file=$guest/root,format=qcow2,if=none,id=root,cache.no-flush=on" -device virtio-blk-pci,drive=root \
+  start_guest "$1" -kernel "$image/vmlinuz" -initrd "$dir/initrd" -append "$options" \
     -drive "file=$dir/script,format=raw,if=none,id=script,readonly=on" -device virtio-blk-pci,drive=script \
     -drive "file=$dir/modules,format=raw,if=none,id=modules,readonly=on" -device virtio-blk-pci,drive=modules \
-    -drive "file=$guest/data,format=raw,if=none,id=data,cache.no-flush=on,werror=report" -device virtio-blk-pci,drive=data \
+    -drive "file=$dir/$1/data,format=raw,if=none,id=data,cache.no-flush=on,werror=report" -device virtio-blk-pci,drive=data \
     -netdev "tap,id=lan,ifname=$1,script=no,downscript=no" -device "virtio-net-pci,netdev=lan,romfile=,mac=52:54:00:00:01:0$number" \
     -netdev "user,id=control,restrict=on,ipv6=off,hostfwd=tcp:127.0.0.1:700$number-:7000" -device virtio-net-pci,netdev=control,romfile= \
-    -device virtio-rng-pci -serial "file:$guest/console" -monitor "tcp:127.0.0.1:710$number,server=on,wait=off" </dev/null
-  # With autogroup scheduling, a nice value only applies within a session.
-  [ -z "${VM_NICE:-}" ] || [ ! -e /proc/self/autogroup ] || echo "$VM_NICE" >"/proc/$(cat "$guest/pid")/autogroup"
+    -monitor "tcp:127.0.0.1:710$number,server=on,wait=off"
   wait_for "$1" true
-}
-
-cut_power() {
-  ! is_running "$1" || kill -9 "$(cat "$dir/$1/pid")"
-  # The disks stay locked until the last thread has exited.
-  while [ -s "$dir/$1/pid" ] && [ "$(ls "/proc/$(cat "$dir/$1/pid")/task" 2>/dev/null | wc -l)" -gt 1 ]; do sleep 0.05; done
-  rm -f "$dir/$1/pid"
 }
 
 api() { run "$1" "curl -sS --fail-with-body --unix-socket /run/shoal/shoal.sock $(printf '%q ' "${@:3}" "http://shoal$2")"; }

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # npm run test:vm [-- SUITE... SCRIPT...]
 # Runs the given scripts on the given Debian releases. By default, runs host, controllers, firewalls and package on Debian 12
-# and 13, and differential and replicated on Debian 13. memory-pressure takes an hour, and runs only if it is named.
+# and 13, and differential, provision and replicated on Debian 13. memory-pressure takes an hour, and runs only if it is named.
 # The last line is "N passed, N failed".
 set -uo pipefail
 cd "$(dirname "$0")/../.."
@@ -9,12 +9,12 @@ suites=() scripts=()
 for word in "$@"; do
   case $word in
   bookworm | trixie | sid) suites+=("$word") ;;
-  host | controllers | firewalls | package | differential | replicated | memory-pressure) scripts+=("$word") ;;
-  *) echo "test:vm: unknown \"$word\": use bookworm, trixie or sid, and host, controllers, firewalls, package, differential, replicated or memory-pressure" >&2; exit 2 ;;
+  host | controllers | firewalls | package | differential | provision | replicated | memory-pressure) scripts+=("$word") ;;
+  *) echo "test:vm: unknown \"$word\": use bookworm, trixie or sid, and host, controllers, firewalls, package, differential, provision, replicated or memory-pressure" >&2; exit 2 ;;
   esac
 done
 [ ${#suites[@]} -gt 0 ] || suites=(bookworm trixie)
-[ ${#scripts[@]} -gt 0 ] || scripts=(host controllers firewalls package differential replicated)
+[ ${#scripts[@]} -gt 0 ] || scripts=(host controllers firewalls package differential provision replicated)
 bash deploy/setup.sh || exit 1
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
@@ -29,23 +29,26 @@ if [[ " ${scripts[*]} " == *' differential '* ]]; then
   bash test/support/docker-clients.sh && bash test/support/docker-daemon.sh || exit 1
   tar -C "${SHOAL_TEST_CACHE:-/var/cache/shoal}" -cf "$work/test-programs.tar" dockerd-28 docker-clients/current
 fi
-replicated() { # replicated SUITE ARGUMENT...
-  echo "== $1: replicated ${*:2}"
-  VM_SUITE=$1 node_modules/.bin/node test/vm/replicated/main.ts "${@:2}" | tee -a "$lines" || grep -q '^FAIL ' "$lines" ||
+scenario() { # scenario SUITE DIRECTORY ARGUMENT...
+  echo "== $1: ${*:2}"
+  VM_SUITE=$1 node_modules/.bin/node "test/vm/$2/main.ts" "${@:3}" | tee -a "$lines" || grep -q '^FAIL ' "$lines" ||
     echo "FAIL  $1: the guests did not start" | tee -a "$lines"
 }
 for suite in "${suites[@]}"; do
   for script in "${scripts[@]}"; do
     # The long scripts only run on the last release.
-    case $script in differential | replicated | memory-pressure) [ "$suite" = "${suites[-1]}" ] || continue ;; esac
+    case $script in differential | provision | replicated | memory-pressure) [ "$suite" = "${suites[-1]}" ] || continue ;; esac
     inputs=() options=${VM_APPEND:-}
     case $script in
+    provision)
+      scenario "$suite" provision
+      continue ;;
     replicated)
-      replicated "$suite" --backing lvm
-      replicated "$suite" --backing files --cuts 1 power-cut grow
+      scenario "$suite" replicated --backing lvm
+      scenario "$suite" replicated --backing files --cuts 1 power-cut grow
       continue ;;
     memory-pressure)
-      replicated "$suite" --backing files memory-pressure stall-control
+      scenario "$suite" replicated --backing files memory-pressure stall-control
       continue ;;
     controllers) options+=' cgroup_disable=memory' ;;
     package) inputs=("$work/shoal.deb") ;;

@@ -1,0 +1,96 @@
+// The servers of ../servers.sh, and the client that sets them up.
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { until } from '../../support/until.ts';
+
+export const SERVERS = ['s1', 's2'] as const;
+export type Server = (typeof SERVERS)[number];
+
+const ROOT = join(import.meta.dirname, '../../..');
+const SCRIPT = join(ROOT, 'test/vm/servers.sh');
+/** Includes the time to build the image on first use. */
+const COMMAND_TIMEOUT_MS = 3_600_000;
+const WAIT_TIMEOUT_MS = 900_000;
+const POLL_PAUSE_MS = 2_000;
+
+export type Process = Readonly<{
+  /** Returns the standard output and standard error so far. */
+  output(): string;
+  /** Resolves to the exit code, or to null if a signal terminated the process. */
+  exited: Promise<number | null>;
+  /** Sends SIGINT to the process group, like Ctrl-C. */
+  interrupt(): void;
+}>;
+
+export const addressOf = (server: Server) => `203.0.113.${server.slice(1)}`;
+
+/** Starts a program in the checkout. With VM_VERBOSE set, its output is also printed. */
+function start(program: string, args: readonly string[]): Process {
+  const child = spawn(program, args, {
+    cwd: ROOT,
+    detached: true,
+    stdio: ['ignore', 'pipe', 'pipe'],
+    timeout: COMMAND_TIMEOUT_MS,
+  });
+  let output = '';
+  for (const stream of [child.stdout, child.stderr]) {
+    stream.setEncoding('utf8').on('data', (text: string) => {
+      output += text;
+      if (process.env.VM_VERBOSE) process.stderr.write(text);
+    });
+  }
+  return {
+    output: () => output.trim(),
+    exited: once(child, 'close').then(([code]) => code),
+    interrupt: () => process.kill(-Number(child.pid), 'SIGINT'),
+  };
+}
+
+/** Returns the output of a process, and throws it if the process fails. */
+export async function succeeded({ exited, output }: Process): Promise<string> {
+  const code = await exited;
+  if (code !== 0) throw new Error(`exit code ${code}: ${output()}`);
+  return output();
+}
+
+/** Runs a program in the checkout, and returns its output. */
+export const run = (program: string, ...args: string[]) => succeeded(start(program, args));
+/** Runs a command of servers.sh. */
+export const servers = (...args: string[]) => run(SCRIPT, ...args);
+/** Runs a shell script on a server as root. */
+export const on = (server: Server, script: string) => servers('exec', server, script);
+export const startShoal = (...args: string[]) => start(SCRIPT, ['client', 'shoal', ...args]);
+export const shoal = (...args: string[]) => succeeded(startShoal(...args));
+
+/** Returns the response of a server's Engine API. A `body` is sent with POST. */
+export async function api<T>(server: Server, path: string, body?: unknown): Promise<T> {
+  const encoded = Buffer.from(JSON.stringify(body ?? null)).toString('base64');
+  const curl = `curl -sS --fail-with-body --unix-socket /run/shoal/shoal.sock 'http://shoal${path}'`;
+  const script = body === undefined ? curl : `echo ${encoded} | base64 -d | ${curl} --json @-`;
+  return JSON.parse((await on(server, script)) || '{}');
+}
+
+/** Like until(), but waits longer and polls less often, because emulated servers are slow. */
+export function waitFor<T>(what: string, ask: () => Promise<T | undefined | false>): Promise<T> {
+  return until(what, () => sleep(POLL_PAUSE_MS).then(ask), WAIT_TIMEOUT_MS);
+}
+
+/** Waits until a process has printed `pattern`, and throws if it exits first. */
+export async function printed({ exited, output }: Process, pattern: RegExp): Promise<void> {
+  let hasExited = false;
+  void exited.then(() => {
+    hasExited = true;
+  });
+  await waitFor(`the output ${pattern}`, async () => hasExited || pattern.test(output()));
+  if (!pattern.test(output())) throw new Error(`exited without printing ${pattern}: ${output()}`);
+}
+
+/** Returns the end of each server's logs. */
+export async function diagnostics(): Promise<string> {
+  const script =
+    'tail -n 5 /var/log/dpkg.log 2>/dev/null; journalctl -b -u shoald -n 40 --no-pager -o cat';
+  const logs = SERVERS.map(async (one) => `== ${one}\n${await on(one, script).catch(String)}`);
+  return (await Promise.all(logs)).join('\n');
+}

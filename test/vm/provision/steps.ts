@@ -1,0 +1,163 @@
+// The steps of the scenario, in order. Each step returns a summary of what it has verified.
+import assert from 'node:assert/strict';
+import { basename } from 'node:path';
+import type { ClusterJson, NodeJson } from '../../../shared/docker/api/swarm.ts';
+import {
+  addressOf,
+  api,
+  on,
+  printed,
+  SERVERS,
+  type Server,
+  servers,
+  shoal,
+  startShoal,
+  succeeded,
+  waitFor,
+} from './servers.ts';
+import { checkMesh, deploySite, meshKey } from './site.ts';
+
+export type Scenario = Readonly<{
+  /** The path of the Debian package. */
+  deb: string;
+  /** A temporary directory. */
+  work: string;
+}>;
+
+/** Without KVM, a busy server delays its heartbeats by much more than the default period. */
+const HEARTBEAT_NS = 30e9;
+const PACKAGES = 'shoal containerd runc crun nftables haproxy curl git wireguard-tools';
+const STATUS = `dpkg-query -W -f '\${Package} \${db:Status-Status}\\n'`;
+
+const init = ({ deb }: Scenario) => [
+  'cluster',
+  'init',
+  `root@${addressOf('s1')}`,
+  '--package',
+  deb,
+];
+const add = ({ deb }: Scenario) => ['node', 'add', `debian@${addressOf('s2')}`, '--package', deb];
+const nodes = () => api<NodeJson[]>('s1', '/nodes');
+
+export const STEPS: Readonly<Record<string, (scenario: Scenario) => Promise<string>>> = {
+  async empty() {
+    for (const server of SERVERS) {
+      assert.equal(
+        await on(server, `${STATUS} ${PACKAGES} 2>/dev/null | grep -v not- || true`),
+        '',
+      );
+    }
+    const system = await on('s1', '. /etc/os-release; echo "$PRETTY_NAME, Linux $(uname -r)"');
+    return `${system}, without ${PACKAGES.replaceAll(' ', ', ')}`;
+  },
+
+  async recommends({ deb }) {
+    const copy = `ssh root@${addressOf('s1')} "cat >/tmp/${basename(deb)}" <"$0"`;
+    await servers('client', 'sh', '-c', copy, deb);
+    await on('s1', 'apt-get -qq update');
+    const plan = await on('s1', `apt-get --simulate install /tmp/${basename(deb)}`);
+    assert.match(plan, /^Inst shoal /m);
+    assert.doesNotMatch(plan, /^Inst (linux-image|\S*dkms)/m);
+    return 'a plain "apt install" installs no kernel';
+  },
+
+  async init(scenario) {
+    // This apt-get holds dpkg's lock until the file is removed.
+    const hook = 'touch /run/hold; while [ -e /run/hold ]; do sleep 2; done';
+    await on(
+      's1',
+      `apt-get -qq update; systemd-run -q apt-get -y -o 'DPkg::Pre-Invoke::=${hook}' install less`,
+    );
+    await waitFor('apt-get to take the lock', () => on('s1', 'ls /run/hold'));
+    const first = startShoal(...init(scenario));
+    await printed(first, /waiting for apt-get to release the lock/);
+    first.interrupt();
+    assert.notEqual(await first.exited, 0);
+
+    const second = startShoal(...init(scenario));
+    await printed(second, /waiting for an earlier setup/);
+    await on('s1', 'rm /run/hold');
+    await printed(second, /running shoal doctor/);
+    await waitFor('a longer heartbeat period', slowHeartbeats);
+    assert.doesNotMatch(await succeeded(second), /uploading/);
+    assert.equal(await on('s1', `${STATUS} less`), 'less installed');
+    await checkInstallation('s1');
+    return 'waited for the lock of apt, and continued after Ctrl-C';
+  },
+
+  async add(scenario) {
+    const first = startShoal(...add(scenario));
+    await printed(first, /installing the package/);
+    const isUnpacking = 'test -e /usr/lib/shoal/deploy || test -e /usr/lib/shoal.dpkg-new';
+    await waitFor('dpkg to unpack Shoal', () => on('s2', `{ ${isUnpacking}; } && echo yes`));
+    await servers('cut', 's2');
+    await servers('boot', 's2');
+    assert.equal(await first.exited, 1);
+    assert.match(first.output(), /is incomplete: fix the cause and repeat the command/);
+    const state = await on('s2', `${STATUS} shoal`);
+    assert.match(state, /half-installed|unpacked/);
+
+    await shoal(...add(scenario));
+    await checkInstallation('s2');
+    return `continued with sudo after a power cut that left ${state}`;
+  },
+
+  async mesh({ work }) {
+    await deploySite(work);
+    await checkMesh();
+    return "each server reaches the other's task through the kernel's WireGuard";
+  },
+
+  async repeat(scenario) {
+    const script = 'systemctl show -p MainPID shoald; cksum /var/log/dpkg.log';
+    const state = async () => [
+      (await nodes()).map(({ ID }) => ID).sort(),
+      ...(await Promise.all(SERVERS.flatMap((server) => [on(server, script), meshKey(server)]))),
+    ];
+    const before = await state();
+    assert.match(await shoal(...init(scenario)), /the cluster already exists/);
+    assert.match(await shoal(...add(scenario)), /already in the cluster/);
+    assert.deepEqual(await state(), before);
+    return 'both commands changed nothing';
+  },
+
+  'reboot-worker': () => reboot('s2'),
+  'reboot-manager': () => reboot('s1'),
+
+  async preinstalled(scenario) {
+    await shoal('service', 'scale', '--detach', 'site_s2=0');
+    await shoal('node', 'remove', 's2');
+    // This is the state after a plain `apt install`.
+    await on('s2', 'dpkg --purge wireguard-tools');
+    await shoal(...add(scenario));
+    await shoal('service', 'scale', '--detach', 'site_s2=1');
+    await checkMesh();
+    return 'a removed server that has Shoal but no wireguard-tools joined the mesh';
+  },
+};
+
+async function slowHeartbeats(): Promise<unknown> {
+  const { Spec, Version } = await api<ClusterJson & Pick<NodeJson, 'Version'>>('s1', '/swarm');
+  const slower = { ...Spec, Dispatcher: { HeartbeatPeriod: HEARTBEAT_NS } };
+  return api('s1', `/swarm/update?version=${Version.Index}`, slower);
+}
+
+async function checkInstallation(server: Server): Promise<void> {
+  assert.equal(await on(server, 'dpkg --audit; dpkg --verify shoal'), '');
+  assert.doesNotMatch(await on(server, `${STATUS} ${PACKAGES}`), /^\S+ (?!installed$)/m);
+  assert.doesNotMatch(await on(server, 'cat /var/log/apt/history.log'), /linux-image/);
+  const units = 'systemctl is-enabled shoald haproxy; systemctl is-active shoald haproxy; true';
+  assert.equal(await on(server, units), 'enabled\ndisabled\nactive\ninactive');
+  await on(server, '[ ! -e /var/cache/shoal-setup ] && [ ! -e /var/lib/shoal-installs-haproxy ]');
+}
+
+async function reboot(server: Server): Promise<string> {
+  const key = await meshKey(server);
+  await servers('reboot', server);
+  await checkMesh();
+  assert.notEqual(await meshKey(server), key);
+  await waitFor('both nodes to be ready', async () => {
+    return (await nodes()).filter(({ Status }) => Status.State === 'ready').length === 2;
+  });
+  return `the mesh is back, with a new key for ${server}`;
+}
