@@ -41,31 +41,37 @@ export async function deploySite(work: string): Promise<void> {
 /** Returns the public key of a server's mesh device. */
 export const meshKey = (server: Server) => on(server, `wg show ${DEVICE} public-key`);
 
-/** Checks that each server reaches the other's task through a kernel device, and that `shoal doctor` agrees. */
+/** Waits until the mesh has converged, and checks that each server reaches the other's task through a kernel device. */
 export async function checkMesh(): Promise<void> {
+  // A request can succeed before the nodes have reported their paths, and fail again while they do.
   for (const server of SERVERS) {
     const other = otherThan(server);
-    const url = `http://${addressOf(server)}:${portOf(other)}/payload`;
-    const curl = ['curl', '-qfsS', '-m60', '--noproxy', '*', '-o/dev/null', '-w%{size_download}'];
-    const download = () => servers('client', ...curl, url);
-    await waitFor(`${server} to reach the task on ${other}`, download);
-    // A device of wireguard-go has the kind "tun".
-    const [link] = JSON.parse(await on(server, `ip -details -json link show ${DEVICE}`));
-    assert.equal(link.linkinfo.info_kind, 'wireguard');
-
-    const key = await meshKey(other);
-    const before = await peerValue(server, key, 'transfer');
-    assert.equal(Number(await download()), PAYLOAD_BYTES);
-    const receivedBytes = (await peerValue(server, key, 'transfer')) - before;
-    assert.ok(receivedBytes > PAYLOAD_BYTES, `only ${receivedBytes} bytes crossed ${DEVICE}`);
-    assert.ok((await peerValue(server, key, 'latest-handshakes')) > 0, 'no handshake');
-
     const path = new RegExp(`^ok +mesh +${other}: direct to ${addressOf(other)}, last hand`, 'm');
+    await waitFor(`${server} to reach the task on ${other}`, () => download(server));
     await waitFor(`shoal doctor on ${server}`, async () => {
       assert.match(await shoal('-H', `ssh://root@${addressOf(server)}`, 'doctor'), path);
       return true;
     });
   }
+  for (const server of SERVERS) {
+    // A device of wireguard-go has the kind "tun".
+    const [link] = JSON.parse(await on(server, `ip -details -json link show ${DEVICE}`));
+    assert.equal(link.linkinfo.info_kind, 'wireguard');
+
+    const key = await meshKey(otherThan(server));
+    const before = await peerValue(server, key, 'transfer');
+    assert.equal(await download(server), PAYLOAD_BYTES);
+    const receivedBytes = (await peerValue(server, key, 'transfer')) - before;
+    assert.ok(receivedBytes > PAYLOAD_BYTES, `only ${receivedBytes} bytes crossed ${DEVICE}`);
+    assert.ok((await peerValue(server, key, 'latest-handshakes')) > 0, 'no handshake');
+  }
+}
+
+/** Downloads the payload of the other server's task through `server`, and returns its size. */
+async function download(server: Server): Promise<number> {
+  const url = `http://${addressOf(server)}:${portOf(otherThan(server))}/payload`;
+  const flags = ['-fsS', '-m60', '--noproxy', '*', '-o/dev/null', '-w%{size_download}'];
+  return Number(await servers('client', 'curl', '-q', ...flags, url));
 }
 
 /** Returns the first number in a peer's line of `wg show`. For `transfer`, that is the number of received bytes. */
