@@ -17,8 +17,9 @@ create_manual_cluster() {
     addresses[i]=$(cluster b-hand add --host h$i | cut -d' ' -f2)
     keys[i]=$(wg genkey)
   done
+  # Each wireguard-go gets its own session, like the mesh's. Linux would otherwise schedule both ends and curl as one group.
   for i in 1 2; do
-    on b-hand h$i sh -ec "ip link add wg0 type wireguard 2>/dev/null || wireguard-go wg0 >/dev/null 2>&1
+    on b-hand h$i sh -ec "ip link add wg0 type wireguard 2>/dev/null || setsid -w wireguard-go wg0 >/dev/null 2>&1
       cat | wg set wg0 private-key /dev/stdin listen-port 51820 peer $(wg pubkey <<<"${keys[3 - i]}") \
         endpoint ${addresses[3 - i]}:51820 allowed-ips 192.0.2.$((3 - i))
       ip address add 192.0.2.$i/24 dev wg0
