@@ -11,6 +11,7 @@ export const INPUT_FILES: Readonly<Record<string, string>> = {
     Name: 'planned',
     TaskTemplate: { ContainerSpec: { Image: IMAGE } },
   }),
+  'webhook.txt': 'https://127.0.0.1:9/hook\n',
   'build.yaml': 'services: {app: {build: .}}\n',
   'compose.yaml': `
 services:
@@ -111,6 +112,8 @@ export const COMMAND_RUNS: readonly (readonly [line: string, output: RegExp, out
     ['stack ls', /shop/],
     ['stack services shop', /shop_app/],
     ['stack ps shop', /shop_app\.1/],
+    ['stack history shop', /^1 .* deployed/m],
+    ['stack rollback shop', /no earlier successful release/, 'is rejected'],
     ['service run-now shop_idle', /shop_idle/],
     ['config rotate shop_site passphrase', /shop_site/],
     ['secret rotate shop_key passphrase', /shop_key/],
@@ -146,6 +149,19 @@ export const COMMAND_RUNS: readonly (readonly [line: string, output: RegExp, out
     ['user rm ann', /ann/],
     ['audit', /ann/],
 
+    ['alert-sink add slack --url-file webhook.txt', /test message failed/, 'is rejected'],
+    [
+      'alert-sink add email --smtp smtp://127.0.0.1:9 --from a@example.com --to b@example.com',
+      /test message failed.*refused/i,
+      'is rejected',
+    ],
+    ['alert-sink ls', /NAME +TYPE/],
+    ['alert-sink test slack', /slack not found/, 'is rejected'],
+    ['alert-sink rm slack', /slack not found/, 'is rejected'],
+
+    ['cluster upgrade', /all nodes run/],
+    ['cluster reboot --window off', /window is off/],
+    ['cluster maintenance', /Plan: none/],
     ['cluster policy', /\w/],
     ['cluster hosts', /\w/],
     ['cluster backup state.backup --passphrase-file passphrase', /state\.backup/],
