@@ -11,7 +11,7 @@ import { replaceFile } from '../../../shared/io/replace-file.ts';
 /** The name that selects no stored context. */
 export const DEFAULT_CONTEXT = 'default';
 const DOCKER_CONFIG = 'config.json';
-const SHOAL_CONFIG = 'shoal.json';
+const SHOAL_CONFIG = 'shoal-context.json';
 const MANAGERS_KEY = 'ShoalManagers';
 const NAME = /^[a-zA-Z0-9][a-zA-Z0-9_.+-]+$/;
 
