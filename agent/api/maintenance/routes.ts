@@ -37,7 +37,7 @@ import type { Route } from '../http/router.ts';
 type Deps = Readonly<{
   access: Pick<ControlAccess, 'control'>;
   packages: Readonly<{
-    has(digest: string): boolean;
+    has(digest: string): Promise<boolean>;
     write(digest: string, chunks: AsyncIterable<Uint8Array>): Promise<void>;
   }>;
   /** Returns the id of this node. */
@@ -130,11 +130,10 @@ async function change({ access, packages, nodeId }: Deps, call: Call): Promise<R
   const older = blockingNode(objects, 'maintenance');
   if (older !== undefined && request.action === 'start')
     throw new HttpError(400, unsupportedMessage(older, 'maintenance'));
-  const missing = Object.values(request.spec?.packages ?? {}).find(
-    (digest) => !packages.has(digest),
-  );
-  if (missing !== undefined)
-    throw new HttpError(400, `package ${missing} was not uploaded to this manager`);
+  for (const digest of Object.values(request.spec?.packages ?? {})) {
+    if (!(await packages.has(digest)))
+      throw new HttpError(400, `package ${digest} was not uploaded to this manager`);
+  }
   const spec = request.spec && { ...request.spec, originNodeId: nodeId() };
   const { planId } = await control.changeMaintenance({ ...request, spec }, call.signal);
   return json({ ID: planId });

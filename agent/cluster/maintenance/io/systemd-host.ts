@@ -31,8 +31,6 @@ export type SystemdHostOptions = Readonly<{
 }>;
 
 const UNIT = 'shoal-upgrade.service';
-/** Debian's and Ubuntu's packages create this file. */
-const REBOOT_MARKER = '/run/reboot-required';
 const ARCHITECTURES: Readonly<Record<string, string>> = { x64: 'amd64' };
 
 /** Upgrades and reboots a host on which systemd runs shoald. */
@@ -54,7 +52,8 @@ export class SystemdHost implements MaintainedHost {
       else if (!this.#isService)
         refusals[kind] = 'shoald does not run as the systemd unit shoald.service';
     }
-    return { bootId, needsReboot: existsSync(REBOOT_MARKER), refusals };
+    // Debian's and Ubuntu's packages create this file.
+    return { bootId, needsReboot: existsSync('/run/reboot-required'), refusals };
   }
 
   async download(order: NodeMaintenance, signal: AbortSignal): Promise<void> {
@@ -66,13 +65,13 @@ export class SystemdHost implements MaintainedHost {
     if (status !== 0) throw new Error('Shoal was not installed from its Debian package');
     const errors: string[] = [];
     for (const address of sources) {
-      if (packages.has(digest)) break;
+      if (await packages.has(digest)) break;
       await packages.write(digest, fetch(address, digest, signal)).catch((error: unknown) => {
         signal.throwIfAborted();
         errors.push(messageOf(error));
       });
     }
-    if (!packages.has(digest))
+    if (!(await packages.has(digest)))
       throw new Error(`cannot download the package: ${errors.join('; ') || 'no node serves it'}`);
     // biome-ignore lint/suspicious/noTemplateCurlyInString: this is the format syntax of dpkg-deb
     const format = '--showformat=${Package} ${Version} ${Architecture}';
@@ -98,7 +97,8 @@ export class SystemdHost implements MaintainedHost {
 
   async startInstallation(order: NodeMaintenance): Promise<void> {
     const { packages, apiSocket: socket, isManager } = this.#options;
-    if (!packages.has(order.packageDigest)) throw new Error('the downloaded package is missing');
+    if (!(await packages.has(order.packageDigest)))
+      throw new Error('the downloaded package is missing');
     const paths = this.#pathsOf(order);
     const packagePath = packages.pathOf(order.packageDigest);
     const script = join(paths.directory, 'install.sh');

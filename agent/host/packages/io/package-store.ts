@@ -1,10 +1,11 @@
 import { createHash, randomUUID } from 'node:crypto';
-import { createReadStream, createWriteStream, existsSync, statSync } from 'node:fs';
-import { mkdir, rename, rm } from 'node:fs/promises';
+import { createReadStream, createWriteStream } from 'node:fs';
+import { mkdir, rename, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { ShoalError } from '../../../../shared/errors.ts';
 import { syncDirectory } from '../../../../shared/io/disk-sync.ts';
+import { ifNotFound } from '../../../../shared/io/if-not-found.ts';
 import { namesIn } from '../../process/io/processes.ts';
 
 const MAX_PACKAGE_BYTES = 2 ** 30;
@@ -23,12 +24,12 @@ export class PackageStore {
     return join(this.directory, `${digest}.deb`);
   }
 
-  has(digest: string): boolean {
-    return existsSync(this.pathOf(digest));
+  async has(digest: string): Promise<boolean> {
+    return stat(this.pathOf(digest)).then(() => true, ifNotFound(false));
   }
 
-  read(digest: string): AsyncIterable<Uint8Array> {
-    if (!this.has(digest)) throw new ShoalError('not-found', 'no such package');
+  async read(digest: string): Promise<AsyncIterable<Uint8Array>> {
+    if (!(await this.has(digest))) throw new ShoalError('not-found', 'no such package');
     return createReadStream(this.pathOf(digest));
   }
 
@@ -50,7 +51,7 @@ export class PackageStore {
   async removeUntil(atMs: number): Promise<void> {
     for (const name of namesIn(this.directory)) {
       const path = join(this.directory, name);
-      const changedAtMs = statSync(path, { throwIfNoEntry: false })?.mtimeMs ?? 0;
+      const changedAtMs = await stat(path).then(({ mtimeMs }) => mtimeMs, ifNotFound(0));
       if (changedAtMs <= atMs) await rm(path, { recursive: true, force: true });
     }
   }
