@@ -16,6 +16,7 @@ import { invalid, outOfSequence } from '../model/errors.ts';
 import { MAX_DATA_BYTES } from '../model/file-size-limits.ts';
 import { find } from '../model/find.ts';
 import { checkVersionGates } from '../model/version-gates.ts';
+import { labelFilterKey } from '../store/indexes.ts';
 import { createAction, removeAction, updateAction } from '../store/tables.ts';
 import { nameConflict } from '../store/transaction.ts';
 import type { ReadView } from '../store/types.ts';
@@ -122,7 +123,9 @@ function retainingStack(view: ReadView, id: string): string | undefined {
   return view
     .byKey('releaseSpec', 'secret', id)
     .map(({ stack }) => stack)
-    .find((stack) => view.countByKey('service', 'label', `${STACK_LABEL}=${stack}`) > 0);
+    .find(
+      (stack) => view.countByKey('service', 'label', labelFilterKey(`${STACK_LABEL}=${stack}`)) > 0,
+    );
 }
 
 function checkFileSpec(kind: FileKind, spec: FileSpec): void {

@@ -41,7 +41,6 @@ export function abandonActions(view: ReadView): StoreAction[] {
 /** Returns the requests that spread the services again, because the node that was rebooted last has no stateless task. */
 export function rebalanceActions(
   store: ReadView,
-
   nowMs: number,
   newId: () => string,
 ): StoreAction[] {

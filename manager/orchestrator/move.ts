@@ -2,7 +2,7 @@ import { adjustDeadline } from '../../shared/clock-steps.ts';
 import { type Service, type Task, TaskState } from '../../shared/gen/shoal/v1/objects.ts';
 import { isTerminal } from '../../shared/model/service/task-state.ts';
 import { MOVE_TIMEOUT_MS, VOLUME_HOLD_MS } from '../model/move-timeouts.ts';
-import { rebootEffect } from '../model/reboot.ts';
+import { isReplicatedService, rebootEffect } from '../model/reboot.ts';
 import type { ClusterContext, ServiceContext } from './context.ts';
 import { type Entry, isRunning, observed, type ServiceDraft, type Slot } from './draft.ts';
 import { isDown, isDrained } from './nodes.ts';
@@ -24,8 +24,7 @@ const UP_TIMEOUT_MS = 60_000;
  * Only tasks of replicated services can move.
  */
 export function leavingCheck(service: Service, cluster: ClusterContext): (task: Task) => boolean {
-  const mode = service.spec?.mode?.$case ?? 'replicated';
-  if (mode !== 'replicated') return () => false;
+  if (!isReplicatedService(service)) return () => false;
   const requested = new Set(movesOf(service, cluster));
   return (task) => {
     if (task.nodeId === '') return false;

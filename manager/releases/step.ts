@@ -68,9 +68,8 @@ export function needsOf({ needs }: Pick<Release, 'needs'>): Need[] {
  */
 export function step(release: Release, observe: Observe, memory: Memory, nowMs: number): Step {
   const pending = release.services.filter(({ action, applied }) => action !== 'keep' && !applied);
-  const [waiting, deferred] = [false, true].map((isDeferred) =>
-    pending.filter((entry) => entry.isDeferred === isDeferred),
-  ) as [ReleaseService[], ReleaseService[]];
+  const waiting = pending.filter(({ isDeferred }) => !isDeferred);
+  const deferred = pending.filter(({ isDeferred }) => isDeferred);
   const needs = needsOf(release);
   const next = unblocked(waiting, needs);
   const free = waiting.find(({ action }) => action === 'remove') ?? satisfied(next, needs, NONE)[0];
