@@ -6,13 +6,14 @@ import {
   TaskState,
 } from '../../shared/gen/shoal/v1/objects.ts';
 import type { PlanKind } from '../../shared/maintenance/plan.ts';
-import { isJob } from '../../shared/model/jobs/jobs.ts';
+import { runsToCompletion } from '../../shared/model/jobs/jobs.ts';
 import { replicasOf } from '../../shared/model/service/replicas.ts';
 import { isWanted } from '../../shared/model/service/task-state.ts';
 import { isTrusted } from '../../shared/replication/record.ts';
 import { hostnameOf, isLost } from '../model/claims.ts';
 import { displayName } from '../model/find.ts';
 import { isReplicatedService, rebootEffect } from '../model/reboot.ts';
+import { replicaTasks } from '../model/replica-tasks.ts';
 import { meets, takesNewTasks } from '../orchestrator/nodes.ts';
 import type { MemberStatus } from '../raft/client/consensus.ts';
 import { isOnNode } from '../scheduler/usage.ts';
@@ -45,11 +46,10 @@ export function checksOf(view: ReadView, members: readonly MemberStatus[], nowMs
       (kind === 'reboot' ? volumeHazard(view, node) : undefined),
     fit: fitCheck(view, nowMs),
     readyTasks(node) {
-      const ids = new Set(tasksOn(node).map(({ serviceId }) => serviceId));
+      const replicas = tasksOn(node).filter((task) => !runsToCompletion(task));
+      const ids = new Set(replicas.map(({ serviceId }) => serviceId));
       const services = [...ids].flatMap((id) => view.get('service', id) ?? []);
-      return Object.fromEntries(
-        services.filter(({ spec }) => !isJob(spec)).map(({ id }) => [id, readyCount(view, id)]),
-      );
+      return Object.fromEntries(services.map(({ id }) => [id, readyCount(view, id)]));
     },
     unready({ readyTasks }) {
       for (const [id, before] of Object.entries(readyTasks)) {
@@ -67,7 +67,7 @@ export function checksOf(view: ReadView, members: readonly MemberStatus[], nowMs
     unmoved(node) {
       for (const task of tasksOn(node)) {
         const service = view.get('service', task.serviceId);
-        if (task.jobIteration !== undefined) return waitingFor(task, 'finish');
+        if (runsToCompletion(task)) return waitingFor(task, 'finish');
         if (service && rebootEffect(view, node, service, task) === 'move')
           return waitingFor(task, 'move');
       }
@@ -130,7 +130,7 @@ function volumeHazard(view: ReadView, { id }: Node): string | undefined {
 
 /** Counts slots, because a slot has two tasks during a start-first move. */
 function readyCount(view: ReadView, serviceId: string): number {
-  const ready = [...view.tasksOfService(serviceId)].filter(
+  const ready = replicaTasks(view, serviceId).filter(
     ({ desiredState, status, nodeId }) =>
       isWanted(desiredState) &&
       status?.state === TaskState.RUNNING &&

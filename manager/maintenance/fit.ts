@@ -1,4 +1,5 @@
 import { type Node, NodeState, NodeStatus, type Task } from '../../shared/gen/shoal/v1/objects.ts';
+import { runsToCompletion } from '../../shared/model/jobs/jobs.ts';
 import { isWanted } from '../../shared/model/service/task-state.ts';
 import { hasDataOnNode, isReplicatedService } from '../model/reboot.ts';
 import { restartPolicyOf } from '../orchestrator/policy.ts';
@@ -19,7 +20,7 @@ export function fitCheck(view: ReadView, nowMs: number): (node: Node) => Fit {
   let mirror: Mirror | undefined;
   return (node) => {
     const tasks = [...view.tasksOfNode(node.id)].filter(
-      (task) => isOnNode(task) && isWanted(task.desiredState) && task.jobIteration === undefined,
+      (task) => isOnNode(task) && isWanted(task.desiredState) && !runsToCompletion(task),
     );
     const obstacle = restartObstacle(view, node, tasks);
     if (obstacle !== undefined) return { obstacle };

@@ -5,10 +5,10 @@ import { formatCompactDuration } from '../../shared/docker/duration.ts';
 import { msToNs } from '../../shared/docker/units.ts';
 import type { CanarySplit } from '../../shared/gen/shoal/v1/ingress.ts';
 import { type Service, TaskState, type UpdateStatus } from '../../shared/gen/shoal/v1/objects.ts';
-import { isPreStart } from '../../shared/model/service/pre-start.ts';
 import { type CanaryRules, canaryRulesOf } from '../../shared/model/service/rollout-labels.ts';
 import { isTerminal, isWanted } from '../../shared/model/service/task-state.ts';
 import type { ReadView } from '../store/types.ts';
+import { replicaTasks } from './replica-tasks.ts';
 
 export function isUnderAnalysis({ updateStatus }: Service): boolean {
   return updateStatus?.state === 'updating' && updateStatus.heldBy === 'canary';
@@ -33,9 +33,9 @@ export function canarySplitOf(
   if (rules === undefined) return undefined;
   const taskIds: string[] = [];
   const wanted = { canary: 0, all: 0 };
-  for (const task of view.tasksOfService(service.id)) {
+  for (const task of replicaTasks(view, service.id)) {
     const { id, specVersion, status, desiredState } = task;
-    if (isTerminal(status?.state ?? TaskState.NEW) || isPreStart(task)) continue;
+    if (isTerminal(status?.state ?? TaskState.NEW)) continue;
     const isCanary = specVersion === service.specVersion;
     if (isCanary) taskIds.push(id);
     if (!isWanted(desiredState)) continue;

@@ -2,7 +2,6 @@ import { nsToMs } from '../../shared/docker/units.ts';
 import { type Service, type Task, TaskState } from '../../shared/gen/shoal/v1/objects.ts';
 import { type UpdateOrder, updateOrderOf } from '../../shared/model/http/update-order.ts';
 import { isJob } from '../../shared/model/jobs/jobs.ts';
-import { isPreStart } from '../../shared/model/service/pre-start.ts';
 import { replicasOf } from '../../shared/model/service/replicas.ts';
 import { rolloutOf } from '../../shared/model/service/rollout-labels.ts';
 import { isTerminal, isWanted } from '../../shared/model/service/task-state.ts';
@@ -70,13 +69,12 @@ export function updatePolicyOf(service: Service, rollback: boolean): UpdatePolic
  * Returns how many tasks can be stopped now without causing more disruption than the service's updates allow. There is
  * no limit for a job. The result is 0 for a service that sets the update order start-first.
  */
-export function spareTasks(service: Service, tasks: Iterable<Task>): number {
+export function spareTasks(service: Service, replicas: Iterable<Task>): number {
   if (isJob(service.spec)) return Number.POSITIVE_INFINITY;
   // Count slots rather than tasks, because a slot with an old and a new task is about to lose the old one.
   const serving = new Set<number | string>();
   const nodes = new Set<string>();
-  for (const task of tasks) {
-    if (isPreStart(task)) continue;
+  for (const task of replicas) {
     const { desiredState, status, nodeId, slot } = task;
     // Include tasks that are being stopped, because their replacements may not exist yet.
     if (!isTerminal(status?.state ?? TaskState.NEW)) nodes.add(nodeId);

@@ -1,5 +1,4 @@
 import { type Service, type Task, TaskState } from '../../shared/gen/shoal/v1/objects.ts';
-import { isPreStart } from '../../shared/model/service/pre-start.ts';
 import { replicasOf } from '../../shared/model/service/replicas.ts';
 import { isWanted } from '../../shared/model/service/task-state.ts';
 import { clusterMounts } from '../../shared/model/volume/cluster-mounts.ts';
@@ -7,6 +6,7 @@ import { isSingleNode } from '../model/claims.ts';
 import { hasLocalVolume } from '../model/local-volume.ts';
 import { placementOf } from '../model/placement-labels.ts';
 import type { RebalancePolicy } from '../model/rebalance-labels.ts';
+import { replicaTasks } from '../model/replica-tasks.ts';
 import { volumesOfSource } from '../model/volumes.ts';
 import { nextTask } from '../orchestrator/next-task.ts';
 import { isDown, takesNewTasks } from '../orchestrator/nodes.ts';
@@ -144,9 +144,9 @@ function movedTasks(service: Service, nowMs: number): number {
 
 /** Returns the running tasks, excluding those that `shoal.partition` keeps assigned to a down node. */
 function runningTasks(store: ReadView, { id }: Service): Task[] {
-  return [...store.tasksOfService(id)].filter((task) => {
+  return replicaTasks(store, id).filter((task) => {
     const node = store.get('node', task.nodeId);
-    if (node === undefined || isDown(node) || isPreStart(task)) return false;
+    if (node === undefined || isDown(node)) return false;
     return task.status?.state === TaskState.RUNNING && isWanted(task.desiredState);
   });
 }
@@ -158,7 +158,7 @@ function runningTasks(store: ReadView, { id }: Service): Task[] {
 function failingNodes({ store, nowMs }: RebalanceView, { id, specVersion }: Service): Set<string> {
   const failed = new Set<string>();
   const failing = new Set<string>();
-  for (const { nodeId, slot, status, meta, specVersion: version } of store.tasksOfService(id)) {
+  for (const { nodeId, slot, status, meta, specVersion: version } of replicaTasks(store, id)) {
     const hasFailed = status?.state === TaskState.FAILED || status?.state === TaskState.REJECTED;
     if (!hasFailed || version !== specVersion) continue;
     if (Math.abs(nowMs - (meta?.updatedAtMs ?? 0)) >= HOUR_MS) continue;

@@ -6,12 +6,12 @@ import {
 } from '../../shared/gen/shoal/v1/objects.ts';
 import { Recovery } from '../../shared/gen/shoal/v1/recovery.ts';
 import type { StoreAction } from '../../shared/gen/shoal/v1/store.ts';
-import { isPreStart } from '../../shared/model/service/pre-start.ts';
 import { newestFirst } from '../../shared/model/service/task-order.ts';
 import type { RecoveryStart } from '../../shared/process/manager-start.ts';
 import { slotVolumes } from '../model/locations/slot-volumes.ts';
 import { isActive, locate } from '../model/locations/volume-set.ts';
 import { progressAfter, runnableVersion, withFailedStep } from '../model/pre-start.ts';
+import { replicaTasks } from '../model/replica-tasks.ts';
 import { Slot } from '../orchestrator/draft.ts';
 import { newTask } from '../orchestrator/tasks.ts';
 import { createAction, removeAction, updateAction } from '../store/tables.ts';
@@ -95,7 +95,7 @@ function restartSlots(view: ReadView, service: Service, context: Context): Store
 
 /** Returns the tasks of each slot, newest first. */
 function slotsOf(view: ReadView, { id }: Service): Map<number, Task[]> {
-  const tasks = [...view.tasksOfService(id)].filter((task) => task.slot > 0 && !isPreStart(task));
+  const tasks = replicaTasks(view, id).filter((task) => task.slot > 0);
   const slots = Map.groupBy(tasks, ({ slot }) => slot);
   for (const ofSlot of slots.values()) ofSlot.sort(newestFirst);
   return slots;

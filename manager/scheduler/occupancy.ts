@@ -1,4 +1,5 @@
 import type { Task } from '../../shared/gen/shoal/v1/objects.ts';
+import { replicaTasks } from '../model/replica-tasks.ts';
 import { spareTasks } from '../orchestrator/policy.ts';
 import type { ReadView } from '../store/types.ts';
 import type { Mirror } from './mirror.ts';
@@ -34,7 +35,7 @@ export class StoreOccupancy implements Occupancy {
     const known = this.#spare.get(serviceId);
     if (known !== undefined) return known;
     const service = this.#store.get('service', serviceId);
-    const spare = service ? spareTasks(service, this.#store.tasksOfService(serviceId)) : 0;
+    const spare = service ? spareTasks(service, replicaTasks(this.#store, serviceId)) : 0;
     this.#spare.set(serviceId, spare);
     return spare;
   }

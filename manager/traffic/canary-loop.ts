@@ -1,10 +1,10 @@
 import { type Service, type Task, TaskState } from '../../shared/gen/shoal/v1/objects.ts';
 import { routesOfSpec } from '../../shared/model/http/service-routes.ts';
-import { isPreStart } from '../../shared/model/service/pre-start.ts';
 import { canaryRulesOf } from '../../shared/model/service/rollout-labels.ts';
 import { slotName } from '../../shared/model/service/task-name.ts';
 import { isUnderAnalysis } from '../model/canary.ts';
 import { type LeaderDeps, type LoopBody, type Round, runLeaderLoop } from '../model/loop.ts';
+import { replicaTasks } from '../model/replica-tasks.ts';
 import { updateAction } from '../store/tables.ts';
 import type { ChangeBatch } from '../store/types.ts';
 import { applyVerdict } from './canary-outcome.ts';
@@ -118,10 +118,10 @@ class CanaryLoop implements LoopBody {
   }
 
   #exitedCanaries({ id, specVersion }: Service): Task[] {
-    return [...this.#deps.store.tasksOfService(id)].filter((task) => {
+    return replicaTasks(this.#deps.store, id).filter((task) => {
       const state = task.status?.state;
       const hasExited = state === TaskState.FAILED || state === TaskState.COMPLETE;
-      return hasExited && task.specVersion === specVersion && !isPreStart(task);
+      return hasExited && task.specVersion === specVersion;
     });
   }
 }

@@ -14,7 +14,6 @@ import type {
 import { ingressSettingsOf } from '../../shared/model/http/ingress-settings.ts';
 import { routesOfSpec } from '../../shared/model/http/service-routes.ts';
 import { meetsConstraints, parseConstraints } from '../../shared/model/service/constraint.ts';
-import { isPreStart } from '../../shared/model/service/pre-start.ts';
 import { slotName } from '../../shared/model/service/task-name.ts';
 import { isWanted } from '../../shared/model/service/task-state.ts';
 import { supports } from '../../shared/version-gates/support.ts';
@@ -23,6 +22,7 @@ import { canarySplitOf } from '../model/canary.ts';
 import { certificateStatus } from '../model/certificates.ts';
 import { displayName } from '../model/find.ts';
 import { takesTraffic } from '../model/items.ts';
+import { replicaTasks } from '../model/replica-tasks.ts';
 import { closedPortsOf, listensOnNoRoute, portProblemOf } from '../model/route-readiness.ts';
 import { proxyGates, proxyNodeFilter } from '../model/routes.ts';
 import { ANY_ROUTE } from '../store/route-keys.ts';
@@ -52,9 +52,7 @@ export function listRoutes(view: ReadView, traffic: Traffic): ListRoutesResponse
 }
 
 function statusesOf(view: ReadView, traffic: Traffic, service: Service): RouteStatus[] {
-  const wanted = [...view.tasksOfService(service.id)].filter(
-    (task) => isWanted(task.desiredState) && !isPreStart(task),
-  );
+  const wanted = replicaTasks(view, service.id).filter((task) => isWanted(task.desiredState));
   const ready = wanted.filter(
     ({ status, nodeId }) =>
       status?.state === TaskState.RUNNING &&

@@ -9,6 +9,7 @@ import { meetsConstraints, parseConstraints } from '../../../shared/model/servic
 import { replicasOf } from '../../../shared/model/service/replicas.ts';
 import { isWanted } from '../../../shared/model/service/task-state.ts';
 import { precondition } from '../../model/errors.ts';
+import { replicaTasks } from '../../model/replica-tasks.ts';
 import type { ReadView } from '../../store/types.ts';
 
 /**
@@ -54,7 +55,7 @@ function limitOf(spec: ServiceSpec): Limit | undefined {
 }
 
 function hasRunningTask(view: ReadView, serviceId: string): boolean {
-  return [...view.tasksOfService(serviceId)].some(
+  return replicaTasks(view, serviceId).some(
     ({ status, desiredState }) => status?.state === TaskState.RUNNING && isWanted(desiredState),
   );
 }

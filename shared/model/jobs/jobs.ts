@@ -14,6 +14,14 @@ export function jobIterationOf({
   return isJob(spec) ? Math.max(0, specVersion - 1) : undefined;
 }
 
+/** Reports whether a task is meant to exit, because it belongs to a job or runs a `pre_start` step. */
+export function runsToCompletion({
+  jobIteration,
+  preStart,
+}: Pick<Task, 'jobIteration' | 'preStart'>): boolean {
+  return (jobIteration ?? preStart) !== undefined;
+}
+
 /**
  * Returns the desired state as Docker reports it, which is COMPLETE for the task of a job or of a `pre_start` step.
  * While the task has work to do, the stored state is RUNNING, so that nodes treat it like any other task.
@@ -21,8 +29,8 @@ export function jobIterationOf({
 export function shownDesiredState(
   task: Pick<Task, 'desiredState' | 'jobIteration' | 'preStart'>,
 ): TaskState {
-  const { desiredState, jobIteration, preStart } = task;
-  return (jobIteration ?? preStart) !== undefined && desiredState === TaskState.RUNNING
+  const { desiredState } = task;
+  return runsToCompletion(task) && desiredState === TaskState.RUNNING
     ? TaskState.COMPLETE
     : desiredState;
 }

@@ -2,8 +2,11 @@
 import test, { type ExecutionContext } from 'ava';
 import { planStopped } from '../../../manager/events/alert-rules.ts';
 import { abandonActions } from '../../../manager/maintenance/actions.ts';
+import { checksOf } from '../../../manager/maintenance/checks.ts';
 import { unsupportedFeatureInUse } from '../../../manager/model/version-gates.ts';
+import { NodeMaintenance } from '../../../shared/gen/shoal/v1/maintenance.ts';
 import {
+  type Node,
   NodeAvailability,
   NodeSpec,
   NodeState,
@@ -14,6 +17,7 @@ import { FEATURES } from '../../../shared/version-gates/table.ts';
 import type { SimulatedHost } from '../../sim/maintenance/host.ts';
 import { NEW_VERSION, World } from '../../sim/maintenance/world.ts';
 import { taskSpecFixture } from '../../support/objects.ts';
+import { StepCluster } from '../../support/pre-start.ts';
 
 const GIB = 2 ** 30;
 const HOUR_MS = 3_600_000;
@@ -182,6 +186,23 @@ test('a reboot lets a job finish, and refuses a task that would not start again'
   await world.start('reboot', [host(1).id]);
   await rest();
   t.regex(world.plan?.message ?? '', /service once has the restart condition none/);
+});
+
+test('a pre_start step does not count as a replica, and a reboot lets it finish', async (t) => {
+  const steps = await StepCluster.start();
+  t.teardown(() => steps.cluster.stopLeading());
+  steps.broken.set('web:1 migrate', 'hangs');
+  await steps.create();
+  await steps.cluster.until(() => steps.cluster.serving(steps.id).length === 1, 1_000);
+  const { store, clock } = steps.cluster.fixture;
+  const node = store.get('node', steps.steps[0]?.nodeId ?? '') as Node;
+  const checks = checksOf(store, [], clock.now());
+  t.deepEqual(checks.readyTasks(node), {});
+  t.regex(
+    checks.unready(NodeMaintenance.fromPartial({ readyTasks: { [steps.id]: 1 } })) ?? '',
+    /0 of 1 tasks/,
+  );
+  t.regex(checks.unmoved(node) ?? '', /web\.pre-start-1.* to finish/);
 });
 
 test('a reboot skips a paused node, and leaves a drained node drained', async (t) => {
