@@ -2,11 +2,12 @@ type Headers = Readonly<{ 'retry-after'?: string | undefined; date?: string | un
 
 /**
  * Returns the delay that a response requests with `Retry-After`, as seconds or as a date. A date is compared with the
- * response's own `Date`, so that the clock of this host need not agree with the server's.
+ * response's own `Date`, so that the clock of this host need not agree with the server's. HTTP allows only whole
+ * seconds, but some chat services send fractions.
  */
 export function retryAfterMs(headers: Headers, nowMs: number): number | undefined {
   const value = headers['retry-after']?.trim() ?? '';
-  if (/^\d+$/.test(value)) return Number(value) * 1000;
+  if (/^\d+(\.\d+)?$/.test(value)) return Math.ceil(Number(value) * 1000);
   const untilMs = httpDateMs(value);
   if (untilMs === undefined) return undefined;
   return Math.max(0, untilMs - (httpDateMs(headers.date ?? '') ?? nowMs));

@@ -1,6 +1,7 @@
 // The retry rules of the services.
 
 import { asNumber, asString, jsonFields } from '../../../shared/json/fields.ts';
+import { retryAfterMs } from '../../../shared/net/retry-after.ts';
 import type { HttpService } from './services.ts';
 
 /** The result of one attempt to send a message. */
@@ -60,12 +61,17 @@ export function smtpFailure(replyCode: number | undefined, command: string): Out
 }
 
 function waitMsOf({ status, headers, text }: Response, nowMs: number): number {
-  const retryAfter = asString(headers['retry-after']);
-  const seconds = [
-    /^[\d.]*$/.test(retryAfter) ? Number(retryAfter) : (Date.parse(retryAfter) - nowMs) / 1000,
-    status === 429 ? asNumber(jsonFields(text).retry_after) : 0,
+  const standard = {
+    'retry-after': asString(headers['retry-after']),
+    date: asString(headers.date),
+  };
+  const waitsMs = [
+    retryAfterMs(standard, nowMs) ?? 0,
+    status === 429 ? 1000 * asNumber(jsonFields(text).retry_after) : 0,
     // Discord announces an exhausted limit before it rejects a request.
-    headers['x-ratelimit-remaining'] === '0' ? Number(headers['x-ratelimit-reset-after']) : 0,
+    headers['x-ratelimit-remaining'] === '0'
+      ? 1000 * Number(headers['x-ratelimit-reset-after'])
+      : 0,
   ];
-  return Math.min(MAX_WAIT_MS, Math.ceil(Math.max(0, ...seconds.filter(Number.isFinite)) * 1000));
+  return Math.min(MAX_WAIT_MS, Math.ceil(Math.max(0, ...waitsMs.filter(Number.isFinite))));
 }

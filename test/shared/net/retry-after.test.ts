@@ -12,7 +12,8 @@ test('retryAfterMs() reads seconds and the three HTTP date formats', (t) => {
   ]) {
     t.is(delay(value), 7000, value);
   }
+  t.is(delay('1.5'), 1500);
   t.is(delay('Sun, 06 Nov 1994 08:00:00 GMT'), 0);
   t.is(retryAfterMs({ 'retry-after': date }, Date.parse(date) - 5), 5);
-  for (const value of ['', '-1', '1.5', 'soon', 'Sun']) t.is(delay(value), undefined, value);
+  for (const value of ['', '-1', '1.', '1e3', 'soon', 'Sun']) t.is(delay(value), undefined, value);
 });

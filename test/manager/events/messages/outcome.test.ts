@@ -18,6 +18,7 @@ for (const [service, status, text, headers, kind, waitMs] of [
   ['discord', 401, '{"message": "Invalid Webhook Token"}', {}, 'revoked', 0],
   ['discord', 404, '{"message": "Unknown Webhook"}', {}, 'revoked', 0],
   ['discord', 429, '{"retry_after": 64.5}', {}, 'retry', 64_500],
+  ['discord', 429, '', { 'retry-after': '0.25' }, 'retry', 250],
   ['ntfy', 404, '404 page not found', {}, 'refused', 0],
   ['ntfy', 413, '{"error": "JSON body too large"}', {}, 'rejected', 0],
   ['ntfy', 503, '', { 'retry-after': 'Thu, 01 Jan 1970 00:02:00 GMT' }, 'retry', 120_000],
