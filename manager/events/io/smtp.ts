@@ -1,7 +1,9 @@
+import { Socket } from 'node:net';
+import { hostname } from 'node:os';
 import type { Dial } from '../../../shared/net/address.ts';
 import type { Credentials } from '../../outbound/credentials.ts';
 import { tlsOptions } from '../../outbound/io/tls.ts';
-import type { MailServer } from '../messages/mail.ts';
+import { clientName, type MailServer } from '../messages/mail.ts';
 import type { Message } from '../messages/message.ts';
 import { type Outcome, smtpFailure } from '../messages/outcome.ts';
 
@@ -36,7 +38,9 @@ export async function sendMail(
     .compile()
     .build();
   signal.throwIfAborted();
+  const socket = new Socket();
   const connection = new SmtpConnection({
+    socket,
     host: dial.host,
     port: dial.port,
     secure: server.tls === 'implicit',
@@ -44,6 +48,9 @@ export async function sendMail(
     ignoreTLS: server.tls === 'none',
     tls: { ...tlsOptions(dial.serverName, credentials), rejectUnauthorized: true },
     allowInternalNetworkInterfaces: true,
+  });
+  socket.once('connect', () => {
+    connection.name = clientName(hostname(), socket.localAddress ?? '');
   });
   const { promise, resolve, reject } = Promise.withResolvers<readonly SmtpError[]>();
   const onAbort = () => reject(signal.reason);

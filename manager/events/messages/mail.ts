@@ -30,3 +30,12 @@ export function isMailAddress(value: unknown): value is string {
     /^[\w!#$%&'*+/=?^`{|}~.-]+@[a-z0-9][a-z0-9.-]*$/i.test(value)
   );
 }
+
+/**
+ * Returns the name for EHLO, which is the host's domain name or else its address (RFC 5321, section 4.1.4). The mail
+ * library would send `[127.0.0.1]`, which relays such as Google's reject.
+ */
+export function clientName(hostname: string, localAddress: string): string {
+  if (/\.[a-z][a-z0-9-]*$/i.test(hostname) && !hostname.startsWith('localhost.')) return hostname;
+  return localAddress.includes(':') ? `[IPv6:${localAddress}]` : `[${localAddress}]`;
+}
