@@ -21,9 +21,53 @@ export type RunOptions = Readonly<{
 
 /**
  * A shell on a server that runs one script at a time, as root if possible. All scripts share one SSH login, because each
- * login can prompt the user, and `ufw limit` or fail2ban can block a client that logs in repeatedly.
+ * login can prompt the user, and `ufw limit` or fail2ban can block a client that logs in repeatedly. If the connection
+ * is lost, the running script fails, and the next one logs in again.
  */
 export class Shell {
+  readonly #logIn: () => Promise<Session>;
+  #session: Session;
+  #isClosed = false;
+  #queue: Promise<unknown> = Promise.resolve();
+
+  private constructor(logIn: () => Promise<Session>, session: Session) {
+    this.#logIn = logIn;
+    this.#session = session;
+  }
+
+  /** Starts a program that runs `sh` on the server, and waits for the login. */
+  static async open(program: string, args: readonly string[]): Promise<Shell> {
+    const logIn = () => Session.open(program, args);
+    return new Shell(logIn, await logIn());
+  }
+
+  /**
+   * Returns the script's standard output and standard error, after the scripts of earlier calls have finished. Throws
+   * ScriptError if any of its commands fails.
+   */
+  run(script: string, options: RunOptions = {}): Promise<string> {
+    const result = this.#queue.then(async () => {
+      if (this.#session.hasExited && !this.#isClosed) {
+        this.#session.close();
+        this.#session = await this.#logIn();
+      }
+      if (!this.#isClosed) return this.#session.run(script, options);
+      this.#session.close();
+      throw new Error('the SSH connection is closed');
+    });
+    this.#queue = Promise.allSettled([result]);
+    return result;
+  }
+
+  /** Closes the connection without waiting for a running script. */
+  close(): void {
+    this.#isClosed = true;
+    this.#session.close();
+  }
+}
+
+/** One SSH login. Its output is a single stream, so calls of `run` must not overlap. */
+class Session {
   readonly #child: ChildProcessWithoutNullStreams;
   readonly #lines: AsyncIterator<string>;
   readonly #closed: Promise<void>;
@@ -43,9 +87,8 @@ export class Shell {
     this.#child.stdin.on('error', () => undefined);
   }
 
-  /** Starts a program that runs `sh` on the server, and waits for the login. */
-  static async open(program: string, args: readonly string[]): Promise<Shell> {
-    const shell = new Shell(program, args);
+  static async open(program: string, args: readonly string[]): Promise<Session> {
+    const shell = new Session(program, args);
     shell.#child.stdin.write(`export PATH="$PATH:${PATH}" LC_ALL=C
 if [ "$(id -u)" != 0 ] && sudo -n true </dev/null 2>/dev/null; then sudo='sudo -n'; else sudo=''; fi
 printf '\\n%s\\n' ${shell.#marker}\n`);
@@ -54,8 +97,11 @@ printf '\\n%s\\n' ${shell.#marker}\n`);
     return shell;
   }
 
-  /** Returns the script's standard output and standard error. Throws ScriptError if any of its commands fails. */
-  async run(script: string, { input, onLine, onSent }: RunOptions = {}): Promise<string> {
+  get hasExited(): boolean {
+    return this.#child.exitCode !== null || this.#child.signalCode !== null;
+  }
+
+  async run(script: string, { input, onLine, onSent }: RunOptions): Promise<string> {
     const word = quote(`exec 2>&1; umask 022\n${script}`);
     const command = `$sudo env PATH="$PATH" LC_ALL=C SSH_CONNECTION="$SSH_CONNECTION" sh -ec ${word}`;
     const end = `printf '\\n%s %s\\n' ${this.#marker} $?`;
@@ -77,7 +123,6 @@ printf '\\n%s\\n' ${shell.#marker}\n`);
     throw new ScriptError(last || this.#stderr.trim() || `exit status ${status}`);
   }
 
-  /** Closes the connection without waiting for a running script. */
   close(): void {
     this.#child.stdin.end();
     this.#child.kill();

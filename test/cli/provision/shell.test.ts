@@ -31,6 +31,22 @@ test('Shell reports a failed script, and never executes the input that it left u
   t.is(await shell.run('echo next'), 'next');
 });
 
+test('Shell returns its own output to each of several concurrent callers', async (t) => {
+  const shell = await open(t);
+  const outputs = await Promise.all(
+    ['a', 'b', 'c'].map((text) => shell.run(`echo ${text}; echo ${text}`)),
+  );
+  t.deepEqual(outputs, ['a\na', 'b\nb', 'c\nc']);
+});
+
+test('Shell logs in again after a lost connection, but not after close()', async (t) => {
+  const shell = await open(t);
+  await t.throwsAsync(shell.run('kill -9 $PPID'), { message: /the SSH connection closed/ });
+  t.is(await shell.run('echo next'), 'next');
+  shell.close();
+  await t.throwsAsync(shell.run('true'), { message: /is closed/ });
+});
+
 test('Shell reports why the connection failed', async (t) => {
   await t.throwsAsync(Shell.open('sh', ['-c', 'echo Permission denied >&2']), {
     message: /closed: Permission denied/,
