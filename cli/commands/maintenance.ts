@@ -1,5 +1,4 @@
 // `cluster upgrade`, `reboot` and `maintenance`. Their implementation is imported lazily, so that other commands do not load it.
-import type { MaintenanceJson } from '../../shared/docker/api/maintenance.ts';
 import { parseDuration } from '../../shared/docker/duration.ts';
 import { DEFAULT_BATCH_SIZE, DEFAULT_TIMEOUT_MS } from '../../shared/maintenance/plan.ts';
 import { positiveInteger, UsageError } from '../command-line/arguments.ts';
@@ -111,10 +110,13 @@ export const clusterReboot = command({
   async run({ engine, flags, rest }) {
     const { window, 'time-zone': TimeZone = '', force: Force = false, detach = false } = flags;
     const TimeoutMs = timeoutMs(flags.timeout) ?? 0;
-    const { MAINTENANCE_PATH, runPlan } = await plans();
+    if (window !== undefined && (rest.length > 0 || Force || TimeoutMs > 0))
+      throw new UsageError('--window cannot be combined with nodes, --force or --timeout');
+    if (window === undefined && TimeZone !== '')
+      throw new UsageError('--time-zone requires --window');
+    const { MAINTENANCE_PATH, readStatus, runPlan } = await plans();
+    const { Nodes } = await readStatus(engine);
     if (window !== undefined) {
-      if (rest.length > 0 || Force || TimeoutMs > 0)
-        throw new UsageError('--window cannot be combined with nodes, --force or --timeout');
       const Window = window === 'off' ? undefined : { Times: window, TimeZone };
       await engine.post(MAINTENANCE_PATH, { Action: 'set-window', Window });
       const times = `${window} ${TimeZone || 'UTC'}`;
@@ -122,12 +124,8 @@ export const clusterReboot = command({
         Window ? `nodes that need it reboot during ${times}` : 'the reboot window is off',
       );
     }
-    if (TimeZone !== '') throw new UsageError('--time-zone requires --window');
-    if (rest.length === 0 && !Force) {
-      const { Nodes } = await engine.get<MaintenanceJson>(MAINTENANCE_PATH);
-      if (!Nodes.some(({ NeedsReboot }) => NeedsReboot))
-        return printLine('no node needs a reboot: to reboot anyway, name the nodes or add --force');
-    }
+    if (rest.length === 0 && !Force && !Nodes.some(({ NeedsReboot }) => NeedsReboot))
+      return printLine('no node needs a reboot: to reboot anyway, name the nodes or add --force');
     await (await upgrades()).warnAboutAutolock(engine);
     await runPlan(engine, { Kind: 'reboot', Nodes: rest, Force, TimeoutMs }, detach);
   },
@@ -147,8 +145,8 @@ export const clusterMaintenance = command({
       throw new UsageError(
         `invalid action "${rest.join(' ')}": expected follow, pause, resume or cancel`,
       );
-    const { MAINTENANCE_PATH, followPlan } = await plans();
-    const status = await engine.get<MaintenanceJson>(MAINTENANCE_PATH);
+    const { MAINTENANCE_PATH, followPlan, readStatus } = await plans();
+    const status = await readStatus(engine);
     if (action === undefined) return printOutput(flags, { json: status, text: statusText(status) });
     if (status.Plan === undefined) throw new Error('no upgrade or reboot is in progress');
     if (action !== 'follow') await engine.post(MAINTENANCE_PATH, { Action: action });

@@ -28,6 +28,9 @@ export type Phase =
 export const DEFAULT_TIMEOUT_MS = { upgrade: 120_000, reboot: 600_000 } as const;
 export const DEFAULT_BATCH_SIZE = 5;
 
+/** The label in which a cluster keeps its heartbeat period, in nanoseconds, while an upgrade over SSH has extended it. */
+export const ORIGINAL_HEARTBEAT_LABEL = 'shoal-upgrade-heartbeat';
+
 const CORDONED: readonly Phase[] = ['moving', 'stopping', 'rebooting'];
 const ACTIVE: readonly Phase[] = [...CORDONED, 'downloading', 'installing', 'verifying'];
 

@@ -128,7 +128,7 @@ async function change({ access, packages, nodeId }: Deps, call: Call): Promise<R
   // An older leader does not have the call at all.
   const { objects } = await control.list('node', { roles: [NodeRole.MANAGER] }, call.signal);
   const older = blockingNode(objects, 'maintenance');
-  if (older !== undefined && request.action === 'start')
+  if (older !== undefined && ['start', 'set-window'].includes(request.action))
     throw new HttpError(400, unsupportedMessage(older, 'maintenance'));
   for (const digest of Object.values(request.spec?.packages ?? {})) {
     if (!(await packages.has(digest)))

@@ -12,6 +12,20 @@ const RETRY_MS = 1_000;
 /** The manager that the client uses is restarted too, and a reboot can take this long. */
 const UNREACHABLE_LIMIT_MS = 30 * 60_000;
 
+/** Returns the plan and the nodes, or undefined if the manager is too old for plans. */
+export function statusIfSupported(api: Pick<Engine, 'get'>): Promise<MaintenanceJson | undefined> {
+  return api.get<MaintenanceJson>(MAINTENANCE_PATH).catch((error: unknown) => {
+    if (error instanceof EngineError && error.status === 404) return undefined;
+    throw error;
+  });
+}
+
+export async function readStatus(engine: Engine): Promise<MaintenanceJson> {
+  const status = await statusIfSupported(engine);
+  if (status !== undefined) return status;
+  throw new Error('this command requires Shoal 0.3.0 on the managers: run "shoal cluster upgrade"');
+}
+
 /** Starts a plan, and follows it unless `detach` is set. */
 export async function runPlan(engine: Engine, plan: object, detach: boolean): Promise<void> {
   const { ID } = await engine.post<{ ID: string }>(MAINTENANCE_PATH, {

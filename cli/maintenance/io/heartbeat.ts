@@ -1,5 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { messageOf } from '../../../shared/errors.ts';
+import { ORIGINAL_HEARTBEAT_LABEL } from '../../../shared/maintenance/plan.ts';
 import { warn } from '../../output/io/output.ts';
 import type { Api } from '../../provision/io/nodes.ts';
 import { patiently } from './follow.ts';
@@ -9,26 +10,20 @@ type Spec = Readonly<{
   Dispatcher: Readonly<{ HeartbeatPeriod: number }>;
 }>;
 
-/** A label of the cluster with the original period in nanoseconds, so that a later run can restore it after a crash. */
-const ORIGINAL_LABEL = 'shoal-upgrade-heartbeat';
 const NS_PER_MS = 1e6;
 /** A node is marked as down after this many periods. */
 const MISSED_HEARTBEATS = 3;
 const STEP_MS = 1_000;
 const UPDATE_LIMIT_MS = 60_000;
 
-/**
- * Runs `work` with a heartbeat period that lets nodes be silent for `silenceMs`. After an interruption the period stays,
- * because Ctrl-C also ends ssh, and an installation can still be running.
- */
+/** Runs `work` with a heartbeat period that lets nodes be silent for `silenceMs`. */
 export async function withLongHeartbeat(
   api: Api,
   silenceMs: number,
-  signal: AbortSignal,
   work: () => Promise<void>,
 ): Promise<void> {
   await updateSpec(api, ({ Labels, Dispatcher: { HeartbeatPeriod } }) => ({
-    Labels: { [ORIGINAL_LABEL]: String(HeartbeatPeriod), ...Labels },
+    Labels: { [ORIGINAL_HEARTBEAT_LABEL]: String(HeartbeatPeriod), ...Labels },
     // A node's last heartbeat can be one period old when its restart begins.
     Dispatcher: {
       HeartbeatPeriod: Math.max(
@@ -40,10 +35,9 @@ export async function withLongHeartbeat(
   try {
     await work();
   } finally {
-    if (!signal.aborted)
-      await restoreHeartbeat(api).catch((error: unknown) =>
-        warn(`cannot restore the heartbeat period: ${messageOf(error)}. Run the command again`),
-      );
+    await restoreHeartbeat(api).catch((error: unknown) =>
+      warn(`cannot restore the heartbeat period: ${messageOf(error)}. Run the command again`),
+    );
   }
 }
 
@@ -53,7 +47,7 @@ export async function withLongHeartbeat(
  */
 export async function restoreHeartbeat(api: Api): Promise<void> {
   const { Spec } = await patiently(() => api.get<{ Spec: Spec }>('/swarm'), UPDATE_LIMIT_MS);
-  const originalNs = Number(Spec.Labels?.[ORIGINAL_LABEL]);
+  const originalNs = Number(Spec.Labels?.[ORIGINAL_HEARTBEAT_LABEL]);
   if (!(originalNs > 0)) return;
   const halfNs = Math.ceil(Spec.Dispatcher.HeartbeatPeriod / 2);
   for (const periodNs of [halfNs, Math.min(halfNs - 1, 3 * STEP_MS * NS_PER_MS)]) {
@@ -63,7 +57,7 @@ export async function restoreHeartbeat(api: Api): Promise<void> {
     await delay(STEP_MS);
   }
   await updateSpec(api, ({ Labels }) => {
-    const { [ORIGINAL_LABEL]: _, ...others } = Labels ?? {};
+    const { [ORIGINAL_HEARTBEAT_LABEL]: _, ...others } = Labels ?? {};
     return { Labels: others, Dispatcher: { HeartbeatPeriod: originalNs } };
   });
 }

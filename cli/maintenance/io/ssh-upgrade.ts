@@ -2,12 +2,17 @@
 import { randomUUID } from 'node:crypto';
 import type { NodeJson } from '../../../shared/docker/api/swarm.ts';
 import { messageOf } from '../../../shared/errors.ts';
-import { upgradeScript } from '../../../shared/maintenance/upgrade-script.ts';
+import {
+  RESULT_FILE,
+  RESULT_OK,
+  upgradeScript,
+} from '../../../shared/maintenance/upgrade-script.ts';
 import { EngineError } from '../../engine/io/engine.ts';
 import { untilStopped } from '../../output/io/until-stopped.ts';
 import { type Api, waitFor } from '../../provision/io/nodes.ts';
 import { callApi, report, type Server, step, upload } from '../../provision/io/server.ts';
-import { jobScript, SOCKET, WORK_DIRECTORY } from '../../provision/scripts.ts';
+import { ScriptError, type Shell } from '../../provision/io/shell.ts';
+import { AWAIT_JOB_SCRIPT, jobScript, SOCKET, WORK_DIRECTORY } from '../../provision/scripts.ts';
 import { MAINTENANCE_PATH, patiently } from './follow.ts';
 import { withLongHeartbeat } from './heartbeat.ts';
 
@@ -23,8 +28,8 @@ type ServiceJson = Readonly<{
 }>;
 
 const INTERRUPTION = {
-  note: 'interrupted: run the command again to continue, and to restore the heartbeat period',
-  reason: 'the upgrade was interrupted',
+  note: 'interrupted: finishing the current nodes, and restoring the heartbeat period',
+  reason: 'the upgrade was interrupted: run the command again to continue',
 };
 
 /** Reports whether the server's shoald lacks maintenance plans. A worker that has them responds that it is no manager. */
@@ -77,7 +82,7 @@ async function inTurns(
   const { api, timeoutMs } = options;
   if (all.length === 0) return;
   await untilStopped(INTERRUPTION, (signal) =>
-    withLongHeartbeat(api, 2 * timeoutMs, signal, async () => {
+    withLongHeartbeat(api, 2 * timeoutMs, async () => {
       for (let remaining = all; remaining.length > 0; ) {
         signal.throwIfAborted();
         const batch = choose(
@@ -110,7 +115,7 @@ async function upgradeNode(
   const directory = `${WORK_DIRECTORY}/${randomUUID()}`;
   const rollsBack = !before.ManagerStatus;
   const script = upgradeScript({ directory, packagePath, socket: SOCKET, timeoutMs, rollsBack });
-  await step(server, 'installing the package', () => server.shell.run(jobScript(script)));
+  await step(server, 'installing the package', () => install(server.shell, script, directory));
   await server.shell.run(`rm -rf ${WORK_DIRECTORY}`);
   report(server, 'verifying');
   if (await isTooOld(server)) throw new Error('shoald still runs the previous version');
@@ -129,6 +134,19 @@ async function upgradeNode(
   report(server, 'done');
 }
 
-export function isUp({ Status, ManagerStatus }: NodeJson): boolean {
+/** Runs the installer. It outlives the connection, which Ctrl-C also closes, so its result can be read afterwards. */
+async function install(shell: Shell, script: string, directory: string): Promise<void> {
+  try {
+    await shell.run(jobScript(script));
+  } catch (error) {
+    if (error instanceof ScriptError) throw error;
+    const result = await shell.run(
+      `${AWAIT_JOB_SCRIPT}; cat ${directory}/${RESULT_FILE} 2>/dev/null || true`,
+    );
+    if (result !== RESULT_OK) throw result === '' ? error : new Error(result);
+  }
+}
+
+function isUp({ Status, ManagerStatus }: NodeJson): boolean {
   return Status.State === 'ready' && (!ManagerStatus || ManagerStatus.Reachability === 'reachable');
 }

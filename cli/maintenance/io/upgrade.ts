@@ -1,6 +1,5 @@
 import { basename } from 'node:path';
 import { Readable } from 'node:stream';
-import type { MaintenanceJson } from '../../../shared/docker/api/maintenance.ts';
 import type { NodeJson } from '../../../shared/docker/api/swarm.ts';
 import { compareVersions, debianArchitecture } from '../../../shared/maintenance/selection.ts';
 import { SHOAL_VERSION } from '../../../shared/version.ts';
@@ -11,7 +10,7 @@ import { runBackup } from '../../backup/io/run-backup.ts';
 import { UsageError } from '../../command-line/arguments.ts';
 import { parseAddress } from '../../engine/io/address.ts';
 import { NoDaemonError } from '../../engine/io/connection.ts';
-import { type Engine, EngineError } from '../../engine/io/engine.ts';
+import type { Engine } from '../../engine/io/engine.ts';
 import type { SshTarget } from '../../engine/io/ssh.ts';
 import { printLine, printNote, warn } from '../../output/io/output.ts';
 import { type Api, apiOf } from '../../provision/io/nodes.ts';
@@ -21,12 +20,11 @@ import { nameOf, type Server } from '../../provision/io/server.ts';
 import { ScriptError } from '../../provision/io/shell.ts';
 import { CURL } from '../../provision/scripts.ts';
 import { countText } from '../text.ts';
-import { MAINTENANCE_PATH, runPlan } from './follow.ts';
+import { runPlan, statusIfSupported } from './follow.ts';
 import { restoreHeartbeat } from './heartbeat.ts';
 import { NodeServers } from './node-servers.ts';
 import {
   isTooOld,
-  isUp,
   type OldNode,
   upgradeManagers,
   upgradeWorkers,
@@ -75,24 +73,26 @@ export async function upgradeCluster(engine: Engine, options: UpgradeOptions): P
       throw new UsageError(
         '--detach cannot be used, because some nodes have to be upgraded over SSH',
       );
-    for (const node of [...old, ...planned].filter(isUp)) {
+    const packageFor = async (node: NodeJson): Promise<Uint8Array> => {
       const architecture = architectureOf(node);
-      if (packages.has(architecture)) continue;
+      const known = packages.get(architecture);
+      if (known !== undefined) return known;
       if (locations.size > 0)
         throw new Error(
           `${node.Description.Hostname} needs a package for ${architecture}: add it to the command`,
         );
       const packageOf = await preparePackages([], { locations, checksums: undefined });
-      packages.set(architecture, await packageOf(await servers.of(node)));
-    }
+      const built = await packageOf(await servers.of(node));
+      packages.set(architecture, built);
+      return built;
+    };
+    for (const node of [...old, ...planned].filter(isReady)) await packageFor(node);
     await warnAboutAutolock(api);
     if (options.backup) await backUp(api, version, options.backup);
 
     const prepared: OldNode[] = [];
-    for (const node of old) {
-      const bytes = packages.get(architectureOf(node)) ?? new Uint8Array();
-      prepared.push(await withPackage(node, await servers.of(node), bytes));
-    }
+    for (const node of old)
+      prepared.push(await withPackage(node, await servers.of(node), await packageFor(node)));
     const ssh = { ...options, api };
     await upgradeManagers(
       prepared.filter(({ node }) => node.ManagerStatus),
@@ -176,10 +176,7 @@ async function survey(
   version: string,
   force: boolean,
 ): Promise<Survey> {
-  const status = await api.get<MaintenanceJson>(MAINTENANCE_PATH).catch((error: unknown) => {
-    if (error instanceof EngineError && error.status === 404) return undefined;
-    throw error;
-  });
+  const status = await statusIfSupported(api);
   const { Kind, State = 'completed' } = status?.Plan ?? {};
   if (State !== 'completed' && State !== 'cancelled')
     throw new Error(
@@ -192,22 +189,28 @@ async function survey(
   )) {
     const known = status?.Nodes.find(({ ID }) => ID === node.ID);
     let runs = known?.Version ?? '';
+    let isOld = false;
     if (!known?.FollowsPlans) {
-      if (node.Status.State !== 'ready') {
+      if (!isReady(node)) {
         found.skipped.push(downText(node));
         continue;
       }
       const server = await servers.of(node);
       runs = await packageVersion(server);
-      if (await isTooOld(server)) {
-        found.old.push(node);
-        continue;
-      }
+      isOld = await isTooOld(server);
     }
-    if (force || compareVersions(runs, version) !== 0) found.planned.push(node);
+    const order = compareVersions(runs, version);
+    if (order > 0)
+      found.skipped.push(`skipped ${node.Description.Hostname}: the node runs the newer ${runs}`);
+    else if (isOld) found.old.push(node);
+    else if (force || order < 0) found.planned.push(node);
   }
-  if (found.planned.some(({ Status }) => Status.State === 'ready')) return found;
+  if (found.planned.some(isReady)) return found;
   return { ...found, planned: [], skipped: [...found.skipped, ...found.planned.map(downText)] };
+}
+
+function isReady({ Status }: NodeJson): boolean {
+  return Status.State === 'ready';
 }
 
 function downText({ Description }: NodeJson): string {
