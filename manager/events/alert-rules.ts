@@ -13,6 +13,7 @@ import {
   type Task,
   TaskState,
 } from '../../shared/gen/shoal/v1/objects.ts';
+import { phaseOf } from '../../shared/maintenance/plan.ts';
 import { isMeasuredPerTask, metricName } from '../../shared/model/autoscale/autoscale.ts';
 import { effectiveAutoscale } from '../../shared/model/autoscale/labels.ts';
 import { isPreStart } from '../../shared/model/service/pre-start.ts';
@@ -38,6 +39,7 @@ export type AlertKind =
   | 'quorum-at-risk'
   | 'upgrade-stopped'
   | 'reboot-stopped'
+  | 'heartbeat-extended'
   | 'backup-suspended'
   | 'backup-shrunk'
   | 'backup-unreadable'
@@ -61,6 +63,8 @@ const MAX_MESSAGE = 500;
 const ORDER_RETRIES = 3;
 /** An expiry can be further away than the longest delay of a timer. */
 const EXPIRY_RECHECK_MS = 86_400_000;
+/** An upgrade over SSH normally restores the heartbeat period well within this time. */
+const EXTENDED_HEARTBEAT_MS = 30 * 60_000;
 
 export function alertId(kind: AlertKind, subjectId: string): string {
   return `${kind}/${subjectId}`;
@@ -184,6 +188,17 @@ export function releaseFailed(releases: readonly Release[]): Finding {
   return { message: `release ${last.number} failed${undo}: ${last.message}` };
 }
 
+/**
+ * Reports whether a plan is restarting a node that has not failed so far. Its absence begins no alert, because a weekly
+ * reboot would otherwise notify people, and use up the messages that a real failure needs.
+ */
+export function isRestartingAsPlanned(node: Node | undefined): boolean {
+  const record = node?.maintenance;
+  if (record === undefined || record.error !== '' || node?.status?.state !== NodeState.READY)
+    return false;
+  return ['installing', 'stopping', 'rebooting', 'verifying'].includes(phaseOf(record));
+}
+
 export function nodeDown({ status }: Node): Finding {
   if (status?.state !== NodeState.DOWN) return {};
   return { message: status.message || 'the node is not responding' };
@@ -252,6 +267,15 @@ export function volumeBackupFailed(cluster: Cluster | undefined): Finding {
 export function planStopped(cluster: Cluster | undefined, kind: 'upgrade' | 'reboot'): Finding {
   const plan = cluster?.maintenance?.plan;
   return plan?.state === 'stopped' && plan.spec?.kind === kind ? { message: plan.message } : {};
+}
+
+/** Detects a heartbeat period that a killed client has not restored. `forMs` is how long it has been extended. */
+export function heartbeatExtended(forMs: number, nowMs: number): Finding {
+  if (forMs < EXTENDED_HEARTBEAT_MS) return { recheckAtMs: nowMs + EXTENDED_HEARTBEAT_MS - forMs };
+  return {
+    message:
+      'an upgrade over SSH has not restored the heartbeat period, so failed nodes are detected late: run "shoal cluster upgrade" again',
+  };
 }
 
 export function backupSuspended(cluster: Cluster | undefined): Finding {

@@ -1,5 +1,6 @@
 import { ClockSteps } from '../../shared/clock-steps.ts';
 import type { StoreAction } from '../../shared/gen/shoal/v1/store.ts';
+import { ORIGINAL_HEARTBEAT_LABEL } from '../../shared/maintenance/plan.ts';
 import { type LeaderDeps, type LoopBody, type Round, runLeaderLoop } from '../model/loop.ts';
 import type { Consensus, MemberStatus } from '../raft/client/consensus.ts';
 import { createAction, removeAction } from '../store/tables.ts';
@@ -18,6 +19,8 @@ import {
   dataUnavailable,
   diskPressure,
   type Finding,
+  heartbeatExtended,
+  isRestartingAsPlanned,
   nodeDown,
   pendingTasks,
   planStopped,
@@ -70,6 +73,8 @@ class Alerts implements LoopBody {
   #members: readonly MemberStatus[] = [];
   #isAtRisk = false;
   #atRiskSinceMs = 0;
+  /** The monotonic time since which this leader has seen an extended heartbeat period. */
+  #extendedSinceMs: number | undefined;
   #isPlanned = false;
   #wake: () => void = () => undefined;
 
@@ -118,7 +123,8 @@ class Alerts implements LoopBody {
     const nowMs = clock.now();
     for (const [id, recheckAtMs] of this.#recheckAtMs)
       if (recheckAtMs <= nowMs) this.#services.add(id);
-    const actions = [...this.#ofCertificates(nowMs), ...this.#ofCluster()];
+    const heartbeat = this.#heartbeat(nowMs);
+    const actions = [...this.#ofCertificates(nowMs), ...this.#ofCluster(heartbeat)];
     for (const id of this.#services) actions.push(...this.#ofService(id, nowMs, this.#pendingMs));
     for (const id of this.#nodes) {
       const node = store.get('node', id);
@@ -145,6 +151,7 @@ class Alerts implements LoopBody {
     const next = Math.min(
       ...this.#recheckAtMs.values(),
       ...this.#hostRecheckAtMs.values(),
+      heartbeat.recheckAtMs ?? Number.POSITIVE_INFINITY,
       isSettled ? Number.POSITIVE_INFINITY : nowMs + riskInMs,
     );
     return {
@@ -162,8 +169,9 @@ class Alerts implements LoopBody {
     const { store } = this.#deps;
     const service = store.get('service', id);
     const tasks = service === undefined ? [] : [...store.tasksOfService(id)];
+    const unplanned = tasks.filter(({ nodeId }) => !this.#isRestarting(nodeId));
     const findings: readonly (readonly [AlertKind, Finding])[] = [
-      ['task-pending', pendingTasks(tasks, nowMs, pendingMs, this.#steps.adjust)],
+      ['task-pending', pendingTasks(unplanned, nowMs, pendingMs, this.#steps.adjust)],
       [
         'crash-loop',
         service === undefined ? {} : crashLoop(service, tasks, nowMs, this.#steps.adjust),
@@ -176,6 +184,8 @@ class Alerts implements LoopBody {
       ],
     ];
     const times = findings.flatMap(([, { recheckAtMs }]) => recheckAtMs ?? []);
+    // The end of a node's restart does not always change its tasks.
+    if (unplanned.length < tasks.length) times.push(nowMs + pendingMs);
     if (times.length > 0) this.#recheckAtMs.set(id, Math.min(...times));
     else this.#recheckAtMs.delete(id);
     const subject = { id, name: service?.spec?.name ?? '' };
@@ -198,12 +208,26 @@ class Alerts implements LoopBody {
     return actions;
   }
 
-  #ofCluster(): StoreAction[] {
+  #heartbeat(nowMs: number): Finding {
+    const { store, clock } = this.#deps;
+    const cluster = store.cluster();
+    if (cluster?.spec?.labels[ORIGINAL_HEARTBEAT_LABEL] === undefined) {
+      this.#extendedSinceMs = undefined;
+      return {};
+    }
+    this.#extendedSinceMs ??= clock.monotonicMs();
+    // An alert of the previous leader stays active.
+    const active = store.get('alert', alertId('heartbeat-extended', cluster.id));
+    return active ?? heartbeatExtended(clock.monotonicMs() - this.#extendedSinceMs, nowMs);
+  }
+
+  #ofCluster(heartbeat: Finding): StoreAction[] {
     const cluster = this.#deps.store.cluster();
     const subject = { id: cluster?.id ?? '', name: cluster?.spec?.name ?? '' };
     return [
       ...this.#change('upgrade-stopped', subject, planStopped(cluster, 'upgrade')),
       ...this.#change('reboot-stopped', subject, planStopped(cluster, 'reboot')),
+      ...this.#change('heartbeat-extended', subject, heartbeat),
       ...this.#change('backup-suspended', subject, backupSuspended(cluster)),
       ...this.#change('backup-shrunk', subject, backupShrunk(cluster)),
       ...this.#change('backup-unreadable', subject, backupUnreadable(cluster)),
@@ -213,7 +237,15 @@ class Alerts implements LoopBody {
   #ofManagers(): StoreAction[] {
     const cluster = this.#deps.store.cluster();
     const subject = { id: cluster?.id ?? '', name: cluster?.spec?.name ?? '' };
-    return this.#change('quorum-at-risk', subject, quorumAtRisk(this.#members));
+    const members = this.#members.map((status) => ({
+      ...status,
+      active: status.active || this.#isRestarting(status.member.nodeId),
+    }));
+    return this.#change('quorum-at-risk', subject, quorumAtRisk(members));
+  }
+
+  #isRestarting(nodeId: string): boolean {
+    return isRestartingAsPlanned(this.#deps.store.get('node', nodeId));
   }
 
   #change(

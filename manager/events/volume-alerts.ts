@@ -12,6 +12,7 @@ import {
   alertId,
   alertOf,
   type Finding,
+  isRestartingAsPlanned,
   nearlyFullVolume,
   unhealthyVolume,
   volumeBackupFailed,
@@ -90,13 +91,17 @@ function activeAlerts(view: ReadView, reports: readonly NodeReport[]): Alert[] {
     const { message } = rule(view.get('alert', alertId(kind, id)) !== undefined);
     return message === undefined ? [] : [alertOf(kind, { id, name }, message)];
   };
+  const hasRestartingCopy = (volumeId: string) =>
+    view
+      .get('volume', volumeId)
+      ?.replication?.copies.some((id) => isRestartingAsPlanned(view.get('node', id)));
   const cluster = view.cluster();
   return [
     ...volumeOverview(volumeObjects(view), reports)
       .Volumes.filter(({ ID }) => ID !== '')
       .flatMap((row) => [
         ...check('volume-degraded', row.ID, row.Name, (isActive) =>
-          unhealthyVolume(row, 'degraded', isActive),
+          !isActive && hasRestartingCopy(row.ID) ? {} : unhealthyVolume(row, 'degraded', isActive),
         ),
         ...check('volume-waiting', row.ID, row.Name, (isActive) =>
           unhealthyVolume(row, 'waiting', isActive),

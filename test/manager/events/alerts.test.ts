@@ -15,6 +15,8 @@ import {
 } from '../../../manager/store/tables.ts';
 import {
   Autoscaling,
+  Cluster,
+  Node,
   NodeState,
   Release,
   TaskState,
@@ -22,6 +24,7 @@ import {
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import { EVENT_SINK_LABEL } from '../../../shared/labels/names.ts';
 import { silentLog } from '../../../shared/log.ts';
+import { ORIGINAL_HEARTBEAT_LABEL } from '../../../shared/maintenance/plan.ts';
 import {
   clusterFixture,
   configFixture,
@@ -267,5 +270,59 @@ test('a failed release raises one alert, which its undo keeps and the next succe
   t.regex(told[0] ?? '', /release-failed: release 1 failed: shop_web: exit 1$/);
   await record(4, 'deploy', 'deployed');
   t.is(told.length, 2);
+  await end();
+});
+
+test('a heartbeat period that an upgrade has left extended raises one alert, across leader changes', async (t) => {
+  const { store, writer, clock, told, changeLeader, end } = await watched();
+  const setLabels = (labels: Record<string, string>) => {
+    const cluster = store.cluster();
+    const changed = Cluster.fromPartial({ ...cluster, spec: { ...cluster?.spec, labels } });
+    return writer.write([updateAction('cluster', changed)]);
+  };
+  await setLabels({ [ORIGINAL_HEARTBEAT_LABEL]: '5000000000' });
+  await clock.advance(29 * 60_000);
+  t.deepEqual(told, []);
+  await clock.advance(2 * 60_000);
+  await changeLeader();
+  await clock.advance(60_000);
+  t.regex(told.join('\n'), /^begin heartbeat-extended: .* again$/);
+  await setLabels({});
+  await clock.advance(2_000);
+  t.regex(told[1] ?? '', /^end heartbeat-extended/);
+  await end();
+});
+
+test('a planned reboot raises no alert until its node is marked as down', async (t) => {
+  const { store, writer, clock, consensus, told, end } = await watched();
+  const node = nodeFixture({
+    status: { state: NodeState.READY },
+    maintenance: { phase: 'rebooting' },
+  });
+  const service = serviceFixture();
+  const waiting = {
+    meta: { createdAtMs: clock.now() },
+    nodeId: node.id,
+    status: { state: TaskState.PENDING },
+  };
+  await writer.write([
+    createAction('node', node),
+    createAction('service', service),
+    createAction('task', taskOf(service, waiting)),
+  ]);
+  const absent = { ...member(false), member: { ...member(false).member, nodeId: node.id } };
+  consensus.setStatus({ members: [member(true), member(true), absent] });
+  await clock.advance(300_000);
+  t.deepEqual(told, []);
+  const down = Node.fromPartial({
+    ...store.get('node', node.id),
+    status: { state: NodeState.DOWN },
+  });
+  await writer.write([updateAction('node', down)]);
+  await clock.advance(62_000);
+  t.deepEqual(
+    told.map((line) => line.split(':')[0]),
+    ['begin task-pending', 'begin node-down', 'begin quorum-at-risk'],
+  );
   await end();
 });
