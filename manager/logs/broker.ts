@@ -121,7 +121,7 @@ export class LogBroker {
     let subscription = first;
     let progressMs = clock.monotonicMs();
     while (missing.size > 0) {
-      const round = yield* this.#round(subscription, positions, signal);
+      const round = yield* this.#round(subscription, positions, signal, [...missing.keys()]);
       if (signal.aborted) return;
       for (const { nodeId, error } of round.ends) {
         if (missing.delete(nodeId) && error !== '') reasons.push(`node ${nodeId}: ${error}`);
@@ -142,11 +142,15 @@ export class LogBroker {
     if (reasons.length > 0) throw incomplete(reasons);
   }
 
-  /** Subscribes once on every manager. When following, the round ends as soon as any manager's stream ends. */
+  /**
+   * Subscribes once on every manager. When following, the round ends as soon as any manager's stream ends. Otherwise
+   * it ends when all streams have ended or all of `nodeIds` have finished, so that a dead manager does not delay it.
+   */
   async *#round(
     request: LogSubscription,
     positions: Positions,
     signal: AbortSignal,
+    nodeIds?: readonly string[],
   ): AsyncGenerator<LogBatch, Round> {
     const { store, random, nodeId } = this.#deps;
     const subscription = { ...request, id: newId(random) };
@@ -154,10 +158,13 @@ export class LogBroker {
     const anySignal = AbortSignal.any([signal, stop.signal]);
     const merged = new Channel<LogBatch>(MERGE_CAPACITY);
     const round = { ends: [] as LogNodeEnd[], isWithoutEnds: false, hasRead: false };
+    const unfinished = nodeIds && new Set(nodeIds);
     const part = async (batches: AsyncIterable<LogBatch>) => {
       for await (const batch of batches) {
-        round.ends.push(...batch.ends);
         if (batch.messages.length > 0 && !(await merged.push(batch))) return;
+        round.ends.push(...batch.ends);
+        for (const end of batch.ends) unfinished?.delete(end.nodeId);
+        if (unfinished?.size === 0) merged.close();
       }
       if (request.options?.follow === true) merged.close();
     };
@@ -183,7 +190,7 @@ export class LogBroker {
         positions.note(batch.messages);
         yield batch;
       }
-      if (request.options?.follow !== true && !signal.aborted) await all;
+      if (unfinished !== undefined && unfinished.size > 0 && !signal.aborted) await all;
     } finally {
       anySignal.removeEventListener('abort', onAbort);
       stop.abort(new ShoalError('cancelled', 'the log reader disconnected'));

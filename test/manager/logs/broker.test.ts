@@ -372,6 +372,25 @@ test('an unreachable manager does not affect the remaining logs', async (t) => {
   t.deepEqual(lines, ['n1/t1: a']);
 });
 
+test('a manager that never responds does not delay the logs of other nodes', async (t) => {
+  const the = await setUp([task('t1', 'n1')], ['n1']);
+  let peerSignal: AbortSignal | undefined;
+  // biome-ignore lint/correctness/useYield: the manager's host is dead
+  the.peer.answer = async function* (_isFollowing, signal) {
+    peerSignal = signal;
+    await aborted(signal);
+  };
+  const { lines, end } = reading(the.broker.subscribe(request(), new AbortController().signal));
+  await settle();
+  await the.broker.publish(
+    'n1',
+    publications(the.sessions.lastId, [line('t1', 'a')], { done: true }),
+  );
+  t.is(await end, '');
+  t.deepEqual(lines, ['n1/t1: a']);
+  t.true(peerSignal?.aborted);
+});
+
 test('an unknown service is reported immediately', async (t) => {
   const the = await setUp([], []);
   const unknown = LogSubscription.fromPartial({ selector: { serviceIds: ['nope'] }, options: {} });
