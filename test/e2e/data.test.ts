@@ -125,7 +125,9 @@ test.serial(
     await errorOf('shop_db', new RegExp(`shop_pgdata is on ${host.name}, which is down: wait`));
     await errorOf('legacy', new RegExp(`run "shoal volume use legacy ${host.name}"`));
     t.not(await until('the second id', readId), id);
-    const events = await cluster.ok(manager, 'events --since 10m --until 0s -f event=start-empty');
+    // The docker CLI truncates a relative time to whole seconds, which can exclude the event.
+    const period = `--since 10m --until ${(Date.now() / 1000).toFixed(3)}`;
+    const events = await cluster.ok(manager, `events ${period} -f event=start-empty`);
     t.regex(events, /volume start-empty legacy/);
     await cluster.local('start', '--host', host.name);
     await cluster.ready(manager, 3);
