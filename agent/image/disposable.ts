@@ -80,13 +80,17 @@ export class DisposableImages {
    * Removes the images that are due. `confirmedAtMs` is the monotonic time at which the list of needed images was last
    * known to be current. Returns the monotonic time of the next check, which is infinite if no image is waiting.
    */
-  collect(confirmedAtMs: number, localUses: LocalUses): Promise<number> {
+  collect(
+    confirmedAtMs: number,
+    reported: ReadonlySet<string>,
+    localUses: LocalUses,
+  ): Promise<number> {
     const { names, holds, clock } = this.#deps;
-    return holds.whileCurrent((needed) =>
+    return holds.whileCurrent(() =>
       this.#lock.run(async () => {
         const { named, contents } = await names.read();
         const nowMs = clock.monotonicMs();
-        const plan = planDisposal(named, needed, this.#unneededSinceMs, { nowMs, confirmedAtMs });
+        const plan = planDisposal(named, reported, this.#unneededSinceMs, { nowMs, confirmedAtMs });
         this.#unneededSinceMs = new Map(plan.unneededSinceMs);
         for (const each of plan.deployed) {
           const target = contents.get(each.targetDigest)?.target;

@@ -2,7 +2,6 @@
 // deployments that the cluster no longer needs.
 import { digestOfName } from '../../shared/docker/reference.ts';
 import { holdKeyOf, isPlaceholder, type NamedImage } from './catalog.ts';
-import type { NeededImages } from './hold-plan.ts';
 import { imageSizes } from './sizes.ts';
 import type { Image } from './types.ts';
 
@@ -92,7 +91,8 @@ export function disposableImages(all: readonly NamedImage[]): DisposableImage[] 
 }
 
 /**
- * Decides which disposable images to remove. The holds among `all` must match `needed`. All times are monotonic.
+ * Decides which disposable images to remove. The holds among `all` must match the list of needed images. All times are
+ * monotonic. `reported` has the digests that other nodes have reported as disposable.
  *
  * `before` has the time since which each digest has been unneeded. A pending image counts as deployed when it is needed
  * and has such an entry. Being needed is not enough, because an image that a new deployment has rebuilt can still leave
@@ -100,17 +100,17 @@ export function disposableImages(all: readonly NamedImage[]): DisposableImage[] 
  */
 export function planDisposal(
   all: readonly NamedImage[],
-  needed: NeededImages,
+  reported: ReadonlySet<string>,
   before: ReadonlyMap<string, number>,
   { nowMs, confirmedAtMs }: Readonly<{ nowMs: number; confirmedAtMs: number }>,
 ): DisposalPlan {
   const held = new Set(all.flatMap((each) => (holdKeyOf(each.name) ? [each.targetDigest] : [])));
   const deployed = all.filter(({ name, targetDigest, pulled, disposal }) => {
-    if (!held.has(targetDigest) || isPlaceholder(name)) return false;
-    if (disposal === 'pending') return before.has(targetDigest);
+    if (isPlaceholder(name)) return false;
+    if (disposal === 'pending') return held.has(targetDigest) && before.has(targetDigest);
     // This host has downloaded the image from the node that built it.
     const isCopy = pulled && digestOfName(name) !== undefined;
-    return disposal === undefined && isCopy && needed.get(targetDigest)?.isDisposable === true;
+    return disposal === undefined && isCopy && reported.has(targetDigest);
   });
   const due: DisposableImage[] = [];
   const unneededSinceMs = new Map<string, number>();

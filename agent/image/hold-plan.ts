@@ -7,8 +7,6 @@ export type NeededImage = Readonly<{
   isUnpublished: boolean;
   /** Whether the managers have asked this node to keep a copy. */
   isCopiedHere: boolean;
-  /** Whether some node reports that the image was built or uploaded for a deployment. */
-  isDisposable?: boolean;
 }>;
 
 /** The needed images. A key is a manifest digest, or a tag or image id that a spec has without a digest. */

@@ -77,15 +77,13 @@ export class ImageHolds {
   }
 
   /** Like `whileStable`, but fails unless the holds match the list of needed images. */
-  whileCurrent<T>(work: (needed: NeededImages) => Promise<T>): Promise<T> {
+  whileCurrent<T>(work: () => Promise<T>): Promise<T> {
     return this.#lock.run(async () => {
       if (this.#needed === undefined) {
         throw new ShoalError('unavailable', 'no manager has sent the list of needed images');
       }
-      // The list can change during the work.
-      const needed = new Map(this.#needed);
       await this.#reconcile();
-      return work(needed);
+      return work();
     });
   }
 

@@ -33,6 +33,7 @@ export const SLOWEST = [
   'test/e2e/package.test.ts',
   'test/e2e/migrate.test.ts',
   'test/e2e/provision.test.ts',
+  'test/e2e/image-sharing.test.ts',
   'test/e2e/site.test.ts',
   'test/e2e/cluster-flags.test.ts',
 ];

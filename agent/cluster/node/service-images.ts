@@ -29,6 +29,8 @@ export type ServiceImageKeeperDeps = Readonly<{
 const COPY_DELAY_MS = 2_000;
 const MAX_RETRY_MS = 300_000;
 const HOLD_RETRY_MS = 10_000;
+/** How long an image counts as disposable after it has left the list, because a download can finish later. */
+const LATE_DOWNLOAD_MS = 3_600_000;
 /** Maximum number of digests in the node's description, which is stored in the Raft log. */
 const MAX_REPORTED = 2_000;
 
@@ -41,6 +43,8 @@ export class ServiceImageKeeper {
   readonly #deps: ServiceImageKeeperDeps;
   readonly #needed = new Map<string, NeededImage>();
   readonly #toCopy = new Map<string, ServiceImage>();
+  /** The digests that nodes have reported as disposable, with the time at which a collection first found them unneeded. */
+  readonly #disposable = new Map<string, number | undefined>();
   /** The messages of an update that has not ended yet. */
   #parts: ServiceImages[] = [];
   #report: NodeImages = { unpublished: [], disposable: [] };
@@ -91,8 +95,9 @@ export class ServiceImageKeeper {
       }
       for (const image of changed) {
         const isCopiedHere = image.copyTo.includes(this.#deps.nodeId);
-        const { isUnpublished, isDisposable } = image;
-        this.#needed.set(image.key, { isUnpublished, isDisposable, isCopiedHere });
+        this.#needed.set(image.key, { isUnpublished: image.isUnpublished, isCopiedHere });
+        if (image.isDisposable) this.#disposable.set(image.key, undefined);
+        else this.#disposable.delete(image.key);
         if (isCopiedHere) this.#toCopy.set(image.key, image);
         else this.#toCopy.delete(image.key);
       }
@@ -153,12 +158,26 @@ export class ServiceImageKeeper {
       if (signal.aborted) return;
       this.#collectAtMs = Number.POSITIVE_INFINITY;
       try {
-        this.#collectNoLaterThan(await disposable.collect(this.#confirmedAtMs, localUses));
+        const reported = this.#recentDisposable();
+        this.#collectNoLaterThan(
+          await disposable.collect(this.#confirmedAtMs, reported, localUses),
+        );
       } catch (error) {
         log.warn('failed to remove the images of old releases', { error: messageOf(error) });
         this.#collectNoLaterThan(clock.monotonicMs() + HOLD_RETRY_MS);
       }
     }
+  }
+
+  /** Returns the digests of the disposable images that are in the list or have left it recently, and forgets the others. */
+  #recentDisposable(): ReadonlySet<string> {
+    const nowMs = this.#deps.clock.monotonicMs();
+    for (const [key, leftAtMs = nowMs] of this.#disposable) {
+      if (this.#needed.has(key)) continue;
+      if (nowMs - leftAtMs < LATE_DOWNLOAD_MS) this.#disposable.set(key, leftAtMs);
+      else this.#disposable.delete(key);
+    }
+    return new Set(this.#disposable.keys());
   }
 
   #collectNoLaterThan(atMs: number): void {

@@ -30,7 +30,7 @@ test('planDisposal() removes only unneeded images whose names are all disposable
   ];
   for (const [title, all, confirmedAtMs, isDue] of rows) {
     const times = { nowMs: 2 * DAY_MS, confirmedAtMs };
-    const { due } = planDisposal(all, new Map(), new Map([[DIGEST, 0]]), times);
+    const { due } = planDisposal(all, new Set(), new Map([[DIGEST, 0]]), times);
     t.deepEqual(
       due.flatMap(({ names }) => names),
       isDue ? all.slice(0, 1) : [],
@@ -49,10 +49,15 @@ test('planDisposal() marks submitted images and the copies of disposable images'
     ["a user's tag", named('web:1'), { isDisposable: true, wasUnneeded: true }, false],
   ];
   for (const [title, name, { wasUnneeded, isDisposable = false }, isMarked] of rows) {
-    const needed = new Map([[DIGEST, { isUnpublished: true, isCopiedHere: false, isDisposable }]]);
+    const reported = new Set(isDisposable ? [DIGEST] : []);
     const before = new Map(wasUnneeded ? [[DIGEST, 0]] : []);
-    const plan = planDisposal([name, hold], needed, before, { nowMs: 1, confirmedAtMs: 1 });
+    const plan = planDisposal([name, hold], reported, before, { nowMs: 1, confirmedAtMs: 1 });
     t.deepEqual(plan.deployed, isMarked ? [name] : [], title);
     t.deepEqual([plan.unneededSinceMs.size, plan.nextAtMs], [0, Number.POSITIVE_INFINITY], title);
   }
+});
+
+test('planDisposal() marks a copy that arrives after its image has left the list', (t) => {
+  const plan = planDisposal([copy], new Set([DIGEST]), new Map(), { nowMs: 1, confirmedAtMs: 1 });
+  t.deepEqual(plan.deployed, [copy]);
 });

@@ -274,6 +274,7 @@ test.serial('disposable images are removed when nothing needs them', async (t) =
   const collect = (afterMs: number) =>
     images.disposable.collect(
       systemClock.monotonicMs() + afterMs,
+      new Set(),
       async () =>
         ({ targetDigest }) =>
           used.has(targetDigest),

@@ -12,6 +12,7 @@ function start(t: ExecutionContext) {
     failures: 0,
     tries: 0,
     reports: 0,
+    reported: [] as string[],
     collections: [] as number[],
     nextCollectionAtMs: Number.POSITIVE_INFINITY,
   };
@@ -32,7 +33,8 @@ function start(t: ExecutionContext) {
     },
     disposable: {
       digests: async () => new Set(['a', 'unneeded']),
-      async collect(confirmedAtMs) {
+      async collect(confirmedAtMs, reported) {
+        host.reported = [...reported];
         host.collections.push(confirmedAtMs);
         return host.nextCollectionAtMs;
       },
@@ -119,4 +121,25 @@ test('a copy that is withdrawn at once does not start', async (t) => {
   receive({ changed: [{ key: 'a' }] });
   await clock.advance(60_000);
   t.is(host.tries, 0);
+});
+
+test('an image counts as disposable for an hour after it has left the list', async (t) => {
+  const { clock, host, keeper, receive } = start(t);
+  const reportedAfter = async (ms: number) => {
+    await clock.advance(ms);
+    keeper.seen(clock.monotonicMs());
+    await clock.advance(1);
+    return host.reported;
+  };
+  host.nextCollectionAtMs = 0;
+  const changed = [
+    { key: 'a', isDisposable: true },
+    { key: 'b', isDisposable: true },
+    { key: 'c' },
+  ];
+  receive({ complete: true, changed });
+  receive({ removed: ['a', 'c'] });
+  t.deepEqual(await reportedAfter(1), ['a', 'b']);
+  t.deepEqual(await reportedAfter(3_000_000), ['a', 'b']);
+  t.deepEqual(await reportedAfter(600_000), ['b']);
 });
