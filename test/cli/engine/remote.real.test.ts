@@ -259,7 +259,8 @@ test.serial('the docker CLI reaches the cluster through a context of shoal', asy
   await shoal('context', 'use', 'both').done;
   t.regex((await shoal('context', 'ls').done).stdout, /^both \* +ssh:\S+, ssh:/m);
   await sshd.shell(`ln -sf ${TEST_CACHE}/docker-clients/current/bin/docker /usr/local/bin/docker`);
-  t.regex((await start('docker', ['service', 'ls']).done).stdout, /web/);
+  t.regex((await start('docker', ['--context', 'both', 'service', 'ls']).done).stdout, /web/);
+  t.is((await start('docker', ['context', 'show']).done).stdout, 'default\n');
   const migrate = await shoal('migrate', '--from', 'unix:///missing.sock').done;
   t.regex(migrate.stderr, /cannot use the remote address ssh:.*run it on the host/);
 });
