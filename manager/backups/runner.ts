@@ -59,10 +59,15 @@ async function createBackup(
       isEmpty: false,
     });
     const services = [...store.all('service')];
+    const retained = [...store.all('releaseSpec')];
     const added = await addBackup(run, series, write, log, signal);
     const { name, atMs, bytes, hasShrunk, prune } = added;
     // A service can change while the state is written, so both versions count.
-    const needs = needsOf(store, [...new Set([...services, ...store.all('service')])]);
+    const needs = needsOf(
+      store,
+      [...new Set([...services, ...store.all('service')])],
+      [...new Set([...retained, ...store.all('releaseSpec')])],
+    );
     const madeAtMs = clock.now();
     const ofVolumes =
       schedule.volumes &&

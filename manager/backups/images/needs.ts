@@ -6,12 +6,17 @@ import {
   withoutDigest,
   withTag,
 } from '../../../shared/docker/reference.ts';
-import { type Node, type Service, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
+import {
+  type Node,
+  type ReleaseSpec,
+  type Service,
+  TaskState,
+} from '../../../shared/gen/shoal/v1/objects.ts';
 import { SHIPPED_BLOB_LABEL } from '../../../shared/labels/names.ts';
 import { imagesOfService } from '../../store/image-keys.ts';
 import type { ReadView } from '../../store/types.ts';
 
-/** An image that a current or previous spec names. `digest` is undefined if the spec has only a tag or an id. */
+/** An image that a service or a retained release names. `digest` is undefined if the spec has only a tag or an id. */
 export type ImageNeed = Readonly<{ name: string; digest: string | undefined; tags: string[] }>;
 /** A secret whose shipped files are stored outside the Raft log. */
 export type FilesNeed = Readonly<{ name: string; digest: string }>;
@@ -20,13 +25,23 @@ export type Needs = Readonly<{ images: readonly ImageNeed[]; files: readonly Fil
 const IMAGE_ID = /^(sha256:)?[0-9a-f]{12,64}$/;
 
 /** Returns the content that the services need in order to run and to roll back. */
-export function needsOf(view: Pick<ReadView, 'get'>, services: readonly Service[]): Needs {
-  const all = services.flatMap(imagesOfService);
-  const current = services.flatMap((one) => imagesOfService({ ...one, previousSpec: undefined }));
-  const unpinned = all.filter((name) => digestOfName(name) === undefined);
+export function needsOf(
+  view: Pick<ReadView, 'get'>,
+  services: readonly Service[],
+  retained: readonly ReleaseSpec[],
+): Needs {
+  const specs = [
+    ...services.flatMap(({ spec, previousSpec }) => [spec, previousSpec]),
+    ...retained.map(({ service }) => service),
+  ];
+  const all = specs.flatMap((spec) => imagesOfService({ spec }));
+  const current = services.flatMap(({ spec }) => imagesOfService({ spec }));
+  const unpinned = services
+    .flatMap(imagesOfService)
+    .filter((name) => digestOfName(name) === undefined);
   const images = new Map<string, ImageNeed>();
   const claimed = new Set<string>();
-  // A tag names one image. It goes to a spec that has nothing but the tag, or else to a current spec.
+  // A tag names one image. It goes to a service that has nothing but the tag, or else to a current spec.
   for (const name of new Set([...unpinned, ...current, ...all])) {
     const digest = digestOfName(name);
     const need = images.get(digest ?? name) ?? { name, digest, tags: [] };
@@ -36,8 +51,7 @@ export function needsOf(view: Pick<ReadView, 'get'>, services: readonly Service[
     claimed.add(tag);
     need.tags.push(tag);
   }
-  const secretIds = services
-    .flatMap(({ spec, previousSpec }) => [spec, previousSpec])
+  const secretIds = specs
     .flatMap((spec) => spec?.task?.container?.secrets ?? [])
     .map(({ secretId }) => secretId);
   const files = [...new Set(secretIds)].flatMap((id) => {

@@ -28,6 +28,7 @@ import {
   BackupSchedule,
   type Node,
   NodeState,
+  ReleaseSpec,
   type Service,
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import { silentLog } from '../../../shared/log.ts';
@@ -106,7 +107,7 @@ async function target(t: ExecutionContext) {
   /** Runs the backup of an hour. `keep` has the earlier hours whose backups retention keeps. */
   const backUp = async (
     hour: number,
-    objects: Readonly<{ service: Service[]; node: Node[] }>,
+    objects: Readonly<{ service: Service[]; node: Node[]; releaseSpec?: ReleaseSpec[] }>,
     { keep = [] as number[], passphrase = 'staple', canList = true } = {},
   ) => {
     deps.store = (await storeFixture(objects)).store;
@@ -115,7 +116,7 @@ async function target(t: ExecutionContext) {
     const series = canList ? listed : { files: [], error: new Error('access denied') };
     await writeFile(join(path, backupName(clusterId, atMs)), '');
     const schedule = BackupSchedule.fromPartial({ keepCount: canList ? 1 : 0 });
-    const needs = needsOf(deps.store, objects.service);
+    const needs = needsOf(deps.store, objects.service, objects.releaseSpec ?? []);
     const run = { clusterId, schedule, files, passphrase, atMs, needs, series };
     const { status, prune } = await backUpImages(run, never);
     for (const old of listed.files.flatMap(({ name }) => parseBackupName(name) ?? []))
@@ -180,6 +181,20 @@ test('each blob is stored once, and is removed with the last backup that needs i
   t.like(await the.imagesAt(5), { entries: [], warnings: [] });
   t.deepEqual(await the.named('.blob'), foreign.slice(0, 1));
   t.deepEqual(await the.named('.txt'), foreign.slice(1));
+});
+
+test('an image that only a retained release names is stored, without the tag of a service', async (t) => {
+  const the = await target(t);
+  const old = ReleaseSpec.fromPartial({
+    id: 'r',
+    stack: 'shop',
+    service: service(V1.reference).spec,
+  });
+  await the.backUp(1, { ...only(V2.reference), releaseSpec: [old] });
+  t.like((await the.imagesAt(1)).entries, [
+    { digest: V2.digest, tags: ['app:1'] },
+    { digest: V1.digest, tags: [] },
+  ]);
 });
 
 test('an image whose node is down fails the backup, unless it is already stored', async (t) => {
