@@ -1,4 +1,5 @@
 import { setTimeout as delay } from 'node:timers/promises';
+import { serviceState } from '../../../shared/deploy/service-state.ts';
 import type { ServiceJson } from '../../../shared/docker/api/swarm.ts';
 import { completions } from '../../../shared/model/jobs/completions.ts';
 import type { Engine } from '../../engine/io/engine.ts';
@@ -22,6 +23,7 @@ export async function converge(engine: Engine, id: string, signal?: AbortSignal)
     last = text;
     if (service === undefined)
       throw new Error('the service was removed while waiting for its tasks');
+    if (job === undefined && service.Spec.Mode.Replicated?.Replicas !== 0) checkSteps(service);
     // A new global job has no tasks at first, so 0 of 0 does not mean that it is complete.
     if (job && job.done >= job.total && (job.total > 0 || service.Spec.Mode.ReplicatedJob)) break;
     const wanted = service.Spec.Mode.Replicated?.Replicas ?? desired;
@@ -40,4 +42,14 @@ export async function converge(engine: Engine, id: string, signal?: AbortSignal)
     await delay(POLL_MS);
   }
   if (process.stderr.isTTY) process.stderr.write('\n');
+}
+
+/** Throws if a service can have no tasks, because it has no earlier version and its `pre_start` steps have stopped. */
+function checkSteps(service: ServiceJson): void {
+  if (service.PreStartStatus === undefined || service.PreviousSpec !== undefined) return;
+  const { name, failure } = serviceState(service, []);
+  if (failure !== undefined)
+    throw new Error(
+      `${name} has no tasks, because ${failure}: see "shoal service explain ${name}"`,
+    );
 }
