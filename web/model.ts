@@ -70,6 +70,7 @@ export function taskOf(task: TaskJson): TaskRow {
     serviceId: task.ServiceID ?? '',
     nodeId: task.NodeID ?? '',
     slot: task.Slot ?? 0,
+    step: task.PreStartStep,
     state: State,
     isWanted: !isEnded(task.DesiredState),
     reason: reasonOf(State, Err, Message),

@@ -11,6 +11,8 @@ export type TaskRow = Readonly<{
   serviceId: string;
   nodeId: string;
   slot: number;
+  /** The number of the `pre_start` step that the task runs. A step has no slot. */
+  step?: number | undefined;
   state: string;
   isWanted: boolean;
   /** The reason why the task failed or is pending. */
@@ -62,9 +64,15 @@ export function taskLevel({ state, isWanted }: TaskRow): Level {
 }
 
 /** Returns `service.slot`. Tasks of a global service have no slot and are distinguished by their node. */
-export function rowName({ serviceId, slot, id }: TaskRow, nameOf: NameOf): string {
-  const service = nameOf(serviceId) ?? id.slice(0, 12);
-  return slot === 0 ? service : `${service}.${slot}`;
+export function rowName(task: TaskRow, nameOf: NameOf): string {
+  const service = nameOf(task.serviceId) ?? task.id.slice(0, 12);
+  const slot = slotLabel(task);
+  return slot === '' ? service : `${service}.${slot}`;
+}
+
+/** Returns what distinguishes a task within its service, such as `2` or `pre-start-1`. Empty for a global service. */
+export function slotLabel({ slot, step }: TaskRow): string {
+  return step ? `pre-start-${step}` : String(slot || '');
 }
 
 /** Sums the active tasks of each node, and explains the missing replicas of the services that `isShort` selects. */

@@ -21,6 +21,7 @@ const task = fc.record({
   serviceId: fc.constantFrom('s1', 's2', 'zremoved', ''),
   nodeId: fc.constantFrom('n1', ''),
   slot: fc.nat(3),
+  preStart: fc.constantFrom(undefined, undefined, undefined, { step: 1 }),
   jobIteration: fc.constantFrom(undefined, undefined, undefined, 1),
   desiredState: fc.constantFrom(TaskState.RUNNING, TaskState.SHUTDOWN),
   status: fc.record({
@@ -35,7 +36,7 @@ const task = fc.record({
   })),
 });
 const query = fc.record({
-  search: fc.constantFrom('', '', 'WEB9.', 'host', 'fail'),
+  search: fc.constantFrom('', '', 'WEB9.', 'host', 'fail', 'pre-start'),
   filter: fc.constantFrom(...TASK_FILTERS),
   offset: fc.nat(6),
   limit: fc.nat(12),
@@ -119,4 +120,10 @@ test('the version of the nodes changes with every change of a node, and only the
     versions.map((version) => versions.indexOf(version)),
     [0, 0, 2, 3],
   );
+});
+
+test('the task of a pre_start step is named as in "service ps"', (t) => {
+  const step = taskFixture({ serviceId: 's2', slot: 1, preStart: { step: 2 } });
+  const row = taskOf(JSON.parse(JSON.stringify(taskJson(step, () => undefined))));
+  t.is(rowName(row, nameOf), 'web9.pre-start-2');
 });

@@ -1,6 +1,6 @@
 import { h } from 'preact';
 import { useMemo } from 'preact/hooks';
-import { sortedTasks, type TaskRow } from '../../shared/dashboard/tasks.ts';
+import { slotLabel, sortedTasks, type TaskRow } from '../../shared/dashboard/tasks.ts';
 import { removeService, restart, rollBack, scale } from '../io/actions.ts';
 import type { ServiceRow } from '../model.ts';
 import { changeDeniedReason } from '../permissions.ts';
@@ -28,7 +28,7 @@ export function Service({ service, shared, tab, show, close }: Props) {
   const tasks = useTasks('service', id);
   const isScaled = scaledIds.has(id);
   const slots = useMemo(
-    () => new Map(tasks?.map((task) => [task.id, String(task.slot || '·')])),
+    () => new Map(tasks?.map((task) => [task.id, slotLabel(task) || '·'])),
     [tasks],
   );
   const deniedReason = changeDeniedReason(session.caller, 'service', service);
