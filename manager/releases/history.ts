@@ -24,14 +24,25 @@ export function historyOf(view: ReadView, stack: string): Release[] {
 }
 
 /**
- * Reports whether the stack of a newest release was removed service by service, as `docker stack rm` does. Services
- * are identified by id, so a later stack with the same name inherits neither the history nor the expiry.
+ * Reports whether the stack of a newest release was removed object by object, as `docker stack rm` does. A remaining
+ * network shows that only services were removed, which a rollback can create again. Objects are identified by id, so a
+ * later stack with the same name inherits neither the history nor the expiry.
  */
 function isAbandoned(view: ReadView, release: Release): boolean {
   const expected = release.services.filter((one) => one.serviceId !== '' && !isRemoved(one));
   if (expected.length > 0)
-    return expected.every(({ serviceId }) => !view.get('service', serviceId));
+    return (
+      expected.every(({ serviceId }) => !view.get('service', serviceId)) &&
+      !hasNetwork(view, release)
+    );
   return !isRunning(release) && objectsOf(view, 'service', release.stack).length > 0;
+}
+
+/** Reports whether one of the stack's own networks that a release uses still exists. */
+function hasNetwork(view: ReadView, release: Release): boolean {
+  return [...specsOf(view, release).values()]
+    .flatMap(({ task }) => task?.networks ?? [])
+    .some(({ target }) => view.get('network', target)?.spec?.labels[STACK_LABEL] === release.stack);
 }
 
 const isRemoved = ({ action, applied }: ReleaseService) => action === 'remove' && applied > 0;

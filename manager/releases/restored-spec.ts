@@ -26,6 +26,7 @@ import { labelFilterKey } from '../store/indexes.ts';
 import { toStoreObject } from '../store/tables.ts';
 import type { ReadView, Tables } from '../store/types.ts';
 import { type Actor, authorize, type Draft } from './changes.ts';
+import { objectsOf } from './history.ts';
 import { configRecordId } from './record.ts';
 
 export type RestoreContext = Readonly<{
@@ -33,8 +34,8 @@ export type RestoreContext = Readonly<{
   actor: Actor;
   stack: string;
   live: Service | undefined;
-  /** An undo keeps the recorded version of a secret while it exists, because the failed release rotated nothing. */
-  isUndo: boolean;
+  /** For an undo, the names of the secrets that the failed release has given to the service. Otherwise undefined. */
+  undone: readonly string[] | undefined;
 }>;
 
 /** A name has at most 64 characters, and a suffix adds a dot and ten characters. */
@@ -47,17 +48,24 @@ export async function restoredSpec(
   recorded: ServiceSpec,
   context: RestoreContext,
 ): Promise<Readonly<{ spec: ServiceSpec; warnings: readonly string[] }>> {
-  const { files, live, isUndo } = context;
+  const { files, live, undone } = context;
   const { store } = files;
   const { task } = recorded;
   if (task?.container === undefined) return { spec: recorded, warnings: [] };
   const warnings = new Set<string>();
   const versionOf = (name: string, stored: Secret | undefined) => {
-    const isKept = stored !== undefined && (isUndo || SHIPPED_LABEL in (stored.spec?.labels ?? {}));
-    const next = isKept ? stored : currentSecret(store, name, stored, live);
-    if (next !== undefined && next !== stored)
-      warnings.add(`secret ${withoutVersion(name)} was rotated, and keeps its current content`);
-    return next;
+    if (SHIPPED_LABEL in (stored?.spec?.labels ?? {})) return stored;
+    const { used, current } = versionsFor(context, name, stored);
+    const secret = `secret ${withoutVersion(name)}`;
+    // The new content can be the cause of the failure, so a failed release has rotated nothing. Other rotations stay.
+    if (stored && undone && (used === undefined || undone.includes(used.spec?.name ?? ''))) {
+      if (used !== undefined && used !== stored)
+        warnings.add(`${secret} was not rotated, and has its previous content again`);
+      return stored;
+    }
+    if (current !== undefined && current !== stored)
+      warnings.add(`${secret} was rotated, and keeps its current content`);
+    return current;
   };
   const secrets = task.container.secrets.map((reference) => {
     const next = versionOf(reference.secretName, store.get('secret', reference.secretId));
@@ -103,19 +111,25 @@ function hasNode(view: ReadView, expressions: readonly string[]): boolean {
   return [...view.all('node')].some((node) => meetsConstraints(constraints, node));
 }
 
-/** Returns the version of a secret that the service uses now, or else the newest one. */
-function currentSecret(
-  view: ReadView,
+/**
+ * Returns the version of a secret that the service uses, and the one that is current for its stack. An unused version
+ * can be left from a failed release, so it is current only if the stack uses none.
+ */
+function versionsFor(
+  { files: { store }, stack, live }: RestoreContext,
   name: string,
   stored: Secret | undefined,
-  live: Service | undefined,
-): Secret | undefined {
+): Readonly<Record<'used' | 'current', Secret | undefined>> {
   const original = stored ? (stored.spec?.labels[VERSION_OF_LABEL] ?? name) : withoutVersion(name);
-  const versions = versionsOf(view, 'secret', original);
-  const used = live?.spec ? secretNamesOf(live.spec) : [];
-  const inUse = versions.filter(({ spec }) => used.includes(spec?.name ?? ''));
-  if (stored !== undefined && inUse.includes(stored)) return stored;
-  return inUse[0] ?? versions[0] ?? view.byName('secret', name);
+  const versions = versionsOf(store, 'secret', original);
+  const usedBy = (services: readonly Service[]) => {
+    const names = services.flatMap(({ spec }) => (spec ? secretNamesOf(spec) : []));
+    return versions.filter(({ spec }) => names.includes(spec?.name ?? ''));
+  };
+  const own = usedBy(live ? [live] : []);
+  const used = own.find((version) => version === stored) ?? own[0];
+  const current = used ?? usedBy(objectsOf(store, 'service', stack))[0] ?? versions[0];
+  return { used, current: current ?? store.byName('secret', name) };
 }
 
 /** Returns the versions of a secret or config, newest first. */

@@ -1,5 +1,6 @@
 // Plans the releases that return a stack to an earlier state.
 import type { Release, ServiceSpec } from '../../shared/gen/shoal/v1/objects.ts';
+import { secretNamesOf } from '../../shared/model/secret/versions.ts';
 import { precondition } from '../model/errors.ts';
 import type { ReadView } from '../store/types.ts';
 import { type Actor, type Draft, undoCaller } from './changes.ts';
@@ -105,7 +106,8 @@ async function planReturn(
     else if (wanted === undefined)
       entries.push({ ...kept, action: 'remove', spec: undefined, undoSpec: undefined });
     else {
-      const context = { files, actor, stack, live: kept.live, isUndo: target === undefined };
+      const undone = target ? undefined : secretsGiven(files.store, newest, name);
+      const context = { files, actor, stack, live: kept.live, undone };
       const restored = await restoredSpec(wanted, context);
       const { spec } = restored;
       warnings.push(...restored.warnings.map((warning) => `${name}: ${warning}`));
@@ -122,6 +124,15 @@ async function planReturn(
   const existing = entries.filter(({ live, spec }) => live !== undefined || spec !== undefined);
   existing.sort((a, b) => rankOf(a) - rankOf(b));
   return { entries: withDeferredRemovals(existing), warnings };
+}
+
+/** Returns the names of the secrets that a service has from a release, or from the release that it superseded. */
+function secretsGiven(view: ReadView, { services }: Release, name: string): string[] {
+  return services
+    .filter((one) => one.name === name)
+    .flatMap(({ specId, baseSpecId }) => [specId, baseSpecId])
+    .flatMap((id) => specOf(view, id) ?? [])
+    .flatMap(secretNamesOf);
 }
 
 /** Orders the changes so that a service gives up a port or route before another one takes it over. */

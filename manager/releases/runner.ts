@@ -70,7 +70,7 @@ class Runner {
   notice({ changes }: ChangeBatch): boolean {
     for (const { table, action, object } of changes) {
       if (table === 'release' || table === 'releaseSpec') this.#changed.add(object.stack);
-      if (table !== 'service' || action === 'update') continue;
+      if ((table !== 'service' && table !== 'network') || action === 'update') continue;
       const stack = object.spec?.labels[STACK_LABEL] ?? '';
       if (this.#deps.store.countByKey('release', 'stack', stack) > 0) this.#changed.add(stack);
     }

@@ -46,7 +46,7 @@ async function create(
 }
 const remove = (world: World, kind: string, id: string) =>
   world.control.remove({ kind, id, force: false });
-const mounting = (version: number, secret: string, config?: string) =>
+const mounting = (version: number | string, secret: string, config?: string) =>
   web(version, {
     task: {
       container: {
@@ -221,6 +221,67 @@ for (const isDeleted of [true, false]) {
     );
   });
 }
+
+const KEYS = ['shop_key', 'shop_key.0123456789', 'shop_key.abcdef0123'] as const;
+async function createKeys(world: World) {
+  await create(world, 'secret', KEYS[0]);
+  for (const name of KEYS.slice(1)) {
+    await world.cluster.run(10);
+    await create(world, 'secret', name, { [VERSION_OF_LABEL]: KEYS[0] });
+  }
+}
+const keyOf = (world: World) => containerOf(world)?.secrets[0]?.secretName;
+
+test('an undo reverts the change of a secret that its release has made, with a warning', async (t) => {
+  const world = t.context;
+  await createKeys(world);
+  await world.deploy([mounting(1, KEYS[0])]);
+  t.like(await world.deploy([mounting('bad', KEYS[1])], { atomic: true }), {
+    warnings: ['shop_web: secret shop_key was not rotated, and has its previous content again'],
+  });
+  t.is(keyOf(world), KEYS[0]);
+});
+
+test('an undo keeps a secret that was rotated during its release', async (t) => {
+  const world = t.context;
+  await createKeys(world);
+  await world.deploy([mounting(1, KEYS[0])]);
+  await world.submit([mounting(2, KEYS[1]), spec('worker', 'slow')], {
+    atomic: true,
+    timeoutMs: 2000,
+  });
+  await world.cluster.run(1000);
+  await world.edit('web', () => mounting(2, KEYS[2]));
+  t.like(await world.untilEnded(), {
+    warnings: ['shop_web: secret shop_key was rotated, and keeps its current content'],
+  });
+  t.deepEqual([world.images(), keyOf(world)], [{ web: 'web:1' }, KEYS[2]]);
+});
+
+test('a service that a rollback creates again gets the version of a secret that its stack uses', async (t) => {
+  const world = t.context;
+  const other = (key: string) => ({ ...mounting(1, key), name: 'shop_other' });
+  await createKeys(world);
+  await world.deploy([mounting(1, KEYS[0]), other(KEYS[0])]);
+  await world.deploy([other(KEYS[1])]);
+  await world.rollBack(1);
+  t.is(keyOf(world), KEYS[1]);
+});
+
+test('the history outlives the services, until the network of the stack is removed too', async (t) => {
+  const world = t.context;
+  await create(world, 'network', 'shop_default');
+  await world.deploy([web(1, { task: { networks: [{ target: 'shop_default' }] } })]);
+  await remove(world, 'service', 'shop_web');
+  await world.cluster.run(500);
+  t.like(await world.rollBack(1), { number: 2, state: 'deployed' });
+  t.deepEqual(world.images(), { web: 'web:1' });
+  await remove(world, 'service', 'shop_web');
+  await world.cluster.run(500);
+  await remove(world, 'network', 'shop_default');
+  await world.cluster.run(500);
+  t.deepEqual([world.summary(), world.store.count('releaseSpec')], [[], 0]);
+});
 
 test('configs and shipped files stay with their release, and are collected after it', async (t) => {
   const world = t.context;
