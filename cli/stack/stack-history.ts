@@ -1,12 +1,9 @@
 // Reads and formats the releases of a stack.
 
-import { ofStack } from '../../shared/compose/apply.ts';
 import { clusterFeatures } from '../../shared/compose/check-steps.ts';
-import { specDifference } from '../../shared/compose/io/difference.ts';
-import { changesText, specsAfterRollback, stackPath } from '../../shared/compose/release.ts';
-import type { NetworkJson } from '../../shared/docker/api/engine.ts';
-import type { CreatedReleaseJson, ReleaseJson } from '../../shared/docker/api/release.ts';
-import type { ServiceJson } from '../../shared/docker/api/swarm.ts';
+import { previewRollback } from '../../shared/compose/io/rollback-preview.ts';
+import { changesText, stackPath } from '../../shared/compose/release.ts';
+import type { ReleaseJson } from '../../shared/docker/api/release.ts';
 import { humanDuration } from '../../shared/docker/duration.ts';
 import { printable } from '../../shared/text/text.ts';
 import type { Engine } from '../engine/io/engine.ts';
@@ -71,21 +68,10 @@ export function expiryText(expiresAt: string, nowMs: number): string {
 
 /** Returns the output of `stack diff --release`, which shows what a rollback to that release would change. */
 export async function rollbackDifference(engine: Engine, stack: string, to: number) {
-  const body = { To: to, DryRun: true };
-  const { Release } = await engine.post<CreatedReleaseJson>(`${stackPath(stack)}/rollback`, body);
-  if (Release === undefined) throw new Error(`release ${to} of stack ${stack} not found`);
-  const live = (await engine.get<ServiceJson[]>(`/services?${ofStack(stack)}`)).map(
-    ({ Spec }) => Spec,
-  );
-  const networks = await engine.get<NetworkJson[]>('/networks');
-  const names = new Map(networks.map(({ Id, Name }) => [Id, Name]));
-  const difference = specDifference(live, specsAfterRollback(live, Release), stack, names);
-  const steps = Release.Services.flatMap(({ Action, Name }) =>
-    Action === 'keep' ? [] : [{ kind: Action, name: Name }],
-  );
+  const { release, steps, difference } = await previewRollback(engine, stack, to);
   const lines = steps.map(({ kind, name }) => `${STEP_LABELS[kind][0]} ${name}`);
   return {
-    json: { steps, difference, notes: Release.Warnings },
+    json: { steps, difference, notes: release.Warnings },
     text: [...differenceText(difference), ...(lines.length > 0 ? lines : ['No changes.']), ''].join(
       '\n',
     ),

@@ -66,17 +66,6 @@ async function specAfter(api: ClusterApi, step: Step): Promise<ServiceSpecJson |
   return step.change(Spec);
 }
 
-/** Returns the specs that a stack has after a planned rollback. The services that it does not change keep their specs. */
-export function specsAfterRollback(
-  live: readonly ServiceSpecJson[],
-  { Services }: ReleaseJson,
-): ServiceSpecJson[] {
-  return Services.flatMap(({ Name, Action, Spec }) => {
-    const current = live.find((spec) => spec.Name === Name);
-    return (Action === 'keep' ? current : Spec) ?? [];
-  });
-}
-
 /** Summarizes the changes of a release for its row in the history. */
 export function changesText({ Stack, Kind, RollbackTo, Services }: ReleaseJson): string {
   if (Kind === 'baseline') return 'existing services';

@@ -1,10 +1,12 @@
 import { h } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import type { DifferenceLine } from '../../shared/compose/io/difference.ts';
+import { previewRollback } from '../../shared/compose/io/rollback-preview.ts';
 import { changesText } from '../../shared/compose/release.ts';
 import type { ReleaseJson } from '../../shared/docker/api/release.ts';
+import { cluster } from '../io/api.ts';
 import { messageOf, refresh } from '../io/feeds.ts';
-import { modifications, planRollback, releaseDifference, rollBackStack } from '../io/releases.ts';
+import { modifications, releaseDifference, rollBackStack } from '../io/releases.ts';
 import { RELEASE_LEVELS, stateText } from '../releases.ts';
 import { Dialog } from './dialog.ts';
 import { Difference } from './difference.ts';
@@ -130,13 +132,13 @@ function Rollback({
   target: { Stack, Number: number },
   close,
 }: Readonly<{ target: ReleaseJson; close: (hasStarted: boolean) => void }>) {
-  const { value: plan, problem: refusal } = useLoaded(() => planRollback(Stack, number));
+  const { value: plan, problem: refusal } = useLoaded(() =>
+    previewRollback(cluster, Stack, number),
+  );
   const [problem, setProblem] = useState('');
   const [isBusy, setBusy] = useState(false);
-  const steps = (plan?.release.Services ?? []).flatMap(({ Action, Name }) =>
-    Action === 'keep'
-      ? []
-      : h('li', { key: Name, class: Action }, h('strong', null, VERBS[Action]), ` ${Name}`),
+  const steps = (plan?.steps ?? []).map(({ kind, name }) =>
+    h('li', { key: name, class: kind }, h('strong', null, VERBS[kind]), ` ${name}`),
   );
   const submit = async (event: Event) => {
     event.preventDefault();
