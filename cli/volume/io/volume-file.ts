@@ -1,9 +1,11 @@
 import { pipeline } from 'node:stream/promises';
 import { createGzip } from 'node:zlib';
 import { BACKUP_CONTENT_TYPE } from '../../../shared/backups/wire.ts';
+import type { VolumeOverviewJson } from '../../../shared/docker/api/volume-overview.ts';
 import { printable } from '../../../shared/text/text.ts';
 import { unframedArchive } from '../../../shared/volumes/backup-stream.ts';
-import type { Engine } from '../../engine/io/engine.ts';
+import { volumeTexts } from '../../../shared/volumes/row-text.ts';
+import { type Engine, EngineError } from '../../engine/io/engine.ts';
 import { createFileAtomically } from '../../files/io/atomic-file.ts';
 import { inputStream } from '../../files/io/input-file.ts';
 import { clearProgress, warn } from '../../output/io/output.ts';
@@ -52,10 +54,26 @@ type Inspected = Readonly<{ Status?: Readonly<{ MovedTo?: string; OriginalName?:
 
 /** After a drain, a script on the old node would otherwise keep backing up the old data without an error. */
 async function rejectOutdated(engine: Engine, volume: string): Promise<void> {
-  const { Status } = await engine.get<Inspected>(`/volumes/${encodeURIComponent(volume)}`);
+  const { Status } = await engine
+    .get<Inspected>(`/volumes/${encodeURIComponent(volume)}`)
+    .catch(async (error: unknown) => {
+      const isMissing = error instanceof EngineError && error.status === 404;
+      throw (isMissing && (await elsewhere(engine, volume))) || error;
+    });
   if (Status?.MovedTo === undefined || Status.OriginalName !== undefined) return;
   throw new Error(
     `volume ${volume} on this node is outdated, because its data moved to node ${Status.MovedTo}: back it up on the node that "shoal volume ls" lists as current`,
+  );
+}
+
+/** Returns an error that names the other nodes that have the volume. A daemon of an earlier release cannot list them. */
+async function elsewhere(engine: Engine, volume: string): Promise<Error | undefined> {
+  const all = await engine.get<VolumeOverviewJson>('/cluster/volumes').catch(() => undefined);
+  const rows = all?.Volumes.filter(({ Name }) => Name === volume) ?? [];
+  if (rows.length === 0) return undefined;
+  const nodes = printable(rows.map((row) => volumeTexts(row).nodes).join(', '));
+  return new Error(
+    `volume ${volume} is not on this node, but on ${nodes}: select that node with "--host ssh://USER@ADDRESS"`,
   );
 }
 

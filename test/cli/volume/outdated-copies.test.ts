@@ -18,7 +18,10 @@ const NODE = {
   Status: { State: 'ready' },
 };
 
-/** Starts a daemon that returns the response for the end of a request's path, or an empty list. A function is called for each request. */
+/**
+ * Starts a daemon that returns the response for the end of a request's path, or an empty list. A function is called for each
+ * request. A response with a `message` is an error.
+ */
 async function daemon(t: ExecutionContext, responses: Readonly<Record<string, unknown>>) {
   const directory = await mkdtemp(join(tmpdir(), 'shoal-outdated-'));
   const removed: string[] = [];
@@ -28,6 +31,7 @@ async function daemon(t: ExecutionContext, responses: Readonly<Record<string, un
     response.setHeader('Content-Type', 'application/json');
     if (request.method === 'DELETE') removed.push(pathname.slice(pathname.indexOf('/nodes/')));
     const body = found?.[1] ?? [];
+    if (Object.hasOwn(body, 'message')) response.statusCode = 404;
     response.end(JSON.stringify(typeof body === 'function' ? body() : body));
   });
   const socket = join(directory, 'socket');
@@ -50,6 +54,17 @@ test('volume backup rejects the source of a move, unless it was renamed', async 
   await t.throwsAsync(shoal('volume backup data data.tar'), { message: /outdated.* node h3/ });
   await shoal('volume backup old old.tar');
   t.deepEqual((await readdir(directory)).sort(), ['old.tar', 'socket']);
+});
+
+test('volume backup names the node that has the volume', async (t) => {
+  const row = { Name: 'data', Copy: 'current', Nodes: [{ Hostname: 'h2', Role: 'local' }] };
+  const { shoal } = await daemon(t, {
+    '/cluster/volumes': { Volumes: [row] },
+    '/volumes/data': { message: 'no such volume' },
+    '/volumes/none': { message: 'no such volume' },
+  });
+  await t.throwsAsync(shoal('volume backup data a.tar'), { message: /on h2 \(current\).*--host/ });
+  await t.throwsAsync(shoal('volume backup none a.tar'), { message: /no such volume/ });
 });
 
 test('volume use warns that the source of a move lacks later changes', async (t) => {
