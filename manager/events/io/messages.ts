@@ -20,6 +20,7 @@ import type { SendMessage } from '../sink.ts';
 import { sendMail } from './smtp.ts';
 
 const MAX_RESPONSE_BYTES = 64 << 10;
+const CA_ADVICE = 'pass the root certificate to "shoal alert-sink add --ca-root"';
 
 /** Returns the function that sends messages to alert sinks. It reads the secrets for each message. */
 export function messageSender(
@@ -38,7 +39,7 @@ export function messageSender(
       const describe = (error: unknown) => {
         const code = error instanceof Error && 'code' in error ? error.code : '';
         const safe = Object.assign(new Error(redact(messageOf(error), secrets)), { code });
-        return dialer.errorFor(safe, address, credentials).message;
+        return dialer.errorFor(safe, address, credentials, CA_ADVICE).message;
       };
       try {
         const outcome = await send(await dialer.resolve(address));

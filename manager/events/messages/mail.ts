@@ -3,9 +3,11 @@ import { type Address, parseAddress } from '../../../shared/net/address.ts';
 
 export type MailServer = Address & Readonly<{ tls: 'starttls' | 'implicit' | 'none' }>;
 
+const IMPLICIT_TLS_PORT = 465;
+
 const SCHEMES = new Map<string, Omit<MailServer, 'host'>>([
   ['smtp', { tls: 'starttls', port: 587 }],
-  ['smtps', { tls: 'implicit', port: 465 }],
+  ['smtps', { tls: 'implicit', port: IMPLICIT_TLS_PORT }],
   ['smtp+insecure', { tls: 'none', port: 25 }],
 ]);
 
@@ -19,7 +21,15 @@ export function parseMailServer(text: string): MailServer {
       'invalid mail server: use smtp://HOST:PORT for STARTTLS or smtps://HOST:PORT for TLS, without a user name or password',
     );
   }
-  return { ...parseAddress(address, defaults.port), tls: defaults.tls };
+  const server = { ...parseAddress(address, defaults.port), tls: defaults.tls };
+  // On this port, the client would wait for a greeting while the server waits for a TLS handshake (RFC 8314).
+  if (server.port === IMPLICIT_TLS_PORT && server.tls !== 'implicit') {
+    throw new ShoalError(
+      'invalid-argument',
+      `invalid mail server: port ${IMPLICIT_TLS_PORT} uses TLS from the start, so use smtps://${address}`,
+    );
+  }
+  return server;
 }
 
 /** Reports whether a value is one plain mail address, without a display name, quotes or comments. */

@@ -76,11 +76,16 @@ export class Dialer {
 
   /**
    * Returns a user-facing error with the address, the redacted message and, for a service that managers cannot reach, a
-   * hint. The cause is omitted because it may hold secrets.
+   * hint. The cause is omitted because it may hold secrets. `caAdvice` explains how to trust a certificate authority.
    */
-  errorFor(error: unknown, address: Address, credentials: Credentials | undefined): ShoalError {
+  errorFor(
+    error: unknown,
+    address: Address,
+    credentials: Credentials | undefined,
+    caAdvice = 'set ca-secret to a secret with the CA certificate',
+  ): ShoalError {
     const message = redact(
-      describeDialError(error),
+      describeDialError(error, caAdvice),
       credentials === undefined ? [] : secretsToRedact(credentials),
     );
     const hint = this.hintFor(address);
@@ -105,13 +110,13 @@ const UNTRUSTED = new Set([
 ]);
 
 /** Returns an error's message, or its code if it has none, as happens when a socket has tried several addresses. */
-function describeDialError(error: unknown): string {
+function describeDialError(error: unknown, caAdvice: string): string {
   const message = messageOf(error);
   const code = error instanceof Error && 'code' in error ? String(error.code) : '';
   if (message.includes('wrong version number')) return 'the server does not use TLS on this port';
   // Node.js's own message would suggest a Node.js command-line flag.
   if (UNTRUSTED.has(code)) {
-    return "the server's certificate is signed by an unknown authority: set ca-secret to a secret with the CA certificate";
+    return `the server's certificate is signed by an unknown authority: ${caAdvice}`;
   }
   if (message !== '') return message;
   return code === '' ? 'unknown error' : code;

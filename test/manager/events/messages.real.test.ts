@@ -76,7 +76,7 @@ for (const [type, path] of [
     const url = `https://localhost:${server.port}${path}`;
     const ca = authority.cert;
     t.like(await send({ type }, { url, ca }), { kind: 'sent', error: '' });
-    t.regex((await send({ type }, { url })).error, /signed by an unknown authority/);
+    t.regex((await send({ type }, { url })).error, /unknown authority: .* --ca-root/);
     const revoked = await send({ type }, { url: `${url}x`, ca });
     t.is(revoked.kind, 'revoked');
     t.regex(

@@ -49,6 +49,7 @@ test('parseSink() names the invalid key', (t) => {
       /url-secret: must be the name of a secret that holds the URL$/,
     ],
     [{ type: 'ntfy', 'url-secret': 'u', ...login, 'token-secret': 't' }, /cannot be combined/],
+    [{ ...email, url: 'smtp://mail:465' }, /port 465 .* use smtps:\/\/mail:465$/],
     [{ ...email, url: 'smtp://a:hunter2@mail' }, /^invalid mail server: (?!.*hunter2)/],
     [{ ...email, url: 'smtp+insecure://mail', ...login }, /a password requires TLS/],
     [{ ...email, username: 'a' }, /must be set together with password-secret/],
