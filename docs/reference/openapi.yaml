@@ -1374,6 +1374,11 @@ paths:
                         FollowsPlans:
                           description: Whether that version supports plans.
                           type: boolean
+                        Refusals:
+                          description: Why the host refuses an `upgrade` or a `reboot`.
+                          type: object
+                          additionalProperties:
+                            type: string
                         NeedsReboot:
                           type: boolean
                         Phase:
@@ -1391,6 +1396,7 @@ paths:
                         - Manager
                         - Version
                         - FollowsPlans
+                        - Refusals
                         - NeedsReboot
                         - Phase
                         - Note

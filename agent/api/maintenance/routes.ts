@@ -114,6 +114,7 @@ function nodeJson(
     Manager: node.managerStatus !== undefined,
     Version: shoalVersionOf(node),
     FollowsPlans: supports(node.description?.features, 'maintenance'),
+    Refusals: node.description?.maintenance?.refusals ?? {},
     NeedsReboot: node.description?.maintenance?.needsReboot ?? false,
     Phase: record?.phase ?? (isQueued ? 'waiting' : ''),
     Note: (isQueued ? skipReason(plan, node, hasAutolock) : record?.note) ?? '',

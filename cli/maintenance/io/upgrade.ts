@@ -2,6 +2,7 @@ import { basename } from 'node:path';
 import { Readable } from 'node:stream';
 import type { NodeJson } from '../../../shared/docker/api/swarm.ts';
 import { compareVersions, debianArchitecture } from '../../../shared/maintenance/selection.ts';
+import { printable } from '../../../shared/text/text.ts';
 import { SHOAL_VERSION } from '../../../shared/version.ts';
 import type { BackupJson } from '../../backup/backup.ts';
 import { clusterBackup } from '../../backup/cluster.ts';
@@ -200,10 +201,12 @@ async function survey(
       isOld = await isTooOld(server);
     }
     const order = compareVersions(runs, version);
-    if (order > 0)
-      found.skipped.push(`skipped ${node.Description.Hostname}: the node runs the newer ${runs}`);
+    const refusal = known?.Refusals?.upgrade;
+    if (order > 0) found.skipped.push(skipText(node, `the node runs the newer ${runs}`));
     else if (isOld) found.old.push(node);
-    else if (force || order < 0) found.planned.push(node);
+    else if (order === 0 && !force) continue;
+    else if (refusal !== undefined) found.skipped.push(skipText(node, refusal));
+    else found.planned.push(node);
   }
   if (found.planned.some(isReady)) return found;
   return { ...found, planned: [], skipped: [...found.skipped, ...found.planned.map(downText)] };
@@ -213,8 +216,12 @@ function isReady({ Status }: NodeJson): boolean {
   return Status.State === 'ready';
 }
 
-function downText({ Description }: NodeJson): string {
-  return `skipped ${Description.Hostname}: the node is down`;
+function downText(node: NodeJson): string {
+  return skipText(node, 'the node is down');
+}
+
+function skipText({ Description }: NodeJson, reason: string): string {
+  return printable(`skipped ${Description.Hostname}: ${reason}`);
 }
 
 function packageVersion({ shell, target }: Server): Promise<string> {

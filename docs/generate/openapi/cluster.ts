@@ -19,6 +19,7 @@ import {
   openObject,
   ref,
   string,
+  stringMap,
   time,
   withFields,
 } from './schema.ts';
@@ -239,6 +240,7 @@ export const CLUSTER: Section = {
               Manager: boolean(),
               Version: string("The node's version of Shoal."),
               FollowsPlans: boolean('Whether that version supports plans.'),
+              Refusals: stringMap('Why the host refuses an `upgrade` or a `reboot`.'),
               NeedsReboot: boolean(),
               Phase: string('Empty if the plan does not include the node.'),
               Note: string('What the node waits for, or why it is skipped.'),

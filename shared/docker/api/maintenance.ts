@@ -23,6 +23,8 @@ export type MaintenanceNodeJson = Readonly<{
   Version: string;
   /** False if the node's version is too old for maintenance plans. */
   FollowsPlans: boolean;
+  /** Why the host refuses an `upgrade` or a `reboot`, by the kind of plan. */
+  Refusals?: Readonly<Record<string, string>>;
   NeedsReboot: boolean;
   /** Empty if the plan does not include the node. */
   Phase: string;

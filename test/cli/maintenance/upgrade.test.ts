@@ -29,6 +29,7 @@ function upgradeManager(
   Version: string,
   Architecture: string,
   Reachability: string,
+  Refusals: Readonly<Record<string, string>> = {},
 ): Promise<void> {
   const node = {
     ID: 'n1',
@@ -40,7 +41,7 @@ function upgradeManager(
     '/version': {},
     '/swarm': { Spec: {} },
     '/nodes': [node],
-    '/cluster/maintenance': { Nodes: [{ ID: 'n1', Version, FollowsPlans: true }] },
+    '/cluster/maintenance': { Nodes: [{ ID: 'n1', Version, FollowsPlans: true, Refusals }] },
   });
   return upgradeCluster(engine, {
     packages: [join(directory, PACKAGE)],
@@ -63,6 +64,12 @@ test('a manager that is ready but unreachable needs a package too', async (t) =>
 test('an older package is refused before the backup', async (t) => {
   await t.throwsAsync(upgradeManager('0.5.0', 'x86_64', 'reachable'), {
     message: 'no node can be upgraded\nskipped h1: the node runs the newer 0.5.0',
+  });
+});
+
+test('a host that refuses upgrades needs no package and causes no backup', async (t) => {
+  await t.throwsAsync(upgradeManager('0.3.0', 'aarch64', 'reachable', { upgrade: 'excluded' }), {
+    message: 'no node can be upgraded\nskipped h1: excluded',
   });
 });
 
