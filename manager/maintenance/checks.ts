@@ -24,6 +24,8 @@ import { type Fit, fitCheck } from './fit.ts';
 export type Checks = Readonly<{
   /** Checks that the quorum and the replicated volumes survive a restart of the node. */
   hazard(node: Node, kind: PlanKind): string | undefined;
+  /** Reports whether the node is a Raft member that does not respond to the leader. */
+  isUnreachable(node: Node): boolean;
   fit(node: Node): Fit;
   /** Returns the number of ready tasks of each service that has a task on the node. */
   readyTasks(node: Node): Record<string, number>;
@@ -44,6 +46,8 @@ export function checksOf(view: ReadView, members: readonly MemberStatus[], nowMs
     hazard: (node, kind) =>
       quorumHazard(view, members, node, kind) ??
       (kind === 'reboot' ? volumeHazard(view, node) : undefined),
+    isUnreachable: ({ id }) =>
+      members.some(({ member, active }) => member.nodeId === id && !active),
     fit: fitCheck(view, nowMs),
     readyTasks(node) {
       const replicas = tasksOn(node).filter((task) => !runsToCompletion(task));

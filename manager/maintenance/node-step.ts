@@ -30,7 +30,7 @@ export function stepNode(node: Node, record: NodeMaintenance, context: Context):
   const elapsedMs = (of: string) => context.elapsedMs(`${node.id} ${attempt} ${phase} ${of}`);
   const isLate = (limitMs: number) => elapsedMs('phase') > limitMs;
   const late = (limitMs: number, note: string) =>
-    `timed out after ${durationText(limitMs)} ${note}`;
+    `timed out after ${durationText(limitMs)}: ${note}`;
   const waitFor = (note: string, limitMs: number) =>
     isLate(limitMs) ? failed(record, late(limitMs, note)) : { ...record, note };
   // The phase itself shows that the node's agent is working.

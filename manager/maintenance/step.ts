@@ -106,6 +106,13 @@ function startUpgrades(plan: MaintenancePlan, candidates: readonly Node[], facts
   const manager = managers.find(({ id }) => id !== leaderId) ?? managers[0];
   const hazard = manager && checks.hazard(manager, 'upgrade');
   if (manager && hazard) return blocked(plan, manager, hazard, facts);
+  // An order extends the deadline of a manager that has just failed, which would keep its tasks from being replaced.
+  // If its node stays ready, only the manager process is broken, and the new version might repair it.
+  if (manager && checks.isUnreachable(manager)) {
+    const waitedMs = facts.elapsedMs(`${attemptOf(plan)} ${manager.id} unreachable`);
+    if (waitedMs <= (plan.spec?.timeoutMs ?? 0))
+      return { plan: withState(plan, 'running', `${nameOf(manager)} is unreachable`), nodes: [] };
+  }
   const isProven = facts.nodes.some(
     (node) => !isManager(node) && phaseOf(recordIn(plan, node)) === 'done',
   );

@@ -75,6 +75,22 @@ test('an upgrade skips and lists the nodes that are down, refuse it or run a new
   });
 });
 
+test('a manager that fails just before its turn is skipped, and gets no extended deadline', async (t) => {
+  const { world, rest, phases } = await start(t, 3, 0);
+  const leader = world.leader as SimulatedHost;
+  await world.start('upgrade');
+  await world.until('a follower', () => phases().includes('done'));
+  await world.until('the other follower', () => phases().join().includes('verifying'));
+  await world.change({ action: 'pause' });
+  await world.until('the pause', () => !phases().join().includes('verifying'));
+  leader.die();
+  await world.until('an election', () => ![leader, undefined].includes(world.leader));
+  await world.change({ action: 'resume' });
+  await rest();
+  t.is(world.plan?.state, 'completed');
+  t.deepEqual(phases().sort(), ['done', 'done', 'skipped: the node is down']);
+});
+
 test('a host refuses an order that its setting forbids, even if the leader sends one', async (t) => {
   const { world, host, rest } = await start(t, 1, 1);
   await world.start('reboot', [host(1).id]);
