@@ -8,6 +8,7 @@ import {
   TaskState,
 } from '../../shared/gen/shoal/v1/objects.ts';
 import { shownDesiredState } from '../../shared/model/jobs/jobs.ts';
+import { isPreStart } from '../../shared/model/service/pre-start.ts';
 import { replicasOf } from '../../shared/model/service/replicas.ts';
 import { countTasks } from '../control/reads/list.ts';
 import { isUpToDate } from '../model/spec-change.ts';
@@ -25,10 +26,12 @@ export function observe(
 ): ObservedService | undefined {
   const service = view.get('service', serviceId);
   if (service === undefined) return undefined;
-  const tasks = [...view.tasksOfService(serviceId)].filter((task) => isUpToDate(task, service));
+  const all = [...view.tasksOfService(serviceId)].filter((task) => !isPreStart(task));
+  const tasks = all.filter((task) => isUpToDate(task, service));
+  const replaced = all.filter(({ specVersion }) => specVersion === service.specVersion - 1);
   const { spec, updateStatus } = service;
   return {
-    ...serviceState(shownService(view, service), tasks.map(shownTask)),
+    ...serviceState(shownService(view, service), tasks.map(shownTask), replaced.map(shownTask)),
     isHeld: updateStatus?.heldBy !== undefined && updateStatus.state.endsWith('paused'),
     lacksTasks: spec?.mode?.$case === 'global' && tasks.length === 0,
   };

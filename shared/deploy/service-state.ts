@@ -12,7 +12,7 @@ export type ServiceState = Readonly<{
   reached: Readonly<Record<Wait, boolean>>;
   /** The reason why the service cannot converge without intervention. */
   failure: string | undefined;
-  /** The task whose exit caused `failure`. */
+  /** The task whose output explains `failure`, `rollbackReason` or `lastError`. */
   failedTask: Pick<TaskJson, 'ID' | 'Spec'> | undefined;
   /** Whether the running tasks listen on the ports of their routes. A dependent service may be the one that opens them. */
   isListening: boolean;
@@ -37,10 +37,22 @@ export const isOpen = ({ reached, isListening }: ServiceState): boolean =>
 
 const STOPPED = ['paused', 'rollback_paused'];
 const STARTED = ['starting', 'running', 'complete'];
+const EXITED = ['complete', 'failed'];
 const ENDED = ['complete', 'shutdown', 'failed', 'rejected', 'remove', 'orphaned'];
 
-/** Computes the progress of a service. `tasks` must contain only tasks that match their service's current spec. */
-export function serviceState(service: ServiceJson, tasks: readonly TaskJson[]): ServiceState {
+const newestFirst = (a: TaskJson, b: TaskJson) =>
+  a.Status.Timestamp < b.Status.Timestamp ? 1 : -1;
+const hasFailed = ({ Status }: TaskJson) => ['failed', 'rejected'].includes(Status.State);
+
+/**
+ * Computes the progress of a service. `tasks` must contain only tasks that match their service's current spec.
+ * `replaced` has the service's tasks of the spec before that, which explain a rollback.
+ */
+export function serviceState(
+  service: ServiceJson,
+  tasks: readonly TaskJson[],
+  replaced: readonly TaskJson[] = [],
+): ServiceState {
   const { Spec, ServiceStatus, UpdateStatus, PreStartStatus } = service;
   if (PreStartStatus !== undefined) return preStartState(service, PreStartStatus);
   const own = tasks.filter(({ ServiceID }) => ServiceID === service.ID);
@@ -53,11 +65,9 @@ export function serviceState(service: ServiceJson, tasks: readonly TaskJson[]): 
   const notListening = started.filter(({ Status }) =>
     Status.ClosedPorts?.Ports.some((port) => ports.includes(port)),
   );
-  const last = own
-    .filter(({ Status }) => Status.Err)
-    .sort((a, b) => (a.Status.Timestamp < b.Status.Timestamp ? 1 : -1))[0]?.Status;
-  const lastError = last?.Err;
-  const outcome = ENDED.includes(last?.State ?? '') ? 'failed' : 'is waiting';
+  const [last] = own.filter(({ Status }) => Status.Err).sort(newestFirst);
+  const lastError = last?.Status.Err;
+  const outcome = ENDED.includes(last?.Status.State ?? '') ? 'failed' : 'is waiting';
   const canaryResult = /^rollback completed: (.+)/.exec(UpdateStatus?.Message ?? '')?.[1];
   const job = completions(service);
   const desired = ServiceStatus?.DesiredTasks ?? 0;
@@ -65,9 +75,7 @@ export function serviceState(service: ServiceJson, tasks: readonly TaskJson[]): 
   const hasEnded = states.length > 0 && states.every((state) => ENDED.includes(state));
   const { Condition = 'any', MaxAttempts = 0 } = Spec.TaskTemplate.RestartPolicy ?? {};
   const completed = states.filter((state) => state === 'complete').length;
-  const failed = own
-    .filter(({ Status }) => ['failed', 'rejected'].includes(Status.State))
-    .sort((a, b) => (a.Status.Timestamp < b.Status.Timestamp ? 1 : -1));
+  const failed = own.filter(hasFailed).sort(newestFirst);
   // The orchestrator creates a replacement in the transaction that shuts down the failed task.
   const isAbandoned = hasEnded && own.every(({ DesiredState }) => DesiredState === 'shutdown');
   const hasNoRetry = Condition === 'none' || (MaxAttempts > 0 && isAbandoned && completed === 0);
@@ -83,6 +91,13 @@ export function serviceState(service: ServiceJson, tasks: readonly TaskJson[]): 
   const isReady = job
     ? isDone || hasSchedule
     : (hasAllTasks && !isBusy(UpdateStatus?.State)) || isDone;
+  const isRolledBack = UpdateStatus?.State === 'rollback_completed';
+  // The message of a paused update names its task, but not that task's error. A finished rollback names neither.
+  const cause = isRolledBack
+    ? replaced.filter(hasFailed).sort(newestFirst)[0]
+    : own.find(({ ID }) => isStopped && UpdateStatus?.Message?.endsWith(` task ${ID}`));
+  const causeError = cause?.Status.Err;
+  const exited = [cause, last].find((task) => EXITED.includes(task?.Status.State ?? ''));
   return {
     name: Spec.Name,
     text: job ? `${job.done}/${job.total} completed` : `${running}/${wanted} tasks running`,
@@ -95,9 +110,9 @@ export function serviceState(service: ServiceJson, tasks: readonly TaskJson[]): 
       hasGivenUp && !isDone
         ? `${job ? "the job's tasks" : 'a task'} failed and will not be retried: ${lastError ?? 'see "service ps"'}`
         : isStopped
-          ? `the update is paused: ${UpdateStatus?.Message}`
+          ? `the update is paused: ${UpdateStatus?.Message}${causeError ? `: ${causeError}` : ''}`
           : undefined,
-    failedTask: hasGivenUp && !isDone ? failed[0] : undefined,
+    failedTask: hasGivenUp && !isDone ? failed[0] : exited,
     isListening: notListening.length === 0,
     wrongPort: notListening.find(({ Status }) => Status.ClosedPorts?.ListensElsewhere)?.Status.Err,
     isRepeating:
@@ -108,10 +123,9 @@ export function serviceState(service: ServiceJson, tasks: readonly TaskJson[]): 
       failed.length === 0 &&
       completed > 0 &&
       running + completed >= wanted,
-    rollbackReason:
-      UpdateStatus?.State === 'rollback_completed'
-        ? (canaryResult ?? lastError ?? 'see "service ps"')
-        : undefined,
+    rollbackReason: isRolledBack
+      ? (canaryResult ?? (causeError || lastError) ?? 'see "service ps"')
+      : undefined,
     lastError,
     notice: lastError && `a task ${outcome}: ${lastError}`,
   };

@@ -44,16 +44,17 @@ export function checkWait(
 ): WaitResult {
   const all = [...states.values()];
   const back = all.find(({ name, rollbackReason }) => rollbackReason && updated.has(name));
-  if (back) return failure(back.name, `the update was rolled back: ${back.rollbackReason}`);
+  if (back) return failure(back, `the update was rolled back: ${back.rollbackReason}`);
   if (isOver) return { kind: 'over' };
   const open = all.filter(isOpen);
   const failed = open.find(({ name, failure }) => failure !== undefined && !optional?.has(name));
-  if (failed?.failure) return { ...failure(failed.name, failed.failure), task: failed.failedTask };
+  if (failed?.failure) return failure(failed, failed.failure);
   const wrongPortSinceMs = new Map<string, number>();
-  for (const { name, wrongPort } of all) {
+  for (const state of all) {
+    const { name, wrongPort } = state;
     if (wrongPort === undefined) continue;
     const sinceMs = times.wrongPortSinceMs.get(name) ?? nowMs;
-    if (nowMs - sinceMs >= WRONG_PORT_MS) return failure(name, wrongPort);
+    if (nowMs - sinceMs >= WRONG_PORT_MS) return failure(state, wrongPort);
     wrongPortSinceMs.set(name, sinceMs);
   }
   if (nowMs - times.sinceMs <= withinMs)
@@ -62,9 +63,10 @@ export function checkWait(
     ({ name, text, lastError }) => `${name}: ${text}${lastError ? `: ${lastError}` : ''}`,
   );
   const message = `services not ready after ${withinMs / 1000} s:\n${why.join('\n')}`;
-  return { kind: 'failed', service: open[0]?.name ?? '', message };
+  const cause = open.find(({ failedTask }) => failedTask) ?? open[0];
+  return { kind: 'failed', service: cause?.name ?? '', message, task: cause?.failedTask };
 }
 
-function failure(service: string, reason: string): WaitFailure {
-  return { kind: 'failed', service, message: `${service}: ${reason}` };
+function failure({ name, failedTask }: ServiceState, reason: string): WaitFailure {
+  return { kind: 'failed', service: name, message: `${name}: ${reason}`, task: failedTask };
 }

@@ -120,6 +120,8 @@ test('a release fails at its timeout, and an undo waits for a service that rolls
     ],
   );
   t.deepEqual(world.images(), { web: 'web:1' });
+  const failedTask = world.store.get('task', world.history()[1]?.failedTaskId ?? '');
+  t.is(failedTask?.spec?.container?.image, 'bad');
 });
 
 test('a canary pauses the release without a timeout, until it is promoted', async (t) => {

@@ -1,5 +1,6 @@
 import test from 'ava';
 import { serviceState } from '../../../shared/deploy/service-state.ts';
+import { beginWait, checkWait } from '../../../shared/deploy/wait.ts';
 import type { ServiceJson, TaskJson } from '../../../shared/docker/api/swarm.ts';
 
 const REPLICATED = { Replicated: { Replicas: 2 } };
@@ -64,6 +65,21 @@ test('a service that cannot make progress reports the reason', (t) => {
     stateOf(REPLICATED, ['starting'], { UpdateStatus }).failure ?? '',
     /paused due to failure/,
   );
+});
+
+test('a paused update and a timeout report the task that has exited', (t) => {
+  const waitFor = (states: readonly string[], more?: Partial<ServiceJson>) => {
+    const all = new Map([['web', stateOf(REPLICATED, states, more)]]);
+    return checkWait(all, false, { withinMs: 1000, updated: new Set() }, beginWait(0), 2000);
+  };
+  const Message = 'update paused due to failure or early termination of task 0';
+  t.like(waitFor(['failed', 'preparing'], { UpdateStatus: { State: 'paused', Message } }), {
+    message: `web: the update is paused: ${Message}: exit 1`,
+    task: { ID: '0' },
+  });
+  t.like(waitFor(['failed', 'failed', 'ready']), { kind: 'failed', task: { ID: '1' } });
+  // The earlier failure does not explain why the new task is late.
+  t.like(waitFor(['failed', 'preparing']), { kind: 'failed', task: undefined });
 });
 
 test('a slow pull is not reported as a failure', (t) => {
