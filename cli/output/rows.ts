@@ -76,11 +76,14 @@ export function taskRows(
   const hostnames = new Map(nodes.map(({ ID, Description }) => [ID, Description.Hostname]));
   const names = new Map(services.map(({ ID, Spec }) => [ID, Spec.Name]));
   const nameOf = ({ ServiceID = '' }: TaskJson) => names.get(ServiceID) ?? '';
+  // With `start-first`, the old task changes its status last.
+  const createdAtMs = ({ CreatedAt, Status }: TaskJson) =>
+    Date.parse(CreatedAt ?? Status.Timestamp);
   const sorted = [...tasks].sort(
     (a, b) =>
       nameOf(a).localeCompare(nameOf(b), 'en') ||
       (a.Slot ?? 0) - (b.Slot ?? 0) ||
-      Date.parse(b.Status.Timestamp) - Date.parse(a.Status.Timestamp),
+      createdAtMs(b) - createdAtMs(a),
   );
   let last = '';
   return {

@@ -171,6 +171,7 @@ test('list rows show the leader, the replica counts and the task history of a sl
   );
   const task = (id: string, slot: number, at: string) => ({
     ID: id,
+    CreatedAt: id === 'old' ? '2025-12-01T00:00:00Z' : at,
     ServiceID: 's',
     Slot: slot,
     NodeID: 'a',
@@ -179,7 +180,7 @@ test('list rows show the leader, the replica counts and the task history of a sl
     DesiredState: 'running',
   });
   const rows = taskRows(
-    [task('old', 1, '2026-01-01T00:00:00Z'), task('new', 1, '2026-01-01T00:01:00Z')],
+    [task('old', 1, '2026-01-01T00:01:00Z'), task('new', 1, '2026-01-01T00:00:00Z')],
     nodes,
     [{ ID: 's', Version: { Index: 1 }, Spec: spec }],
     Date.parse('2026-01-01T00:02:00Z'),
@@ -187,8 +188,8 @@ test('list rows show the leader, the replica counts and the task history of a sl
   t.deepEqual(
     rows.map((row) => [row[0], row[1], row[3], row[5]]),
     [
-      ['new', 'web.1', 'h1', 'Running 1 minute ago'],
-      ['old', ' \\_ web.1', 'h1', 'Running 2 minutes ago'],
+      ['new', 'web.1', 'h1', 'Running 2 minutes ago'],
+      ['old', ' \\_ web.1', 'h1', 'Running 1 minute ago'],
     ],
   );
 });

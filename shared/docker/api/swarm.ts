@@ -58,6 +58,7 @@ export type ServiceJson = SwarmObjectJson &
 
 export type TaskJson = Readonly<{
   ID: string;
+  CreatedAt?: string;
   /** Absent or empty for the network attachment of a standalone container. */
   ServiceID?: string;
   Slot?: number;
