@@ -1,6 +1,6 @@
 import { removeStack } from '../../shared/compose/apply.ts';
 import { stackPath } from '../../shared/compose/release.ts';
-import { MAX_EXPIRY_MS, noteProblem } from '../../shared/deploy/limits.ts';
+import { MAX_EXPIRY_MS, noteOf } from '../../shared/deploy/limits.ts';
 import type { CreatedReleaseJson } from '../../shared/docker/api/release.ts';
 import type { ServiceJson, TaskJson } from '../../shared/docker/api/swarm.ts';
 import { parseDuration } from '../../shared/docker/duration.ts';
@@ -96,12 +96,6 @@ const NOTE = {
   note: { value: 'TEXT', about: 'Record a note with the release, such as the commit' },
 } as const satisfies Flags;
 
-function checkedNote(note: string | undefined): string | undefined {
-  const problem = noteProblem(note ?? '');
-  if (problem !== undefined) throw new UsageError(`invalid --note: ${problem}`);
-  return note;
-}
-
 function parseExpiryMs(expires: string | undefined): number | undefined {
   if (expires === undefined) return undefined;
   if (expires === 'never') return 0;
@@ -145,7 +139,7 @@ const deploy = command({
       detach: flags.detach ?? false,
       withinMs: parseTimeoutMs(flags.timeout),
       atomic: flags.atomic,
-      note: checkedNote(flags.note),
+      note: flags.note && noteOf(flags.note),
       expiresInMs: parseExpiryMs(flags.expires),
     };
     await interruptible(async (signal) => {
@@ -236,7 +230,7 @@ const rollback = command({
     const stack = oneArgument(rest, 'a stack name');
     const body = {
       To: flags.to === undefined ? 0 : parseRelease('--to', flags.to),
-      Note: checkedNote(flags.note),
+      Note: flags.note && noteOf(flags.note),
       TimeoutMs: Math.ceil(parseTimeoutMs(flags.timeout)),
     };
     await requireReleases(engine, '"stack rollback"');

@@ -8,3 +8,14 @@ export function noteProblem(note: string): string | undefined {
   if (note.length <= MAX_NOTE && !/\p{Cc}/u.test(note)) return undefined;
   return `the note must be one line of at most ${MAX_NOTE} characters`;
 }
+
+/** Converts any text, such as a commit message, to a valid note. The result is the beginning of its first line. */
+export function noteOf(text: string): string {
+  const [line = ''] = text.trim().split(/[\r\n]/);
+  // The cut can split a surrogate pair.
+  return line
+    .replace(/\p{Cc}/gu, ' ')
+    .slice(0, MAX_NOTE)
+    .replace(/\p{Cs}$/u, '')
+    .trimEnd();
+}
