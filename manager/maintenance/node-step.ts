@@ -8,6 +8,7 @@ import type { Checks } from './checks.ts';
 
 export type Context = Readonly<{
   checks: Checks;
+  hasAutolock: boolean;
   /** The index of the store. */
   index: number;
   /** Returns for how long every step has asked for `key`. The first call returns 0. */
@@ -21,6 +22,7 @@ const SETTLE_MS = 2_000;
 /** Tasks are stopped while a node waits for a safe moment, so the wait is short. It covers a leader election. */
 const UNSAFE_LIMIT_MS = 20_000;
 const MAX_TEXT = 400;
+const UNLOCK_HINT = ' (autolock is enabled: run "docker swarm unlock" on it)';
 
 /** Returns the next record of a node that is in progress. */
 export function stepNode(node: Node, record: NodeMaintenance, context: Context): NodeMaintenance {
@@ -43,8 +45,9 @@ export function stepNode(node: Node, record: NodeMaintenance, context: Context):
   if (node.status?.state !== NodeState.READY) {
     if (phase === 'downloading' || phase === 'moving' || phase === 'stopping')
       return enter(record, 'skipped', 'the node went down');
+    const hint = context.hasAutolock && node.managerStatus ? UNLOCK_HINT : '';
     // The phase stays, so that the node continues if it returns, and its tasks wait for their data.
-    return { ...record, note: '', error: record.error || 'the node did not come back' };
+    return { ...record, note: '', error: record.error || `the node did not come back${hint}` };
   }
   if (result?.error) return failed(record, result.error);
   switch (phase) {

@@ -19,7 +19,6 @@ export type Facts = Context &
     /** All nodes, in the order in which a plan takes nodes of the same role. */
     nodes: readonly Node[];
     leaderId: string;
-    hasAutolock: boolean;
     /** False if the window that started the plan has closed. */
     mayStartNodes: boolean;
   }>;

@@ -4,8 +4,10 @@ import { planStopped } from '../../../manager/events/alert-rules.ts';
 import { abandonActions } from '../../../manager/maintenance/actions.ts';
 import { checksOf } from '../../../manager/maintenance/checks.ts';
 import { unsupportedFeatureInUse } from '../../../manager/model/version-gates.ts';
+import { updateAction } from '../../../manager/store/tables.ts';
 import { NodeMaintenance } from '../../../shared/gen/shoal/v1/maintenance.ts';
 import {
+  type Cluster,
   type Node,
   NodeAvailability,
   NodeSpec,
@@ -130,6 +132,17 @@ test('a node that does not return stops the plan, raises an alert, and keeps its
   await rest();
   t.is(world.plan?.state, 'completed');
   t.is(db.host.reboots, 1);
+});
+
+test('with autolock, the error for a manager that does not return explains how to unlock it', async (t) => {
+  const { world, host, rest } = await start(t, 3, 0);
+  const cluster = { ...(world.store.cluster() as Cluster), unlockKey: Buffer.alloc(32) };
+  await world.cluster.fixture.writer.write([updateAction('cluster', cluster)]);
+  await world.start('reboot', [host(0).id]);
+  await world.until('the reboot', () => !host(0).isOn);
+  host(0).die();
+  await rest();
+  t.regex(world.plan?.message ?? '', /did not come back .*"docker swarm unlock"/);
 });
 
 test('a reboot does not start while the tasks fit nowhere else', async (t) => {
