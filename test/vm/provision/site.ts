@@ -3,7 +3,9 @@ import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { copyFile, mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { addressOf, on, run, SERVERS, type Server, servers, shoal, waitFor } from './servers.ts';
+import { addressOf, on, run, type Server, servers, shoal, waitFor } from '../servers.ts';
+
+export const SERVERS: readonly Server[] = ['s1', 's2'];
 
 const DEVICE = 'wg-shoal-mesh';
 const PAYLOAD_BYTES = 2 ** 20;

@@ -1,21 +1,21 @@
 // The steps of the scenario, in order. Each step returns a summary of what it has verified.
 import assert from 'node:assert/strict';
 import { basename } from 'node:path';
-import type { ClusterJson, NodeJson } from '../../../shared/docker/api/swarm.ts';
 import {
   addressOf,
-  api,
+  nodes,
   on,
   printed,
-  SERVERS,
   type Server,
   servers,
   shoal,
+  slowHeartbeats,
   startShoal,
   succeeded,
   waitFor,
-} from './servers.ts';
-import { checkMesh, deploySite, meshKey } from './site.ts';
+  withInput,
+} from '../servers.ts';
+import { checkMesh, deploySite, meshKey, SERVERS } from './site.ts';
 
 export type Scenario = Readonly<{
   /** The path of the Debian package. */
@@ -24,8 +24,6 @@ export type Scenario = Readonly<{
   work: string;
 }>;
 
-/** Without KVM, a busy server delays its heartbeats by much more than the default period. */
-const HEARTBEAT_NS = 30e9;
 const PACKAGES = 'shoal containerd runc crun nftables haproxy curl git wireguard-tools';
 const STATUS = `dpkg-query -W -f '\${Package} \${db:Status-Status}\\n'`;
 
@@ -37,7 +35,6 @@ const init = ({ deb }: Scenario) => [
   deb,
 ];
 const add = ({ deb }: Scenario) => ['node', 'add', `debian@${addressOf('s2')}`, '--package', deb];
-const nodes = () => api<NodeJson[]>('s1', '/nodes');
 
 export const STEPS: Readonly<Record<string, (scenario: Scenario) => Promise<string>>> = {
   async empty() {
@@ -52,8 +49,7 @@ export const STEPS: Readonly<Record<string, (scenario: Scenario) => Promise<stri
   },
 
   async recommends({ deb }) {
-    const copy = `ssh root@${addressOf('s1')} "cat >/tmp/${basename(deb)}" <"$0"`;
-    await servers('client', 'sh', '-c', copy, deb);
+    await withInput('s1', `cat >/tmp/${basename(deb)}`, deb);
     await on('s1', 'apt-get -qq update');
     const plan = await on('s1', `apt-get --simulate install /tmp/${basename(deb)}`);
     assert.match(plan, /^Inst shoal /m);
@@ -135,12 +131,6 @@ export const STEPS: Readonly<Record<string, (scenario: Scenario) => Promise<stri
     return 'a removed server that has Shoal but no wireguard-tools joined the mesh';
   },
 };
-
-async function slowHeartbeats(): Promise<unknown> {
-  const { Spec, Version } = await api<ClusterJson & Pick<NodeJson, 'Version'>>('s1', '/swarm');
-  const slower = { ...Spec, Dispatcher: { HeartbeatPeriod: HEARTBEAT_NS } };
-  return api('s1', `/swarm/update?version=${Version.Index}`, slower);
-}
 
 async function checkInstallation(server: Server): Promise<void> {
   assert.equal(await on(server, 'dpkg --audit; dpkg --verify shoal'), '');

@@ -1,19 +1,24 @@
-// The servers of ../servers.sh, and the client that sets them up.
+// The servers of servers.sh, and their client.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { until } from '../../support/until.ts';
+import type { ClusterJson, NodeJson } from '../../shared/docker/api/swarm.ts';
+import { until } from '../support/until.ts';
 
-export const SERVERS = ['s1', 's2'] as const;
-export type Server = (typeof SERVERS)[number];
+export type Server = `s${number}`;
 
-const ROOT = join(import.meta.dirname, '../../..');
+/** Calls the Engine API on a server. */
+export const CURL = 'curl -sS --fail-with-body --unix-socket /run/shoal/shoal.sock';
+
+const ROOT = join(import.meta.dirname, '../..');
 const SCRIPT = join(ROOT, 'test/vm/servers.sh');
 /** Includes the time to build the image on first use. */
 const COMMAND_TIMEOUT_MS = 3_600_000;
 const WAIT_TIMEOUT_MS = 900_000;
 const POLL_PAUSE_MS = 2_000;
+/** Without KVM, a busy server delays its heartbeats by much more than the default period. */
+const HEARTBEAT_NS = 30e9;
 
 export type Process = Readonly<{
   /** Returns the standard output and standard error so far. */
@@ -34,6 +39,10 @@ function start(program: string, args: readonly string[]): Process {
     stdio: ['ignore', 'pipe', 'pipe'],
     timeout: COMMAND_TIMEOUT_MS,
   });
+  // The process has its own process group, so it would outlive an interrupted scenario.
+  const terminate = () => child.kill();
+  process.once('exit', terminate);
+  child.once('close', () => process.off('exit', terminate));
   let output = '';
   for (const stream of [child.stdout, child.stderr]) {
     stream.setEncoding('utf8').on('data', (text: string) => {
@@ -61,15 +70,38 @@ export const run = (program: string, ...args: string[]) => succeeded(start(progr
 export const servers = (...args: string[]) => run(SCRIPT, ...args);
 /** Runs a shell script on a server as root. */
 export const on = (server: Server, script: string) => servers('exec', server, script);
-export const startShoal = (...args: string[]) => start(SCRIPT, ['client', 'shoal', ...args]);
+/** Starts a program on the servers' network. */
+export const startClient = (...args: string[]) => start(SCRIPT, ['client', ...args]);
+export const startShoal = (...args: string[]) => startClient('shoal', ...args);
 export const shoal = (...args: string[]) => succeeded(startShoal(...args));
 
 /** Returns the response of a server's Engine API. A `body` is sent with POST. */
 export async function api<T>(server: Server, path: string, body?: unknown): Promise<T> {
   const encoded = Buffer.from(JSON.stringify(body ?? null)).toString('base64');
-  const curl = `curl -sS --fail-with-body --unix-socket /run/shoal/shoal.sock 'http://shoal${path}'`;
+  const curl = `${CURL} 'http://shoal${path}'`;
   const script = body === undefined ? curl : `echo ${encoded} | base64 -d | ${curl} --json @-`;
   return JSON.parse((await on(server, script)) || '{}');
+}
+
+export const nodes = () => api<NodeJson[]>('s1', '/nodes');
+
+export async function slowHeartbeats(): Promise<unknown> {
+  const { Spec, Version } = await api<ClusterJson & Pick<NodeJson, 'Version'>>('s1', '/swarm');
+  const slower = { ...Spec, Dispatcher: { HeartbeatPeriod: HEARTBEAT_NS } };
+  return api('s1', `/swarm/update?version=${Version.Index}`, slower);
+}
+
+/** Runs a shell script on a server as root, with a local file as its standard input. */
+export function withInput(server: Server, script: string, file: string): Promise<string> {
+  return servers(
+    'client',
+    'sh',
+    '-c',
+    'ssh "$0" "$1" <"$2"',
+    `root@${addressOf(server)}`,
+    script,
+    file,
+  );
 }
 
 /** Like until(), but waits longer and polls less often, because emulated servers are slow. */
@@ -88,9 +120,9 @@ export async function printed({ exited, output }: Process, pattern: RegExp): Pro
 }
 
 /** Returns the end of each server's logs. */
-export async function diagnostics(): Promise<string> {
+export async function diagnostics(all: readonly Server[]): Promise<string> {
   const script =
-    'tail -n 5 /var/log/dpkg.log 2>/dev/null; journalctl -b -u shoald -n 40 --no-pager -o cat';
-  const logs = SERVERS.map(async (one) => `== ${one}\n${await on(one, script).catch(String)}`);
+    'tail -n 5 /var/log/dpkg.log 2>/dev/null; journalctl -b -u shoald -u shoal-upgrade -n 40 --no-pager -o cat';
+  const logs = all.map(async (one) => `== ${one}\n${await on(one, script).catch(String)}`);
   return (await Promise.all(logs)).join('\n');
 }
