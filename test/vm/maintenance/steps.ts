@@ -162,8 +162,12 @@ async function withoutDisruption(scenario: Scenario, action: () => Promise<void>
     );
     return { server, containers: containers.sort(), downs };
   };
-  const before = await Promise.all(scenario.all.map(stateOf));
-  const report = await underLoad(scenario, action);
+  let before: Awaited<ReturnType<typeof stateOf>>[] = [];
+  // The load starts only after all services run.
+  const report = await underLoad(scenario, async () => {
+    before = await Promise.all(scenario.all.map(stateOf));
+    await action();
+  });
   assert.deepEqual(failures([...report.requests, ...report.commits]), []);
   assert.deepEqual(await Promise.all(scenario.all.map(stateOf)), before);
   const count = before.flatMap(({ containers }) => containers).length;
