@@ -175,6 +175,7 @@ export class ClusterMember implements Member {
       images: (message) => member().#deps.serviceImages.receive(message),
       connected: (isConnected) => {
         member().#hasSession = isConnected;
+        member().#deps.dataPlane.mesh?.setConnected(isConnected);
         if (isConnected) member().#connected.resolve();
         else member().#deps.serviceImages.disconnected();
       },

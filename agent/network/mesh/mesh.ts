@@ -58,6 +58,7 @@ export class MeshNode implements Mesh {
   #fault: string | undefined;
   #appliedPhase: MeshPhase = MeshPhase.OFF;
   #isolatedRounds = 0;
+  #isConnected = true;
   /** Whether the state of a path has changed since the status was computed. */
   #hasNews = false;
   #status: MeshStatus | undefined;
@@ -105,6 +106,13 @@ export class MeshNode implements Mesh {
     const phase = this.#own?.phase ?? MeshPhase.OFF;
     if (phase === this.#appliedPhase) return;
     this.#appliedPhase = phase;
+    this.#publish();
+  }
+
+  setConnected(isConnected: boolean): void {
+    this.#isConnected = isConnected;
+    if (isConnected || this.#isolatedRounds <= 1) return;
+    this.#isolatedRounds = 1;
     this.#publish();
   }
 
@@ -170,7 +178,9 @@ export class MeshNode implements Mesh {
       if (round % REPAIR_ROUNDS === 0 && (this.#fault !== undefined || !device.exists()))
         requestApply();
       const wasIsolated = this.#isolatedRounds > 0;
-      this.#isolatedRounds = this.#isIsolated() ? this.#isolatedRounds + 1 : 0;
+      // Without a session, this node does not learn that its peers are down, so their silence confirms nothing.
+      const rounds = this.#isConnected ? this.#isolatedRounds + 1 : 1;
+      this.#isolatedRounds = this.#isIsolated() ? rounds : 0;
       if (this.#hasNews || wasIsolated || this.#isolatedRounds > 0) this.#publish();
     }
   }

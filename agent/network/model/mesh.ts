@@ -42,6 +42,8 @@ export interface Mesh {
   apply(settings: MeshSettings, hosts: ReadonlyMap<string, Host>, verify: boolean): Promise<void>;
   /** Records that the overlay networks also match the hosts of the last `apply`. */
   applied(): void;
+  /** Records whether the node has a session with a manager. */
+  setConnected(isConnected: boolean): void;
   peers(): Promise<MeshPeerStatus[]>;
   remove(): Promise<void>;
   /** Stops probing. The tunnels keep working. */

@@ -1,5 +1,6 @@
 import type { Endpoint, Host, ServiceVip } from '../../../shared/gen/shoal/v1/dispatcher.ts';
 import type { Network, PortConfig } from '../../../shared/gen/shoal/v1/objects.ts';
+import type { Mesh } from './mesh.ts';
 
 /** Interface names by network ID. */
 export type InterfaceNames = Readonly<Record<string, string | undefined>>;
@@ -136,6 +137,8 @@ export interface DataPlane {
    * minute.
    */
   readonly warnings: readonly string[];
+  /** Undefined in a cluster without the mesh. */
+  readonly mesh?: Pick<Mesh, 'setConnected'> | undefined;
   onApplied(listener: (revision: number) => void): () => void;
   /** Calls `listener` with the reason when reconciliation fails, and with an empty string when it recovers. */
   onFault(listener: (reason: string) => void): () => void;

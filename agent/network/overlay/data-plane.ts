@@ -158,7 +158,7 @@ export class NetworkController implements DataPlane, TrafficMeter {
   }
 
   /** Undefined in a cluster without the mesh. */
-  get mesh(): Pick<Mesh, 'status' | 'peers'> | undefined {
+  get mesh(): Pick<Mesh, 'status' | 'peers' | 'setConnected'> | undefined {
     return this.#mesh.current;
   }
 

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import test from 'ava';
 import { MeshNode } from '../../../agent/network/mesh/mesh.ts';
 import { planMesh } from '../../../manager/mesh/plan.ts';
-import { MeshPhase } from '../../../shared/gen/shoal/v1/objects.ts';
+import { MeshPhase, OverlayReach } from '../../../shared/gen/shoal/v1/objects.ts';
 import { loadEdited } from '../mutants.ts';
 import { SeededRandom } from '../random.ts';
 import { type Machine, type Production, pairOf, World } from './world.ts';
@@ -93,6 +93,29 @@ for (let seed = 1; seed <= SEEDS; seed++) {
     await t.notThrowsAsync(runSwitches({ MeshNode, planMesh }, seed));
   });
 }
+
+test.serial('a worker loses its tasks only if it is isolated while it has a session', async (t) => {
+  const world = new World({ MeshNode, planMesh }, new SeededRandom(1));
+  world.setEnabled(true);
+  const [manager, worker] = [world.join(0, true), world.join(0)];
+  const reach = () => worker.mesh?.status?.reach;
+  await world.runFor(REPAIR_MS);
+  // No other manager can report that the only one is down. A long heartbeat period delays the end of the session.
+  world.cuts.add(pairOf(manager, worker));
+  await world.runFor(30_000);
+  t.is(reach(), OverlayReach.UNREACHABLE);
+  worker.mesh?.setConnected(false);
+  t.is(reach(), OverlayReach.SUSPECT);
+  await world.runFor(60_000);
+  worker.mesh?.setConnected(true);
+  await world.runFor(10_000);
+  t.is(reach(), OverlayReach.SUSPECT);
+  await world.runFor(10_000);
+  t.is(reach(), OverlayReach.UNREACHABLE);
+  world.cuts.clear();
+  await world.runFor(REPAIR_MS);
+  t.is(reach(), undefined);
+});
 
 const BUGS = [
   [
