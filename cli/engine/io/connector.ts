@@ -90,7 +90,10 @@ export class Connector {
     throw new NoDaemonError(`${messageOf(error)}. ${hint}`, { cause: error });
   }
 
-  /** Returns the first active manager. If there is none, returns the first daemon that responds, which can explain why. */
+  /**
+   * Returns the first active manager. If there is none at the start, returns the first daemon that responds, which can
+   * explain why. A running command would stay with that daemon after the managers are back, so it gets an error instead.
+   */
   async #findManager(addresses: readonly string[]) {
     const skipped: { url: string; connection: Connection }[] = [];
     let found: (typeof skipped)[number] | undefined;
@@ -108,7 +111,7 @@ export class Connector {
         this.#warn(messageOf(error));
       }
     }
-    found ??= skipped.shift();
+    if (this.#current === undefined) found ??= skipped.shift();
     for (const { connection } of skipped) connection.close();
     if (found === undefined)
       throw new NoDaemonError(

@@ -236,6 +236,19 @@ test.serial(
   },
 );
 
+test.serial(
+  'a long-running command does not settle for a worker while its manager is down',
+  async (t) => {
+    const manager = await fixture.serveSocket(host.socketPath);
+    const addresses = [`ssh://root@127.0.0.1:${manager.port}`, `unix://${scriptedSocket}`];
+    const connector = new Connector(() => ({ addresses, context: 'prod' }), 'any-time');
+    const connection = await connector.connection();
+    await manager.stop();
+    await until('the loss', async () => !connection.isOpen);
+    await t.throwsAsync(connector.connection(), { message: /any manager of context "prod"/ });
+  },
+);
+
 test.serial("the relay serves the server's backups and no other files", async (t) => {
   const directory = join(host.folder, 'backups');
   const name = backupName('c'.repeat(25), 0);
