@@ -87,6 +87,7 @@ function sideOf(written: Role, certificate: Role) {
     tasks: partialFake(tasks),
     images: { findByName: async () => undefined, close: async () => undefined },
     dataPlane: partialFake({
+      mesh: { setConnected: (isConnected: boolean) => void done.push(`connected ${isConnected}`) },
       onApplied: () => () => undefined,
       onFault: () => () => undefined,
       close: async () => undefined,
@@ -156,6 +157,13 @@ test('running tasks are adopted with the saved data path port', async (t) => {
   await member.start();
   t.is(tasks.portAtAdoption, 4790);
   await member.close();
+});
+
+test('the mesh learns whether the node has a session', (t) => {
+  const { member, done } = sideOf('worker', 'worker');
+  const handler = ClusterMember.handler(() => member);
+  for (const isConnected of [true, false]) handler.connected(isConnected);
+  t.deepEqual(done, ['connected true', 'connected false']);
 });
 
 test('only a manager that reports it proves that there are no cluster volumes', (t) => {
