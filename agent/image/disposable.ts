@@ -4,7 +4,7 @@ import { normalizedName, parseReference } from '../../shared/docker/reference.ts
 import { DISPOSABLE_LABEL, PULLED_LABEL } from '../../shared/labels/names.ts';
 import type { Log } from '../../shared/log.ts';
 import type { NamedImage } from './catalog.ts';
-import { type DisposableImage, disposableImages, planDisposal, recheckAtMs } from './garbage.ts';
+import { type DisposableImage, planDisposal, recheckAtMs } from './garbage.ts';
 import type { ImageHolds } from './holds.ts';
 import type { ImageNames } from './image-names.ts';
 import type { ImageStore } from './io/image-store.ts';
@@ -70,10 +70,10 @@ export class DisposableImages {
     this.#deps.names.changed();
   }
 
-  /** Returns the digests of the disposable images. */
+  /** Returns the digests of the images of deployments. A user's tag keeps such an image on this host, but not its copies. */
   async digests(): Promise<ReadonlySet<string>> {
     const { named } = await this.#deps.names.read();
-    return new Set(disposableImages(named).map(({ targetDigest }) => targetDigest));
+    return new Set(named.flatMap(({ disposal, targetDigest }) => (disposal ? [targetDigest] : [])));
   }
 
   /**

@@ -181,8 +181,9 @@ test.serial(
       return [...new Set(rows.split('\n'))];
     };
     const [first, started, tagged] = [await deploy(1, 0), await deploy(2, 3), await deploy(3, 0)];
-    await deploy(4, 0);
+    // The tag precedes the copy of this image, which must be removed anyway.
     await cluster.ok(builder, 'tag', tagged, 'mine:1');
+    await deploy(4, 0);
     t.regex((await cluster.docker(builder, 'rmi -f', first)).stderr, /release of a stack/);
     await until('a copy of the first image', async () =>
       [...(await imagesOf(second)), ...(await imagesOf(third))].includes(first),
