@@ -80,7 +80,7 @@ const SETTLE_MS = 5_000;
 const MAX_RECHECK_MS = 300_000;
 
 /** Returns the disposable images. They are identified by manifest, because several owners can have the same image ID. */
-export function disposableImages(all: readonly NamedImage[]): DisposableImage[] {
+function disposableImages(all: readonly NamedImage[]): DisposableImage[] {
   const visible = all.filter(({ name }) => holdKeyOf(name) === undefined);
   return [...Map.groupBy(visible, ({ targetDigest }) => targetDigest)].flatMap(
     ([targetDigest, names]) =>

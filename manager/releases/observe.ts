@@ -8,9 +8,9 @@ import {
   TaskState,
 } from '../../shared/gen/shoal/v1/objects.ts';
 import { shownDesiredState } from '../../shared/model/jobs/jobs.ts';
-import { isPreStart } from '../../shared/model/service/pre-start.ts';
 import { replicasOf } from '../../shared/model/service/replicas.ts';
 import { countTasks } from '../control/reads/list.ts';
+import { replicaTasks } from '../model/replica-tasks.ts';
 import { isUpToDate } from '../model/spec-change.ts';
 import type { ReadView } from '../store/types.ts';
 import type { ObservedService } from './step.ts';
@@ -26,7 +26,7 @@ export function observe(
 ): ObservedService | undefined {
   const service = view.get('service', serviceId);
   if (service === undefined) return undefined;
-  const all = [...view.tasksOfService(serviceId)].filter((task) => !isPreStart(task));
+  const all = replicaTasks(view, serviceId);
   const tasks = all.filter((task) => isUpToDate(task, service));
   const replaced = all.filter(({ specVersion }) => specVersion === service.specVersion - 1);
   const { spec, updateStatus } = service;

@@ -66,7 +66,10 @@ async function rejectOutdated(engine: Engine, volume: string): Promise<void> {
   );
 }
 
-/** Returns an error that names the other nodes that have the volume. A daemon of an earlier release cannot list them. */
+/**
+ * Returns an error that names the other nodes that have the volume. If the list fails, as on an earlier release, returns
+ * undefined, so that the caller reports the daemon's own error.
+ */
 async function elsewhere(engine: Engine, volume: string): Promise<Error | undefined> {
   const all = await engine.get<VolumeOverviewJson>('/cluster/volumes').catch(() => undefined);
   const rows = all?.Volumes.filter(({ Name }) => Name === volume) ?? [];
