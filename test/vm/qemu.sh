@@ -30,9 +30,9 @@ wait_for() { # wait_for GUEST SCRIPT
 }
 
 # Creates the guest's system disk, and a tap device with the guest's name.
-create_guest() {
+create_guest() { # create_guest GUEST [BASE_DISK]
   mkdir "$dir/$1"
-  qemu-img create -q -f qcow2 -F raw -b "$image/disk" "$dir/$1/root"
+  qemu-img create -q -f qcow2 -F raw -b "${2:-$image/disk}" "$dir/$1/root"
   in_switch ip tuntap add "$1" mode tap
   in_switch ip link set "$1" master br0 up
 }

@@ -13,6 +13,8 @@ export const SCENARIO_OPTIONS = {
 
 type Scenario<T> = Readonly<{
   servers: readonly Server[];
+  /** Whether the servers already have Shoal's dependencies. */
+  preinstall?: boolean;
   /** Each step returns a summary of what it has verified. */
   steps: Readonly<Record<string, (context: T) => Promise<string>>>;
   /** The steps to run. If empty, all steps run. */
@@ -44,7 +46,8 @@ export async function runScenario<T>(scenario: Scenario<T>): Promise<void> {
   let current = 'start';
   try {
     const context = await scenario.prepare(work);
-    if (!scenario.reuse) await servers('up', String(scenario.servers.length));
+    const flags = scenario.preinstall ? ['--preinstall'] : [];
+    if (!scenario.reuse) await servers('up', String(scenario.servers.length), ...flags);
     for (const { name, step } of steps) {
       current = name;
       const result = await step(context);

@@ -3,7 +3,8 @@
 # Runs Debian VMs (s1, s2, ...) that resemble rented servers. They boot a complete systemd, run sshd, and have neither Shoal
 # nor its dependencies. Server N has the address 203.0.113.N, in a network namespace without a route to other networks.
 # Requires root.
-#   up [COUNT]             Create and boot COUNT servers (default: 2)
+#   up [COUNT [--preinstall]]
+#                          Create and boot COUNT servers (default: 2). With --preinstall, they have Shoal's dependencies.
 #   client COMMAND...      Run a command on the servers' network. Its `ssh` can log in as root or debian (with sudo), and its
 #                          `shoal` is this checkout's, with contexts of its own.
 #   exec SERVER SCRIPT     Run a shell script on a server as root
@@ -55,10 +56,14 @@ power_off() {
 }
 
 up() {
-  local server
+  local server disk=$image/disk
   [[ $1 =~ ^[1-9]$ ]] || die "invalid number of servers '$1': expected 1 to 9"
   [ ! -e "$dir" ] || die "the servers '$name' already exist: run \"$0 down\" first"
   "$here/build.sh" "$suite" server
+  if [ "$2" = --preinstall ]; then
+    disk=$image/preinstalled
+    "$here/preinstall.sh" "$image/disk" "$disk"
+  fi
   mkdir -p "$dir/bin"
   ln -s "$root/deploy/shoal" "$dir/bin/shoal"
   # ssh ignores $HOME, so a wrapper selects the configuration.
@@ -72,7 +77,7 @@ link set lo up
 link add br0 up address 52:54:00:00:02:64 type bridge
 address add 203.0.113.100/24 dev br0
 TEXT
-  for server in $(seq -f s%g "$1"); do create_guest "$server"; done
+  for server in $(seq -f s%g "$1"); do create_guest "$server" "$disk"; done
   each boot $(guests)
 }
 
@@ -85,7 +90,7 @@ down() {
 command=${1:-help}; shift || true
 case $command in exec | console) known "${1:-}" ;; esac
 case $command in
-up) up "${1:-2}" ;;
+up) up "${1:-2}" "${2:-}" ;;
 client) exec "${client[@]}" "$@" ;;
 exec) run "$1" "${*:2}" ;;
 console) cat "$dir/$1/console" ;;

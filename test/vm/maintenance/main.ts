@@ -30,6 +30,7 @@ const workers = all.slice(managers.length);
 await runScenario({
   ...values,
   servers: all,
+  preinstall: true,
   steps: STEPS,
   names: positionals,
   prepare: async (work) => ({ all, managers, workers, timeoutMs, work }),
