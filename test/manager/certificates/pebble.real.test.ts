@@ -1,3 +1,4 @@
+import { X509Certificate } from 'node:crypto';
 import { once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
@@ -257,7 +258,10 @@ test('a certificate is replaced at once if its renewal window has moved into the
   await suggest('2020-01-01T00:00:00Z', '2020-01-02T00:00:00.5+01:00');
   the.lead();
   await the.renewed('shop.example.com', first);
-  t.deepEqual([the.pebble.counts().orders, the.pebble.replacements()], [2, 1]);
+  // One in 256 of Pebble's serial numbers needs a leading zero byte in DER. RFC 9773 keeps that byte in `replaces`, but
+  // Pebble then cannot find the certificate, so the order is repeated without the field.
+  const isPadded = /^[89A-F]/.test(new X509Certificate(first.chainPem).serialNumber);
+  t.deepEqual([the.pebble.counts().orders, the.pebble.replacements()], [2, isPadded ? 0 : 1]);
 });
 
 for (const [when, email] of [
