@@ -5193,6 +5193,93 @@ paths:
           description: The request succeeded.
         default:
           $ref: '#/components/responses/Error'
+  /swarm:
+    get:
+      operationId: SwarmInspect
+      tags:
+        - Docker
+      summary: Inspect the cluster
+      x-shoal-permission:
+        role: viewer
+        scoped: false
+        hosts: false
+      x-shoal-extends-docker: true
+      responses:
+        '200':
+          description: As in Docker's API.
+          content:
+            application/json:
+              schema:
+                type: object
+                properties:
+                  Spec:
+                    $ref: '#/components/schemas/SwarmSpec'
+                required:
+                  - Spec
+                additionalProperties: true
+        default:
+          $ref: '#/components/responses/Error'
+  /swarm/init:
+    post:
+      operationId: SwarmInit
+      tags:
+        - Docker
+      summary: Create a cluster
+      x-shoal-permission:
+        role: viewer
+        scoped: false
+        hosts: true
+      x-shoal-extends-docker: true
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              properties:
+                Spec:
+                  $ref: '#/components/schemas/SwarmSpec'
+              additionalProperties: true
+      responses:
+        '200':
+          description: As in Docker's API.
+          content:
+            application/json:
+              schema:
+                description: The node's ID.
+                type: string
+        default:
+          $ref: '#/components/responses/Error'
+  /swarm/update:
+    post:
+      operationId: SwarmUpdate
+      tags:
+        - Docker
+      summary: Update the cluster
+      x-shoal-permission:
+        role: admin
+        scoped: false
+        hosts: false
+      x-shoal-extends-docker: true
+      parameters:
+        - name: version
+          in: query
+          description: The object's current `Version.Index`.
+          required: true
+          schema:
+            type: integer
+            format: int64
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              $ref: '#/components/schemas/SwarmSpec'
+      responses:
+        '200':
+          description: The request succeeded.
+        default:
+          $ref: '#/components/responses/Error'
   /exec/{id}/start:
     post:
       operationId: ExecStart
@@ -7211,6 +7298,26 @@ components:
           type: string
       required:
         - Spec
+      additionalProperties: true
+    SwarmSpec:
+      type: object
+      properties:
+        Mesh:
+          description: Whether the traffic between nodes uses the WireGuard mesh. Returned only while it is enabled. An update that omits this field keeps the current setting.
+          type: object
+          properties:
+            Enabled:
+              type: boolean
+          required:
+            - Enabled
+        TokenAPI:
+          description: Whether the managers serve this API over HTTPS for tokens. Returned only while it is enabled. An update that omits this field keeps the current setting.
+          type: object
+          properties:
+            Enabled:
+              type: boolean
+          required:
+            - Enabled
       additionalProperties: true
     NodeSpec:
       type: object

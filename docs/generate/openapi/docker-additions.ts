@@ -22,6 +22,13 @@ import { CHANGES, VERSION } from './services.ts';
 const AS_IN_DOCKER = { description: "As in Docker's API.", schema: openObject({}) };
 const ALLOCATION_ERROR = string('Why addresses or ports could not be allocated.');
 
+function clusterSwitch(what: string): Schema {
+  return object(
+    { Enabled: boolean() },
+    `${what} Returned only while it is enabled. An update that omits this field keeps the current setting.`,
+  );
+}
+
 /** Returns the routes that list and inspect one kind of cluster object. Both support stale reads. */
 function reads(kind: string, schema: Schema, isScoped: boolean): Record<string, Operation> {
   const plural = `${kind.toLowerCase()}s`;
@@ -117,6 +124,10 @@ export const DOCKER_ADDITIONS: Section = {
       ),
       'AllocationError?': ALLOCATION_ERROR,
     }),
+    SwarmSpec: openObject({
+      'Mesh?': clusterSwitch('Whether the traffic between nodes uses the WireGuard mesh.'),
+      'TokenAPI?': clusterSwitch('Whether the managers serve this API over HTTPS for tokens.'),
+    }),
     NodeSpec: openObject({
       'KeepVolumes?': boolean('Whether the local volumes of a drained node stay on it.'),
       'DrainUntil?': integer(
@@ -197,6 +208,29 @@ export const DOCKER_ADDITIONS: Section = {
       extendsDocker: true,
       query: { version: VERSION },
       body: { schema: ref('NodeSpec') },
+      responses: DONE,
+    },
+    'GET /swarm': {
+      id: 'SwarmInspect',
+      summary: 'Inspect the cluster',
+      role: 'viewer',
+      extendsDocker: true,
+      responses: { 200: { ...AS_IN_DOCKER, schema: openObject({ Spec: ref('SwarmSpec') }) } },
+    },
+    'POST /swarm/init': {
+      id: 'SwarmInit',
+      summary: 'Create a cluster',
+      extendsDocker: true,
+      body: { schema: openObject({ 'Spec?': ref('SwarmSpec') }) },
+      responses: { 200: { ...AS_IN_DOCKER, schema: string("The node's ID.") } },
+    },
+    'POST /swarm/update': {
+      id: 'SwarmUpdate',
+      summary: 'Update the cluster',
+      role: 'admin',
+      extendsDocker: true,
+      query: { version: VERSION },
+      body: { schema: ref('SwarmSpec') },
       responses: DONE,
     },
     'POST /exec/{id}/start': {

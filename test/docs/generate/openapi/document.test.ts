@@ -140,6 +140,10 @@ test('the list of HTTP routes matches its schema', async (t) => {
 });
 
 test('cluster routes match their schemas', async (t) => {
+  const on = { TokenAPI: { Enabled: true } };
+  await check(t, `POST /swarm/update?version=${await versionOf(t, '/swarm')}`, on);
+  await check(t, `POST /swarm/update?version=${await versionOf(t, '/swarm')}`, {});
+  t.like(await check(t, 'GET /swarm'), { Spec: on });
   await check(t, 'GET /cluster/load');
   await check(t, 'GET /cluster/bind-sources?source=/srv&source=data');
   await check(t, 'GET /cluster/recovery');
