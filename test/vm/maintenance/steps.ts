@@ -35,7 +35,9 @@ export const STEPS: Readonly<Record<string, (scenario: Scenario) => Promise<stri
     await printed(init, /running shoal doctor/);
     await waitFor('a longer heartbeat period', slowHeartbeats);
     await succeeded(init);
-    await shoal('node', 'add', ...workers.map(targetOf), ...flags);
+    // If more emulated servers join at once, the manager gets too little CPU time to accept them.
+    for (let i = 0; i < workers.length; i += 2)
+      await shoal('node', 'add', ...workers.slice(i, i + 2).map(targetOf), ...flags);
     if (managers.length > 1)
       await shoal('node', 'add', '--manager', ...managers.slice(1).map(targetOf), ...flags);
     return `managers ${managers.join(', ')} and workers ${workers.join(', ')}`;
