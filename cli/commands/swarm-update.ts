@@ -9,6 +9,7 @@ import { CONTROL_PORT } from '../../shared/process/manager-start.ts';
 import { UsageError } from '../command-line/arguments.ts';
 import { command } from '../command-line/command.ts';
 import type { Engine } from '../engine/io/engine.ts';
+import { hostnameOf } from '../output/hostname.ts';
 import { printLine, printNote, warn } from '../output/io/output.ts';
 
 type SwarmSpec = Readonly<{
@@ -100,9 +101,10 @@ async function awaitSwitch(engine: Engine, isEnabled: boolean): Promise<void> {
     );
     if (pending.length === 0) return;
     if (systemClock.monotonicMs() > untilMs) {
-      const problems = pending.flatMap(({ Description, Status: { Mesh } }) => {
+      const problems = pending.flatMap((node) => {
+        const { Mesh } = node.Status;
         const problem = isEnabled ? Mesh?.MeshProblem : Mesh?.UnderlayProblem;
-        return problem === undefined ? [] : `node ${Description.Hostname} ${problem}`;
+        return problem === undefined ? [] : `node ${hostnameOf(node)} ${problem}`;
       });
       const why = problems.join('; ') || `${pending.length} nodes have not completed it`;
       throw new ShoalError(

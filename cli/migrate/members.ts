@@ -6,6 +6,7 @@ import {
   MIGRATE_STOPPED_LABEL,
   SERVICE_NAME_LABEL,
 } from '../../shared/labels/names.ts';
+import { hostnameOf } from '../output/hostname.ts';
 import { canonical } from './canonical.ts';
 import {
   type ConvertedContainer,
@@ -85,8 +86,8 @@ export function serviceMember(
   const digest = options.digest(canonical(spec));
   const names = {
     networks: snapshot.networkNames,
-    nodes: new Map(snapshot.nodes.map(({ ID, Description }) => [ID, Description.Hostname])),
-    here: new Set(now.nodes.map(({ Description }) => Description.Hostname)),
+    nodes: new Map(snapshot.nodes.map((node) => [node.ID, hostnameOf(node)])),
+    here: new Set(now.nodes.map(hostnameOf)),
   };
   const volumeHosts = volumes.length > 0 && snapshot.nodes.length > 1 ? hosts : undefined;
   const converted = convertService(Spec, names, digest, volumeHosts);

@@ -1,5 +1,6 @@
 import type { ImageJson, NetworkJson } from '../../shared/docker/api/engine.ts';
 import type { FileJson, NodeJson } from '../../shared/docker/api/swarm.ts';
+import { hostnameOf } from '../output/hostname.ts';
 import { convertNetwork } from './convert-network.ts';
 import { namesOf } from './image-names.ts';
 import type { FileJob, ImageJob, Item, NetworkJob, NodeJob } from './plan-types.ts';
@@ -13,7 +14,7 @@ export function planNode(node: NodeJson, { nodes }: ShoalSnapshot): Item<NodeJob
   const { Labels, Availability } = node.Spec;
   const labels = Object.entries(Labels ?? {});
   if (labels.length === 0 && Availability === 'active') return undefined;
-  const name = node.Description.Hostname;
+  const name = hostnameOf(node);
   const item = { kind: 'node', name } as const;
   const here = nodes.find(({ Description }) => Description.Hostname === name);
   const unmet = [

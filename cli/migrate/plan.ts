@@ -157,7 +157,7 @@ function filesOf(member: Member, kind: 'config' | 'secret'): string[] {
 function sharesNodes(old: DockerSnapshot, now: ShoalSnapshot): boolean {
   const addressesOf = (snapshot: Pick<DockerSnapshot, 'nodes'>) =>
     snapshot.nodes.flatMap(({ Description, Status, ManagerStatus }) => [
-      Description.Hostname,
+      Description.Hostname ?? '',
       Status.Addr ?? '',
       (ManagerStatus?.Addr ?? '').replace(/:\d+$/, ''),
     ]);

@@ -8,6 +8,7 @@ import { hostAddressesOf } from '../../shared/model/network/port-address.ts';
 import { hasSchedule } from '../jobs/cron.ts';
 import { modeText, replicasText } from '../jobs/job-progress.ts';
 import { ageText } from '../terminal/table.ts';
+import { hostnameOf } from './hostname.ts';
 
 /** A table with headings and one row per object. */
 export type Listing = Readonly<{
@@ -22,10 +23,10 @@ export function nodeRows(nodes: readonly NodeJson[], ownId: string): Listing {
   return {
     headings: ['ID', 'HOSTNAME', 'ADDRESS', 'STATUS', 'AVAILABILITY', 'MANAGER STATUS', 'VERSION'],
     rows: [...nodes]
-      .sort((a, b) => a.Description.Hostname.localeCompare(b.Description.Hostname))
+      .sort((a, b) => hostnameOf(a).localeCompare(hostnameOf(b)))
       .map((node) => [
         `${node.ID}${node.ID === ownId ? ' *' : ''}`,
-        node.Description.Hostname,
+        node.Description.Hostname ?? '',
         node.Status.Addr ?? '',
         `${capital(node.Status.State)}${node.Status.DiskPressure ? ' (disk pressure)' : ''}${node.Status.OutwardOnly ? ' (outward only)' : ''}`,
         capital(node.Spec.Availability),
@@ -73,7 +74,7 @@ export function taskRows(
   services: readonly ServiceJson[],
   nowMs: number,
 ): Listing {
-  const hostnames = new Map(nodes.map(({ ID, Description }) => [ID, Description.Hostname]));
+  const hostnames = new Map(nodes.map((node) => [node.ID, hostnameOf(node)]));
   const names = new Map(services.map(({ ID, Spec }) => [ID, Spec.Name]));
   const nameOf = ({ ServiceID = '' }: TaskJson) => names.get(ServiceID) ?? '';
   // With `start-first`, the old task changes its status last.

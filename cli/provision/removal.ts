@@ -3,6 +3,7 @@ import type { NodeJson, TaskJson } from '../../shared/docker/api/swarm.ts';
 import type { VolumeLocationJson } from '../../shared/docker/api/volume-location.ts';
 import type { VolumeOverviewJson } from '../../shared/docker/api/volume-overview.ts';
 import { SSH_ADDRESS_LABEL, TASK_ID_LABEL } from '../../shared/labels/names.ts';
+import { hostnameOf } from '../output/hostname.ts';
 import { isOnEveryNode, isWithin } from '../stack/bind-paths.ts';
 
 /** The directories of devices and sockets. Their contents do not survive a reboot. */
@@ -69,7 +70,7 @@ export function stayingVolumes(
   locations: readonly VolumeLocationJson[],
   containers: readonly ContainerJson[],
 ): string[] {
-  const prefixes = [node.Description.Hostname, node.ID].map((name) => `node ${name}: `);
+  const prefixes = [hostnameOf(node), node.ID].map((name) => `node ${name}: `);
   const unknown = Warnings.filter((text) => prefixes.some((prefix) => text.startsWith(prefix)));
   const staying = Volumes.flatMap(({ Name, Nodes, Copy }) => {
     const role = Nodes.find(({ ID }) => ID === node.ID)?.Role;

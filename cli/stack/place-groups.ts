@@ -147,7 +147,7 @@ function isOnOneNode(members: readonly ServiceSpecJson[], nodes: readonly NodeJs
 function eligible(expressions: readonly string[], nodes: readonly NodeJson[]): NodeJson[] {
   const constraints = parseConstraints(expressions);
   return nodes.filter(({ ID, Spec, Description, Status }) => {
-    const { Hostname: hostname, Platform, Engine } = Description;
+    const { Hostname: hostname = '', Platform, Engine } = Description;
     const node = Node.fromPartial({
       id: ID,
       spec: { labels: { ...Spec.Labels } },

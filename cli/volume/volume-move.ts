@@ -1,6 +1,7 @@
 import type { NodeJson, ServiceJson, TaskJson } from '../../shared/docker/api/swarm.ts';
 import type { VolumeLocationJson } from '../../shared/docker/api/volume-location.ts';
 import { formatBinarySize } from '../../shared/docker/size.ts';
+import { hostnameOf } from '../output/hostname.ts';
 
 /** The response of `GET /nodes/NODE/volumes/NAME/state`. */
 export type VolumeStateJson = Readonly<{
@@ -21,8 +22,6 @@ export type VolumeQueryResult = Readonly<{
   state?: VolumeStateJson;
   error?: string;
 }>;
-
-export const hostnameOf = ({ Description, ID }: NodeJson) => Description.Hostname || ID;
 
 /** Finds a node by ID or hostname. If there is none, throws an Error that lists the cluster's nodes. */
 export function findNode(nodes: readonly NodeJson[], reference: string): NodeJson {

@@ -135,6 +135,25 @@ test('scalePair() parses SERVICE=N and rejects other input', (t) => {
     t.throws(() => scalePair(text), { message: /SERVICE=REPLICAS/ });
 });
 
+test('a node that has never connected is listed without a hostname', (t) => {
+  const node = (ID: string, Description: object) => ({
+    ID,
+    Version: { Index: 1 },
+    Spec: { Role: 'worker', Availability: 'active' },
+    Description,
+    Status: { State: 'unknown' },
+  });
+  const { rows } = nodeRows([node('y', {}), node('z', { Hostname: 'h1' }), node('x', {})], '');
+  t.deepEqual(
+    rows.map((row) => row.slice(0, 2)),
+    [
+      ['z', 'h1'],
+      ['x', ''],
+      ['y', ''],
+    ],
+  );
+});
+
 test('list rows show the leader, the replica counts and the task history of a slot', (t) => {
   const node = (id: string, hostname: string, leader: boolean) => ({
     ID: id,

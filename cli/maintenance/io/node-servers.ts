@@ -1,6 +1,7 @@
 import type { NodeJson } from '../../../shared/docker/api/swarm.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import { type SshTarget, sshAddress } from '../../engine/io/ssh.ts';
+import { hostnameOf } from '../../output/hostname.ts';
 import { callApi, connect, inspect, report, type Server } from '../../provision/io/server.ts';
 import type { Shell } from '../../provision/io/shell.ts';
 
@@ -38,13 +39,14 @@ export class NodeServers {
     }
   }
 
-  async of({ ID, Description, Status }: NodeJson): Promise<Server> {
+  async of(node: NodeJson): Promise<Server> {
+    const { ID, Status } = node;
     while (!this.#byNodeId.has(ID)) {
       const target = this.#given.shift();
       if (target === undefined) break;
       await this.open(target);
     }
-    const advice = `name the server of ${Description.Hostname} with --ssh`;
+    const advice = `name the server of ${hostnameOf(node)} with --ssh`;
     if (!this.#byNodeId.has(ID)) {
       await this.open({ host: Status.Addr ?? '', ...(this.#user && { user: this.#user }) }).catch(
         (cause: unknown) => {

@@ -13,6 +13,7 @@ import { parseAddress } from '../../engine/io/address.ts';
 import { NoDaemonError } from '../../engine/io/connection.ts';
 import type { Engine } from '../../engine/io/engine.ts';
 import type { SshTarget } from '../../engine/io/ssh.ts';
+import { hostnameOf } from '../../output/hostname.ts';
 import { printLine, printNote, warn } from '../../output/io/output.ts';
 import { type Api, apiOf } from '../../provision/io/nodes.ts';
 import { packageLocations, readPackage, sha256 } from '../../provision/io/package-files.ts';
@@ -80,7 +81,7 @@ export async function upgradeCluster(engine: Engine, options: UpgradeOptions): P
       if (known !== undefined) return known;
       if (locations.size > 0)
         throw new Error(
-          `${node.Description.Hostname} needs a package for ${architecture}: add it to the command`,
+          `${hostnameOf(node)} needs a package for ${architecture}: add it to the command`,
         );
       const packageOf = await preparePackages([], { locations, checksums: undefined });
       const built = await packageOf(await servers.of(node));
@@ -185,9 +186,7 @@ async function survey(
     );
   const nodes = await api.get<NodeJson[]>('/nodes');
   const found: Survey = { old: [], planned: [], skipped: [] };
-  for (const node of nodes.toSorted((a, b) =>
-    a.Description.Hostname.localeCompare(b.Description.Hostname),
-  )) {
+  for (const node of nodes.toSorted((a, b) => hostnameOf(a).localeCompare(hostnameOf(b)))) {
     const known = status?.Nodes.find(({ ID }) => ID === node.ID);
     let runs = known?.Version ?? '';
     let isOld = false;
@@ -220,8 +219,8 @@ function downText(node: NodeJson): string {
   return skipText(node, 'the node is down');
 }
 
-function skipText({ Description }: NodeJson, reason: string): string {
-  return printable(`skipped ${Description.Hostname}: ${reason}`);
+function skipText(node: NodeJson, reason: string): string {
+  return printable(`skipped ${hostnameOf(node)}: ${reason}`);
 }
 
 function packageVersion({ shell, target }: Server): Promise<string> {

@@ -14,6 +14,7 @@ import type {
 import { MIGRATE_HELPER_LABEL } from '../../../shared/labels/names.ts';
 import type { Engine } from '../../engine/io/engine.ts';
 import { EngineError } from '../../engine/io/engine.ts';
+import { hostnameOf } from '../../output/hostname.ts';
 import type { DockerSnapshot } from '../snapshots.ts';
 
 type SwarmResponse = Readonly<{ DefaultAddrPool?: readonly string[] | null; SubnetSize?: number }>;
@@ -69,7 +70,7 @@ async function readCluster(from: Engine) {
   const services = await from.get<ServiceJson[]>('/services');
   const tasks = await from.get<TaskJson[]>('/tasks', { 'desired-state': ['running'] });
   const { DefaultAddrPool, SubnetSize } = await from.get<SwarmResponse>('/swarm');
-  const hostnames = new Map(nodes.map(({ ID, Description }) => [ID, Description.Hostname]));
+  const hostnames = new Map(nodes.map((node) => [node.ID, hostnameOf(node)]));
   const hostsOf = new Map<string, string[]>();
   for (const { ServiceID = '', NodeID = '' } of tasks) {
     const hosts = hostsOf.get(ServiceID) ?? [];

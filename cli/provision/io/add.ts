@@ -8,6 +8,7 @@ import { parseAddress } from '../../../shared/net/address.ts';
 import { CONTROL_PORT } from '../../../shared/process/manager-start.ts';
 import { requireContext, writeContext } from '../../engine/io/contexts.ts';
 import { type SshTarget, sshAddress } from '../../engine/io/ssh.ts';
+import { hostnameOf } from '../../output/hostname.ts';
 import { printLine } from '../../output/io/output.ts';
 import { type Facts, isMember } from '../facts.ts';
 import { nodePorts } from '../ports.ts';
@@ -46,7 +47,7 @@ export async function addNodes(
     ...options,
     ports: nodePorts(isManager, hasMesh, cluster.DataPathPort || undefined),
     managers,
-    hostnames: nodes.map(({ Description }) => Description.Hostname),
+    hostnames: nodes.map(hostnameOf),
     isOwn: ({ membership }: Facts) => nodes.some(({ ID }) => ID === membership?.NodeID),
   };
   await withCheckedServers(targets, preflight, async (servers) => {

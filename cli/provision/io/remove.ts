@@ -7,6 +7,7 @@ import { messageOf } from '../../../shared/errors.ts';
 import { SSH_ADDRESS_LABEL } from '../../../shared/labels/names.ts';
 import { requireContext, writeContext } from '../../engine/io/contexts.ts';
 import type { Engine } from '../../engine/io/engine.ts';
+import { hostnameOf } from '../../output/hostname.ts';
 import { printLine, printNote, warn } from '../../output/io/output.ts';
 import { waitForDrain } from '../../service/io/wait-for-tasks.ts';
 import { waitForVolumes } from '../../volume/io/follow-moves.ts';
@@ -43,8 +44,8 @@ export async function removeNode(
 ): Promise<void> {
   const nodes = await connected.get<NodeJson[]>('/nodes');
   const node = findNode(nodes, reference);
-  const { ID, Description, Status } = node;
-  const name = Description.Hostname || ID;
+  const { ID, Status } = node;
+  const name = hostnameOf(node);
   const problem = quorumProblem(nodes, node);
   if (problem !== undefined) throw new Error(`cannot remove ${name}: ${problem}`);
   const isUp = Status.State === 'ready';
@@ -108,7 +109,7 @@ async function otherManager(
       return { engine, addresses };
   }
   throw new Error(
-    `cannot remove ${node.Description.Hostname} through its own daemon: use --host to connect to another manager`,
+    `cannot remove ${hostnameOf(node)} through its own daemon: use --host to connect to another manager`,
   );
 }
 
@@ -132,7 +133,7 @@ async function containersOf(
       errors.push(messageOf(error));
     }
   }
-  const name = node.Description.Hostname;
+  const name = hostnameOf(node);
   const reasons = indented(errors.length > 0 ? errors : ['the node has no known SSH address']);
   if (!force) {
     throw new Error(
@@ -157,16 +158,17 @@ function checkData(name: string, staying: readonly string[], force: boolean): vo
 
 async function drain(
   engine: Engine,
-  { ID, Description }: NodeJson,
+  node: NodeJson,
   withinMs: number,
   force: boolean,
 ): Promise<void> {
-  printNote(`draining ${Description.Hostname}\n`);
+  const { ID } = node;
+  printNote(`draining ${hostnameOf(node)}\n`);
   const slots = slotsToReplace(ID, await engine.get<DatedTask[]>('/tasks'));
   const refuseUnlessForced = (problem: string) => {
     if (force) return warn(problem);
     throw new Error(
-      `cannot remove ${Description.Hostname}, because ${problem}\nThe node stays drained. Fix the cause and repeat the command, or use --force`,
+      `cannot remove ${hostnameOf(node)}, because ${problem}\nThe node stays drained. Fix the cause and repeat the command, or use --force`,
     );
   };
   const DrainUntil = Math.round(Date.now() + withinMs);
@@ -178,7 +180,7 @@ async function drain(
   }));
   const blocked = await waitForVolumes(engine, ID, withinMs);
   if ((await engine.get<NodeJson>(`/nodes/${ID}`)).Spec.Availability !== 'drain') {
-    throw new Error(`the drain of ${Description.Hostname} was cancelled`);
+    throw new Error(`the drain of ${hostnameOf(node)} was cancelled`);
   }
   // The tasks of a volume that cannot move stay on the node until it is removed.
   if (blocked === undefined) await waitForDrain(engine, ID, withinMs);
@@ -220,8 +222,9 @@ async function waitForReplacements(
   return waiting;
 }
 
-async function demote(engine: Engine, { ID, Description }: NodeJson): Promise<void> {
-  printNote(`demoting ${Description.Hostname}\n`);
+async function demote(engine: Engine, node: NodeJson): Promise<void> {
+  const { ID } = node;
+  printNote(`demoting ${hostnameOf(node)}\n`);
   await updateNode(engine, ID, (spec) => ({ ...spec, Role: 'worker' }));
   await waitFor('the demotion', DEMOTION_TIMEOUT_MS, async () => {
     const { ManagerStatus } = await engine.get<NodeJson>(`/nodes/${ID}`);

@@ -1,7 +1,7 @@
 import type { NodeJson } from '../../../shared/docker/api/swarm.ts';
 import type { VolumeLocationJson } from '../../../shared/docker/api/volume-location.ts';
 import type { Engine } from '../../engine/io/engine.ts';
-import { hostnameOf } from '../volume-move.ts';
+import { hostnameOf } from '../../output/hostname.ts';
 import { followMoves } from './follow-moves.ts';
 import { changeLocation, readLocations } from './locations.ts';
 

@@ -2,13 +2,13 @@ import { addAbortSignal } from 'node:stream';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { NodeJson, ServiceJson, TaskJson } from '../../../shared/docker/api/swarm.ts';
 import { type Engine, EngineError } from '../../engine/io/engine.ts';
+import { hostnameOf } from '../../output/hostname.ts';
 import { printNote } from '../../output/io/output.ts';
 import {
   checkMove,
   chooseRecord,
   chooseSource,
   findNode,
-  hostnameOf,
   idleServices,
   servicesUsing,
   standaloneUsers,

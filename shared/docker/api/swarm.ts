@@ -15,7 +15,8 @@ export type NodeJson = SwarmObjectJson &
       Labels?: StringMap | null;
     }>;
     Description: Readonly<{
-      Hostname: string;
+      /** Absent, like the other fields, until the node has connected for the first time. */
+      Hostname?: string;
       Resources?: ResourcesJson;
       Platform?: Readonly<{ Architecture?: string; OS?: string }>;
       Engine?: Readonly<{ EngineVersion?: string; Labels?: StringMap }>;

@@ -30,6 +30,7 @@ function upgradeManager(
   Architecture: string,
   Reachability: string,
   Refusals: Readonly<Record<string, string>> = {},
+  others: readonly object[] = [],
 ): Promise<void> {
   const node = {
     ID: 'n1',
@@ -40,7 +41,7 @@ function upgradeManager(
   const engine = engineWith({
     '/version': {},
     '/swarm': { Spec: {} },
-    '/nodes': [node],
+    '/nodes': [node, ...others],
     '/cluster/maintenance': { Nodes: [{ ID: 'n1', Version, FollowsPlans: true, Refusals }] },
   });
   return upgradeCluster(engine, {
@@ -70,6 +71,13 @@ test('an older package is refused before the backup', async (t) => {
 test('a host that refuses upgrades needs no package and causes no backup', async (t) => {
   await t.throwsAsync(upgradeManager('0.3.0', 'aarch64', 'reachable', { upgrade: 'excluded' }), {
     message: 'no node can be upgraded\nskipped h1: excluded',
+  });
+});
+
+test('a node that has never connected is skipped and listed by its ID', async (t) => {
+  const silent = { ID: 'n2', Description: {}, Status: { State: 'unknown' } };
+  await t.throwsAsync(upgradeManager('0.5.0', 'x86_64', 'reachable', {}, [silent]), {
+    message: /\nskipped n2: the node is down$/,
   });
 });
 

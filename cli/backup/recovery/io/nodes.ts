@@ -1,4 +1,5 @@
 // Waits for the new nodes, makes them replace the lost ones, and promotes the managers.
+
 import type { InfoJson } from '../../../../shared/docker/api/engine.ts';
 import type { RecoveryJson } from '../../../../shared/docker/api/recovery.ts';
 import type { NodeJson, SwarmJson } from '../../../../shared/docker/api/swarm.ts';
@@ -6,6 +7,7 @@ import { messageOf } from '../../../../shared/errors.ts';
 import { NodeRole, NodeState } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { printable } from '../../../../shared/text/text.ts';
 import type { Engine } from '../../../engine/io/engine.ts';
+import { hostnameOf } from '../../../output/hostname.ts';
 import { printLine, warn } from '../../../output/io/output.ts';
 import { type Host, type LostHost, managerCount, type Pair } from '../replacements.ts';
 import { type LostCluster, nodeName } from '../state.ts';
@@ -29,7 +31,7 @@ export function lostHosts({ nodes }: LostCluster): LostHost[] {
 export function readyHosts(nodes: readonly NodeJson[], ownId: string): Host[] {
   return nodes
     .filter(({ Status, Description }) => Status.State === 'ready' && Description.Hostname)
-    .map(({ ID, Description }) => ({ id: ID, name: Description.Hostname }))
+    .map((node) => ({ id: node.ID, name: hostnameOf(node) }))
     .sort(
       (a, b) => Number(b.id === ownId) - Number(a.id === ownId) || a.name.localeCompare(b.name),
     );
@@ -91,8 +93,9 @@ export async function promoteManagers(engine: Engine, pairs: readonly Pair[]): P
     .filter(({ Spec }) => Spec.Role !== 'manager')
     .sort((a, b) => isSuccessor(b) - isSuccessor(a))
     .slice(0, Math.max(0, managerCount(lost, ready.length) - managers.length));
-  for (const { ID, Description } of workers) {
-    const name = printable(Description.Hostname);
+  for (const worker of workers) {
+    const { ID } = worker;
+    const name = printable(hostnameOf(worker));
     try {
       const { Spec, Version } = await engine.get<NodeJson>(`/nodes/${ID}`);
       await engine.post(`/nodes/${ID}/update?version=${Version.Index}`, {

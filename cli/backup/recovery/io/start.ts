@@ -1,4 +1,5 @@
 // Finds out what the daemon's host is part of, and makes it the first manager of the restored cluster.
+
 import type { InfoJson } from '../../../../shared/docker/api/engine.ts';
 import type { RecoveryJson } from '../../../../shared/docker/api/recovery.ts';
 import type { NodeJson } from '../../../../shared/docker/api/swarm.ts';
@@ -8,6 +9,7 @@ import { formatJoinToken } from '../../../../shared/pki/join-token.ts';
 import { CONTROL_PORT, type RecoveryStart } from '../../../../shared/process/manager-start.ts';
 import { UsageError } from '../../../command-line/arguments.ts';
 import { type Engine, EngineError } from '../../../engine/io/engine.ts';
+import { hostnameOf } from '../../../output/hostname.ts';
 import { clusterRestore, type RestoreOptions } from '../../cluster.ts';
 import type { Passphrase } from '../../passphrase-variants.ts';
 import type { Host } from '../replacements.ts';
@@ -42,7 +44,7 @@ export async function situationOf(engine: Engine): Promise<Situation> {
   const absent = nodes.find(({ Status }) => Status.State !== 'ready');
   if (absent !== undefined) {
     throw new Error(
-      `node ${absent.Description.Hostname || absent.ID} is not ready: start it, or remove it with "docker node rm"`,
+      `node ${hostnameOf(absent)} is not ready: start it, or remove it with "docker node rm"`,
     );
   }
   const address = nodes.find(({ ID }) => ID === Swarm.NodeID)?.ManagerStatus?.Addr ?? '';
