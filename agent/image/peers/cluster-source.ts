@@ -6,6 +6,10 @@ import type { BlobData, FetchedManifest, ImageSource } from '../source.ts';
 import type { Transfer } from '../transfers.ts';
 import type { ImagePeers, Located, PeerRequest, PeerResponse } from './types.ts';
 
+/** Timeout for asking a manager where the image is. It is short, so that a slow manager does not delay a registry pull. */
+const LOCATE_MS = 3_000;
+/** The same timeout after the registry has failed, when other hosts are the only source. */
+const LAST_LOCATE_MS = 20_000;
 /** Maximum time without progress from a host that is still receiving the image. */
 const STALLED_MS = 20_000;
 /**
@@ -57,10 +61,27 @@ export class ClusterSource implements ImageSource {
   }
 
   async top(signal: AbortSignal): Promise<FetchedManifest> {
-    const { digest, neighbours, registry } = this.#deps;
-    this.#located = await neighbours.locate(signal);
-    if (this.#located === undefined) return registry.top(signal);
-    const { holders, managers, puller } = this.#located;
+    const { neighbours, registry } = this.#deps;
+    this.#located = await neighbours.locate(LOCATE_MS, signal);
+    if (this.#located !== undefined)
+      return this.#locatedTop(this.#located, () => registry.top(signal), signal);
+    try {
+      return await registry.top(signal);
+    } catch (error) {
+      signal.throwIfAborted();
+      this.#located = await neighbours.locate(LAST_LOCATE_MS, signal);
+      if (this.#located === undefined) throw error;
+      return this.#locatedTop(this.#located, () => Promise.reject(error), signal);
+    }
+  }
+
+  /** Tries the known holders, the registry and a search of all nodes, in this order. */
+  async #locatedTop(
+    { holders, managers, puller }: Located,
+    fromRegistry: () => Promise<FetchedManifest>,
+    signal: AbortSignal,
+  ): Promise<FetchedManifest> {
+    const { digest, neighbours } = this.#deps;
     const { finder } = neighbours;
     const knownHolders = [...holders, ...(finder?.known(digest) ?? [])];
     const found =
@@ -68,7 +89,7 @@ export class ClusterSource implements ImageSource {
       (puller === '' ? undefined : await this.#afterPuller(puller, signal));
     if (found !== undefined) return found;
     try {
-      return await registry.top(signal);
+      return await fromRegistry();
     } catch (error) {
       signal.throwIfAborted();
       this.#registryError = error;
@@ -106,7 +127,7 @@ export class ClusterSource implements ImageSource {
       }
       await sleep(clock, UNREACHABLE_RETRY_MS, signal);
       this.#failed.clear();
-      this.#located = (await neighbours.locate(signal)) ?? this.#located;
+      this.#located = (await neighbours.locate(LOCATE_MS, signal)) ?? this.#located;
       for (const holder of this.#located?.holders ?? []) this.#holders.add(holder);
     }
   }

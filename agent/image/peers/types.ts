@@ -51,8 +51,8 @@ export type PeerSignature = Readonly<{ payload: Uint8Array; signature: string }>
 /** Access to the other hosts that may have one task's image. */
 export interface ImagePeers {
   readonly peers: Peers;
-  /** Asks the managers where the image is. Undefined means that only the registry should be used. */
-  locate(signal: AbortSignal): Promise<Located | undefined>;
+  /** Asks the managers where the image is. Returns undefined if none of them knows, or responds within `timeoutMs`. */
+  locate(timeoutMs: number, signal: AbortSignal): Promise<Located | undefined>;
   /** Searches all nodes for the image. Undefined unless this node is a manager. */
   finder: Pick<Finder, 'known' | 'search'> | undefined;
   /** Returns the image's signatures from all nodes, or none if no manager responds. */

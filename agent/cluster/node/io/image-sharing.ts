@@ -30,10 +30,6 @@ import type {
 } from '../../../image/peers/types.ts';
 import type { ManagerDirectory } from '../../session/managers.ts';
 
-/**
- * Timeout for asking a manager where an image is. It is short so that a slow manager does not delay the task's start.
- */
-const LOCATE_TIMEOUT_MS = 3_000;
 const RESPONSE_TIMEOUT_MS = 2_000;
 /**
  * Timeout for looking up a tag on a node. It is longer, because a service keeps the wrong image or no digest if a busy
@@ -160,7 +156,7 @@ export class ImageSharing {
   #neighbours(request: LocateImageRequest): ImagePeers {
     return {
       peers: this.#client,
-      locate: (signal) => this.#locate(request, signal),
+      locate: (timeoutMs, signal) => this.#locate(request, timeoutMs, signal),
       finder: this.#ownFinder(),
       signatures: (digest, signal) => this.#signatures(request, digest, signal),
     };
@@ -177,7 +173,7 @@ export class ImageSharing {
   ): Promise<readonly PeerSignature[]> {
     const finder = this.#ownFinder();
     if (finder !== undefined) return finder.signatures(digest, signal);
-    const located = await this.#locate(request, signal);
+    const located = await this.#locate(request, SEARCH_TIMEOUT_MS, signal);
     if (located === undefined) return [];
     for (const manager of located.managers) {
       const found = await this.#queryWithTimeout(
@@ -195,7 +191,11 @@ export class ImageSharing {
    * Asks the managers which nodes have an image. Returns undefined if no manager answers. Managers of earlier
    * versions do not support the call.
    */
-  async #locate(request: LocateImageRequest, signal: AbortSignal): Promise<Located | undefined> {
+  async #locate(
+    request: LocateImageRequest,
+    deadlineMs: number,
+    signal: AbortSignal,
+  ): Promise<Located | undefined> {
     const { managers, identity, log } = this.#deps;
     for (const target of managers.targets()) {
       const credentials = target.startsWith('unix:')
@@ -203,7 +203,7 @@ export class ImageSharing {
         : clusterCredentials(identity);
       const channel = openChannel(target, credentials, { 'grpc.use_local_subchannel_pool': 1 });
       try {
-        const options = { signal, deadlineMs: LOCATE_TIMEOUT_MS };
+        const options = { signal, deadlineMs };
         const found = await unary(channel, DispatcherService.locateImage, request, options);
         if (found.ticket === undefined) return undefined;
         const ticket = Buffer.from(ImageTicket.encode(found.ticket).finish()).toString('base64');

@@ -42,6 +42,8 @@ class World {
   /** Blobs in the registry. Empty if the registry does not have the image. */
   registry: ReadonlyMap<string, Buffer> = new Map();
   registryReads = 0;
+  /** The time that a manager needs to locate the image. */
+  locateMs = 0;
 
   constructor(seed: number, size: number) {
     this.random = new SeededRandom(seed);
@@ -135,7 +137,11 @@ class Host implements SharedImages {
           peers: {
             request: (to, _ticket, asked, until) => this.#world.at(to).answer(this, asked, until),
           },
-          locate: async () => ({ ...located, ticket: '' }),
+          locate: async (timeoutMs) => {
+            const { locateMs } = this.#world;
+            if (locateMs > 0) await sleep(clock, Math.min(locateMs, timeoutMs));
+            return locateMs > timeoutMs ? undefined : { ...located, ticket: '' };
+          },
           finder: this.finder,
           signatures: async () => [],
         },
@@ -300,3 +306,25 @@ test('a manager searches for an image without known holders, and reports if no n
   await world.run([worker.get(located)]);
   t.true(worker.isWhole);
 });
+
+for (const [locateMs, isInRegistry, isWhole, withinMs] of [
+  [10_000, true, true, 5_000],
+  [10_000, false, true, 15_000],
+  [60_000, false, false, 25_000],
+] as const) {
+  const where = isInRegistry ? 'in a registry' : 'only on another host';
+  test(`a manager needs ${locateMs} ms to locate an image that is ${where}`, async (t) => {
+    const world = new World(1, 2);
+    const [holder, host] = world.hosts as [Host, Host];
+    holder.own();
+    world.locateMs = locateMs;
+    if (isInRegistry)
+      world.registry = new Map([MANIFEST, ...BLOBS].map((blob) => [sha256(blob), blob]));
+    const startMs = world.clock.monotonicMs();
+    const work = host.get({ holders: [holder.address], managers: [], puller: '' });
+    await world.run([work]);
+    t.is(host.isWhole, isWhole);
+    t.true(world.clock.monotonicMs() - startMs < withinMs);
+    if (!isWhole) await t.throwsAsync(work, { message: 'manifest unknown' });
+  });
+}
