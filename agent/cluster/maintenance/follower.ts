@@ -1,3 +1,4 @@
+import { doubledMs } from '../../../shared/async/backoff.ts';
 import { type Clock, sleep } from '../../../shared/clock.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import type { SessionUpdate } from '../../../shared/gen/shoal/v1/dispatcher.ts';
@@ -29,7 +30,8 @@ export interface MaintainedHost {
 
 type Deps = Readonly<{ host: MaintainedHost; onChange(): void; clock: Clock; log: Log }>;
 
-const POLL_MS = 250;
+/** Each poll starts a process, and an installation can take many minutes. */
+const POLL_PAUSES = { firstMs: 250, lastMs: 2_000 };
 /** Files of this age are leftovers. Newer ones can be an upload for an upgrade that has not started yet. */
 const LEFTOVER_AGE_MS = 24 * 3_600_000;
 
@@ -129,7 +131,8 @@ export class MaintenanceFollower {
     signal: AbortSignal,
   ): Promise<void> {
     const { host, clock, log } = this.#deps;
-    for (let hasStarted = false; ; await sleep(clock, POLL_MS, signal)) {
+    let hasStarted = false;
+    for (let polls = 1; ; await sleep(clock, doubledMs(polls++, POLL_PAUSES), signal)) {
       const installation = await host.installation(order);
       signal.throwIfAborted();
       if (installation === 'running') continue;
