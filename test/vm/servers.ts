@@ -13,8 +13,8 @@ export const CURL = 'curl -sS --fail-with-body --unix-socket /run/shoal/shoal.so
 
 const ROOT = join(import.meta.dirname, '../..');
 const SCRIPT = join(ROOT, 'test/vm/servers.sh');
-/** Includes the time to build the image on first use. */
-const COMMAND_TIMEOUT_MS = 3_600_000;
+/** Without KVM, the upgrade of five servers and its load take more than an hour. */
+const COMMAND_TIMEOUT_MS = 3 * 3_600_000;
 const WAIT_TIMEOUT_MS = 900_000;
 const POLL_PAUSE_MS = 2_000;
 /** Without KVM, a busy server delays its heartbeats by much more than the default period. */
@@ -53,7 +53,10 @@ function start(program: string, args: readonly string[]): Process {
   return {
     output: () => output.trim(),
     exited: once(child, 'close').then(([code]) => code),
-    interrupt: () => process.kill(-Number(child.pid), 'SIGINT'),
+    interrupt() {
+      if (child.exitCode === null && child.signalCode === null)
+        process.kill(-Number(child.pid), 'SIGINT');
+    },
   };
 }
 

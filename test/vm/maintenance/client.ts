@@ -13,7 +13,7 @@ import { type Call, DATABASE_PORT, READY, type Report, SITE } from './load.ts';
 
 const TIMEOUT_MS = 60_000;
 /** The pause after each call to a server. Emulated servers have little CPU time to spare. */
-const PAUSE_MS = 1_000;
+const PAUSE_MS = 3_000;
 /** A new connection starts a PostgreSQL process, which is slow under emulation. */
 const COMMITS_PER_CONNECTION = 20;
 
