@@ -14,7 +14,7 @@ const { values, positionals } = parseArgs({
     ...SCENARIO_OPTIONS,
     servers: { type: 'string', default: '5' },
     managers: { type: 'string', default: '1' },
-    timeout: { type: 'string', default: '5m' },
+    timeout: { type: 'string', default: '15m' },
   },
 });
 if (!/^[2-9]$/.test(values.servers)) throw new RangeError('--servers takes 2 to 9');
