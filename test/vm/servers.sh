@@ -28,6 +28,9 @@ image=$cache/$suite-server dir=$cache/servers-$name switch=shoal-vm-$name prefix
 client=(nsenter --net="/run/netns/$switch" env -u DOCKER_HOST -u DOCKER_CONTEXT PATH="$dir/bin:$PATH" DOCKER_CONFIG="$dir/docker"
   XDG_CACHE_HOME="$dir/cache" {http,https}_proxy=http://127.0.0.1:9 {HTTP,HTTPS}_PROXY=http://127.0.0.1:9 {no_proxy,NO_PROXY}=)
 
+# The servers' services get the same proxy. The servers have no resolv.conf, so their resolver is a closed port too.
+closed_proxy=$(echo systemd.setenv={HTTP,HTTPS}_PROXY=http://127.0.0.1:9 systemd.setenv=NO_PROXY=203.0.113.0/24)
+
 # All scripts share one connection, because a login takes seconds under emulation.
 run() { # run SERVER SCRIPT
   "${client[@]}" ssh -o ControlMaster=auto -o ControlPersist=600 -o ControlPath="$dir/$1/ssh" -o ConnectTimeout=60 \
@@ -36,7 +39,8 @@ run() { # run SERVER SCRIPT
 disconnect() { [ ! -S "$dir/$1/ssh" ] || ssh -F none -q -O exit -S "$dir/$1/ssh" "$1" || true; }
 
 boot() {
-  start_guest "$1" -kernel "$image/vmlinuz" -initrd "$image/initrd" -append "root=/dev/vda rw $kernel_options systemd.hostname=$1" \
+  start_guest "$1" -kernel "$image/vmlinuz" -initrd "$image/initrd" \
+    -append "root=/dev/vda rw $kernel_options $closed_proxy systemd.hostname=$1" \
     -netdev "tap,id=lan,ifname=$1,script=no,downscript=no" -device "virtio-net-pci,netdev=lan,romfile=,mac=52:54:00:00:02:0${1#s}"
   wait_for "$1" 'systemctl is-system-running --wait || true'
 }
