@@ -78,7 +78,9 @@ export function stepNode(node: Node, record: NodeMaintenance, context: Context):
       // A node that is off is marked as down before this limit, so the limit applies to one that never shuts down.
       return waitForAgent('waiting for the reboot', 2 * timeoutMs + 60_000);
     case 'verifying': {
-      const note = checks.unrecovered(node) ?? checks.unready(record);
+      const problem = record.hadProxyProblem ? undefined : node.description?.proxyProblem;
+      const proxyNote = result === undefined ? 'waiting for the HTTP proxy' : problem;
+      const note = checks.unrecovered(node) ?? checks.unready(record) ?? proxyNote;
       if (note === undefined)
         return elapsedMs('healthy') >= SETTLE_MS ? enter(record, 'done') : { ...record, note: '' };
       const error = record.error || (isLate(timeoutMs) ? late(timeoutMs, note) : '');

@@ -186,6 +186,7 @@ function withRecord(
     timeoutMs,
     version,
     packageDigest,
+    hadProxyProblem: node.description?.proxyProblem !== undefined,
   };
   return { ...node, maintenance: NodeMaintenance.fromPartial({ ...order, phase, ...details }) };
 }

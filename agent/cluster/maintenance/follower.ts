@@ -28,10 +28,18 @@ export interface MaintainedHost {
   removeFiles(ageMs: number): Promise<void>;
 }
 
-type Deps = Readonly<{ host: MaintainedHost; onChange(): void; clock: Clock; log: Log }>;
+type Deps = Readonly<{
+  host: MaintainedHost;
+  /** Reports whether the HTTP proxy has applied the node's assignments, has failed to, or is not needed. */
+  isProxySettled(): boolean;
+  onChange(): void;
+  clock: Clock;
+  log: Log;
+}>;
 
 /** Each poll starts a process, and an installation can take many minutes. */
 const POLL_PAUSES = { firstMs: 250, lastMs: 2_000 };
+const PROXY_POLL_MS = 250;
 /** Files of this age are leftovers. Newer ones can be an upload for an upgrade that has not started yet. */
 const LEFTOVER_AGE_MS = 24 * 3_600_000;
 
@@ -100,7 +108,7 @@ export class MaintenanceFollower {
 
   /** Returns true if there is a result to report. */
   async #carryOut(order: NodeMaintenance, signal: AbortSignal): Promise<boolean> {
-    const { host, log } = this.#deps;
+    const { host, isProxySettled, clock, log } = this.#deps;
     const checkAllowed = (kind: string) => {
       const refusal = this.#state.refusals[kind];
       if (refusal !== undefined) throw new Error(refusal);
@@ -119,6 +127,9 @@ export class MaintenanceFollower {
         log.info('rebooting the host for a maintenance plan');
         await host.reboot();
         return false;
+      case 'verifying':
+        while (!isProxySettled()) await sleep(clock, PROXY_POLL_MS, signal);
+        return true;
       default:
         return false;
     }

@@ -73,6 +73,11 @@ export class ProxyController implements AppliedRevisions {
     return this.#problem ?? this.#partialProblem;
   }
 
+  /** True after the first assignments while no change is in progress. A failure counts as settled, and sets `problem`. */
+  get isSettled(): boolean {
+    return this.#revision > 0 && this.#loop === undefined && !this.#instance.isBusy;
+  }
+
   onApplied(listener: (revision: number) => void): () => void {
     this.#appliedListeners.add(listener);
     return () => this.#appliedListeners.delete(listener);

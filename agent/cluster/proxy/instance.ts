@@ -72,6 +72,10 @@ export class ProxyInstance {
     return this.#deps.launcher.isRunning();
   }
 
+  get isBusy(): boolean {
+    return this.#proxy?.isBusy ?? false;
+  }
+
   /** Keeps the network attachment of a proxy that an earlier shoald started. Call it before the data plane's `adopt`. */
   async adopt(): Promise<void> {
     const { launcher, dataPlane } = this.#deps;

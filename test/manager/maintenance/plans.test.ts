@@ -54,6 +54,23 @@ const mounting = (type: string, source: string) => ({
   container: { image: 'db:1', mounts: [{ type, source, target: '/data' }] },
 });
 
+test('an upgrade stops if it breaks a proxy, but not at a proxy that was broken before', async (t) => {
+  const { world, host, rest, phases } = await start(t, 1, 2);
+  const problem = 'cannot serve HTTP routes: port 80/tcp is already in use on this host';
+  host(0).proxyProblem = problem;
+  await world.run(2_000);
+  await world.start('upgrade');
+  await world.until('the first worker', () => phases()[1] === 'installing');
+  host(1).proxyProblem = problem;
+  await rest();
+  t.deepEqual(phases(), ['done', `verifying: ${problem}`, 'downloaded']);
+  t.regex(world.plan?.message ?? '', /timed out after 20s: cannot serve HTTP routes/);
+  host(1).proxyProblem = undefined;
+  await world.change({ action: 'resume' });
+  await rest();
+  t.deepEqual(phases(), ['done', 'done', 'done']);
+});
+
 test('an upgrade skips and lists the nodes that are down, refuse it or run a newer version', async (t) => {
   const { world, host, rest, phases } = await start(t, 1, 4);
   host(1).die();

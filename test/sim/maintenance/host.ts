@@ -9,6 +9,8 @@ import { silentLog } from '../../../shared/log.ts';
 import type { Random } from '../../../shared/random.ts';
 
 export const OLD_VERSION = '0.3.0';
+/** Only some proxies start this slowly, because the wait for them would hide a plan that omits its other waits. */
+const SLOW_PROXY_START_MS = 4_000;
 
 export type HostDeps = Readonly<{
   clock: Clock;
@@ -32,12 +34,15 @@ export class SimulatedHost implements MaintainedHost {
   follower: MaintenanceFollower | undefined;
   /** When the daemon last started or stopped. */
   changedAtMs = Number.NEGATIVE_INFINITY;
+  /** When the daemon's proxy has its routes. */
+  proxyReadyAtMs = 0;
   isOn = true;
   isDead = false;
   hasDied = false;
   /** While set, downloads, installations and reboots fail. */
   isBroken = false;
   refusals: Record<string, string> = {};
+  proxyProblem: string | undefined;
   readonly #deps: HostDeps;
   readonly #installations = new Map<string, Installation>();
   #needsReboot = true;
@@ -96,8 +101,15 @@ export class SimulatedHost implements MaintainedHost {
 
   async startDaemon(): Promise<void> {
     if (!this.isOn || this.follower !== undefined) return;
-    const { Follower, clock } = this.#deps;
-    const follower = new Follower({ host: this, onChange: () => undefined, clock, log: silentLog });
+    const { Follower, clock, random } = this.#deps;
+    this.proxyReadyAtMs = clock.monotonicMs() + (random.next() < 0.3 ? SLOW_PROXY_START_MS : 0);
+    const follower = new Follower({
+      host: this,
+      isProxySettled: () => clock.monotonicMs() >= this.proxyReadyAtMs,
+      onChange: () => undefined,
+      clock,
+      log: silentLog,
+    });
     await follower.refresh();
     this.follower = follower;
     this.changedAtMs = clock.monotonicMs();

@@ -54,6 +54,7 @@ const MUTANTS: readonly Mutant[] = [
   ['does not check replicated volumes', 'checks.ts', "kind === 'reboot' ? volumeHazard", "false ? volumeHazard", 'reboot', 'verifying', 'the leader changes', /only current copy/],
   ['does not wait for a manager to catch up', 'checks.ts', 'if (own && ', 'if (false && ', 'upgrade', 'verifying', 'the leader changes', /before it has caught up/],
   ['does not wait for the services', 'node-step.ts', 'checks.unrecovered(node) ?? checks.unready(record)', 'undefined', 'reboot', 'verifying', 'its daemon crashes', /before the services are ready|caught up/],
+  ['does not wait for the proxy', 'follower.ts', '!isProxySettled()', 'false', 'upgrade', 'verifying', 'the leader changes', /before its proxy/],
   ['reboots before the tasks have stopped', 'node-step.ts', 'checks.unstopped(node) ?? hazard', 'hazard', 'reboot', 'verifying', 'the leader changes', /with running tasks/],
   ['does not compare boot IDs', 'node-step.ts', 'report.bootId !== record.bootId', 'true', 'reboot', 'verifying', 'the leader changes', /untouched node|marked as down/],
   ['reboots again after the reboot', 'follower.ts', 'order.bootId !== this.#state.bootId', 'false', 'reboot', 'verifying', 'the leader changes', /rebooted twice|running tasks|marked as down/],

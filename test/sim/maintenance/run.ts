@@ -228,6 +228,8 @@ class Observer {
       );
       const hasCaughtUp = world.nowMs - host.changedAtMs >= CATCH_UP_MS || host.hasDied;
       this.#expect(!host.isManager || hasCaughtUp, 'a manager is done before it has caught up');
+      const hasRoutes = world.nowMs >= host.proxyReadyAtMs || host.hasDied;
+      this.#expect(hasRoutes, 'a node is done before its proxy has started');
     }
     if ((phase === 'installing' || phase === 'rebooting') && host.isManager) {
       const lost = others.filter(

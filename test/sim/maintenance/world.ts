@@ -284,6 +284,7 @@ export class World {
       ...node.description,
       shoalVersion: version,
       maintenance: follower.report,
+      proxyProblem: host.proxyProblem,
     };
     const next = { ...withState(NodeState.READY), description };
     const isFirst = node.description?.shoalVersion === undefined && version === OLD_VERSION;

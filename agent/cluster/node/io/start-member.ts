@@ -196,6 +196,7 @@ export async function startMember(
       diskPressure: () => parts.disk.pressure,
       fetch: (address, digest, signal) => sharing.fetchPackage(address, digest, signal),
     }),
+    isProxySettled: () => proxy.isSettled,
     onChange: () => session.describe(description()),
     clock,
     log: log.with({ part: 'maintenance' }),

@@ -110,6 +110,10 @@ export class HaproxyController implements Haproxy {
     };
   }
 
+  get isBusy(): boolean {
+    return this.#slowWork !== undefined;
+  }
+
   async apply(update: ProxyUpdate, waitFor: 'tasks' | 'all' = 'all'): Promise<void> {
     await this.#queue.run(async () => {
       if (this.#isClosed) throw new ShoalError('unavailable', 'the HTTP proxy is closed');

@@ -33,6 +33,8 @@ export interface ProxyProcess {
 }
 
 export interface Haproxy extends HttpProxy {
+  /** True while the slow work of an update continues. */
+  readonly isBusy: boolean;
   /** Stops supervising the process and leaves it running. */
   close(): Promise<void>;
 }

@@ -75,6 +75,8 @@ export interface NodeMaintenance {
   readyTasks: { [key: string]: number };
   /** The store index at which the node came back. A manager has caught up once its Raft log has reached that index. */
   returnedAtIndex: number;
+  /** True if the node reported a problem with its HTTP proxy before the maintenance. */
+  hadProxyProblem: boolean;
   /** The remaining fields apply to upgrades. */
   version: string;
   packageDigest: string;
@@ -639,6 +641,7 @@ function createBaseNodeMaintenance(): NodeMaintenance {
     timeoutMs: 0,
     readyTasks: {},
     returnedAtIndex: 0,
+    hadProxyProblem: false,
     version: "",
     packageDigest: "",
     sources: [],
@@ -675,6 +678,9 @@ export const NodeMaintenance: MessageFns<NodeMaintenance> = {
     });
     if (message.returnedAtIndex !== 0) {
       writer.uint32(72).int64(message.returnedAtIndex);
+    }
+    if (message.hadProxyProblem !== false) {
+      writer.uint32(104).bool(message.hadProxyProblem);
     }
     if (message.version !== "") {
       writer.uint32(82).string(message.version);
@@ -782,6 +788,14 @@ export const NodeMaintenance: MessageFns<NodeMaintenance> = {
             message.returnedAtIndex = longToNumber(reader.int64());
             continue;
           }
+          case 13: {
+            if (tag !== 104) {
+              break;
+            }
+
+            message.hadProxyProblem = reader.bool();
+            continue;
+          }
           case 10: {
             if (tag !== 82) {
               break;
@@ -856,6 +870,7 @@ export const NodeMaintenance: MessageFns<NodeMaintenance> = {
       {},
     );
     message.returnedAtIndex = object.returnedAtIndex ?? 0;
+    message.hadProxyProblem = object.hadProxyProblem ?? false;
     message.version = object.version ?? "";
     message.packageDigest = object.packageDigest ?? "";
     message.sources = object.sources?.map((e) => e) || [];

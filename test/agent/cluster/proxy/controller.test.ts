@@ -29,6 +29,7 @@ async function createHost(running?: ProxyBinding) {
     /** The results of the next updates. */
     blocker: Promise.resolve(),
     error: undefined as Error | undefined,
+    isBusy: false,
     held: 0,
     onHeld: (): void => undefined,
     updates: [] as ProxyUpdate[],
@@ -57,6 +58,9 @@ async function createHost(running?: ProxyBinding) {
     open: async (_process, onHeld) => {
       host.onHeld = onHeld;
       return {
+        get isBusy() {
+          return host.isBusy;
+        },
         apply: async (update) => {
           await host.blocker;
           if (host.error !== undefined) throw host.error;
@@ -149,6 +153,31 @@ test('the applied revision waits for the proxy, and changes are batched meanwhil
       [false, 2],
     ],
   );
+});
+
+test('the proxy is settled after the first assignments, their update and its slow work', async (t) => {
+  const { host, controller, assign } = await createHost();
+  t.false(controller.isSettled);
+  const slow = Promise.withResolvers<void>();
+  host.blocker = slow.promise;
+  await assign(1, ROUTED);
+  t.false(controller.isSettled);
+  host.isBusy = true;
+  slow.resolve();
+  await settle();
+  t.false(controller.isSettled);
+  host.isBusy = false;
+  t.true(controller.isSettled);
+});
+
+test('a node without routes is settled, and so is a proxy that cannot start', async (t) => {
+  const { host, controller, assign } = await createHost();
+  await assign(1, [ingress()]);
+  t.true(controller.isSettled);
+  host.error = IN_USE;
+  await assign(2, ROUTED);
+  t.true(controller.isSettled);
+  t.truthy(controller.problem);
 });
 
 test('an update waits for the kernel only if a backend is new to it, and for a limited time', async (t) => {

@@ -65,6 +65,7 @@ for (const version of HAPROXY_VERSIONS) {
       t.deepEqual([await taskOf(real), await taskOf(real, 'b.test')], [2, 3]);
       t.is((await real.send('c.test')).status, 404);
       await t.notThrowsAsync(real.proxy.sample());
+      t.true(real.proxy.isBusy);
 
       let isLoaded = false;
       const loading = real.proxy.apply(updateOf({})).finally(() => {
