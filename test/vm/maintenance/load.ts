@@ -85,7 +85,11 @@ export async function underLoad(
     ...all,
   );
   await printed(client, new RegExp(READY));
-  await action().finally(client.interrupt);
+  await action().finally(() => {
+    client.interrupt();
+    // The client writes its report even if the action has failed, and must do so before `work` is removed.
+    return client.exited;
+  });
   await succeeded(client);
   const report: Report = JSON.parse(await readFile(file, 'utf8'));
   assert.deepEqual(report.lost, [], 'acknowledged commits are missing');
