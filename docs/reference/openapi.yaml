@@ -1424,6 +1424,9 @@ paths:
                 Action:
                   description: '`start`, `pause`, `resume`, `cancel` or `set-window`.'
                   type: string
+                PlanID:
+                  description: An optional random ID for the new plan, of 25 digits and lowercase letters. A request that repeats the ID of the current plan changes nothing.
+                  type: string
                 Plan:
                   description: The plan to start.
                   type: object

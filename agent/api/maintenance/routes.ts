@@ -66,6 +66,7 @@ const windowJson = via(
 
 export const maintenanceChange = exact<ChangeMaintenanceRequest>({
   action: ['Action', text],
+  planId: ['PlanID', text],
   spec: ['Plan', maybe(specJson)],
   window: ['Window', maybe(windowJson)],
 });

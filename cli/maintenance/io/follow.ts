@@ -1,6 +1,8 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { MaintenanceJson } from '../../../shared/docker/api/maintenance.ts';
 import { messageOf } from '../../../shared/errors.ts';
+import { newId } from '../../../shared/ids.ts';
+import { systemRandom } from '../../../shared/io/system.ts';
 import { type Engine, EngineError } from '../../engine/io/engine.ts';
 import { printLine, printNote, warn } from '../../output/io/output.ts';
 import { outcomeOf, progressLines } from '../text.ts';
@@ -28,36 +30,18 @@ export async function readStatus(engine: Engine): Promise<MaintenanceJson> {
   throw new Error('this command requires Shoal 0.3.0 on the managers: run "shoal cluster upgrade"');
 }
 
-type PlanRequest = Readonly<{ Kind: string; Version?: string; [field: string]: unknown }>;
-
 /** Starts a plan, and follows it unless `detach` is set. */
-export async function runPlan(engine: Engine, plan: PlanRequest, detach: boolean): Promise<void> {
-  const ID = await startPlan(engine, plan);
+export async function runPlan(engine: Engine, plan: object, detach: boolean): Promise<void> {
+  // The ID makes it safe to repeat a request whose response was lost.
+  const PlanID = newId(systemRandom);
+  const request = { Action: 'start', PlanID, Plan: plan };
+  await patiently(() => engine.post(MAINTENANCE_PATH, request), START_LIMIT_MS);
   if (detach) return printLine('started: to see the progress, run "shoal cluster maintenance"');
   printNote(
     'the cluster continues if you interrupt this command: see "shoal cluster maintenance"\n',
   );
-  await followPlan(engine, ID);
+  await followPlan(engine, PlanID);
 }
-
-/** Returns the ID of the new plan. If the response is lost, the cluster's state shows whether the plan has started. */
-async function startPlan(engine: Engine, plan: PlanRequest): Promise<string> {
-  const current = async () =>
-    (await patiently(() => engine.get<MaintenanceJson>(MAINTENANCE_PATH), START_LIMIT_MS)).Plan;
-  const before = await current();
-  try {
-    const request = { Action: 'start', Plan: plan };
-    return (await engine.post<{ ID: string }>(MAINTENANCE_PATH, request)).ID;
-  } catch (error) {
-    if (isRefusal(error)) throw error;
-    const after = await current().catch(() => before);
-    if (!after || after.ID === before?.ID || after.Scheduled) throw error;
-    if (after.Kind !== plan.Kind || after.Version !== (plan.Version ?? '')) throw error;
-    return after.ID;
-  }
-}
-
-const isRefusal = (error: unknown) => error instanceof EngineError && error.status < 500;
 
 /** Prints the progress of a plan until it ends, stops or pauses. Throws unless its state is then `expected`. */
 export async function followPlan(
@@ -81,17 +65,18 @@ export async function followPlan(
   }
 }
 
-/** Repeats a read while the manager is unreachable or the cluster has no leader. */
+/** Repeats an idempotent call while the manager is unreachable or the cluster has no leader. */
 export async function patiently<T>(
-  read: () => Promise<T>,
+  call: () => Promise<T>,
   limitMs = UNREACHABLE_LIMIT_MS,
 ): Promise<T> {
   const endMs = performance.now() + limitMs;
   for (let failures = 1; ; failures += 1) {
     try {
-      return await read();
+      return await call();
     } catch (error) {
-      if (isRefusal(error) || performance.now() > endMs) throw error;
+      const isRefusal = error instanceof EngineError && error.status < 500;
+      if (isRefusal || performance.now() > endMs) throw error;
       if (failures === 10) warn(`waiting for the manager: ${messageOf(error)}`);
     }
     await delay(failures < 10 ? RETRY_MS : 5 * RETRY_MS);

@@ -257,6 +257,8 @@ export const CLUSTER: Section = {
       body: {
         schema: fromCodec(maintenanceChange, {
           Action: '`start`, `pause`, `resume`, `cancel` or `set-window`.',
+          PlanID:
+            'An optional random ID for the new plan, of 25 digits and lowercase letters. A request that repeats the ID of the current plan changes nothing.',
           Plan: 'The plan to start.',
           Kind: '`upgrade` or `reboot`.',
           TimeoutMs: 'The time for each node to come back. 0 selects the default.',

@@ -7,7 +7,7 @@ import {
 } from '../../../shared/gen/shoal/v1/maintenance.ts';
 import type { Cluster } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../../shared/gen/shoal/v1/store.ts';
-import { newId } from '../../../shared/ids.ts';
+import { isId, newId } from '../../../shared/ids.ts';
 import {
   DEFAULT_BATCH_SIZE,
   DEFAULT_TIMEOUT_MS,
@@ -45,6 +45,7 @@ export async function changeMaintenance(
   await retryConflicts(deps, signal, async () => {
     const cluster = store.cluster();
     if (cluster === undefined) throw precondition('the cluster has not been created yet');
+    if (request.action === 'start' && request.planId === cluster.maintenance?.plan?.id) return;
     await writer.write(actionsOf(deps, cluster, request), signal);
   });
   return { planId: store.cluster()?.maintenance?.plan?.id ?? '' };
@@ -52,11 +53,11 @@ export async function changeMaintenance(
 
 function actionsOf(deps: Deps, cluster: Cluster, request: ChangeMaintenanceRequest): StoreAction[] {
   const { store } = deps;
-  const { action, spec, window } = request;
+  const { action, window } = request;
   if (action === 'start' || action === 'set-window') {
     checkFeature(store, 'maintenance');
     if (action === 'start')
-      return maintenanceActions(cluster, { plan: newPlan(deps, cluster, spec) });
+      return maintenanceActions(cluster, { plan: newPlan(deps, cluster, request) });
     return maintenanceActions(cluster, { window: window && checkedWindow(window) });
   }
   if (action !== 'pause' && action !== 'resume' && action !== 'cancel')
@@ -82,21 +83,19 @@ function actionsOf(deps: Deps, cluster: Cluster, request: ChangeMaintenanceReque
   );
 }
 
-function newPlan(
-  deps: Deps,
-  cluster: Cluster,
-  given: MaintenanceSpec | undefined,
-): MaintenancePlan {
+function newPlan(deps: Deps, cluster: Cluster, request: ChangeMaintenanceRequest): MaintenancePlan {
   const { store, clock, random } = deps;
+  const id = request.planId || newId(random);
+  if (!isId(id)) throw invalid('the ID of a plan must have 25 digits and lowercase letters');
   const current = cluster.maintenance?.plan;
   if (isOpen(current)) {
     throw precondition(
       `the last ${current?.spec?.kind} is ${current?.state}: see "shoal cluster maintenance", and let it finish or cancel it`,
     );
   }
-  const spec = checkedSpec(store, given);
+  const spec = checkedSpec(store, request.spec);
   const plan = MaintenancePlan.fromPartial({
-    id: newId(random),
+    id,
     spec,
     state: 'running',
     startedAtMs: clock.now(),

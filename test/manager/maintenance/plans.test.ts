@@ -344,3 +344,21 @@ test('invalid requests are rejected and store nothing', async (t) => {
   for (const [request, message] of rows) await t.throwsAsync(world.change(request), { message });
   t.is(world.store.cluster()?.maintenance, undefined);
 });
+
+test('a repeated start changes nothing, whether its plan is running or has ended', async (t) => {
+  const { world, rest } = await start(t, 1, 1);
+  const planId = 'a'.repeat(25);
+  const spec = { kind: 'upgrade', version: NEW_VERSION, packages: { amd64: 'a'.repeat(64) } };
+  const request = { action: 'start', planId, spec };
+  await t.throwsAsync(world.change({ ...request, planId: '../a' }), { message: /ID of a plan/ });
+  t.deepEqual(await world.change(request), { planId });
+  t.deepEqual(await world.change(request), { planId });
+  await t.throwsAsync(world.change({ ...request, planId: 'b'.repeat(25) }), {
+    message: /the last upgrade is running/,
+  });
+  await rest();
+  const ended = world.plan;
+  t.deepEqual(await world.change(request), { planId });
+  t.like(ended, { id: planId, state: 'completed' });
+  t.deepEqual(world.plan, ended);
+});

@@ -118,7 +118,14 @@ export interface ChangeMaintenanceRequest {
     | MaintenanceSpec
     | undefined;
   /** For `set-window`. If absent, the window is removed. */
-  window?: RebootWindow | undefined;
+  window?:
+    | RebootWindow
+    | undefined;
+  /**
+   * For `start`. If it is the ID of the current plan, the request is a repetition and changes nothing.
+   * If it is empty, the manager chooses an ID.
+   */
+  planId: string;
 }
 
 export interface ChangeMaintenanceResponse {
@@ -1141,7 +1148,7 @@ export const MaintenanceReport_RefusalsEntry: MessageFns<MaintenanceReport_Refus
 };
 
 function createBaseChangeMaintenanceRequest(): ChangeMaintenanceRequest {
-  return { action: "", spec: undefined, window: undefined };
+  return { action: "", spec: undefined, window: undefined, planId: "" };
 }
 
 export const ChangeMaintenanceRequest: MessageFns<ChangeMaintenanceRequest> = {
@@ -1154,6 +1161,9 @@ export const ChangeMaintenanceRequest: MessageFns<ChangeMaintenanceRequest> = {
     }
     if (message.window !== undefined) {
       RebootWindow.encode(message.window, writer.uint32(26).fork()).join();
+    }
+    if (message.planId !== "") {
+      writer.uint32(34).string(message.planId);
     }
     return writer;
   },
@@ -1195,6 +1205,14 @@ export const ChangeMaintenanceRequest: MessageFns<ChangeMaintenanceRequest> = {
             message.window = RebootWindow.decode(reader, reader.uint32());
             continue;
           }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.planId = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1219,6 +1237,7 @@ export const ChangeMaintenanceRequest: MessageFns<ChangeMaintenanceRequest> = {
     message.window = (object.window !== undefined && object.window !== null)
       ? RebootWindow.fromPartial(object.window)
       : undefined;
+    message.planId = object.planId ?? "";
     return message;
   },
 };
