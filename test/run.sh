@@ -57,10 +57,15 @@ trap 'exit 130' INT TERM
 bash deploy/setup.sh --test || { echo "set-up failed"; echo "0 passed, 1 failed"; exit 1; }
 export PATH="$PWD/node_modules/.bin:$PATH:/usr/sbin:/sbin"
 node test/runner/select.ts "$out/selected" "$@" || { echo "0 passed, 1 failed"; exit 1; }
+# Most test files run in their own process, which would spend half of its time loading modules without this cache.
+export NODE_COMPILE_CACHE=$out/compiled
+node test/runner/precompile.ts "$out"/selected/* &
+background=$!
 # The tests of the CLI run its bundle.
 SHOAL_TEST_CLI=$(program=test && . deploy/common.sh && need_node && find_build && update_build >&2 && echo "$build/cli/main.js") ||
   { echo "the build failed"; echo "0 passed, 1 failed"; exit 1; }
 export SHOAL_TEST_CLI
+wait "$background"
 
 sed 's/^/skipped: /' "${SHOAL_TEST_CACHE:-/var/cache/shoal}/docker-clients/current/skipped" 2>/dev/null
 
@@ -147,16 +152,15 @@ run_background() {
     check 'dead code' knip --no-progress
   fi
   # The other suites can leave no CPU time for many minutes, which must not count as a hang.
-  NODE_COMPILE_CACHE="$out/compiled" suite simulations 'simulations' --concurrency "$(nproc)" --timeout 30m
+  suite simulations 'simulations' --concurrency "$(nproc)" --timeout 30m
 }
 
 run_background &
 background=$!
 SHOAL_TEST_UNIT_LIST="$out/selected/unit" suite unit 'unit tests' --config test/unit/ava.config.js
 suite alone 'clusters, one at a time' --config test/e2e/ava.config.js
-# Every file runs in its own process, which would spend half of its time loading modules without the compile cache. Many
-# tests wait for sockets and timers, so the concurrency is the number of cores plus one.
-NODE_COMPILE_CACHE="$out/compiled" suite integration 'integration tests' --concurrency $(($(nproc) + 1))
+# Many tests wait for sockets and timers, so the concurrency is the number of cores plus one.
+suite integration 'integration tests' --concurrency $(($(nproc) + 1))
 # A cluster test waits for about half of its time. This suite includes the comparison with dockerd.
 suite clusters 'clusters, four at a time' --config test/e2e/ava.config.js --concurrency 4
 # Restore the normal priority, so that other programs on this machine cannot starve the remaining work.

@@ -11,7 +11,7 @@ import type { PlainView } from './views.ts';
 
 const exec = promisify(execFile);
 const PATH = `/usr/sbin:/usr/bin:/sbin:/bin`;
-const env = { PATH, LC_ALL: 'C' };
+const env = { PATH, LC_ALL: 'C', NODE_COMPILE_CACHE: process.env.NODE_COMPILE_CACHE };
 const HOST_PROCESS = new URL('./host-process.ts', import.meta.url).pathname;
 export const UNDERLAY = '172.29.77';
 /** IPv6 prefix of the hosts and the client. Each address ends in the same digits as its IPv4 counterpart. */

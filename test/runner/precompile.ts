@@ -1,0 +1,12 @@
+// Usage: NODE_COMPILE_CACHE=DIRECTORY node precompile.ts LIST...
+// Puts the test files in the lists, and all modules that they import, into Node's compile cache. A test process that finds
+// every module there does not load the type stripper, which takes longer than many test files.
+import { readFileSync } from 'node:fs';
+import { pathToFileURL } from 'node:url';
+
+const files = process.argv.slice(2).flatMap((list) => readFileSync(list, 'utf8').split('\n'));
+const imports = files.filter(Boolean).map((file) => `import '${pathToFileURL(file)}';`);
+// Node compiles all modules before it finds that this export is missing, and then runs none of them.
+const source = [...imports, "import { missing } from 'node:os';"].join('\n');
+// A file that does not compile is reported when its tests run.
+await Promise.allSettled([import(`data:text/javascript,${encodeURIComponent(source)}`)]);
