@@ -5,7 +5,7 @@
 root=$1 dir=$2 name=$3 address=$4 parent=$5
 hostname "$name"
 # Unmount the inherited network namespace mounts, so that this host does not keep them alive, and mount a private /run.
-awk '$5 ~ /^\/run\/netns/ {print $5}' /proc/self/mountinfo | sort -ru | while read -r m; do umount -l "$m" 2>/dev/null; done
+awk '$5 ~ /^\/run\/netns/ {print $5}' /proc/self/mountinfo | sort -ru | xargs -r umount -l 2>/dev/null
 mount -t tmpfs -o mode=755 tmpfs /run
 mkdir -p /run/lock /run/netns
 resolv_conf=$dir/../site/resolv.conf
