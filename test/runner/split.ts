@@ -6,11 +6,13 @@
  */
 export const LONG = [
   'test/{e2e,differential}/*.test.ts',
-  '!test/e2e/{stack,tasks,tutorial}.test.ts',
+  '!test/e2e/{stack,tutorial}.test.ts',
   '!test/differential/{container,images}.test.ts',
   'test/sim/{managers,mutants}.sim.test.ts',
   'test/sim/{autoscale/routed,cluster,maintenance,moves,releases,replication,volumes}/*.sim.test.ts',
-  'test/manager/orchestrator/chaos.sim.test.ts',
+  'test/manager/{orchestrator/chaos,dispatcher/overload}.sim.test.ts',
+  'test/manager/raft/io/crash.test.ts',
+  'test/cli/backup/backup.test.ts',
   'test/cli/stack-{command,releases}.test.ts',
   'test/cli/engine/remote.real.test.ts',
   'test/agent/builder/solver/builder.real.test.ts',
