@@ -33,7 +33,9 @@ let artifacts: string[] = [];
 let unpacked = '';
 let socket = '';
 const run = async (file: string, args: readonly string[], env: NodeJS.ProcessEnv = {}) => {
-  const options = { cwd: ROOT, env: { ...ENV, ...env }, maxBuffer: 1 << 24, timeout: 500_000 };
+  // After SIGTERM, npm waits for its current step.
+  const bounds = { maxBuffer: 1 << 24, timeout: 500_000, killSignal: 'SIGKILL' } as const;
+  const options = { cwd: ROOT, env: { ...ENV, ...env }, ...bounds };
   return (await promisify(execFile)(file, args, options)).stdout;
 };
 const shoal = (args: readonly string[], env?: NodeJS.ProcessEnv) =>
@@ -49,7 +51,9 @@ test.before(async () => {
   artifacts = (await readdir(release)).sort();
   const [, tarball = ''] = artifacts;
   const quiet = ['--no-audit', '--no-fund', '--fetch-retries=5', '--prefer-offline'];
-  await run('npm', ['install', '--global', '--prefix', prefix, ...quiet, join(release, tarball)]);
+  const install = ['install', '--global', '--prefix', prefix, ...quiet, join(release, tarball)];
+  // On a saturated machine, a pool of several threads can miss a wake-up, and npm then stops in the middle of unpacking.
+  await run('npm', install, { UV_THREADPOOL_SIZE: '1' });
 });
 test.after.always(async () => {
   await run(join(ROOT, 'deploy/local-cluster'), ['down', '--name', NAME]);
