@@ -38,6 +38,9 @@ const run = async (file: string, args: readonly string[], env: NodeJS.ProcessEnv
   const options = { cwd: ROOT, env: { ...ENV, ...env }, ...bounds };
   return (await promisify(execFile)(file, args, options)).stdout;
 };
+/** On a saturated machine, a pool of several threads can miss a wake-up, and npm then hangs. */
+const npm = (args: readonly string[], env?: NodeJS.ProcessEnv) =>
+  run('npm', args, { UV_THREADPOOL_SIZE: '1', ...env });
 const shoal = (args: readonly string[], env?: NodeJS.ProcessEnv) =>
   run(join(prefix, 'bin/shoal'), args, env);
 
@@ -47,13 +50,11 @@ test.before(async () => {
   release = join(folder, 'release');
   const fast = { SHOAL_DEB_COMPRESSION: 'none' };
   const arch = (await run('dpkg', ['--print-architecture'])).trim();
-  await run('npm', ['run', 'release', '--', '--snapshot', '--arch', arch, release], fast);
+  await npm(['run', 'release', '--', '--snapshot', '--arch', arch, release], fast);
   artifacts = (await readdir(release)).sort();
   const [, tarball = ''] = artifacts;
   const quiet = ['--no-audit', '--no-fund', '--fetch-retries=5', '--prefer-offline'];
-  const install = ['install', '--global', '--prefix', prefix, ...quiet, join(release, tarball)];
-  // On a saturated machine, a pool of several threads can miss a wake-up, and npm then stops in the middle of unpacking.
-  await run('npm', install, { UV_THREADPOOL_SIZE: '1' });
+  await npm(['install', '--global', '--prefix', prefix, ...quiet, join(release, tarball)]);
 });
 test.after.always(async () => {
   await run(join(ROOT, 'deploy/local-cluster'), ['down', '--name', NAME]);
@@ -127,7 +128,7 @@ test.serial(
 test.serial('the client installs offline, and needs only Node', async (t) => {
   const [, , name = ''] = artifacts;
   const client = join(folder, 'client');
-  await run('npm', ['install', '--global', '--offline', '--prefix', client, join(release, name)]);
+  await npm(['install', '--global', '--offline', '--prefix', client, join(release, name)]);
   const bin = join(client, 'bin');
   await symlink(process.execPath, join(bin, 'node'));
   const env = { PATH: bin, DOCKER_HOST: socket };
