@@ -1,20 +1,40 @@
 // Enforces the layering rules. Core files must not import Node modules or npm packages. Every file is a core file except
 // those matched here: io/ directories, composition roots and generated code.
-const roots = ['(^|/)main\\.ts$', '^(agent|manager|shared)/[^/]+/open\\.ts$'];
+const roots = ['(^|/)main\\.ts$', '^(agent|manager/server|shared)/[^/]+/open\\.ts$'];
 const edge = [...roots, '/io/', '^shared/gen/'];
 // This core file may import node:path, and nothing else from Node.
 const PATHS = '^agent/settings/paths\\.ts$';
-// The subsystems of agent/, from top to bottom. test/modules.test.ts checks for cycles between the modules inside them.
-const subsystems = [
-  'cluster',
-  'api',
-  'settings',
-  'builder',
-  'containers',
-  'image',
-  'network',
-  'host',
-];
+// The subsystems of each daemon, from top to bottom. test/modules.test.ts checks for cycles between the modules inside them.
+const subsystems = {
+  agent: ['cluster', 'api', 'settings', 'builder', 'containers', 'image', 'network', 'host'],
+  manager: [
+    'server',
+    'operations',
+    'nodes',
+    'api',
+    'integrations',
+    'scheduling',
+    'safety',
+    'model',
+    'store',
+    'raft',
+  ],
+};
+const subsystemRules = Object.entries(subsystems).flatMap(([program, names]) => [
+  ...names.slice(1).map((name, index) => ({
+    name: `${program}-${name}-imports-downward`,
+    severity: 'error',
+    from: { path: `^${program}/${name}/` },
+    to: { path: `^${program}/(${names.slice(0, index + 1).join('|')})/` },
+  })),
+  {
+    // A new directory must be added to `subsystems`, or the rules above would not cover it.
+    name: `${program}-has-only-known-subsystems`,
+    severity: 'error',
+    from: {},
+    to: { path: `^${program}/`, pathNot: `^${program}/(${names.join('|')})/` },
+  },
+]);
 module.exports = {
   forbidden: [
     {
@@ -87,19 +107,7 @@ module.exports = {
       from: { pathNot: roots },
       to: { path: roots },
     },
-    ...subsystems.slice(1).map((subsystem, index) => ({
-      name: `agent-${subsystem}-imports-downward`,
-      severity: 'error',
-      from: { path: `^agent/${subsystem}/` },
-      to: { path: `^agent/(${subsystems.slice(0, index + 1).join('|')})/` },
-    })),
-    {
-      // A new directory in agent/ must be added to `subsystems`, or the rules above would not cover it.
-      name: 'agent-has-only-known-subsystems',
-      severity: 'error',
-      from: {},
-      to: { path: '^agent/', pathNot: `^agent/(${subsystems.join('|')})/` },
-    },
+    ...subsystemRules,
     {
       name: 'no-cycles',
       severity: 'error',

@@ -6,9 +6,9 @@ import { messageOf } from '../shared/errors.ts';
 import { consoleLog } from '../shared/io/console-log.ts';
 import { trimWhenIdle } from '../shared/process/io/idle-trim.ts';
 import type { ManagerStart } from '../shared/process/manager-start.ts';
-import { openLeader } from './leader/open.ts';
-import { openRpc } from './rpc/open.ts';
-import { openReplica } from './startup/open.ts';
+import { openLeader } from './server/leader/open.ts';
+import { openRpc } from './server/rpc/open.ts';
+import { openReplica } from './server/startup/open.ts';
 
 /**
  * A manager with more agent sessions than this never counts as idle, and leaves garbage collection to V8. Heartbeats

@@ -55,9 +55,9 @@ const SYNCHRONOUS = [
   'agent/network/proxy/haproxy/io/open-haproxy.ts',
   'agent/network/proxy/io/{installed-haproxy,launcher,process-tree}.ts',
   'agent/settings/io/{directory-locks,host-config-file}.ts',
-  'manager/audit/io/audit-file.ts',
+  'manager/api/audit/io/audit-file.ts',
   'manager/raft/io/directory-disk.ts',
-  'manager/startup/io/forced-recovery.ts',
+  'manager/server/startup/io/forced-recovery.ts',
   'shared/io/{directory-lock,file-systems,replace-file}.ts',
   'shared/scan/io/{osv-file,zip-files}.ts',
 ];

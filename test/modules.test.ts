@@ -8,6 +8,8 @@ const ROOT = fileURLToPath(new URL('..', import.meta.url));
 const IMPORT = /\b(?:from |import\(\s*|import )'(\.{1,2}\/[^']+)'/g;
 /** Directories that belong to their parent's module. The image store and its peers call each other. */
 const PART_OF_PARENT = ['agent/image/peers'];
+/** The directories whose subdirectories are modules. The last three subsystems of the manager are one module each. */
+const DIVIDED = /^(agent|shared\/model|manager(?!\/(model|store|raft)\/))\//;
 
 type Graph = Map<string, Set<string>>;
 type ModuleOf = (file: string) => string;
@@ -23,18 +25,18 @@ function directoryOf(file: string, depth: number): string {
   return directories.slice(0, io < 0 ? depth : Math.min(io, depth)).join('/');
 }
 
-/** Returns a file's top-level module, such as `manager/ca`, `cli/stack` or the subsystem `agent/network`. */
+/** Returns a file's top-level module, such as `cli/stack` or the subsystem `agent/network`. */
 const topModuleOf: ModuleOf = (file) => directoryOf(file, 2);
 
-/** Like `topModuleOf`, but divides agent's subsystems and `shared/model`, as in `agent/network/dns`. */
+/** Like `topModuleOf`, but divides the daemons' subsystems and `shared/model`, as in `agent/network/dns`. */
 const innerModuleOf: ModuleOf = (file) => {
-  const module = directoryOf(file, /^(agent|shared\/model)\//.test(file) ? 3 : 2);
+  const module = directoryOf(file, DIVIDED.test(file) ? 3 : 2);
   return PART_OF_PARENT.includes(module) ? dirname(module) : module;
 };
 
 /** Reports whether a file is a composition root. Only other composition roots import it. */
 const isCompositionRoot = (file: string): boolean =>
-  file.endsWith('/main.ts') || /^(agent|manager|shared)\/[^/]+\/open\.ts$/.test(file);
+  file.endsWith('/main.ts') || /^(agent|manager\/server|shared)\/[^/]+\/open\.ts$/.test(file);
 
 /** Maps each source file to the files that it imports. */
 const FILE_IMPORTS = new Map(
@@ -75,7 +77,7 @@ function cyclicImports(graph: Graph): string[] {
 
 for (const [level, moduleOf, minimum] of [
   ['top-level modules', topModuleOf, 30],
-  ["the modules inside agent's subsystems and shared/model", innerModuleOf, 80],
+  ["the modules inside the daemons' subsystems and shared/model", innerModuleOf, 80],
 ] as const) {
   test(`there are no import cycles between ${level}`, (t) => {
     const graph = moduleGraph(FILE_IMPORTS, moduleOf);

@@ -2,8 +2,8 @@
 // s for 10k tasks on 1k nodes and 22.6 s for 100k tasks.
 // Usage: node test/bench/scheduler.ts
 
-import { groupKey, plan } from '../../manager/scheduler/plan.ts';
-import { claimOf, MutableUsage } from '../../manager/scheduler/usage.ts';
+import { groupKey, plan } from '../../manager/scheduling/scheduler/plan.ts';
+import { claimOf, MutableUsage } from '../../manager/scheduling/scheduler/usage.ts';
 import type { Node, Task } from '../../shared/gen/shoal/v1/objects.ts';
 import { nodeFixture, serviceFixture, taskOf, taskSpecFixture } from '../support/objects.ts';
 

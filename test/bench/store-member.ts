@@ -5,10 +5,10 @@
  * service.
  */
 import { createServer, type Socket } from 'node:net';
-import { createFile } from '../../manager/control/files.ts';
+import { createFile } from '../../manager/api/control/files.ts';
 import { startWorkerConsensus } from '../../manager/raft/io/start.ts';
 import { DEFAULT_COMPACTION } from '../../manager/raft/node/compaction.ts';
-import { runScheduler } from '../../manager/scheduler/runner.ts';
+import { runScheduler } from '../../manager/scheduling/scheduler/runner.ts';
 import { Store } from '../../manager/store/store.ts';
 import { createAction } from '../../manager/store/tables.ts';
 import { StoreWriter, writeInBatches } from '../../manager/store/writer.ts';

@@ -10,7 +10,7 @@ export const LONG = [
   '!test/differential/{container,images}.test.ts',
   'test/sim/{managers,mutants}.sim.test.ts',
   'test/sim/{autoscale/routed,cluster,maintenance,moves,releases,replication,volumes}/*.sim.test.ts',
-  'test/manager/{orchestrator/chaos,dispatcher/overload}.sim.test.ts',
+  'test/manager/{scheduling/orchestrator/chaos,nodes/dispatcher/overload}.sim.test.ts',
   'test/manager/raft/io/crash.test.ts',
   'test/cli/backup/backup.test.ts',
   'test/cli/stack-{command,releases}.test.ts',
@@ -21,7 +21,7 @@ export const LONG = [
   'test/agent/image/{images,push}.real.test.ts',
   'test/agent/network/{bridge,overlay,proxy/haproxy}/*.real.test.ts',
   '!test/agent/network/{bridge/cluster,overlay/data-plane}.real.test.ts',
-  'test/manager/autoscaler/sources/{nats,redis}.real.test.ts',
+  'test/manager/integrations/autoscaler/sources/{nats,redis}.real.test.ts',
   'test/fuzz/unpack.real.test.ts',
 ];
 

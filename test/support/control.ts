@@ -1,5 +1,5 @@
-import { localRoots } from '../../manager/ca/io/roots.ts';
-import { Control } from '../../manager/control/control.ts';
+import { Control } from '../../manager/api/control/control.ts';
+import { localRoots } from '../../manager/nodes/ca/io/roots.ts';
 import type { TableName, Tables } from '../../manager/store/types.ts';
 import {
   type CreateRequest,

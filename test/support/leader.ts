@@ -1,12 +1,12 @@
 // Runs a leader's control loops on the in-memory store, with a fake host for each node. Tests advance the clock
 // manually and watch services converge.
 
-import { runAllocator } from '../../manager/allocator/runner.ts';
 import type { LeaderDeps } from '../../manager/model/loop.ts';
 import { replacesTasks } from '../../manager/model/spec-change.ts';
-import { runCron } from '../../manager/orchestrator/cron-runner.ts';
-import { runOrchestrator } from '../../manager/orchestrator/runner.ts';
-import { runScheduler } from '../../manager/scheduler/runner.ts';
+import { runAllocator } from '../../manager/scheduling/allocator/runner.ts';
+import { runCron } from '../../manager/scheduling/orchestrator/cron-runner.ts';
+import { runOrchestrator } from '../../manager/scheduling/orchestrator/runner.ts';
+import { runScheduler } from '../../manager/scheduling/scheduler/runner.ts';
 import { createAction, taskStatusAction, updateAction } from '../../manager/store/tables.ts';
 import type { Writer } from '../../manager/store/types.ts';
 import { ShoalError } from '../../shared/errors.ts';

@@ -1,4 +1,4 @@
-import type { AuditFile } from '../../manager/audit/audit-log.ts';
+import type { AuditFile } from '../../manager/api/audit/audit-log.ts';
 
 export function memoryAudit(): AuditFile {
   const files = new Map<string, string[]>();

@@ -2,7 +2,7 @@
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import Provider, { type Configuration } from 'oidc-provider';
-import type { ClientAuthMethod } from '../../manager/access/client-auth.ts';
+import type { ClientAuthMethod } from '../../manager/api/access/client-auth.ts';
 
 export const CLIENT = { id: 'shoal', secret: 's3cret' } as const;
 export const REDIRECT_URL = 'https://h1.example:8443/sign-in/back';

@@ -1,8 +1,8 @@
 // A simulated cluster with one service that has `pre_start` steps. Changes go through the real control code.
 
-import type { ControlDeps } from '../../manager/control/deps.ts';
-import { changeRollout } from '../../manager/control/services/rollout.ts';
-import * as production from '../../manager/control/services/services.ts';
+import type { ControlDeps } from '../../manager/api/control/deps.ts';
+import { changeRollout } from '../../manager/api/control/services/rollout.ts';
+import * as production from '../../manager/api/control/services/services.ts';
 import {
   PreStart,
   type Service,

@@ -1,5 +1,5 @@
+import { TrafficMonitor } from '../../manager/integrations/traffic/monitor.ts';
 import type { WatchableStore } from '../../manager/store/types.ts';
-import { TrafficMonitor } from '../../manager/traffic/monitor.ts';
 import { RouteSample } from '../../shared/gen/shoal/v1/ingress.ts';
 import { LATENCY_BOUNDS_MS } from '../../shared/model/http/latency.ts';
 import { ManualClock } from './manual-clock.ts';

@@ -15,7 +15,7 @@ import { kernelMounter } from '../../agent/containers/volume/io/mounter.ts';
 import { VolumeCopies } from '../../agent/containers/volume/io/volume-copies.ts';
 import { FileTool } from '../../agent/host/file-tool/io/file-tool.ts';
 import { PeerServer } from '../../agent/image/peers/io/peer-server.ts';
-import { openVolumeCopier } from '../../manager/local-volumes/io/volume-copier.ts';
+import { openVolumeCopier } from '../../manager/operations/local-volumes/io/volume-copier.ts';
 import type { ReadView } from '../../manager/store/types.ts';
 import type { Clock } from '../../shared/clock.ts';
 import { systemClock, systemRandom } from '../../shared/io/system.ts';

@@ -1,8 +1,8 @@
 // Compares the summary and the pages that the manager computes with those computed from the complete task list.
 import test from 'ava';
 import { taskJson } from '../../agent/api/engine/json/task.ts';
-import { listObjects } from '../../manager/control/reads/list.ts';
-import { taskPageOf, taskSummaryOf } from '../../manager/control/reads/task-overview.ts';
+import { listObjects } from '../../manager/api/control/reads/list.ts';
+import { taskPageOf, taskSummaryOf } from '../../manager/api/control/reads/task-overview.ts';
 import { Store } from '../../manager/store/store.ts';
 import { createAction, removeAction, updateAction } from '../../manager/store/tables.ts';
 import { rowName, summarizeTasks, TASK_FILTERS, taskLevel } from '../../shared/dashboard/tasks.ts';

@@ -6,7 +6,7 @@ import { join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { createClusterIdentity, enroll } from '../../../agent/cluster/node/io/enroll.ts';
-import { bootstrapObjects } from '../../../manager/control/cluster/bootstrap.ts';
+import { bootstrapObjects } from '../../../manager/api/control/cluster/bootstrap.ts';
 import { Store } from '../../../manager/store/store.ts';
 import { createAction } from '../../../manager/store/tables.ts';
 import { isShoalError, messageOf } from '../../../shared/errors.ts';

@@ -2,12 +2,12 @@
 // simulated host on each session. Prints the CPU time of the whole process.
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
-import { runAllocator } from '../../../manager/allocator/runner.ts';
-import { Dispatcher } from '../../../manager/dispatcher/dispatcher.ts';
-import { LeaderLiveness } from '../../../manager/dispatcher/leader-liveness.ts';
-import { runOrchestrator } from '../../../manager/orchestrator/runner.ts';
-import { leaderHandlers } from '../../../manager/rpc/leader-link.ts';
-import { runScheduler } from '../../../manager/scheduler/runner.ts';
+import { Dispatcher } from '../../../manager/nodes/dispatcher/dispatcher.ts';
+import { LeaderLiveness } from '../../../manager/nodes/dispatcher/leader-liveness.ts';
+import { runAllocator } from '../../../manager/scheduling/allocator/runner.ts';
+import { runOrchestrator } from '../../../manager/scheduling/orchestrator/runner.ts';
+import { runScheduler } from '../../../manager/scheduling/scheduler/runner.ts';
+import { leaderHandlers } from '../../../manager/server/rpc/leader-link.ts';
 import { Store } from '../../../manager/store/store.ts';
 import { createAction, updateAction } from '../../../manager/store/tables.ts';
 import { StoreWriter, writeInBatches } from '../../../manager/store/writer.ts';

@@ -1,9 +1,9 @@
 // Usage: placement.ts [NODES [SERVICES [REPLICAS [plain|filters]]]]
 // Measures the scheduler's CPU time for the placement alone, for its loop with the writes, and for one more task.
 import { setTimeout as sleep } from 'node:timers/promises';
-import { groupKey, Planner } from '../../../manager/scheduler/plan.ts';
-import { runScheduler } from '../../../manager/scheduler/runner.ts';
-import { NO_USAGE } from '../../../manager/scheduler/usage.ts';
+import { groupKey, Planner } from '../../../manager/scheduling/scheduler/plan.ts';
+import { runScheduler } from '../../../manager/scheduling/scheduler/runner.ts';
+import { NO_USAGE } from '../../../manager/scheduling/scheduler/usage.ts';
 import { Store } from '../../../manager/store/store.ts';
 import { createAction } from '../../../manager/store/tables.ts';
 import { StoreWriter, writeInBatches } from '../../../manager/store/writer.ts';

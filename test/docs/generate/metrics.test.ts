@@ -1,5 +1,5 @@
 import test from 'ava';
-import { managerMetrics } from '../../../manager/control/reads/metrics.ts';
+import { managerMetrics } from '../../../manager/api/control/reads/metrics.ts';
 import { METRICS, type MetricInfo } from '../../../shared/metrics/table.ts';
 import { containerConfig } from '../../support/container-config.ts';
 import { EngineHost } from '../../support/engine-host.ts';

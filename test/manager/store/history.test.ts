@@ -1,5 +1,5 @@
 import test from 'ava';
-import { eventsOf } from '../../../manager/events/cloud-event.ts';
+import { eventsOf } from '../../../manager/integrations/events/cloud-event.ts';
 import { History } from '../../../manager/store/history.ts';
 import { Store } from '../../../manager/store/store.ts';
 import { createAction } from '../../../manager/store/tables.ts';

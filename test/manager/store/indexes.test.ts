@@ -1,6 +1,6 @@
 // Compares the store's indexes and counts, and the lists that use them, with full scans of the tables.
 import test from 'ava';
-import { listObjects } from '../../../manager/control/reads/list.ts';
+import { listObjects } from '../../../manager/api/control/reads/list.ts';
 import { IdBuckets, sortedById } from '../../../manager/store/id-buckets.ts';
 import { SortedKeys } from '../../../manager/store/sorted-keys.ts';
 import { Store } from '../../../manager/store/store.ts';

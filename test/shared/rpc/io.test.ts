@@ -68,7 +68,7 @@ function identityOf(
 
 /**
  * A minimal authorization check on the caller's certificate. The managers' real rules are in
- * manager/rpc/authorization.ts.
+ * manager/server/rpc/authorization.ts.
  */
 function admit(caller: Caller | undefined, ...roles: readonly CertificateRole[]): void {
   if (caller === undefined) throw new ShoalError('unauthenticated', 'no certificate');

@@ -1,4 +1,4 @@
-import { AssignmentIndex } from '../../../manager/dispatcher/assignments.ts';
+import { AssignmentIndex } from '../../../manager/nodes/dispatcher/assignments.ts';
 import type { ReadView } from '../../../manager/store/types.ts';
 import {
   NodeAvailability,
@@ -10,7 +10,7 @@ import {
 import { sameValue } from '../../../shared/model/equal.ts';
 import { isJob } from '../../../shared/model/jobs/jobs.ts';
 import { replicasOf } from '../../../shared/model/service/replicas.ts';
-import { silent, whole } from '../../manager/dispatcher/full-assignments.ts';
+import { silent, whole } from '../../manager/nodes/dispatcher/full-assignments.ts';
 import type { Cluster } from './nemesis.ts';
 import { nameOf, type Observer } from './observer.ts';
 import {

@@ -1,24 +1,24 @@
-import { runAllocator } from '../../../manager/allocator/runner.ts';
-import { localRoots } from '../../../manager/ca/io/roots.ts';
-import { Control } from '../../../manager/control/control.ts';
-import { Dispatcher } from '../../../manager/dispatcher/dispatcher.ts';
-import { LeaderLiveness } from '../../../manager/dispatcher/leader-liveness.ts';
-import { superviseLeadership } from '../../../manager/leader/leadership.ts';
-import { runCron } from '../../../manager/orchestrator/cron-runner.ts';
-import { runOrchestrator } from '../../../manager/orchestrator/runner.ts';
+import { Control } from '../../../manager/api/control/control.ts';
+import { localRoots } from '../../../manager/nodes/ca/io/roots.ts';
+import { Dispatcher } from '../../../manager/nodes/dispatcher/dispatcher.ts';
+import { LeaderLiveness } from '../../../manager/nodes/dispatcher/leader-liveness.ts';
 import { ConsensusClient } from '../../../manager/raft/client/consensus-client.ts';
 import type { RaftId } from '../../../manager/raft/core/types.ts';
 import { RaftNode } from '../../../manager/raft/node/node.ts';
 import { DEFAULT_TIMING, type NodeStart } from '../../../manager/raft/node/node-start.ts';
 import type { PeerTransport, Pulse, TransportEvents } from '../../../manager/raft/node/ports.ts';
-import { runRebalancer } from '../../../manager/rebalancer/runner.ts';
+import { runAllocator } from '../../../manager/scheduling/allocator/runner.ts';
+import { runCron } from '../../../manager/scheduling/orchestrator/cron-runner.ts';
+import { runOrchestrator } from '../../../manager/scheduling/orchestrator/runner.ts';
+import { runRebalancer } from '../../../manager/scheduling/rebalancer/runner.ts';
+import { runScheduler } from '../../../manager/scheduling/scheduler/runner.ts';
+import { superviseLeadership } from '../../../manager/server/leader/leadership.ts';
 import {
   type LeaderHandlers,
   leaderHandlers,
   leaderLink,
   type ReportCalls,
-} from '../../../manager/rpc/leader-link.ts';
-import { runScheduler } from '../../../manager/scheduler/runner.ts';
+} from '../../../manager/server/rpc/leader-link.ts';
 import { Store } from '../../../manager/store/store.ts';
 import { StoreWriter } from '../../../manager/store/writer.ts';
 import { within } from '../../../shared/async/within.ts';

@@ -2,7 +2,7 @@ import type { Edit } from '../mutant-list.ts';
 import { loadEdited } from '../mutants.ts';
 import { LOOPS, type Loops } from './manager.ts';
 
-/** `room` is a directory in `manager/`. `entry` is its file that exports the loop, and defaults to `runner.ts`. */
+/** `room` is a directory in `manager/scheduling/`. `entry` is its file that exports the loop, and defaults to `runner.ts`. */
 type ClusterMutant = Edit & Readonly<{ name: string; room: string; entry?: string }>;
 
 /** Bugs that are injected into the leader's loops. The checks must detect each of them. */
@@ -114,7 +114,7 @@ export const CLUSTER_MUTANTS: readonly ClusterMutant[] = [
 
 export async function loadLoops(mutant: ClusterMutant): Promise<Loops> {
   const { name, room, entry = 'runner.ts' } = mutant;
-  const root = new URL(`../../../manager/${room}/`, import.meta.url).href;
+  const root = new URL(`../../../manager/scheduling/${room}/`, import.meta.url).href;
   const edited = (await loadEdited(name, [mutant], entry, root)) as Record<string, unknown>;
   // The module's other exports are not loops. Running one would fail the run without the injected bug.
   const loops = Object.entries(edited).filter(([key]) => key in LOOPS);

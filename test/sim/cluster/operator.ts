@@ -1,4 +1,4 @@
-import type { Control } from '../../../manager/control/control.ts';
+import type { Control } from '../../../manager/api/control/control.ts';
 import type { ReadView } from '../../../manager/store/types.ts';
 import { isShoalError } from '../../../shared/errors.ts';
 import { RemoveRequest, UpdateRequest } from '../../../shared/gen/shoal/v1/control.ts';

@@ -70,7 +70,10 @@ async function load([bug, file, find, replace]: Mutant): Promise<Production> {
       new URL(`../../../${directory}/`, import.meta.url).href,
     );
   if (file !== 'follower.ts') {
-    const { runMaintenance } = (await edited('manager/maintenance', 'runner.ts')) as Production;
+    const { runMaintenance } = (await edited(
+      'manager/operations/maintenance',
+      'runner.ts',
+    )) as Production;
     return { ...PRODUCTION, runMaintenance };
   }
   const module = (await edited('agent/cluster/maintenance', file)) as {

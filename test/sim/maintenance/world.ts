@@ -1,7 +1,7 @@
 import { MaintenanceFollower } from '../../../agent/cluster/maintenance/follower.ts';
-import { changeMaintenance } from '../../../manager/control/cluster/maintenance.ts';
-import { runMaintenance } from '../../../manager/maintenance/runner.ts';
+import { changeMaintenance } from '../../../manager/api/control/cluster/maintenance.ts';
 import { agentClusterInfo, updateFor } from '../../../manager/model/agent-cluster-info.ts';
+import { runMaintenance } from '../../../manager/operations/maintenance/runner.ts';
 import type { ConsensusStatus } from '../../../manager/raft/client/consensus.ts';
 import { createAction, taskStatusAction, updateAction } from '../../../manager/store/tables.ts';
 import { isShoalError } from '../../../shared/errors.ts';

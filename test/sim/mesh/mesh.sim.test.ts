@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import test from 'ava';
 import { MeshNode } from '../../../agent/network/mesh/mesh.ts';
-import { planMesh } from '../../../manager/mesh/plan.ts';
+import { planMesh } from '../../../manager/nodes/mesh/plan.ts';
 import { MeshPhase, OverlayReach } from '../../../shared/gen/shoal/v1/objects.ts';
 import { loadEdited } from '../mutants.ts';
 import { SeededRandom } from '../random.ts';
@@ -144,7 +144,7 @@ const BUGS = [
 for (const [name, run, file, find, replace] of BUGS) {
   test.serial(`the simulation detects that ${name}`, async (t) => {
     const [directory, entry] =
-      file === 'plan.ts' ? ['manager/mesh', file] : ['agent/network/mesh', 'mesh.ts'];
+      file === 'plan.ts' ? ['manager/nodes/mesh', file] : ['agent/network/mesh', 'mesh.ts'];
     const root = new URL(`../../../${directory}/`, import.meta.url).href;
     const edited = await loadEdited(name, [{ file, find, replace }], entry, root);
     const runAll = async () => {

@@ -1,5 +1,5 @@
 // A model of the leader's calls to nodes. A call takes time, and can arrive long after its caller has given up.
-import type { VolumeCopier } from '../../../manager/local-volumes/copier.ts';
+import type { VolumeCopier } from '../../../manager/operations/local-volumes/copier.ts';
 import { sleep } from '../../../shared/clock.ts';
 import type { Host } from './host.ts';
 import type { World } from './world.ts';

@@ -1,5 +1,5 @@
 // A model of an agent with its local volumes. Each running container appends one acknowledged write per step.
-import type { VolumeFacts } from '../../../manager/local-volumes/copier.ts';
+import type { VolumeFacts } from '../../../manager/operations/local-volumes/copier.ts';
 import { taskStatusAction } from '../../../manager/store/tables.ts';
 import {
   CopyStart,

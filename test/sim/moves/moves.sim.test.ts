@@ -46,9 +46,9 @@ async function searchHistories(loops: Loops): Promise<string[]> {
   return [];
 }
 
-const [MOVER, HOME] = ['local-volumes/mover.ts', 'model/locations/home.ts'];
-const [CLEANUP, SET] = ['local-volumes/cleanup.ts', 'model/locations/volume-set.ts'];
-const EVICTION = 'orchestrator/eviction-reason.ts';
+const [MOVER, HOME] = ['operations/local-volumes/mover.ts', 'model/locations/home.ts'];
+const [CLEANUP, SET] = ['operations/local-volumes/cleanup.ts', 'model/locations/volume-set.ts'];
+const EVICTION = 'scheduling/orchestrator/eviction-reason.ts';
 const [LOST, STUCK, UNMARKED] = [/has lost writes/, /do not settle/, /is not marked/];
 const EXPECTED = 'move !== undefined || isArriving ||';
 

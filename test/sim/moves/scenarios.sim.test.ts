@@ -1,8 +1,11 @@
 // The rules for tasks with local volumes, one scenario each, with the real leader loops and model hosts.
 import test, { type ExecutionContext } from 'ava';
-import { removeNode } from '../../../manager/control/nodes/nodes.ts';
-import { listVolumeLocations } from '../../../manager/control/volumes/volume-locations.ts';
-import { dataLeftBehind, dataUnavailable } from '../../../manager/events/alert-rules.ts';
+import { removeNode } from '../../../manager/api/control/nodes/nodes.ts';
+import { listVolumeLocations } from '../../../manager/api/control/volumes/volume-locations.ts';
+import {
+  dataLeftBehind,
+  dataUnavailable,
+} from '../../../manager/integrations/events/alert-rules.ts';
 import { removeAction } from '../../../manager/store/tables.ts';
 import {
   Node,

@@ -1,6 +1,6 @@
 // Runs the leader's loops against three model hosts. The main invariant is that a task only writes to a copy that has
 // every acknowledged write.
-import { changeVolumeLocation } from '../../../manager/control/volumes/volume-locations.ts';
+import { changeVolumeLocation } from '../../../manager/api/control/volumes/volume-locations.ts';
 import { createAction, updateAction } from '../../../manager/store/tables.ts';
 import type { TableName, Tables, Writer } from '../../../manager/store/types.ts';
 import { sleep } from '../../../shared/clock.ts';

@@ -7,7 +7,7 @@ import { type Code, FAULTS } from './world.ts';
 
 const SEEDS = Number(process.env.SHOAL_TEST_CASES ?? 6);
 const MUTANT_SEEDS = 20;
-const RELEASES = new URL('../../../manager/releases/', import.meta.url).href;
+const RELEASES = new URL('../../../manager/operations/releases/', import.meta.url).href;
 
 /** Returns the first violations that one fault causes, with the place of the fault. */
 async function faultEverywhere(code?: Code): Promise<string[]> {

@@ -1,10 +1,10 @@
 // Runs the real release runner, control API, orchestrator and scheduler on fake hosts. The image decides what a task
 // does: `bad` fails at once, `job` completes, and any other image keeps running.
-import type { AuditTrail } from '../../../manager/audit/audit-log.ts';
-import { localRoots } from '../../../manager/ca/io/roots.ts';
-import { Control } from '../../../manager/control/control.ts';
+import type { AuditTrail } from '../../../manager/api/audit/audit-log.ts';
+import { Control } from '../../../manager/api/control/control.ts';
 import { isRunning } from '../../../manager/model/releases.ts';
-import { servicesOf, storedReleases } from '../../../manager/releases/history.ts';
+import { localRoots } from '../../../manager/nodes/ca/io/roots.ts';
+import { servicesOf, storedReleases } from '../../../manager/operations/releases/history.ts';
 import type { Writer } from '../../../manager/store/types.ts';
 import { type Caller, SOCKET_CALLER } from '../../../shared/access/caller.ts';
 import { ShoalError } from '../../../shared/errors.ts';

@@ -1,6 +1,9 @@
 // A strict model of a CSI controller. It records each violation of the call order.
 import { isSingleNode } from '../../../manager/model/claims.ts';
-import type { ControllerCall, CsiController } from '../../../manager/volumes/controller.ts';
+import type {
+  ControllerCall,
+  CsiController,
+} from '../../../manager/scheduling/volumes/controller.ts';
 import { sleep } from '../../../shared/clock.ts';
 import { storageNameOf } from '../../../shared/csi/existing-volume.ts';
 import type { World } from './world.ts';

@@ -6,8 +6,8 @@ import type {
   MountState,
   Watchdog,
 } from '../../../agent/cluster/volumes/csi/types.ts';
+import { renewLeases } from '../../../manager/scheduling/volumes/node-calls.ts';
 import { createAction, updateAction } from '../../../manager/store/tables.ts';
-import { renewLeases } from '../../../manager/volumes/node-calls.ts';
 import { sleep } from '../../../shared/clock.ts';
 import { AssignedVolume } from '../../../shared/gen/shoal/v1/dispatcher.ts';
 import { VolumeClaim } from '../../../shared/gen/shoal/v1/objects.ts';

@@ -2,7 +2,7 @@ import { Readable } from 'node:stream';
 import test from 'ava';
 import { volumeFindings } from '../../../../agent/api/doctor/volume-findings.ts';
 import { openVolumeBackup } from '../../../../cli/backup/io/volume-backup.ts';
-import { runVolumeAlerts } from '../../../../manager/events/volume-alerts.ts';
+import { runVolumeAlerts } from '../../../../manager/integrations/events/volume-alerts.ts';
 import { BackupFileError } from '../../../../shared/backups/format.ts';
 import { sealBackup } from '../../../../shared/backups/io/sealed-backup.ts';
 import type { VolumeHealth } from '../../../../shared/docker/api/volume-overview.ts';

@@ -1,6 +1,6 @@
 import test from 'ava';
 import { linesAfter } from '../../../../agent/cluster/logs/lines-after.ts';
-import { Positions } from '../../../../manager/logs/positions.ts';
+import { Positions } from '../../../../manager/api/logs/positions.ts';
 import { LogMessage } from '../../../../shared/gen/shoal/v1/logs.ts';
 import fc from '../../../support/properties.ts';
 

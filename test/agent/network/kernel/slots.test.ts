@@ -6,7 +6,7 @@ import {
   maxHashRange,
   slotModuli,
 } from '../../../../agent/network/kernel/slots.ts';
-import { MAX_REPLICAS } from '../../../../manager/control/validation/limits.ts';
+import { MAX_REPLICAS } from '../../../../manager/api/control/validation/limits.ts';
 import { Network } from '../../../../shared/gen/shoal/v1/objects.ts';
 import fc from '../../../support/properties.ts';
 

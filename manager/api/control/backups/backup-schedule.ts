@@ -1,0 +1,140 @@
+import { backupPassphrase, backupTarget } from '../../../../shared/backups/backup-target.ts';
+import { SUSPENDED_TEXT } from '../../../../shared/backups/messages.ts';
+import { checkS3Keys } from '../../../../shared/backups/s3-keys.ts';
+import {
+  LONGEST_PAUSE_MS,
+  MAX_SELECTED_VOLUMES,
+  selectedVolumes,
+} from '../../../../shared/backups/volume-selection.ts';
+import {
+  type BackupSchedule,
+  BackupStatus,
+  BackupVerification,
+  type Cluster,
+  type ClusterSpec,
+  type VolumeBackupSettings,
+} from '../../../../shared/gen/shoal/v1/objects.ts';
+import { sameValue } from '../../../../shared/model/equal.ts';
+import { nextTime, parseCron } from '../../../../shared/model/jobs/cron.ts';
+import { isTimeZone } from '../../../../shared/model/jobs/time-zone.ts';
+import { invalid, notFound, precondition } from '../../../model/errors.ts';
+import { secretData } from '../../../model/secret-data.ts';
+import type { ReadView } from '../../../store/types.ts';
+
+/**
+ * Returns the cluster's backup status after a spec update. A changed schedule is validated, including the secrets that
+ * it refers to. It takes effect from now, so scheduled times in the past do not trigger a backup.
+ */
+export function backupStatusOf(
+  { spec: before, backupStatus }: Cluster,
+  { backupSchedule }: ClusterSpec,
+  store: Pick<ReadView, 'byName' | 'all'>,
+  nowMs: number,
+): BackupStatus | undefined {
+  if (backupSchedule === undefined) return backupStatus;
+  if (backupSchedule.suspended && backupSchedule.requests !== before?.backupSchedule?.requests)
+    throw precondition(SUSPENDED_TEXT);
+  if (backupSchedule.target !== '' && !backupSchedule.suspended) checkNoHold(store);
+  const reported = backupStatus?.shrunk ?? [];
+  const known = new Set([...reported, ...(before?.backupSchedule?.accepted ?? [])]);
+  const unknown = backupSchedule.accepted.find((name) => !known.has(name));
+  if (unknown !== undefined)
+    throw invalid(
+      `backups: ${JSON.stringify(unknown.slice(0, 400))} is not reported as suspiciously small: see "shoal backup status"`,
+    );
+  const shrunk = reported.filter(
+    (name) => backupSchedule.target !== '' && !backupSchedule.accepted.includes(name),
+  );
+  const settings = (schedule: BackupSchedule | undefined) => ({
+    ...schedule,
+    requests: 0,
+    accepted: [],
+  });
+  if (sameValue(settings(backupSchedule), settings(before?.backupSchedule))) {
+    if (
+      backupSchedule.target === '' &&
+      backupSchedule.requests !== before?.backupSchedule?.requests
+    ) {
+      throw invalid('backups: no backup target is configured: use shoal backup schedule');
+    }
+    return backupStatus && { ...backupStatus, shrunk };
+  }
+  check(backupSchedule, store);
+  return {
+    ...(backupStatus ?? BackupStatus.fromPartial({})),
+    doneUntilMs: nowMs,
+    shrunk,
+    verification:
+      backupSchedule.verifySchedule === ''
+        ? undefined
+        : BackupVerification.fromPartial({ ...backupStatus?.verification, doneUntilMs: nowMs }),
+    volumes: backupSchedule.volumes && backupStatus?.volumes,
+    images: backupSchedule.target === '' ? undefined : backupStatus?.images,
+  };
+}
+
+/** Retention could delete the backups that a held service still needs. */
+function checkNoHold(store: Pick<ReadView, 'all'>): void {
+  for (const { hold, spec } of store.all('service')) {
+    if (hold === undefined) continue;
+    throw precondition(
+      `cannot start backups while the service ${spec?.name} waits for its data: run "shoal backup recover" again, or remove the service`,
+    );
+  }
+}
+
+/** Reports whether an enabled schedule needs the secret with this name. */
+export function isBackupSecret(schedule: BackupSchedule | undefined, name: string): boolean {
+  if (schedule === undefined || schedule.target === '') return false;
+  return [schedule.passphraseSecret, schedule.credentialsSecret, schedule.caSecret].includes(name);
+}
+
+function check(schedule: BackupSchedule, store: Pick<ReadView, 'byName'>): void {
+  if (schedule.volumes !== undefined) checkVolumes(schedule.volumes, schedule.target);
+  if (schedule.target === '') {
+    if (schedule.verifySchedule !== '')
+      throw invalid('backups: verification requires a backup target');
+    return;
+  }
+  const target = backupTarget(schedule);
+  for (const expression of [schedule.schedule, schedule.verifySchedule].filter(Boolean)) {
+    const cron = parseCron(expression);
+    if (cron === undefined || nextTime({ cron, timezone: '' }, 0) === undefined) {
+      throw invalid(
+        `backups: "${expression}" is not a valid schedule: use a five-field cron expression, for example "0 3 * * *", or @daily`,
+      );
+    }
+  }
+  if (schedule.timeZone !== '' && !isTimeZone(schedule.timeZone)) {
+    throw invalid(
+      `backups: "${schedule.timeZone}" is not a time zone: use an IANA name, for example Europe/Berlin`,
+    );
+  }
+  if (schedule.keepForMs < 0) throw invalid('backups: the retention period cannot be negative');
+  const secret = (name: string, purpose: string): Uint8Array => {
+    if (name === '') throw invalid(`backups: specify the secret that contains ${purpose}`);
+    const found = secretData(store, name);
+    if (found === undefined) throw notFound('secret', name);
+    return found;
+  };
+  backupPassphrase(secret(schedule.passphraseSecret, 'the passphrase'));
+  if (target.kind === 's3') {
+    const credentials = secret(schedule.credentialsSecret, 'the S3 credentials');
+    checkS3Keys(credentials, schedule.credentialsProfile);
+  }
+  if (schedule.caSecret !== '') secret(schedule.caSecret, 'root certificates');
+}
+
+function checkVolumes(
+  { selected, labeled, maxPauseMs }: VolumeBackupSettings,
+  target: string,
+): void {
+  if (target === '') throw invalid('backups: volumes require a backup target');
+  if (selected.length === 0 && !labeled) throw invalid('backups: no volumes are selected');
+  if (selected.length > MAX_SELECTED_VOLUMES) {
+    throw invalid(`backups: at most ${MAX_SELECTED_VOLUMES} volumes can be listed: use labels`);
+  }
+  if (maxPauseMs < 0 || maxPauseMs > LONGEST_PAUSE_MS)
+    throw invalid('backups: the maximum pause must be between 0 and 24 hours');
+  selectedVolumes(selected);
+}

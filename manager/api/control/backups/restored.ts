@@ -1,0 +1,61 @@
+import {
+  BackupStatus,
+  NodeAvailability,
+  NodeRole,
+  NodeState,
+} from '../../../../shared/gen/shoal/v1/objects.ts';
+import type { StoreAction } from '../../../../shared/gen/shoal/v1/store.ts';
+import type { ManagerStart } from '../../../../shared/process/manager-start.ts';
+import { interruptReleases } from '../../../model/releases.ts';
+import { createAction, updateAction } from '../../../store/tables.ts';
+import type { ReadView } from '../../../store/types.ts';
+import { ownManagerNode } from '../nodes/own-node.ts';
+
+/**
+ * Returns the first transaction of a cluster that was restored from a backup onto a new node. All nodes in the backup
+ * become workers and are marked down until they reconnect. The operator removes the nodes that are lost, and their
+ * tasks are replaced. The backup schedule is suspended, and releases in progress are ended.
+ */
+export function restoredObjects(
+  view: ReadView,
+  start: Pick<ManagerStart, 'nodeId' | 'advertiseAddress' | 'raftAdvertiseAddress'>,
+  raftId: string,
+  hostname: string,
+): StoreAction[] {
+  const actions: StoreAction[] = [];
+  for (const { managerStatus: _, ...node } of view.all('node')) {
+    const { spec, status } = node;
+    const message = 'no heartbeat since the cluster was restored from a backup';
+    actions.push(
+      updateAction('node', {
+        ...node,
+        ...(spec && { spec: { ...spec, role: NodeRole.WORKER } }),
+        status: { address: status?.address ?? '', state: NodeState.DOWN, message },
+      }),
+    );
+  }
+  const own = ownManagerNode(start, raftId, hostname, NodeAvailability.ACTIVE);
+  return [
+    ...actions,
+    createAction('node', own),
+    ...suspendBackups(view),
+    ...interruptReleases(view),
+  ];
+}
+
+/**
+ * The restored cluster has the id and the target of the original one, which can still be running. Its volumes are
+ * empty, so its backups would displace the real ones.
+ */
+function suspendBackups(view: ReadView): StoreAction[] {
+  const cluster = view.cluster();
+  const schedule = cluster?.spec?.backupSchedule;
+  if (cluster?.spec === undefined || !schedule?.target) return [];
+  const spec = { ...cluster.spec, backupSchedule: { ...schedule, suspended: true } };
+  // A backup from "shoal backup now" contains its own request as unhandled.
+  const backupStatus = BackupStatus.fromPartial({
+    ...cluster.backupStatus,
+    requests: schedule.requests,
+  });
+  return [updateAction('cluster', { ...cluster, spec, backupStatus })];
+}

@@ -1,0 +1,25 @@
+import type { Caller } from '../../../../shared/access/caller.ts';
+import { can } from '../../../../shared/access/can.ts';
+import type { FindAccessLogsResponse } from '../../../../shared/gen/shoal/v1/route_status.ts';
+import { ingressSettingsOf } from '../../../../shared/model/http/ingress-settings.ts';
+import { serverOf } from '../../../model/node-server.ts';
+import { proxyNodeFilter } from '../../../model/routes.ts';
+import { toStoreObject } from '../../../store/tables.ts';
+import type { ReadView } from '../../../store/types.ts';
+import { subjectOf } from '../permissions/method-permissions.ts';
+
+/** Returns the nodes that can have an access log, and the services whose requests the caller is allowed to read. */
+export function accessLogSources(view: ReadView, caller: Caller): FindAccessLogsResponse {
+  const spec = view.cluster()?.spec;
+  const isProxy = proxyNodeFilter(view);
+  const isUnscoped = caller.scope.length === 0;
+  const readable = [...(isUnscoped ? [] : view.all('service'))].filter((service) =>
+    can(caller, 'read', subjectOf(view, toStoreObject('service', service))),
+  );
+  return {
+    enabled: ingressSettingsOf(spec).accessLog,
+    nodes: Array.from(view.all('node'), (node) => ({ ...serverOf(node), isProxy: isProxy(node) })),
+    isUnscoped,
+    serviceIds: readable.map(({ id }) => id).sort(),
+  };
+}

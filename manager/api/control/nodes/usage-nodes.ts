@@ -1,0 +1,73 @@
+import type {
+  FindUsageNodesResponse,
+  NodeOomKills,
+  UsageNode,
+} from '../../../../shared/gen/shoal/v1/advice.ts';
+import type { Node, Service } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { failureCause } from '../../../../shared/model/service/task-failure.ts';
+import { serverOf } from '../../../model/node-server.ts';
+import type { ReadView } from '../../../store/types.ts';
+
+/** Maximum number of nodes that one request queries. */
+const MAX_NODES = 256;
+/**
+ * Nodes without tasks of the services are added up to this number. They can have the usage of tasks that were deleted
+ * when a service scaled down.
+ */
+const MIN_NODES = 64;
+/** Equal to the time for which agents keep OOM kills. */
+const OOM_RETENTION_MS = 8 * 24 * 3_600_000;
+
+/** Selects the nodes to query for the resource usage of services. Each service gets an equal share of the selection. */
+export function usageNodes(
+  view: ReadView,
+  services: readonly Service[],
+  nowMs: number,
+): FindUsageNodesResponse {
+  const histories = services.map(({ id }) => ({ id, nodes: nodesWithTasks(view, id, nowMs) }));
+  const selected = new Set<string>();
+  for (let round = 0; round < MAX_NODES; round++) {
+    for (const { nodes } of histories) {
+      const nodeId = nodes[round]?.nodeId;
+      if (nodeId !== undefined && selected.size < MAX_NODES) selected.add(nodeId);
+    }
+  }
+  for (const { id } of view.all('node')) {
+    if (selected.size >= MIN_NODES) break;
+    selected.add(id);
+  }
+  return {
+    services: histories.map(({ id, nodes }) => {
+      const queried = nodes.filter(({ nodeId }) => selected.has(nodeId));
+      return {
+        serviceId: id,
+        nodeIds: queried.map(({ nodeId }) => nodeId),
+        skippedNodes: nodes.length - queried.length,
+        oomKills: queried.filter(({ kills }) => kills > 0),
+      };
+    }),
+    nodes: [...selected].flatMap((id) => view.get('node', id) ?? []).map(usageNode),
+  };
+}
+
+/** Returns the nodes that have current or past tasks of a service, those with the most OOM kills first. */
+function nodesWithTasks(view: ReadView, serviceId: string, nowMs: number): NodeOomKills[] {
+  const nodes = new Map<string, NodeOomKills>();
+  for (const { nodeId, status, spec } of view.tasksOfService(serviceId)) {
+    const known = nodes.get(nodeId) ?? { nodeId, kills: 0, limitBytes: 0 };
+    const isKilled =
+      status !== undefined &&
+      failureCause(status) === 'out-of-memory' &&
+      nowMs - status.atMs < OOM_RETENTION_MS;
+    const limitBytes = Math.max(known.limitBytes, spec?.resources?.limits?.memoryBytes ?? 0);
+    nodes.set(nodeId, isKilled ? { nodeId, kills: known.kills + 1, limitBytes } : known);
+  }
+  return [...nodes.values()]
+    .filter(({ nodeId }) => view.get('node', nodeId) !== undefined)
+    .sort((a, b) => b.kills - a.kills);
+}
+
+function usageNode(node: Node): UsageNode {
+  const { nanoCpus = 0, memoryBytes = 0 } = node.description?.resources ?? {};
+  return { ...serverOf(node), nanoCpus, memoryBytes };
+}

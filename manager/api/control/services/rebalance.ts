@@ -1,0 +1,49 @@
+import { newId } from '../../../../shared/ids.ts';
+import { invalid, outOfSequence, precondition } from '../../../model/errors.ts';
+import { find } from '../../../model/find.ts';
+import { MOVE_TIMEOUT_MS } from '../../../model/move-timeouts.ts';
+import { immovableReason, movesFor } from '../../../scheduling/rebalancer/decide.ts';
+import { Mirror } from '../../../scheduling/scheduler/mirror.ts';
+import { updateAction } from '../../../store/tables.ts';
+import type { ControlDeps } from '../deps.ts';
+
+/**
+ * Maximum number of tasks that one rebalance request can move. The number is limited because the list of moves is
+ * stored in the service object.
+ */
+const MAX_MOVES = 1_000;
+
+/** Requests that up to `budget` tasks of a service move to nodes that run fewer of its tasks. */
+export async function rebalance(
+  { store, writer, clock, random }: ControlDeps,
+  reference: string,
+  version: number,
+  budget: number,
+  signal?: AbortSignal,
+): Promise<string> {
+  const service = find(store, 'service', reference);
+  const name = service.spec?.name ?? '';
+  if (service.meta?.version !== version) throw outOfSequence();
+  const fixed = immovableReason(store, service);
+  if (fixed !== undefined) throw precondition(`service ${name} cannot be rebalanced: ${fixed}`);
+  if (!Number.isInteger(budget) || budget < 1 || budget > MAX_MOVES) {
+    throw invalid(`budget ${budget} is not valid: use a number of tasks from 1 to ${MAX_MOVES}`);
+  }
+  if (['updating', 'rollback_started'].includes(service.updateStatus?.state ?? '')) {
+    throw precondition(
+      `service ${name} is being updated: wait for the update to finish, or pause it`,
+    );
+  }
+  const nowMs = clock.now();
+  const cluster = new Mirror();
+  cluster.load(store, nowMs);
+  const chosen = movesFor({ store, cluster, nowMs, newId: () => newId(random) }, service, budget);
+  const moves = {
+    taskIds: chosen.map(({ task }) => task.id),
+    untilMs: nowMs + MOVE_TIMEOUT_MS,
+    reasons: Object.fromEntries(chosen.map(({ task, reason }) => [task.id, reason])),
+  };
+  const next = { ...service, moves: chosen.length === 0 ? undefined : moves };
+  await writer.write([updateAction('service', next)], signal);
+  return service.id;
+}

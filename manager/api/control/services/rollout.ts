@@ -1,0 +1,88 @@
+import type { Service, UpdateStatus } from '../../../../shared/gen/shoal/v1/objects.ts';
+import {
+  analysisStatus,
+  awaitingStatus,
+  isUnderAnalysis,
+  pendingCanaryOf,
+} from '../../../model/canary.ts';
+import { invalid, outOfSequence, precondition } from '../../../model/errors.ts';
+import { find } from '../../../model/find.ts';
+import { progressAfter } from '../../../model/pre-start.ts';
+import { updateAction } from '../../../store/tables.ts';
+import type { ControlDeps } from '../deps.ts';
+
+const ACTIONS = ['pause', 'resume', 'promote'] as const;
+type Action = (typeof ACTIONS)[number];
+
+/**
+ * Pauses, resumes or promotes a service update that is in progress. A rollback is requested through `updateService`.
+ */
+export async function changeRollout(
+  { store, writer, clock }: ControlDeps,
+  reference: string,
+  version: number,
+  actionName: string,
+  signal?: AbortSignal,
+): Promise<string> {
+  const service = find(store, 'service', reference);
+  if (service.meta?.version !== version) throw outOfSequence();
+  const action = ACTIONS.find((known) => known === actionName);
+  if (action === undefined)
+    throw invalid(`unknown action "${actionName}": use ${ACTIONS.join(', ')}`);
+  const updateStatus = changedStatus(service, action, clock.now());
+  // Resuming an update runs its failed `pre_start` step again.
+  const retry = service.preStart?.failed && { preStart: progressAfter(service.preStart.completed) };
+  await writer.write([updateAction('service', { ...service, ...retry, updateStatus })], signal);
+  return service.id;
+}
+
+function changedStatus(service: Service, action: Action, nowMs: number): UpdateStatus {
+  const { updateStatus: status, spec } = service;
+  const name = spec?.name ?? '';
+  const isPaused = status?.state === 'paused' || status?.state === 'rollback_paused';
+  const isRollback = status?.state.startsWith('rollback') ?? false;
+  const isAnalyzed = isUnderAnalysis(service);
+  if (action === 'pause' && isAnalyzed) {
+    return awaitingStatus(
+      service,
+      status?.startedAtMs ?? nowMs,
+      'canary analysis paused by request',
+    );
+  }
+  if (action === 'pause') {
+    if (status?.state !== 'updating' && status?.state !== 'rollback_started') {
+      throw precondition(`service ${name} has no update in progress to pause`);
+    }
+    const message = `${isRollback ? 'rollback' : 'update'} paused by request: use "shoal service resume ${name}"`;
+    return {
+      ...status,
+      state: isRollback ? 'rollback_paused' : 'paused',
+      heldBy: 'operator',
+      message,
+    };
+  }
+  if (status === undefined || !(isPaused || (isAnalyzed && action === 'promote'))) {
+    throw precondition(`service ${name} has no paused update`);
+  }
+  const isCanary = status.heldBy === 'canary';
+  if (action === 'promote' && !isCanary) {
+    throw precondition(
+      `the update of ${name} is not awaiting canary promotion: use "shoal service resume ${name}"`,
+    );
+  }
+  if (action === 'resume' && isCanary) {
+    const analysis = pendingCanaryOf(service)?.analysis;
+    if (analysis !== undefined) return analysisStatus(status.startedAtMs, analysis.periodMs);
+    throw precondition(
+      `the update of ${name} is paused after its canary tasks: use "shoal service promote ${name}", or "shoal service abort ${name}"`,
+    );
+  }
+  return {
+    state: isRollback ? 'rollback_started' : 'updating',
+    // Resetting the update's start time keeps earlier task failures from being counted again.
+    startedAtMs: nowMs,
+    completedAtMs: 0,
+    message: isRollback ? 'rollback resumed' : 'update in progress',
+    ...((isCanary || status.promoted === true) && { promoted: true }),
+  };
+}

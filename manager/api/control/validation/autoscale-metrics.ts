@@ -1,0 +1,277 @@
+import { msToNs } from '../../../../shared/docker/units.ts';
+import { messageOf } from '../../../../shared/errors.ts';
+import type {
+  AutoscaleMetric,
+  AutoscaleSpec,
+  LatencyTarget,
+} from '../../../../shared/gen/shoal/v1/autoscale.ts';
+import type { Resources, ServiceSpec } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { metricName, withAutoscaleDefaults } from '../../../../shared/model/autoscale/autoscale.ts';
+import { metricKey } from '../../../../shared/model/autoscale/settings-of.ts';
+import { routeErrors, routesOf } from '../../../../shared/model/http/routes.ts';
+import {
+  parseHttpUrl,
+  parseNatsUrls,
+  parseRedisAddresses,
+} from '../../../../shared/net/address.ts';
+import { parseJsonPath } from '../../../model/json-path.ts';
+import {
+  type AutoscaleErrors,
+  asPercent,
+  asSeconds,
+  type SettingPath,
+} from './autoscale-errors.ts';
+
+/** Maximum number of metrics per service. Every scaling decision evaluates all of them. */
+const MAX_METRICS = 16;
+/** Maximum length of a metric name that is derived from a key or stream. Each decision record stores the name twice. */
+const MAX_NAME_LENGTH = 256;
+/** The range of latency targets that the proxies' histograms can resolve. */
+const MIN_LATENCY_NS = msToNs(2);
+const MAX_LATENCY_NS = msToNs(30_000);
+
+/** Validates the metrics that a service is scaled on. */
+export function checkMetrics(
+  errors: AutoscaleErrors,
+  service: ServiceSpec,
+  spec: AutoscaleSpec,
+): void {
+  const { metrics } = spec;
+  if (metrics.length > MAX_METRICS) {
+    errors.add(
+      ['Metrics', ''],
+      `has ${metrics.length} metrics: at most ${MAX_METRICS} are allowed`,
+    );
+    return;
+  }
+  if (metrics.length === 0) {
+    const [cpu] = withAutoscaleDefaults(spec).metrics;
+    if (cpu?.kind?.$case === 'cpu')
+      checkResource(errors, service, ['Metrics', ''], 'cpu', cpu.kind.value);
+    return;
+  }
+  const seen = new Set<string>();
+  metrics.forEach((metric, index) => {
+    const name = metricName(metric);
+    if (metric.name === '' && name.length > MAX_NAME_LENGTH) {
+      errors.add(
+        [`Metrics[${index}]`, metricKey(metrics, index)],
+        `requires an explicit name: the generated name has ${name.length} characters, and the maximum is ${MAX_NAME_LENGTH}`,
+      );
+    }
+    if (seen.has(name)) {
+      errors.add(
+        [`Metrics[${index}].Name`, metricKey(metrics, index)],
+        `${JSON.stringify(name)} is used more than once: give each metric a unique name`,
+      );
+    }
+    seen.add(name);
+    checkMetric(errors, service, spec, metric, index);
+  });
+}
+
+function checkMetric(
+  errors: AutoscaleErrors,
+  service: ServiceSpec,
+  spec: AutoscaleSpec,
+  metric: AutoscaleMetric,
+  index: number,
+): void {
+  const { kind } = metric;
+  const path = `Metrics[${index}]`;
+  const key = metricKey(spec.metrics, index);
+  if (metric.name.length > 64) errors.add([`${path}.Name`, key], 'is longer than 64 characters');
+  if (kind === undefined) {
+    errors.add([path, key], 'has no metric type: specify CPU, Memory, Requests or another type');
+    return;
+  }
+  switch (kind.$case) {
+    case 'cpu':
+      checkResource(errors, service, [`${path}.CPU`, key], 'cpu', kind.value);
+      return;
+    case 'memory':
+      checkResource(errors, service, [`${path}.Memory`, key], 'memory', kind.value);
+      return;
+    case 'network':
+      errors.above0([`${path}.Network.PerReplica`, key], kind.value.perReplica);
+      if (isOnNetwork(service, 'host')) {
+        errors.add([`${path}.Network`, key], 'cannot be measured per task on the host network');
+      }
+      return;
+    case 'pids':
+      errors.above0([`${path}.Pids.PerReplica`, key], kind.value.perReplica);
+      return;
+    case 'requests':
+      checkCounted(errors, service, [`${path}.Requests`, key], kind.value.perReplica);
+      return;
+    case 'connections':
+      checkCounted(errors, service, [`${path}.Connections`, key], kind.value.perReplica);
+      return;
+    case 'concurrency':
+      errors.above0([`${path}.Concurrency.PerReplica`, key], kind.value.perReplica);
+      checkRouted(errors, service, [`${path}.Concurrency`, key]);
+      return;
+    case 'latency':
+      checkLatency(errors, `${path}.Latency`, kind.value);
+      checkRouted(errors, service, [`${path}.Latency`, key]);
+      return;
+    default:
+      checkSource(errors, kind, path, key);
+  }
+}
+
+/** Validates a CPU or memory target, which is either a fraction of the task's resources or an absolute amount. */
+function checkResource(
+  errors: AutoscaleErrors,
+  service: ServiceSpec,
+  [path, key]: SettingPath,
+  resource: 'cpu' | 'memory',
+  { utilization, average }: { utilization?: number | undefined; average?: number | undefined },
+): void {
+  if ((utilization === undefined) === (average === undefined)) {
+    errors.add([path, key], 'requires exactly one of Utilization and Average');
+    return;
+  }
+  if (average !== undefined) {
+    errors.above0([`${path}.Average`, key], average);
+    return;
+  }
+  if (utilization === undefined) return;
+  const isDefault = path === 'Metrics';
+  const field: SettingPath = isDefault ? [path, key] : [`${path}.Utilization`, key];
+  errors.above0(field, utilization);
+  const { limits, reservations } = service.task?.resources ?? {};
+  if (amountOf(resource, reservations) > 0 || amountOf(resource, limits) > 0) return;
+  const [reserve, instead] =
+    resource === 'cpu'
+      ? ['reservations.cpus', 'cores, like 0.5']
+      : ['reservations.memory', 'a size, like 512MiB'];
+  const subject = isDefault
+    ? 'specifies no metric and defaults to CPU utilization, which'
+    : `${Math.round(utilization * 1000) / 10}%`;
+  errors.add(
+    field,
+    `${subject} is relative to a task's reservation, but the service has none: set resources.${reserve} (or limits), or specify ${isDefault ? 'another metric' : instead}`,
+  );
+}
+
+/**
+ * Validates a requests or connections metric. Both are counted at the service's virtual IP, so the service needs one.
+ */
+function checkCounted(
+  errors: AutoscaleErrors,
+  service: ServiceSpec,
+  [path, key]: SettingPath,
+  perReplica: number,
+): void {
+  errors.above0([`${path}.PerReplica`, key], perReplica);
+  const { endpoint, task, labels } = service;
+  // A route attaches the service to the ingress network.
+  if (routesOf(labels).length > 0) return;
+  const why =
+    endpoint?.mode === 'dnsrr'
+      ? 'endpoint mode dnsrr has no virtual IP: use vip'
+      : isOnNetwork(service, 'host') || isOnNetwork(service, 'none')
+        ? 'a service on the host or none network has no virtual IP'
+        : (task?.networks.length ?? 0) === 0 &&
+            !endpoint?.ports.some(({ publishMode }) => publishMode !== 'host')
+          ? 'the service has no network and publishes no port in ingress mode'
+          : undefined;
+  if (why !== undefined) {
+    errors.add([path, key], `are counted on the service's virtual IP, but ${why}`);
+  }
+}
+
+function checkLatency(errors: AutoscaleErrors, path: string, latency: LatencyTarget): void {
+  const target: SettingPath = [`${path}.Target`, 'latency'];
+  const percentile: SettingPath = [`${path}.Percentile`, 'latency.percentile'];
+  errors.between(target, latency.targetNs, MIN_LATENCY_NS, MAX_LATENCY_NS, asSeconds);
+  errors.between(percentile, latency.percentile, 0.5, 0.999, asPercent);
+}
+
+function checkRouted(errors: AutoscaleErrors, { labels }: ServiceSpec, field: SettingPath): void {
+  if (routesOf(labels).length > 0 || routeErrors(labels).length > 0) return;
+  errors.add(
+    field,
+    'is measured by the HTTP proxies, but the service has no route: add one with x-http or the label shoal.http.host, or remove this metric',
+  );
+}
+
+function isOnNetwork(service: ServiceSpec, name: string): boolean {
+  return service.task?.networks.some(({ target }) => target === name) ?? false;
+}
+
+function checkSource(errors: AutoscaleErrors, kind: SourceKind, path: string, key: string): void {
+  const at = (field: string, leaf: string): SettingPath => [
+    `${path}.${SOURCE_FIELDS[kind.$case]}.${field}`,
+    `${key}.${leaf}`,
+  ];
+  const needed = (field: string, leaf: string, value: string) => {
+    if (value === '') errors.add(at(field, leaf), 'is missing');
+  };
+  const parsed = (field: string, leaf: string, value: string, parse: (text: string) => void) => {
+    if (value === '') {
+      errors.add(at(field, leaf), 'is missing');
+      return;
+    }
+    try {
+      parse(value);
+    } catch (error) {
+      errors.add(at(field, leaf), `is invalid: ${messageOf(error)}`);
+    }
+  };
+  switch (kind.$case) {
+    case 'redisList':
+    case 'redisStream':
+      parsed('Address', 'address', kind.value.address, parseRedisAddresses);
+      if (kind.$case === 'redisList') needed('Key', 'key', kind.value.key);
+      else needed('Stream', 'stream', kind.value.stream);
+      break;
+    case 'nats':
+      parsed('URL', 'url', kind.value.url, parseNatsUrls);
+      needed('Stream', 'stream', kind.value.stream);
+      needed('Consumer', 'consumer', kind.value.consumer);
+      break;
+    case 'prometheus':
+      parsed('URL', 'url', kind.value.url, parseHttpUrl);
+      needed('Query', 'query', kind.value.query);
+      break;
+    case 'http':
+      parsed('URL', 'url', kind.value.url, parseHttpUrl);
+      if (kind.value.path !== '') parsed('Path', 'path', kind.value.path, parseJsonPath);
+      break;
+  }
+  if (kind.$case !== 'nats' && kind.value.auth?.credentialsSecret) {
+    errors.add(
+      at('Auth.CredentialsSecret', 'credentials-secret'),
+      'applies only to NATS: use a password or token for this source',
+    );
+  }
+  const { perReplica = 0, activation = 0 } = kind.value.target ?? {};
+  errors.above0(at('PerReplica', 'per-replica'), perReplica);
+  if (!(activation >= 0)) {
+    errors.add(at('Activation', 'activation'), `cannot be negative, got ${activation}`);
+  }
+}
+
+type SourceKind = Extract<
+  NonNullable<AutoscaleMetric['kind']>,
+  { $case: 'redisList' | 'redisStream' | 'nats' | 'prometheus' | 'http' }
+>;
+
+const SOURCE_FIELDS: Readonly<Record<SourceKind['$case'], string>> = {
+  redisList: 'RedisList',
+  redisStream: 'RedisStream',
+  nats: 'Nats',
+  prometheus: 'Prometheus',
+  http: 'HTTP',
+};
+
+/** Reports whether a metric can measure load while the service has no running tasks. */
+export function isReadAtZero({ kind }: AutoscaleMetric): boolean {
+  return kind !== undefined && !['cpu', 'memory', 'network', 'pids'].includes(kind.$case);
+}
+
+function amountOf(resource: 'cpu' | 'memory', resources: Resources | undefined): number {
+  return (resource === 'cpu' ? resources?.nanoCpus : resources?.memoryBytes) ?? 0;
+}

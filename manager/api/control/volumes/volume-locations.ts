@@ -1,0 +1,231 @@
+import { sleep } from '../../../../shared/clock.ts';
+import { isShoalError } from '../../../../shared/errors.ts';
+import type {
+  ChangeVolumeLocationRequest,
+  ListVolumeLocationsRequest,
+  LocationStatus,
+} from '../../../../shared/gen/shoal/v1/locations.ts';
+import {
+  CopyStart,
+  LocationMove,
+  type Node,
+  type Task,
+  TaskState,
+  type VolumeLocation,
+} from '../../../../shared/gen/shoal/v1/objects.ts';
+import type { StoreAction } from '../../../../shared/gen/shoal/v1/store.ts';
+import { newId } from '../../../../shared/ids.ts';
+import { hostnameOf, isLost } from '../../../model/claims.ts';
+import { invalid, precondition } from '../../../model/errors.ts';
+import { find } from '../../../model/find.ts';
+import { lossReason, placedLocations } from '../../../model/locations/home.ts';
+import { needOf, sourceObstacle } from '../../../model/locations/need.ts';
+import { locationActions, relocated, withoutMove } from '../../../model/locations/records.ts';
+import {
+  activeTasks,
+  nameOf,
+  newLocation,
+  setOfLocation,
+  type VolumeSet,
+} from '../../../model/locations/volume-set.ts';
+import { checkFeature } from '../../../model/version-gates.ts';
+import { removeAction, updateAction } from '../../../store/tables.ts';
+import type { ReadView } from '../../../store/types.ts';
+import type { ControlDeps } from '../deps.ts';
+
+type Deps = Pick<ControlDeps, 'store' | 'writer' | 'clock' | 'random'>;
+
+const WRITE_ATTEMPTS = 20;
+const RETRY_MS = 100;
+
+export function listVolumeLocations(
+  view: ReadView,
+  { volume, nodeId }: ListVolumeLocationsRequest,
+): LocationStatus[] {
+  const found = volume === '' ? view.all('location') : view.byKey('location', 'volume', volume);
+  return [...found]
+    .filter((location) => nodeId === '' || location.nodeId === nodeId)
+    .sort((a, b) => (a.id < b.id ? -1 : 1))
+    .map((location) => statusOf(view, location));
+}
+
+/** Changes which copy of a local volume is current, or requests a move. Returns the records that changed. */
+export async function changeVolumeLocation(
+  deps: Deps,
+  request: ChangeVolumeLocationRequest,
+  signal?: AbortSignal,
+): Promise<LocationStatus[]> {
+  const { store, random } = deps;
+  checkFeature(store, 'volume-copies');
+  let ids: string[] = [];
+  await retryConflicts(deps, signal, async () => {
+    const { locations, others = [] } = changesOf(store, request, newId(random));
+    ids = locations.map(({ id }) => id);
+    if (ids.length > 0) await deps.writer.write([...locationActions(locations), ...others], signal);
+  });
+  return ids.flatMap((id) => store.get('location', id) ?? []).map((one) => statusOf(store, one));
+}
+
+/** Repeats a write that conflicts with the status reports of agents, or with the leader's loops. */
+export async function retryConflicts<T>(
+  { clock }: Pick<Deps, 'clock'>,
+  signal: AbortSignal | undefined,
+  write: () => Promise<T>,
+): Promise<T> {
+  for (let tries = 1; ; tries += 1) {
+    try {
+      return await write();
+    } catch (error) {
+      if (!isShoalError(error, 'out-of-sequence') || tries === WRITE_ATTEMPTS) throw error;
+      await sleep(clock, RETRY_MS, signal);
+    }
+  }
+}
+
+type Changes = Readonly<{ locations: readonly VolumeLocation[]; others?: readonly StoreAction[] }>;
+
+function changesOf(view: ReadView, request: ChangeVolumeLocationRequest, id: string): Changes {
+  const { action, volume } = request;
+  if (volume === '') throw invalid('a volume name is required');
+  const location = chosen(view, request);
+  if (action === 'use' || action === 'restored') {
+    const node = find(view, 'node', request.node);
+    if (isLost(node)) throw precondition(`node ${hostnameOf(view, node.id)} is down`);
+    const stored = location ?? newLocation(view, { volume, service: '', nodeId: '' });
+    const set = setOfLocation(view, stored);
+    const isInUse =
+      !isLost(view.get('node', stored.nodeId)) &&
+      activeTasks(set).some(({ nodeId }) => nodeId === stored.nodeId);
+    return action === 'restored' && isInUse ? { locations: [] } : used(view, set, stored, node, id);
+  }
+  if (location === undefined) throw precondition(`no service has used a local volume ${volume}`);
+  const set = setOfLocation(view, location);
+  switch (action) {
+    case 'empty': {
+      if (location.nodeId !== '' && !isLost(view.get('node', location.nodeId))) {
+        throw precondition(
+          `volume ${volume} is on ${location.nodeName}, which is up: to start empty, stop its tasks and remove the volume there`,
+        );
+      }
+      const to = { nodeId: '', copyId: id, start: CopyStart.EMPTY };
+      return { locations: [relocated(view, location, to)] };
+    }
+    case 'move':
+      return { locations: requested(view, set, find(view, 'node', request.node), id) };
+    case 'cancel':
+      return { locations: set.locations.filter(({ move }) => move?.isRequested).map(withoutMove) };
+    default:
+      throw invalid(`unknown action ${JSON.stringify(action)}`);
+  }
+}
+
+/** Returns the record that a request is about. Records that no service uses count only if there is no other. */
+function chosen(
+  view: ReadView,
+  { volume, fromNode }: ChangeVolumeLocationRequest,
+): VolumeLocation | undefined {
+  const all = view.byKey('location', 'volume', volume);
+  const inUse = all.filter((one) => setOfLocation(view, one).members.length > 0);
+  const named = all.filter(({ nodeId, nodeName }) => [nodeId, nodeName].includes(fromNode));
+  const found = fromNode !== '' ? named : inUse.length > 0 ? inUse : all;
+  const names = all.map(({ nodeName }) => nodeName).join(', ');
+  if (found.length > 1) {
+    throw precondition(
+      `services use separate volumes named ${volume}: select one with --from: ${names}`,
+    );
+  }
+  if (found.length === 0 && all.length > 0) {
+    throw precondition(
+      `the current copy of volume ${volume} is not on ${fromNode}, but on ${names}`,
+    );
+  }
+  return found[0];
+}
+
+/** Makes a node's volume current. The volumes that were left on that node together with it return too. */
+function used(
+  view: ReadView,
+  set: VolumeSet,
+  location: VolumeLocation,
+  { id: nodeId }: Node,
+  copyId: string,
+): Changes {
+  const isAccepted = location.nodeId === nodeId;
+  const affected = set.locations.filter(
+    (one) =>
+      one.id === location.id ||
+      (isAccepted ? one.nodeId === nodeId : one.left.some((left) => left.nodeId === nodeId)),
+  );
+  const active = activeTasks(set).filter((task) => task.nodeId === nodeId);
+  const others: StoreAction[] = [];
+  const locations = affected.map((one) => {
+    const { id, volume } = one;
+    for (const rival of view.byKey('location', 'volume', volume)) {
+      if (rival.id === id || rival.nodeId !== nodeId) continue;
+      const [user] = setOfLocation(view, rival).members;
+      if (user !== undefined) {
+        const where = `${volume} on ${rival.nodeName}`;
+        throw precondition(`volume ${where} belongs to service ${nameOf(user.service)}`);
+      }
+      others.push(removeAction('location', rival.id, rival.meta?.version));
+    }
+    // A copy that is in use keeps its id. Otherwise, the node adopts whichever volume it has.
+    const isKept = one.nodeId === nodeId && (one.id !== location.id || active.some(isRunning));
+    const to = { nodeId, copyId, start: CopyStart.ADOPT };
+    return { ...(isKept ? one : relocated(view, one, to)), left: [] };
+  });
+  for (const task of active) {
+    const uses = task.localVolumes?.uses ?? [];
+    if (!uses.some(({ leftOn }) => leftOn !== '')) continue;
+    const localVolumes = { uses: uses.map((use) => ({ ...use, leftOn: '' })) };
+    others.push(updateAction('task', { ...task, localVolumes }));
+  }
+  return { locations, others };
+}
+
+function isRunning({ status }: Task): boolean {
+  return status?.state === TaskState.RUNNING;
+}
+
+function requested(view: ReadView, set: VolumeSet, to: Node, id: string): VolumeLocation[] {
+  const placed = placedLocations(set);
+  if (placed.length === 0) throw precondition('the volume has no data on any node yet');
+  for (const { volume, nodeId, nodeName, move } of placed) {
+    if (isLost(view.get('node', nodeId))) {
+      throw precondition(`volume ${volume} is on ${nodeName}, which is down`);
+    }
+    if (move !== undefined && move.toNodeId !== '') {
+      const name = hostnameOf(view, move.toNodeId);
+      throw precondition(`volume ${volume} is already being moved to ${name}`);
+    }
+  }
+  if (placed.every(({ nodeId }) => nodeId === to.id)) {
+    throw precondition(`volume ${placed[0]?.volume} is already on ${hostnameOf(view, to.id)}`);
+  }
+  const once = activeTasks(set).find(({ spec }) => spec?.restart?.condition === 'none');
+  if (once !== undefined) {
+    throw precondition(
+      `the tasks of service ${once.serviceName} are not restarted (--restart-condition none): scale the service to 0 first`,
+    );
+  }
+  const isInUse = activeTasks(set).some(({ nodeId }) => nodeId !== '');
+  const move = LocationMove.fromPartial({ id, toNodeId: to.id, isRequested: true, isInUse });
+  return placed.map((one) => ({ ...one, move, moveError: '' }));
+}
+
+function statusOf(view: ReadView, location: VolumeLocation): LocationStatus {
+  const set = setOfLocation(view, location);
+  const need = needOf(view, set);
+  const toNodeId = location.move?.toNodeId;
+  const isLeaving = location.move !== undefined || need === 'drain' || need === 'split';
+  // No move begins while its source is down, so there is no stored move that has the reason.
+  const problem = isLeaving && !location.move && sourceObstacle(view, placedLocations(set));
+  return {
+    location: problem ? { ...location, move: LocationMove.fromPartial({ problem }) } : location,
+    services: [...new Set(set.members.map(({ service }) => nameOf(service)))].sort(),
+    policy: set.policy,
+    waiting: set.members.length === 0 ? '' : (lossReason(view, set) ?? ''),
+    isLeaving,
+    toNodeName: toNodeId ? hostnameOf(view, toNodeId) : '',
+  };
+}

@@ -1,0 +1,162 @@
+import { ShoalError } from '../../../../shared/errors.ts';
+import {
+  CopyStart,
+  type Service,
+  type Task,
+  TaskState,
+  type VolumeMove,
+} from '../../../../shared/gen/shoal/v1/objects.ts';
+import { newId } from '../../../../shared/ids.ts';
+import { isTerminal, isWanted } from '../../../../shared/model/service/task-state.ts';
+import { invalid, precondition } from '../../../model/errors.ts';
+import { find } from '../../../model/find.ts';
+import { localVolumes } from '../../../model/local-volume.ts';
+import { locationActions, movedTo } from '../../../model/locations/records.ts';
+import { VOLUME_HOLD_MS } from '../../../model/move-timeouts.ts';
+import { placementOf } from '../../../model/placement-labels.ts';
+import { updateAction } from '../../../store/tables.ts';
+import type { ControlDeps } from '../deps.ts';
+import { retryConflicts } from './volume-locations.ts';
+
+type Deps = Pick<ControlDeps, 'store' | 'writer' | 'clock' | 'random'>;
+
+const STEPS = ['hold', 'renew', 'place', 'release'] as const;
+type Step = (typeof STEPS)[number];
+
+export function isVolumeStep(value: string): value is Step {
+  return (STEPS as readonly string[]).includes(value);
+}
+
+/**
+ * Performs one step of a move in which the client copies the volume. That applies to volumes without a record, and to
+ * the clients of earlier releases.
+ * - `hold` stops the tasks that use the volume and keeps their replacements pending.
+ * - `renew` extends the hold while the copy is in progress.
+ * - `place` schedules the replacements on the new node.
+ * - `release` cancels the move, so that the replacements start on the old node.
+ */
+export async function stepVolumeMove(
+  deps: Deps,
+  reference: string,
+  step: Step,
+  wanted: VolumeMove | undefined,
+  signal?: AbortSignal,
+): Promise<string> {
+  return await retryConflicts(deps, signal, () => tryStep(deps, reference, step, wanted, signal));
+}
+
+async function tryStep(
+  { store, writer, clock, random }: Deps,
+  reference: string,
+  step: Step,
+  wanted: VolumeMove | undefined,
+  signal?: AbortSignal,
+): Promise<string> {
+  const service = find(store, 'service', reference);
+  if (wanted === undefined) throw invalid('the request has no volume_move field');
+  const move = { ...wanted, untilMs: clock.now() + VOLUME_HOLD_MS };
+  const before = service.volumeMove;
+  const isSame = before !== undefined && isSameMove(before, move);
+  const name = service.spec?.name ?? '';
+  if (step === 'release' && !isSame) return service.id;
+  const records = store
+    .byKey('location', 'volume', move.volume)
+    .filter(({ nodeId }) => nodeId === move.fromNodeId);
+  if (step === 'hold' && records.some((record) => record.move !== undefined)) {
+    throw precondition(`volume ${move.volume} is already being moved`);
+  }
+  if (step === 'hold') checkHold(service, move);
+  else if (!isSame) {
+    throw precondition(
+      `the temporary stop of service ${name} for moving volume ${move.volume} has expired: start the move again`,
+    );
+  }
+  const volumeMove = step === 'hold' || step === 'renew' ? move : undefined;
+  const tasks = [...store.tasksOfService(service.id)];
+  // A replacement task that is created after the `place` step would start on the volume's old node.
+  if (step === 'place' && tasks.some((task) => hasNoSuccessor(task, tasks, move))) {
+    throw new ShoalError(
+      'out-of-sequence',
+      `replacement tasks for service ${name} have not been created yet`,
+    );
+  }
+  const changed =
+    step === 'hold'
+      ? tasks.filter((task) => usesVolume(task, move)).map((task) => stopped(task, move))
+      : step === 'place'
+        ? tasks
+            .filter((task) => waitsFor(task, move))
+            .map((task) => ({ ...task, volumeNodeId: move.toNodeId }))
+        : [];
+  const actions = changed.map((task) => updateAction('task', task));
+  if (step === 'place') {
+    const to = { nodeId: move.toNodeId, copyId: newId(random), start: CopyStart.ADOPT };
+    actions.push(...locationActions(records.map((record) => movedTo(store, record, to))));
+  }
+  await writer.write([updateAction('service', { ...service, volumeMove }), ...actions], signal);
+  return service.id;
+}
+
+function isSameMove(a: VolumeMove, b: VolumeMove): boolean {
+  return a.volume === b.volume && a.fromNodeId === b.fromNodeId && a.toNodeId === b.toNodeId;
+}
+
+/** Throws unless the service's tasks can be stopped and restarted on another node with this volume. */
+function checkHold({ spec, volumeMove }: Service, { volume }: VolumeMove): void {
+  const name = spec?.name ?? '';
+  const refuse = (why: string) =>
+    precondition(`cannot move volume ${volume} of service ${name}: ${why}`);
+  if (volumeMove !== undefined) {
+    throw refuse(
+      `volume ${volumeMove.volume} is already being moved: try again one minute after that move ends`,
+    );
+  }
+  if (spec?.mode?.$case !== 'replicated') {
+    throw refuse(
+      'only tasks of replicated services can move to another node: remove the service first',
+    );
+  }
+  if (spec.task?.restart?.condition === 'none') {
+    throw refuse(
+      'tasks are not restarted (--restart-condition none): scale the service to 0 first',
+    );
+  }
+  if (placementOf(spec.labels)?.volume === 'ignore') {
+    throw refuse(
+      'the label shoal.place-volume lets tasks start without their volumes: remove the label',
+    );
+  }
+  const others = localVolumes(spec.task).filter((other) => other !== volume);
+  if (others.length > 0) {
+    throw refuse(
+      `the tasks also use ${others.join(', ')} on the same node: scale the service to 0, move each volume, and pin the service to the new node with a constraint`,
+    );
+  }
+}
+
+function usesVolume({ nodeId, spec, desiredState, status }: Task, move: VolumeMove): boolean {
+  return (
+    nodeId === move.fromNodeId &&
+    isWanted(desiredState) &&
+    !isTerminal(status?.state ?? TaskState.NEW) &&
+    localVolumes(spec).includes(move.volume)
+  );
+}
+
+function stopped(task: Task, move: VolumeMove): Task {
+  return { ...task, desiredState: TaskState.SHUTDOWN, stopReason: reasonOf(move) };
+}
+
+const reasonOf = ({ volume }: VolumeMove) => `its volume ${volume} moves to another node`;
+
+function hasNoSuccessor(task: Task, tasks: readonly Task[], move: VolumeMove): boolean {
+  return (
+    task.nodeId === move.fromNodeId &&
+    task.stopReason === reasonOf(move) &&
+    !tasks.some(({ slot, desiredState }) => slot === task.slot && isWanted(desiredState))
+  );
+}
+
+function waitsFor({ nodeId, volumeNodeId, desiredState }: Task, move: VolumeMove): boolean {
+  return nodeId === '' && volumeNodeId === move.fromNodeId && isWanted(desiredState);
+}

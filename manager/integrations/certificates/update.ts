@@ -1,0 +1,36 @@
+import { isShoalError } from '../../../shared/errors.ts';
+import { CERTIFICATES_FEATURE } from '../../model/certificates.ts';
+import type { LeaderDeps } from '../../model/loop.ts';
+import { requireAction, updateAction } from '../../store/tables.ts';
+import type { Tables } from '../../store/types.ts';
+
+const MAX_TRIES = 10;
+
+/**
+ * Applies `change` to the current version of an object, again after a conflict. Writes nothing if the object is gone, or
+ * if `change` returns its argument.
+ */
+export async function updateStored<K extends 'certificate' | 'issuer'>(
+  { store, writer }: Pick<LeaderDeps, 'store' | 'writer'>,
+  [table, id]: readonly [K, string],
+  change: (stored: Tables[K]) => Tables[K],
+  signal: AbortSignal,
+): Promise<void> {
+  for (let tries = 1; ; tries++) {
+    signal.throwIfAborted();
+    const stored = store.get(table, id);
+    if (stored === undefined) return;
+    const changed = change(stored);
+    if (changed === stored) return;
+    try {
+      await writer.write(
+        [requireAction(CERTIFICATES_FEATURE), updateAction(table, changed)],
+        signal,
+      );
+      return;
+    } catch (error) {
+      if (!isShoalError(error) || error.code !== 'out-of-sequence' || tries === MAX_TRIES)
+        throw error;
+    }
+  }
+}

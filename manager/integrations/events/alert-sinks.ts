@@ -1,0 +1,63 @@
+import { ShoalError } from '../../../shared/errors.ts';
+import type { AlertSinkStatus } from '../../../shared/gen/shoal/v1/control.ts';
+import type { Config } from '../../../shared/gen/shoal/v1/objects.ts';
+import { isAlertSink } from '../../../shared/model/cluster/alert-sink.ts';
+import { invalid, precondition } from '../../model/errors.ts';
+import { AlertDelivery, type AlertDeliveryDeps } from './alert-delivery.ts';
+import { testMessage } from './messages/message.ts';
+import { parseAlertSink, secretsOf } from './settings.ts';
+
+/** Runs the leader's deliveries to alert sinks, and serves the API calls that list and test them. */
+export class AlertSinks {
+  readonly #deps: AlertDeliveryDeps;
+  /** The running deliveries, by the id of their config. */
+  readonly #deliveries = new Map<string, AlertDelivery>();
+
+  constructor(deps: AlertDeliveryDeps) {
+    this.#deps = deps;
+  }
+
+  /** Delivers alerts to one sink until the signal aborts. */
+  async deliver(config: Config, signal: AbortSignal): Promise<void> {
+    const log = this.#deps.log.with({ sink: config.spec?.name ?? config.id });
+    const delivery = new AlertDelivery({ ...this.#deps, log }, config);
+    this.#deliveries.set(config.id, delivery);
+    try {
+      await delivery.run(signal);
+    } finally {
+      if (this.#deliveries.get(config.id) === delivery) this.#deliveries.delete(config.id);
+    }
+  }
+
+  list(): AlertSinkStatus[] {
+    return [...this.#deps.store.all('config')]
+      .flatMap(({ id, spec }) => {
+        if (spec === undefined || !isAlertSink(spec)) return [];
+        const settings = parseAlertSink(spec.data);
+        const error = this.#deliveries.get(id)?.error ?? '';
+        return {
+          id,
+          name: spec.name,
+          type: settings.target.kind,
+          secrets: secretsOf(settings),
+          error,
+        };
+      })
+      .sort((a, b) => (a.name < b.name ? -1 : 1));
+  }
+
+  /** Sends a test message. Throws ShoalError `failed-precondition` unless the service accepts it for all recipients. */
+  async test(name: string, signal: AbortSignal): Promise<void> {
+    const config = this.#deps.store.byName('config', name);
+    if (config === undefined) throw new ShoalError('not-found', `alert sink ${name} not found`);
+    if (!isAlertSink(config.spec)) throw invalid(`config ${name} is not an alert sink`);
+    // The delivery of a new sink may not have started yet.
+    const delivery = this.#deliveries.get(config.id) ?? new AlertDelivery(this.#deps, config);
+    const { kind, error, waitMs = 0 } = await delivery.test(testMessage(delivery.origin), signal);
+    if (error === '') return;
+    const result = kind === 'sent' ? 'reached only some recipients' : 'failed';
+    const advice = waitMs > 0 ? ` (try again in ${Math.ceil(waitMs / 1000)} s)` : '';
+    // The code must not be `unavailable`, because a forwarding manager would then repeat the call.
+    throw precondition(`the test message ${result}: ${error}${advice}`);
+  }
+}

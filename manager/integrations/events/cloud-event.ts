@@ -1,0 +1,97 @@
+import { type SwarmEvent, swarmEvents } from '../../../shared/model/cluster/swarm-events.ts';
+import { hasNewRecord } from '../../store/scale-log.ts';
+import { toStoreObject } from '../../store/tables.ts';
+import type { Change, ChangeBatch } from '../../store/types.ts';
+
+/** A CloudEvents 1.0 event in JSON format. `data` is the event as `docker events` prints it. */
+export type CloudEvent = Readonly<{
+  specversion: '1.0';
+  /** The same on every manager and for every delivery, so consumers can use it to deduplicate. */
+  id: string;
+  source: string;
+  type: string;
+  subject: string;
+  time: string;
+  datacontenttype: 'application/json';
+  data: Readonly<{
+    Type: string;
+    Action: string;
+    Actor: Readonly<{ ID: string; Attributes: Readonly<Record<string, string>> }>;
+    scope: 'swarm';
+    time: number;
+  }>;
+}>;
+
+/**
+ * Returns the events of one Raft entry. `source` identifies the cluster. `types` filters the events unless it is empty.
+ */
+export function eventsOf(
+  { index, changes, atMs, positions }: ChangeBatch,
+  source: string,
+  types: readonly string[],
+): CloudEvent[] {
+  return changes.flatMap((change, at) => {
+    const position = positions?.[at] ?? at;
+    const events = change.table === 'alert' ? alertEvents(change) : changeEvents(change);
+    const when = atMs ?? change.object.meta?.updatedAtMs ?? 0;
+    return events.flatMap((event, part) => {
+      if (types.length > 0 && !types.includes(event.type)) return [];
+      const id = part === 0 ? `${index}-${position}` : `${index}-${position}-${part}`;
+      return [cloudEvent(event, id, source, when)];
+    });
+  });
+}
+
+/** Returns an event that reports the loss of the events after index `after`, up to and including `through`. */
+export function gapEvent(
+  source: string,
+  { after, through, atMs }: Readonly<{ after: number; through: number; atMs: number }>,
+): CloudEvent {
+  const attributes = { after: String(after), through: String(through) };
+  const event = { type: 'events', action: 'gap', actorId: source, attributes };
+  return cloudEvent(event, `gap-${after}-${through}`, source, atMs);
+}
+
+function changeEvents(change: Change): readonly SwarmEvent[] {
+  const { action, table, object, previous } = change;
+  if (table === 'task') return []; // most changes are task changes, so avoid allocating for them
+  if (table === 'autoscaling' && action !== 'remove' && !hasNewRecord(object, previous)) return [];
+  return swarmEvents({
+    action,
+    object: toStoreObject(table, object),
+    previous: previous && toStoreObject(table, previous),
+  });
+}
+
+function alertEvents({ action, object }: Extract<Change, { table: 'alert' }>): SwarmEvent[] {
+  if (action === 'update') return [];
+  const { kind, subjectId, subjectName, message } = object;
+  return [
+    {
+      type: 'alert',
+      action: action === 'create' ? 'begin' : 'end',
+      actorId: subjectId,
+      attributes: { alert: kind, name: subjectName, message },
+    },
+  ];
+}
+
+function cloudEvent(event: SwarmEvent, id: string, source: string, atMs: number): CloudEvent {
+  const { type, action, actorId, attributes } = event;
+  return {
+    specversion: '1.0',
+    id,
+    source,
+    type: `shoal.${type}.${action}`,
+    subject: actorId,
+    time: new Date(atMs).toISOString(),
+    datacontenttype: 'application/json',
+    data: {
+      Type: type,
+      Action: action,
+      Actor: { ID: actorId, Attributes: attributes },
+      scope: 'swarm',
+      time: Math.floor(atMs / 1000),
+    },
+  };
+}

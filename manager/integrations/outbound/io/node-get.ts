@@ -1,0 +1,31 @@
+import { sendRequest } from '../../../../shared/io/http-request.ts';
+import type { IdentitySource } from '../../../../shared/pki/identity.ts';
+import { connectToNode } from '../../../../shared/rpc/io/node-connection.ts';
+import type { NodeGet } from '../../../../shared/volumes/node-report.ts';
+
+/** A node can be silent for long while it compresses the holes of a sparse file or waits for another backup. */
+const TIMEOUTS = { responseMs: 300_000, idleMs: 300_000 };
+
+/** Returns a client for the server that nodes run for managers. Each request has its own connection. */
+export function nodeClient(identity: IdentitySource): NodeGet {
+  return async (node, path, signal, method = 'GET') => {
+    signal.throwIfAborted();
+    const socket = await connectToNode(identity, node, signal);
+    try {
+      const request = {
+        createConnection: () => socket,
+        method,
+        path,
+        headers: { host: 'shoal' },
+        signal,
+        timeouts: TIMEOUTS,
+      };
+      const { status, body } = await sendRequest(request);
+      body.once('close', () => socket.destroy());
+      return { status, chunks: body };
+    } catch (error) {
+      socket.destroy();
+      throw error;
+    }
+  };
+}

@@ -1,0 +1,84 @@
+import type { RouteSample } from '../../../shared/gen/shoal/v1/ingress.ts';
+import { LATENCY_BOUNDS_MS } from '../../../shared/model/http/latency.ts';
+
+/** Sums over a period. The values can be fractions, because a sample is split between the seconds that it covers. */
+export type Counts = {
+  requests: number;
+  /** Requests with a 5xx status or a broken response. */
+  errors: number;
+  /** The integral of the number of requests in progress over time. */
+  busyMs: number;
+  /** Number of responses whose latency was measured. A busy proxy measures only some of them. */
+  timed: number;
+  /** Estimated number of all responses in each bucket of `LATENCY_BOUNDS_MS`. */
+  latency: Float64Array;
+};
+
+export function emptyCounts(): Counts {
+  const latency = new Float64Array(LATENCY_BOUNDS_MS.length);
+  return { requests: 0, errors: 0, busyMs: 0, timed: 0, latency };
+}
+
+/** Adds `factor` times `added` to `sum`, and returns `sum`. */
+export function addCounts(sum: Counts, added: Readonly<Counts>, factor = 1): Counts {
+  sum.requests += added.requests * factor;
+  sum.errors += added.errors * factor;
+  sum.busyMs += added.busyMs * factor;
+  sum.timed += added.timed * factor;
+  for (let bucket = 0; bucket < sum.latency.length; bucket++) {
+    sum.latency[bucket] = (sum.latency[bucket] ?? 0) + (added.latency[bucket] ?? 0) * factor;
+  }
+  return sum;
+}
+
+/** More requests than this cannot be in progress in one proxy. */
+const MAX_CONCURRENT = 10_000_000;
+
+/** Returns the counts of a sample, or undefined if its values are impossible. */
+export function countsOf(sample: RouteSample, windowMs: number): Counts | undefined {
+  const { requests, errors, concurrent, latencyCounts } = sample;
+  // The comparison also rejects NaN. The other fields are unsigned integers on the wire.
+  if (!(concurrent >= 0 && concurrent <= MAX_CONCURRENT)) return undefined;
+  if (errors > requests || latencyCounts.length > LATENCY_BOUNDS_MS.length) return undefined;
+  const timed = latencyCounts.reduce((sum, count) => sum + count, 0);
+  // Without this weight, a busy proxy that measures a part of its responses would count as little as an idle one.
+  const weight = timed > 0 ? Math.max(1, requests / timed) : 0;
+  const latency = new Float64Array(LATENCY_BOUNDS_MS.length);
+  for (const [bucket, count] of latencyCounts.entries()) latency[bucket] = count * weight;
+  return { requests, errors, busyMs: concurrent * windowMs, timed, latency };
+}
+
+/** Returns the number of responses in the histogram. */
+export function responsesOf({ latency }: Pick<Counts, 'latency'>): number {
+  return latency.reduce((sum, count) => sum + count, 0);
+}
+
+/**
+ * Returns the latency below which the fraction `quantile` of the responses lie, or undefined if none was measured. It
+ * interpolates linearly within a bucket.
+ */
+export function latencyQuantileMs(
+  counts: Pick<Counts, 'latency'>,
+  quantile: number,
+): number | undefined {
+  let remaining = responsesOf(counts) * quantile;
+  let lastMs: number | undefined;
+  for (const [bucket, upperMs] of LATENCY_BOUNDS_MS.entries()) {
+    const count = counts.latency[bucket] ?? 0;
+    if (count <= 0) continue;
+    const lowerMs = LATENCY_BOUNDS_MS[bucket - 1] ?? 0;
+    if (remaining <= count) return lowerMs + ((upperMs - lowerMs) * remaining) / count;
+    remaining -= count;
+    lastMs = upperMs;
+  }
+  return lastMs;
+}
+
+/** Returns the number of responses that took at most `limitMs`. It interpolates linearly within a bucket. */
+export function responsesWithin(counts: Pick<Counts, 'latency'>, limitMs: number): number {
+  return LATENCY_BOUNDS_MS.reduce((sum, upperMs, bucket) => {
+    const lowerMs = LATENCY_BOUNDS_MS[bucket - 1] ?? 0;
+    const part = Math.min(1, Math.max(0, (limitMs - lowerMs) / (upperMs - lowerMs)));
+    return sum + (counts.latency[bucket] ?? 0) * part;
+  }, 0);
+}

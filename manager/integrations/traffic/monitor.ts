@@ -1,0 +1,82 @@
+import { aborted } from '../../../shared/async/abort.ts';
+import type { Clock } from '../../../shared/clock.ts';
+import type { SampleBatch } from '../../../shared/gen/shoal/v1/peer.ts';
+import { routesOfSpec } from '../../../shared/model/http/service-routes.ts';
+import type { WatchableStore } from '../../store/types.ts';
+import { type Counts, emptyCounts } from './counts.ts';
+import { SLOT_MS } from './series.ts';
+import { MAX_LAG_MS, SILENT_AFTER_MS, TrafficTable } from './table.ts';
+import type { TrafficFilter, TrafficReader, TrafficWindow } from './types.ts';
+
+export type TrafficMonitorDeps = Readonly<{ store: WatchableStore; clock: Clock }>;
+
+/** Collects the proxies' measurements on the leader. The measurements are discarded when leadership ends. */
+export class TrafficMonitor implements TrafficReader {
+  readonly #deps: TrafficMonitorDeps;
+  #table: TrafficTable | undefined;
+  #leadingSinceMs = 0;
+
+  constructor(deps: TrafficMonitorDeps) {
+    this.#deps = deps;
+  }
+
+  /** Accepts samples until the signal aborts. */
+  async run(signal: AbortSignal): Promise<void> {
+    const table = new TrafficTable((serviceId, route) => this.#hasRoute(serviceId, route));
+    this.#table = table;
+    this.#leadingSinceMs = this.#deps.clock.monotonicMs();
+    const unsubscribe = this.#deps.store.onCommit(({ changes }) => {
+      for (const change of changes) if (change.table === 'service') table.prune(change.object.id);
+    });
+    await aborted(signal);
+    unsubscribe();
+    this.#table = undefined;
+  }
+
+  get isLeading(): boolean {
+    return this.#table !== undefined;
+  }
+
+  report({ nodes }: SampleBatch): void {
+    const nowMs = this.#deps.clock.monotonicMs();
+    for (const { nodeId, ageMs, samples } of nodes) {
+      if (samples?.proxy !== undefined) this.#table?.add(nodeId, samples.proxy, nowMs - ageMs);
+    }
+  }
+
+  recent(
+    serviceId: string,
+    windowMs: number,
+    filter: TrafficFilter = {},
+  ): TrafficWindow | undefined {
+    return this.#table?.recent(serviceId, windowMs, filter, this.#deps.clock.monotonicMs());
+  }
+
+  /** Like `recent`, but the window does not start before the wall-clock time `sinceMs`. */
+  recentSince(
+    serviceId: string,
+    windowMs: number,
+    filter: TrafficFilter,
+    sinceMs: number,
+  ): TrafficWindow | undefined {
+    const maxMs = this.#deps.clock.now() - MAX_LAG_MS - sinceMs;
+    return maxMs < SLOT_MS ? undefined : this.recent(serviceId, Math.min(windowMs, maxMs), filter);
+  }
+
+  /** Returns the traffic since this manager became the leader. */
+  total(serviceId: string, filter: TrafficFilter = {}): Counts {
+    return this.#table?.total(serviceId, filter) ?? emptyCounts();
+  }
+
+  /** Reports whether a node's proxy has sent no sample recently. A new leader first waits for the samples. */
+  isSilent(nodeId: string): boolean {
+    const nowMs = this.#deps.clock.monotonicMs();
+    if (this.#table === undefined || nowMs - this.#leadingSinceMs <= SILENT_AFTER_MS) return false;
+    return !this.#table.isReporting(nodeId, nowMs);
+  }
+
+  #hasRoute(serviceId: string, route: string): boolean {
+    const spec = this.#deps.store.get('service', serviceId)?.spec;
+    return routesOfSpec(spec).some(({ name }) => name === route);
+  }
+}

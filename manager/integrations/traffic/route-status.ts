@@ -1,0 +1,136 @@
+import type { ForwardAuth } from '../../../shared/gen/shoal/v1/ingress.ts';
+import {
+  type Node,
+  type Service,
+  type Task,
+  TaskState,
+} from '../../../shared/gen/shoal/v1/objects.ts';
+import type {
+  ListRoutesResponse,
+  ProxyProblem,
+  RouteStatus,
+  RouteTraffic,
+} from '../../../shared/gen/shoal/v1/route_status.ts';
+import { ingressSettingsOf } from '../../../shared/model/http/ingress-settings.ts';
+import { routesOfSpec } from '../../../shared/model/http/service-routes.ts';
+import { meetsConstraints, parseConstraints } from '../../../shared/model/service/constraint.ts';
+import { slotName } from '../../../shared/model/service/task-name.ts';
+import { isWanted } from '../../../shared/model/service/task-state.ts';
+import { supports } from '../../../shared/version-gates/support.ts';
+import { VERSION_GATES } from '../../../shared/version-gates/table.ts';
+import { canarySplitOf } from '../../model/canary.ts';
+import { certificateStatus } from '../../model/certificates.ts';
+import { displayName } from '../../model/find.ts';
+import { takesTraffic } from '../../model/items.ts';
+import { replicaTasks } from '../../model/replica-tasks.ts';
+import { closedPortsOf, listensOnNoRoute, portProblemOf } from '../../model/route-readiness.ts';
+import { proxyGates, proxyNodeFilter } from '../../model/routes.ts';
+import { ANY_ROUTE } from '../../store/route-keys.ts';
+import type { ReadView } from '../../store/types.ts';
+import { latencyQuantileMs } from './counts.ts';
+import type { TrafficMonitor } from './monitor.ts';
+import type { TrafficWindow } from './types.ts';
+
+const WINDOW_MS = 30_000;
+
+type Traffic = Pick<TrafficMonitor, 'recent' | 'recentSince' | 'isSilent'>;
+
+/** Returns all routes with their backends, certificates and recent traffic, and the problems of the proxies. */
+export function listRoutes(view: ReadView, traffic: Traffic): ListRoutesResponse {
+  const services = view.byKey('service', 'route', ANY_ROUTE);
+  const address = ({ hosts, path }: RouteStatus) => `${hosts[0]?.host} ${path}`;
+  const routes = services
+    .flatMap((service) => statusesOf(view, traffic, service))
+    .sort((a, b) => (address(a) < address(b) ? -1 : 1));
+  if (routes.length === 0) return { routes, proxies: 0, problems: [] };
+  const nodes = [...view.all('node')].filter(proxyNodeFilter(view));
+  const problems = [
+    ...nodes.flatMap((node) => problemsOf(node, traffic)),
+    ...outdatedProxies(view),
+  ].sort((a, b) => (a.hostname < b.hostname ? -1 : 1));
+  return { routes, proxies: nodes.length, problems };
+}
+
+function statusesOf(view: ReadView, traffic: Traffic, service: Service): RouteStatus[] {
+  const wanted = replicaTasks(view, service.id).filter((task) => isWanted(task.desiredState));
+  const ready = wanted.filter(
+    ({ status, nodeId }) =>
+      status?.state === TaskState.RUNNING &&
+      status.healthy &&
+      takesTraffic(view.get('node', nodeId)),
+  );
+  const split = canarySplitOf(view, service);
+  // Earlier samples of the canary group belong to the canary of another update.
+  const startedAtMs = service.updateStatus?.startedAtMs ?? 0;
+  return routesOfSpec(service.spec).map(({ name, hosts, path, port, redirectTo, forwardAuth }) => ({
+    serviceId: service.id,
+    serviceName: service.spec?.name ?? '',
+    name,
+    hosts: hosts.map((host) => certificateStatus(view, host)),
+    path,
+    port,
+    readyBackends: ready.filter((task) => isOpen(task, port)).length,
+    ...(redirectTo ? { redirectTo: redirectTo.url } : portProblem(wanted, port)),
+    ...(forwardAuth && authProblem(view, service, forwardAuth)),
+    desiredBackends: wanted.length,
+    traffic: summaryOf(traffic.recent(service.id, WINDOW_MS, { route: name })),
+    canary: split && {
+      share: split.share,
+      traffic: summaryOf(
+        traffic.recentSince(service.id, WINDOW_MS, { route: name, canary: true }, startedAtMs),
+      ),
+    },
+  }));
+}
+
+function isOpen(task: Task, port: number): boolean {
+  return !listensOnNoRoute(task) && !closedPortsOf(task).includes(port);
+}
+
+function portProblem(tasks: readonly Task[], port: number): Pick<RouteStatus, 'portProblem'> {
+  const task = tasks.find((each) => portProblemOf(each, port));
+  return task ? { portProblem: `task ${slotName(task)}: ${portProblemOf(task, port)}` } : {};
+}
+
+/** Deployments accept a missing target, because the services of a stack are created one at a time. */
+function authProblem(
+  view: ReadView,
+  { spec }: Service,
+  { service, port }: ForwardAuth,
+): Pick<RouteStatus, 'portProblem'> {
+  const target = view.byName('service', service)?.spec;
+  if (target?.name === service && routesOfSpec(target).some((route) => route.port === port))
+    return {};
+  return {
+    portProblem: `service ${spec?.name} denies requests, because its forward-auth target ${service} does not exist or has no route with port ${port}`,
+  };
+}
+
+function summaryOf(window: TrafficWindow | undefined): RouteTraffic | undefined {
+  if (window === undefined) return undefined;
+  const { counts, ...rates } = window;
+  const [p50Ms, p95Ms, p99Ms] = [0.5, 0.95, 0.99].map((each) => latencyQuantileMs(counts, each));
+  return { ...rates, p50Ms, p95Ms, p99Ms };
+}
+
+/** Returns a problem for each node that would run a proxy if it supported the options of all routes. */
+function outdatedProxies(view: ReadView): ProxyProblem[] {
+  const constraints = parseConstraints(ingressSettingsOf(view.cluster()?.spec).constraints);
+  const gates = proxyGates(view);
+  return [...view.all('node')].flatMap((node) => {
+    const features = node.description?.features;
+    const missing = gates.find((gate) => !supports(features, gate));
+    if (!missing || !supports(features, 'http-routes') || !meetsConstraints(constraints, node))
+      return [];
+    const message = `the node serves no routes, because a route has an option that requires Shoal ${VERSION_GATES[missing].since}: upgrade the node`;
+    return { nodeId: node.id, hostname: displayName('node', node), message };
+  });
+}
+
+function problemsOf(node: Node, traffic: Traffic): ProxyProblem[] {
+  const silence = traffic.isSilent(node.id) ? 'the proxy has not reported in the last 10 s' : '';
+  const message = takesTraffic(node)
+    ? node.description?.proxyProblem || node.description?.haproxyProblem || silence
+    : 'the node is down';
+  return message === '' ? [] : [{ nodeId: node.id, hostname: displayName('node', node), message }];
+}

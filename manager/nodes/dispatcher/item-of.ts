@@ -1,0 +1,56 @@
+import type { ParsedKey } from '../../../shared/topics/keys.ts';
+import { drillTask, isDrill } from '../../model/drill.ts';
+import { endpointOf, hostOf, type Item, isKnown, takesTraffic, vipOf } from '../../model/items.ts';
+import { samplingOf } from '../../model/scaling.ts';
+import type { ReadView } from '../../store/types.ts';
+import { volumeItem } from './volume-items.ts';
+
+/**
+ * Returns the current assignment item, such as a task or network, for a key, or undefined if there is none. The item is
+ * the same for every node that receives it.
+ */
+export function itemOf(view: ReadView, { kind, first, second }: ParsedKey): Item | undefined {
+  switch (kind) {
+    case 'task': {
+      const value = view.get('task', first);
+      if (value === undefined || !isKnown(value)) return undefined;
+      return { $case: 'task', value: isDrill(view) ? drillTask(value) : value };
+    }
+    case 'secret': {
+      const value = view.get('secret', first);
+      return value && { $case: 'secret', value };
+    }
+    case 'config': {
+      const value = view.get('config', first);
+      return value && { $case: 'config', value };
+    }
+    case 'sampling': {
+      const value = samplingOf(view.get('service', first));
+      return value && { $case: 'sampling', value };
+    }
+    case 'volume': {
+      const value = volumeItem(view, first, second);
+      return value && { $case: 'volume', value };
+    }
+    case 'host': {
+      const node = view.get('node', first);
+      const value = node && hostOf(node);
+      return value && { $case: 'host', value };
+    }
+    case 'network': {
+      const value = view.get('network', first);
+      return value && { $case: 'network', value };
+    }
+    case 'vip': {
+      const network = view.get('network', first);
+      const service = view.get('service', second);
+      const value = service && network && vipOf(service, network);
+      return value && { $case: 'vip', value };
+    }
+    default: {
+      const task = view.get('task', second);
+      const value = task && endpointOf(task, first, takesTraffic(view.get('node', task.nodeId)));
+      return value && { $case: 'endpoint', value };
+    }
+  }
+}

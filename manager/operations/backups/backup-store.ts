@@ -1,0 +1,33 @@
+import type { BackupTarget } from '../../../shared/backups/backup-target.ts';
+import type { StoredFile } from '../../../shared/backups/names.ts';
+import { ShoalError } from '../../../shared/errors.ts';
+
+/** A storage location for backup files. */
+export interface BackupStore {
+  /** Creates a file atomically, and resolves with its size. Throws `alreadyStored()` instead of replacing a file. */
+  put(name: string, parts: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<number>;
+  /** Like `put`, for a file of any size. It is never held whole in memory or in a temporary copy. */
+  putStream(name: string, parts: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<number>;
+  /** Returns the files whose names have the prefix `start`. */
+  list(start: string, signal: AbortSignal): Promise<StoredFile[]>;
+  /** Streams a file. Ending the iteration early closes it. */
+  read(name: string, signal: AbortSignal): Promise<AsyncIterable<Uint8Array>>;
+  /** Deletes a file. Resolves with `locked` if the store's retention lock still protects it. */
+  remove(name: string, signal: AbortSignal): Promise<'removed' | 'locked'>;
+}
+
+/** Names of cluster secrets, which are looked up on each use. */
+export type StoreSecrets = Readonly<{
+  credentialsSecret: string;
+  credentialsProfile?: string;
+  caSecret: string;
+}>;
+
+export type OpenBackupStore = (target: BackupTarget, secrets: StoreSecrets) => BackupStore;
+
+export function alreadyStored(name: string): ShoalError {
+  return new ShoalError(
+    'already-exists',
+    `backup ${name} already exists and was kept: check whether another cluster writes to the same target`,
+  );
+}

@@ -1,0 +1,114 @@
+// The parts that the leader loops for creating and for verifying backups share.
+import { backupPassphrase } from '../../../shared/backups/backup-target.ts';
+import { sleep, sleepOrAbort } from '../../../shared/clock.ts';
+import { isShoalError, ShoalError } from '../../../shared/errors.ts';
+import {
+  type BackupSchedule,
+  BackupStatus,
+  type Cluster,
+} from '../../../shared/gen/shoal/v1/objects.ts';
+import { blockingNode } from '../../../shared/version-gates/support.ts';
+import type { LeaderDeps } from '../../model/loop.ts';
+import { secretData } from '../../model/secret-data.ts';
+import { WakeSignal } from '../../model/wake-signal.ts';
+import { updateAction } from '../../store/tables.ts';
+import type { Due, NextBackup } from './due.ts';
+
+type Deps = Pick<LeaderDeps, 'store' | 'writer' | 'clock'>;
+
+/** Returns the new backup status. */
+export type Outcome = (before: BackupStatus) => BackupStatus;
+
+export type ScheduledWork = Readonly<{
+  next(
+    schedule: BackupSchedule | undefined,
+    status: BackupStatus | undefined,
+    nowMs: number,
+  ): NextBackup;
+  run(cluster: Cluster, schedule: BackupSchedule, due: Due): Promise<Outcome>;
+}>;
+
+/**
+ * Maximum sleep time. Timers do not follow wall clock changes, so this limits how long a clock change goes unnoticed.
+ */
+const MAX_SLEEP_MS = 60_000;
+const MAX_WRITE_ATTEMPTS = 10;
+const WRITE_RETRY_MS = 100;
+
+/** Runs the work whenever it is due. Each result is stored, so the next leader continues from there. */
+export async function runWhenDue(
+  deps: Deps,
+  work: ScheduledWork,
+  signal: AbortSignal,
+): Promise<void> {
+  const { store, clock } = deps;
+  const wakeup = new WakeSignal();
+  const unsubscribe = store.onCommit(({ changes }) => {
+    if (changes.some(({ table }) => table === 'cluster')) wakeup.notify();
+  });
+  try {
+    while (!signal.aborted) {
+      const cluster = store.cluster();
+      const nowMs = clock.now();
+      const next = work.next(cluster?.spec?.backupSchedule, cluster?.backupStatus, nowMs);
+      if (next.kind === 'now' && cluster?.spec?.backupSchedule !== undefined) {
+        const outcome = await work.run(cluster, cluster.spec.backupSchedule, next.due);
+        if (!signal.aborted) await updateStatus(deps, outcome, signal);
+        continue;
+      }
+      const untilMs = next.kind === 'wait' ? next.untilMs : undefined;
+      const woken = new AbortController();
+      const within = AbortSignal.any([signal, woken.signal]);
+      const timers =
+        untilMs === undefined
+          ? []
+          : [sleepOrAbort(clock, Math.min(MAX_SLEEP_MS, untilMs - nowMs), within)];
+      await Promise.race([...timers, wakeup.wait(within)]);
+      woken.abort();
+    }
+  } finally {
+    unsubscribe();
+  }
+}
+
+/** Reports whether all managers keep the status fields `attempt`, `shrunk`, `images` and `volumes.warnings`. */
+export function storesGuards({ store }: Deps): boolean {
+  return blockingNode(store.all('node'), 'backup-guards') === undefined;
+}
+
+export function passphraseOf({ store }: Deps, name: string): string {
+  const data = secretData(store, name);
+  if (data === undefined) throw new ShoalError('not-found', `secret ${name} not found`);
+  return backupPassphrase(data);
+}
+
+/** Changes the backup status in the cluster object, and retries if that object is updated concurrently. */
+export async function updateStatus(
+  deps: Deps,
+  outcome: Outcome,
+  signal: AbortSignal,
+): Promise<void> {
+  const { store, writer, clock } = deps;
+  for (let tries = 1; ; tries++) {
+    const cluster = store.cluster();
+    if (cluster === undefined) return;
+    const { volumes, ...status } = outcome(cluster.backupStatus ?? BackupStatus.fromPartial({}));
+    // Older managers can rejoin once the schedule has no volumes, and would drop the field.
+    const schedule = cluster.spec?.backupSchedule;
+    const backupStatus = {
+      ...status,
+      volumes: schedule?.volumes &&
+        volumes && { ...volumes, warnings: storesGuards(deps) ? volumes.warnings : [] },
+      verification: schedule?.verifySchedule ? status.verification : undefined,
+      images: schedule?.target && storesGuards(deps) ? status.images : undefined,
+      shrunk: schedule?.target && storesGuards(deps) ? status.shrunk : [],
+    };
+    try {
+      await writer.write([updateAction('cluster', { ...cluster, backupStatus })], signal);
+      return;
+    } catch (error) {
+      if (!isShoalError(error, 'out-of-sequence') || tries === MAX_WRITE_ATTEMPTS) throw error;
+      await sleep(clock, WRITE_RETRY_MS, signal);
+    }
+  }
+}

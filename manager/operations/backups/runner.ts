@@ -1,0 +1,149 @@
+import { backupTarget } from '../../../shared/backups/backup-target.ts';
+import { messageOf } from '../../../shared/errors.ts';
+import { BackupMessage } from '../../../shared/gen/shoal/v1/control.ts';
+import type { BackupSchedule, Cluster } from '../../../shared/gen/shoal/v1/objects.ts';
+import { type BackupDeps, backup } from '../../api/control/backups/backup.ts';
+import type { LeaderDeps } from '../../model/loop.ts';
+import { type Attempt, nextAttempt } from './attempt.ts';
+import type { OpenBackupStore } from './backup-store.ts';
+import { type Due, nextBackup } from './due.ts';
+import { needsOf } from './images/needs.ts';
+import type { BackUpImages } from './images/types.ts';
+import { type Outcome, passphraseOf, runWhenDue, storesGuards, updateStatus } from './loop.ts';
+import { addBackup, readSeries, type Series } from './series.ts';
+import { backUpVolumes, type VolumeBackupDeps } from './volumes.ts';
+
+export type BackupsDeps = LeaderDeps &
+  BackupDeps &
+  VolumeBackupDeps &
+  Readonly<{ openStore: OpenBackupStore; backUpImages: BackUpImages }>;
+
+const MAX_ERROR = 500;
+const MAX_SHRUNK = 100;
+
+/** Runs the leader loop for scheduled backups. */
+export function runBackups(deps: BackupsDeps, signal: AbortSignal): Promise<void> {
+  return runWhenDue(
+    deps,
+    {
+      next: nextBackup,
+      run: (cluster, schedule, due) => createBackup(deps, cluster, schedule, due, signal),
+    },
+    signal,
+  );
+}
+
+async function createBackup(
+  deps: BackupsDeps,
+  { id, backupStatus }: Cluster,
+  schedule: BackupSchedule,
+  { forMs, requests }: Due,
+  signal: AbortSignal,
+): Promise<Outcome> {
+  const { store, clock, log } = deps;
+  const failed = (error: unknown) => {
+    const message = messageOf(error).slice(0, MAX_ERROR);
+    if (!signal.aborted) log.warn('failed to create backup', { error: message });
+    return { failedAtMs: clock.now(), error: message };
+  };
+  try {
+    const files = deps.openStore(backupTarget(schedule), schedule);
+    const passphrase = passphraseOf(deps, schedule.passphraseSecret);
+    const series = await readSeries(files, id, signal);
+    const isScheduled = requests === (backupStatus?.requests ?? 0);
+    const attempt = await startAttempt(deps, series, { forMs, isScheduled }, signal);
+    const damaged = backupStatus?.verification?.damaged;
+    const run = { clusterId: id, schedule, files, passphrase, attempt, damaged };
+    const write = async (name: string) => ({
+      bytes: await files.put(name, fileOf(deps, passphrase, signal), signal),
+      isEmpty: false,
+    });
+    const services = [...store.all('service')];
+    const retained = [...store.all('releaseSpec')];
+    const added = await addBackup(run, series, write, log, signal);
+    const { name, atMs, bytes, hasShrunk, prune } = added;
+    // A service can change while the state is written, so both versions count.
+    const needs = needsOf(
+      store,
+      [...new Set([...services, ...store.all('service')])],
+      [...new Set([...retained, ...store.all('releaseSpec')])],
+    );
+    const madeAtMs = clock.now();
+    const ofVolumes =
+      schedule.volumes &&
+      (await backUpVolumes(deps, { ...run, settings: schedule.volumes }, signal));
+    const volumes = ofVolumes?.status;
+    const ofImages = await deps.backUpImages({ ...run, atMs, needs, series }, signal);
+    const images = ofImages.status;
+    const shrunk = [...(hasShrunk ? [name] : []), ...(ofVolumes?.shrunk ?? [])].slice(
+      0,
+      MAX_SHRUNK,
+    );
+    const completed = {
+      doneUntilMs: forMs,
+      requests,
+      madeAtMs,
+      name,
+      bytes,
+      volumes,
+      images,
+      shrunk,
+    };
+    try {
+      await prune();
+      await ofImages.prune();
+      // Users with a scope receive these messages in an event, so they name no volume.
+      if (volumes !== undefined && volumes.failed > 0)
+        throw new Error(
+          `backup ${name} was created, but the backup of volumes had failures (${volumes.failed}): see "shoal backup status"`,
+        );
+      if (images !== undefined && images.failed > 0)
+        throw new Error(
+          `backup ${name} was created, but the backup of images had failures (${images.failed}): see ${storesGuards(deps) ? '"shoal backup status"' : "the leader's log"}`,
+        );
+      if (shrunk.length > 0 && !storesGuards(deps))
+        throw new Error(
+          `backup ${name} was created, but some backups are suspiciously small (${shrunk.length}): see the leader's log, and upgrade all managers`,
+        );
+    } catch (error) {
+      const facts = failed(error);
+      return (before) => ({ ...before, ...completed, ...facts });
+    }
+    return (before) => ({ ...before, ...completed, failedAtMs: 0, error: '' });
+  } catch (error) {
+    const facts = failed(error);
+    // A manual request counts as handled even if it fails. A scheduled backup is retried.
+    return (before) => ({ ...before, requests, ...facts, volumes: undefined, images: undefined });
+  }
+}
+
+/**
+ * Reserves the file names of an attempt in the Raft log. A deposed leader cannot reserve any, and a new leader sees all
+ * earlier reservations, so two leaders never write the same file.
+ */
+async function startAttempt(
+  deps: BackupsDeps,
+  series: Series,
+  due: Readonly<{ forMs: number; isScheduled: boolean }>,
+  signal: AbortSignal,
+): Promise<Attempt> {
+  const names = series.files.map(({ name }) => name);
+  const attempt = nextAttempt(series.id, due, deps.store.cluster()?.backupStatus?.attempt, names);
+  // Without reservations, a stored backup of this time is the only sign of an earlier attempt.
+  if (!storesGuards(deps)) return { ...attempt, continues: due.isScheduled };
+  const { forMs, nameMs } = attempt;
+  await updateStatus(deps, (before) => ({ ...before, attempt: { forMs, nameMs } }), signal);
+  return attempt;
+}
+
+async function* fileOf(
+  deps: BackupsDeps,
+  passphrase: string,
+  signal: AbortSignal,
+): AsyncGenerator<Uint8Array> {
+  for await (const { bytes } of deps.seal(passphrase, messagesOf(deps, signal))) yield bytes;
+}
+
+async function* messagesOf(deps: BackupDeps, signal: AbortSignal): AsyncGenerator<Uint8Array> {
+  for await (const message of backup(deps, signal)) yield BackupMessage.encode(message).finish();
+}

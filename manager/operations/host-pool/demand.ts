@@ -1,0 +1,165 @@
+import {
+  Node,
+  NodeAvailability,
+  type NodeDescription,
+  NodeState,
+  type Service,
+  type Task,
+  TaskState,
+} from '../../../shared/gen/shoal/v1/objects.ts';
+import { POOL_HOST_LABEL } from '../../../shared/labels/names.ts';
+import type { StorageView } from '../../model/claims.ts';
+import type { ClusterView } from '../../scheduling/scheduler/cluster-view.ts';
+import { type Group, groupKey, plan } from '../../scheduling/scheduler/plan.ts';
+import { claimOf, MutableUsage } from '../../scheduling/scheduler/usage.ts';
+
+/** Tasks of one service version that no node has capacity for. */
+export type WaitingTasks = Readonly<{
+  serviceName: string;
+  tasks: readonly Task[];
+  plugins: readonly string[];
+  /** Set if the tasks mount a cluster volume. */
+  storage?: StorageView | undefined;
+}>;
+
+export type DemandView = Readonly<{
+  waiting: readonly WaitingTasks[];
+  /** Description of a typical pool host, or undefined if none has joined yet. */
+  sample: NodeDescription | undefined;
+  /** Description of any other node, used as a template until a pool host has joined. */
+  other: NodeDescription | undefined;
+  /** Global services, which also use capacity on a new host. */
+  everywhere: readonly Service[];
+  /** Number of hosts that are being provisioned. */
+  adding: number;
+  /** Maximum number of additional hosts to request. */
+  most: number;
+}>;
+
+export type Demand = Readonly<{ hosts: number; reason: string; note: string }>;
+
+/**
+ * Returns how many hosts the pending tasks need in addition to those being provisioned. It simulates the scheduler on
+ * one empty host after another, each modelled on the last host that joined. If no host has ever joined, the size is
+ * unknown, so only one is requested at first.
+ */
+export function demandOf(view: DemandView): Demand {
+  const { sample, other, adding, most } = view;
+  let left: Group[] = view.waiting.flatMap(({ tasks, plugins, storage }) => {
+    const [first] = tasks;
+    return first === undefined
+      ? []
+      : [{ key: groupKey(first), serviceId: first.serviceId, tasks, plugins, storage }];
+  });
+  if (left.length === 0) return { hosts: 0, reason: '', note: '' };
+  const cluster = emptyHost(sample ?? withoutLimits(other), view.everywhere);
+  const satisfied = new Set<string>();
+  let hosts = 0;
+  let refusal = '';
+  while (left.length > 0 && hosts < adding + most) {
+    const waits = new Map<Group, Task[]>();
+    let placed = 0;
+    for (const decision of plan(cluster, left)) {
+      if (decision.kind === 'assign') {
+        placed += 1;
+        satisfied.add(decision.task.serviceId);
+      } else {
+        waits.set(decision.group, [...(waits.get(decision.group) ?? []), decision.task]);
+        refusal = decision.message.replace(/^pending task scheduling: 1 node: /, '');
+      }
+    }
+    if (placed === 0) break;
+    hosts += 1;
+    left = [...waits].map(([group, tasks]) => ({ ...group, tasks }));
+  }
+  const isSatisfied = ({ tasks }: WaitingTasks) => satisfied.has(tasks[0]?.serviceId ?? '');
+  const unsatisfied = view.waiting.filter((each) => !isSatisfied(each));
+  const names = (list: readonly WaitingTasks[]) => list.map(({ serviceName }) => serviceName);
+  return {
+    hosts: Math.max(0, hosts - adding),
+    reason:
+      hosts === 0
+        ? ''
+        : `insufficient capacity for tasks of ${listed(names(view.waiting.filter(isSatisfied)))}`,
+    note:
+      unsatisfied.length === 0 || hosts === adding + most
+        ? ''
+        : `a newly provisioned host could not run tasks of ${listed(names(unsatisfied))}: ${refusal}`,
+  };
+}
+
+const MAX_NAMED = 3;
+
+function listed(names: readonly string[]): string {
+  const sorted = [...new Set(names)].sort();
+  const others = sorted.length - MAX_NAMED;
+  const shown = sorted.slice(0, MAX_NAMED).join(', ');
+  return others > 0 ? `${shown} and ${others} more services` : shown;
+}
+
+const TEMPLATE_ID = 'a host of the pool';
+
+/** Returns a simulated cluster of one ready node that runs only global services. */
+function emptyHost(
+  description: NodeDescription | undefined,
+  everywhere: readonly Service[],
+): ClusterView {
+  const node = Node.fromPartial({
+    id: TEMPLATE_ID,
+    spec: { labels: { [POOL_HOST_LABEL]: TEMPLATE_ID }, availability: NodeAvailability.ACTIVE },
+    // Clear the hostname and addresses, because a new host cannot run a task that requires those of an existing host.
+    description: {
+      ...description,
+      hostname: '',
+      diskPressure: undefined,
+      overlayReach: undefined,
+      inventory: { ...description?.inventory, addresses: [] },
+    },
+    status: { state: NodeState.READY },
+  });
+  const view = (usage: MutableUsage): ClusterView => ({
+    nodes: () => [node],
+    node: (id) => (id === node.id ? node : undefined),
+    usage: () => usage,
+    failures: () => 0,
+  });
+  const usage = new MutableUsage();
+  for (const { id, spec } of everywhere) {
+    const task = taskOf(id, spec);
+    const group = { key: id, serviceId: id, tasks: [task], nodeId: node.id };
+    if (plan(view(usage), [group])[0]?.kind === 'assign') usage.add(claimOf(task));
+  }
+  return view(usage);
+}
+
+function taskOf(serviceId: string, spec: Service['spec']): Task {
+  return {
+    id: serviceId,
+    meta: undefined,
+    spec: spec?.task,
+    specVersion: 0,
+    serviceId,
+    serviceName: spec?.name ?? '',
+    serviceLabels: {},
+    slot: 0,
+    nodeId: '',
+    desiredState: TaskState.RUNNING,
+    status: undefined,
+    networks: [],
+    ports: spec?.endpoint?.ports ?? [],
+    startNotBeforeMs: 0,
+    jobIteration: undefined,
+    assignedResources: [],
+  };
+}
+
+function withoutLimits(other: NodeDescription | undefined): NodeDescription | undefined {
+  if (other === undefined) return undefined;
+  const generic = other.resources?.generic ?? [];
+  const unlimited = Number.MAX_SAFE_INTEGER;
+  return {
+    ...other,
+    engineLabels: {},
+    resources: { pids: 0, nanoCpus: unlimited, memoryBytes: unlimited, generic },
+  };
+}

@@ -1,0 +1,386 @@
+import { ClockSteps } from '../../../shared/clock-steps.ts';
+import { nsToMs } from '../../../shared/docker/units.ts';
+import { messageOf } from '../../../shared/errors.ts';
+import {
+  type Cluster,
+  HostPool,
+  type Node,
+  NodeAvailability,
+  NodeState,
+  type PoolHost,
+  type Task,
+} from '../../../shared/gen/shoal/v1/objects.ts';
+import { newId } from '../../../shared/ids.ts';
+import { POOL_HOST_LABEL } from '../../../shared/labels/names.ts';
+import { isTerminal, isWanted } from '../../../shared/model/service/task-state.ts';
+import { clusterMounts } from '../../../shared/model/volume/cluster-mounts.ts';
+import { newJoinSecret } from '../../../shared/pki/join-token.ts';
+import {
+  type LeaderDeps,
+  type LoopBody,
+  type Round,
+  runLeaderLoop,
+  type Unit,
+} from '../../model/loop.ts';
+import { TaskScan } from '../../model/task-scan.ts';
+import { isPending } from '../../scheduling/scheduler/mirror.ts';
+import { groupKey } from '../../scheduling/scheduler/plan.ts';
+import { pluginsOf } from '../../scheduling/scheduler/plugins.ts';
+import { removeAction, updateAction } from '../../store/tables.ts';
+import type { ChangeBatch } from '../../store/types.ts';
+import { type Demand, demandOf, type WaitingTasks } from './demand.ts';
+import { type HostProgram, programInput } from './program.ts';
+import { spareNodes } from './spare.ts';
+import { dueCalls, type PoolEffect, type PoolNode, type ProgramResult, stepPool } from './step.ts';
+
+/** Minimum interval between node autoscaling decisions, because tasks change far more often than hosts need to. */
+const PERIOD_MS = 1_000;
+/**
+ * Maximum sleep time. Timers do not follow wall clock changes, so this limits how long a clock change goes unnoticed.
+ */
+const MAX_SLEEP_MS = 3600_000;
+/** Time for the tasks of a drained host to become ready elsewhere. */
+const DRAIN_TIMEOUT_MS = 600_000;
+const NO_DEMAND: Demand = { hosts: 0, reason: '', note: '' };
+const NO_PROGRAM =
+  'host-program is not configured on the leader: set it in the shoald.yaml of each manager';
+
+export type HostPoolDeps = LeaderDeps &
+  Readonly<{
+    /**
+     * The operator's executable that provisions and removes hosts, or undefined if this manager has none configured.
+     */
+    program: HostProgram | undefined;
+    rootDigest: (certificatePem: string) => string;
+  }>;
+
+/** Runs the leader loop for node autoscaling. Resolves after `signal` aborts and all program calls have finished. */
+export async function runHostPool(deps: HostPoolDeps, signal: AbortSignal): Promise<void> {
+  const loop = new PoolLoop(deps, signal);
+  await runLeaderLoop(deps, loop, signal);
+  await loop.ended();
+}
+
+/**
+ * Collects the input for `stepPool`, stores its result, and then runs the operator's executable to provision or remove
+ * hosts.
+ */
+class PoolLoop implements LoopBody {
+  readonly name = 'host-pool';
+  readonly #deps: HostPoolDeps;
+  readonly #steps: ClockSteps;
+  readonly #signal: AbortSignal;
+  #wake: () => void = () => undefined;
+  /** Tasks that are waiting for a node. They are tracked only while node autoscaling is configured. */
+  readonly #waiting = new Map<string, Task>();
+  #isTracking = false;
+  /** The tasks that existed when tracking began, until all of them are loaded. */
+  #scan: TaskScan | undefined;
+  /** When each pool node became idle, by node id. The value is undefined while the node is busy. */
+  readonly #idleSinceMs = new Map<string, number | undefined>();
+  /** Running invocations of the provisioning executable, by host name. */
+  readonly #calls = new Map<string, Promise<void>>();
+  #results: ProgramResult[] = [];
+  /** Number of results of the provisioning executable (`#results`) that the current pass of the loop has processed. */
+  #consumedResults = 0;
+  #reports: PoolEffect[] = [];
+  #decidedAtMs = Number.NEGATIVE_INFINITY;
+
+  constructor(deps: HostPoolDeps, signal: AbortSignal) {
+    this.#deps = deps;
+    this.#steps = new ClockSteps(deps.clock);
+    this.#signal = signal;
+  }
+
+  async ended(): Promise<void> {
+    await Promise.all(this.#calls.values());
+  }
+
+  start(wake: () => void): void {
+    this.#wake = wake;
+  }
+
+  onCommit(batch: ChangeBatch): boolean {
+    if (!this.#hasPool()) {
+      if (this.#waiting.size > 0) this.#waiting.clear();
+      [this.#isTracking, this.#scan] = [false, undefined];
+      return false;
+    }
+    let needsRound = false;
+    for (const { table, action, object } of batch.changes) {
+      if (['cluster', 'node', 'volume', 'claim', 'location'].includes(table)) needsRound = true;
+      if (table !== 'task') continue;
+      const before = this.#waiting.size;
+      if (action === 'remove') this.#waiting.delete(object.id);
+      else this.#follow(object);
+      needsRound ||= before !== this.#waiting.size || this.#isInPool(object.nodeId);
+    }
+    return needsRound;
+  }
+
+  decide(): Round {
+    const { store, clock, random, program } = this.#deps;
+    const cluster = store.cluster();
+    const spec = cluster?.spec?.hostPool;
+    if (cluster === undefined || spec === undefined) return { units: [] };
+    if (!this.#load()) return { units: [], wakeInMs: 0 };
+    const restMs = this.#decidedAtMs + PERIOD_MS - clock.monotonicMs();
+    if (restMs > 0) return { units: [], wakeInMs: restMs };
+    this.#decidedAtMs = clock.monotonicMs();
+    const steppedMs = this.#steps.take();
+    for (const [id, sinceMs] of this.#idleSinceMs)
+      this.#idleSinceMs.set(id, sinceMs && sinceMs + steppedMs);
+    const nowMs = clock.now();
+    const before = adopted(cluster.hostPool ?? HostPool.fromPartial({}), store.all('node'), nowMs);
+    const { demand, atMs: pendingAtMs } = this.#demand(before, nowMs);
+    if (program === undefined) return withNote(cluster, NO_PROGRAM);
+    this.#consumedResults = this.#results.length;
+    const { pool, effects, atMs } = stepPool(before, {
+      nowMs,
+      adjust: this.#steps.adjust,
+      spec,
+      nodes: this.#nodes(before, nowMs, spec.pack && demand.hosts === 0),
+      answers: this.#results,
+      demand,
+      newName: () => `shoal-${newId(random).slice(0, 10)}`,
+      newSecret: () => newJoinSecret(random),
+    });
+    this.#reports = effects.filter(({ kind }) => kind === 'report');
+    const callsAtMs = dueCalls(pool, nowMs, this.#steps.adjust).atMs;
+    const next = [atMs, pendingAtMs, callsAtMs].filter((each) => each !== undefined);
+    const wakeInMs =
+      next.length === 0
+        ? undefined
+        : Math.min(Math.max(PERIOD_MS, Math.min(...next) - nowMs), MAX_SLEEP_MS);
+    if (pool === cluster.hostPool) return { units: [], wakeInMs };
+    const unit = [
+      updateAction('cluster', { ...cluster, hostPool: pool }),
+      ...this.#onNodes(effects),
+    ];
+    return { units: [unit], wakeInMs };
+  }
+
+  committed(): boolean {
+    this.#results = this.#results.slice(this.#consumedResults);
+    this.#consumedResults = 0;
+    for (const report of this.#reports) {
+      if (report.kind !== 'report') continue;
+      this.#deps.log[report.level]('node autoscaling event', {
+        host: report.host,
+        message: report.message,
+      });
+    }
+    this.#reports = [];
+    this.#call();
+    return false; // a finished provisioning call wakes the loop itself
+  }
+
+  failed(): void {
+    this.#consumedResults = 0;
+    this.#reports = [];
+    this.#decidedAtMs = Number.NEGATIVE_INFINITY;
+  }
+
+  /**
+   * Runs the provisioning executable for each host that is due. It acts only on committed state, so that the next
+   * leader can continue the work.
+   */
+  #call(): void {
+    const { store, clock, program, rootDigest } = this.#deps;
+    const pool = store.cluster()?.hostPool;
+    if (pool === undefined || program === undefined || !this.#hasPool()) return;
+    for (const { host, action } of dueCalls(pool, clock.now(), this.#steps.adjust).calls) {
+      const isAnswered = this.#results.some(({ name }) => name === host.name);
+      if (this.#calls.has(host.name) || isAnswered) continue;
+      const input = programInput(store, host, action, rootDigest);
+      const call = program
+        .call(action, input, this.#signal)
+        .catch((error: unknown) => messageOf(error))
+        .then((error) => {
+          this.#calls.delete(host.name);
+          if (this.#signal.aborted) return;
+          this.#results.push({ name: host.name, action, ...(error !== undefined && { error }) });
+          this.#wake();
+        });
+      this.#calls.set(host.name, call);
+    }
+  }
+
+  #hasPool(): boolean {
+    return this.#deps.store.cluster()?.spec?.hostPool !== undefined;
+  }
+
+  #isInPool(nodeId: string): boolean {
+    return this.#idleSinceMs.has(nodeId);
+  }
+
+  /** Loads the next slice of tasks, if any are left. Returns whether `#waiting` is complete. */
+  #load(): boolean {
+    const { store } = this.#deps;
+    if (!this.#isTracking) [this.#isTracking, this.#scan] = [true, new TaskScan(store)];
+    for (const task of this.#scan?.nextSlice() ?? []) {
+      // If the task has changed since the scan began, `onCommit` has already handled it.
+      if (isPending(task) && store.get('task', task.id) === task) this.#follow(task);
+    }
+    if (this.#scan?.isDone) this.#scan = undefined;
+    return this.#scan === undefined;
+  }
+
+  #follow(task: Task): void {
+    // Skip pending tasks that already have a node, such as those of global services.
+    if (isPending(task) && task.nodeId === '') this.#waiting.set(task.id, task);
+    else this.#waiting.delete(task.id);
+  }
+
+  /** Returns the demand of the tasks that have been pending long enough. `atMs` is when the next task qualifies. */
+  #demand(pool: HostPool, nowMs: number): { demand: Demand; atMs: number | undefined } {
+    const { store } = this.#deps;
+    const { maxAdding = 0, pendingNs = 0, max = 0 } = store.cluster()?.spec?.hostPool ?? {};
+    const groups = new Map<string, WaitingTasks & { tasks: Task[] }>();
+    let next: number | undefined;
+    for (const task of this.#waiting.values()) {
+      const dueMs = this.#steps.adjust(task.meta?.createdAtMs ?? nowMs) + nsToMs(pendingNs);
+      // Skip tasks without an error, because the scheduler has not evaluated them yet.
+      if (dueMs > nowMs) next = Math.min(next ?? dueMs, dueMs);
+      if (dueMs > nowMs || task.status?.err === '') continue;
+      if (store.get('service', task.serviceId)?.hold !== undefined) continue;
+      const key = groupKey(task);
+      const group = groups.get(key);
+      if (group !== undefined) group.tasks.push(task);
+      else {
+        const { serviceName } = task;
+        const storage = clusterMounts(task.spec).length > 0 ? store : undefined;
+        groups.set(key, { serviceName, tasks: [task], plugins: pluginsOf(store, task), storage });
+      }
+    }
+    if (groups.size === 0) return { demand: NO_DEMAND, atMs: next };
+    const adding = pool.hosts.filter(({ state }) => state === 'adding').length;
+    const demand = demandOf({
+      waiting: [...groups.values()],
+      sample: pool.sample,
+      other: [...store.all('node')].find(isReady)?.description,
+      everywhere: [...store.all('service')].filter(({ spec }) => spec?.mode?.$case === 'global'),
+      adding,
+      most: Math.min(maxAdding, max),
+    });
+    return { demand, atMs: next };
+  }
+
+  #nodes(pool: HostPool, nowMs: number, canMove: boolean): Map<string, PoolNode> {
+    const { store } = this.#deps;
+    const nodes = new Map<string, PoolNode>();
+    const spare = canMove ? this.#spare(pool) : new Set<string>();
+    for (const { nodeId } of pool.hosts) {
+      const node = nodeId === '' ? undefined : store.get('node', nodeId);
+      if (node === undefined) continue;
+      const isDown = node.status?.state === NodeState.DOWN;
+      const tasks = [...store.tasksOfNode(nodeId)].filter(
+        // A down node cannot report exits, so treat its tasks as stopped once they have been asked to stop.
+        ({ status, desiredState }) =>
+          !isTerminal(status?.state ?? 0) && (!isDown || isWanted(desiredState)),
+      );
+      const hasVolumes = this.#hasVolumes(nodeId);
+      const isBusy =
+        hasVolumes ||
+        (!spare.has(nodeId) && tasks.some(({ serviceId }) => !this.#isEverywhere(serviceId)));
+      const idleSinceMs = isBusy ? undefined : (this.#idleSinceMs.get(nodeId) ?? nowMs);
+      nodes.set(nodeId, {
+        node,
+        isReady: isReady(node),
+        isDown,
+        idleSinceMs,
+        tasks: tasks.length,
+        hasVolumes,
+      });
+    }
+    // Idle times are kept only in memory. A new leader starts them from zero, so an idle host may be removed a little
+    // later.
+    this.#idleSinceMs.clear();
+    for (const [id, { idleSinceMs }] of nodes) this.#idleSinceMs.set(id, idleSinceMs);
+    return nodes;
+  }
+
+  /** Returns the pool nodes whose tasks would fit on other nodes. */
+  #spare(pool: HostPool): Set<string> {
+    const { store } = this.#deps;
+    const joined = pool.hosts.filter(({ state }) => state === 'joined');
+    if (joined.length === 0) return new Set();
+    return spareNodes({
+      nodes: [...store.all('node')],
+      tasksOfNode: (id) => store.tasksOfNode(id),
+      pool: joined.map(({ nodeId }) => nodeId).filter((id) => !this.#hasVolumes(id)),
+      isEverywhere: (id) => this.#isEverywhere(id),
+      pluginsOf: (task) => pluginsOf(store, task),
+    });
+  }
+
+  #hasVolumes(nodeId: string): boolean {
+    const { store } = this.#deps;
+    return (
+      store.countByKey('claim', 'node', nodeId) > 0 ||
+      store.countByKey('volume', 'copy', nodeId) > 0 ||
+      store.countByKey('location', 'node', nodeId) > 0
+    );
+  }
+
+  #isEverywhere(serviceId: string): boolean {
+    return this.#deps.store.get('service', serviceId)?.spec?.mode?.$case === 'global';
+  }
+
+  #onNodes(effects: readonly PoolEffect[]): Unit {
+    return effects.flatMap((effect) => {
+      if (effect.kind === 'report') return [];
+      const node = this.#deps.store.get('node', effect.nodeId);
+      if (node?.spec === undefined) return [];
+      if (effect.kind === 'forget') return [removeAction('node', node.id)];
+      const { drainUntilMs: _, ...rest } = node.spec;
+      const spec =
+        effect.kind === 'drain'
+          ? {
+              ...rest,
+              availability: NodeAvailability.DRAIN,
+              drainUntilMs: this.#deps.clock.now() + DRAIN_TIMEOUT_MS,
+            }
+          : { ...rest, availability: NodeAvailability.ACTIVE };
+      return [updateAction('node', { ...node, spec })];
+    });
+  }
+}
+
+/** Returns a round that only updates the status note of the host pool, if the note has changed. */
+function withNote(cluster: Cluster, note: string): Round {
+  const pool = cluster.hostPool ?? HostPool.fromPartial({});
+  if (pool.note === note) return { units: [] };
+  return { units: [[updateAction('cluster', { ...cluster, hostPool: { ...pool, note } })]] };
+}
+
+function isReady(node: Node): boolean {
+  return node.status?.state === NodeState.READY;
+}
+
+/**
+ * Adds the hosts that have a pool label on their node but are missing from the pool. This happens after a restore from
+ * backup, or after a manager without pool support wrote the cluster object.
+ */
+function adopted(pool: HostPool, nodes: Iterable<Node>, nowMs: number): HostPool {
+  const known = new Set(pool.hosts.map(({ name }) => name));
+  const lost: PoolHost[] = [];
+  for (const { id, spec } of nodes) {
+    const name = spec?.labels[POOL_HOST_LABEL] ?? '';
+    if (name === '' || known.has(name)) continue;
+    known.add(name);
+    lost.push({
+      name,
+      state: 'joined',
+      sinceMs: nowMs,
+      joinSecret: '',
+      nodeId: id,
+      accepted: true,
+      failures: 0,
+      error: '',
+      failedAtMs: 0,
+      reason: '',
+    });
+  }
+  return lost.length === 0 ? pool : { ...pool, hosts: [...pool.hosts, ...lost] };
+}

@@ -1,0 +1,137 @@
+import { formatBinarySize } from '../../../shared/docker/size.ts';
+import { messageOf } from '../../../shared/errors.ts';
+import { type Node, NodeState, type VolumeLocation } from '../../../shared/gen/shoal/v1/objects.ts';
+import { supports, unsupportedMessage } from '../../../shared/version-gates/support.ts';
+import { hostnameOf } from '../../model/claims.ts';
+import type { Need } from '../../model/locations/need.ts';
+import { avoidedNodes } from '../../model/locations/records.ts';
+import { setOfLocation, type VolumeSet } from '../../model/locations/volume-set.ts';
+import type { NodeInfo } from '../../scheduling/scheduler/filter.ts';
+import { separateGroupOf } from '../../scheduling/scheduler/group.ts';
+import { Mirror } from '../../scheduling/scheduler/mirror.ts';
+import { Overlay } from '../../scheduling/scheduler/overlay.ts';
+import { taskOfMember, wholeSetFilters } from '../../scheduling/scheduler/set-filters.ts';
+import type { ReadView } from '../../store/types.ts';
+import type { VolumeCopier, VolumeFacts } from './copier.ts';
+
+/** A node, and why the set cannot run on it. */
+export type Verdict = Readonly<{ node: Node; refusal: string | undefined }>;
+/** A volume of the set with the size of its data. */
+export type Sized = Readonly<{ location: VolumeLocation; bytes: number }>;
+
+/** The maximum number of nodes that one attempt asks for their free space. */
+const MAX_ASKED = 16;
+const MAX_REASONS = 3;
+
+/**
+ * Evaluates every node for a whole set with the scheduler's filters, best node first. The set's own tasks do not count,
+ * and the sets that are moving to a node do.
+ */
+export function evaluateNodes(view: ReadView, set: VolumeSet, nowMs: number): Verdict[] {
+  const own = new Set(set.members.flatMap(({ tasks }) => tasks));
+  const mirror = new Mirror();
+  mirror.loadWithoutTasks(view);
+  mirror.loadTasks(
+    [...view.all('task')].filter((task) => !own.has(task)),
+    nowMs,
+  );
+  const cluster = new Overlay(mirror);
+  const arriving = new Map(otherMoves(view, set).map((one) => [one.move?.id, one]));
+  for (const location of arriving.values()) {
+    for (const member of setOfLocation(view, location).members) {
+      cluster.add(location.move?.toNodeId ?? '', taskOfMember(member));
+    }
+  }
+  const infos = [...cluster.nodes()].map((node) => ({ node, usage: cluster.usage(node.id) }));
+  const filters = wholeSetFilters(set, (task) => ({
+    ...separateGroupOf(view, mirror, [task]),
+    seen: () => infos,
+  }));
+  const avoided = avoidedNodes(view, set);
+  const refusalOf = (info: NodeInfo) =>
+    filters.find((filter) => !filter.passes(info))?.detail(info) ??
+    avoided.get(info.node.id) ??
+    copyRefusal(set, info.node);
+  const rankOf = ({ node, usage }: NodeInfo) => [
+    -set.locations.filter(({ nodeId }) => nodeId === node.id).length,
+    set.members.reduce((sum, { service }) => sum + (usage.tasksOfService.get(service.id) ?? 0), 0),
+    usage.tasks,
+  ];
+  return infos
+    .map((info) => ({ node: info.node, refusal: refusalOf(info), rank: rankOf(info) }))
+    .sort(
+      (a, b) =>
+        a.rank.map((value, at) => value - (b.rank[at] ?? 0)).find(Boolean) ??
+        (a.node.id < b.node.id ? -1 : 1),
+    );
+}
+
+/** Returns the first node that can run the set and store its volumes. Throws with the nodes' reasons if there is none. */
+export async function chooseDestination(
+  { store, copier }: Readonly<{ store: ReadView; copier: VolumeCopier }>,
+  { set, volumes, need }: Readonly<{ set: VolumeSet; volumes: readonly Sized[]; need: Need }>,
+  verdicts: readonly Verdict[],
+  signal: AbortSignal,
+): Promise<string> {
+  const reasons: string[] = [];
+  const fitting = verdicts.filter(({ refusal }) => refusal === undefined).slice(0, MAX_ASKED);
+  for (const { node } of fitting) {
+    const incoming = volumes.filter(({ location }) => location.nodeId !== node.id);
+    const promised = otherMoves(store, set).filter(({ move }) => move?.toNodeId === node.id);
+    const bytes = [
+      ...incoming.map((one) => one.bytes),
+      ...promised.map(({ move }) => move?.sizeBytes ?? 0),
+    ].reduce((sum, each) => sum + each, 0);
+    let refusal: string | undefined;
+    for (const { location } of incoming) {
+      refusal ??= await copier.inspect(node.id, location.volume, signal).then(
+        (facts) => storageRefusal(location.volume, facts, bytes, need),
+        (error: unknown) => messageOf(error),
+      );
+    }
+    signal.throwIfAborted();
+    if (refusal === undefined) return node.id;
+    reasons.push(`${hostnameOf(store, node.id)}: ${refusal}`);
+  }
+  // A node that is up is more likely to be the one that the operator expects.
+  const isUp = ({ node }: Verdict) => Number(node.status?.state === NodeState.READY);
+  for (const { node, refusal } of [...verdicts].sort((a, b) => isUp(b) - isUp(a))) {
+    if (refusal !== undefined) reasons.push(`${hostnameOf(store, node.id)}: ${refusal}`);
+  }
+  const more = reasons.length > MAX_REASONS ? `; ${reasons.length - MAX_REASONS} more nodes` : '';
+  const listed = reasons.slice(0, MAX_REASONS).join('; ') || 'the cluster has no other node';
+  throw new Error(`no node can take it (${listed}${more})`);
+}
+
+function otherMoves(view: ReadView, set: VolumeSet): VolumeLocation[] {
+  return view
+    .byKey('location', 'state', 'moving')
+    .filter(({ id, move }) => move?.toNodeId && !set.locations.some((own) => own.id === id));
+}
+
+function copyRefusal({ locations }: VolumeSet, node: Node): string | undefined {
+  if (locations.every(({ nodeId }) => nodeId === node.id)) return undefined;
+  if (!supports(node.description?.features, 'volume-copies')) {
+    return unsupportedMessage(node, 'volume-copies');
+  }
+  const earlier = locations.find(({ left }) => left.some(({ nodeId }) => nodeId === node.id));
+  if (earlier === undefined) return undefined;
+  return `has earlier data of volume ${earlier.volume}, so first choose a copy with "shoal volume use"`;
+}
+
+function storageRefusal(
+  volume: string,
+  facts: VolumeFacts,
+  bytes: number,
+  need: Need,
+): string | undefined {
+  if (facts.isPresent && !facts.isPlain) return `its volume ${volume} is not a plain directory`;
+  if (facts.runningContainers.length > 0) return `its own volume ${volume} is in use`;
+  // Unless the node is drained, the user may have copied the data there and expects the service to use it.
+  if (facts.isPresent && !facts.isEmpty && facts.movedTo === '' && need !== 'drain') {
+    return `volume ${volume} already exists there and is not empty: remove it, or choose it with "shoal volume use"`;
+  }
+  if (bytes < facts.freeBytes) return undefined;
+  const [needed, free] = [bytes, facts.freeBytes].map((each) => formatBinarySize(each, ' '));
+  return `not enough free space (needs ${needed}, ${free} available)`;
+}

@@ -1,0 +1,83 @@
+import { ShoalError } from '../../../../shared/errors.ts';
+import { parseJson } from '../../../../shared/json/fields.ts';
+import { unframedArchive } from '../../../../shared/volumes/backup-stream.ts';
+import { COPY_PATHS, volumeFactsJson } from '../../../../shared/volumes/copy-protocol.ts';
+import {
+  bodyOf,
+  checkResponse,
+  locationOf,
+  type NodeGet,
+  type NodeResponse,
+} from '../../../../shared/volumes/node-report.ts';
+import type { ReadView } from '../../../store/types.ts';
+import type { VolumeCopier } from '../copier.ts';
+
+export type VolumeCopierDeps = Readonly<{ store: Pick<ReadView, 'get'>; getFromNode: NodeGet }>;
+
+/** Returns the client for the nodes' volume copy routes. The files travel directly between the two nodes. */
+export function openVolumeCopier({ store, getFromNode }: VolumeCopierDeps): VolumeCopier {
+  const locate = (nodeId: string) => {
+    const node = store.get('node', nodeId);
+    if (node === undefined) throw new ShoalError('not-found', `node ${nodeId} not found`);
+    return locationOf(node);
+  };
+  const call = async (
+    nodeId: string,
+    path: string,
+    query: Readonly<Record<string, string>>,
+    signal: AbortSignal,
+  ) => {
+    const target = `${path}?${new URLSearchParams(query)}`;
+    const method = path === COPY_PATHS.facts ? 'GET' : 'POST';
+    const response = await getFromNode(locate(nodeId), target, signal, method);
+    await checkResponse(response);
+    return response;
+  };
+  return {
+    async inspect(nodeId, volume, signal) {
+      const body = await bodyOf(await call(nodeId, COPY_PATHS.facts, { volume }, signal));
+      return volumeFactsJson.decode(parseJson(body), '');
+    },
+
+    async copy({ volume, fromNodeId, toNodeId, copyId, isFinal }, onProgress, signal) {
+      const done = new AbortController();
+      const open = AbortSignal.any([signal, done.signal]);
+      try {
+        // The source honors the token only while this response is open.
+        const wanted = { volume, to: toNodeId, final: String(isFinal) };
+        const grant = messagesOf(await call(fromNodeId, COPY_PATHS.grant, wanted, open));
+        const token = String((await grant.next()).value ?? '');
+        const revoked = async () => {
+          while (!(await grant.next()).done);
+          throw new ShoalError('unavailable', 'the source node ended the copy');
+        };
+        const received = async () => {
+          const { nodeName, address } = locate(fromNodeId);
+          const query = { volume, copyId, token, from: fromNodeId, fromName: nodeName, address };
+          const response = await call(toNodeId, COPY_PATHS.receive, query, open);
+          for await (const bytes of messagesOf(response)) onProgress(Number(bytes));
+        };
+        await Promise.race([received(), revoked()]);
+      } finally {
+        done.abort();
+      }
+    },
+
+    async activate({ nodeId, volume, copyId }, signal) {
+      await bodyOf(await call(nodeId, COPY_PATHS.activate, { volume, copyId }, signal));
+    },
+
+    async retire({ nodeId, volume, copyId, movedTo }, signal) {
+      await bodyOf(await call(nodeId, COPY_PATHS.retire, { volume, copyId, movedTo }, signal));
+    },
+
+    async discard({ nodeId, volume, copyId }, signal) {
+      await bodyOf(await call(nodeId, COPY_PATHS.discard, { volume, copyId }, signal));
+    },
+  };
+}
+
+async function* messagesOf({ chunks }: NodeResponse): AsyncGenerator<string> {
+  for await (const message of unframedArchive(chunks as AsyncIterable<Uint8Array>))
+    yield Buffer.from(message).toString();
+}

@@ -1,0 +1,373 @@
+import { Limiter } from '../../../shared/async/limiter.ts';
+import { sleep } from '../../../shared/clock.ts';
+import { isShoalError, messageOf } from '../../../shared/errors.ts';
+import {
+  CopyStart,
+  type LocationMove,
+  MovePhase,
+  TaskState,
+  type VolumeLocation,
+} from '../../../shared/gen/shoal/v1/objects.ts';
+import { newId } from '../../../shared/ids.ts';
+import { hostnameOf } from '../../model/claims.ts';
+import { placedLocations } from '../../model/locations/home.ts';
+import { needOf } from '../../model/locations/need.ts';
+import { locationActions, movedTo } from '../../model/locations/records.ts';
+import { activeTasks, setOfLocation, type VolumeSet } from '../../model/locations/volume-set.ts';
+import type { LeaderDeps } from '../../model/loop.ts';
+import type { VolumeCopier } from './copier.ts';
+import { chooseDestination, evaluateNodes, type Sized } from './destination.ts';
+import { begun, dropped, hasData, isStillInUse, nextStep, type Step } from './step.ts';
+import type { Outcome } from './workers.ts';
+
+export type MoverDeps = LeaderDeps & Readonly<{ copier: VolumeCopier }>;
+
+/** How often a step checks that its move still exists, and that the tasks have stopped or started. */
+const POLL_MS = 50;
+const CHECK_MS = 500;
+const PROGRESS_MS = 2_000;
+/** A task has to stay unschedulable for this long before its data moves, because capacity often becomes free. */
+const SETTLE_MS = 10_000;
+const CONCURRENT_COPIES = 4;
+/** Grace periods are at most an hour. */
+const STOP_TIMEOUT_MS = 3_900_000;
+/** How long the next slot of a service waits for the previous one to be ready on its new node. */
+const ARRIVAL_TIMEOUT_MS = 60_000;
+const WRITE_ATTEMPTS = 10;
+
+/**
+ * Performs the steps of moves. The source stays current until one transaction names the new copies, and that transaction
+ * requires that no task has been able to start since before the final pass began. Each attempt has its own copy id.
+ */
+export class Mover {
+  readonly #deps: MoverDeps;
+  readonly #copies = new Limiter(CONCURRENT_COPIES);
+  /** Destinations are chosen one at a time, so that each choice counts the earlier ones. */
+  readonly #choices = new Limiter(1);
+  /** By service id, so that the members of a database cluster stop one at a time. */
+  readonly #turns = new Map<string, Limiter>();
+
+  constructor(deps: MoverDeps) {
+    this.#deps = deps;
+  }
+
+  /** Performs the next step for the set of a record. Throws if a write to the store fails. */
+  async step(id: string, signal: AbortSignal): Promise<Outcome> {
+    const set = this.#setOf(id);
+    if (set === undefined) return 'done';
+    const step = nextStep(this.#deps.store, set);
+    switch (step.kind) {
+      case 'idle':
+        return 'done';
+      case 'drop':
+        await this.#write(dropped(set, 'the source node was removed'), signal);
+        return 'again';
+      case 'consider':
+        return await this.#consider(id, signal);
+      case 'begin':
+        await this.#begin(set, step.problem, signal);
+        return step.problem === '' ? 'again' : 'later';
+      case 'wait':
+        await this.#report(set, step.problem, signal);
+        return 'done';
+      default:
+        return await this.#advance(id, step, signal);
+    }
+  }
+
+  async #consider(id: string, signal: AbortSignal): Promise<Outcome> {
+    const stuckSet = () => {
+      const set = this.#setOf(id);
+      return set && nextStep(this.#deps.store, set).kind === 'consider' ? set : undefined;
+    };
+    await this.#until(() => stuckSet() === undefined, CHECK_MS, SETTLE_MS, signal);
+    const set = stuckSet();
+    if (set === undefined) return 'again';
+    if (this.#fitsAtHome(set)) return 'later';
+    await this.#begin(set, '', signal);
+    return 'again';
+  }
+
+  async #advance(
+    id: string,
+    { kind, move }: Extract<Step, { move: LocationMove }>,
+    outer: AbortSignal,
+  ): Promise<Outcome> {
+    const ended = new AbortController();
+    const signal = AbortSignal.any([outer, ended.signal]);
+    const current = () => this.#current(id, move.id);
+    const watching = this.#until(() => current() === undefined, CHECK_MS, Infinity, signal).then(
+      () => ended.abort(new Error('the move has changed')),
+      () => undefined, // The step has ended.
+    );
+    const attempt: Attempt = { id, moveId: move.id, signal, outer };
+    try {
+      if (kind === 'choose') await this.#choices.run(() => this.#choose(attempt), signal);
+      else if (kind === 'copy') await this.#copyAndStop(attempt);
+      else await this.#finish(attempt);
+      return 'again';
+    } catch (error) {
+      outer.throwIfAborted();
+      const now = current();
+      if (now === undefined) return 'again';
+      // After a failed write, the store shows which phase the move is in.
+      if (error instanceof WriteError) throw error.cause;
+      const problem = messageOf(error);
+      if (kind === 'choose' && !move.isRequested) await this.#report(now.set, problem, outer);
+      else await this.#begin(now.set, problem, outer);
+      this.#deps.log.warn('failed to move a volume', { volume: id, error: problem });
+      return 'later';
+    } finally {
+      ended.abort(new Error('the step has ended'));
+      await watching;
+    }
+  }
+
+  async #choose(attempt: Attempt): Promise<void> {
+    const { store, clock } = this.#deps;
+    const { set, move } = this.#required(attempt);
+    const need = needOf(store, set) ?? 'drain';
+    if (need === 'capacity' && this.#fitsAtHome(set)) {
+      await this.#change(attempt, (now) => dropped(now, ''));
+      return;
+    }
+    const volumes = await this.#measure(set, attempt.signal);
+    const verdicts = evaluateNodes(store, set, clock.now()).filter(({ node }) =>
+      move.isRequested
+        ? node.id === move.toNodeId
+        : set.locations.some(({ nodeId }) => nodeId !== node.id),
+    );
+    const wanted = { set, volumes, need };
+    const toNodeId = await chooseDestination(this.#deps, wanted, verdicts, attempt.signal);
+    await this.#changeMove(attempt, ({ id }) => ({
+      phase: MovePhase.COPYING,
+      toNodeId,
+      problem: '',
+      sizeBytes: volumes.find(({ location }) => location.id === id)?.bytes ?? 0,
+    }));
+  }
+
+  async #copyAndStop(attempt: Attempt): Promise<void> {
+    const { signal } = attempt;
+    const { set, move } = this.#required(attempt);
+    for (const location of leaving(set, move)) {
+      const facts = await this.#deps.copier.inspect(location.nodeId, location.volume, signal);
+      if (!hasData(location, facts)) continue;
+      await this.#copies.run(() => this.#copy(attempt, location, false), signal);
+    }
+    const serviceId = set.members[0]?.service.id ?? '';
+    const turn = this.#turns.get(serviceId) ?? new Limiter(1);
+    this.#turns.set(serviceId, turn);
+    try {
+      await turn.run(async () => {
+        await this.#checkBeforeStop(attempt);
+        await this.#changeMove(attempt, () => ({ phase: MovePhase.STOPPING, copiedBytes: 0 }));
+        await this.#finish(attempt);
+        await this.#awaitArrival(attempt);
+      }, signal);
+    } finally {
+      if (!turn.busy) this.#turns.delete(serviceId);
+    }
+  }
+
+  /** Throws if stopping the tasks would only interrupt them. */
+  async #checkBeforeStop(attempt: Attempt): Promise<void> {
+    const { store, clock } = this.#deps;
+    await this.#measure(this.#required(attempt).set, attempt.signal);
+    const { set, move } = this.#required(attempt);
+    const { refusal } =
+      evaluateNodes(store, set, clock.now()).find(({ node }) => node.id === move.toNodeId) ?? {};
+    if (refusal !== undefined) throw new Error(`${hostnameOf(store, move.toNodeId)}: ${refusal}`);
+  }
+
+  async #finish(attempt: Attempt): Promise<void> {
+    const { store, copier, log } = this.#deps;
+    const { signal } = attempt;
+    const isStopped = () => {
+      const { set, move } = this.#required(attempt);
+      return !isStillInUse(set, move);
+    };
+    if (!(await this.#until(isStopped, POLL_MS, STOP_TIMEOUT_MS, signal))) {
+      throw new Error('its tasks did not stop');
+    }
+    const { set, move } = this.#required(attempt);
+    const { toNodeId: nodeId, id: copyId } = move;
+    const starts = new Map<string, CopyStart>();
+    for (const location of leaving(set, move)) {
+      const { volume } = location;
+      // An earlier leader can have put the copy in place. No task has run since then.
+      const isInPlace = async () =>
+        (await copier.inspect(nodeId, volume, signal)).copyId === copyId;
+      const isDone = await isInPlace();
+      if (!isDone && !hasData(location, await copier.inspect(location.nodeId, volume, signal))) {
+        starts.set(
+          location.id,
+          location.start === CopyStart.EMPTY ? CopyStart.EMPTY : CopyStart.REUSE,
+        );
+        continue;
+      }
+      if (!isDone) {
+        await this.#copy(attempt, location, true);
+        // A node rejects passes for a copy that is in place, so a late call of an earlier leader cannot change it.
+        await copier.activate({ nodeId, volume, copyId }, signal);
+        if (!(await isInPlace())) throw new Error(`the copy of volume ${volume} is incomplete`);
+      }
+      starts.set(location.id, CopyStart.KEEP);
+    }
+    await this.#change(attempt, (now) =>
+      placedLocations(now).map((location) => {
+        const start = starts.get(location.id);
+        const { move: _, ...staying } = location;
+        return start === undefined ? staying : movedTo(store, location, { nodeId, copyId, start });
+      }),
+    );
+    log.info('moved volumes', { volumes: [...starts.keys()].join(), node: nodeId });
+  }
+
+  async #awaitArrival({ id, outer }: Attempt): Promise<void> {
+    const hasArrived = () => {
+      const set = this.#setOf(id);
+      return (
+        set === undefined ||
+        nextStep(this.#deps.store, set).kind === 'begin' ||
+        activeTasks(set).every(
+          ({ status }) => status?.state === TaskState.RUNNING && status.healthy,
+        )
+      );
+    };
+    await this.#until(hasArrived, CHECK_MS, ARRIVAL_TIMEOUT_MS, outer);
+  }
+
+  /** Runs one pass, and stores its progress every few seconds. */
+  async #copy(attempt: Attempt, location: VolumeLocation, isFinal: boolean): Promise<void> {
+    const { copier, clock, log } = this.#deps;
+    const { volume, nodeId: fromNodeId } = location;
+    const { toNodeId, id: copyId } = this.#required(attempt).move;
+    let reportedAtMs = clock.monotonicMs();
+    let reporting: Promise<void> | undefined;
+    const onProgress = (copiedBytes: number) => {
+      if (reporting !== undefined || clock.monotonicMs() - reportedAtMs < PROGRESS_MS) return;
+      reporting = this.#changeMove(attempt, ({ id }) => (id === location.id ? { copiedBytes } : {}))
+        .catch((error) => log.debug('failed to store progress', { error: messageOf(error) }))
+        .finally(() => {
+          reportedAtMs = clock.monotonicMs();
+          reporting = undefined;
+        });
+    };
+    const pass = { volume, fromNodeId, toNodeId, copyId, isFinal };
+    await copier.copy(pass, onProgress, attempt.signal).finally(() => reporting);
+  }
+
+  /** Returns the sizes of the volumes. Throws if a container that the move would not stop uses one of them. */
+  async #measure(set: VolumeSet, signal: AbortSignal): Promise<Sized[]> {
+    const { store, copier } = this.#deps;
+    const sized: Sized[] = [];
+    for (const location of placedLocations(set)) {
+      const facts = await copier.inspect(location.nodeId, location.volume, signal);
+      const others = facts.runningContainers.filter(({ taskId }) => {
+        const task = store.get('task', taskId);
+        return !set.members.some(({ service }) => service.id === task?.serviceId);
+      });
+      if (others.length > 0) {
+        const names = others.map(({ name }) => name).join(', ');
+        throw new Error(
+          `other containers on ${location.nodeName} use it: stop them first: ${names}`,
+        );
+      }
+      sized.push({ location, bytes: hasData(location, facts) ? facts.usedBytes : 0 });
+    }
+    return sized;
+  }
+
+  #fitsAtHome(set: VolumeSet): boolean {
+    const { store, clock } = this.#deps;
+    const home = placedLocations(set)[0]?.nodeId;
+    const verdict = evaluateNodes(store, set, clock.now()).find(({ node }) => node.id === home);
+    return verdict?.refusal === undefined;
+  }
+
+  #begin(set: VolumeSet, problem: string, signal: AbortSignal): Promise<void> {
+    return this.#write(begun(set, newId(this.#deps.random), problem), signal);
+  }
+
+  #report({ locations }: VolumeSet, problem: string, signal: AbortSignal): Promise<void> {
+    const changed = locations.flatMap(({ move, ...location }) =>
+      move && move.problem !== problem ? [{ ...location, move: { ...move, problem } }] : [],
+    );
+    return this.#write(changed, signal);
+  }
+
+  #changeMove(
+    attempt: Attempt,
+    change: (location: VolumeLocation) => Partial<LocationMove>,
+  ): Promise<void> {
+    return this.#change(attempt, (set) =>
+      set.locations.flatMap((one) =>
+        one.move ? [{ ...one, move: { ...one.move, ...change(one) } }] : [],
+      ),
+    );
+  }
+
+  /** Changes the records if they still belong to the attempt. The scheduler's writes can conflict with this one. */
+  async #change(attempt: Attempt, change: (set: VolumeSet) => VolumeLocation[]): Promise<void> {
+    for (let tries = 1; ; tries += 1) {
+      const changed = change(this.#required(attempt).set);
+      try {
+        return await this.#write(changed, attempt.outer);
+      } catch (cause) {
+        if (isShoalError(cause, 'out-of-sequence') && tries < WRITE_ATTEMPTS) continue;
+        throw new WriteError('failed to store the state of a move', { cause });
+      }
+    }
+  }
+
+  async #write(locations: readonly VolumeLocation[], signal: AbortSignal): Promise<void> {
+    if (locations.length > 0) await this.#deps.writer.write(locationActions(locations), signal);
+  }
+
+  #setOf(id: string): VolumeSet | undefined {
+    const location = this.#deps.store.get('location', id);
+    return location && setOfLocation(this.#deps.store, location);
+  }
+
+  /** Returns the set and its move, unless the move has ended or has to start again. */
+  #current(id: string, moveId: string): Current | undefined {
+    const set = this.#setOf(id);
+    const step = set && nextStep(this.#deps.store, set);
+    const isSame = set && step && 'move' in step && step.move.id === moveId;
+    return isSame ? { set, move: step.move } : undefined;
+  }
+
+  #required({ id, moveId }: Attempt): Current {
+    const current = this.#current(id, moveId);
+    if (current === undefined) throw new Error('the move has changed');
+    return current;
+  }
+
+  /** Waits until `holds` returns true. Returns false after the timeout. */
+  async #until(
+    holds: () => boolean,
+    pollMs: number,
+    timeoutMs: number,
+    signal: AbortSignal,
+  ): Promise<boolean> {
+    const { clock } = this.#deps;
+    const endMs = clock.monotonicMs() + timeoutMs;
+    while (!holds()) {
+      if (clock.monotonicMs() >= endMs) return false;
+      await sleep(clock, pollMs, signal);
+    }
+    return true;
+  }
+}
+
+/** One try of a move. `signal` aborts when the move changes, and `outer` only when the leadership ends. */
+type Attempt = Readonly<{ id: string; moveId: string; signal: AbortSignal; outer: AbortSignal }>;
+type Current = Readonly<{ set: VolumeSet; move: LocationMove }>;
+
+class WriteError extends Error {}
+
+/** Returns the records whose data is not on the destination yet. */
+function leaving(set: VolumeSet, { toNodeId }: LocationMove): VolumeLocation[] {
+  return placedLocations(set).filter(({ nodeId }) => nodeId !== toNodeId);
+}

@@ -1,0 +1,115 @@
+import { CopyStart, type Task, type VolumeLocation } from '../../../shared/gen/shoal/v1/objects.ts';
+import { locationActions, recordRunning } from '../../model/locations/records.ts';
+import { hasPlainVolumes, slotVolumes } from '../../model/locations/slot-volumes.ts';
+import {
+  hasStarted,
+  isActive,
+  recordsLocations,
+  setOfTask,
+} from '../../model/locations/volume-set.ts';
+import {
+  type LeaderDeps,
+  type LoopBody,
+  type Round,
+  runLeaderLoop,
+  type Unit,
+} from '../../model/loop.ts';
+import { updateAction } from '../../store/tables.ts';
+import type { ChangeBatch, ReadView } from '../../store/types.ts';
+
+const ROUND_TASKS = 500;
+
+/**
+ * Runs the leader loop that keeps the records in line with the tasks. It records the volumes of tasks that were assigned
+ * without records, as before an upgrade, and marks a copy as used once a task has started with it.
+ */
+export function runRecorder(deps: LeaderDeps, signal: AbortSignal): Promise<void> {
+  return runLeaderLoop(deps, new Recorder(deps.store), signal);
+}
+
+class Recorder implements LoopBody {
+  readonly name = 'volume-locations';
+  readonly #view: ReadView;
+  /** Ids of the tasks to check. */
+  readonly #dirty = new Set<string>();
+  #inProgress: string[] = [];
+  #isEnabled = false;
+
+  constructor(view: ReadView) {
+    this.#view = view;
+  }
+
+  start(): void {
+    this.#checkGate();
+  }
+
+  onCommit({ changes }: ChangeBatch): boolean {
+    for (const { table, object, action } of changes) {
+      if (table === 'node' && !this.#isEnabled) this.#checkGate();
+      if (!this.#isEnabled || action === 'remove') continue;
+      if (table === 'task') this.#track(object);
+      else if (table === 'service' && hasPlainVolumes(object.spec?.task)) this.#trackAll(object.id);
+    }
+    return this.#dirty.size > 0;
+  }
+
+  decide(): Round {
+    const units: Unit[] = [];
+    const written = new Set<string>();
+    this.#inProgress = [];
+    for (const id of this.#dirty) {
+      if (this.#inProgress.length === ROUND_TASKS) break;
+      const task = this.#view.get('task', id);
+      const { locations = [], update = [] } = task === undefined ? {} : this.#changesFor(task);
+      // A transaction can write a record only once.
+      if (locations.some(({ volume }) => written.has(volume))) continue;
+      for (const { volume } of locations) written.add(volume);
+      this.#dirty.delete(id);
+      this.#inProgress.push(id);
+      if (locations.length > 0) units.push([...locationActions(locations), ...update]);
+    }
+    return { units, wakeInMs: this.#dirty.size > 0 ? 0 : undefined };
+  }
+
+  failed(): void {
+    for (const id of this.#inProgress) this.#dirty.add(id);
+  }
+
+  #changesFor(task: Task): Readonly<{ locations?: readonly VolumeLocation[]; update?: Unit }> {
+    const view = this.#view;
+    const service = view.get('service', task.serviceId);
+    const recorded = task.localVolumes?.uses.length ?? 0;
+    const isMissing =
+      service && isActive(task) && slotVolumes(service, task.spec, task.slot).length > recorded;
+    const set = isMissing ? setOfTask(view, service, task) : undefined;
+    if (set === undefined) return { locations: hasStarted(task) ? usedBy(view, task) : [] };
+    const running = recordRunning(view, set, task);
+    return { locations: running.locations, update: [updateAction('task', running.task)] };
+  }
+
+  #checkGate(): void {
+    this.#isEnabled = recordsLocations(this.#view);
+    if (!this.#isEnabled) return;
+    for (const { id, spec } of this.#view.all('service')) {
+      if (hasPlainVolumes(spec?.task)) this.#trackAll(id);
+    }
+  }
+
+  #trackAll(serviceId: string): void {
+    for (const task of this.#view.tasksOfService(serviceId)) this.#track(task);
+  }
+
+  #track(task: Task): void {
+    if (task.slot > 0 && task.nodeId !== '' && hasPlainVolumes(task.spec)) this.#dirty.add(task.id);
+  }
+}
+
+/** Returns the records that change because a task has started with their copies. */
+function usedBy(view: ReadView, { localVolumes }: Task): VolumeLocation[] {
+  return (localVolumes?.uses ?? []).flatMap(({ name, copyId }) =>
+    view
+      .byKey('location', 'volume', name)
+      .filter((one) => one.copyId === copyId && (one.start !== CopyStart.KEEP || one.isArriving))
+      .map((one) => ({ ...one, start: CopyStart.KEEP, isArriving: false })),
+  );
+}

@@ -1,0 +1,104 @@
+import { sleepOrAbort } from '../../../shared/clock.ts';
+import { messageOf } from '../../../shared/errors.ts';
+import { TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
+import { isLeaving } from '../../model/locations/home.ts';
+import { nameOf, peersOf, setOfLocation } from '../../model/locations/volume-set.ts';
+import { WakeSignal } from '../../model/wake-signal.ts';
+import type { Change } from '../../store/types.ts';
+import { cleanUp, forgetIfRemoved } from './cleanup.ts';
+import { Mover, type MoverDeps } from './mover.ts';
+import { runRecorder } from './recorder.ts';
+import { type Urgency, Workers } from './workers.ts';
+
+const FORGET_INTERVAL_MS = 600_000;
+
+/** Runs the leader's loops for local volumes until `signal` aborts. */
+export async function runLocalVolumes(deps: MoverDeps, signal: AbortSignal): Promise<void> {
+  const { store } = deps;
+  const mover = new Mover(deps);
+  const isFirstOfSet = (id: string) => {
+    const location = store.get('location', id);
+    const [first] = location
+      ? setOfLocation(store, location).locations.filter((one) => one.meta)
+      : [];
+    if (first !== undefined && first.id !== id) moves.request(first.id);
+    return first?.id === id;
+  };
+  // The first record of a set performs the steps for the whole set.
+  const moves: Workers = new Workers(deps, signal, async (id) =>
+    isFirstOfSet(id) ? await mover.step(id, signal) : 'done',
+  );
+  const cleanups = new Workers(deps, signal, async (id) => {
+    await cleanUp(deps, id, signal);
+    return 'done';
+  });
+  const recorded = new WakeSignal();
+  const onChange = (change: Change) => {
+    if (change.table === 'location') {
+      const { object, previous } = change;
+      recorded.notify();
+      if (object.cleanups.length > 0) cleanups.request(object.id);
+      const isRequest = object.move?.isRequested === true && object.move.id !== previous?.move?.id;
+      moves.request(object.id, isRequest ? 'now' : 'soon');
+    } else if (change.table === 'node' && isRelevant(change)) {
+      const own = store.byKey('location', 'node', change.object.id);
+      const moving = store.byKey('location', 'state', 'moving');
+      // A node that joins or gets a label can take a set whose constraints have kept it on a drained node.
+      const isCandidate = change.object.spec !== change.previous?.spec;
+      const drained = isCandidate
+        ? [...store.all('location')].filter(({ nodeId }) => isLeaving(store.get('node', nodeId)))
+        : [];
+      for (const { id } of [...own, ...moving, ...drained]) moves.request(id, 'now');
+      for (const { id } of store.byKey('location', 'state', 'cleanup')) cleanups.request(id, 'now');
+    } else if (change.table === 'service' && change.object.spec !== change.previous?.spec) {
+      for (const peer of peersOf(store, change.object)) requestFor(nameOf(peer), 'now');
+    } else if (change.table === 'task') {
+      const { object, previous } = change;
+      const isStuck = object.status?.state === TaskState.PENDING && object.status.err !== '';
+      const wasStuck = previous?.status?.state === TaskState.PENDING && previous.status.err !== '';
+      const service = isStuck !== wasStuck ? store.get('service', object.serviceId) : undefined;
+      for (const peer of service ? peersOf(store, service) : []) requestFor(nameOf(peer), 'soon');
+    }
+  };
+  const requestFor = (service: string, urgency: Urgency) => {
+    for (const { id } of store.byKey('location', 'service', service)) moves.request(id, urgency);
+  };
+  const unsubscribe = store.onCommit(({ changes }) => {
+    if (store.count('location') > 0) for (const change of changes) onChange(change);
+  });
+  try {
+    for (const { id } of store.all('location')) moves.request(id);
+    for (const { id } of store.byKey('location', 'state', 'cleanup')) cleanups.request(id);
+    await Promise.all([runRecorder(deps, signal), forgetRemoved(deps, recorded, signal)]);
+  } finally {
+    unsubscribe();
+    await Promise.all([moves.close(), cleanups.close()]);
+  }
+}
+
+function isRelevant({ object, previous, action }: Extract<Change, { table: 'node' }>): boolean {
+  return (
+    action !== 'update' ||
+    object.spec !== previous?.spec ||
+    object.status?.state !== previous?.status?.state ||
+    object.description?.features.length !== previous?.description?.features.length
+  );
+}
+
+async function forgetRemoved(
+  deps: MoverDeps,
+  recorded: WakeSignal,
+  signal: AbortSignal,
+): Promise<void> {
+  const { store, clock, log } = deps;
+  while (!signal.aborted) {
+    if (store.count('location') === 0) await recorded.wait(signal);
+    await sleepOrAbort(clock, FORGET_INTERVAL_MS, signal);
+    for (const location of [...store.all('location')]) {
+      if (signal.aborted) return;
+      await forgetIfRemoved(deps, location, signal).catch((error: unknown) => {
+        log.debug('failed to check a volume', { volume: location.id, error: messageOf(error) });
+      });
+    }
+  }
+}

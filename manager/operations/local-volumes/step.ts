@@ -1,0 +1,110 @@
+import {
+  CopyStart,
+  LocationMove,
+  MovePhase,
+  NodeAvailability,
+  NodeState,
+  type VolumeLocation,
+} from '../../../shared/gen/shoal/v1/objects.ts';
+import { hostnameOf, isLost } from '../../model/claims.ts';
+import { placedLocations } from '../../model/locations/home.ts';
+import { needOf, sourceObstacle } from '../../model/locations/need.ts';
+import { withoutMove } from '../../model/locations/records.ts';
+import {
+  activeTasks,
+  type LocationView,
+  type VolumeSet,
+} from '../../model/locations/volume-set.ts';
+import { isOnNode } from '../../scheduling/scheduler/usage.ts';
+import type { VolumeFacts } from './copier.ts';
+
+/** The next step of moving a volume set. It follows from the store alone, so any leader can continue a move. */
+export type Step =
+  | Readonly<{ kind: 'idle' }>
+  /** Starts a move, or starts it again with another id. */
+  | Readonly<{ kind: 'begin'; problem: string }>
+  /** Starts a move if the set does not fit on its node. */
+  | Readonly<{ kind: 'consider' }>
+  | Readonly<{ kind: 'drop' }>
+  | Readonly<{ kind: 'wait'; problem: string }>
+  | Readonly<{ kind: 'choose' | 'copy' | 'finish'; move: LocationMove }>;
+
+export function nextStep(view: LocationView, set: VolumeSet): Step {
+  const placed = placedLocations(set);
+  const move = set.locations.find((location) => location.move !== undefined)?.move;
+  const need = needOf(view, set);
+  const obstacle = sourceObstacle(view, placed);
+  if (move === undefined) {
+    if (need === undefined || placed.some(({ nodeId }) => isLost(view.get('node', nodeId)))) {
+      return { kind: 'idle' };
+    }
+    return need === 'capacity' ? { kind: 'consider' } : { kind: 'begin', problem: '' };
+  }
+  const isWaiting = move.phase === MovePhase.WAITING;
+  if (placed.some(({ nodeId }) => view.get('node', nodeId) === undefined)) return { kind: 'drop' };
+  // A move whose source is down stays, so that no task starts without the data in the meantime.
+  const isDown = placed.some(({ nodeId }) => isLost(view.get('node', nodeId)));
+  if (need === undefined && !isDown) return { kind: 'drop' };
+  if (placed.some((one) => one.move?.id !== move.id || one.move.phase !== move.phase)) {
+    return { kind: 'begin', problem: 'the services that share the volume have changed' };
+  }
+  if (isWaiting && obstacle === undefined) return { kind: 'choose', move };
+  if (isWaiting && !move.isRequested) return { kind: 'wait', problem: obstacle ?? '' };
+  const problem = obstacle ?? destinationObstacle(view, move);
+  if (problem !== undefined) return { kind: 'begin', problem };
+  return { kind: move.phase === MovePhase.COPYING ? 'copy' : 'finish', move };
+}
+
+/** Returns the records with a new move that has no destination yet. An earlier move's copies are discarded. */
+export function begun(set: VolumeSet, id: string, problem: string): VolumeLocation[] {
+  const isInUse =
+    set.locations.some(({ move }) => move?.isInUse) || activeTasks(set).some(isOnNode);
+  const move = LocationMove.fromPartial({ id, problem, isInUse });
+  const placed = placedLocations(set);
+  return dropped(set, problem).map((one) =>
+    placed.some((other) => other.id === one.id) ? { ...one, move } : one,
+  );
+}
+
+/** Returns the records without their move. A requested move reports `error` to the operator. */
+export function dropped({ locations }: VolumeSet, error: string): VolumeLocation[] {
+  return locations.map((one) => ({
+    ...withoutMove(one),
+    ...(one.move?.isRequested && { moveError: error }),
+  }));
+}
+
+/** Reports whether a task of the set can still use a volume that is about to move. */
+export function isStillInUse({ members }: VolumeSet, { toNodeId }: LocationMove): boolean {
+  return members.some(({ tasks }) =>
+    tasks.some((task) => isOnNode(task) && task.nodeId !== toNodeId),
+  );
+}
+
+/**
+ * Reports whether the volume on a record's node has data to move. Throws if the record and the node disagree about which
+ * copy is current, as they can after the cluster was restored from an older backup.
+ */
+export function hasData(location: VolumeLocation, facts: VolumeFacts): boolean {
+  const { volume, nodeName, start, copyId } = location;
+  const isSame = facts.copyId === copyId;
+  if (!facts.isPresent || (start === CopyStart.EMPTY && !isSame)) return false;
+  if (!facts.isPlain) {
+    throw new Error(`volume ${volume} on ${nodeName} is on a device or belongs to a plugin`);
+  }
+  if (start === CopyStart.ADOPT && !isSame) return true;
+  if (start === CopyStart.REUSE && !isSame) return facts.movedTo === '';
+  if (facts.movedTo === '' && (isSame || facts.copyId === '')) return true;
+  const found = facts.movedTo === '' ? 'another copy' : `a copy that moved to ${facts.movedTo}`;
+  throw new Error(
+    `volume ${volume} on ${nodeName} is ${found}: choose the current copy with "shoal volume use ${volume} NODE"`,
+  );
+}
+
+function destinationObstacle(view: LocationView, { toNodeId }: LocationMove): string | undefined {
+  const node = view.get('node', toNodeId);
+  const name = hostnameOf(view, toNodeId);
+  if (node === undefined || node.status?.state === NodeState.DOWN) return `${name} is down`;
+  const isActive = node.spec?.availability === NodeAvailability.ACTIVE;
+  return isActive ? undefined : `${name} accepts no new tasks`;
+}

@@ -1,0 +1,191 @@
+import { type MaintenancePlan, NodeMaintenance } from '../../../shared/gen/shoal/v1/maintenance.ts';
+import { type Node, NodeState } from '../../../shared/gen/shoal/v1/objects.ts';
+import {
+  isInProgress,
+  type Phase,
+  phaseOf,
+  recordIn,
+  stateOf,
+} from '../../../shared/maintenance/plan.ts';
+import { isAwaiting, packageOf, skipReason } from '../../../shared/maintenance/selection.ts';
+import { sameValue } from '../../../shared/model/equal.ts';
+import { joinHostPort } from '../../../shared/model/network/host-port.ts';
+import { peerAddress } from '../../../shared/model/network/mesh.ts';
+import { attemptOf, enter, withState } from '../../model/maintenance-plan.ts';
+import { type Context, durationText, stepNode } from './node-step.ts';
+
+export type Facts = Context &
+  Readonly<{
+    /** All nodes, in the order in which a plan takes nodes of the same role. */
+    nodes: readonly Node[];
+    leaderId: string;
+    /** False if the window that started the plan has closed. */
+    mayStartNodes: boolean;
+  }>;
+
+/** The next plan, and the nodes whose records change. */
+export type Step = Readonly<{ plan: MaintenancePlan; nodes: readonly Node[] }>;
+
+const CONCURRENT_DOWNLOADS = 16;
+/** Number of other nodes that a download tries before the node to which the package was uploaded. */
+const PEER_SOURCES = 2;
+/** Limits the size of a transaction. */
+const MAX_SKIPPED_PER_STEP = 50;
+/** Limits the cost of a step, because each check of a reboot runs the scheduler. */
+const MAX_CHECKED_PER_STEP = 20;
+
+/** Advances an open plan. A step either advances the nodes in progress or starts new ones. */
+export function step(plan: MaintenancePlan, facts: Facts): Step {
+  const active = facts.nodes.filter((node) => isInProgress(recordIn(plan, node)));
+  const changed = active.flatMap((node) => {
+    const record = node.maintenance && advance(plan, node, node.maintenance, facts);
+    return sameValue(record, node.maintenance) ? [] : [{ ...node, maintenance: record }];
+  });
+  const state = stateOf(plan);
+  if (state === 'cancelling') {
+    return { plan: active.length > 0 ? plan : withState(plan, 'cancelled'), nodes: changed };
+  }
+  const failure = changed.find(({ maintenance }) => maintenance?.error);
+  if (failure !== undefined) {
+    const message = `${nameOf(failure)}: ${failure.maintenance?.error}`;
+    return { plan: withState(plan, 'stopped', message), nodes: changed };
+  }
+  if (state !== 'running' || changed.length > 0) return { plan, nodes: changed };
+  return startNext(plan, active, facts);
+}
+
+function advance(plan: MaintenancePlan, node: Node, record: NodeMaintenance, facts: Facts) {
+  // A node that is restarting keeps its extended deadline. Otherwise a cancellation would replace its tasks.
+  const isRestarting = ['installing', 'rebooting'].includes(record.phase) && !isDown(node);
+  if (stateOf(plan) === 'cancelling' && !isRestarting) return enter(record, 'cancelled');
+  return stepNode(node, record, facts);
+}
+
+function startNext(plan: MaintenancePlan, active: readonly Node[], facts: Facts): Step {
+  const awaiting = facts.nodes.filter((node) => isAwaiting(plan, node));
+  const reasonOf = (node: Node) =>
+    skipReason(plan, node, facts.hasAutolock) ??
+    (facts.mayStartNodes ? undefined : 'the reboot window has closed');
+  const candidates = awaiting.filter((node) => reasonOf(node) === undefined);
+  const isUpgrade = plan.spec?.kind === 'upgrade';
+  const lacking = candidates.filter((node) => phaseOf(recordIn(plan, node)) === 'waiting');
+  const isDistributing = active.every(({ maintenance }) => maintenance?.phase === 'downloading');
+  if (isUpgrade && lacking.length > 0 && isDistributing) {
+    const next = lacking.slice(0, Math.max(0, CONCURRENT_DOWNLOADS - active.length));
+    const start = (node: Node) =>
+      withRecord(plan, node, 'downloading', { sources: sourcesOf(plan, node, facts.nodes) });
+    return { plan, nodes: next.map(start) };
+  }
+  if (active.length > 0) return { plan, nodes: [] };
+  if (candidates.length > 0)
+    return (isUpgrade ? startUpgrades : startReboot)(plan, candidates, facts);
+  // Nodes are skipped last, so that a node that returns in time still has its turn.
+  if (awaiting.length === 0) return { plan: withState(plan, 'completed'), nodes: [] };
+  const skip = (node: Node) => withRecord(plan, node, 'skipped', { note: reasonOf(node) ?? '' });
+  return { plan, nodes: awaiting.slice(0, MAX_SKIPPED_PER_STEP).map(skip) };
+}
+
+/** Upgrades the followers, the leader, one worker, and then the other workers in batches. */
+function startUpgrades(plan: MaintenancePlan, candidates: readonly Node[], facts: Facts): Step {
+  const { checks, leaderId } = facts;
+  const managers = candidates.filter(isManager);
+  const manager = managers.find(({ id }) => id !== leaderId) ?? managers[0];
+  const hazard = manager && checks.hazard(manager, 'upgrade');
+  if (manager && hazard) return blocked(plan, manager, hazard, facts);
+  // An order extends the deadline of a manager that has just failed, which would keep its tasks from being replaced.
+  // If its node stays ready, only the manager process is broken, and the new version might repair it.
+  if (manager && checks.isUnreachable(manager)) {
+    const waitedMs = facts.elapsedMs(`${attemptOf(plan)} ${manager.id} unreachable`);
+    if (waitedMs <= (plan.spec?.timeoutMs ?? 0))
+      return { plan: withState(plan, 'running', `${nameOf(manager)} is unreachable`), nodes: [] };
+  }
+  const isProven = facts.nodes.some(
+    (node) => !isManager(node) && phaseOf(recordIn(plan, node)) === 'done',
+  );
+  const next = manager ? [manager] : candidates.slice(0, isProven ? plan.spec?.batchSize : 1);
+  const start = (node: Node) =>
+    withRecord(plan, node, 'installing', { readyTasks: checks.readyTasks(node) });
+  return { plan: withState(plan, 'running'), nodes: next.map(start) };
+}
+
+/** Reboots the first node that passes its checks. The leader is last, so that there is only one election. */
+function startReboot(plan: MaintenancePlan, candidates: readonly Node[], facts: Facts): Step {
+  const { checks, leaderId } = facts;
+  const rank = (node: Node) => Number(isManager(node)) + Number(node.id === leaderId);
+  let first: readonly [Node, string] | undefined;
+  for (const node of candidates
+    .toSorted((a, b) => rank(a) - rank(b))
+    .slice(0, MAX_CHECKED_PER_STEP)) {
+    const hazard = checks.hazard(node, 'reboot');
+    const { obstacle, pinnedServiceIds = [] } = hazard ? { obstacle: hazard } : checks.fit(node);
+    if (obstacle === undefined) {
+      const details = { readyTasks: checks.readyTasks(node), pinnedServiceIds };
+      return {
+        plan: withState(plan, 'running'),
+        nodes: [withRecord(plan, node, 'moving', details)],
+      };
+    }
+    first ??= [node, obstacle];
+  }
+  return first ? blocked(plan, ...first, facts) : { plan, nodes: [] };
+}
+
+function blocked(plan: MaintenancePlan, node: Node, obstacle: string, facts: Facts): Step {
+  const { kind, timeoutMs = 0 } = plan.spec ?? {};
+  const message = `cannot ${kind} ${nameOf(node)}: ${obstacle}`;
+  if (facts.elapsedMs(`${attemptOf(plan)} blocked`) <= timeoutMs)
+    return { plan: withState(plan, 'running', message), nodes: [] };
+  const waited = `${message} (waited for ${durationText(timeoutMs)})`;
+  return { plan: withState(plan, 'stopped', waited), nodes: [] };
+}
+
+/** Spreads the downloads over the nodes that already have the package. */
+function sourcesOf(plan: MaintenancePlan, node: Node, nodes: readonly Node[]): string[] {
+  const serving = nodes.filter(
+    (other) => other.id !== node.id && other.description?.imagePort && !isDown(other),
+  );
+  const holders = serving.filter(
+    (other) =>
+      ['downloaded', 'done'].includes(phaseOf(recordIn(plan, other))) &&
+      packageOf(plan.spec, other) === packageOf(plan.spec, node) &&
+      other.description?.inboundProblem === undefined,
+  );
+  const from = nodes.indexOf(node) % Math.max(1, holders.length);
+  const peers = [...holders.slice(from), ...holders.slice(0, from)].slice(0, PEER_SOURCES);
+  const origin = serving.filter(({ id }) => id === plan.spec?.originNodeId);
+  return [...new Set([...peers, ...origin])].map((other) =>
+    joinHostPort(peerAddress(other), other.description?.imagePort ?? 0),
+  );
+}
+
+function withRecord(
+  plan: MaintenancePlan,
+  node: Node,
+  phase: Phase,
+  details: Partial<NodeMaintenance>,
+): Node {
+  const { kind = '', timeoutMs = 0, version = '' } = plan.spec ?? {};
+  const packageDigest = packageOf(plan.spec, node) ?? '';
+  const order = {
+    planId: plan.id,
+    attempt: attemptOf(plan),
+    kind,
+    timeoutMs,
+    version,
+    packageDigest,
+    hadProxyProblem: node.description?.proxyProblem !== undefined,
+  };
+  return { ...node, maintenance: NodeMaintenance.fromPartial({ ...order, phase, ...details }) };
+}
+
+function isManager({ managerStatus }: Node): boolean {
+  return managerStatus !== undefined;
+}
+
+function isDown({ status }: Node): boolean {
+  return status?.state !== NodeState.READY;
+}
+
+function nameOf({ id, description }: Node): string {
+  return description?.hostname || id;
+}

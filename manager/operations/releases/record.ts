@@ -1,0 +1,95 @@
+// Converts a plan to the records that the store keeps.
+import {
+  Release,
+  type ReleaseService,
+  type ReleaseSpec,
+  type ServiceSpec,
+} from '../../../shared/gen/shoal/v1/objects.ts';
+import type { StoreAction } from '../../../shared/gen/shoal/v1/store.ts';
+import { newId } from '../../../shared/ids.ts';
+import { sameValue } from '../../../shared/model/equal.ts';
+import type { Random } from '../../../shared/random.ts';
+import { REQUIRE_RELEASES } from '../../model/releases.ts';
+import { createAction } from '../../store/tables.ts';
+import type { ReadView, Writer } from '../../store/types.ts';
+import { splitActions } from '../../store/writer.ts';
+import { declaredSpec } from './history.ts';
+import type { Plan } from './plan.ts';
+
+export type ReleaseFields = Pick<
+  Release,
+  'number' | 'author' | 'note' | 'timeoutMs' | 'expiresAtMs'
+>;
+
+export const releaseId = (stack: string, number: number): string => `${stack}/${number}`;
+export const configRecordId = (stack: string, configId: string): string => `${stack}/${configId}`;
+
+/** Builds the releases of one stack, and collects the shared records that the store does not have yet. */
+export class Recorder {
+  readonly #view: ReadView;
+  readonly #random: Random;
+  readonly #stack: string;
+  readonly #byName: Map<string | undefined, ReleaseSpec[]>;
+  readonly #added = new Map<string, ReleaseSpec>();
+
+  constructor(view: ReadView, random: Random, stack: string) {
+    this.#view = view;
+    this.#random = random;
+    this.#stack = stack;
+    this.#byName = Map.groupBy(
+      view.byKey('releaseSpec', 'stack', stack),
+      (one) => one.service?.name,
+    );
+  }
+
+  release({ entries, ...plan }: Plan, fields: ReleaseFields): Release {
+    const stack = this.#stack;
+    const services = entries.map(
+      ({ live, spec, undoSpec, ...entry }): ReleaseService => ({
+        ...entry,
+        serviceId: live?.id ?? '',
+        specId: this.#idOf(spec),
+        baseSpecId: this.#idOf(declaredSpec(live)),
+        undoSpecId: this.#idOf(undoSpec),
+        applied: 0,
+      }),
+    );
+    const id = releaseId(stack, fields.number);
+    return Release.fromPartial({ id, stack, state: 'deploying', ...plan, ...fields, services });
+  }
+
+  /**
+   * Writes `earlier` and the new records, and then `last` in one transaction. Everything is one transaction unless it is
+   * too large. The leader collects the records that an interrupted call leaves behind.
+   */
+  async write(
+    writer: Writer,
+    earlier: readonly StoreAction[],
+    last: readonly StoreAction[],
+  ): Promise<void> {
+    const records = [...this.#added.values()].map((one) => createAction('releaseSpec', one));
+    const batches = splitActions([...earlier, ...records]);
+    const tail = batches.pop() ?? [];
+    for (const batch of batches) await writer.write([REQUIRE_RELEASES, ...batch]);
+    await writer.write([REQUIRE_RELEASES, ...tail, ...last]);
+  }
+
+  #idOf(service: ServiceSpec | undefined): string {
+    if (service === undefined) return '';
+    const stack = this.#stack;
+    const known = this.#byName.get(service.name) ?? [];
+    const found = known.find((record) => sameValue(record.service, service));
+    if (found !== undefined) return found.id;
+    const record = { id: newId(this.#random), meta: undefined, stack, service, config: undefined };
+    this.#byName.set(service.name, [...known, record]);
+    // A config's copy precedes the spec, so that a stored spec always has its copies.
+    for (const { configId } of service.task?.container?.configs ?? []) {
+      const id = configRecordId(stack, configId);
+      const config = this.#view.get('config', configId)?.spec;
+      if (config !== undefined && this.#view.get('releaseSpec', id) === undefined)
+        this.#added.set(id, { id, meta: undefined, stack, service: undefined, config });
+    }
+    this.#added.set(record.id, record);
+    return record.id;
+  }
+}

@@ -1,0 +1,276 @@
+import type { Caller } from '../../../shared/access/caller.ts';
+import { MAX_EXPIRY_MS, noteProblem } from '../../../shared/deploy/limits.ts';
+import { ShoalError } from '../../../shared/errors.ts';
+import type { Release, ServiceSpec } from '../../../shared/gen/shoal/v1/objects.ts';
+import type {
+  CreateReleaseRequest,
+  CreateReleaseResponse,
+  Deployment,
+  ListReleasesRequest,
+  ListReleasesResponse,
+  RemoveReleasesRequest,
+  RemoveReleasesResponse,
+} from '../../../shared/gen/shoal/v1/releases.ts';
+import { blockingNode, unsupportedMessage } from '../../../shared/version-gates/support.ts';
+import type { AuditTrail } from '../../api/audit/audit-log.ts';
+import type { Control } from '../../api/control/control.ts';
+import type { ControlDeps } from '../../api/control/deps.ts';
+import { checkPermission, subjectOf } from '../../api/control/permissions/method-permissions.ts';
+import type { NodeListeners } from '../../api/control/permissions/rules.ts';
+import { invalid, precondition } from '../../model/errors.ts';
+import { isRunning, REQUIRE_RELEASES } from '../../model/releases.ts';
+import { createAction, updateAction } from '../../store/tables.ts';
+import type { ReadView } from '../../store/types.ts';
+import { type Actor, authorOf, canChange, draftOf, subjectOfSpec, undoCaller } from './changes.ts';
+import { planDeployment } from './deployment.ts';
+import { declaredSpec, historyOf, isEquivalent, servicesOf, specOf, specsOf } from './history.ts';
+import { keptEntry, type Plan } from './plan.ts';
+import { Recorder } from './record.ts';
+import { historyRemoval } from './retention.ts';
+import { planRollback } from './rollback.ts';
+import { statusOf } from './status.ts';
+
+export type ReleasesDeps = Pick<ControlDeps, 'store' | 'consensus'> &
+  Readonly<{
+    control: Pick<Control, 'exclusively'>;
+    audit: AuditTrail;
+    /** Reads the listening ports of this manager's node. */
+    readListeners?: () => Promise<NodeListeners>;
+  }>;
+
+/** Implements the calls on releases for one caller. The calls only record releases, and `runner.ts` executes them. */
+export class Releases {
+  readonly #deps: ReleasesDeps;
+  readonly #caller: Caller;
+
+  constructor(deps: ReleasesDeps, caller: Caller) {
+    this.#deps = deps;
+    this.#caller = caller;
+  }
+
+  async list(request: ListReleasesRequest, signal?: AbortSignal): Promise<ListReleasesResponse> {
+    const { store, consensus } = this.#deps;
+    const { stack, number, withSpecs } = request;
+    await consensus.readBarrier(signal);
+    const releases = historyOf(store, stack).flatMap((release, index) => {
+      if (number !== 0 && release.number !== number) return [];
+      return statusOf(store, this.#caller, release, { isNewest: index === 0, withSpecs }) ?? [];
+    });
+    return { releases };
+  }
+
+  async create(
+    request: CreateReleaseRequest,
+    signal?: AbortSignal,
+  ): Promise<CreateReleaseResponse> {
+    const { control, consensus, audit, readListeners } = this.#deps;
+    const { stack, plan } = request;
+    checkRequest(request);
+    await consensus.readBarrier(signal);
+    if (plan?.$case === 'rollback' && plan.value.dryRun)
+      return control.exclusively((deps) => this.#preview(deps, request, plan.value.to), signal);
+    const caller = this.#caller;
+    const listeners = caller.role === 'operator' ? await readListeners?.() : undefined;
+    const action = plan?.$case === 'rollback' ? 'rollback' : 'deploy';
+    return audit.follow(
+      caller,
+      () => ({ action, kind: 'stack', name: stack, id: '' }),
+      () => control.exclusively((deps) => create(deps, { caller, listeners }, request), signal),
+    );
+  }
+
+  /** Removes a stack's history. This requires the permission to change all services of its newest release. */
+  async remove(
+    { stack }: RemoveReleasesRequest,
+    signal?: AbortSignal,
+  ): Promise<RemoveReleasesResponse> {
+    const { store, control, consensus, audit } = this.#deps;
+    await consensus.readBarrier(signal);
+    if (historyOf(store, stack).length === 0) return { removed: 0 };
+    const remove = async ({ writer }: ControlDeps) => {
+      const history = historyOf(store, stack);
+      if (history[0]) checkOwner(store, this.#caller, history[0]);
+      await writer.write(historyRemoval(store, stack));
+      return { removed: history.length };
+    };
+    return audit.follow(
+      this.#caller,
+      () => ({ action: 'remove', kind: 'stack', name: stack, id: '' }),
+      () => control.exclusively(remove, signal),
+    );
+  }
+
+  /** Plans a rollback without authorizing its changes, so that every reader of a release can compare it with the stack. */
+  async #preview(deps: ControlDeps, request: CreateReleaseRequest, to: number) {
+    const { stack, note, timeoutMs } = request;
+    const history = readableHistory(deps.store, this.#caller, stack);
+    const files = draftOf(deps);
+    const author = authorOf(this.#caller);
+    const plan = await planRollback(files, undefined, { caller: undoCaller(author) }, history, to);
+    const recorder = new Recorder(files.store, deps.random, stack);
+    const number = (history[0]?.number ?? 0) + 1;
+    const release = recorder.release(plan, { number, author, note, timeoutMs, expiresAtMs: 0 });
+    await recorder.write(files.writer, [], []);
+    const options = { isNewest: false, withSpecs: true };
+    return { release: statusOf(files.store, this.#caller, release, options) };
+  }
+}
+
+async function create(
+  deps: ControlDeps,
+  actor: Actor,
+  { stack, note, timeoutMs, plan: wanted }: CreateReleaseRequest,
+): Promise<CreateReleaseResponse> {
+  const { store, writer, clock, random } = deps;
+  const { caller } = actor;
+  checkGate(store);
+  const history =
+    wanted?.$case === 'rollback' ? readableHistory(store, caller, stack) : historyOf(store, stack);
+  const [newest] = history;
+  const files = draftOf(deps);
+  // Remove what an earlier stack with this name has left.
+  if (newest === undefined) await files.writer.write(historyRemoval(store, stack));
+  const deployment = wanted?.$case === 'deployment' ? wanted.value : undefined;
+  const expiresAtMs = expiryOf(deps, stack, newest, deployment);
+  const to = wanted?.$case === 'rollback' ? wanted.value.to : 0;
+  const plan = deployment
+    ? await planDeployment(draftOf(files), actor, stack, deployment, newest)
+    : await planRollback(files, draftOf(files), actor, history, to);
+  checkAuthor(store, caller, plan, newest, expiresAtMs);
+  const statusFor = (id: string) => {
+    const release = store.get('release', id);
+    return release && statusOf(store, caller, release, { isNewest: true, withSpecs: false });
+  };
+
+  if (newest !== undefined && isRedundant(store, plan, newest, timeoutMs)) {
+    if (expiresAtMs !== newest.expiresAtMs)
+      await writer.write([REQUIRE_RELEASES, updateAction('release', { ...newest, expiresAtMs })]);
+    return { release: isRunning(newest) ? statusFor(newest.id) : undefined };
+  }
+  const recorder = new Recorder(files.store, random, stack);
+  const baseline = newest === undefined ? baselineOf(plan) : undefined;
+  const fields = { author: authorOf(caller), note, timeoutMs, expiresAtMs };
+  const number = (newest?.number ?? (baseline ? 1 : 0)) + 1;
+  const release = recorder.release(plan, { ...fields, number });
+  const actions = [createAction('release', release)];
+  if (baseline) {
+    const first = { number: 1, author: undefined, note: '', timeoutMs, expiresAtMs: 0 };
+    actions.unshift(createAction('release', recorder.release(baseline, first)));
+  }
+  if (newest) {
+    const end = { state: 'superseded', message: '', finishedAtMs: clock.now() };
+    actions.unshift(updateAction('release', { ...newest, ...(isRunning(newest) && end) }));
+  }
+  await recorder.write(writer, files.actions, actions);
+  return { release: statusFor(release.id) };
+}
+
+function checkRequest({ stack, note, timeoutMs, plan }: CreateReleaseRequest): void {
+  if (!/^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,127}$/.test(stack))
+    throw invalid('invalid stack name: use up to 128 letters, digits, ".", "-" and "_"');
+  const problem = noteProblem(note);
+  if (problem !== undefined) throw invalid(problem);
+  if (timeoutMs < 0) throw invalid('the timeout cannot be negative');
+  if (plan === undefined) throw invalid('the request has neither a deployment nor a rollback');
+  const expiresInMs = plan.$case === 'deployment' ? (plan.value.expiresInMs ?? 0) : 0;
+  if (expiresInMs < 0 || expiresInMs > MAX_EXPIRY_MS)
+    throw invalid('the expiry must be in the future, and at most ten years away');
+}
+
+/** Like the dry run of a deployment, ignores a node that has not reported its features yet. */
+function checkGate(view: ReadView): void {
+  const nodes = [...view.all('node')].filter(({ description }) => description !== undefined);
+  const node = blockingNode(nodes, 'stack-releases');
+  if (node !== undefined) throw precondition(unsupportedMessage(node, 'stack-releases'));
+}
+
+function readableHistory(view: ReadView, caller: Caller, stack: string): Release[] {
+  const history = historyOf(view, stack);
+  const options = { isNewest: false, withSpecs: false };
+  if (history.some((release) => statusOf(view, caller, release, options))) return history;
+  throw new ShoalError('not-found', `stack ${stack} has no releases`);
+}
+
+function expiryOf(
+  { store, clock }: ControlDeps,
+  stack: string,
+  newest: Release | undefined,
+  deployment: Deployment | undefined,
+): number {
+  const current = newest?.expiresAtMs ?? 0;
+  const expiresInMs = deployment?.expiresInMs;
+  if (expiresInMs === undefined) return current;
+  if (expiresInMs === 0) return 0;
+  if (current === 0 && servicesOf(store, stack).size > 0)
+    throw precondition(`stack ${stack} is permanent, so it cannot expire: use another name`);
+  return clock.now() + expiresInMs;
+}
+
+/** Checks the effects that a release has besides its own changes, which the dry run has authorized. */
+function checkAuthor(
+  view: ReadView,
+  caller: Caller,
+  { entries }: Plan,
+  newest: Release | undefined,
+  expiresAtMs: number,
+): void {
+  const specs = entries.map(({ spec, live }) => spec ?? live?.spec);
+  if (specs.length === 0) throw invalid('the stack has no services');
+  if (!specs.some((spec) => canChange(caller, spec)))
+    checkPermission(caller, 'change', subjectOfSpec(specs[0]));
+  // The new release ends the one in progress, and its undo can revert what an earlier release has changed.
+  const inherits = entries.some(
+    (one) => !isEquivalent(one.undoSpec, declaredSpec(one.live)) && one.action === 'keep',
+  );
+  if (newest && (isRunning(newest) || inherits || expiresAtMs !== newest.expiresAtMs))
+    checkOwner(view, caller, newest);
+}
+
+/** Throws ShoalError `permission-denied` unless the caller is allowed to change all services of a release. */
+function checkOwner(view: ReadView, caller: Caller, release: Release): void {
+  const specs = [...specsOf(view, release).values()];
+  for (const spec of specs) checkPermission(caller, 'change', subjectOfSpec(spec));
+  if (specs.length === 0)
+    checkPermission(
+      caller,
+      'change',
+      subjectOf(view, { kind: { $case: 'release', value: release } }),
+    );
+}
+
+/**
+ * Reports whether a plan repeats the newest release. A repeated request joins a release in progress. After a successful
+ * release, it is redundant if the stack still matches, even if it would run jobs again.
+ */
+function isRedundant(view: ReadView, plan: Plan, newest: Release, timeoutMs: number): boolean {
+  const recorded = new Map(newest.services.map(({ name, specId }) => [name, specOf(view, specId)]));
+  const planned = new Map<string, ServiceSpec | undefined>(
+    plan.entries.map((one) => [one.name, one.spec]),
+  );
+  const names = [...recorded.keys(), ...planned.keys()];
+  if (!names.every((name) => isEquivalent(recorded.get(name), planned.get(name)))) return false;
+  if (!isRunning(newest)) return newest.state === 'deployed' && changesNothing(plan);
+  // A change that the release has applied can have been reverted since.
+  const pending = new Set(
+    newest.services.filter((one) => !one.applied && one.action !== 'keep').map(({ name }) => name),
+  );
+  const entries = plan.entries.filter(({ name }) => !pending.has(name));
+  const isSameRequest =
+    newest.kind === plan.kind &&
+    newest.atomic === (plan.atomic ?? false) &&
+    newest.timeoutMs === timeoutMs;
+  return isSameRequest && changesNothing({ entries });
+}
+
+function changesNothing({ entries }: Pick<Plan, 'entries'>): boolean {
+  return entries.every(({ live, spec }) => isEquivalent(declaredSpec(live), spec));
+}
+
+/** Returns a release with the present state of a stack that has no history, so that a rollback can return to it. */
+function baselineOf(plan: Plan): Plan | undefined {
+  const entries = plan.entries.flatMap(({ name, live, runsOnce }) =>
+    live ? [{ ...keptEntry(name, live), runsOnce }] : [],
+  );
+  if (entries.length === 0 || changesNothing(plan)) return undefined;
+  return { kind: 'baseline', state: 'deployed', entries };
+}

@@ -1,0 +1,169 @@
+// Adapts a recorded spec to the present cluster, so that a rollback can apply it.
+
+import {
+  Config,
+  type ConfigReference,
+  type Secret,
+  type Service,
+  type ServiceSpec,
+} from '../../../shared/gen/shoal/v1/objects.ts';
+import { newId } from '../../../shared/ids.ts';
+import {
+  EVENT_SINK_LABEL,
+  SHIPPED_LABEL,
+  SIGN_IN_LABEL,
+  SUPERSEDED_LABEL,
+  VERSION_OF_LABEL,
+} from '../../../shared/labels/names.ts';
+import { sameValue } from '../../../shared/model/equal.ts';
+import { withRouteSecrets } from '../../../shared/model/http/routes.ts';
+import { secretNamesOf, withoutVersion } from '../../../shared/model/secret/versions.ts';
+import { meetsConstraints, parseConstraints } from '../../../shared/model/service/constraint.ts';
+import { createFile } from '../../api/control/files.ts';
+import { inheritedLogin } from '../../api/control/services/registry-login.ts';
+import { sameTaskSpec } from '../../model/spec-change.ts';
+import { labelFilterKey } from '../../store/indexes.ts';
+import { toStoreObject } from '../../store/tables.ts';
+import type { ReadView, Tables } from '../../store/types.ts';
+import { type Actor, authorize, type Draft } from './changes.ts';
+import { objectsOf } from './history.ts';
+import { configRecordId } from './record.ts';
+
+export type RestoreContext = Readonly<{
+  files: Draft;
+  actor: Actor;
+  stack: string;
+  live: Service | undefined;
+  /** For an undo, the names of the secrets that the failed release has given to the service. Otherwise undefined. */
+  undone: readonly string[] | undefined;
+}>;
+
+/** A name has at most 64 characters, and a suffix adds a dot and ten characters. */
+const MAX_BASE_NAME = 53;
+/** A copy of a config is neither a setting of the cluster nor due for removal. */
+const DROPPED_LABELS = [EVENT_SINK_LABEL, SIGN_IN_LABEL, SUPERSEDED_LABEL];
+
+/** Returns the spec that a rollback applies, with a warning for each part that does not return. */
+export async function restoredSpec(
+  recorded: ServiceSpec,
+  context: RestoreContext,
+): Promise<Readonly<{ spec: ServiceSpec; warnings: readonly string[] }>> {
+  const { files, live, undone } = context;
+  const { store } = files;
+  const { task } = recorded;
+  if (task?.container === undefined) return { spec: recorded, warnings: [] };
+  const warnings = new Set<string>();
+  const versionOf = (name: string, stored: Secret | undefined) => {
+    if (SHIPPED_LABEL in (stored?.spec?.labels ?? {})) return stored;
+    const { used, current } = versionsFor(context, name, stored);
+    const secret = `secret ${withoutVersion(name)}`;
+    // The new content can be the cause of the failure, so a failed release has rotated nothing. Other rotations stay.
+    if (stored && undone && (used === undefined || undone.includes(used.spec?.name ?? ''))) {
+      if (used !== undefined && used !== stored)
+        warnings.add(`${secret} was not rotated, and has its previous content again`);
+      return stored;
+    }
+    if (current !== undefined && current !== stored)
+      warnings.add(`${secret} was rotated, and keeps its current content`);
+    return current;
+  };
+  const secrets = task.container.secrets.map((reference) => {
+    const next = versionOf(reference.secretName, store.get('secret', reference.secretId));
+    return next?.spec ? { ...reference, secretId: next.id, secretName: next.spec.name } : reference;
+  });
+  const labels = withRouteSecrets(
+    recorded.labels,
+    (name) => versionOf(name, store.byName('secret', name))?.spec?.name ?? name,
+  );
+  const configs: ConfigReference[] = [];
+  for (const reference of task.container.configs)
+    configs.push(await restoredConfig(reference, context));
+
+  const present = live?.spec?.task;
+  let { placement } = task;
+  const constraints = present?.placement?.constraints ?? [];
+  if (
+    placement &&
+    present &&
+    !hasNode(store, placement.constraints) &&
+    hasNode(store, constraints)
+  ) {
+    placement = { ...placement, constraints };
+    warnings.add('no node meets the earlier placement constraints, so the current ones are kept');
+  }
+  // The recorded credentials can have expired.
+  const registryAuth =
+    inheritedLogin(present?.container, task.container.image, true) || task.container.registryAuth;
+  const container = { ...task.container, secrets, configs, registryAuth };
+  const restored = { ...task, container, placement };
+  // Tasks that differ only by a forced restart keep running.
+  const restarted = { ...restored, forceUpdate: present?.forceUpdate ?? 0 };
+  const spec = {
+    ...recorded,
+    labels,
+    task: sameTaskSpec(restarted, present) ? restarted : restored,
+  };
+  return { spec, warnings: [...warnings] };
+}
+
+function hasNode(view: ReadView, expressions: readonly string[]): boolean {
+  const constraints = parseConstraints(expressions);
+  return [...view.all('node')].some((node) => meetsConstraints(constraints, node));
+}
+
+/**
+ * Returns the version of a secret that the service uses, and the one that is current for its stack. An unused version
+ * can be left from a failed release, so it is current only if the stack uses none.
+ */
+function versionsFor(
+  { files: { store }, stack, live }: RestoreContext,
+  name: string,
+  stored: Secret | undefined,
+): Readonly<Record<'used' | 'current', Secret | undefined>> {
+  const original = stored ? (stored.spec?.labels[VERSION_OF_LABEL] ?? name) : withoutVersion(name);
+  const versions = versionsOf(store, 'secret', original);
+  const usedBy = (services: readonly Service[]) => {
+    const names = services.flatMap(({ spec }) => (spec ? secretNamesOf(spec) : []));
+    return versions.filter(({ spec }) => names.includes(spec?.name ?? ''));
+  };
+  const own = usedBy(live ? [live] : []);
+  const used = own.find((version) => version === stored) ?? own[0];
+  const current = used ?? usedBy(objectsOf(store, 'service', stack))[0] ?? versions[0];
+  return { used, current: current ?? store.byName('secret', name) };
+}
+
+/** Returns the versions of a secret or config, newest first. */
+function versionsOf<K extends 'secret' | 'config'>(view: ReadView, table: K, name: string) {
+  const first = view.byName(table, name);
+  const later = view.byKey(table, 'label', labelFilterKey(`${VERSION_OF_LABEL}=${name}`));
+  const createdAtMs = ({ meta }: Tables[K]) => meta?.createdAtMs ?? 0;
+  return [...later, ...(first ? [first] : [])].sort(
+    (a, b) => createdAtMs(b) - createdAtMs(a) || (a.id < b.id ? -1 : 1),
+  );
+}
+
+/** Returns a reference to a config with the recorded content, and creates that config if it no longer exists. */
+async function restoredConfig(
+  reference: ConfigReference,
+  { files, actor, stack }: RestoreContext,
+): Promise<ConfigReference> {
+  const { store } = files;
+  const recorded = store.get('releaseSpec', configRecordId(stack, reference.configId))?.config;
+  if (store.get('config', reference.configId) || recorded === undefined) return reference;
+  const original = recorded.labels[VERSION_OF_LABEL] ?? recorded.name;
+  const same = versionsOf(store, 'config', original).find(
+    ({ spec }) => spec?.templating === recorded.templating && sameValue(spec.data, recorded.data),
+  );
+  if (same?.spec) return { ...reference, configId: same.id, configName: same.spec.name };
+  const name = store.byName('config', recorded.name)
+    ? `${original.slice(0, MAX_BASE_NAME)}.${newId(files.random).slice(-10)}`
+    : recorded.name;
+  const own = Object.entries(recorded.labels).filter(([key]) => !DROPPED_LABELS.includes(key));
+  const labels = {
+    ...Object.fromEntries(own),
+    ...(name !== original && { [VERSION_OF_LABEL]: original }),
+  };
+  const spec = { ...recorded, name, labels };
+  authorize(files, actor, undefined, toStoreObject('config', { ...Config.create(), spec }));
+  return { ...reference, configId: await createFile(files, 'config', spec), configName: name };
+}

@@ -1,0 +1,130 @@
+// Removes what leaves the history of a stack, and expired stacks.
+import { isShoalError } from '../../../shared/errors.ts';
+import type { Release, ServiceSpec } from '../../../shared/gen/shoal/v1/objects.ts';
+import type { StoreAction } from '../../../shared/gen/shoal/v1/store.ts';
+import {
+  EVENT_SINK_LABEL,
+  SHIPPED_LABEL,
+  SIGN_IN_LABEL,
+  STACK_LABEL,
+  VERSION_LABEL,
+} from '../../../shared/labels/names.ts';
+import { removeFile } from '../../api/control/files.ts';
+import { removeNetwork } from '../../api/control/networks/networks.ts';
+import { removeService } from '../../api/control/services/services.ts';
+import { REQUIRE_RELEASES } from '../../model/releases.ts';
+import { removeAction, toStoreObject, updateAction } from '../../store/tables.ts';
+import type { ReadView } from '../../store/types.ts';
+import { authorize, callerOfAuthor, type Draft } from './changes.ts';
+import { historyOf, objectsOf, storedReleases } from './history.ts';
+import { configRecordId } from './record.ts';
+
+const RETAINED_RELEASES = 10;
+
+/** Returns the writes that remove all releases of a stack, and their records. */
+export function historyRemoval(view: ReadView, stack: string): StoreAction[] {
+  const actions = (['release', 'releaseSpec'] as const).flatMap((table) =>
+    view.byKey(table, 'stack', stack).map(({ id, meta }) => removeAction(table, id, meta?.version)),
+  );
+  return actions.length === 0 ? [] : [REQUIRE_RELEASES, ...actions];
+}
+
+/**
+ * Removes the releases beyond the newest ten, except for the newest successful one. Also removes the records, configs
+ * and shipped files that only they used. The history of a removed stack is dropped, but its files are left to the
+ * client that removes the stack.
+ */
+export async function collect(draft: Draft, stack: string): Promise<void> {
+  const { store, writer } = draft;
+  const history = historyOf(store, stack);
+  const [newest] = history;
+  if (newest === undefined) {
+    await writer.write(historyRemoval(store, stack));
+    return;
+  }
+  const good = history.find(({ state }) => state === 'deployed');
+  const dropped = history.slice(RETAINED_RELEASES).filter((release) => release !== good);
+  const used = recordsOf(
+    store,
+    history.filter((release) => !dropped.includes(release)),
+  );
+  const unused = store.byKey('releaseSpec', 'stack', stack).filter(({ id }) => !used.has(id));
+  if (dropped.length + unused.length === 0) return;
+  await writer.write([
+    REQUIRE_RELEASES,
+    // Every new release also writes its predecessor, so this transaction fails if one has started to use a record.
+    updateAction('release', newest),
+    ...dropped.map(({ id }) => removeAction('release', id)),
+    ...unused.map(({ id }) => removeAction('releaseSpec', id)),
+  ]);
+  const specs = unused.map(({ service }) => service);
+  for (const id of new Set(specs.flatMap(configIds))) {
+    const labels = store.get('config', id)?.spec?.labels ?? {};
+    const isSetting = EVENT_SINK_LABEL in labels || SIGN_IN_LABEL in labels;
+    const isOwn = labels[STACK_LABEL] === stack && VERSION_LABEL in labels && !isSetting;
+    const isUsed = used.has(configRecordId(stack, id)) || store.countByKey('service', 'config', id);
+    if (isOwn && !isUsed) await unlessRefused(() => removeFile(draft, 'config', id));
+  }
+  const previous = objectsOf(store, 'service', stack).flatMap((one) => secretIds(one.previousSpec));
+  for (const id of new Set(specs.flatMap(secretIds))) {
+    const labels = store.get('secret', id)?.spec?.labels ?? {};
+    const isOwn = labels[STACK_LABEL] === stack && SHIPPED_LABEL in labels;
+    if (isOwn && !previous.includes(id)) await unlessRefused(() => removeFile(draft, 'secret', id));
+  }
+}
+
+/** Returns the ids of the records that the releases use. */
+function recordsOf(view: ReadView, releases: readonly Release[]): Set<string> {
+  const used = new Set<string>();
+  for (const { stack, services } of releases) {
+    for (const id of services.flatMap((one) => [one.specId, one.baseSpecId, one.undoSpecId])) {
+      used.add(id);
+      for (const configId of configIds(view.get('releaseSpec', id)?.service))
+        used.add(configRecordId(stack, configId));
+    }
+  }
+  return used;
+}
+
+const configIds = (spec: ServiceSpec | undefined) =>
+  spec?.task?.container?.configs.map(({ configId }) => configId) ?? [];
+const secretIds = (spec: ServiceSpec | undefined) =>
+  spec?.task?.container?.secrets.map(({ secretId }) => secretId) ?? [];
+
+/**
+ * Removes an expired stack as `stack rm` would for the author of its newest release. Volumes are kept, and so is every
+ * object that is still in use. Returns the reasons for which objects were kept.
+ */
+export async function removeExpired(draft: Draft, { stack, author }: Release): Promise<string[]> {
+  const { store, writer } = draft;
+  const actor = { caller: callerOfAuthor(author) };
+  if (storedReleases(store, stack).length > 0) await writer.write(historyRemoval(store, stack));
+  const removals = {
+    service: (id: string) => removeService(draft, id),
+    secret: (id: string) => removeFile(draft, 'secret', id),
+    config: (id: string) => removeFile(draft, 'config', id),
+    network: (id: string) => removeNetwork(draft, id),
+  };
+  const reasons: string[] = [];
+  for (const table of ['service', 'secret', 'config', 'network'] as const) {
+    for (const object of objectsOf(store, table, stack)) {
+      const reason = await unlessRefused(() => {
+        authorize(draft, actor, toStoreObject(table, object), undefined);
+        return removals[table](object.id);
+      });
+      if (reason !== undefined) reasons.push(reason);
+    }
+  }
+  return reasons;
+}
+
+/** Runs a removal on a draft. Returns the reason if the removal is refused, as it is for an object in use. */
+async function unlessRefused(remove: () => Promise<void>): Promise<string | undefined> {
+  try {
+    await remove();
+    return undefined;
+  } catch (error) {
+    if (!isShoalError(error)) throw error;
+    return error.message;
+  }
+}

@@ -1,0 +1,200 @@
+import { sleepOrAbort } from '../../../shared/clock.ts';
+import { isShoalError, messageOf } from '../../../shared/errors.ts';
+import type { Release, ReleaseService } from '../../../shared/gen/shoal/v1/objects.ts';
+import { STACK_LABEL } from '../../../shared/labels/names.ts';
+import type { AuditTrail } from '../../api/audit/audit-log.ts';
+import type { Control } from '../../api/control/control.ts';
+import type { LeaderDeps } from '../../model/loop.ts';
+import { isRunning, runningReleases } from '../../model/releases.ts';
+import { WakeSignal } from '../../model/wake-signal.ts';
+import type { ChangeBatch } from '../../store/types.ts';
+import { callerOfAuthor, draftOf } from './changes.ts';
+import { applyEntry, type EffectDeps, fail, finishActions, reportActions } from './effects.ts';
+import { historyOf } from './history.ts';
+import { observe } from './observe.ts';
+import { refusalText } from './plan.ts';
+import { collect, removeExpired } from './retention.ts';
+import { type Effect, firstMemory, type Memory, removedFailure, step } from './step.ts';
+
+export type RunnerDeps = Pick<LeaderDeps, 'store' | 'clock' | 'log'> &
+  Readonly<{ control: Pick<Control, 'exclusively'>; audit: AuditTrail }>;
+
+/** The interval at which the services of a release in progress are observed, and failed writes are retried. */
+const POLL_MS = 150;
+/** A refused change is retried for this long, because the allocator releases the port of an earlier change only later. */
+const REFUSAL_MS = 3_000;
+/** An expiry can be further away than the longest delay of a timer. */
+const MAX_SLEEP_MS = 3_600_000;
+
+/** What this leader remembers about a release. `key` changes with each applied change. */
+type Progress = { key: string; memory: Memory; refusedSinceMs?: number };
+
+/** Runs the leader loop that executes releases, trims histories and removes expired stacks. */
+export async function runReleases(deps: RunnerDeps, signal: AbortSignal): Promise<void> {
+  const { store, clock } = deps;
+  const wakeup = new WakeSignal();
+  const runner = new Runner(deps, signal);
+  const unsubscribe = store.onCommit((batch) => {
+    if (runner.notice(batch)) wakeup.notify();
+  });
+  const stopWatchingClock = clock.onStep?.(() => wakeup.notify());
+  try {
+    while (!signal.aborted) {
+      const { delayMs, hasFailed } = await runner.round();
+      if (hasFailed) await sleepOrAbort(clock, POLL_MS, signal);
+      const timer = delayMs === undefined ? undefined : clock.after(delayMs, () => wakeup.notify());
+      await wakeup.wait(signal);
+      timer?.cancel();
+    }
+  } finally {
+    unsubscribe();
+    stopWatchingClock?.();
+  }
+}
+
+class Runner {
+  readonly #deps: RunnerDeps;
+  readonly #signal: AbortSignal;
+  readonly #progress = new Map<string, Progress>();
+  /** The stacks whose history may have something to collect. */
+  readonly #changed = new Set<string>();
+
+  constructor(deps: RunnerDeps, signal: AbortSignal) {
+    this.#deps = deps;
+    this.#signal = signal;
+    for (const table of ['release', 'releaseSpec'] as const)
+      for (const { stack } of deps.store.all(table)) this.#changed.add(stack);
+  }
+
+  /** Notes the stacks that a commit concerns, and reports whether there are any. */
+  notice({ changes }: ChangeBatch): boolean {
+    for (const { table, action, object } of changes) {
+      if (table === 'release' || table === 'releaseSpec') this.#changed.add(object.stack);
+      if ((table !== 'service' && table !== 'network') || action === 'update') continue;
+      const stack = object.spec?.labels[STACK_LABEL] ?? '';
+      if (this.#deps.store.countByKey('release', 'stack', stack) > 0) this.#changed.add(stack);
+    }
+    return this.#changed.size > 0;
+  }
+
+  /** Advances each stack by one step. Returns the delay until the next round, if one is due without a commit. */
+  async round(): Promise<Readonly<{ delayMs: number | undefined; hasFailed: boolean }>> {
+    const { store, clock, log } = this.#deps;
+    const running = runningReleases(store);
+    const expiring = [
+      ...new Set(store.byKey('release', 'state', 'expiring').map((one) => one.stack)),
+    ]
+      .flatMap((stack) => historyOf(store, stack)[0] ?? [])
+      .filter(({ expiresAtMs }) => expiresAtMs > 0);
+    const expired = expiring.filter(({ expiresAtMs }) => expiresAtMs <= clock.now());
+    for (const id of this.#progress.keys())
+      if (!running.some((release) => release.id === id)) this.#progress.delete(id);
+    let hasFailed = false;
+    const stacks = [...this.#changed, ...[...running, ...expired].map(({ stack }) => stack)];
+    for (const stack of new Set(stacks)) {
+      try {
+        await this.#advance(stack);
+      } catch (error) {
+        if (this.#signal.aborted) break;
+        hasFailed = true;
+        this.#changed.add(stack);
+        const fields = { stack, error: messageOf(error) };
+        if (isShoalError(error)) log.debug('cannot write the progress of a release', fields);
+        else log.error('cannot advance a release', fields);
+      }
+    }
+    const delays = [
+      ...(running.length > 0 || hasFailed ? [POLL_MS] : []),
+      ...expiring.map(({ expiresAtMs }) => Math.max(POLL_MS, expiresAtMs - clock.now())),
+    ];
+    return {
+      delayMs: delays.length > 0 ? Math.min(MAX_SLEEP_MS, ...delays) : undefined,
+      hasFailed,
+    };
+  }
+
+  async #advance(stack: string): Promise<void> {
+    const { store, clock } = this.#deps;
+    if (this.#changed.delete(stack)) {
+      await this.#locked(async (deps) => {
+        const draft = draftOf(deps);
+        await collect(draft, stack);
+        if (draft.actions.length > 0) await deps.writer.write(draft.actions);
+      });
+    }
+    const [release] = historyOf(store, stack);
+    if (release === undefined) return;
+    if (release.expiresAtMs > 0 && release.expiresAtMs <= clock.now())
+      return this.#locked((deps) => this.#expire(deps, release));
+    if (!isRunning(release)) return;
+    const progress = this.#progressOf(release);
+    const next = step(release, (one) => observe(store, one), progress.memory, clock.monotonicMs());
+    progress.memory = next.memory;
+    const { effect } = next;
+    if (effect) await this.#locked((deps) => this.#carryOut(deps, release, effect, progress));
+  }
+
+  #progressOf({ id, meta, services }: Release): Progress {
+    const key = `${meta?.createdAtMs}/${services.filter(({ applied }) => applied > 0).length}`;
+    const known = this.#progress.get(id);
+    if (known?.key === key) return known;
+    const progress = { key, memory: firstMemory(this.#deps.clock.monotonicMs()) };
+    this.#progress.set(id, progress);
+    return progress;
+  }
+
+  async #carryOut(deps: EffectDeps, release: Release, effect: Effect, progress: Progress) {
+    const { writer, clock, log } = deps;
+    if (effect.kind === 'apply') await this.#apply(deps, release, effect.entry, progress);
+    else if (effect.kind === 'report')
+      await writer.write(reportActions(release, effect.state, effect.message));
+    else if (effect.kind === 'finish')
+      await writer.write(finishActions(release, effect.warnings, clock.now()));
+    else {
+      await fail(deps, release, effect);
+      log.warn('a release has failed', { release: release.id, error: effect.message });
+    }
+  }
+
+  async #apply(deps: EffectDeps, release: Release, entry: ReleaseService, progress: Progress) {
+    const { name, action, serviceId } = entry;
+    if (action === 'update' && deps.store.get('service', serviceId) === undefined)
+      return this.#carryOut(deps, release, removedFailure(name), progress);
+    const refusal = await applyEntry(deps, release, entry).catch((error: unknown) => {
+      if (isShoalError(error, 'resource-exhausted')) return error;
+      throw error;
+    });
+    if (refusal === undefined) return;
+    const nowMs = deps.clock.monotonicMs();
+    progress.refusedSinceMs ??= nowMs;
+    if (nowMs - progress.refusedSinceMs < REFUSAL_MS) return;
+    const message = refusalText(entry, refusal.message);
+    const undoes = release.atomic;
+    const failure = { kind: 'fail', message, service: name, taskId: '', undoes } as const;
+    await this.#carryOut(deps, release, failure, progress);
+  }
+
+  async #expire(deps: EffectDeps, release: Release): Promise<void> {
+    const { stack, author } = release;
+    // A deployment can have extended the expiry while this call waited for the lock.
+    if (historyOf(deps.store, stack)[0] !== release) return;
+    const draft = draftOf(deps);
+    const kept = await removeExpired(draft, release);
+    await deps.audit.follow(
+      callerOfAuthor(author),
+      () => ({ action: 'expire', kind: 'stack', name: stack, id: '' }),
+      () => deps.writer.write(draft.actions),
+    );
+    deps.log.info('removed an expired stack', { stack, kept: kept.join('; ') });
+  }
+
+  /** Runs `work` under the control API's lock, with writes that end with this leader's term. */
+  #locked(work: (deps: EffectDeps) => Promise<void>): Promise<void> {
+    const { control, audit } = this.#deps;
+    const signal = this.#signal;
+    return control.exclusively((deps) => {
+      const write: typeof deps.writer.write = (actions) => deps.writer.write(actions, signal);
+      return work({ ...deps, writer: { write }, audit });
+    }, signal);
+  }
+}

@@ -1,0 +1,65 @@
+import type { Caller } from '../../../shared/access/caller.ts';
+import { can } from '../../../shared/access/can.ts';
+import { isOpen } from '../../../shared/deploy/service-state.ts';
+import { type Release, ReleaseAuthor } from '../../../shared/gen/shoal/v1/objects.ts';
+import type { ReleaseStatus } from '../../../shared/gen/shoal/v1/releases.ts';
+import { subjectOf } from '../../api/control/permissions/method-permissions.ts';
+import { redactServiceSpec } from '../../api/control/reads/redact.ts';
+import { isRunning } from '../../model/releases.ts';
+import { toStoreObject } from '../../store/tables.ts';
+import type { ReadView } from '../../store/types.ts';
+import { subjectOfSpec } from './changes.ts';
+import { modifiedServices, specOf } from './history.ts';
+import { observe } from './observe.ts';
+import { awaitedServices } from './step.ts';
+
+/** Returns a release without the services that the caller is not allowed to read, or undefined if none is left. */
+export function statusOf(
+  view: ReadView,
+  caller: Caller,
+  release: Release,
+  { isNewest, withSpecs }: Readonly<{ isNewest: boolean; withSpecs: boolean }>,
+): ReleaseStatus | undefined {
+  const ofStack = subjectOf(view, toStoreObject('release', release));
+  const isReadable = (name: string, specId = '') => {
+    const spec = specOf(view, specId) ?? view.byName('service', name)?.spec;
+    return can(caller, 'read', spec ? subjectOfSpec(spec) : { ...ofStack, name });
+  };
+  const services = release.services.filter((one) =>
+    isReadable(one.name, one.specId || one.baseSpecId),
+  );
+  const isComplete = services.length === release.services.length;
+  if (services.length === 0 && !can(caller, 'read', ofStack)) return undefined;
+  const visible = new Set(services.map(({ name }) => name));
+  const awaited = isRunning(release) ? awaitedServices(release) : [];
+  const specs = (withSpecs ? services : []).flatMap(({ name, specId }) => {
+    const spec = redactServiceSpec(specOf(view, specId));
+    return spec ? [[name, spec] as const] : [];
+  });
+  const isOwnMessage = isComplete || release.message === '' || visible.has(release.failedService);
+  return {
+    release: {
+      ...release,
+      services,
+      author: ReleaseAuthor.fromPartial({ name: release.author?.name ?? '' }),
+      needs: [],
+      warnings: release.warnings.filter(
+        (text) => isComplete || visible.has(text.split(/[ ,:]/)[0] ?? ''),
+      ),
+      ...(!isOwnMessage && {
+        message: 'the release stopped at a service outside your scope',
+        failedService: '',
+        failedTaskId: '',
+      }),
+    },
+    modified: isNewest
+      ? modifiedServices(view, release).filter((name) => visible.has(name) || isReadable(name))
+      : [],
+    specs: Object.fromEntries(specs),
+    waiting: awaited
+      .filter(({ name }) => visible.has(name))
+      .flatMap((entry) => observe(view, entry) ?? [])
+      .filter(isOpen)
+      .map(({ name, text, notice = '' }) => ({ name, text, notice })),
+  };
+}

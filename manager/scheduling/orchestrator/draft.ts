@@ -1,0 +1,189 @@
+import { type Service, type Task, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
+import type { StoreAction } from '../../../shared/gen/shoal/v1/store.ts';
+import { isPreStart } from '../../../shared/model/service/pre-start.ts';
+import { newestFirst } from '../../../shared/model/service/task-order.ts';
+import { isTerminal, isWanted } from '../../../shared/model/service/task-state.ts';
+import type { Unit } from '../../model/loop.ts';
+import {
+  createAction,
+  removeAction,
+  taskDesiredStateAction,
+  taskStatusAction,
+  updateAction,
+} from '../../store/tables.ts';
+
+/** A task as it will be once the writes of the current reconciliation are applied. */
+export type Entry = {
+  task: Task;
+  /** The task in the store, or undefined if this round creates it. */
+  readonly stored: Task | undefined;
+  removed: boolean;
+};
+
+/** Identifies a slot within its service, by number (from 1) or, for a global service, by node id. */
+export type SlotId = number | string;
+
+export function slotIdOf({ slot, nodeId }: Task): SlotId {
+  return slot > 0 ? slot : nodeId;
+}
+
+/** All tasks with one slot number, or all tasks of a global service on one node. */
+export class Slot {
+  readonly key: string;
+  /** 0 for global services. */
+  readonly number: number;
+  /** Empty for replicated services. */
+  readonly nodeId: string;
+  /** Newest first. */
+  readonly entries: Entry[] = [];
+
+  constructor(key: string, number: number, nodeId: string) {
+    this.key = key;
+    this.number = number;
+    this.nodeId = nodeId;
+  }
+
+  get wanted(): Entry[] {
+    // Most slots have one task, and `filter` would allocate space for many more.
+    const only = this.entries.length === 1 ? this.entries[0] : undefined;
+    if (only !== undefined) return isWantedEntry(only) ? [only] : [];
+    return this.entries.filter(isWantedEntry);
+  }
+
+  get newest(): Entry | undefined {
+    return this.entries.find((entry) => !entry.removed);
+  }
+}
+
+function isWantedEntry({ removed, task }: Entry): boolean {
+  return !removed && isWanted(task.desiredState);
+}
+
+export function observed(entry: Entry): TaskState {
+  return stateOf(entry.task);
+}
+
+export function stateOf(task: Task): TaskState {
+  return task.status?.state ?? TaskState.NEW;
+}
+
+/** Reports whether the task is assigned and has not terminated, so it may be running on its node. */
+export function isOnNode(task: Task): boolean {
+  const state = stateOf(task);
+  return state >= TaskState.ASSIGNED && !isTerminal(state);
+}
+
+export function isRunning(entry: Entry): boolean {
+  return observed(entry) === TaskState.RUNNING;
+}
+
+/**
+ * A working copy of a service and its tasks. Each reconciliation step sees the changes of the earlier steps, and
+ * `units()` returns the resulting writes.
+ */
+export class ServiceDraft {
+  readonly serviceId: string;
+  service: Service | undefined;
+  readonly #storedService: Service | undefined;
+  readonly slots = new Map<string, Slot>();
+  /** The tasks of `pre_start` steps, which belong to no slot. */
+  readonly steps = new Slot('', 0, '');
+  /** Whether clients connect to the service's tasks. `update.ts` computes it on demand. */
+  hasClients: boolean | undefined;
+  /** When to reconcile again even if nothing changes. */
+  wakeAtMs: number | undefined;
+
+  constructor(serviceId: string, service: Service | undefined, tasks: Iterable<Task>) {
+    this.serviceId = serviceId;
+    this.service = service;
+    this.#storedService = service;
+    for (const task of tasks) {
+      const entry = { task, stored: task, removed: false };
+      (isPreStart(task) ? this.steps : this.slot(task.slot, task.nodeId)).entries.push(entry);
+    }
+    this.steps.entries.sort((a, b) => newestFirst(a.task, b.task));
+    for (const { entries } of this.slots.values())
+      if (entries.length > 1) entries.sort((a, b) => newestFirst(a.task, b.task));
+  }
+
+  get isGlobal(): boolean {
+    return this.service?.spec?.mode?.$case === 'global';
+  }
+
+  /** Returns or creates a slot, identified by number (from 1) for a replicated service and by node for a global one. */
+  slot(number: number, nodeId: string): Slot {
+    const key = number > 0 ? String(number) : nodeId;
+    const known = this.slots.get(key);
+    if (known !== undefined) return known;
+    const slot = new Slot(key, number, number > 0 ? '' : nodeId);
+    this.slots.set(key, slot);
+    return slot;
+  }
+
+  create(slot: Slot, task: Task): void {
+    slot.entries.unshift({ task, stored: undefined, removed: false });
+  }
+
+  /** Advances a task's desired state. Stopping a task that was never assigned deletes it immediately. */
+  setDesiredState(entry: Entry, desiredState: TaskState): void {
+    if (entry.task.desiredState >= desiredState) return;
+    entry.task = { ...entry.task, desiredState };
+    if (!isWanted(desiredState) && observed(entry) < TaskState.ASSIGNED) entry.removed = true;
+  }
+
+  /** Marks a task as ORPHANED because its node will never report on it again. */
+  orphan(entry: Entry, nowMs: number, reason: string): void {
+    const { status } = entry.task;
+    if (status === undefined || isTerminal(status.state)) return;
+    const atMs = Math.max(nowMs, status.atMs);
+    const orphaned = { ...status, atMs, state: TaskState.ORPHANED, message: reason };
+    entry.task = { ...entry.task, status: orphaned };
+  }
+
+  remove(entry: Entry): void {
+    entry.removed = true;
+  }
+
+  wakeAt(atMs: number): void {
+    this.wakeAtMs = Math.min(this.wakeAtMs ?? atMs, atMs);
+  }
+
+  /**
+   * Returns the store writes in atomic groups. One group updates the service and the tasks of its `pre_start` steps, and
+   * one group per slot stops old tasks and creates new ones.
+   */
+  units(): Unit[] {
+    const ofService = this.steps.entries.flatMap(actionsOf);
+    if (this.service !== undefined && this.service !== this.#storedService) {
+      ofService.unshift(updateAction('service', this.service));
+    }
+    const units: Unit[] = ofService.length > 0 ? [ofService] : [];
+    for (const slot of this.slots.values()) {
+      if (slot.entries.every(isUnchanged)) continue;
+      const unit = slot.entries.flatMap(actionsOf);
+      if (unit.length > 0) units.push(unit);
+    }
+    return units;
+  }
+}
+
+function isUnchanged({ task, stored, removed }: Entry): boolean {
+  return task === stored && !removed;
+}
+
+function actionsOf({ task, stored, removed }: Entry): StoreAction[] {
+  if (stored === undefined) return removed ? [] : [createAction('task', task)];
+  // Include the version, because the scheduler may be assigning the task concurrently.
+  if (removed) return [removeAction('task', task.id, stored.meta?.version ?? 0)];
+  // Only a full update can set the stop reason or the labels.
+  if (task.stopReason !== stored.stopReason || task.serviceLabels !== stored.serviceLabels)
+    return [updateAction('task', task)];
+  const actions: StoreAction[] = [];
+  if (task.status !== undefined && task.status !== stored.status) {
+    actions.push(taskStatusAction(task.id, task.status));
+  }
+  if (task.desiredState !== stored.desiredState) {
+    actions.push(taskDesiredStateAction(task.id, task.desiredState));
+  }
+  return actions;
+}

@@ -1,0 +1,51 @@
+import { NodeAvailability, type Service, type Task } from '../../../shared/gen/shoal/v1/objects.ts';
+import { stopsAllTasks } from '../../../shared/maintenance/plan.ts';
+import { rebootEffect } from '../../model/reboot.ts';
+import { isDirty, nodeOf, type ServiceContext } from './context.ts';
+import { isOnNode } from './draft.ts';
+import { isDown, isDrained, meets } from './nodes.ts';
+import { leavesUnreachableNode } from './outward-only.ts';
+import { awaitsFailover, isNeededPlugin, localTie, losesVolume } from './volumes.ts';
+
+/** The reason why a task cannot stay on its node. */
+export type EvictionReason =
+  | 'gone'
+  | 'down'
+  | 'drained'
+  | 'constraint'
+  | 'volume'
+  | 'unreachable'
+  | 'reboot';
+
+/**
+ * Returns why a task must leave its node, if it must. An up-to-date task is checked against the service's current
+ * constraints. A task that a rolling update has yet to replace is checked against the constraints in its own spec.
+ */
+export function evictionReasonOf(
+  context: ServiceContext,
+  service: Service,
+  task: Task,
+): EvictionReason | undefined {
+  if (task.nodeId === '') return undefined;
+  const node = nodeOf(context, task);
+  if (node === undefined) return 'gone';
+  if (losesVolume(context.cluster, task)) return 'volume';
+  if (rebootEffect(context.cluster.locations, node, service, task) === 'restart') {
+    // The replacement waits for the node, even if the node is marked as down.
+    if (!isOnNode(task)) return undefined;
+    if (stopsAllTasks(node)) return 'reboot';
+  }
+  if (isDown(node)) return awaitsFailover(context.cluster, task) ? undefined : 'down';
+  const tie = localTie(context.cluster, service, task);
+  if (tie?.kind === 'leave') return 'volume';
+  // A task stays on a drained node until its local volumes have been copied, whatever the drain's deadline is.
+  if (isDrained(node) && !tie && !isNeededPlugin(context.cluster, service, node.id))
+    return 'drained';
+  // Tasks on a paused node are left alone.
+  if (node.spec?.availability !== NodeAvailability.ACTIVE) return undefined;
+  if (leavesUnreachableNode(context.cluster, service, task)) return 'unreachable';
+  const wanted = service.spec?.task?.placement?.constraints ?? [];
+  const own = task.spec?.placement?.constraints ?? [];
+  if (wanted.length === 0 && own.length === 0) return undefined;
+  return meets(isDirty(context, task) ? own : wanted, node) ? undefined : 'constraint';
+}

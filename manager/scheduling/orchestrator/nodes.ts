@@ -1,0 +1,29 @@
+import { type Node, NodeAvailability, NodeState } from '../../../shared/gen/shoal/v1/objects.ts';
+import { isCordoned } from '../../../shared/maintenance/plan.ts';
+import { meetsConstraints, parseConstraints } from '../../../shared/model/service/constraint.ts';
+
+export function isDown(node: Node): boolean {
+  return node.status?.state === NodeState.DOWN;
+}
+
+export function isDrained(node: Node): boolean {
+  return node.spec?.availability === NodeAvailability.DRAIN;
+}
+
+/** Reports whether a global service can start a task on the node. */
+export function takesNewTasks(node: Node): boolean {
+  return (
+    node.status?.state === NodeState.READY &&
+    node.spec?.availability === NodeAvailability.ACTIVE &&
+    !isCordoned(node)
+  );
+}
+
+export function meets(constraints: readonly string[], node: Node): boolean {
+  if (constraints.length === 0) return true;
+  try {
+    return meetsConstraints(parseConstraints(constraints), node);
+  } catch {
+    return false; // the control API rejects invalid constraints
+  }
+}

@@ -1,0 +1,96 @@
+import { type Service, type Task, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
+import { routesOfTask } from '../../../shared/model/http/service-routes.ts';
+import { toleratesOverlap, type UpdateOrder } from '../../../shared/model/http/update-order.ts';
+import { isWanted } from '../../../shared/model/service/task-state.ts';
+import { listensOnNoRoute, servesMoreRoutes, servesRoutes } from '../../model/route-readiness.ts';
+import { isDirty, nodeOf, type ServiceContext } from './context.ts';
+import {
+  type Entry,
+  isOnNode,
+  isRunning,
+  observed,
+  type ServiceDraft,
+  type Slot,
+} from './draft.ts';
+import { meets, takesNewTasks } from './nodes.ts';
+import { mayStillRun } from './partition.ts';
+import { hasCapacity } from './volumes.ts';
+
+/** Matches the scheduler's refusals that stopping a task can resolve. */
+const OCCUPIED = /insufficient resources|anti-affinity/;
+/** Time for the scheduler to use the capacity of a task that has stopped. Until then, a refusal can be outdated. */
+const RESCHEDULE_MS = 2_000;
+
+/** Reports whether the order lets a replacement start while `old` runs. The old task can have other mounts than the spec. */
+export function startsFirst(order: UpdateOrder, old: Task, context: ServiceContext): boolean {
+  if (order !== 'automatic') return order === 'start-first';
+  return toleratesOverlap(old) && !sharesNetwork(old, context);
+}
+
+/** Reports whether an old task has to keep running, because its replacement cannot serve its routes yet. */
+export function isNeededForRoutes(old: Task, next: Task, context: ServiceContext): boolean {
+  return servesMoreRoutes(old, next) && !sharesNetwork(old, context);
+}
+
+/** Reports whether a new task serves none of its routes yet, although a task that was stopped in its slot did. */
+export function awaitsListener(slot: Slot, next: Task, context: ServiceContext): boolean {
+  if (routesOfTask(next).length === 0 || servesRoutes(next) || sharesNetwork(next, context))
+    return false;
+  return slot.entries.some(
+    (entry) =>
+      observed(entry) === TaskState.SHUTDOWN &&
+      routesOfTask(entry.task).length > 0 &&
+      !listensOnNoRoute(entry.task),
+  );
+}
+
+/** A service that joins a task's network may be the one that listens, and it moves only after that task has stopped. */
+function sharesNetwork({ serviceName }: Task, { cluster }: ServiceContext): boolean {
+  return cluster.sharesNetwork?.(serviceName) === true;
+}
+
+/**
+ * Falls back to stop-first in the slots whose additional task fits on no node. An old task keeps running if its
+ * replacement would not fit in its place either.
+ */
+export function stopBlockingTasks(
+  draft: ServiceDraft,
+  slots: readonly Slot[],
+  service: Service,
+  context: ServiceContext,
+): void {
+  const blocking = slots
+    .filter(({ wanted }) =>
+      wanted.some((entry) => isRefused(entry) && !isDirty(context, entry.task)),
+    )
+    .flatMap(({ wanted }) =>
+      wanted.filter((entry) => isRunning(entry) && isDirty(context, entry.task)),
+    );
+  if (blocking.length === 0) return;
+  // A task that is already stopping may free enough capacity.
+  const isStopping = ({ task }: Entry) =>
+    !isWanted(task.desiredState) && mayStillRun(task, context);
+  if (slots.some(({ entries }) => entries.some(isStopping))) return;
+  const settledAtMs = slots
+    .flatMap(({ entries }) => entries)
+    .map(({ task }) => context.cluster.lifetime(task.id)?.endedAtMs ?? 0)
+    .reduce((latestMs, endedAtMs) => Math.max(latestMs, endedAtMs + RESCHEDULE_MS), 0);
+  if (settledAtMs > context.nowMs) {
+    draft.wakeAt(settledAtMs);
+    return;
+  }
+  const ids = new Set(blocking.map(({ task }) => task.id));
+  const spec = service.spec?.task;
+  for (const entry of blocking) {
+    const node = nodeOf(context, entry.task);
+    if (!node || !takesNewTasks(node) || !meets(spec?.placement?.constraints ?? [], node)) continue;
+    const staying = [...(context.cluster.locations?.tasksOfNode(node.id) ?? [])].filter(
+      (task) => isOnNode(task) && !ids.has(task.id),
+    );
+    if (hasCapacity(node, staying, spec)) draft.setDesiredState(entry, TaskState.SHUTDOWN);
+  }
+}
+
+function isRefused(entry: Entry): boolean {
+  return observed(entry) === TaskState.PENDING && OCCUPIED.test(entry.task.status?.err ?? '');
+}

@@ -1,0 +1,89 @@
+import { nsToMs } from '../../../shared/docker/units.ts';
+import { type Service, type Task, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
+import { type UpdateOrder, updateOrderOf } from '../../../shared/model/http/update-order.ts';
+import { isJob } from '../../../shared/model/jobs/jobs.ts';
+import { replicasOf } from '../../../shared/model/service/replicas.ts';
+import { rolloutOf } from '../../../shared/model/service/rollout-labels.ts';
+import { isTerminal, isWanted } from '../../../shared/model/service/task-state.ts';
+
+export type RestartPolicy = Readonly<{
+  condition: 'none' | 'on-failure' | 'any';
+  /** The restart delay. If it is undefined, a backoff that grows with consecutive failures is used. */
+  delayMs: number | undefined;
+  /** Maximum number of restarts, or 0 for no limit. */
+  maxAttempts: number;
+  /** Only restarts within this period before a failure count as attempts. If it is 0, all restarts count. */
+  windowMs: number;
+}>;
+
+export function restartPolicyOf(task: Task): RestartPolicy {
+  const restart = task.spec?.restart;
+  const condition = restart?.condition;
+  // A completed job task is never restarted, regardless of the policy.
+  const otherwise = task.jobIteration === undefined ? 'any' : 'on-failure';
+  return {
+    condition: condition === 'none' || condition === 'on-failure' ? condition : otherwise,
+    delayMs: restart?.delayNs === undefined ? undefined : nsToMs(restart.delayNs),
+    maxAttempts: restart?.maxAttempts ?? 0,
+    windowMs: nsToMs(restart?.windowNs ?? 0),
+  };
+}
+
+export type UpdatePolicy = Readonly<{
+  /** Number of slots to update at a time, or 0 for all at once. */
+  parallelism: number;
+  delayMs: number;
+  failureAction: 'pause' | 'continue' | 'rollback';
+  /** How long a new task is monitored for failure after it starts. */
+  monitorMs: number;
+  /** Tolerated fraction (0 to 1) of the slots to update that may fail. */
+  maxFailureRatio: number;
+  order: UpdateOrder;
+  /** A new task that is not running within this time counts as failed. If undefined, the update waits indefinitely. */
+  deadlineMs: number | undefined;
+  /** Number of tasks to update before pausing for the operator's approval, or 0 for no canary. */
+  canary: number;
+}>;
+
+const DEFAULT_MONITOR_MS = 5000; // Swarm's default
+
+/** Returns the update or rollback policy. A failed rollback is never rolled back. It pauses instead. */
+export function updatePolicyOf(service: Service, rollback: boolean): UpdatePolicy {
+  const config = rollback ? service.spec?.rollback : service.spec?.update;
+  const action = config?.failureAction;
+  const { deadlineMs, canary } = rolloutOf(service.spec?.labels ?? {});
+  const canRollBack = action === 'rollback' && !rollback;
+  return {
+    parallelism: config === undefined ? 1 : config.parallelism,
+    delayMs: nsToMs(config?.delayNs ?? 0),
+    failureAction: action === 'continue' ? action : canRollBack ? 'rollback' : 'pause',
+    monitorMs: config?.monitorNs ? nsToMs(config.monitorNs) : DEFAULT_MONITOR_MS,
+    maxFailureRatio: config?.maxFailureRatio ?? 0,
+    order: updateOrderOf(service, rollback),
+    deadlineMs,
+    canary: rollback || service.updateStatus?.promoted === true ? 0 : canary,
+  };
+}
+
+/**
+ * Returns how many tasks can be stopped now without causing more disruption than the service's updates allow. There is
+ * no limit for a job. The result is 0 for a service that sets the update order start-first.
+ */
+export function spareTasks(service: Service, replicas: Iterable<Task>): number {
+  if (isJob(service.spec)) return Number.POSITIVE_INFINITY;
+  // Count slots rather than tasks, because a slot with an old and a new task is about to lose the old one.
+  const serving = new Set<number | string>();
+  const nodes = new Set<string>();
+  for (const task of replicas) {
+    const { desiredState, status, nodeId, slot } = task;
+    // Include tasks that are being stopped, because their replacements may not exist yet.
+    if (!isTerminal(status?.state ?? TaskState.NEW)) nodes.add(nodeId);
+    if (!isWanted(desiredState)) continue;
+    if (status?.state === TaskState.RUNNING && status.healthy) serving.add(slot || nodeId);
+  }
+  const { parallelism, order } = updatePolicyOf(service, false);
+  if (order === 'start-first') return 0;
+  const all = replicasOf(service.spec) ?? nodes.size;
+  const maxUnavailable = parallelism === 0 ? all : parallelism;
+  return Math.max(0, serving.size - (all - maxUnavailable));
+}

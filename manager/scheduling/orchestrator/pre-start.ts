@@ -1,0 +1,182 @@
+import { formatCompactDuration } from '../../../shared/docker/duration.ts';
+import { msToNs } from '../../../shared/docker/units.ts';
+import {
+  type PreStartProgress,
+  type Service,
+  type Task,
+  TaskState,
+} from '../../../shared/gen/shoal/v1/objects.ts';
+import { DRAIN_DELAY_LABEL, PRE_STOP_LABEL } from '../../../shared/labels/names.ts';
+import {
+  preStartSteps,
+  stepTaskSpec,
+  stepTimeoutMs,
+} from '../../../shared/model/service/pre-start.ts';
+import { isTerminal, isWanted } from '../../../shared/model/service/task-state.ts';
+import { displayName } from '../../model/find.ts';
+import { progressAfter, stepTitle, withFailedStep } from '../../model/pre-start.ts';
+import { nodeOf, type ServiceContext } from './context.ts';
+import { type Entry, observed, type ServiceDraft, Slot, stateOf } from './draft.ts';
+import { isDown } from './nodes.ts';
+import { mayStillRun } from './partition.ts';
+import { exitedOnItsOwn } from './restart.ts';
+import { isOccupied } from './scale.ts';
+import { createdAtMs, newTask } from './tasks.ts';
+import { localTie, losesVolume } from './volumes.ts';
+
+/**
+ * Runs the outstanding `pre_start` steps of a service, one at a time. A step's task is created in the same transaction
+ * that records its id in the service, and is never replaced, so no failure can make a step run twice.
+ */
+export function stepPreStart(draft: ServiceDraft, context: ServiceContext): void {
+  const { service, steps } = draft;
+  if (service === undefined) return;
+  const progress = service.preStart;
+  for (const entry of steps.wanted) {
+    const isCurrent = entry.task.id === progress?.taskId;
+    // A step of a superseded update can finish once it has started, because stopping a migration can do harm.
+    const isCancelled = !isCurrent && entry.task.desiredState < TaskState.RUNNING;
+    if (isCancelled || exitedOnItsOwn(entry.task)) draft.setDesiredState(entry, TaskState.SHUTDOWN);
+    else supervise(draft, service, entry, context);
+  }
+  if (progress === undefined || progress.failed) return;
+  if (progress.taskId === '') createStep(draft, service, progress, context);
+  else followStep(draft, service, progress, context);
+}
+
+/** Stops a step that has lost its node or its volume, or has exceeded its timeout. */
+function supervise(
+  draft: ServiceDraft,
+  service: Service,
+  entry: Entry,
+  context: ServiceContext,
+): void {
+  const { cluster, nowMs } = context;
+  const { task } = entry;
+  const timeoutMs = task.preStart?.timeoutMs ?? 0;
+  // A new leader restarts the timeout, because its clock can be ahead of the one that recorded the creation.
+  const dueMs = Math.max(createdAtMs(task, cluster), cluster.leadingSinceMs) + timeoutMs;
+  const stopReason =
+    lossReason(service, task, context) ?? (dueMs <= nowMs ? timeoutReason(task) : undefined);
+  if (stopReason === undefined) {
+    draft.wakeAt(dueMs);
+    return;
+  }
+  entry.task = { ...task, stopReason };
+  draft.setDesiredState(entry, TaskState.SHUTDOWN);
+}
+
+function lossReason(service: Service, task: Task, context: ServiceContext): string | undefined {
+  // The node was removed or has shut down.
+  if (isTerminal(stateOf(task))) return task.status?.message || 'its node has stopped it';
+  const node = nodeOf(context, task);
+  if (node === undefined) return undefined;
+  if (isDown(node)) {
+    const mayHaveRun = task.desiredState === TaskState.RUNNING;
+    return `its node ${displayName('node', node)} is down${mayHaveRun ? ', so its result is unknown' : ''}`;
+  }
+  if (losesVolume(context.cluster, task)) return 'its node has lost a cluster volume';
+  const tie = localTie(context.cluster, service, task);
+  return tie?.kind === 'leave' ? tie.reason : undefined;
+}
+
+function timeoutReason({ preStart, status }: Task): string {
+  const reason = `timed out after ${formatCompactDuration(msToNs(preStart?.timeoutMs ?? 0))}`;
+  return status?.err ? `${reason}: ${status.err}` : reason;
+}
+
+function createStep(
+  draft: ServiceDraft,
+  service: Service,
+  progress: PreStartProgress,
+  context: ServiceContext,
+): void {
+  const { spec, updateStatus } = service;
+  const step = preStartSteps(spec)[progress.completed];
+  if (step === undefined || spec?.task === undefined || updateStatus?.state !== 'updating') return;
+  if (draft.steps.entries.some(({ task }) => mayStillRun(task, context))) {
+    report(draft, service, `${stepTitle(service)} is waiting for the step of an earlier update`);
+    return;
+  }
+  const { [PRE_STOP_LABEL]: _hook, [DRAIN_DELAY_LABEL]: _delay, ...labels } = spec.labels;
+  const task = stepTaskSpec(spec.task, step);
+  const created: Task = {
+    // The task stays READY until its container exists. See `followStep`.
+    ...newTask(
+      context.cluster,
+      { ...service, spec: { ...spec, labels, task, endpoint: undefined } },
+      { slot: firstSlot(draft), desiredState: TaskState.READY },
+    ),
+    sequence: (draft.steps.entries[0]?.task.sequence ?? 0) + 1,
+    preStart: { step: progress.completed + 1, timeoutMs: stepTimeoutMs(step) },
+  };
+  draft.create(draft.steps, created);
+  const started = { ...service, preStart: { ...progress, taskId: created.id } };
+  report(draft, started, `${stepTitle(service)} is starting`);
+}
+
+/** Returns the slot whose volumes a step uses. The step of a global service runs on any eligible node. */
+function firstSlot(draft: ServiceDraft): Slot {
+  if (draft.isGlobal) return new Slot('', 0, '');
+  const [first] = [...draft.slots.values()].filter(isOccupied).sort((a, b) => a.number - b.number);
+  return first ?? new Slot('1', 1, '');
+}
+
+function followStep(
+  draft: ServiceDraft,
+  service: Service,
+  progress: PreStartProgress,
+  context: ServiceContext,
+): void {
+  const entry = draft.steps.entries.find(({ task }) => task.id === progress.taskId);
+  if (entry === undefined) {
+    draft.service = withFailedStep(service, 'its task was deleted, so its result is unknown');
+  } else if (observed(entry) === TaskState.COMPLETE) {
+    finishStep(draft, service, progress.completed + 1, context);
+  } else if (!isWanted(entry.task.desiredState)) {
+    const { stopReason, status } = entry.task;
+    draft.service = withFailedStep(service, stopReason || status?.err || status?.message || '');
+  } else if (service.updateStatus?.state === 'updating') {
+    // A node never creates a container for a step that is allowed to run, even if it has lost the first container.
+    if (observed(entry) === TaskState.READY) draft.setDesiredState(entry, TaskState.RUNNING);
+    report(draft, service, `${stepTitle(service)} ${activityOf(entry.task)}`);
+  }
+}
+
+function activityOf(task: Task): string {
+  if (task.desiredState === TaskState.RUNNING) return 'is running';
+  return task.status?.err ? `is waiting: ${task.status.err}` : 'is starting';
+}
+
+function finishStep(
+  draft: ServiceDraft,
+  service: Service,
+  completed: number,
+  context: ServiceContext,
+): void {
+  if (completed < preStartSteps(service.spec).length) {
+    const progress = progressAfter(completed);
+    draft.service = { ...service, preStart: progress };
+    createStep(draft, draft.service, progress, context);
+    return;
+  }
+  // The first tasks of a service are not an update, so the update's failure action must not apply to them.
+  const isNew = service.previousSpec === undefined;
+  const updateStatus = isNew ? undefined : service.updateStatus;
+  draft.service = { ...service, preStart: undefined, updateStatus };
+}
+
+function report(draft: ServiceDraft, service: Service, message: string): void {
+  const { updateStatus: status } = service;
+  draft.service =
+    status === undefined || status.message === message
+      ? service
+      : { ...service, updateStatus: { ...status, message } };
+}
+
+/** Reports whether a service has outstanding steps, or the task of a step that has not terminated. */
+export function hasOpenSteps({ service, steps }: ServiceDraft): boolean {
+  return (
+    service?.preStart !== undefined || steps.entries.some(({ task }) => !isTerminal(stateOf(task)))
+  );
+}

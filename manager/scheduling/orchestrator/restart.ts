@@ -1,0 +1,227 @@
+import { type Service, type Task, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
+import { isTerminal, isWanted } from '../../../shared/model/service/task-state.ts';
+import { isUnderAnalysis } from '../../model/canary.ts';
+import { rebootEffect } from '../../model/reboot.ts';
+import { isDirty, nodeOf, type ServiceContext } from './context.ts';
+import { type Entry, observed, type ServiceDraft, type Slot, stateOf } from './draft.ts';
+import { type EvictionReason, evictionReasonOf } from './eviction-reason.ts';
+import { UNREACHABLE_REASON } from './outward-only.ts';
+import { awaitedUntilMs, isExclusive, mayStillRun } from './partition.ts';
+import { type RestartPolicy, restartPolicyOf } from './policy.ts';
+import { newTask, startDueMs } from './tasks.ts';
+import { localTie } from './volumes.ts';
+
+/**
+ * Restart backoff for services without a configured delay. A single failure is retried almost immediately, and a crash
+ * loop every 30 s.
+ */
+const BACKOFF_MS = [100, 1000, 5000, 10_000, 30_000] as const;
+/** A task that ran for this long resets the backoff. */
+const STABLE_MS = 30_000;
+
+/**
+ * Replaces the slot's tasks that exited or cannot stay on their node. The old task is stopped and the new one is
+ * created in the same transaction. Task failures wait for the restart delay. Node failures are handled immediately,
+ * except during a mass outage.
+ */
+export function superviseSlot(
+  draft: ServiceDraft,
+  service: Service,
+  slot: Slot,
+  context: ServiceContext,
+): void {
+  for (const entry of slot.wanted) {
+    const evictionReason = context.leaving(entry.task)
+      ? undefined
+      : evictionReasonOf(context, service, entry.task);
+    if (observed(entry) === TaskState.ORPHANED) {
+      moveAway(draft, service, slot, entry, 'gone', context);
+    } else if (isTerminal(observed(entry))) {
+      restartExited(draft, service, slot, entry, context);
+    } else if (evictionReason !== undefined) {
+      moveAway(draft, service, slot, entry, evictionReason, context);
+    }
+  }
+}
+
+/** Creates a replacement for a task that the scheduler preempted. It stays pending until there is capacity. */
+export function replacePreempted(
+  draft: ServiceDraft,
+  service: Service,
+  slot: Slot,
+  context: ServiceContext,
+): void {
+  const { cluster } = context;
+  const last = slot.newest?.task;
+  if (last?.stopReason === undefined || last.desiredState !== TaskState.SHUTDOWN) return;
+  if (slot.wanted.length > 0) return;
+  if (restartPolicyOf(last).condition === 'none') return;
+  const like = isPaused(service) ? { like: last } : {};
+  const desiredState = mustStopFirst(slot, context) ? TaskState.READY : TaskState.RUNNING;
+  draft.create(slot, newTask(cluster, service, { slot, desiredState, ...like }));
+}
+
+/** Reports whether the slot has a task that may still be running and must stop before the next one starts. */
+export function mustStopFirst(slot: Slot, context: ServiceContext): boolean {
+  return slot.entries.some(
+    ({ removed, task }) =>
+      !removed && !isWanted(task.desiredState) && isExclusive(task) && mayStillRun(task, context),
+  );
+}
+
+function restartExited(
+  draft: ServiceDraft,
+  service: Service,
+  slot: Slot,
+  entry: Entry,
+  context: ServiceContext,
+): void {
+  const { nowMs } = context;
+  const { task } = entry;
+  if (hasReplacement(service, slot, entry, context) || !shouldRestart(task, slot)) {
+    draft.setDesiredState(entry, TaskState.SHUTDOWN);
+    return;
+  }
+  // The task failed before its start time, for example while pulling its image. Wait for that time, or such tasks would
+  // be retried without any delay.
+  const dueMs = startDueMs(task, context.cluster);
+  if (dueMs > nowMs) {
+    draft.wakeAt(dueMs);
+    return;
+  }
+  const delayMs = restartDelayMs(task, restartPolicyOf(task), nowMs);
+  replace(draft, service, slot, entry, delayMs > 0 ? nowMs + delayMs : 0, context);
+}
+
+export function moveAway(
+  draft: ServiceDraft,
+  service: Service,
+  slot: Slot,
+  entry: Entry,
+  evictionReason: EvictionReason,
+  context: ServiceContext,
+): void {
+  const { nowMs, cluster } = context;
+  const { task } = entry;
+  if (evictionReason === 'down' && cluster.mayReplaceAtMs(task.nodeId) > nowMs) {
+    draft.wakeAt(cluster.mayReplaceAtMs(task.nodeId));
+    return;
+  }
+  const awaitedMs = evictionReason === 'down' ? awaitedUntilMs(task, context) : 0;
+  if (awaitedMs > nowMs) {
+    draft.wakeAt(awaitedMs);
+    return;
+  }
+  const tie = evictionReason === 'volume' ? localTie(cluster, service, task) : undefined;
+  if (tie?.kind === 'leave') entry.task = { ...task, stopReason: tie.reason };
+  if (evictionReason === 'unreachable') entry.task = { ...task, stopReason: UNREACHABLE_REASON };
+  if (evictionReason === 'reboot') entry.task = { ...task, stopReason: 'its node reboots' };
+  // A job must complete, so its restart policy applies only to failed tasks and not to tasks that lost their node.
+  const isNeverRestarted =
+    restartPolicyOf(task).condition === 'none' && task.jobIteration === undefined;
+  if (hasReplacement(service, slot, entry, context) || isNeverRestarted) {
+    draft.setDesiredState(entry, TaskState.SHUTDOWN);
+    return;
+  }
+  const dueMs = startDueMs(task, context.cluster);
+  replace(draft, service, slot, entry, dueMs > nowMs ? dueMs : 0, context);
+}
+
+function replace(
+  draft: ServiceDraft,
+  service: Service,
+  slot: Slot,
+  entry: Entry,
+  startNotBeforeMs: number,
+  context: ServiceContext,
+): void {
+  const { cluster } = context;
+  draft.setDesiredState(entry, TaskState.SHUTDOWN);
+  const node = nodeOf(context, entry.task);
+  const staysOnNode = rebootEffect(cluster.locations, node, service, entry.task) === 'restart';
+  const isLater = startNotBeforeMs > 0 || staysOnNode || mustStopFirst(slot, context);
+  const desiredState = isLater ? TaskState.READY : TaskState.RUNNING;
+  if (startNotBeforeMs > 0) draft.wakeAt(startNotBeforeMs);
+  // While an update is paused, restart the task with its current spec so that the update does not spread.
+  const like = isPaused(service) ? { like: entry.task } : {};
+  const next = newTask(cluster, service, { slot, desiredState, startNotBeforeMs, ...like });
+  draft.create(slot, staysOnNode ? { ...next, nodeId: entry.task.nodeId } : next);
+}
+
+/** Reports whether the current spec must not spread to further tasks, which includes the time of its `pre_start` steps. */
+export function isPaused(service: Service): boolean {
+  if (service.preStart !== undefined) return true;
+  const state = service.updateStatus?.state;
+  return state === 'paused' || state === 'rollback_paused' || isUnderAnalysis(service);
+}
+
+/** Reports whether another task in the slot makes a replacement for this one unnecessary. */
+function hasReplacement(
+  service: Service,
+  slot: Slot,
+  entry: Entry,
+  context: ServiceContext,
+): boolean {
+  const others = slot.wanted.filter((other) => other !== entry && !isTerminal(observed(other)));
+  if (others.length === 0) return false;
+  // The new task of a start-first update is retried even though the old task is still running.
+  const isOutdated = isDirty(context, entry.task);
+  const staying = others.filter(({ task }) => !context.leaving(task));
+  if (staying.length === 0) return false;
+  return isOutdated || isPaused(service) || staying.some(({ task }) => !isDirty(context, task));
+}
+
+/** Reports whether the task exited on its own rather than being stopped. */
+export function exitedOnItsOwn(task: Task): boolean {
+  const state = stateOf(task);
+  return state === TaskState.COMPLETE || state === TaskState.FAILED || state === TaskState.REJECTED;
+}
+
+/**
+ * Reports whether the restart policy allows replacing a terminated task. Attempts are counted from the slot's stored
+ * history, so every leader gets the same result.
+ */
+export function shouldRestart(task: Task, slot: Slot): boolean {
+  const policy = restartPolicyOf(task);
+  if (policy.condition === 'none') return false;
+  if (policy.condition === 'on-failure' && stateOf(task) === TaskState.COMPLETE) return false;
+  if (policy.maxAttempts === 0 || !exitedOnItsOwn(task)) return true;
+  return restartsBefore(task, slot, policy) < policy.maxAttempts;
+}
+
+/** Counts the restarts in the window before this task exited. Each task that replaced an exited one is a restart. */
+function restartsBefore(task: Task, slot: Slot, policy: RestartPolicy): number {
+  const windowMs = policy.windowMs > 0 ? policy.windowMs : Number.POSITIVE_INFINITY;
+  const exitedAtMs = task.status?.atMs ?? 0;
+  let restarts = 0;
+  let successor: Task | undefined;
+  for (const entry of slot.entries) {
+    const older = entry.task;
+    const createdAtMs = successor?.meta?.createdAtMs;
+    if (
+      successor !== undefined &&
+      createdAtMs !== undefined &&
+      // After the clock was set back, earlier restarts appear to be in the future.
+      Math.abs(exitedAtMs - createdAtMs) <= windowMs &&
+      older.specVersion === task.specVersion &&
+      exitedOnItsOwn(older)
+    ) {
+      restarts += 1;
+    }
+    // Entries are ordered newest first, so only those after `task` are its predecessors.
+    if (older === task || successor !== undefined) successor = older;
+  }
+  return restarts;
+}
+
+/** Returns the delay before starting the replacement of a task that just exited. */
+export function restartDelayMs(task: Task, policy: RestartPolicy, nowMs: number): number {
+  if (policy.delayMs !== undefined) return policy.delayMs;
+  const createdAtMs = task.meta?.createdAtMs ?? nowMs;
+  const livedMs = nowMs - Math.max(createdAtMs, task.startNotBeforeMs);
+  if (livedMs >= STABLE_MS) return BACKOFF_MS[0];
+  // Derive the backoff step from the restart delay that this task had. That delay is in the store, so it survives
+  // leader changes and does not depend on the task history limit.
+  const previousDelayMs = Math.max(0, task.startNotBeforeMs - createdAtMs);
+  return BACKOFF_MS.find((stepMs) => stepMs > 1.5 * previousDelayMs) ?? 30_000;
+}

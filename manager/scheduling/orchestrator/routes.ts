@@ -1,0 +1,30 @@
+import type { Service } from '../../../shared/gen/shoal/v1/objects.ts';
+import { routePorts } from '../../../shared/model/http/routes.ts';
+import { routesOfSpec, routesOfTask } from '../../../shared/model/http/service-routes.ts';
+import { closedPortsOf } from '../../model/route-readiness.ts';
+import { hasOtherTargets, withRouteLabels } from '../../model/route-targets.ts';
+import { isUpToDate } from '../../model/spec-change.ts';
+import type { ServiceDraft } from './draft.ts';
+
+/**
+ * Records a change of the routes' ports or protocols in the tasks that it does not replace. During a later update, the
+ * proxies reach those tasks as their labels specify.
+ */
+export function recordRouteTargets(draft: ServiceDraft, service: Service): void {
+  const routes = routesOfSpec(service.spec);
+  if (routes.length === 0) return;
+  const ports = routePorts(routes);
+  for (const slot of draft.slots.values()) {
+    for (const entry of slot.wanted) {
+      const { task } = entry;
+      // The agent keeps reporting the closed port of a removed route until the task's labels change.
+      const hasRemovedRoute = routesOfTask(task).some(
+        ({ port }) => !ports.includes(port) && closedPortsOf(task).includes(port),
+      );
+      if (!(hasRemovedRoute || hasOtherTargets(task, service))) continue;
+      if (!isUpToDate(task, service)) continue;
+      const serviceLabels = withRouteLabels(task.serviceLabels, service.spec?.labels ?? {});
+      entry.task = { ...task, serviceLabels };
+    }
+  }
+}

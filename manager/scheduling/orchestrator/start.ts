@@ -1,0 +1,43 @@
+import { TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
+import { maxStopMs } from '../../../shared/model/http/stop-time.ts';
+import { isTerminal, isWanted } from '../../../shared/model/service/task-state.ts';
+import type { ServiceContext } from './context.ts';
+import { observed, type ServiceDraft, type Slot } from './draft.ts';
+import { awaitedUntilMs, isExclusive, mayStillRun } from './partition.ts';
+import { createdAtMs, startDueMs } from './tasks.ts';
+
+/** A replacement starts anyway if the old task is still running this long after its grace period. */
+const STOP_ALLOWANCE_MS = 15_000;
+/** Recheck interval while waiting for an exclusive task to stop. Its exit also triggers a reconciliation. */
+const RECHECK_MS = 60_000;
+const MIN_STOP_LIMIT_MS = 60_000; // as in Swarm, wait this long for an old task, regardless of its grace period
+
+/**
+ * Moves tasks from desired state READY to RUNNING once their restart delay has passed and the tasks that they replace
+ * have stopped.
+ */
+export function startPrepared(draft: ServiceDraft, slot: Slot, context: ServiceContext): void {
+  const { nowMs, cluster } = context;
+  for (const entry of slot.wanted) {
+    const { task, stored } = entry;
+    if (stored === undefined || task.desiredState >= TaskState.RUNNING) continue;
+    if (isTerminal(observed(entry))) continue;
+    const stopping = slot.entries.filter(
+      (other) =>
+        !other.removed && !isWanted(other.task.desiredState) && mayStillRun(other.task, context),
+    );
+    let dueMs = startDueMs(task, cluster);
+    for (const other of stopping) {
+      if (isExclusive(other.task)) {
+        // Wait until the node reports the exit or the partition timeout expires, however long that takes.
+        const awaitedMs = awaitedUntilMs(other.task, context);
+        dueMs = Math.max(dueMs, awaitedMs > nowMs ? awaitedMs : nowMs + RECHECK_MS);
+        continue;
+      }
+      const limitMs = Math.max(MIN_STOP_LIMIT_MS, maxStopMs(other.task) + STOP_ALLOWANCE_MS);
+      dueMs = Math.max(dueMs, createdAtMs(task, cluster) + limitMs);
+    }
+    if (dueMs > nowMs) draft.wakeAt(dueMs);
+    else draft.setDesiredState(entry, TaskState.RUNNING);
+  }
+}

@@ -1,0 +1,500 @@
+import { isFuture } from '../../../shared/clock-steps.ts';
+import {
+  type Service,
+  type Task,
+  TaskState,
+  type UpdateStatus,
+} from '../../../shared/gen/shoal/v1/objects.ts';
+import { routesOfSpec, routesOfTask } from '../../../shared/model/http/service-routes.ts';
+import { canaryRulesOf } from '../../../shared/model/service/rollout-labels.ts';
+import { slotName } from '../../../shared/model/service/task-name.ts';
+import { isTerminal } from '../../../shared/model/service/task-state.ts';
+import {
+  analysisStatus,
+  awaitingStatus,
+  isUnderAnalysis,
+  pendingCanaryOf,
+  withCanaryResult,
+} from '../../model/canary.ts';
+import { closedPortsOf, listensOnNoRoute, servesRoutes } from '../../model/route-readiness.ts';
+import { type ClusterContext, isDirty, type ServiceContext } from './context.ts';
+import { diskPressureCheck } from './disk-pressure.ts';
+import { type Entry, isRunning, observed, type ServiceDraft, type Slot } from './draft.ts';
+import { awaitsListener, isNeededForRoutes, startsFirst, stopBlockingTasks } from './order.ts';
+import { mayStillRun } from './partition.ts';
+import { type UpdatePolicy, updatePolicyOf } from './policy.ts';
+import { exitedOnItsOwn, isPaused } from './restart.ts';
+import { isOccupied } from './scale.ts';
+import { createdAtMs, newTask, startDueMs } from './tasks.ts';
+import { canOverlap } from './volumes.ts';
+
+/** Startup time added to the monitor period if this leader did not observe when a failed task started. */
+const START_ALLOWANCE_MS = 30_000;
+/** How long a running but unready task blocks the next step. It equals the time that agents wait for an open port. */
+const READY_TIMEOUT_MS = 30_000;
+/** Minimum interval between changes to the update's status message. */
+const STATUS_INTERVAL_MS = 1000;
+const ANALYSIS_SKIPPED = 'canary analysis skipped because no task of the old version was left';
+
+export function isUpdating(service: Service): boolean {
+  const state = service.updateStatus?.state;
+  return (state === 'updating' && !isUnderAnalysis(service)) || state === 'rollback_started';
+}
+
+/**
+ * Performs one step of a rolling update. Progress is derived from the tasks in the store (their versions, creation
+ * times and exit states), so any leader can continue it. At most `parallelism` slots are in transition at a time, each
+ * until its new task has run long enough (see `pauseAfterStart`). Slots without a running task are updated first.
+ */
+export function stepUpdate(draft: ServiceDraft, service: Service, context: ServiceContext): void {
+  const slots = [...draft.slots.values()].filter(isOccupied);
+  for (const slot of slots) finishSlot(draft, slot, context);
+  if (isPaused(service)) return;
+  const dirty = slots.filter((slot) => isDirtySlot(slot, context));
+  const active = isUpdating(service);
+  if (!active && dirty.length === 0) return;
+
+  const rollback = service.updateStatus?.state === 'rollback_started';
+  const policy = updatePolicyOf(service, rollback);
+  const status = active ? service.updateStatus : undefined;
+  // The tasks of this update are recognized by their creation time, so the start must not be in the future.
+  const startedAtMs = Math.min(status?.startedAtMs || context.nowMs, context.nowMs);
+  const progress = measure(draft, slots, service, { policy, startedAtMs }, context);
+  const updated = progress.updatedSlots + dirty.length;
+  if (progress.failed.length > policy.maxFailureRatio * Math.max(1, updated)) {
+    if (fail(draft, service, policy, progress.failed[0], context)) return;
+  }
+  if (policy.order === 'automatic') stopBlockingTasks(draft, slots, service, context);
+  const busy = progress.inFlight + progress.unready;
+  const count = policy.parallelism === 0 ? dirty.length : policy.parallelism - busy;
+  const isHeld = policy.canary > 0 && dirty.length > 0;
+  const canaries = isHeld
+    ? canaryCount(service, policy, slots.length) - countNew(slots, service)
+    : count;
+  if (canaries <= 0 && isHeld && isQuiet(progress, context)) {
+    hold(draft, service, startedAtMs, slots.length - dirty.length, slots.length);
+    return;
+  }
+  const maxCanaries = Math.max(0, Math.min(count, canaries));
+  const blocker = diskPressureCheck(service, context);
+  const picked = dirty
+    .filter((slot) => blocker(slot) === undefined)
+    .sort(brokenFirst)
+    .slice(0, maxCanaries);
+  for (const slot of picked) updateSlot(draft, service, slot, policy, context);
+
+  const done = dirty.length === 0 && progress.waitingFor.length === 0 && progress.inFlight === 0;
+  // A canary update pauses only after its tasks have survived the monitor period.
+  if (isHeld && picked.length === 0) draft.wakeAt(progress.watchedUntilMs);
+  if (done && progress.watchedUntilMs <= context.nowMs) {
+    const updateStatus = completedStatus(service, startedAtMs, context.nowMs);
+    draft.service = { ...service, updateStatus };
+    return;
+  }
+  if (done) draft.wakeAt(progress.watchedUntilMs);
+  const stuck = progress.waitingFor.find((task) => task.status?.err);
+  const obstacle =
+    stuck === undefined
+      ? dirty.map(blocker).find(Boolean)
+      : `task ${slotName(stuck)}: ${stuck.status?.err ?? ''}`;
+  reportProgress(draft, service, obstacle, startedAtMs, context);
+}
+
+/** Counts the slots that have a task of the current spec version. */
+function countNew(slots: readonly Slot[], { specVersion }: Service): number {
+  return slots.filter(({ wanted }) => wanted.some(({ task }) => task.specVersion === specVersion))
+    .length;
+}
+
+function isQuiet(progress: Progress, { nowMs }: ServiceContext): boolean {
+  const { waitingFor, inFlight, unready, watchedUntilMs } = progress;
+  return waitingFor.length === 0 && inFlight === 0 && unready === 0 && watchedUntilMs <= nowMs;
+}
+
+/** Holds the update after the canary tasks have succeeded, for the canary analysis or else for the operator. */
+function hold(
+  draft: ServiceDraft,
+  service: Service,
+  startedAtMs: number,
+  updated: number,
+  all: number,
+): void {
+  const analysis = canaryRulesOf(service.spec?.labels ?? {})?.analysis;
+  const updateStatus =
+    analysis === undefined
+      ? awaitingStatus(service, startedAtMs, `${updated} of ${all} tasks are updated`)
+      : analysisStatus(startedAtMs, analysis.periodMs);
+  draft.service = { ...service, updateStatus };
+}
+
+/** Returns the number of canary tasks. A canary that shares HTTP traffic leaves one task of the old version. */
+function canaryCount(service: Service, policy: UpdatePolicy, slots: number): number {
+  if (pendingCanaryOf(service) === undefined) return policy.canary;
+  return Math.min(policy.canary, Math.max(1, slots - 1));
+}
+
+/** Returns the status of a finished update or rollback. */
+function completedStatus(service: Service, startedAtMs: number, nowMs: number): UpdateStatus {
+  const { state: before, canaryResult: known } = service.updateStatus ?? {};
+  const isSkipped = pendingCanaryOf(service)?.analysis !== undefined;
+  const canaryResult = isSkipped ? ANALYSIS_SKIPPED : known;
+  const [state, text] =
+    before === 'rollback_started'
+      ? ['rollback_completed', 'rollback completed']
+      : ['completed', 'update completed'];
+  const message = withCanaryResult(text, canaryResult);
+  return {
+    state,
+    startedAtMs,
+    completedAtMs: nowMs,
+    message,
+    ...(canaryResult && { canaryResult }),
+  };
+}
+
+/** Stops a slot's old task once its new task is ready. Also stops duplicate tasks, even outside of updates. */
+export function finishSlot(draft: ServiceDraft, slot: Slot, context: ServiceContext): void {
+  const { wanted } = slot;
+  if (wanted.length < 2) return;
+  const staying = wanted.filter(({ task }) => !context.leaving(task));
+  const upToDate = staying.filter(({ task }) => !isDirty(context, task));
+  // During a paused update, the replacement of a task that moves to another node also has the old spec.
+  const clean = upToDate.length > 0 || staying.length === wanted.length ? upToDate : staying;
+  // Two new or two old tasks can result from a write with an unknown outcome. Keep the most advanced of each.
+  const best = furthest(clean);
+  const bestDirty = furthest(wanted.filter((entry) => !clean.includes(entry)));
+  for (const entry of wanted) {
+    if (entry === best || entry === bestDirty) continue;
+    draft.setDesiredState(entry, TaskState.SHUTDOWN);
+  }
+  if (best === undefined || bestDirty === undefined || !isRunning(best)) return;
+  if (hasRoutes(draft) && isNeededForRoutes(bestDirty.task, best.task, context)) return;
+  const isServing = isRunning(bestDirty) && bestDirty.task.status?.healthy === true;
+  const untilMs = isServing ? unreadyUntilMs(draft, best, context) : 0;
+  if (untilMs > context.nowMs) draft.wakeAt(untilMs);
+  else draft.setDesiredState(bestDirty, TaskState.SHUTDOWN);
+}
+
+function hasRoutes({ service }: ServiceDraft): boolean {
+  return routesOfSpec(service?.spec).length > 0;
+}
+
+/** Returns the deadline for a running task to become ready, or 0 if it is ready or the service has no clients. */
+function unreadyUntilMs(draft: ServiceDraft, { task }: Entry, context: ServiceContext): number {
+  const { status } = task;
+  if (status === undefined || status.healthy) return 0;
+  draft.hasClients ??= hasClients(draft, context);
+  if (!draft.hasClients) return 0;
+  const seenMs = context.cluster.lifetime(task.id)?.runningSinceMs;
+  return (
+    (seenMs ?? Math.min(context.nowMs, context.cluster.adjust(status.atMs))) + READY_TIMEOUT_MS
+  );
+}
+
+/**
+ * Reports whether the service is assumed to accept connections. Returns false if none of the old tasks opened a port,
+ * or if any new task opened no port. An update therefore waits at most once for a port that is never opened.
+ */
+function hasClients(draft: ServiceDraft, context: ServiceContext): boolean {
+  const running = [...draft.slots.values()].flatMap(({ wanted }) => wanted.filter(isRunning));
+  const isSilent = ({ task }: Entry) => task.status?.silent === true;
+  const old = running.filter(({ task }) => isDirty(context, task));
+  if (old.length > 0 && old.every(isSilent)) return false;
+  return !running.some((entry) => isSilent(entry) && !isDirty(context, entry.task));
+}
+
+/** Returns the task that has advanced furthest. A running task can still be unready, or lack the ports of its routes. */
+function furthest(entries: readonly Entry[]): Entry | undefined {
+  const rank = (entry: Entry) => (isTerminal(observed(entry)) ? -1 : observed(entry));
+  const readiness = ({ task }: Entry) =>
+    Number(task.status?.healthy === true) + Number(servesRoutes(task));
+  const closed = ({ task }: Entry) => closedPortsOf(task).length;
+  return [...entries].sort(
+    (a, b) =>
+      rank(b) - rank(a) ||
+      readiness(b) - readiness(a) ||
+      closed(a) - closed(b) ||
+      (a.task.id < b.task.id ? -1 : 1),
+  )[0];
+}
+
+/** Reports whether the slot has no up-to-date task, either running or starting. */
+export function isDirtySlot(slot: Slot, context: ServiceContext): boolean {
+  const { wanted, newest } = slot;
+  if (wanted.length > 0) return wanted.every((entry) => isDirty(context, entry.task));
+  return newest !== undefined && isDirty(context, newest.task);
+}
+
+/** A failed task. `lateMs` is set if the task missed the update deadline instead of exiting. */
+type Failure = Readonly<{ task: Task; lateMs?: number }>;
+
+type Progress = {
+  /** Number of slots in which this update has created a task. */
+  updatedSlots: number;
+  inFlight: number;
+  /** Number of additional slots whose new task is running but not yet accepting connections. */
+  unready: number;
+  /** New tasks that are not running yet. */
+  waitingFor: Task[];
+  /** The first failed task of each slot. */
+  failed: Failure[];
+  /** When the monitor period of all running new tasks ends. */
+  watchedUntilMs: number;
+};
+
+function measure(
+  draft: ServiceDraft,
+  slots: readonly Slot[],
+  service: Service,
+  { policy, startedAtMs }: { policy: UpdatePolicy; startedAtMs: number },
+  context: ServiceContext,
+): Progress {
+  const { nowMs, cluster } = context;
+  const progress: Progress = {
+    updatedSlots: 0,
+    inFlight: 0,
+    unready: 0,
+    waitingFor: [],
+    failed: [],
+    watchedUntilMs: nowMs,
+  };
+  const holdsUntil = (untilMs: number) => {
+    if (untilMs <= nowMs) return;
+    progress.inFlight += 1;
+    draft.wakeAt(untilMs);
+  };
+  const up: { sinceMs: number; unreadyUntilMs: number }[] = [];
+  const routed = hasRoutes(draft) ? slots.flatMap(({ wanted }) => wanted) : [];
+  const old = routed.filter(({ task }) => isDirty(context, task));
+  for (const slot of slots) {
+    const created = slot.entries.filter(({ task }) => isCreatedBy(service, startedAtMs, task));
+    if (created.length > 0) progress.updatedSlots += 1;
+    const failed = created.findLast(({ task }) => failedEarly(task, policy, context));
+    if (failed !== undefined) progress.failed.push({ task: failed.task });
+    const current = slot.wanted.find(({ task }) => !isDirty(context, task));
+    if (current === undefined) continue;
+    const runningSinceMs = cluster.lifetime(current.task.id)?.runningSinceMs;
+    // A task that cannot serve the routes of the old tasks yet counts as starting, however long that takes.
+    if (
+      isRunning(current) &&
+      !awaitsListener(slot, current.task, context) &&
+      !old.some(({ task }) => isNeededForRoutes(task, current.task, context))
+    ) {
+      if (runningSinceMs === undefined) continue;
+      if (failed === undefined) {
+        const untilMs = unreadyUntilMs(draft, current, context);
+        up.push({ sinceMs: runningSinceMs, unreadyUntilMs: untilMs });
+      } else holdsUntil(runningSinceMs + policy.delayMs);
+      const watchedUntilMs = runningSinceMs + policy.monitorMs;
+      progress.watchedUntilMs = Math.max(progress.watchedUntilMs, watchedUntilMs);
+    } else if (failed !== undefined) {
+      // The slot's new task has failed. The task keeps being restarted, but does not block an update that tolerates the
+      // failure.
+      const endedAtMs =
+        cluster.lifetime(failed.task.id)?.endedAtMs ??
+        cluster.adjust(failed.task.status?.atMs ?? 0);
+      holdsUntil(Math.min(endedAtMs, nowMs) + policy.delayMs);
+    } else {
+      const { deadlineMs } = policy;
+      // A new leader restarts the deadline, because its clock can be ahead of the one that recorded these times.
+      const sinceMs = Math.max(
+        dueMs(current.task, cluster),
+        cluster.adjust(startedAtMs),
+        cluster.leadingSinceMs,
+      );
+      const deadlineAtMs = deadlineMs === undefined ? undefined : sinceMs + deadlineMs;
+      if (deadlineMs !== undefined && deadlineAtMs !== undefined && deadlineAtMs <= nowMs) {
+        // Count the task as failed, so that an update that tolerates failures can continue.
+        progress.failed.push({ task: current.task, lateMs: deadlineMs });
+        continue;
+      }
+      if (deadlineAtMs !== undefined) draft.wakeAt(deadlineAtMs);
+      progress.inFlight += 1;
+      progress.waitingFor.push(current.task);
+    }
+  }
+  const upSinceMs = up.map(({ sinceMs }) => sinceMs);
+  const pauseMs = pauseAfterStart(policy, upSinceMs, progress.failed.length > 0, nowMs);
+  for (const { sinceMs, unreadyUntilMs: untilMs } of up) {
+    if (sinceMs + pauseMs > nowMs || untilMs <= nowMs) holdsUntil(sinceMs + pauseMs);
+    else {
+      progress.unready += 1;
+      draft.wakeAt(untilMs);
+    }
+  }
+  return progress;
+}
+
+/**
+ * Returns how long a new task must run before the next slot is updated. The first tasks must survive the monitor
+ * period, or a broken version could reach every slot before its first failure. After one has survived, only the delay
+ * applies unless a task fails. Monitoring each task in turn would make an update of 20 tasks take minutes.
+ */
+function pauseAfterStart(
+  { delayMs, monitorMs, failureAction }: UpdatePolicy,
+  upSinceMs: readonly number[],
+  hasFailed: boolean,
+  nowMs: number,
+): number {
+  const isProven = !hasFailed && upSinceMs.some((sinceMs) => sinceMs + monitorMs <= nowMs);
+  return isProven || failureAction === 'continue' ? delayMs : Math.max(delayMs, monitorMs);
+}
+
+function isCreatedBy(service: Service, startedAtMs: number, task: Task): boolean {
+  const atMs = task.meta?.createdAtMs ?? startedAtMs;
+  return task.specVersion === service.specVersion && atMs >= startedAtMs;
+}
+
+/** Reports whether the task exited on its own before or during its monitor period. */
+function failedEarly(
+  task: Task,
+  { monitorMs }: UpdatePolicy,
+  { cluster }: ServiceContext,
+): boolean {
+  if (!exitedOnItsOwn(task)) return false;
+  const lifetime = cluster.lifetime(task.id);
+  if (routesOfTask(task).length > 0) {
+    // The monitor period of a task that never received requests has not begun.
+    const neverRan = lifetime !== undefined && lifetime.runningSinceMs === undefined;
+    if (neverRan || listensOnNoRoute(task)) return true;
+  }
+  if (lifetime?.runningSinceMs !== undefined && lifetime.endedAtMs !== undefined) {
+    return lifetime.endedAtMs - lifetime.runningSinceMs <= monitorMs;
+  }
+  // The status has the time of the task's node, whose clock can be ahead.
+  const endedAtMs = Math.min(
+    cluster.adjust(task.status?.atMs ?? 0),
+    lifetime?.endedAtMs ?? Infinity,
+  );
+  return endedAtMs - dueMs(task, cluster) <= monitorMs + START_ALLOWANCE_MS;
+}
+
+function dueMs(task: Task, cluster: ClusterContext): number {
+  return Math.max(createdAtMs(task, cluster), startDueMs(task, cluster));
+}
+
+function failureReason({ task, lateMs }: Failure): string {
+  if (lateMs === undefined) return `due to failure or early termination of task ${task.id}`;
+  const why = task.status?.err || task.status?.message || 'not started';
+  return `due to no progress for ${lateMs / 1000} s: task ${slotName(task)}: ${why}`;
+}
+
+/** Applies the rolling update's failure action. Returns false if the update continues. */
+function fail(
+  draft: ServiceDraft,
+  service: Service,
+  policy: UpdatePolicy,
+  failure: Failure | undefined,
+  { nowMs }: ServiceContext,
+): boolean {
+  if (policy.failureAction === 'continue' || failure === undefined) return false;
+  const because = failureReason(failure);
+  const rollback = service.updateStatus?.state === 'rollback_started';
+  const startedAtMs = service.updateStatus?.startedAtMs || nowMs;
+  if (policy.failureAction === 'rollback' && service.previousSpec !== undefined) {
+    const updateStatus: UpdateStatus = {
+      state: 'rollback_started',
+      startedAtMs: nowMs,
+      completedAtMs: 0,
+      message: `update rolled back ${because}`,
+    };
+    draft.service = {
+      ...service,
+      spec: service.previousSpec,
+      previousSpec: undefined,
+      // Give the rollback a new spec version. Tasks that still have the old spec are recognized by comparing specs.
+      specVersion: service.specVersion + 1,
+      updateStatus,
+    };
+    return true;
+  }
+  const [state, operation] = rollback ? ['rollback_paused', 'rollback'] : ['paused', 'update'];
+  const message = `${operation} paused ${because}`;
+  // Otherwise the proxies would limit all updated tasks to the canary's share of the requests.
+  const staysPromoted = service.updateStatus?.promoted && canaryRulesOf(service.spec?.labels ?? {});
+  const updateStatus = {
+    state,
+    startedAtMs,
+    completedAtMs: 0,
+    message,
+    ...(staysPromoted && { promoted: true }),
+  };
+  draft.service = { ...service, updateStatus };
+  return true;
+}
+
+function updateSlot(
+  draft: ServiceDraft,
+  service: Service,
+  slot: Slot,
+  policy: UpdatePolicy,
+  context: ServiceContext,
+): void {
+  const { cluster } = context;
+  const { wanted } = slot;
+  const overlaps = wanted.every(
+    ({ task }) =>
+      startsFirst(policy.order, task, context) && canOverlap(cluster, service, task, 'update'),
+  );
+  // A stopping task of an earlier update can still have a writable mount.
+  const awaitsStop =
+    policy.order === 'automatic' &&
+    slot.entries.some(
+      ({ task }) => mayStillRun(task, context) && !startsFirst(policy.order, task, context),
+    );
+  if (overlaps && !awaitsStop && wanted.some(isRunning)) {
+    draft.create(slot, newTask(cluster, service, { slot, desiredState: TaskState.RUNNING }));
+    return;
+  }
+  for (const entry of wanted) draft.setDesiredState(entry, TaskState.SHUTDOWN);
+  // The new task stays READY and pulls its image until the old one has stopped (see `start.ts`).
+  const stopping = slot.entries.some((entry) => !entry.removed && mayStillRun(entry.task, context));
+  const desiredState = stopping ? TaskState.READY : TaskState.RUNNING;
+  draft.create(slot, newTask(cluster, service, { slot, desiredState }));
+}
+
+function brokenFirst(a: Slot, b: Slot): number {
+  const broken = (slot: Slot) => (slot.wanted.some(isRunning) ? 1 : 0);
+  return broken(a) - broken(b) || a.number - b.number || (a.key < b.key ? -1 : 1);
+}
+
+/** Sets the update status to in progress, and adds what the update is waiting for, if anything. */
+function reportProgress(
+  draft: ServiceDraft,
+  service: Service,
+  obstacle: string | undefined,
+  startedAtMs: number,
+  { nowMs }: ServiceContext,
+): void {
+  const current = service.updateStatus;
+  const rollback = current?.state === 'rollback_started';
+  const canaryResult = isUpdating(service) ? current?.canaryResult : undefined;
+  const basis = rollback
+    ? (current.message.split(WAITING)[0] ?? '')
+    : withCanaryResult('update in progress', canaryResult);
+  const message = obstacle === undefined ? basis : `${basis}${WAITING}${obstacle}`;
+  if (isUpdating(service)) {
+    if (current?.message === message && current.startedAtMs === startedAtMs) return;
+    const writtenMs = service.meta?.updatedAtMs ?? 0;
+    const dueMs = isFuture(writtenMs, nowMs) ? nowMs : writtenMs + STATUS_INTERVAL_MS;
+    if (current?.startedAtMs === startedAtMs && dueMs > nowMs) {
+      draft.wakeAt(dueMs);
+      return;
+    }
+  }
+  const state = rollback ? 'rollback_started' : 'updating';
+  const updateStatus = {
+    state,
+    startedAtMs,
+    completedAtMs: 0,
+    message,
+    ...(canaryResult && { canaryResult }),
+  };
+  const isPromoted = isUpdating(service) && current?.promoted === true;
+  draft.service = {
+    ...service,
+    updateStatus: isPromoted ? { ...updateStatus, promoted: true } : updateStatus,
+  };
+}
+
+const WAITING = '; waiting for ';

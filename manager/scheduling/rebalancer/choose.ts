@@ -1,0 +1,197 @@
+import type { Node, Task } from '../../../shared/gen/shoal/v1/objects.ts';
+import { type Subject, subjectValue } from '../../../shared/model/service/constraint.ts';
+import type { ClusterView } from '../scheduler/cluster-view.ts';
+import type { NodeInfo } from '../scheduler/filter.ts';
+import { filtersOf } from '../scheduler/filters.ts';
+import { Overlay } from '../scheduler/overlay.ts';
+import { type Group, plan } from '../scheduler/plan.ts';
+import { FAILURES_TO_AVOID, spreadSubjects } from '../scheduler/spread.ts';
+
+export type Move = Readonly<{ task: Task; toNodeId: string; reason: string }>;
+
+export type MoveOptions = Readonly<{
+  /** The tasks that can move. The balance is computed from all of the service's tasks. */
+  tasks: readonly Task[];
+  /** Maximum number of moves. */
+  budget: number;
+  /** Whether a replacement starts before the old task stops, and therefore needs additional capacity. */
+  startFirst: boolean;
+  /** Selects nodes that must not receive a task. */
+  avoids?: (node: Node) => boolean;
+}>;
+
+/**
+ * The search for task moves stops after the scheduler has declined this many, because some other factor is blocking
+ * them.
+ */
+const MAX_REFUSALS = 20;
+
+/**
+ * Returns the task moves that balance a service, first across the values of its placement preferences, such as zones,
+ * and then across the nodes with the same value. `group` must contain the service's next task.
+ *
+ * A task moves only to where the scheduler would place it, and only from a node or zone that has at least two more
+ * tasks than the destination. Each move therefore lowers the sum of the squared task counts, so moves never oscillate.
+ */
+export function chooseMoves(cluster: ClusterView, group: Group, options: MoveOptions): Move[] {
+  const { tasks, budget, startFirst, avoids = () => false } = options;
+  const [next] = group.tasks;
+  if (next === undefined) return [];
+  const one = { ...group, tasks: [next] };
+  const subjects = spreadSubjects(next.spec?.placement?.spreadOver ?? []);
+  const overlay = new Overlay(cluster);
+  const movable = newestLast(tasks);
+  const moves: Move[] = [];
+  for (let refusals = 0; moves.length < budget && refusals < MAX_REFUSALS; ) {
+    const places = placesOf(overlay, one, subjects, movable, avoids);
+    const crowded = findCrowded(places, 0);
+    const task = crowded && movable.get(crowded.node.id)?.pop();
+    if (crowded === undefined || task === undefined) break;
+    if (!startFirst) overlay.remove(task);
+    const relievedNodeIds = startFirst ? [task.nodeId] : [];
+    const [decision] = plan(overlay, [{ ...one, relievedNodeIds }]);
+    const to = decision?.kind === 'assign' ? decision.nodeId : undefined;
+    const target = places.find(({ node }) => node.id === to);
+    const gap = target && !avoids(target.node) ? gapBetween(crowded, target, places) : undefined;
+    if (target === undefined || gap === undefined) {
+      // Keep this task and all others on its node in place.
+      if (!startFirst) overlay.add(task.nodeId, task);
+      movable.delete(task.nodeId);
+      refusals += 1;
+      continue;
+    }
+    if (startFirst) overlay.remove(task);
+    overlay.add(target.node.id, task);
+    moves.push({ task, toNodeId: target.node.id, reason: reasonOf(gap, next, subjects) });
+  }
+  return moves;
+}
+
+type Place = Readonly<{
+  node: Node;
+  /** The node's path in the spread tree, which is its value for each preference followed by its id. */
+  path: readonly string[];
+  /** Number of the service's tasks on the node. */
+  count: number;
+  isMovable: boolean;
+  isOpen: boolean;
+}>;
+
+function newestLast(tasks: readonly Task[]): Map<string, Task[]> {
+  const createdAtMs = ({ meta }: Task) => meta?.createdAtMs ?? 0;
+  const sorted = [...tasks].sort(
+    (a, b) => createdAtMs(a) - createdAtMs(b) || (a.id < b.id ? -1 : 1),
+  );
+  return Map.groupBy(sorted, ({ nodeId }) => nodeId);
+}
+
+function placesOf(
+  cluster: ClusterView,
+  group: Group,
+  subjects: readonly Subject[],
+  movable: ReadonlyMap<string, readonly Task[]>,
+  avoids: (node: Node) => boolean,
+): Place[] {
+  const seen: NodeInfo[] = [...cluster.nodes()].map((node) => ({
+    node,
+    usage: cluster.usage(node.id),
+  }));
+  const [next] = group.tasks;
+  const filters = next === undefined ? [] : filtersOf(next, { ...group, seen: () => seen });
+  return seen.map((one) => {
+    const { node, usage } = one;
+    const isFailing = cluster.failures(node.id, group.key) >= FAILURES_TO_AVOID;
+    return {
+      node,
+      path: [...subjects.map((subject) => subjectValue(subject, node)), node.id],
+      count: usage.tasksOfService.get(group.serviceId) ?? 0,
+      isMovable: (movable.get(node.id)?.length ?? 0) > 0,
+      isOpen: !isFailing && !avoids(node) && filters.every((filter) => filter.passes(one)),
+    };
+  });
+}
+
+type Branch = Readonly<{ value: string; places: readonly Place[]; count: number }>;
+
+function branchesOf(places: readonly Place[], depth: number): Branch[] {
+  return [...Map.groupBy(places, ({ path }) => path[depth] ?? '')]
+    .map(([value, members]) => ({ value, places: members, count: sum(members) }))
+    .sort((a, b) => b.count - a.count || (a.value < b.value ? -1 : 1));
+}
+
+const sum = (places: readonly Place[]) => places.reduce((total, { count }) => total + count, 0);
+
+/**
+ * Returns the node to move a task from. The search stops at the highest level of the placement preference tree at which
+ * two branches differ by two or more tasks.
+ */
+function findCrowded(places: readonly Place[], depth: number): Place | undefined {
+  const [first] = places;
+  if (first === undefined || depth >= first.path.length) return undefined;
+  const branches = branchesOf(places, depth);
+  const from = branches.find((branch) => branch.places.some(({ isMovable }) => isMovable));
+  const to = branches.findLast((branch) => branch.places.some(({ isOpen }) => isOpen));
+  if (from !== undefined && to !== undefined && from.count - to.count >= 2) {
+    return fullest(from.places, depth + 1);
+  }
+  for (const branch of branches) {
+    const found = findCrowded(branch.places, depth + 1);
+    if (found !== undefined) return found;
+  }
+  return undefined;
+}
+
+/** Follows the branches with the most tasks down to a node that has a movable task. */
+function fullest(places: readonly Place[], depth: number): Place | undefined {
+  const movable = places.filter(({ isMovable }) => isMovable);
+  const [first] = movable;
+  if (first === undefined || depth >= first.path.length) return first;
+  const [branch] = branchesOf(places, depth).filter(({ value }) =>
+    movable.some(({ path }) => path[depth] === value),
+  );
+  return branch && fullest(branch.places, depth + 1);
+}
+
+type Gap = Readonly<{ depth: number; from: Branch; to: Branch }>;
+
+/**
+ * Returns the highest level of the placement preference tree whose balance improves if a task moves from `a` to `b`.
+ * Returns undefined if no level improves or a higher level would get worse. If the two branches differ by one task, the
+ * move merely swaps their counts, so the next level decides.
+ */
+function gapBetween(a: Place, b: Place, places: readonly Place[]): Gap | undefined {
+  const divergesAt = a.path.findIndex((value, i) => value !== b.path[i]);
+  if (divergesAt < 0) return undefined;
+  for (let depth = divergesAt; depth < a.path.length; depth++) {
+    const [from, to] = [branchOf(a, depth, places), branchOf(b, depth, places)];
+    if (from.count - to.count >= 2) return { depth, from, to };
+    if (from.count <= to.count) return undefined;
+  }
+  return undefined;
+}
+
+function branchOf({ path }: Place, depth: number, places: readonly Place[]): Branch {
+  const prefix = path.slice(0, depth + 1);
+  const members = places.filter((other) => prefix.every((value, i) => value === other.path[i]));
+  return { value: path[depth] ?? '', places: members, count: sum(members) };
+}
+
+function reasonOf(
+  { depth, from, to }: Gap,
+  { serviceName, spec }: Task,
+  subjects: readonly Subject[],
+): string {
+  const isNode = depth >= subjects.length;
+  const nameOf = ({ value, places: [first] }: Branch) =>
+    isNode ? (first?.node.description?.hostname ?? value) : value || 'none';
+  const of = isNode ? '' : ` by ${descriptorAt(spec?.placement?.spreadOver ?? [], depth)}`;
+  return `rebalanced${of}: ${nameOf(from)} had ${from.count} tasks of ${serviceName}, ${nameOf(to)} had ${to.count}`;
+}
+
+/**
+ * Returns the spread descriptor for a level of the placement preference tree. Invalid descriptors are skipped, because
+ * they create no level.
+ */
+function descriptorAt(descriptors: readonly string[], depth: number): string {
+  return descriptors.filter((one) => spreadSubjects([one]).length > 0)[depth] ?? '';
+}

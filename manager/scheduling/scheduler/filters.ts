@@ -1,0 +1,333 @@
+import { MIB, NANO_CPUS_PER_CPU } from '../../../shared/docker/units.ts';
+import {
+  NodeAvailability,
+  NodeState,
+  type Platform,
+  type Task,
+} from '../../../shared/gen/shoal/v1/objects.ts';
+import { isCordoned } from '../../../shared/maintenance/plan.ts';
+import {
+  type Constraint,
+  meetsConstraint,
+  meetsConstraints,
+  parseConstraints,
+} from '../../../shared/model/service/constraint.ts';
+import {
+  missingCapability,
+  supports,
+  unsupportedMessage,
+} from '../../../shared/version-gates/support.ts';
+import {
+  FEATURES,
+  type Feature,
+  type NetworkCapability,
+  type TaskContext,
+  VERSION_GATES,
+} from '../../../shared/version-gates/table.ts';
+import type { StorageView } from '../../model/claims.ts';
+import { isOutwardOnly } from '../../model/outward-only.ts';
+import { type AffinityRule, affinityFilter } from './affinity.ts';
+import type { Filter, NodeInfo } from './filter.ts';
+import { reservedNames } from './generic.ts';
+import { inventoryFilters } from './inventory-filters.ts';
+import { type Claim, claimOf, genericUnits, isPortTaken, nameKey } from './usage.ts';
+import { volumeFilter } from './volume-filter.ts';
+import { VolumeLedger } from './volume-ledger.ts';
+
+/** The inputs to `filtersOf` that are not part of the task itself. */
+export type FilterOptions = Readonly<{
+  /** Required plugins, in the `Type/name` format of node descriptions. */
+  plugins?: readonly string[];
+  neighbours?: readonly AffinityRule[];
+  /** Returns at least the nodes that have tasks of the service, for rules that span several nodes. */
+  seen?: (serviceId: string) => Iterable<NodeInfo>;
+  networkNeeds?: readonly NetworkCapability[];
+  /** True if other nodes must reach the task. */
+  needsInbound?: boolean;
+  /** The node that has the task's data. The task can run there even if other nodes cannot reach it. */
+  homeNodeId?: string | undefined;
+  storage?: StorageView | undefined;
+  /** The volumes that earlier placements have taken. By default, there are none. */
+  ledger?: VolumeLedger | undefined;
+  /** What keeps the task from running in a drill. */
+  drillObstacle?: string | undefined;
+  /** True if the task can start on its node although the node is drained. */
+  ignoresDrain?: boolean;
+  /** Why a recovery keeps the task from starting on any node. */
+  hold?: string | undefined;
+  /** Returns the filters that follow from the task's local volumes and placement group. */
+  setFilters?: (options: FilterOptions) => Filter[];
+}> &
+  TaskContext;
+
+/** Returns the filters that apply to the task, in Swarm's order, which puts cheap filters first. */
+export function filtersOf(task: Task, options: FilterOptions = {}): Filter[] {
+  const claim = claimOf(task);
+  const { constraints = [], platforms = [], maxReplicasPerNode = 0 } = task.spec?.placement ?? {};
+  const { plugins = [], networkNeeds = [] } = options;
+  const filters: Filter[] = options.ignoresDrain ? [upFilter] : [readyFilter, diskFilter];
+  const { drillObstacle: obstacle, hold } = options;
+  if (obstacle !== undefined)
+    filters.unshift(rejectAll(`drill ${obstacle}`, `a drill does not run a task with ${obstacle}`));
+  if (hold !== undefined) filters.unshift(rejectAll('hold', 'held for recovery'));
+  if (claim.nanoCpus > 0 || claim.memoryBytes > 0) filters.push(resourceFilter(claim));
+  for (const [kind, needed] of claim.generic) filters.push(genericFilter(kind, needed));
+  for (const name of reservedNames(task)) filters.push(namedFilter(name));
+  if (plugins.length > 0) filters.push(pluginFilter(plugins));
+  if (networkNeeds.length > 0) filters.push(networkFilter(networkNeeds));
+  for (const feature of FEATURES) {
+    if (VERSION_GATES[feature].restrictsTask?.(task, options)) filters.push(featureFilter(feature));
+  }
+  if (constraints.length > 0) filters.push(constraintFilter(constraints));
+  if (options.needsInbound) filters.push(inboundFilter(options.homeNodeId));
+  filters.push(...inventoryFilters(task));
+  if (platforms.length > 0) filters.push(platformFilter(platforms));
+  for (const rule of options.neighbours ?? []) {
+    filters.push(affinityFilter(rule, task.serviceId, options.seen ?? (() => [])));
+  }
+  if (claim.hostPorts.length > 0) filters.push(hostPortFilter(claim.hostPorts));
+  if (maxReplicasPerNode > 0) filters.push(maxReplicasFilter(task.serviceId, maxReplicasPerNode));
+  const ledger = options.storage && (options.ledger ?? new VolumeLedger(options.storage));
+  if (ledger !== undefined) filters.push(volumeFilter(task, ledger));
+  if (options.setFilters !== undefined) filters.push(...options.setFilters(options));
+  return filters;
+}
+
+function rejectAll(key: string, reason: string): Filter {
+  return {
+    key,
+    isStatic: true,
+    changes: false,
+    passes: () => false,
+    explain: () => reason,
+    detail: () => reason,
+  };
+}
+
+const readyFilter: Filter = {
+  key: 'ready',
+  isStatic: true,
+  changes: false,
+  passes: ({ node }) =>
+    node.status?.state === NodeState.READY &&
+    node.spec?.availability === NodeAvailability.ACTIVE &&
+    !isCordoned(node),
+  explain: (count) => `${nodes(count)} not available for new tasks`,
+  detail: ({ node }) => {
+    if (node.status?.state !== NodeState.READY) return 'not ready';
+    if (isCordoned(node)) return 'being rebooted';
+    return node.spec?.availability === NodeAvailability.DRAIN ? 'drained' : 'paused';
+  },
+};
+
+/**
+ * Ignores the node's availability. A drained node needs its CSI node plugin to unmount volumes, and restarts a task whose
+ * local volumes have not moved yet.
+ */
+const upFilter: Filter = {
+  ...readyFilter,
+  key: 'up',
+  passes: ({ node }) => node.status?.state === NodeState.READY,
+};
+
+const diskFilter: Filter = {
+  key: 'disk',
+  isStatic: true,
+  changes: false,
+  passes: ({ node }) => !node.description?.diskPressure,
+  explain: (count) => `disk pressure on ${nodes(count)}`,
+  detail: ({ node }) => `disk pressure: ${node.description?.diskPressure ?? ''}`,
+};
+
+export function resourceFilter(claim: Pick<Claim, 'nanoCpus' | 'memoryBytes'>): Filter {
+  const missing = ({ node, usage }: NodeInfo): string | undefined => {
+    const has = node.description?.resources;
+    if (claim.nanoCpus > (has?.nanoCpus ?? 0) - usage.reservedNanoCpus) {
+      return `cpu (needs ${claim.nanoCpus / NANO_CPUS_PER_CPU})`;
+    }
+    if (claim.memoryBytes > (has?.memoryBytes ?? 0) - usage.reservedMemoryBytes) {
+      return `memory (needs ${Math.ceil(claim.memoryBytes / MIB)} MiB)`;
+    }
+    return undefined;
+  };
+  return {
+    key: `resources ${claim.nanoCpus} ${claim.memoryBytes}`,
+    isStatic: false,
+    changes: true,
+    passes: (seen) => missing(seen) === undefined,
+    explain: (count) => `insufficient resources on ${nodes(count)}`,
+    detail: (seen) => `insufficient ${missing(seen) ?? 'resources'}`,
+  };
+}
+
+/** Each kind of generic resource has its own filter, so that the failure reason can name it. */
+function genericFilter(kind: string, needed: number): Filter {
+  const free = ({ node, usage }: NodeInfo) => {
+    const has = new Map(genericUnits(node.description?.resources)).get(kind) ?? 0;
+    return has - (usage.generic.get(kind) ?? 0);
+  };
+  return {
+    key: `generic ${needed} ${kind}`,
+    isStatic: false,
+    changes: true,
+    passes: (seen) => needed <= free(seen),
+    explain: (count) => `insufficient resources on ${nodes(count)}: ${kind}`,
+    detail: (seen) => `insufficient ${kind} (needs ${needed}, ${Math.max(0, free(seen))} free)`,
+  };
+}
+
+/** Passes nodes that have the named resource (`kind=name`) and have not assigned it to another task. */
+function namedFilter(name: string): Filter {
+  const has = ({ node }: NodeInfo) =>
+    node.description?.resources?.generic.some((resource) => nameKey(resource) === name) ?? false;
+  return {
+    key: `named ${name}`,
+    isStatic: false,
+    changes: true,
+    passes: (seen) => has(seen) && !seen.usage.names.has(name),
+    explain: (count) => `insufficient resources on ${nodes(count)}: ${name}`,
+    detail: (seen) => (has(seen) ? `${name} is in use` : `no resource ${name}`),
+  };
+}
+
+/**
+ * Passes nodes that have the plugins. A node that lists no plugin of a type also passes, because its plugins are
+ * unknown.
+ */
+function pluginFilter(plugins: readonly string[]): Filter {
+  const missing = ({ node }: NodeInfo): string | undefined => {
+    const has = node.description?.plugins ?? [];
+    return plugins.find((plugin) => {
+      const type = plugin.slice(0, plugin.indexOf('/') + 1);
+      // Nodes list a managed plugin with its tag, which a service can omit if it is `latest`.
+      const isListed = has.includes(plugin) || has.includes(`${plugin}:latest`);
+      return has.some((other) => other.startsWith(type)) && !isListed;
+    });
+  };
+  return {
+    key: `plugins ${JSON.stringify(plugins)}`,
+    isStatic: true,
+    changes: false,
+    passes: (seen) => missing(seen) === undefined,
+    explain: (count) => `missing plugin on ${nodes(count)}`,
+    detail: (seen) => `plugin ${missing(seen) ?? ''} is missing`,
+  };
+}
+
+function networkFilter(needs: readonly NetworkCapability[]): Filter {
+  return {
+    key: `network ${needs.join()}`,
+    isStatic: true,
+    changes: false,
+    passes: ({ node }) => needs.every((need) => node.description?.networkFeatures.includes(need)),
+    explain: (count) => `unsupported network feature on ${nodes(count)}`,
+    detail: ({ node }) => missingCapability(node, needs) ?? '',
+  };
+}
+
+function inboundFilter(homeNodeId = ''): Filter {
+  return {
+    key: `inbound ${homeNodeId}`,
+    isStatic: true,
+    changes: false,
+    yieldsToData: true,
+    passes: ({ node }) => !isOutwardOnly(node) || node.id === homeNodeId,
+    explain: (count) => `${nodes(count)} can only connect outward`,
+    detail: () =>
+      'can only connect outward, but the routing mesh, HTTP routes, overlay networks and CSI controllers need inbound traffic',
+  };
+}
+
+function featureFilter(feature: Feature): Filter {
+  return {
+    key: `feature ${feature}`,
+    isStatic: true,
+    changes: false,
+    passes: ({ node }) => supports(node.description?.features, feature),
+    explain: (count) => `Shoal is older than ${VERSION_GATES[feature].since} on ${nodes(count)}`,
+    detail: ({ node }) => unsupportedMessage(node, feature),
+  };
+}
+
+function constraintFilter(expressions: readonly string[]): Filter {
+  const constraints = parsed(expressions);
+  const failed = ({ node }: NodeInfo) =>
+    constraints?.findIndex((constraint) => !meetsConstraint(constraint, node)) ?? 0;
+  return {
+    key: `constraints ${JSON.stringify(expressions)}`,
+    isStatic: true,
+    changes: false,
+    passes: ({ node }) => constraints !== undefined && meetsConstraints(constraints, node),
+    explain: (count) => `scheduling constraints not satisfied on ${nodes(count)}`,
+    detail: (seen) => `constraint ${expressions[failed(seen)] ?? ''}`,
+  };
+}
+
+/**
+ * Returns undefined if a constraint is invalid, in which case no node matches. The control API normally rejects such
+ * specs.
+ */
+function parsed(expressions: readonly string[]): Constraint[] | undefined {
+  try {
+    return parseConstraints(expressions);
+  } catch {
+    return undefined;
+  }
+}
+
+function platformFilter(platforms: readonly Platform[]): Filter {
+  const wanted = platforms.map(({ os, architecture }) => ({
+    os: os.toLowerCase(),
+    architecture: normalArchitecture(architecture),
+  }));
+  const list = wanted.map(({ os, architecture }) => `${os || 'any'}/${architecture || 'any'}`);
+  return {
+    key: `platforms ${JSON.stringify(wanted)}`,
+    isStatic: true,
+    changes: false,
+    passes: ({ node }) => {
+      const os = (node.description?.platform?.os ?? '').toLowerCase();
+      const architecture = normalArchitecture(node.description?.platform?.architecture ?? '');
+      return wanted.some(
+        (platform) =>
+          (platform.os === '' || platform.os === os) &&
+          (platform.architecture === '' || platform.architecture === architecture),
+      );
+    },
+    explain: (count) => `unsupported platform on ${nodes(count)}`,
+    detail: () => `needs platform ${list.join(' or ')}`,
+  };
+}
+
+/** Converts the kernel's name for an architecture to Go's name. */
+function normalArchitecture(architecture: string): string {
+  const name = architecture.toLowerCase();
+  if (name === 'x86_64') return 'amd64';
+  return name === 'aarch64' ? 'arm64' : name;
+}
+
+function hostPortFilter(ports: readonly string[]): Filter {
+  return {
+    key: `ports ${ports.join()}`,
+    isStatic: false,
+    changes: true,
+    passes: ({ usage }) => !ports.some((port) => isPortTaken(usage, port)),
+    explain: (count) => `host-mode port already in use on ${nodes(count)}`,
+    detail: ({ usage }) => `port ${ports.find((port) => isPortTaken(usage, port)) ?? ''} in use`,
+  };
+}
+
+function maxReplicasFilter(serviceId: string, limit: number): Filter {
+  return {
+    key: `replicas ${limit} ${serviceId}`,
+    isStatic: false,
+    changes: true,
+    passes: ({ usage }) => (usage.tasksOfService.get(serviceId) ?? 0) < limit,
+    explain: () => 'max replicas per node limit exceed',
+    detail: () => `already runs the maximum of ${limit} replicas per node`,
+  };
+}
+
+function nodes(count: number): string {
+  return count === 1 ? '1 node' : `${count} nodes`;
+}

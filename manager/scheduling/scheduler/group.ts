@@ -1,0 +1,110 @@
+import type { Service, Task } from '../../../shared/gen/shoal/v1/objects.ts';
+import { isPreStart } from '../../../shared/model/service/pre-start.ts';
+import { isWanted } from '../../../shared/model/service/task-state.ts';
+import { clusterMounts } from '../../../shared/model/volume/cluster-mounts.ts';
+import { needsPlugin } from '../../model/claims.ts';
+import { drillObstacle, drillTask, isDrill } from '../../model/drill.ts';
+import { homeOf } from '../../model/locations/home.ts';
+import { placementGroupOf } from '../../model/locations/slot-volumes.ts';
+import { setOfTask } from '../../model/locations/volume-set.ts';
+import { networkNeeds } from '../../model/network-needs.ts';
+import { needsInbound } from '../../model/outward-only.ts';
+import type { ReadView } from '../../store/types.ts';
+import { affinityRulesOf } from './affinity.ts';
+import type { FilterOptions } from './filters.ts';
+import type { Mirror } from './mirror.ts';
+import { type Group, groupKey } from './plan.ts';
+import { pluginsOf } from './plugins.ts';
+import { avoidanceFilters, wholeSetFilters } from './set-filters.ts';
+import { isOnNode } from './usage.ts';
+
+/**
+ * Builds a group from tasks of the same service and spec version. The first task determines the rules for all of them.
+ * `service` is the stored service, unless the caller previews a change.
+ */
+export function groupOf(
+  store: ReadView,
+  cluster: Pick<Mirror, 'rules' | 'rulesOf'>,
+  tasks: readonly [Task, ...Task[]],
+  service: Service | undefined = store.get('service', tasks[0].serviceId),
+): Group {
+  const group = separateGroupOf(store, cluster, tasks, service);
+  const set = service && setOfTask(store, service, tasks[0]);
+  if (service === undefined || set === undefined) return group;
+  const home = homeOf(store, set);
+  // The first task of a placement group chooses the node for all of its services.
+  const isFirst = home.kind === 'anywhere' && placementGroupOf(service) !== undefined;
+  const setFilters = (options: FilterOptions) => [
+    ...avoidanceFilters(store, set),
+    ...(isFirst
+      ? wholeSetFilters(set, (task) => ({
+          ...separateGroupOf(store, cluster, [task]),
+          seen: options.seen ?? (() => []),
+        }))
+      : []),
+  ];
+  const ignoresDrain = home.kind === 'node' && home.ignoresDrain;
+  const homeNodeId = home.kind === 'node' ? home.nodeId : undefined;
+  return { ...group, local: { set, home }, setFilters, ignoresDrain, homeNodeId };
+}
+
+/** Builds a group without the rules that follow from recorded local volumes and placement groups. */
+export function separateGroupOf(
+  store: ReadView,
+  cluster: Pick<Mirror, 'rules' | 'rulesOf'>,
+  tasks: readonly [Task, ...Task[]],
+  service: Service | undefined = store.get('service', tasks[0].serviceId),
+): Group {
+  const [first] = tasks;
+  return {
+    key: groupKey(first),
+    serviceId: first.serviceId,
+    nodeId: first.nodeId || undefined,
+    plugins: pluginsOf(store, isDrill(store) ? drillTask(first) : first),
+    ...(isDrill(store) && { isDrill: true, drillObstacle: drillObstacle(store, first) }),
+    networkNeeds: networkNeeds(store, first),
+    needsInbound: needsInbound(store, service, first),
+    hasDriverSecrets: (first.spec?.container?.secrets ?? []).some(
+      ({ secretId }) => store.get('secret', secretId)?.spec?.driver,
+    ),
+    imagePolicy: store.cluster()?.spec?.imagePolicy,
+    // A step runs beside the replicas of its service, even if those have to stay apart.
+    neighbours: affinityRulesOf(store, cluster, first.serviceId).filter(
+      ({ serviceId }) => !isPreStart(first) || serviceId !== first.serviceId,
+    ),
+    rules: cluster.rulesOf(first.serviceId),
+    volumeMove: store.get('service', first.serviceId)?.volumeMove,
+    hold: store.get('service', first.serviceId)?.hold?.reason,
+    heldAtVolume: new Set(tasks.filter((task) => isHeld(store, task)).map(({ id }) => id)),
+    relievedNodeIds: relievedNodes(store, tasks),
+    ...(clusterMounts(first.spec).length > 0 && {
+      storage: store,
+      isMoving: store.get('service', first.serviceId)?.moves !== undefined,
+    }),
+    ...(needsPlugin(store, first.nodeId, first.serviceLabels) && { ignoresDrain: true }),
+    tasks,
+  };
+}
+
+/**
+ * Returns the nodes that these tasks are moving away from. A start-first move places the new task while the old one
+ * still runs.
+ */
+function relievedNodes(store: ReadView, tasks: readonly [Task, ...Task[]]): string[] {
+  const moves = store.get('service', tasks[0].serviceId)?.moves;
+  if (moves === undefined) return [];
+  const slots = new Set(tasks.map(({ slot }) => slot));
+  return moves.taskIds
+    .flatMap((id) => store.get('task', id) ?? [])
+    .filter((old) => slots.has(old.slot) && isOnNode(old) && isWanted(old.desiredState))
+    .map(({ nodeId }) => nodeId);
+}
+
+function isHeld(store: ReadView, { volumeNodeId, serviceId, slot }: Task): boolean {
+  if (volumeNodeId === undefined) return false;
+  for (const other of store.tasksOfNode(volumeNodeId)) {
+    const isBefore = other.serviceId === serviceId && other.slot === slot;
+    if (isBefore && isOnNode(other) && !isWanted(other.desiredState)) return true;
+  }
+  return false;
+}

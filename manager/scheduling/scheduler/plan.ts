@@ -1,0 +1,348 @@
+import type { Node, Task, VolumeMove } from '../../../shared/gen/shoal/v1/objects.ts';
+import { isPreStart } from '../../../shared/model/service/pre-start.ts';
+import type { NetworkCapability, TaskContext } from '../../../shared/version-gates/table.ts';
+import type { StorageView } from '../../model/claims.ts';
+import type { Home } from '../../model/locations/home.ts';
+import type { VolumeSet } from '../../model/locations/volume-set.ts';
+import type { PlacementRules } from '../../model/placement-labels.ts';
+import type { AffinityRule } from './affinity.ts';
+import type { Domain } from './candidate-index.ts';
+import type { ClusterView } from './cluster-view.ts';
+import { type Filter, type NodeInfo, passesAll } from './filter.ts';
+import { type FilterOptions, filtersOf } from './filters.ts';
+import { chooseGeneric } from './generic.ts';
+import { NodeIndexes } from './node-indexes.ts';
+import { Overlay } from './overlay.ts';
+import { type Refusal, refusalOn } from './refusal.ts';
+import { type Candidate, FAILURES_TO_AVOID, rankOf, rerank, spreadSubjects } from './spread.ts';
+import { type Branch, buildTree } from './spread-tree.ts';
+import type { NodeUsage } from './usage.ts';
+import { VolumeLedger } from './volume-ledger.ts';
+
+/** Tasks that the filters treat identically. They have the same service, spec version and preassigned node, if any. */
+export type Group = Readonly<{
+  key: string;
+  serviceId: string;
+  /** The group's tasks. The list is never empty. */
+  tasks: readonly Task[];
+  /** The preassigned node, for tasks of a global service. */
+  nodeId?: string | undefined;
+  /** Required plugins, as `Type/name`. */
+  plugins?: readonly string[];
+  neighbours?: readonly AffinityRule[];
+  rules?: PlacementRules | undefined;
+  networkNeeds?: readonly NetworkCapability[];
+  /** Ids of the tasks whose predecessor in the slot is still stopping on the node that has the slot's volumes. */
+  heldAtVolume?: ReadonlySet<string>;
+  /**
+   * If these tasks replace tasks that move to another node, the node of each old task. Placement preferences count the
+   * old tasks as already gone.
+   */
+  relievedNodeIds?: readonly string[];
+  /** The volume move in progress. Tasks whose volumes are on its source node wait until the copy has finished. */
+  volumeMove?: VolumeMove | undefined;
+  /** The cluster volumes and their claims. Set only if the tasks mount a cluster volume. */
+  storage?: StorageView | undefined;
+  /** The volumes that earlier placements have taken. By default, the planner tracks them until the round ends. */
+  ledger?: VolumeLedger | undefined;
+  /** What keeps the tasks from running in a drill. */
+  drillObstacle?: string | undefined;
+  /** True if the service's tasks are being moved, so that they do not return to the nodes of their predecessors. */
+  isMoving?: boolean;
+  /** The recorded local volumes and the placement group of the tasks, and where they allow the tasks to start. */
+  local?: Readonly<{ set: VolumeSet; home: Home }>;
+}> &
+  Pick<FilterOptions, 'ignoresDrain' | 'setFilters' | 'hold' | 'needsInbound' | 'homeNodeId'> &
+  TaskContext;
+
+export type Decision =
+  | Readonly<{ kind: 'assign'; task: Task; nodeId: string }>
+  /** `err` is Swarm's message, and `message` has more detailed reasons. */
+  | Readonly<{ kind: 'wait'; task: Task; group: Group; err: string; message: string }>;
+
+/** Spreads the tasks of each group evenly over the nodes. Every placement takes the earlier ones into account. */
+export function plan(cluster: ClusterView, groups: readonly Group[]): Decision[] {
+  const planner = new Planner(cluster);
+  return groups.flatMap((group) => planner.place(group));
+}
+
+export function groupKey(task: Task): string {
+  return task.serviceId === '' || isPreStart(task)
+    ? `task/${task.id}`
+    : `${task.serviceId}/${task.specVersion}`;
+}
+
+export function candidateOf(
+  cluster: ClusterView,
+  node: Node,
+  usage: NodeUsage,
+  { key, serviceId }: Pick<Group, 'key' | 'serviceId'>,
+): Candidate {
+  const failing = cluster.failures(node.id, key) >= FAILURES_TO_AVOID;
+  return rankOf(node, usage, usage.tasksOfService.get(serviceId) ?? 0, failing);
+}
+
+/**
+ * Places groups of tasks in rounds, and keeps its indexes of the nodes from one round to the next. The cluster can change
+ * only between rounds, and each change must be reported with `nodeChanged`.
+ */
+export class Planner {
+  /** The cluster, including this round's placements. */
+  readonly #cluster: Overlay;
+  readonly #tasksOfService: ((serviceId: string) => Iterable<Task>) | undefined;
+  readonly #indexes: NodeIndexes;
+  /** The nodes that have received tasks in this round, by service id. */
+  readonly #addedTo = new Map<string, string[]>();
+  /** The cluster volumes that this round has placed. */
+  #ledger: VolumeLedger | undefined;
+
+  /**
+   * `tasksOfService` must return at least the service's tasks that the cluster's usage counts. Without it, placement
+   * preferences and affinities search all nodes for those tasks.
+   */
+  constructor(cluster: ClusterView, tasksOfService?: (serviceId: string) => Iterable<Task>) {
+    this.#cluster = new Overlay(cluster);
+    this.#tasksOfService = tasksOfService;
+    this.#indexes = new NodeIndexes(this.#cluster);
+  }
+
+  /** The total number of times that a node was evaluated, as a measure of the work done. */
+  get evaluations(): number {
+    return this.#indexes.evaluations;
+  }
+
+  /** Records that a node was added, changed or removed, or that its usage has changed. */
+  nodeChanged(nodeId: string): void {
+    this.#indexes.nodeChanged(nodeId);
+  }
+
+  /** Frees the memory that speeds up the retries of unschedulable groups. */
+  forgetRefusals(): void {
+    this.#indexes.forgetRefusals();
+  }
+
+  /** Counts a task towards the node's usage until the round ends. */
+  reserve(nodeId: string, task: Task): void {
+    this.#cluster.add(nodeId, task);
+    this.#indexes.nodeChanged(nodeId);
+    const nodeIds = this.#addedTo.get(task.serviceId);
+    if (nodeIds === undefined) this.#addedTo.set(task.serviceId, [nodeId]);
+    else nodeIds.push(nodeId);
+  }
+
+  /** Discards the round's placements and reservations. Placements reach the cluster when they are committed. */
+  endRound(): void {
+    this.#addedTo.clear();
+    this.#ledger = undefined;
+    for (const nodeId of this.#cluster.reset()) this.#indexes.nodeChanged(nodeId);
+  }
+
+  /** Returns a decision for each task of the group. */
+  place(group: Group): Decision[] {
+    const [first] = group.tasks;
+    if (first === undefined) return [];
+    if (group.hold !== undefined) {
+      const err = `held for recovery: ${group.hold} (to continue, run "shoal backup recover")`;
+      const message = 'pending task scheduling';
+      return group.tasks.map((task) => ({ kind: 'wait', task, group, err, message }));
+    }
+    const ledger = this.#ledgerOf(group);
+    const options = ledger?.optionsOf(first);
+    if (typeof options === 'string') {
+      const refusal = { err: `no suitable node (${options})`, message: 'pending task scheduling' };
+      return group.tasks.map((task) => ({ kind: 'wait', task, group, ...refusal }));
+    }
+    const filters = filtersOf(first, { ...group, ledger, seen: (id) => this.#nodesOfService(id) });
+    if (group.nodeId !== undefined) return this.#placeOn(group, group.nodeId, filters);
+    const { home, set } = group.local ?? {};
+    if (home !== undefined && home.kind !== 'anywhere')
+      return group.tasks.map((task) => this.#placeAtHome(group, task, home, filters));
+    const decisions: Decision[] = [];
+    const atData = filters.filter(({ yieldsToData }) => !yieldsToData);
+    let tasks = set?.locations.length
+      ? group.tasks
+      : this.#placeAtVolumes(group, atData, decisions);
+    if (ledger !== undefined && !group.isMoving) {
+      tasks = tasks.filter((task) => {
+        const decision = this.#follow(group, task, ledger.previousNodeOf(task), atData);
+        if (decision !== undefined) decisions.push(decision);
+        return decision === undefined;
+      });
+    }
+    if (tasks.length > 0) this.#placeAnywhere(group, tasks, filters, decisions);
+    return decisions;
+  }
+
+  #ledgerOf({ storage, ledger }: Group): VolumeLedger | undefined {
+    if (storage === undefined || ledger !== undefined) return ledger;
+    this.#ledger ??= new VolumeLedger(storage);
+    return this.#ledger;
+  }
+
+  /** Places a task on the node where its cluster volumes are still attached, if the task fits there. */
+  #follow(
+    group: Group,
+    task: Task,
+    nodeId: string | undefined,
+    filters: readonly Filter[],
+  ): Decision | undefined {
+    const node = nodeId === undefined ? undefined : this.#cluster.node(nodeId);
+    if (node === undefined || !passesAll(filters, this.#infoOf(node))) return undefined;
+    if (this.#cluster.failures(node.id, group.key) >= FAILURES_TO_AVOID) return undefined;
+    const decision = this.#assign(group, task, node);
+    for (const filter of filters) filter.placed?.(node);
+    return decision;
+  }
+
+  #placeOn(group: Group, nodeId: string, filters: readonly Filter[]): Decision[] {
+    const node = this.#cluster.node(nodeId);
+    return group.tasks.map((task): Decision => {
+      const seen = node && this.#infoOf(node);
+      return seen !== undefined && passesAll(filters, seen)
+        ? this.#assign(group, task, seen.node)
+        : { kind: 'wait', task, group, ...refusalOn(seen, filters) };
+    });
+  }
+
+  #placeAtHome(
+    group: Group,
+    task: Task,
+    home: Exclude<Home, { kind: 'anywhere' }>,
+    filters: readonly Filter[],
+  ): Decision {
+    const wait = (err: string): Decision => {
+      return { kind: 'wait', task, group, err, message: 'pending task scheduling' };
+    };
+    const node = home.kind === 'node' ? this.#cluster.node(home.nodeId) : undefined;
+    if (home.kind === 'wait' || node === undefined) return wait(home.reason);
+    const seen = this.#infoOf(node);
+    const failed = filters.find((filter) => !filter.passes(seen));
+    if (failed === undefined) return this.#assign(group, task, node);
+    return wait(`no suitable node (${home.reason}: ${failed.detail(seen)})${home.note}`);
+  }
+
+  /**
+   * Schedules tasks whose local volumes have no record on the node where their slot last ran. Returns the remaining
+   * tasks, which can go anywhere.
+   */
+  #placeAtVolumes(
+    group: Group,
+    filters: readonly Filter[],
+    decisions: Decision[],
+  ): readonly Task[] {
+    const cluster = this.#cluster;
+    const rule = group.rules?.volume ?? 'prefer';
+    if (rule === 'ignore') return group.tasks;
+    return group.tasks.filter((task) => {
+      if (task.volumeNodeId === undefined) return true;
+      if (task.volumeNodeId === group.volumeMove?.fromNodeId) {
+        const { volume, toNodeId } = group.volumeMove;
+        const to = cluster.node(toNodeId)?.description?.hostname ?? toNodeId;
+        const err = `volume ${volume} is being moved to ${to}`;
+        decisions.push({ kind: 'wait', task, group, err, message: 'pending task scheduling' });
+        return false;
+      }
+      const node = cluster.node(task.volumeNodeId);
+      const seen = node && { node, usage: cluster.usage(node.id) };
+      const failed = seen && filters.find((filter) => !filter.passes(seen));
+      const isFailing = cluster.failures(task.volumeNodeId, group.key) >= FAILURES_TO_AVOID;
+      if (seen && failed === undefined && (rule === 'require' || !isFailing)) {
+        decisions.push(this.#assign(group, task, seen.node));
+        for (const filter of filters) filter.placed?.(seen.node);
+        return false;
+      }
+      // Waiting for the slot's previous task to stop only helps if capacity is the sole obstacle.
+      const lacksCapacity =
+        seen && filters.every((filter) => filter.changes || filter.passes(seen));
+      const isHeld = !isFailing && lacksCapacity && group.heldAtVolume?.has(task.id);
+      if (rule !== 'require' && !isHeld) return true;
+      const name = node?.description?.hostname ?? task.volumeNodeId;
+      const why = seen === undefined ? 'which was removed' : (failed?.detail(seen) ?? '');
+      const err = `no suitable node (the volumes of this slot are on ${name}: ${why})`;
+      decisions.push({ kind: 'wait', task, group, err, message: 'pending task scheduling' });
+      return false;
+    });
+  }
+
+  #placeAnywhere(
+    group: Group,
+    tasks: readonly Task[],
+    filters: readonly Filter[],
+    decisions: Decision[],
+  ): void {
+    const tree = this.#indexes.fitsNowhere(filters) ? undefined : this.#treeOf(group, filters);
+    const changing = filters.filter((filter) => filter.changes);
+    const spreading = filters.filter((filter) => filter.placed !== undefined);
+    let refusal: Refusal | undefined;
+    for (const task of tasks) {
+      while (spreading.length > 0 && this.#isClosed(spreading, tree?.best())) tree?.drop();
+      if (tree?.best() === undefined) {
+        refusal ??= this.#indexes.refusal(filters);
+        decisions.push({ kind: 'wait', task, group, ...refusal });
+        continue;
+      }
+      tree.place((candidate) => {
+        const { node } = candidate;
+        decisions.push(this.#assign(group, task, node));
+        for (const filter of spreading) filter.placed?.(node);
+        const seen = this.#infoOf(node);
+        rerank(candidate, seen.usage, seen.usage.tasksOfService.get(group.serviceId) ?? 0);
+        return passesAll(changing, seen);
+      });
+    }
+  }
+
+  #treeOf(group: Group, filters: readonly Filter[]): Branch {
+    const { serviceId } = group;
+    const subjects = spreadSubjects(group.tasks[0]?.spec?.placement?.spreadOver ?? []);
+    const index = this.#indexes.candidates(filters, subjects, group.rules?.order ?? 'spread');
+    const tasksIn = new Map<Domain, number>();
+    if (subjects.length > 0) {
+      for (const { node, usage } of this.#nodesOfService(serviceId)) {
+        const count = usage.tasksOfService.get(serviceId);
+        if (count !== undefined) index.addTo(tasksIn, node, count);
+      }
+      for (const id of group.relievedNodeIds ?? []) {
+        const node = this.#cluster.node(id);
+        if (node !== undefined) index.addTo(tasksIn, node, -1);
+      }
+    }
+    const remaining = filters.filter((filter) => !filter.isStatic);
+    return buildTree(index, tasksIn, (row) => {
+      this.#indexes.evaluations += 1;
+      if (!passesAll(remaining, row)) return undefined;
+      return candidateOf(this.#cluster, row.node, row.usage, group);
+    });
+  }
+
+  /** Reports whether an earlier placement of this group has made the candidate fail a filter. */
+  #isClosed(filters: readonly Filter[], candidate: Candidate | undefined): boolean {
+    return candidate !== undefined && !passesAll(filters, this.#infoOf(candidate.node));
+  }
+
+  /** Adds a task to the node's usage. The decision has the task with its generic resources and cluster volumes. */
+  #assign(group: Group, task: Task, node: Node): Decision {
+    const assignedResources = chooseGeneric(task, node, this.#cluster.usage(node.id));
+    const sized = assignedResources.length === 0 ? task : { ...task, assignedResources };
+    const placed = this.#ledgerOf(group)?.place(sized, node, group.tasks[0]) ?? sized;
+    this.reserve(node.id, placed);
+    return { kind: 'assign', task: placed, nodeId: node.id };
+  }
+
+  /** Returns at least the nodes that have tasks of the service. */
+  #nodesOfService(serviceId: string): Iterable<NodeInfo> {
+    if (this.#tasksOfService === undefined) return this.#indexes.nodes();
+    const nodeIds = new Set(this.#addedTo.get(serviceId));
+    let tasksLeft = this.#indexes.nodeCount;
+    for (const { nodeId } of this.#tasksOfService(serviceId)) {
+      // It is cheaper to search all nodes if the service has more tasks than there are nodes.
+      if (tasksLeft-- === 0) return this.#indexes.nodes();
+      nodeIds.add(nodeId);
+    }
+    return this.#indexes.nodes(nodeIds);
+  }
+
+  #infoOf(node: Node): NodeInfo {
+    return { node, usage: this.#cluster.usage(node.id) };
+  }
+}

@@ -1,0 +1,354 @@
+import { type Node, type Task, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
+import type { StoreAction } from '../../../shared/gen/shoal/v1/store.ts';
+import { locationActions, recordAssignment } from '../../model/locations/records.ts';
+import type { VolumeSet } from '../../model/locations/volume-set.ts';
+import {
+  type LeaderDeps,
+  type LoopBody,
+  type Round,
+  runLeaderLoop,
+  type Unit,
+} from '../../model/loop.ts';
+import { TaskScan } from '../../model/task-scan.ts';
+import { taskStatusAction, updateAction } from '../../store/tables.ts';
+import type { ChangeBatch } from '../../store/types.ts';
+import { type VolumeAssignment, withClaims } from './claim-actions.ts';
+import { groupOf } from './group.ts';
+import { isPending, Mirror } from './mirror.ts';
+import { StoreOccupancy } from './occupancy.ts';
+import { type Decision, type Group, Planner } from './plan.ts';
+import { type Expected, preempt, victimsOfOverbooking } from './preempt.ts';
+import { Queue, type WaitingGroup } from './queue.ts';
+import { Reservations } from './reservations.ts';
+import { isOverbooked } from './shortfall.ts';
+
+/** Maximum number of tasks to evaluate, and of status updates, per round. The limit keeps the event loop responsive. */
+const BATCH_SIZE = 5000;
+/** A round takes no further group after this many placements, because applying them costs more than choosing them. */
+const ROUND_PLACEMENTS = 500;
+/** A round takes no further group after this many node evaluations, which take about 25 ms. */
+const ROUND_EVALUATIONS = 50_000;
+/** The cost of preparing a group and its filters, in node evaluations. */
+const GROUP_EVALUATIONS = 25;
+/** Maximum number of node evaluations per round for preemption. */
+const MAX_EVALUATIONS = 100_000;
+/** Minimum interval between retries of unschedulable tasks, however often capacity changes. */
+const RETRY_MS = 50;
+/** Minimum interval between changes of a task's pending reason. */
+const STATUS_REFRESH_MS = 1000;
+const FORGET_FAILURES_MS = 60_000;
+
+/** Runs the scheduler on the leader until `signal` aborts. */
+export function runScheduler(deps: LeaderDeps, signal: AbortSignal): Promise<void> {
+  return runLeaderLoop(deps, new Scheduler(deps), signal);
+}
+
+class Scheduler implements LoopBody {
+  readonly name = 'scheduler';
+  readonly #deps: LeaderDeps;
+  readonly #mirror: Mirror = new Mirror({ onNodeChange: (id) => this.#planner.nodeChanged(id) });
+  readonly #planner: Planner;
+  readonly #queue = new Queue();
+  /** The tasks that existed when this manager became the leader. Nothing is placed until all of them are loaded. */
+  #scan: TaskScan | undefined;
+  #capacityMayHaveGrown = false;
+  #retriedAtMs = Number.NEGATIVE_INFINITY;
+  #prunedAtMs = 0;
+  /** Time at which to retry the updates of pending reasons that were rate-limited. */
+  #statusRefreshAtMs: number | undefined;
+  /** Nodes that have fewer resources than their tasks reserve. */
+  readonly #overbooked = new Set<string>();
+  /** Pending tasks that wait for other tasks to terminate, by task id. */
+  readonly #expected = new Map<string, Expected>();
+
+  constructor(deps: LeaderDeps) {
+    this.#deps = deps;
+    this.#planner = new Planner(this.#mirror, (id) => deps.store.tasksOfService(id));
+  }
+
+  start(): void {
+    this.#mirror.loadWithoutTasks(this.#deps.store);
+    this.#scan = new TaskScan(this.#deps.store);
+  }
+
+  /** Loads the next slice of tasks, if any are left. Returns whether all tasks are loaded. */
+  #load(nowMs: number): boolean {
+    if (this.#scan === undefined) return true;
+    const { store } = this.#deps;
+    const tasks = this.#scan.nextSlice();
+    this.#mirror.loadTasks(tasks, nowMs);
+    for (const task of tasks) {
+      // If the task has changed since the scan began, `onCommit` has already handled it.
+      if (isPending(task) && store.get('task', task.id) === task) this.#queue.put(task);
+    }
+    if (!this.#scan.isDone) return false;
+    this.#scan = undefined;
+    for (const node of store.all('node')) this.#trackSize(node);
+    return true;
+  }
+
+  onCommit(batch: ChangeBatch): boolean {
+    const nowMs = this.#deps.clock.now();
+    let dirty = false;
+    for (const change of batch.changes) {
+      const { roomMayHaveGrown, isUp = false } = this.#mirror.apply(change, nowMs);
+      if (roomMayHaveGrown || (isUp && this.#mirror.hasPriorities))
+        this.#capacityMayHaveGrown = true;
+      if (isUp && this.#overbooked.size > 0) dirty = true;
+      if (change.table === 'node' && this.#trackSize(change.object)) dirty = true;
+      if (change.table !== 'task') continue;
+      if (change.action !== 'remove' && isPending(change.object)) {
+        this.#queue.put(change.object);
+        dirty = true;
+      } else if (change.previous !== undefined && isPending(change.previous)) {
+        this.#queue.delete(change.previous);
+        this.#expected.delete(change.previous.id);
+      }
+    }
+    if (this.#queue.size === 0) this.#planner.forgetRefusals();
+    return dirty || (this.#capacityMayHaveGrown && this.#queue.size > 0);
+  }
+
+  decide(): Round {
+    const { clock } = this.#deps;
+    const nowMs = clock.now();
+    if (!this.#load(nowMs)) return { units: [], wakeInMs: 0 };
+    this.#forget(nowMs);
+    const retryInMs = this.#retryRefused(clock.monotonicMs());
+    const { taken, decisions, more } = this.#placeBatch();
+    const sets = setsOf(taken.keys());
+    const units: Unit[] = [];
+    const assigned = new Set<string>();
+    const refused = new Map<WaitingGroup, Reason>();
+    const waiting = new Map<Group, Task[]>();
+    const withVolumes: VolumeAssignment[] = [];
+    for (const decision of decisions) {
+      const { task } = decision;
+      if (decision.kind === 'assign') {
+        assigned.add(task.id);
+        const actions = this.#assignment(decision, sets.get(task.id), nowMs);
+        const volumeIds = task.volumes?.attachments.map(({ volumeId }) => volumeId) ?? [];
+        if (volumeIds.length === 0) units.push(actions);
+        else withVolumes.push({ actions, nodeId: decision.nodeId, volumeIds });
+      } else {
+        const group = taken.get(decision.group);
+        if (group !== undefined) refused.set(group, decision);
+        const others = waiting.get(decision.group);
+        if (others === undefined) waiting.set(decision.group, [task]);
+        else others.push(task);
+      }
+    }
+    // Tasks that do not fit into this transaction stay queued. Its commit changes claims, which retries them.
+    if (withVolumes.length > 0) units.push(withClaims(this.#deps.store, withVolumes));
+    // Preempt only in a round without placements, because the scheduler's view of the cluster does not include new
+    // placements until the next round.
+    if (assigned.size === 0) units.push(...this.#preempt(waiting));
+    else if (waiting.size > 0 && this.#mirror.hasPriorities) this.#capacityMayHaveGrown = true;
+    const allExplained = this.#explain(refused, assigned, units, nowMs);
+    if (more || !allExplained) return { units, wakeInMs: 0 };
+    const refreshInMs =
+      this.#statusRefreshAtMs === undefined
+        ? Infinity
+        : this.#statusRefreshAtMs - clock.monotonicMs();
+    const wakeInMs = Math.min(retryInMs ?? Infinity, refreshInMs);
+    return { units, wakeInMs: wakeInMs === Infinity ? undefined : wakeInMs };
+  }
+
+  #assignment(
+    { task, nodeId }: Extract<Decision, { kind: 'assign' }>,
+    set: VolumeSet | undefined,
+    nowMs: number,
+  ): Unit {
+    if (set === undefined) return [assignment(task, nodeId, nowMs)];
+    const recorded = recordAssignment(this.#deps.store, set, task, nodeId);
+    return [...locationActions(recorded.locations), assignment(recorded.task, nodeId, nowMs)];
+  }
+
+  /** Stops tasks on overcommitted nodes, and preempts tasks for those of higher priority. */
+  #preempt(waiting: ReadonlyMap<Group, readonly Task[]>): Unit[] {
+    const { store } = this.#deps;
+    const units: Unit[] = [];
+    const occupancy = new StoreOccupancy(store, this.#mirror);
+    for (const nodeId of this.#overbooked) {
+      const node = store.get('node', nodeId);
+      if (node === undefined || !isOverbooked(node, this.#mirror.usage(nodeId))) {
+        this.#overbooked.delete(nodeId);
+        continue;
+      }
+      for (const victim of victimsOfOverbooking(this.#mirror, occupancy, node)) {
+        occupancy.stopped(victim);
+        units.push([stopAction(victim, "task reservations exceed the node's capacity")]);
+      }
+    }
+    // If tasks were stopped above, wait for that write so that preemption sees the freed capacity.
+    if (units.length > 0 || waiting.size === 0 || !this.#mirror.hasPriorities) return units;
+    const groups = [...waiting].map(([group, tasks]) => ({ ...group, tasks }));
+    const { victims, expected } = preempt(this.#mirror, occupancy, groups, MAX_EVALUATIONS);
+    for (const { id } of groups.flatMap(({ tasks }) => tasks)) this.#expected.delete(id);
+    for (const one of expected) this.#expected.set(one.task.id, one);
+    return victims.map(({ victim, reason }) => [stopAction(victim, reason)]);
+  }
+
+  /** Records and returns whether the node is overcommitted. */
+  #trackSize(node: Node): boolean {
+    const isTooSmall = isOverbooked(node, this.#mirror.usage(node.id));
+    if (isTooSmall) this.#overbooked.add(node.id);
+    return isTooSmall;
+  }
+
+  failed(): void {
+    this.#queue.refresh();
+  }
+
+  /**
+   * Requeues unschedulable groups if they may now fit. If the retry is rate-limited, returns the delay until it is due.
+   */
+  #retryRefused(monotonicMs: number): number | undefined {
+    if (this.#statusRefreshAtMs !== undefined && monotonicMs >= this.#statusRefreshAtMs) {
+      this.#statusRefreshAtMs = undefined;
+      this.#capacityMayHaveGrown = true;
+    }
+    if (this.#queue.size === 0) this.#capacityMayHaveGrown = false;
+    if (!this.#capacityMayHaveGrown) return undefined;
+    const waitMs = this.#retriedAtMs + RETRY_MS - monotonicMs;
+    if (waitMs > 0) return waitMs;
+    this.#retriedAtMs = monotonicMs;
+    this.#capacityMayHaveGrown = false;
+    this.#queue.refresh();
+    return undefined;
+  }
+
+  #byPriority(groups: WaitingGroup[]): WaitingGroup[] {
+    if (!this.#mirror.hasPriorities) return groups;
+    const priorityOf = ({ serviceId }: WaitingGroup) => this.#mirror.priorityOf(serviceId);
+    return groups.sort((a, b) => priorityOf(b) - priorityOf(a));
+  }
+
+  /** Places queued groups until the round has reached one of its limits. `more` is true if groups are left. */
+  #placeBatch(): { taken: Map<Group, WaitingGroup>; decisions: Decision[]; more: boolean } {
+    const [mirror, planner] = [this.#mirror, this.#planner];
+    const taken = new Map<Group, WaitingGroup>();
+    const decisions: Decision[] = [];
+    const reservations = mirror.hasPriorities
+      ? new Reservations(planner, this.#expected.values(), (id) => mirror.priorityOf(id))
+      : undefined;
+    const evaluationsBefore = planner.evaluations;
+    const assignedSets = new Set<string>();
+    let placements = 0;
+    let more = false;
+    try {
+      for (const waiting of this.#byPriority(this.#queue.fresh())) {
+        const left = BATCH_SIZE - decisions.length;
+        const work = planner.evaluations - evaluationsBefore + taken.size * GROUP_EVALUATIONS;
+        if (left === 0 || placements >= ROUND_PLACEMENTS || work >= ROUND_EVALUATIONS) {
+          return { taken, decisions, more: true };
+        }
+        const [first, ...others] = [...waiting.tasks.values()].sort(bySlot).slice(0, left);
+        if (first === undefined) continue;
+        const whole = groupOf(this.#deps.store, mirror, [first, ...others]);
+        // An assignment changes the records of its volume set, so a round assigns only one task of each set.
+        const keys = setKeys(whole);
+        const group = keys.length === 0 ? whole : { ...whole, tasks: [first] };
+        if (keys.some((key) => assignedSets.has(key))) {
+          more = true;
+          continue;
+        }
+        taken.set(group, waiting);
+        for (const decision of (reservations ?? planner).place(group)) {
+          decisions.push(decision);
+          if (decision.kind !== 'assign') continue;
+          placements += 1;
+          for (const key of keys) assignedSets.add(key);
+          more ||= group !== whole && others.length > 0;
+        }
+        if (whole.tasks.length < waiting.tasks.size) return { taken, decisions, more: true };
+      }
+      return { taken, decisions, more };
+    } finally {
+      planner.endRound();
+    }
+  }
+
+  /**
+   * Writes the pending reason to each task of the unschedulable groups, unless the reason is unchanged. The tasks of a
+   * group are equivalent, so the reason also applies to the tasks that this round did not evaluate. Returns false if
+   * there were too many tasks for one round, in which case the remaining groups stay queued for another attempt.
+   */
+  #explain(
+    refused: ReadonlyMap<WaitingGroup, Reason>,
+    assigned: ReadonlySet<string>,
+    units: Unit[],
+    nowMs: number,
+  ): boolean {
+    const monotonicMs = this.#deps.clock.monotonicMs();
+    let left = BATCH_SIZE;
+    for (const [group, { err, message }] of refused) {
+      const canRefreshStatus = monotonicMs - group.wordedAtMs >= STATUS_REFRESH_MS;
+      for (const task of group.tasks.values()) {
+        const { status } = task;
+        if (status === undefined || assigned.has(task.id)) continue;
+        if (status.err === err && status.message === message) continue;
+        if (status.err !== '') {
+          if (!canRefreshStatus) {
+            this.#statusRefreshAtMs ??= group.wordedAtMs + STATUS_REFRESH_MS;
+            continue;
+          }
+          group.wordedAtMs = monotonicMs;
+        }
+        if (left === 0) return false;
+        left -= 1;
+        const atMs = Math.max(nowMs, status.atMs);
+        units.push([taskStatusAction(task.id, { ...status, atMs, err, message })]);
+      }
+      this.#queue.refused(group);
+    }
+    return true;
+  }
+
+  #forget(nowMs: number): void {
+    if (Math.abs(nowMs - this.#prunedAtMs) < FORGET_FAILURES_MS) return;
+    this.#prunedAtMs = nowMs;
+    this.#mirror.forgetFailures(nowMs);
+  }
+}
+
+type Reason = Readonly<{ err: string; message: string }>;
+
+/** Returns the volume sets of the groups' tasks, by task id. */
+function setsOf(groups: Iterable<Group>): Map<string, VolumeSet> {
+  const sets = new Map<string, VolumeSet>();
+  for (const { local, tasks } of groups) {
+    if (local !== undefined) for (const { id } of tasks) sets.set(id, local.set);
+  }
+  return sets;
+}
+
+/** Returns the slots and volume names that an assignment of the group affects. */
+function setKeys({ local }: Group): string[] {
+  const members = local?.set.members ?? [];
+  return members.flatMap(({ service, slot, volumes }) => [`${service.id}/${slot}`, ...volumes]);
+}
+
+/** Uses a versioned update, so that the write fails if the task has just terminated. */
+function stopAction(task: Task, stopReason: string): StoreAction {
+  return updateAction('task', { ...task, desiredState: TaskState.SHUTDOWN, stopReason });
+}
+
+function assignment(task: Task, nodeId: string, nowMs: number): StoreAction {
+  return updateAction('task', {
+    ...task,
+    nodeId,
+    status: {
+      ...(task.status ?? { container: undefined, ports: [], healthy: false }),
+      atMs: Math.max(nowMs, task.status?.atMs ?? 0),
+      state: TaskState.ASSIGNED,
+      message: 'scheduler assigned task to node',
+      err: '',
+    },
+  });
+}
+
+/** A total order, which makes plans deterministic. */
+function bySlot(a: Task, b: Task): number {
+  return a.slot - b.slot || (a.id < b.id ? -1 : 1);
+}

@@ -1,0 +1,78 @@
+import { Task, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
+import { placedLocations } from '../../model/locations/home.ts';
+import { avoidedNodes } from '../../model/locations/records.ts';
+import { type Member, nameOf, type VolumeSet } from '../../model/locations/volume-set.ts';
+import { placementOf } from '../../model/placement-labels.ts';
+import type { ReadView } from '../../store/types.ts';
+import type { Filter } from './filter.ts';
+import { type FilterOptions, filtersOf, resourceFilter } from './filters.ts';
+import { claimOf } from './usage.ts';
+
+/** Returns a task with the current spec of a member's service. */
+export function taskOfMember({ service, slot }: Member): Task {
+  return {
+    ...Task.fromPartial({ id: `${service.id}/${slot}`, slot, serviceId: service.id }),
+    desiredState: TaskState.RUNNING,
+    spec: service.spec?.task,
+    specVersion: service.specVersion,
+    serviceName: nameOf(service),
+    serviceLabels: service.spec?.labels ?? {},
+    ports: service.spec?.endpoint?.ports ?? [],
+  };
+}
+
+/** Returns the filters that pass the nodes on which all members of a set can run together. */
+export function wholeSetFilters(
+  set: VolumeSet,
+  optionsOf: (task: Task) => FilterOptions,
+): Filter[] {
+  const tasks = set.members.map(taskOfMember);
+  const ids = new Set(tasks.map(({ serviceId }) => serviceId));
+  const homeNodeId = placedLocations(set)[0]?.nodeId;
+  const own = tasks.flatMap((task) => {
+    const options = optionsOf(task);
+    // The members run on one node, so an affinity between them always holds.
+    const neighbours = (options.neighbours ?? []).filter(
+      ({ kind, serviceId = '' }) => kind === 'apart' || !ids.has(serviceId),
+    );
+    return filtersOf(task, { ...options, neighbours, homeNodeId }).map((filter) =>
+      tasks.length === 1 ? filter : about(task.serviceName, filter),
+    );
+  });
+  const total = (key: 'nanoCpus' | 'memoryBytes') =>
+    Math.max(
+      tasks.reduce((sum, task) => sum + claimOf(task)[key], 0),
+      ...tasks.map(({ serviceLabels }) => placementOf(serviceLabels)?.['group-reserve'][key] ?? 0),
+    );
+  const needed = { nanoCpus: total('nanoCpus'), memoryBytes: total('memoryBytes') };
+  if (needed.nanoCpus === 0 && needed.memoryBytes === 0) return own;
+  return [...own, about('the group', resourceFilter(needed))];
+}
+
+/** Returns a filter for the nodes that cannot have the set's volumes, if there are any. */
+export function avoidanceFilters(view: ReadView, set: VolumeSet): Filter[] {
+  const avoided = avoidedNodes(view, set);
+  if (avoided.size === 0) return [];
+  return [
+    {
+      key: `avoided ${JSON.stringify([...avoided])}`,
+      isStatic: false,
+      changes: false,
+      passes: ({ node }) => !avoided.has(node.id),
+      explain: (count) => `another copy of a volume on ${count} ${count === 1 ? 'node' : 'nodes'}`,
+      detail: ({ node }) => avoided.get(node.id) ?? '',
+    },
+  ];
+}
+
+function about(subject: string, filter: Filter): Filter {
+  return {
+    key: `${subject}: ${filter.key}`,
+    isStatic: filter.isStatic,
+    isVolatile: filter.isVolatile ?? false,
+    changes: filter.changes,
+    passes: (seen) => filter.passes(seen),
+    explain: (count) => filter.explain(count),
+    detail: (seen) => `${filter.detail(seen)} for ${subject}`,
+  };
+}

@@ -1,0 +1,127 @@
+import type { Node } from '../../../shared/gen/shoal/v1/objects.ts';
+import {
+  MAX_SPREAD_LEVELS,
+  parseSpreadSubject,
+  type Subject,
+} from '../../../shared/model/service/constraint.ts';
+import type { PlacementRules } from '../../model/placement-labels.ts';
+import type { NodeUsage } from './usage.ts';
+
+/** A node is ranked last for a service version whose tasks have recently failed on it this many times. */
+export const FAILURES_TO_AVOID = 5; // Same as Swarm.
+
+/** A node that passed the filters for a group, with the values that determine its rank. */
+export type Candidate = {
+  readonly node: Node;
+  /** True if the service's tasks have recently failed on the node, which makes it a last resort. */
+  readonly failing: boolean;
+  tasksOfService: number;
+  tasks: number;
+  freeMemoryBytes: number;
+  freeNanoCpus: number;
+};
+
+export function rankOf(
+  node: Node,
+  usage: NodeUsage,
+  tasksOfService: number,
+  failing: boolean,
+): Candidate {
+  const resources = node.description?.resources;
+  return {
+    node,
+    failing,
+    tasksOfService,
+    tasks: usage.tasks,
+    freeMemoryBytes: (resources?.memoryBytes ?? 0) - usage.reservedMemoryBytes,
+    freeNanoCpus: (resources?.nanoCpus ?? 0) - usage.reservedNanoCpus,
+  };
+}
+
+/** Updates a candidate after the usage of its node has changed. Returns whether its rank has changed. */
+export function rerank(candidate: Candidate, usage: NodeUsage, tasksOfService: number): boolean {
+  const rank = rankOf(candidate.node, usage, tasksOfService, candidate.failing);
+  const isChanged =
+    rank.tasksOfService !== candidate.tasksOfService ||
+    rank.tasks !== candidate.tasks ||
+    rank.freeMemoryBytes !== candidate.freeMemoryBytes ||
+    rank.freeNanoCpus !== candidate.freeNanoCpus;
+  candidate.tasksOfService = rank.tasksOfService;
+  candidate.tasks = rank.tasks;
+  candidate.freeMemoryBytes = rank.freeMemoryBytes;
+  candidate.freeNanoCpus = rank.freeNanoCpus;
+  return isChanged;
+}
+
+/** Reasons for preferring one node over another, in the order of the numbers that `Compare` returns. */
+const PREFERENCES = [
+  'no recent task failures of the service',
+  'fewer tasks of the service',
+  'fewer tasks',
+  'more free memory',
+  'more free CPU',
+  'lower node ID',
+  'already runs tasks',
+  'less free memory',
+  'less free CPU',
+  'more tasks',
+] as const;
+
+/**
+ * A total order of nodes. The result is negative if `a` comes first. Its absolute value is the 1-based index of the
+ * deciding entry in `PREFERENCES`.
+ */
+type Compare = (a: Candidate, b: Candidate) => number;
+
+/** Prefers the node with fewer tasks of this service, then fewer tasks in total, then more free resources. */
+function spread(a: Candidate, b: Candidate): number {
+  if (a.failing !== b.failing) return b.failing ? -1 : 1;
+  if (a.tasksOfService !== b.tasksOfService) return a.tasksOfService < b.tasksOfService ? -2 : 2;
+  if (a.tasks !== b.tasks) return a.tasks < b.tasks ? -3 : 3;
+  if (a.freeMemoryBytes !== b.freeMemoryBytes) {
+    return a.freeMemoryBytes > b.freeMemoryBytes ? -4 : 4;
+  }
+  if (a.freeNanoCpus !== b.freeNanoCpus) return a.freeNanoCpus > b.freeNanoCpus ? -5 : 5;
+  return a.node.id < b.node.id ? -6 : 6;
+}
+
+/** Prefers nodes that are already in use, fullest first. A node therefore stays first after it receives a task. */
+function pack(a: Candidate, b: Candidate): number {
+  if (a.failing !== b.failing) return b.failing ? -1 : 1;
+  if (a.tasks > 0 !== b.tasks > 0) return a.tasks > 0 ? -7 : 7;
+  if (a.freeMemoryBytes !== b.freeMemoryBytes) {
+    return a.freeMemoryBytes < b.freeMemoryBytes ? -8 : 8;
+  }
+  if (a.freeNanoCpus !== b.freeNanoCpus) return a.freeNanoCpus < b.freeNanoCpus ? -9 : 9;
+  if (a.tasks !== b.tasks) return a.tasks > b.tasks ? -10 : 10;
+  return a.node.id < b.node.id ? -6 : 6;
+}
+
+/** Reports whether `a` comes first. Each order has a constant function, because this is the heap's hot path. */
+export type Before = (a: Candidate, b: Candidate) => boolean;
+export const BEFORE: Readonly<Record<Order, Before>> = {
+  spread: (a, b) => spread(a, b) < 0,
+  pack: (a, b) => pack(a, b) < 0,
+};
+
+export type Order = PlacementRules['order'];
+const COMPARE: Readonly<Record<Order, Compare>> = { spread, pack };
+
+/** Returns the reason why `a` is preferred over `b`, or undefined if `b` ranks first. */
+export function preference(
+  a: Candidate,
+  b: Candidate,
+  order: Order = 'spread',
+): string | undefined {
+  return PREFERENCES[-COMPARE[order](a, b) - 1];
+}
+
+/**
+ * Parses the spread descriptors, ignoring invalid ones as Swarm does. Truncates the list, because earlier versions
+ * stored specs without a limit.
+ */
+export function spreadSubjects(descriptors: readonly string[]): Subject[] {
+  return descriptors
+    .flatMap((descriptor) => parseSpreadSubject(descriptor) ?? [])
+    .slice(0, MAX_SPREAD_LEVELS);
+}

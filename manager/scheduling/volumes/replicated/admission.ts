@@ -1,0 +1,116 @@
+/** The checks and records for the requests that control accepts. */
+import type { Volume } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { Replication } from '../../../../shared/gen/shoal/v1/replication.ts';
+import type { VolumeSpec } from '../../../../shared/gen/shoal/v1/storage.ts';
+import type { StoreAction } from '../../../../shared/gen/shoal/v1/store.ts';
+import type { Random } from '../../../../shared/random.ts';
+import { isTrusted } from '../../../../shared/replication/record.ts';
+import { override } from '../../../../shared/replication/transitions.ts';
+import { hostnameOf, isLost } from '../../../model/claims.ts';
+import { invalid, precondition } from '../../../model/errors.ts';
+import type { ReadView } from '../../../store/types.ts';
+import {
+  addressOf,
+  bestNode,
+  copyRefusal,
+  hasWireguard,
+  type Needs,
+  spaceRefusal,
+} from './placement.ts';
+import { newSecret, recordActions, roundSize } from './records.ts';
+
+/** Lower minor numbers are left to DRBD resources that Shoal does not manage. */
+const FIRST_MINOR = 100;
+const FIRST_PORT = 7900;
+const MAX_VOLUMES = 1000;
+const MAX_SIZE_BYTES = 4 * 2 ** 40;
+const MAX_LISTED_NODES = 5;
+
+/** Places the copies of a new volume. Throws a ShoalError that says why if the cluster cannot hold them. */
+export function newReplication(view: ReadView, spec: VolumeSpec, random: Random): Replication {
+  const needs = { spec, sizeBytes: checkedSize(spec.requiredBytes), encrypted: false };
+  const first = bestNode(view, needs, undefined, []);
+  const second = first && bestNode(view, needs, first, [first.id]);
+  if (first === undefined || second === undefined)
+    throw precondition(shortage(view, needs, first ? 1 : 0));
+  const slot = freeSlot(view, random);
+  return Replication.fromPartial({
+    epoch: 1,
+    sizeBytes: needs.sizeBytes,
+    minor: FIRST_MINOR + slot,
+    port: FIRST_PORT + slot,
+    secret: newSecret(random),
+    copies: [first.id, second.id],
+    primary: first.id,
+    addresses: { [first.id]: addressOf(first), [second.id]: addressOf(second) },
+    encrypted: hasWireguard(first) && hasWireguard(second),
+  });
+}
+
+/** Throws a ShoalError if the nodes of the copies lack the space for the new size. */
+export function checkGrowth(
+  view: ReadView,
+  { spec, replication }: Volume,
+  sizeBytes: number,
+): void {
+  const addedBytes = checkedSize(sizeBytes) - (replication?.sizeBytes ?? 0);
+  for (const id of replication?.copies ?? []) {
+    const node = view.get('node', id);
+    const refusal = node && spaceRefusal(view, node, addedBytes);
+    if (refusal)
+      throw precondition(
+        `cannot expand volume ${spec?.name} on ${hostnameOf(view, id)}: ${refusal}`,
+      );
+  }
+}
+
+/** Returns the writes that declare a node's copy current. The caller has accepted the possible loss of data. */
+export function overrideActions(
+  view: ReadView,
+  volume: Volume,
+  nodeId: string,
+  random: Random,
+): StoreAction[] {
+  const { spec, replication: record } = volume;
+  if (record === undefined) throw invalid(`${spec?.name} is not a replicated volume`);
+  const refuse = (reason: string) =>
+    precondition(
+      `cannot promote the copy of volume ${spec?.name} on ${hostnameOf(view, nodeId)}: ${reason}`,
+    );
+  if (!record.formatted) throw refuse('the volume has not been created yet');
+  if (isLost(view.get('node', nodeId))) throw refuse('the node is down');
+  if (isTrusted(record, nodeId)) throw refuse('it is already current');
+  const peer = record.copies.find((id) => isTrusted(record, id) && !isLost(view.get('node', id)));
+  if (peer !== undefined) {
+    throw refuse(`the current copy on ${hostnameOf(view, peer)} is available`);
+  }
+  return recordActions(view, volume, override(record, nodeId, newSecret(random)));
+}
+
+function checkedSize(bytes: number): number {
+  if (bytes > MAX_SIZE_BYTES) throw invalid('the size of a replicated volume is limited to 4 TiB');
+  return roundSize(bytes);
+}
+
+function shortage(view: ReadView, needs: Needs, found: number): string {
+  const reasons = [...view.sorted('node')].flatMap((node) => {
+    const refusal = copyRefusal(view, node, needs);
+    return refusal === undefined ? [] : [`${hostnameOf(view, node.id)}: ${refusal}`];
+  });
+  const listed = reasons.slice(0, MAX_LISTED_NODES);
+  if (reasons.length > listed.length)
+    listed.push(`and ${reasons.length - listed.length} more nodes`);
+  const advice = listed.length === 0 ? 'join a second node to the cluster' : listed.join('; ');
+  return `a replicated volume needs two nodes, but ${found === 0 ? 'none' : 'only one'} can hold a copy of ${needs.spec.name}: ${advice}`;
+}
+
+/** The search starts at a random slot, so that the slot of a deleted volume is rarely reused immediately. */
+function freeSlot(view: ReadView, random: Random): number {
+  const used = new Set([...view.all('volume')].map(({ replication }) => replication?.minor));
+  const start = Math.floor(random.next() * MAX_VOLUMES);
+  for (let i = 0; i < MAX_VOLUMES; i++) {
+    const slot = (start + i) % MAX_VOLUMES;
+    if (!used.has(FIRST_MINOR + slot)) return slot;
+  }
+  throw precondition(`the cluster already has the maximum of ${MAX_VOLUMES} replicated volumes`);
+}

@@ -1,0 +1,94 @@
+/** Computes the leader's next transaction for one replicated volume. */
+import type { Volume } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { NodeAvailability } from '../../../../shared/gen/shoal/v1/objects.ts';
+import type { Replication } from '../../../../shared/gen/shoal/v1/replication.ts';
+import { VolumeSpec } from '../../../../shared/gen/shoal/v1/storage.ts';
+import type { Random } from '../../../../shared/random.ts';
+import { type Facts, plan, planDeletion } from '../../../../shared/replication/plan.ts';
+import { holdersOf, isTrusted, peerOf } from '../../../../shared/replication/record.ts';
+import { advance, resize } from '../../../../shared/replication/transitions.ts';
+import { claimId, isLost, isReleased } from '../../../model/claims.ts';
+import type { Unit } from '../../../model/loop.ts';
+import { removeAction } from '../../../store/tables.ts';
+import type { ReadView } from '../../../store/types.ts';
+import { addressOf, bestNode, hasWireguard } from './placement.ts';
+import { problemOf } from './problem.ts';
+import { newSecret, recordActions, roundSize } from './records.ts';
+
+export type Context = Readonly<{
+  view: ReadView;
+  random: Random;
+  /** The copies that have been unavailable for longer than the replacement delay. */
+  overdue: readonly string[];
+}>;
+
+/** Returns an empty unit if the volume needs no change. */
+export function reconcile(context: Context, volume: Volume, record: Replication): Unit {
+  const { view } = context;
+  const facts = factsOf(context, volume, record);
+  const deleting = volume.pendingDelete && view.countByKey('claim', 'volume', volume.id) === 0;
+  if (deleting && holdersOf(record).length === 0) {
+    return [removeAction('volume', volume.id, volume.meta?.version)];
+  }
+  const next = deleting
+    ? planDeletion(record, facts)
+    : (plan(record, facts) ?? grow(volume, record) ?? relink(context, record));
+  if (next !== undefined) return recordActions(view, volume, next);
+  if (problemOf(view, volume) !== volume.problem) return recordActions(view, volume, record);
+  return evictDisklessPrimary(context, volume, record);
+}
+
+function factsOf({ view, random, overdue }: Context, volume: Volume, record: Replication): Facts {
+  const { sizeBytes, encrypted, copies } = record;
+  const needs = { spec: volume.spec ?? VolumeSpec.fromPartial({}), sizeBytes, encrypted };
+  return {
+    claimant: view.byKey('claim', 'volume', volume.id).find((claim) => !isReleased(claim))?.nodeId,
+    isLost: (id) => isLost(view.get('node', id)),
+    isRemoved: (id) => view.get('node', id) === undefined,
+    isDue: (id) =>
+      overdue.includes(id) || view.get('node', id)?.spec?.availability === NodeAvailability.DRAIN,
+    candidate(remaining) {
+      const other = view.get('node', remaining);
+      // A former copy comes last, because its data is worth keeping and its disk might be the one that failed.
+      return (
+        bestNode(view, needs, other, holdersOf(record)) ?? bestNode(view, needs, other, copies)
+      )?.id;
+    },
+    newSecret: () => newSecret(random),
+  };
+}
+
+function grow({ spec }: Volume, record: Replication): Replication | undefined {
+  const sizeBytes = roundSize(spec?.requiredBytes ?? 0);
+  return record.formatted && sizeBytes > record.sizeBytes ? resize(record, sizeBytes) : undefined;
+}
+
+/** Follows a changed address, and enables encryption once both nodes support it. The new secret makes them reconnect. */
+function relink({ view, random }: Context, record: Replication): Replication | undefined {
+  const nodes = record.copies.map((id) => view.get('node', id));
+  const addresses = Object.fromEntries(
+    record.copies.map((id, i) => [id, addressOf(nodes[i]) || (record.addresses[id] ?? '')]),
+  );
+  const encrypted = record.encrypted || (nodes.length === 2 && nodes.every(hasWireguard));
+  const moved = record.copies.some((id) => addresses[id] !== record.addresses[id]);
+  if (!moved && encrypted === record.encrypted) return undefined;
+  return advance(record, { addresses, encrypted, secret: newSecret(random) });
+}
+
+/** Moves the tasks off a primary whose disk has not recovered. The node stays primary until it has unmounted the volume. */
+function evictDisklessPrimary(
+  { view, overdue }: Context,
+  { id }: Volume,
+  record: Replication,
+): Unit {
+  const { primary } = record;
+  const peer = peerOf(record, primary) ?? '';
+  const claim = view.get('claim', claimId(id, primary));
+  if (claim === undefined || !overdue.includes(primary) || !record.failed.includes(primary))
+    return [];
+  const canMove =
+    isTrusted(record, peer) &&
+    !isLost(view.get('node', peer)) &&
+    !isLost(view.get('node', primary));
+  return canMove ? [removeAction('claim', claim.id, claim.meta?.version)] : [];
+}

@@ -1,0 +1,121 @@
+import { aborted } from '../../../shared/async/abort.ts';
+import { backoffMs } from '../../../shared/async/backoff.ts';
+import { Limiter } from '../../../shared/async/limiter.ts';
+import { within } from '../../../shared/async/within.ts';
+import { messageOf } from '../../../shared/errors.ts';
+import { sameValue } from '../../../shared/model/equal.ts';
+import type { LeaderDeps } from '../../model/loop.ts';
+import { WakeSignal } from '../../model/wake-signal.ts';
+import type { Change } from '../../store/types.ts';
+import type { CsiController } from './controller.ts';
+import { type QueueDeps, VolumeQueue } from './queue.ts';
+
+/** An attach that takes longer than this no longer delays the other attaches to its node. */
+const MAX_TURN_MS = 10_000;
+const WRITE_PAUSES = { firstMs: 10, lastMs: 5_000 };
+
+/** Advances the claims of all cluster volumes, and calls the CSI controllers, until `signal` aborts. */
+export async function runVolumes(
+  deps: LeaderDeps & Readonly<{ controller: CsiController }>,
+  signal: AbortSignal,
+): Promise<void> {
+  const { store } = deps;
+  const queues = new Queues({ ...deps, log: deps.log.with({ loop: 'volumes' }), signal });
+  const unsubscribe = store.onCommit(({ changes }) => {
+    for (const change of changes) queues.onChange(change);
+  });
+  for (const { id } of store.all('volume')) queues.wake(id, true);
+  for (const { volumeId } of store.all('claim')) queues.wake(volumeId);
+  await aborted(signal);
+  unsubscribe();
+  await queues.close();
+}
+
+/** Runs a queue for each volume that has something pending. */
+class Queues {
+  readonly #deps: QueueDeps;
+  readonly #running = new Map<string, { wakeup: WakeSignal; done: Promise<void> }>();
+  readonly #attaches = new Map<string, Limiter>();
+
+  constructor(deps: Omit<QueueDeps, 'inTurn'>) {
+    this.#deps = { ...deps, inTurn: (key, attach) => this.#inTurn(key, attach) };
+  }
+
+  onChange(change: Change): void {
+    if (change.table === 'volume') this.wake(change.object.id);
+    else if (change.table === 'claim') this.wake(change.object.volumeId);
+    else if (change.table === 'task') {
+      for (const { volumeId } of change.object.volumes?.attachments ?? []) this.wake(volumeId);
+    } else if (change.table === 'node') {
+      const { object, previous, action } = change;
+      const isUnchanged =
+        action === 'update' &&
+        object.spec === previous?.spec &&
+        object.status?.state === previous?.status?.state &&
+        sameValue(object.description?.storage?.csi, previous?.description?.storage?.csi);
+      if (isUnchanged) return;
+      for (const { wakeup } of this.#running.values()) wakeup.notify();
+      for (const claim of this.#deps.store.byKey('claim', 'node', object.id)) {
+        this.wake(claim.volumeId);
+      }
+    }
+  }
+
+  wake(volumeId: string, isInherited = false): void {
+    const running = this.#running.get(volumeId);
+    if (running !== undefined) {
+      running.wakeup.notify();
+      return;
+    }
+    const queue = new VolumeQueue(this.#deps, volumeId);
+    if (isInherited) queue.inherit();
+    const wakeup = new WakeSignal();
+    wakeup.notify();
+    this.#running.set(volumeId, { wakeup, done: this.#run(volumeId, queue, wakeup) });
+  }
+
+  async close(): Promise<void> {
+    const running = [...this.#running.values()];
+    for (const { wakeup } of running) wakeup.notify();
+    await Promise.all(running.map(({ done }) => done));
+  }
+
+  async #run(volumeId: string, queue: VolumeQueue, wakeup: WakeSignal): Promise<void> {
+    const { store, clock, random, log, signal } = this.#deps;
+    let failures = 0;
+    await wakeup.wait();
+    while (!signal.aborted) {
+      const index = store.index;
+      let delayMs: number | undefined;
+      try {
+        delayMs = await queue.advance();
+        failures = 0;
+      } catch (error) {
+        if (signal.aborted) break;
+        failures += 1;
+        delayMs = backoffMs(failures, WRITE_PAUSES, random);
+        const fields = { volume: volumeId, error: messageOf(error) };
+        if (failures > 3) log.warn('failed to update a cluster volume', fields);
+      }
+      if (delayMs === undefined && store.index === index) break;
+      if (!delayMs) continue;
+      const timer = delayMs === Infinity ? undefined : clock.after(delayMs, () => wakeup.notify());
+      await wakeup.wait();
+      timer?.cancel();
+    }
+    this.#running.delete(volumeId);
+  }
+
+  /** Serializes attaches, because some drivers choose the same device name for concurrent ones. */
+  async #inTurn(key: string, attach: () => Promise<void>): Promise<void> {
+    const limiter = this.#attaches.get(key) ?? new Limiter(1);
+    this.#attaches.set(key, limiter);
+    const { attaching } = await limiter.run(async () => {
+      const attaching = attach();
+      await within(this.#deps.clock, MAX_TURN_MS, attaching);
+      return { attaching };
+    });
+    if (!limiter.busy && this.#attaches.get(key) === limiter) this.#attaches.delete(key);
+    await attaching;
+  }
+}

@@ -1,0 +1,87 @@
+import test from 'ava';
+import { runHostPool } from '../../../../manager/operations/host-pool/runner.ts';
+import { createAction, removeAction, updateAction } from '../../../../manager/store/tables.ts';
+import {
+  type Cluster,
+  type ClusterSpec,
+  HostPool,
+  type HostPoolSpec,
+  NodeState,
+  TaskState,
+  Volume,
+  VolumeClaim,
+} from '../../../../shared/gen/shoal/v1/objects.ts';
+import { silentLog } from '../../../../shared/log.ts';
+import { DEFAULT_HOST_POOL } from '../../../../shared/model/cluster/host-pool.ts';
+import { clusterFixture, nodeFixture, serviceFixture, taskOf } from '../../../support/objects.ts';
+import { storeFixture } from '../../../support/store.ts';
+
+for (const isDeleted of [false, true]) {
+  const title = isDeleted
+    ? 'no host is provisioned for a task that was deleted while node autoscaling was off'
+    : 'a host is provisioned for a task that was pending before node autoscaling was turned on';
+  test(title, async (t) => {
+    const status = { state: TaskState.PENDING, err: 'no suitable node' };
+    const task = taskOf(serviceFixture(), { status });
+    const fixture = await storeFixture({ cluster: [clusterFixture()], node: [nodeFixture()] });
+    const { store, writer, clock } = fixture;
+    const setPool = (hostPool: HostPoolSpec | undefined) => {
+      const cluster = store.cluster() as Cluster;
+      const spec = { ...(cluster.spec as ClusterSpec), hostPool };
+      return writer.write([updateAction('cluster', { ...cluster, spec })]);
+    };
+    const calls: string[] = [];
+    const program = { call: async (action: string) => void calls.push(action) };
+    const stop = new AbortController();
+    const deps = { ...fixture, log: silentLog, program, rootDigest: () => 'd'.repeat(50) };
+    const ended = runHostPool(deps, stop.signal);
+    // The loop pauses after its first round, so no round sees the following states.
+    await clock.advance(1);
+    const settings = { ...DEFAULT_HOST_POOL, max: 1, pendingNs: 0 };
+    await setPool(settings);
+    await writer.write([createAction('task', task)]);
+    await setPool(undefined);
+    if (isDeleted) await writer.write([removeAction('task', task.id, 0)]);
+    await setPool(settings);
+    await clock.advance(2000);
+    stop.abort();
+    await ended;
+    t.deepEqual(calls, isDeleted ? [] : ['add']);
+  });
+}
+
+for (const [title, state, nodeState] of [
+  ['an idle', 'joined', NodeState.READY],
+  ['a down', 'joined', NodeState.DOWN],
+  ['a draining', 'draining', NodeState.READY],
+] as const) {
+  test(`${title} host is not removed while it has a cluster volume or a copy`, async (t) => {
+    const ids = ['claimant', 'copy', 'empty'];
+    const hosts = ids.map((id) => ({ name: id, nodeId: id, state }));
+    const base = clusterFixture();
+    const hostPool = { ...DEFAULT_HOST_POOL, min: 0, max: 3, idleNs: 0, coolDownNs: 0 };
+    const spec = { ...(base.spec as ClusterSpec), hostPool };
+    const fixture = await storeFixture({
+      cluster: [{ ...base, spec, hostPool: HostPool.fromPartial({ hosts }) }],
+      node: ids.map((id) => nodeFixture({ id, status: { state: nodeState } })),
+      volume: [Volume.fromPartial({ id: 'v', replication: { copies: ['copy'] } })],
+      claim: [VolumeClaim.fromPartial({ id: 'w/claimant', volumeId: 'w', nodeId: 'claimant' })],
+    });
+    const { store, writer, clock } = fixture;
+    const program = { call: async () => undefined };
+    const stop = new AbortController();
+    const deps = { ...fixture, log: silentLog, program, rootDigest: () => 'd'.repeat(50) };
+    const ended = runHostPool(deps, stop.signal);
+    const remaining = async () => {
+      for (let second = 0; second < 10; second++) await clock.advance(1000);
+      return store.cluster()?.hostPool?.hosts.map(({ name }) => name);
+    };
+    t.deepEqual(await remaining(), ['claimant', 'copy']);
+    await writer.write([removeAction('volume', 'v')]);
+    t.deepEqual(await remaining(), ['claimant']);
+    await writer.write([removeAction('claim', 'w/claimant')]);
+    t.deepEqual(await remaining(), []);
+    stop.abort();
+    await ended;
+  });
+}

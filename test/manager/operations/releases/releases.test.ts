@@ -1,0 +1,432 @@
+// Tests releases through their API, with the real runner and control plane on fake hosts.
+import anyTest, { type TestFn } from 'ava';
+import { releaseFailed } from '../../../../manager/integrations/events/alert-rules.ts';
+import { interruptReleases } from '../../../../manager/model/releases.ts';
+import { unsupportedFeatureInUse } from '../../../../manager/model/version-gates.ts';
+import { updateAction } from '../../../../manager/store/tables.ts';
+import { type Caller, SOCKET_CALLER } from '../../../../shared/access/caller.ts';
+import { NodeRole, type Service, StoreObject } from '../../../../shared/gen/shoal/v1/objects.ts';
+import {
+  SHIPPED_LABEL,
+  STACK_LABEL,
+  VERSION_LABEL,
+  VERSION_OF_LABEL,
+} from '../../../../shared/labels/names.ts';
+import { replicasOf, withReplicas } from '../../../../shared/model/service/replicas.ts';
+import { FEATURES } from '../../../../shared/version-gates/table.ts';
+import { STACK, spec, World } from '../../../sim/releases/world.ts';
+
+const test = anyTest as TestFn<World>;
+test.beforeEach(async (t) => {
+  t.context = await World.start();
+});
+test.afterEach.always((t) => t.context.stop());
+
+const HOUR_MS = 3_600_000;
+const web = (version: number | string, more = {}) => spec('web', `web:${version}`, more);
+const after = (service: string, on: string) => ({
+  needs: [{ service: `shop_${service}`, on: `shop_${on}`, until: 'healthy' }],
+});
+const user = (role: Caller['role'], prefix: string): Caller => ({
+  ...SOCKET_CALLER,
+  ...{ name: 'ann', role, way: 'token', mayUseHosts: false },
+  scope: [{ prefixes: [prefix], labels: [] }],
+});
+
+async function create(
+  world: World,
+  kind: 'secret' | 'config' | 'network',
+  name: string,
+  labels = {},
+) {
+  const value = {
+    spec: { name, data: Buffer.from(name), labels: { [STACK_LABEL]: STACK, ...labels } },
+  };
+  await world.control.create({ object: StoreObject.fromPartial({ kind: { $case: kind, value } }) });
+}
+const remove = (world: World, kind: string, id: string) =>
+  world.control.remove({ kind, id, force: false });
+const mounting = (version: number | string, secret: string, config?: string) =>
+  web(version, {
+    task: {
+      container: {
+        secrets: [{ secretName: secret, file: { name: 'key' } }],
+        configs: config ? [{ configName: config, file: { name: '/page' } }] : [],
+      },
+    },
+  });
+const containerOf = (world: World) => world.service('web')?.spec?.task?.container;
+const list = async (world: World, caller?: Caller) =>
+  (await world.api(caller).list({ stack: STACK, number: 0, withSpecs: true })).releases;
+
+test('an unchanged stack records no release, and a repeated request joins the one in progress', async (t) => {
+  const world = t.context;
+  const first = await world.submit([web(1)]);
+  t.is((await world.submit([web(1)]).catch(() => world.submit([web(1)])))?.id, first?.id);
+  await world.untilEnded();
+  t.is(await world.submit([web(1)]), undefined);
+  t.deepEqual(world.summary(), ['1 deploy deployed']);
+});
+
+test('a failure stops the later services, and the default rollback skips the failed release', async (t) => {
+  const world = t.context;
+  const stack = (db: string, version: number) => [spec('db', db), web(version)];
+  await world.deploy(stack('db:1', 1));
+  await world.deploy(stack('db:2', 2));
+  const failed = await world.deploy(stack('bad', 3), after('web', 'db'));
+  t.like(failed, { state: 'failed', failedService: 'shop_db' });
+  t.deepEqual(world.images(), { db: 'bad', web: 'web:2' });
+  t.regex(
+    releaseFailed(world.history()).message ?? '',
+    /^release 3 failed: shop_db: the update is paused/,
+  );
+  t.like(await world.rollBack(), { number: 4, rollbackTo: 2, state: 'deployed' });
+  t.deepEqual(releaseFailed(world.history()), {});
+  t.like(await world.rollBack(), { rollbackTo: 1 });
+  t.deepEqual(world.images(), { db: 'db:1', web: 'web:1' });
+  await t.throwsAsync(world.rollBack(9), { message: /release 9 is not in the history/ });
+});
+
+test('an atomic first release removes its services, and keeps its history and its alert', async (t) => {
+  const world = t.context;
+  await world.deploy([web(1), spec('migrate', 'bad-job')], { atomic: true });
+  await world.cluster.run(500);
+  t.deepEqual([world.images(), world.summary()], [{}, ['1 deploy failed', '2 undo deployed']]);
+  t.regex(releaseFailed(world.history()).message ?? '', /^release 1 failed and is rolled back: /);
+});
+
+test('an undo skips an update that an earlier release has left paused', async (t) => {
+  const world = t.context;
+  await world.deploy([web(1)]);
+  await world.deploy([spec('web', 'bad:2')]);
+  t.like(await world.deploy([spec('web', 'bad:3')], { atomic: true }), { state: 'deployed' });
+  t.deepEqual(world.images(), { web: 'web:1' });
+});
+
+test('a release fails at its timeout, and an undo waits for a service that rolls itself back', async (t) => {
+  const world = t.context;
+  const update = { parallelism: 1, failureAction: 'rollback', monitorNs: 1e8 };
+  await world.deploy([web(1)]);
+  await world.deploy([spec('web', 'slow')], { atomic: true, timeoutMs: 1000 });
+  await world.deploy([spec('web', 'bad', { update })], { atomic: true });
+  t.deepEqual(
+    world.history().map(({ state, message }) => message.slice(0, 28) || state),
+    [
+      'deployed',
+      'shop_web: the update was rol',
+      'deployed',
+      'services not ready after 1 s',
+      'deployed',
+    ],
+  );
+  t.deepEqual(world.images(), { web: 'web:1' });
+  const failedTask = world.store.get('task', world.history()[1]?.failedTaskId ?? '');
+  t.is(failedTask?.spec?.container?.image, 'bad');
+});
+
+test('a canary pauses the release without a timeout, until it is promoted', async (t) => {
+  const world = t.context;
+  const canary = {
+    labels: { 'shoal.update-canary': '1' },
+    mode: { $case: 'replicated', value: { replicas: 2 } },
+  };
+  await world.deploy([web(1, canary), spec('worker', 'worker:1')]);
+  const options = { ...after('worker', 'web'), atomic: true, timeoutMs: 2000 };
+  await world.submit([web(2, canary), spec('worker', 'worker:2')], options);
+  await world.cluster.run(4000);
+  t.deepEqual([world.history()[0]?.state, world.images().worker], ['paused', 'worker:1']);
+  await world.edit('web', (live) => live, { serviceAction: 'promote' });
+  t.like(await world.untilEnded(), { number: 2, state: 'deployed' });
+});
+
+test('a direct change marks the release as modified, and a waiting release preserves it', async (t) => {
+  const world = t.context;
+  await world.deploy([spec('db', 'db:1'), web(1)]);
+  t.deepEqual((await list(world))[0]?.modified, []);
+  await world.submit([spec('db', 'db:2'), web(2)], after('web', 'db'));
+  await world.edit('web', (live) => withReplicas(live, 3));
+  await world.untilEnded();
+  t.deepEqual([world.images().web, replicasOf(world.service('web')?.spec)], ['web:2', 3]);
+  t.deepEqual(
+    (await list(world)).map(({ modified }) => modified),
+    [['shop_web'], []],
+  );
+});
+
+test('the first release of an existing stack records the state before it', async (t) => {
+  const world = t.context;
+  await world.control.create({
+    object: StoreObject.fromPartial({ kind: { $case: 'service', value: { spec: web(0) } } }),
+  });
+  await world.deploy([web(1), spec('new', 'new')]);
+  await world.rollBack();
+  t.deepEqual(world.summary(), ['1 baseline deployed', '2 deploy deployed', '3 rollback deployed']);
+  t.deepEqual(world.images(), { web: 'web:0' });
+});
+
+test('a rollback moves a published port back to its earlier service', async (t) => {
+  const world = t.context;
+  const port = { endpoint: { ports: [{ targetPort: 80, publishedPort: 8080 }] } };
+  await world.deploy([spec('a', 'a', port), spec('b', 'b')]);
+  t.like(await world.deploy([spec('a', 'a'), spec('b', 'b', port)]), { state: 'deployed' });
+  await world.deploy([spec('c', 'c', port)], { atomic: true });
+  t.like(await world.rollBack(1), { state: 'deployed' });
+  t.deepEqual(world.images(), { a: 'a', b: 'b' });
+  t.is(world.service('a')?.endpoint?.ports[0]?.publishedPort, 8080);
+});
+
+test('releases and rollbacks keep an autoscaled count, which is no modification', async (t) => {
+  const world = t.context;
+  const scaled = (replicas: number) => ({
+    labels: { 'autoscale.max': '9', 'autoscale.cpu': '50%' },
+    mode: { $case: 'replicated', value: { replicas } },
+    task: { resources: { limits: { nanoCpus: 1e8 } } },
+  });
+  await world.deploy([web(1, scaled(1))]);
+  await world.deploy([web(2, scaled(2))]);
+  const live = world.service('web') as Service;
+  await world.cluster.fixture.writer.write([
+    updateAction('service', { ...live, spec: live.spec && withReplicas(live.spec, 5) }),
+  ]);
+  t.deepEqual((await list(world))[0]?.modified, []);
+  await world.rollBack();
+  t.deepEqual([world.images().web, replicasOf(world.service('web')?.spec)], ['web:1', 5]);
+  t.deepEqual((await list(world))[0]?.modified, []);
+});
+
+for (const isDeleted of [true, false]) {
+  test(`a rollback restores a config, but not a rotated secret that ${isDeleted ? 'is deleted' : 'still exists'}`, async (t) => {
+    const world = t.context;
+    await create(world, 'secret', 'shop_key');
+    await create(world, 'config', 'shop_page');
+    await world.deploy([mounting(1, 'shop_key', 'shop_page')]);
+    await create(world, 'secret', 'shop_key.0123456789', { [VERSION_OF_LABEL]: 'shop_key' });
+    await create(world, 'config', 'shop_page.0123456789', { [VERSION_OF_LABEL]: 'shop_page' });
+    await world.deploy([mounting(2, 'shop_key.0123456789', 'shop_page.0123456789')]);
+    await remove(world, 'config', 'shop_page');
+    if (isDeleted) await remove(world, 'secret', 'shop_key');
+    await world.submitRollback(1, user('viewer', 'shop_'), true);
+    t.deepEqual(
+      [world.store.count('config'), world.history().length],
+      [1, 2],
+      'a preview stores nothing',
+    );
+    t.like(await world.rollBack(), {
+      state: 'deployed',
+      warnings: ['shop_web: secret shop_key was rotated, and keeps its current content'],
+    });
+    const { image, secrets = [], configs = [] } = containerOf(world) ?? {};
+    const page = world.store.get('config', configs[0]?.configId ?? '')?.spec?.data.toString();
+    t.deepEqual(
+      [image, secrets[0]?.secretName, page],
+      ['web:1', 'shop_key.0123456789', 'shop_page'],
+    );
+  });
+}
+
+const KEYS = ['shop_key', 'shop_key.0123456789', 'shop_key.abcdef0123'] as const;
+async function createKeys(world: World) {
+  await create(world, 'secret', KEYS[0]);
+  for (const name of KEYS.slice(1)) {
+    await world.cluster.run(10);
+    await create(world, 'secret', name, { [VERSION_OF_LABEL]: KEYS[0] });
+  }
+}
+const keyOf = (world: World) => containerOf(world)?.secrets[0]?.secretName;
+
+test('an undo reverts the change of a secret that its release has made, with a warning', async (t) => {
+  const world = t.context;
+  await createKeys(world);
+  await world.deploy([mounting(1, KEYS[0])]);
+  t.like(await world.deploy([mounting('bad', KEYS[1])], { atomic: true }), {
+    warnings: ['shop_web: secret shop_key was not rotated, and has its previous content again'],
+  });
+  t.is(keyOf(world), KEYS[0]);
+});
+
+test('an undo keeps a secret that was rotated during its release', async (t) => {
+  const world = t.context;
+  await createKeys(world);
+  await world.deploy([mounting(1, KEYS[0])]);
+  await world.submit([mounting(2, KEYS[1]), spec('worker', 'slow')], {
+    atomic: true,
+    timeoutMs: 2000,
+  });
+  await world.cluster.run(1000);
+  await world.edit('web', () => mounting(2, KEYS[2]));
+  t.like(await world.untilEnded(), {
+    warnings: ['shop_web: secret shop_key was rotated, and keeps its current content'],
+  });
+  t.deepEqual([world.images(), keyOf(world)], [{ web: 'web:1' }, KEYS[2]]);
+});
+
+test('a service that a rollback creates again gets the version of a secret that its stack uses', async (t) => {
+  const world = t.context;
+  const other = (key: string) => ({ ...mounting(1, key), name: 'shop_other' });
+  await createKeys(world);
+  await world.deploy([mounting(1, KEYS[0]), other(KEYS[0])]);
+  await world.deploy([other(KEYS[1])]);
+  await world.rollBack(1);
+  t.is(keyOf(world), KEYS[1]);
+});
+
+test('the history outlives the services, until the network of the stack is removed too', async (t) => {
+  const world = t.context;
+  await create(world, 'network', 'shop_default');
+  await world.deploy([web(1, { task: { networks: [{ target: 'shop_default' }] } })]);
+  await remove(world, 'service', 'shop_web');
+  await world.cluster.run(500);
+  t.like(await world.rollBack(1), { number: 2, state: 'deployed' });
+  t.deepEqual(world.images(), { web: 'web:1' });
+  await remove(world, 'service', 'shop_web');
+  await world.cluster.run(500);
+  await remove(world, 'network', 'shop_default');
+  await world.cluster.run(500);
+  t.deepEqual([world.summary(), world.store.count('releaseSpec')], [[], 0]);
+});
+
+test('configs and shipped files stay with their release, and are collected after it', async (t) => {
+  const world = t.context;
+  for (let version = 1; version <= 12; version++) {
+    await create(world, 'secret', `shop_bind.${version}`, { [SHIPPED_LABEL]: './site' });
+    await create(world, 'config', `shop_page${version}`, { [VERSION_LABEL]: `${version}` });
+    await world.deploy([mounting(version, `shop_bind.${version}`, `shop_page${version}`)]);
+  }
+  await world.cluster.run(200);
+  const { store } = world;
+  t.deepEqual([world.history().at(-1)?.number, store.count('releaseSpec')], [3, 20]);
+  t.deepEqual([store.count('secret'), store.count('config')], [10, 10]);
+  await t.throwsAsync(remove(world, 'secret', 'shop_bind.3'), {
+    message: /in use by a release of stack shop/,
+  });
+  await world.rollBack(3);
+  t.is(containerOf(world)?.secrets[0]?.secretName, 'shop_bind.3');
+  await remove(world, 'service', 'shop_web');
+  await remove(world, 'secret', 'shop_bind.5');
+  await world.cluster.run(200);
+  t.deepEqual(
+    [store.count('release'), store.count('releaseSpec'), store.count('secret')],
+    [0, 0, 9],
+  );
+});
+
+test('failed releases never push the last successful one out of the history', async (t) => {
+  const world = t.context;
+  await world.deploy([web(1)]);
+  for (let version = 2; version <= 13; version++)
+    await world.deploy([spec('web', `bad:${version}`)]);
+  t.like(await world.rollBack(), { rollbackTo: 1, state: 'deployed' });
+});
+
+test('a stack that is removed during an atomic release stays removed', async (t) => {
+  const world = t.context;
+  await world.deploy([spec('db', 'db:1'), web(1)]);
+  await world.submit([spec('db', 'slow'), web(2)], { ...after('web', 'db'), atomic: true });
+  await world.cluster.run(200);
+  await remove(world, 'service', 'shop_db');
+  await world.cluster.run(500);
+  t.deepEqual(world.summary(), ['1 deploy deployed', '2 deploy failed']);
+  await remove(world, 'service', 'shop_web');
+  await world.cluster.run(500);
+  t.deepEqual([world.images(), world.summary()], [{}, []]);
+});
+
+test('a preview is removed after its last expiry, also by a new leader', async (t) => {
+  const world = t.context;
+  const { store, cluster } = world;
+  const caller = user('operator', 'shop');
+  await create(world, 'secret', 'shop_key');
+  await create(world, 'network', 'shop_default');
+  await world.deploy([mounting(1, 'shop_key')], { expiresInMs: 2000, caller });
+  await world.submit([mounting(1, 'shop_key')], { expiresInMs: HOUR_MS, caller });
+  await world.deploy([mounting(2, 'shop_key')], { caller });
+  await cluster.run(3000);
+  t.deepEqual(world.images(), { web: 'web:2' });
+  world.changeLeader();
+  await cluster.fixture.clock.advance(HOUR_MS);
+  await cluster.run(200);
+  t.deepEqual([world.images(), world.summary(), store.count('secret')], [{}, [], 0]);
+  t.is(store.byName('network', 'shop_default'), undefined);
+  t.is(world.audited.at(-1), 'ann expire shop');
+});
+
+test('a permanent stack cannot expire, and does not inherit the expiry of a removed one', async (t) => {
+  const world = t.context;
+  await world.deploy([web(1)], { expiresInMs: HOUR_MS });
+  await remove(world, 'service', 'shop_web');
+  t.like(await world.deploy([web(1)]), { number: 1, expiresAtMs: 0 });
+  await t.throwsAsync(world.submit([web(2)], { expiresInMs: HOUR_MS }), {
+    message: /is permanent/,
+  });
+});
+
+test('a rollback is authorized for its caller, but an undo can restore a restricted setting', async (t) => {
+  const world = t.context;
+  const caller = user('operator', 'shop_');
+  const bind = {
+    task: { container: { mounts: [{ type: 'bind', source: '/', target: '/host' }] } },
+  };
+  await world.deploy([web(1, bind)]);
+  await world.deploy([spec('web', 'bad')], { atomic: true, caller });
+  t.is(containerOf(world)?.mounts.length, 1);
+  await world.deploy([web(2)], { caller });
+  t.deepEqual(world.audited.slice(-2).sort(), ['ann deploy shop', 'ann update shop_web']);
+  const denied = { code: 'permission-denied' };
+  await t.throwsAsync(world.submitRollback(1, caller), denied);
+  await t.throwsAsync(world.submit([web(3, bind)], { caller }), denied);
+  await t.throwsAsync(world.submit([web(2)], { caller: user('viewer', 'shop_') }), denied);
+  await t.throwsAsync(world.api(user('operator', 'blog_')).remove({ stack: STACK }));
+  t.like(await world.rollBack(1), { state: 'deployed' });
+});
+
+test('a caller sees only the services in its scope, and never registry credentials', async (t) => {
+  const world = t.context;
+  const login = { task: { container: { registryAuth: 'c2VjcmV0' } } };
+  await world.deploy([web(1, login), spec('db', 'bad-job')]);
+  t.deepEqual(await list(world, user('viewer', 'blog_')), []);
+  const own = await list(world, user('viewer', 'shop_web'));
+  t.deepEqual(Object.keys(own[0]?.specs ?? {}), ['shop_web']);
+  t.notRegex(JSON.stringify(own), /shop_db/);
+  t.notRegex(JSON.stringify(await list(world)), /c2VjcmV0/);
+  t.is(containerOf(world)?.registryAuth, 'c2VjcmV0');
+});
+
+test('an invalid request lists every refusal and stores nothing', async (t) => {
+  const world = t.context;
+  const cycle = { needs: [...after('a', 'b').needs, ...after('b', 'a').needs] };
+  await t.throwsAsync(world.submit([spec('a', 'a'), spec('b', 'b')], cycle), { message: /cycle/ });
+  await t.throwsAsync(world.submit([{ ...web(1), labels: {} }]), { message: /needs a spec with/ });
+  await t.throwsAsync(world.submit([web(1)], after('web', 'db')), { message: /shop_db not found/ });
+  await t.throwsAsync(world.submit([mounting(1, 'none'), spec('a', 'a'), spec('b', '')]), {
+    message:
+      /^cannot create service shop_web: secret not found: none\ncannot create service shop_b: /,
+  });
+  t.deepEqual([world.images(), world.summary(), world.store.count('releaseSpec')], [{}, [], 0]);
+});
+
+test('an older manager blocks releases, and cannot join a cluster that has some', async (t) => {
+  const world = t.context;
+  const features = FEATURES.filter((name) => name !== 'stack-releases');
+  await world.deploy([web(1)]);
+  t.is(unsupportedFeatureInUse(world.store, features), 'stack-releases');
+  await world.cluster.changeNode(world.cluster.nodes[0]?.id ?? '', (node) => ({
+    ...node,
+    spec: node.spec && { ...node.spec, role: NodeRole.MANAGER },
+    description: node.description && { ...node.description, features },
+  }));
+  await t.throwsAsync(world.submit([web(2)]), { message: /cannot use stack releases/ });
+});
+
+test('a restore ends a release in progress without continuing or undoing it', async (t) => {
+  const world = t.context;
+  await world.deploy([spec('db', 'db:1'), web(1)]);
+  await world.submit([spec('db', 'db:2'), web(2)], { ...after('web', 'db'), atomic: true });
+  await world.cluster.run(20);
+  await world.cluster.fixture.writer.write(interruptReleases(world.store));
+  await world.cluster.run(2000);
+  t.deepEqual(
+    [world.images(), world.summary().at(-1)],
+    [{ db: 'db:2', web: 'web:1' }, '2 deploy failed'],
+  );
+  t.like(await world.rollBack(), { rollbackTo: 1, state: 'deployed' });
+});

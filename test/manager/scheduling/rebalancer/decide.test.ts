@@ -1,0 +1,51 @@
+import test from 'ava';
+import { decideRebalance } from '../../../../manager/scheduling/rebalancer/decide.ts';
+import { Mirror } from '../../../../manager/scheduling/scheduler/mirror.ts';
+import { NodeState, TaskState } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { nodeFixture, serviceFixture, taskOf } from '../../../support/objects.ts';
+import { storeFixture } from '../../../support/store.ts';
+
+const HOUR_MS = 3_600_000;
+
+type Case = Readonly<{ state?: NodeState; failedAgoMs?: number; movedInMs?: number }>;
+
+/** Evaluates a service with two tasks on the node `full` and none on the node `free`. */
+async function verdictOf({ state = NodeState.READY, failedAgoMs, movedInMs }: Case) {
+  const service = serviceFixture({
+    spec: { mode: { $case: 'replicated', value: { replicas: 2 } } },
+  });
+  const running = [1, 2].map((slot) =>
+    taskOf(service, { slot, nodeId: 'full', status: { state: TaskState.RUNNING } }),
+  );
+  const failed = (failedAgoMs === undefined ? [] : [1, 1]).map((slot) =>
+    taskOf(service, { slot, nodeId: 'free', status: { state: TaskState.FAILED } }),
+  );
+  const { store, clock } = await storeFixture({
+    node: [nodeFixture({ id: 'full', status: { state } }), nodeFixture({ id: 'free' })],
+    service: [service],
+    task: [...running, ...failed],
+  });
+  const nowMs = clock.now() + (failedAgoMs ?? 0);
+  const cluster = new Mirror();
+  cluster.load(store, nowMs);
+  const rebalanced = movedInMs === undefined ? [] : [{ atMs: nowMs + movedInMs, tasks: 5 }];
+  const view = { store, cluster, nowMs, newId: () => 'next' };
+  const verdict = decideRebalance(view, { ...service, rebalanced }, { afterMs: 5_000, budget: 5 });
+  return verdict.kind === 'held' ? verdict.reason : `${verdict.moves.length} moves`;
+}
+
+for (const [title, given, expected] of [
+  ['moves no task of a node that is down', { state: NodeState.DOWN }, /2 tasks are not running/],
+  ['reports a node that it avoids', { failedAgoMs: 1_000 }, /failed on host-free/],
+  ['avoids a node for an hour only', { failedAgoMs: 2 * HOUR_MS }, /1 moves/],
+  [
+    'counts moves recorded by a clock that is slightly ahead',
+    { movedInMs: 5_000 },
+    /budget of 5 moves per hour/,
+  ],
+  ['does not wait for a clock that was a year ahead', { movedInMs: 8_760 * HOUR_MS }, /1 moves/],
+] as const) {
+  test(`decideRebalance() ${title}`, async (t) => {
+    t.regex(await verdictOf(given), expected);
+  });
+}

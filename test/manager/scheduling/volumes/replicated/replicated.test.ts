@@ -1,0 +1,260 @@
+import test, { type ExecutionContext } from 'ava';
+import { claimId } from '../../../../../manager/model/claims.ts';
+import { replicatedRefusal } from '../../../../../manager/model/replicated-placement.ts';
+import { distrustActions } from '../../../../../manager/scheduling/volumes/recovery.ts';
+import {
+  checkGrowth,
+  newReplication,
+  overrideActions,
+} from '../../../../../manager/scheduling/volumes/replicated/admission.ts';
+import { proposeReplication } from '../../../../../manager/scheduling/volumes/replicated/proposals.ts';
+import {
+  REPLACE_AFTER_MS,
+  runReplication,
+} from '../../../../../manager/scheduling/volumes/replicated/runner.ts';
+import { createAction, removeAction, updateAction } from '../../../../../manager/store/tables.ts';
+import {
+  Node,
+  NodeAvailability,
+  NodeState,
+  Volume,
+  VolumeClaim,
+} from '../../../../../shared/gen/shoal/v1/objects.ts';
+import type {
+  Replication,
+  ReplicationSupport,
+} from '../../../../../shared/gen/shoal/v1/replication.ts';
+import { VolumeSpec } from '../../../../../shared/gen/shoal/v1/storage.ts';
+import type { StoreAction } from '../../../../../shared/gen/shoal/v1/store.ts';
+import { silentLog } from '../../../../../shared/log.ts';
+import { settle } from '../../../../support/manual-clock.ts';
+import { storeFixture } from '../../../../support/store.ts';
+
+const GIB = 2 ** 30;
+const SPEC = VolumeSpec.fromPartial({ name: 'data', driver: 'replicated', requiredBytes: GIB });
+
+function node(id: string, support: Partial<ReplicationSupport> = {}, zone = ''): Node {
+  return Node.fromPartial({
+    id,
+    spec: { labels: { zone } },
+    description: { hostname: id, storage: { replication: { freeBytes: 10 * GIB, ...support } } },
+    status: { state: NodeState.READY, address: `10.0.0.${id.charCodeAt(0)}` },
+  });
+}
+
+/** Starts the leader's loop with a formatted volume that has current copies on the nodes a and b. */
+async function start(t: ExecutionContext, nodes = [node('a'), node('b'), node('c')]) {
+  const fixture = await storeFixture({ node: nodes });
+  const { store, writer, clock, random } = fixture;
+  const stop = new AbortController();
+  const running = runReplication({ ...fixture, log: silentLog }, stop.signal);
+  t.teardown(() => {
+    stop.abort();
+    return running;
+  });
+  const run = async (firstMs = 0) => {
+    for (const ms of [firstMs, 300, 300, 300]) {
+      await clock.advance(ms);
+      await settle();
+    }
+  };
+  const write = async (...actions: StoreAction[]) => {
+    await writer.write(actions);
+    await run();
+  };
+  const volume = () => store.get('volume', 'v') as Volume;
+  const record = () => volume().replication as Replication;
+  const propose = async (nodeId: string, kind: string, epoch = record().epoch, error = '') => {
+    const verdict = await proposeReplication(
+      fixture,
+      nodeId,
+      { volumeId: 'v', kind, epoch, error },
+      stop.signal,
+    );
+    await run();
+    return verdict;
+  };
+  const change = (id: string, fields: Partial<Node>) =>
+    write(updateAction('node', { ...(store.get('node', id) as Node), ...fields }));
+  const down = (id: string) =>
+    change(id, { status: { state: NodeState.DOWN, address: '', message: '' } });
+  const claim = (nodeId: string) =>
+    write(
+      createAction(
+        'claim',
+        VolumeClaim.fromPartial({ id: claimId('v', nodeId), volumeId: 'v', nodeId }),
+      ),
+    );
+  const replication = newReplication(store, SPEC, random);
+  await write(createAction('volume', Volume.fromPartial({ id: 'v', spec: SPEC, replication })));
+  t.is(volume().info, undefined);
+  t.regex(replicatedRefusal(volume(), 'a') ?? '', /being created/);
+  for (const kind of ['formatted', 'synced', 'release', 'extended']) await propose('a', kind);
+  await propose('b', 'extended');
+  t.like(volume(), {
+    problem: '',
+    info: { capacityBytes: GIB },
+    replication: { current: ['a', 'b'], primary: '' },
+  });
+  return { ...fixture, run, write, volume, record, propose, change, down, claim };
+}
+
+test('creation prefers different zones, honors the topology, and encrypts where it can', async (t) => {
+  const wireguard = { wireguard: true };
+  const nodes = [node('a', wireguard, 'x'), node('b', wireguard, 'x'), node('c', {}, 'y')];
+  const { store, random } = await storeFixture({ node: nodes });
+  t.like(newReplication(store, SPEC, random), { copies: ['a', 'c'], encrypted: false });
+  const inZone = { ...SPEC, requisite: [{ segments: { zone: 'x' } }] };
+  t.like(newReplication(store, inZone, random), { copies: ['a', 'b'], encrypted: true });
+});
+
+for (const [title, others, message] of [
+  ['a second node', [], /only one can hold a copy of data: join a second node/],
+  ['the module', [node('b', { problem: 'install drbd-utils' })], /b: install drbd-utils/],
+  ['space', [node('b', { freeBytes: GIB - 1 })], /b: not enough space/],
+  ['support', [{ ...node('b'), description: undefined }], /b: .*upgrade it/],
+] as const) {
+  test(`creation fails without ${title}`, async (t) => {
+    const { store, random } = await storeFixture({ node: [node('a'), ...others] });
+    t.throws(() => newReplication(store, SPEC, random), { code: 'failed-precondition', message });
+  });
+}
+
+test('creation counts the space that other volumes have not allocated yet', async (t) => {
+  const { store, writer, random } = await storeFixture({ node: [node('a'), node('b')] });
+  const spec = { ...SPEC, requiredBytes: 6 * GIB };
+  const replication = newReplication(store, spec, random);
+  await writer.write([createAction('volume', Volume.fromPartial({ id: 'v', spec, replication }))]);
+  t.throws(() => newReplication(store, spec, random), { message: /not enough space/ });
+});
+
+test('a failover deletes the old claim, and only one of fence and take-over wins', async (t) => {
+  const { store, record, volume, propose, claim, down } = await start(t);
+  await claim('a');
+  t.is(record().primary, 'a');
+  t.false((await propose('b', 'take-over')).accepted);
+  await down('a');
+  t.regex(volume().problem, /primary a is down/);
+  const { epoch, secret } = record();
+  const verdicts = await Promise.all([
+    propose('b', 'take-over', epoch),
+    propose('a', 'fence', epoch),
+  ]);
+  t.deepEqual(
+    verdicts.map(({ accepted }) => accepted),
+    [true, false],
+  );
+  t.like(record(), { primary: 'b', current: ['b'] });
+  t.not(record().secret, secret);
+  t.is(store.count('claim'), 0);
+  t.false((await propose('a', 'fence')).accepted);
+});
+
+test('a node without a copy can neither change nor read the record', async (t) => {
+  const { propose } = await start(t);
+  t.deepEqual(await propose('c', 'stale'), {
+    accepted: false,
+    reason: 'the node has no copy of the volume',
+  });
+  await t.throwsAsync(propose('a', 'constructor'), { code: 'invalid-argument' });
+});
+
+test("a node's error is shown until it is cleared, and keeps the epoch", async (t) => {
+  const { propose, volume, record } = await start(t);
+  const { epoch } = record();
+  await propose('b', 'error', 0, 'no\nspace');
+  t.is(volume().problem, 'b: no space');
+  await propose('b', 'error', 0, '');
+  t.like(volume(), { problem: '', replication: { epoch } });
+});
+
+test('a lost copy is replaced after the delay, and keeps its data until the new copy is current', async (t) => {
+  const { record, propose, down, run } = await start(t);
+  await down('b');
+  await run(REPLACE_AFTER_MS - 10_000);
+  t.is(record().leaving, '');
+  await run(10_000);
+  await propose('a', 'retire');
+  t.like(record(), {
+    copies: ['a', 'c'],
+    current: ['a'],
+    retired: ['b'],
+    addresses: { c: '10.0.0.99' },
+  });
+  t.like(await propose('b', 'confirm-deletion'), { accepted: false, replication: { secret: '' } });
+  await propose('a', 'synced');
+  t.like(record(), { retired: [], obsolete: ['b'] });
+});
+
+test('a drained or removed node loses its copy at once, but a drained one only if another node can take it', async (t) => {
+  const { record, change, write } = await start(t, [node('a'), node('b')]);
+  await change('b', {
+    spec: Node.fromPartial({ spec: { availability: NodeAvailability.DRAIN } }).spec,
+  });
+  t.is(record().leaving, '');
+  await write(createAction('node', node('c')));
+  t.is(record().leaving, 'b');
+  await write(removeAction('node', 'c'));
+  t.is(record().leaving, '');
+  await write(removeAction('node', 'b'));
+  t.is(record().leaving, 'b');
+});
+
+test('the tasks leave a primary whose disk has failed after the delay', async (t) => {
+  const { store, record, propose, claim, run } = await start(t);
+  await claim('a');
+  await propose('a', 'disk-failed');
+  t.is(store.count('claim'), 1);
+  await run(REPLACE_AFTER_MS);
+  t.is(store.count('claim'), 0);
+  t.is(record().primary, 'a');
+});
+
+test('a volume whose only current copy is down waits, until an operator overrides that', async (t) => {
+  const { store, random, record, volume, propose, claim, down, write, run } = await start(t);
+  await claim('a');
+  await propose('a', 'fence');
+  t.throws(() => overrideActions(store, volume(), 'b', random), {
+    message: /current copy on a is available/,
+  });
+  await down('a');
+  await run(REPLACE_AFTER_MS);
+  t.like(record(), { primary: 'a', successor: '', leaving: '' });
+  t.regex(volume().problem, /waiting for a, .*shoal volume promote data/);
+  await write(...overrideActions(store, volume(), 'b', random));
+  t.like(record(), { primary: 'b', current: ['b'], forced: 'b' });
+  t.is(store.count('claim'), 0);
+});
+
+test('a restored record grants nothing until the copies have synchronized', async (t) => {
+  const { store, clock, record, volume, propose, claim, write } = await start(t);
+  await write(...distrustActions(store, clock.now()));
+  await claim('a');
+  t.is(record().primary, '');
+  t.regex(replicatedRefusal(volume(), 'a') ?? '', /might lack acknowledged writes/);
+  await propose('b', 'synced');
+  t.like(volume(), { problem: '', replication: { primary: 'a' } });
+});
+
+test('growth checks the space, and reports the capacity once the file system has grown', async (t) => {
+  const { store, record, volume, propose, claim, write } = await start(t);
+  t.throws(() => checkGrowth(store, volume(), 12 * GIB), { message: /on a: not enough space/ });
+  await claim('a');
+  await write(updateAction('volume', { ...volume(), spec: { ...SPEC, requiredBytes: 2 * GIB } }));
+  t.like(record(), { sizeBytes: 2 * GIB, capacityBytes: GIB });
+  await propose('a', 'grown');
+  t.is(volume().info?.capacityBytes, 2 * GIB);
+});
+
+test('a volume is deleted after its claims and after every copy', async (t) => {
+  const { store, record, volume, propose, claim, down, write } = await start(t);
+  await claim('a');
+  await write(updateAction('volume', { ...volume(), pendingDelete: true }));
+  t.deepEqual(record().obsolete, []);
+  await write(removeAction('claim', claimId('v', 'a')));
+  await propose('a', 'deleted');
+  await down('b');
+  t.regex(volume().problem, /waiting for b to delete its copy/);
+  await write(removeAction('node', 'b'));
+  t.is(store.count('volume'), 0);
+});
