@@ -1608,6 +1608,8 @@ export interface Release {
   failedService: string;
   failedTaskId: string;
   warnings: string[];
+  /** If true, the availability rule does not delay the updates of the stack's services while this release is in progress. */
+  allowDowntime: boolean;
 }
 
 /** The caller that created a release, with the permissions at that time. The leader authorizes each change for it. */
@@ -14846,6 +14848,7 @@ function createBaseRelease(): Release {
     failedService: "",
     failedTaskId: "",
     warnings: [],
+    allowDowntime: false,
   };
 }
 
@@ -14907,6 +14910,9 @@ export const Release: MessageFns<Release> = {
     }
     for (const v of message.warnings) {
       writer.uint32(154).string(v!);
+    }
+    if (message.allowDowntime !== false) {
+      writer.uint32(160).bool(message.allowDowntime);
     }
     return writer;
   },
@@ -15076,6 +15082,14 @@ export const Release: MessageFns<Release> = {
             message.warnings.push(reader.string());
             continue;
           }
+          case 20: {
+            if (tag !== 160) {
+              break;
+            }
+
+            message.allowDowntime = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -15114,6 +15128,7 @@ export const Release: MessageFns<Release> = {
     message.failedService = object.failedService ?? "";
     message.failedTaskId = object.failedTaskId ?? "";
     message.warnings = object.warnings?.map((e) => e) || [];
+    message.allowDowntime = object.allowDowntime ?? false;
     return message;
   },
 };
