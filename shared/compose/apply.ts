@@ -1,3 +1,4 @@
+import { retryConflicts } from '../async/retry-conflicts.ts';
 import type { ServiceSpecJson } from '../docker/api/service-spec.ts';
 import type { ServiceJson } from '../docker/api/swarm.ts';
 import { messageOf } from '../errors.ts';
@@ -16,12 +17,6 @@ export interface ClusterApi {
 type Warned = Readonly<{ Warnings?: readonly string[] | null }> | undefined;
 
 /**
- * Maximum number of update attempts. Managers record rollout progress in the service, so its version can change between
- * a read and a write.
- */
-const ATTEMPTS = 5;
-
-/**
  * Updates an object based on its current version and retries on a conflict, so that a concurrent change is never
  * overwritten.
  */
@@ -33,15 +28,15 @@ export async function changeObject<
   changed: (spec: T['Spec']) => object,
   query = '',
 ): Promise<Warned> {
-  for (let attempt = 1; ; attempt++) {
-    const { Version, Spec } = await api.getForUpdate<T>(path);
-    try {
+  // Managers record rollout progress in a service, so its version can change between a read and a write.
+  const isConflict = (error: unknown) => messageOf(error).includes('out of sequence');
+  return await retryConflicts(
+    async () => {
+      const { Version, Spec } = await api.getForUpdate<T>(path);
       return await api.post(`${path}/update?version=${Version.Index}${query}`, changed(Spec));
-    } catch (error) {
-      const isOld = error instanceof Error && error.message.includes('out of sequence');
-      if (!isOld || attempt === ATTEMPTS) throw error;
-    }
-  }
+    },
+    { isConflict },
+  );
 }
 
 /** Applies one step of a plan. With `queriesRegistry`, new or changed images are pinned to their current digest. */

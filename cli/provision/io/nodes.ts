@@ -1,8 +1,10 @@
 // The steps that `cluster init` and `node add` share after a server has become a node.
 import { setTimeout as delay } from 'node:timers/promises';
+import { retryConflicts } from '../../../shared/async/retry-conflicts.ts';
 import type { FindingJson } from '../../../shared/docker/api/extensions.ts';
 import type { NodeJson } from '../../../shared/docker/api/swarm.ts';
 import { messageOf } from '../../../shared/errors.ts';
+import { systemClock } from '../../../shared/io/system.ts';
 import { type Engine, EngineError } from '../../engine/io/engine.ts';
 import { warn } from '../../output/io/output.ts';
 import { healthProblem } from '../health.ts';
@@ -35,16 +37,17 @@ export async function updateNode(
   id: string,
   change: (spec: NodeJson['Spec']) => NodeJson['Spec'],
 ): Promise<void> {
-  for (let attempt = 1; ; attempt += 1) {
-    try {
+  await retryConflicts(
+    async () => {
       const { Spec, Version } = await api.get<NodeJson>(`/nodes/${id}`);
       await api.post(`/nodes/${id}/update?version=${Version.Index}`, change(Spec));
-      return;
-    } catch (error) {
-      if (!isServerError(error) || attempt === UPDATE_ATTEMPTS) throw error;
-    }
-    await delay(POLL_MS);
-  }
+    },
+    {
+      attempts: UPDATE_ATTEMPTS,
+      isConflict: isServerError,
+      pause: { clock: systemClock, delayMs: POLL_MS },
+    },
+  );
 }
 
 /** Waits until `holds` returns true. Server errors, such as those during an election, count as false. */

@@ -1,3 +1,4 @@
+import { retryConflicts } from '../../../shared/async/retry-conflicts.ts';
 import type { ClusterVolumeSpecJson } from '../../../shared/docker/api/cluster-volume.ts';
 import type { StringMap } from '../../../shared/docker/api/common.ts';
 import type { VolumeJson } from '../../../shared/docker/api/engine.ts';
@@ -12,9 +13,6 @@ type VolumeUpdate = Readonly<{
   Secrets?: ClusterVolumeSpecJson['Secrets'];
 }>;
 
-/** The leader records progress in a volume, so its version can change between a read and a write. */
-const UPDATE_ATTEMPTS = 5;
-
 /** Updates a cluster volume, and returns its new state. */
 export async function updateVolume(
   engine: Engine,
@@ -22,18 +20,19 @@ export async function updateVolume(
   change: (volume: VolumeJson) => VolumeUpdate,
 ): Promise<VolumeJson> {
   const read = () => engine.get<VolumeJson>(volumePath(name));
-  for (let attempt = 1; ; attempt++) {
+  let sentVersion: number | undefined;
+  const update = async () => {
+    sentVersion = undefined;
     const volume = await read();
     const { ID, Version } = clusterPartOf(volume);
-    try {
-      await engine.put(`${volumePath(ID)}?version=${Version.Index}`, change(volume));
-    } catch (error) {
-      const isOutdated = clusterPartOf(await read()).Version.Index !== Version.Index;
-      if (isOutdated && attempt < UPDATE_ATTEMPTS) continue;
-      throw error;
-    }
-    return read();
-  }
+    sentVersion = Version.Index;
+    await engine.put(`${volumePath(ID)}?version=${sentVersion}`, change(volume));
+  };
+  // The leader records progress in a volume, so its version can change between a read and a write.
+  const isConflict = async () =>
+    sentVersion !== undefined && clusterPartOf(await read()).Version.Index !== sentVersion;
+  await retryConflicts(update, { isConflict });
+  return read();
 }
 
 /** Gives the secret `name` to every cluster volume that uses one of the `replaced` secrets. Returns their names. */

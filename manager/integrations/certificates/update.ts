@@ -1,4 +1,4 @@
-import { isShoalError } from '../../../shared/errors.ts';
+import { retryConflicts } from '../../../shared/async/retry-conflicts.ts';
 import { CERTIFICATES_FEATURE } from '../../model/certificates.ts';
 import type { LeaderDeps } from '../../model/loop.ts';
 import { requireAction, updateAction } from '../../store/tables.ts';
@@ -16,21 +16,18 @@ export async function updateStored<K extends 'certificate' | 'issuer'>(
   change: (stored: Tables[K]) => Tables[K],
   signal: AbortSignal,
 ): Promise<void> {
-  for (let tries = 1; ; tries++) {
-    signal.throwIfAborted();
-    const stored = store.get(table, id);
-    if (stored === undefined) return;
-    const changed = change(stored);
-    if (changed === stored) return;
-    try {
+  await retryConflicts(
+    async () => {
+      signal.throwIfAborted();
+      const stored = store.get(table, id);
+      if (stored === undefined) return;
+      const changed = change(stored);
+      if (changed === stored) return;
       await writer.write(
         [requireAction(CERTIFICATES_FEATURE), updateAction(table, changed)],
         signal,
       );
-      return;
-    } catch (error) {
-      if (!isShoalError(error) || error.code !== 'out-of-sequence' || tries === MAX_TRIES)
-        throw error;
-    }
-  }
+    },
+    { attempts: MAX_TRIES },
+  );
 }

@@ -1,5 +1,6 @@
+import { retryConflicts } from '../../../shared/async/retry-conflicts.ts';
 import type { Clock } from '../../../shared/clock.ts';
-import { isShoalError, NodeRemovedError, ShoalError } from '../../../shared/errors.ts';
+import { NodeRemovedError, ShoalError } from '../../../shared/errors.ts';
 import type { NodeCertificate, RootCertificate } from '../../../shared/gen/shoal/v1/ca.ts';
 import {
   type Cluster,
@@ -60,9 +61,6 @@ export type CertificateAuthorityDeps = Readonly<{
 /** Browsers reject certificates that are valid for years. A server gets a new certificate whenever it starts. */
 const SERVER_VALIDITY_MS = 90 * 24 * 3_600_000;
 
-/** Status and description updates can conflict with a renewal's write to the node object. */
-const WRITE_ATTEMPTS = 5;
-
 /**
  * The cluster's certificate authority. It admits nodes by their join token and issues their certificates. The role in a
  * certificate always comes from the store. `issue`, `renew` and `recover` write to the store, so they work only on the
@@ -88,14 +86,8 @@ export class CertificateAuthority {
     request: Readonly<{ token: string; csrPem: string; availability: NodeAvailability }>,
     signal?: AbortSignal,
   ): Promise<NodeCertificate> {
-    for (let tries = 1; ; tries++) {
-      try {
-        return await this.#issueOnce(request, signal);
-      } catch (error) {
-        // Retry if another autoscaled host joined or the cluster's settings changed concurrently.
-        if (!isShoalError(error, 'out-of-sequence') || tries === WRITE_ATTEMPTS) throw error;
-      }
-    }
+    // Another autoscaled host can join, or the cluster's settings can change, between the read and the write.
+    return await retryConflicts(() => this.#issueOnce(request, signal));
   }
 
   async #issueOnce(
@@ -168,20 +160,16 @@ export class CertificateAuthority {
    * Renews a node's certificate with its current role. Throws ShoalError `permission-denied` if the node was removed.
    */
   async renew(nodeId: string, csrPem: string, signal?: AbortSignal): Promise<NodeCertificate> {
-    for (let tries = 1; ; tries++) {
+    return await retryConflicts(async () => {
       const { cluster, root } = this.#root();
       const node = this.#deps.store.get('node', nodeId);
       if (node === undefined) throw new NodeRemovedError(nodeId);
       const role = roleNow(node);
       const { certificatePem, keyDigest } = await this.#sign(csrPem, nodeId, role, cluster, root);
       const next = { ...node, certificateRole: role, certificateKeyDigest: keyDigest };
-      try {
-        await this.#deps.writer.write([updateAction('node', next)], signal);
-        return this.#response(nodeId, role, certificatePem, cluster, root);
-      } catch (error) {
-        if (!isShoalError(error, 'out-of-sequence') || tries === WRITE_ATTEMPTS) throw error;
-      }
-    }
+      await this.#deps.writer.write([updateAction('node', next)], signal);
+      return this.#response(nodeId, role, certificatePem, cluster, root);
+    });
   }
 
   /**

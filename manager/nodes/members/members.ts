@@ -1,3 +1,4 @@
+import { retryConflicts } from '../../../shared/async/retry-conflicts.ts';
 import type { Clock } from '../../../shared/clock.ts';
 import { isShoalError, messageOf, NotLeaderError, ShoalError } from '../../../shared/errors.ts';
 import { type Node, NodeRole } from '../../../shared/gen/shoal/v1/objects.ts';
@@ -29,9 +30,6 @@ export type MembersDeps = Readonly<{
   random: Random;
   log: Log;
 }>;
-
-/** Node objects have several writers, so version conflicts are retried instead of returned to the caller. */
-const WRITE_ATTEMPTS = 5;
 
 /**
  * Manages Raft membership and its record in the store. It works only on the leader and throws NotLeaderError elsewhere.
@@ -193,7 +191,7 @@ export class Members {
     signal: AbortSignal | undefined,
   ): Promise<void> {
     const { store, writer } = this.#deps;
-    for (let tries = 1; ; tries++) {
+    await retryConflicts(async () => {
       const node = store.get('node', nodeId);
       if (node === undefined) return;
       const managerStatus = member && {
@@ -203,14 +201,9 @@ export class Members {
         leader: false,
         reachable: false,
       };
-      try {
-        const next: Node = { ...node, managerStatus };
-        await writer.write([updateAction('node', next)], signal);
-        return;
-      } catch (error) {
-        if (!isShoalError(error, 'out-of-sequence') || tries >= WRITE_ATTEMPTS) throw error;
-      }
-    }
+      const next: Node = { ...node, managerStatus };
+      await writer.write([updateAction('node', next)], signal);
+    });
   }
 }
 

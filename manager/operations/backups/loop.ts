@@ -1,7 +1,8 @@
 // The parts that the leader loops for creating and for verifying backups share.
+import { retryConflicts } from '../../../shared/async/retry-conflicts.ts';
 import { backupPassphrase } from '../../../shared/backups/backup-target.ts';
-import { sleep, sleepOrAbort } from '../../../shared/clock.ts';
-import { isShoalError, ShoalError } from '../../../shared/errors.ts';
+import { sleepOrAbort } from '../../../shared/clock.ts';
+import { ShoalError } from '../../../shared/errors.ts';
 import {
   type BackupSchedule,
   BackupStatus,
@@ -89,26 +90,23 @@ export async function updateStatus(
   signal: AbortSignal,
 ): Promise<void> {
   const { store, writer, clock } = deps;
-  for (let tries = 1; ; tries++) {
-    const cluster = store.cluster();
-    if (cluster === undefined) return;
-    const { volumes, ...status } = outcome(cluster.backupStatus ?? BackupStatus.fromPartial({}));
-    // Older managers can rejoin once the schedule has no volumes, and would drop the field.
-    const schedule = cluster.spec?.backupSchedule;
-    const backupStatus = {
-      ...status,
-      volumes: schedule?.volumes &&
-        volumes && { ...volumes, warnings: storesGuards(deps) ? volumes.warnings : [] },
-      verification: schedule?.verifySchedule ? status.verification : undefined,
-      images: schedule?.target && storesGuards(deps) ? status.images : undefined,
-      shrunk: schedule?.target && storesGuards(deps) ? status.shrunk : [],
-    };
-    try {
+  await retryConflicts(
+    async () => {
+      const cluster = store.cluster();
+      if (cluster === undefined) return;
+      const { volumes, ...status } = outcome(cluster.backupStatus ?? BackupStatus.fromPartial({}));
+      // Older managers can rejoin once the schedule has no volumes, and would drop the field.
+      const schedule = cluster.spec?.backupSchedule;
+      const backupStatus = {
+        ...status,
+        volumes: schedule?.volumes &&
+          volumes && { ...volumes, warnings: storesGuards(deps) ? volumes.warnings : [] },
+        verification: schedule?.verifySchedule ? status.verification : undefined,
+        images: schedule?.target && storesGuards(deps) ? status.images : undefined,
+        shrunk: schedule?.target && storesGuards(deps) ? status.shrunk : [],
+      };
       await writer.write([updateAction('cluster', { ...cluster, backupStatus })], signal);
-      return;
-    } catch (error) {
-      if (!isShoalError(error, 'out-of-sequence') || tries === MAX_WRITE_ATTEMPTS) throw error;
-      await sleep(clock, WRITE_RETRY_MS, signal);
-    }
-  }
+    },
+    { attempts: MAX_WRITE_ATTEMPTS, pause: { clock, delayMs: WRITE_RETRY_MS, signal } },
+  );
 }

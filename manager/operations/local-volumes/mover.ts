@@ -1,6 +1,7 @@
 import { Limiter } from '../../../shared/async/limiter.ts';
+import { isOutOfSequence, retryConflicts } from '../../../shared/async/retry-conflicts.ts';
 import { sleep } from '../../../shared/clock.ts';
-import { isShoalError, messageOf } from '../../../shared/errors.ts';
+import { messageOf } from '../../../shared/errors.ts';
 import {
   CopyStart,
   type LocationMove,
@@ -310,15 +311,14 @@ export class Mover {
 
   /** Changes the records if they still belong to the attempt. The scheduler's writes can conflict with this one. */
   async #change(attempt: Attempt, change: (set: VolumeSet) => VolumeLocation[]): Promise<void> {
-    for (let tries = 1; ; tries += 1) {
-      const changed = change(this.#required(attempt).set);
-      try {
-        return await this.#write(changed, attempt.outer);
-      } catch (cause) {
-        if (isShoalError(cause, 'out-of-sequence') && tries < WRITE_ATTEMPTS) continue;
+    const write = () =>
+      this.#write(change(this.#required(attempt).set), attempt.outer).catch((cause: unknown) => {
         throw new WriteError('failed to store the state of a move', { cause });
-      }
-    }
+      });
+    await retryConflicts(write, {
+      attempts: WRITE_ATTEMPTS,
+      isConflict: (error) => error instanceof WriteError && isOutOfSequence(error.cause),
+    });
   }
 
   async #write(locations: readonly VolumeLocation[], signal: AbortSignal): Promise<void> {

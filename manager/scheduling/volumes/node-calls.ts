@@ -1,4 +1,4 @@
-import { isShoalError } from '../../../shared/errors.ts';
+import { isChangedOrRemoved, retryConflicts } from '../../../shared/async/retry-conflicts.ts';
 import type { VolumeLeases, VolumeReport } from '../../../shared/gen/shoal/v1/dispatcher.ts';
 import type { VolumeClaim } from '../../../shared/gen/shoal/v1/objects.ts';
 import { ClaimState } from '../../../shared/gen/shoal/v1/storage.ts';
@@ -16,8 +16,6 @@ type Deps = Readonly<{
   consensus: Pick<Consensus, 'readBarrier'>;
 }>;
 
-const MAX_ATTEMPTS = 5;
-
 /** Commits a node's report about one of its claims. It must run on the leader. */
 export async function reportVolume(
   { store, writer, consensus }: Deps,
@@ -27,22 +25,19 @@ export async function reportVolume(
 ): Promise<void> {
   // A deposed leader could otherwise acknowledge a report that it ignores because its state is outdated.
   await consensus.readBarrier(signal);
-  for (let attempt = 1; ; attempt++) {
-    const claim = store.get('claim', claimId(report.volumeId, nodeId));
-    if (claim?.generation !== report.generation) return;
-    const changed = afterReport(store, claim, report);
-    if (sameValue(claim, changed)) return;
-    try {
+  await retryConflicts(
+    async () => {
+      const claim = store.get('claim', claimId(report.volumeId, nodeId));
+      if (claim?.generation !== report.generation) return;
+      const changed = afterReport(store, claim, report);
+      if (sameValue(claim, changed)) return;
       await writer.write(
         [requireAction('cluster-volumes'), updateAction('claim', changed)],
         signal,
       );
-      return;
-    } catch (error) {
-      const isConflict = isShoalError(error, 'out-of-sequence') || isShoalError(error, 'not-found');
-      if (!isConflict || attempt === MAX_ATTEMPTS) throw error;
-    }
-  }
+    },
+    { isConflict: isChangedOrRemoved },
+  );
 }
 
 function afterReport(view: ReadView, claim: VolumeClaim, { result }: VolumeReport): VolumeClaim {

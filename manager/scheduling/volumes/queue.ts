@@ -1,8 +1,9 @@
 import { aborted } from '../../../shared/async/abort.ts';
 import { backoffMs } from '../../../shared/async/backoff.ts';
+import { retryConflicts } from '../../../shared/async/retry-conflicts.ts';
 import { within } from '../../../shared/async/within.ts';
 import { IN_PROGRESS } from '../../../shared/csi/requests.ts';
-import { isShoalError, messageOf } from '../../../shared/errors.ts';
+import { messageOf } from '../../../shared/errors.ts';
 import type { Volume, VolumeClaim } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../../shared/gen/shoal/v1/store.ts';
 import { redact } from '../../../shared/text/redact.ts';
@@ -21,7 +22,6 @@ const CALL_TIMEOUT_MS = 30_000;
 /** A call without an answer counts as in flight for this long, which allows for clock drift. */
 const IN_FLIGHT_MS = CALL_TIMEOUT_MS + 3_000;
 const RETRY_PAUSES = { firstMs: 500, lastMs: 60_000 };
-const MAX_WRITE_ATTEMPTS = 5;
 
 export type QueueDeps = LeaderDeps &
   Readonly<{
@@ -207,16 +207,14 @@ export class VolumeQueue {
 
   /** Writes an effect. Returns false if the effect changes nothing. */
   async #commit(effect: Effect): Promise<boolean> {
-    for (let attempt = 1; ; attempt++) {
+    let hasChanges = false;
+    await retryConflicts(async () => {
       const actions = effect(this.#deps.store);
-      if (actions.length === 0) return attempt > 1;
-      try {
-        await this.#write(actions);
-        return true;
-      } catch (error) {
-        if (!isShoalError(error, 'out-of-sequence') || attempt === MAX_WRITE_ATTEMPTS) throw error;
-      }
-    }
+      if (actions.length === 0) return;
+      hasChanges = true;
+      await this.#write(actions);
+    });
+    return hasChanges;
   }
 
   async #write(actions: readonly StoreAction[]): Promise<void> {

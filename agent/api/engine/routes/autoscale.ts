@@ -1,4 +1,5 @@
-import { isShoalError, ShoalError } from '../../../../shared/errors.ts';
+import { isOutOfSequence, retryConflicts } from '../../../../shared/async/retry-conflicts.ts';
+import { ShoalError } from '../../../../shared/errors.ts';
 import type { AutoscaleSpec } from '../../../../shared/gen/shoal/v1/autoscale.ts';
 import type { Service } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { exact, maybe, textMap, texts } from '../../../../shared/json/codec.ts';
@@ -16,12 +17,6 @@ import { changedSettings } from '../services/autoscale-change.ts';
 import { autoscaleWarnings } from '../services/autoscale-warnings.ts';
 
 type Deps = Pick<EngineDeps, 'access'>;
-
-/**
- * Attempts for an update that loses a version race. Conflicts are rare, because the autoscaler writes at most once a
- * second.
- */
-const ATTEMPTS = 5;
 
 /** Routes that show a service's autoscaling state, and change its settings without sending the whole spec. */
 export function autoscaleRoutes(deps: Deps): Route[] {
@@ -72,12 +67,14 @@ async function change(deps: Deps, call: Call): Promise<Reply> {
     throw new HttpError(400, 'specify either Autoscale, or Set and Unset');
   }
   const control = deps.access.control(call.caller);
-  for (let attempt = 1; ; attempt++) {
-    const service = await control.get('service', call.params.id ?? '', call.signal);
-    if (service.spec === undefined) throw new HttpError(404, 'the service has no spec');
-    const wanted = isWhole ? autoscale : withChanges(service, set, unset);
-    const spec = { ...service.spec, autoscale: wanted };
-    try {
+  // The autoscaler or another client can change the service between the read and the write.
+  const isConflict = (error: unknown) => error instanceof Error && isOutOfSequence(error.cause);
+  return await retryConflicts(
+    async () => {
+      const service = await control.get('service', call.params.id ?? '', call.signal);
+      if (service.spec === undefined) throw new HttpError(404, 'the service has no spec');
+      const wanted = isWhole ? autoscale : withChanges(service, set, unset);
+      const spec = { ...service.spec, autoscale: wanted };
       const updated = await control.update(
         {
           id: service.id,
@@ -91,12 +88,9 @@ async function change(deps: Deps, call: Call): Promise<Reply> {
       );
       const after = updated.kind?.$case === 'service' ? updated.kind.value : service;
       return json({ Warnings: autoscaleWarnings(spec, service, after) });
-    } catch (error) {
-      // The autoscaler or another client changed the service in the meantime, so read it again and retry.
-      const cause = error instanceof Error ? error.cause : undefined;
-      if (!isShoalError(cause, 'out-of-sequence') || attempt === ATTEMPTS) throw error;
-    }
-  }
+    },
+    { isConflict },
+  );
 }
 
 function withChanges(

@@ -19,9 +19,9 @@ import {
   replacementsOf,
   serviceActions,
 } from '../../recovery/replace-nodes.ts';
+import { contendedWrite } from '../contended-write.ts';
 import type { ControlDeps } from '../deps.ts';
 import { removeNode } from '../nodes/nodes.ts';
-import { retryConflicts } from '../volumes/volume-locations.ts';
 
 const MAX_TEXT = 500;
 const MAX_MARKS = 20_000;
@@ -33,7 +33,7 @@ export async function changeRecovery(
   signal?: AbortSignal,
 ): Promise<void> {
   const write = (actionsOf: () => readonly StoreAction[]) =>
-    retryConflicts(deps, signal, async () => {
+    contendedWrite(deps, signal, async () => {
       const actions = actionsOf();
       if (actions.length > 0)
         await deps.writer.write([requireAction('recovery'), ...actions], signal);
@@ -52,7 +52,7 @@ export async function changeRecovery(
   // The lost nodes are removed last, because the steps above read their names and labels.
   for (const { lostId } of pairs) {
     if (store.get('node', lostId) !== undefined)
-      await retryConflicts(deps, signal, () => removeNode(deps, lostId, true, signal));
+      await contendedWrite(deps, signal, () => removeNode(deps, lostId, true, signal));
   }
 }
 

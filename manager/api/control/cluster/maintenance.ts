@@ -24,8 +24,8 @@ import { find } from '../../../model/find.ts';
 import { maintenanceActions, resumedNodes, withState } from '../../../model/maintenance-plan.ts';
 import { checkFeature } from '../../../model/version-gates.ts';
 import type { ReadView } from '../../../store/types.ts';
+import { contendedWrite } from '../contended-write.ts';
 import type { ControlDeps } from '../deps.ts';
-import { retryConflicts } from '../volumes/volume-locations.ts';
 
 type Deps = Pick<ControlDeps, 'store' | 'writer' | 'clock' | 'random'>;
 
@@ -41,7 +41,7 @@ export async function changeMaintenance(
   signal?: AbortSignal,
 ): Promise<ChangeMaintenanceResponse> {
   const { store, writer } = deps;
-  await retryConflicts(deps, signal, async () => {
+  await contendedWrite(deps, signal, async () => {
     const cluster = store.cluster();
     if (cluster === undefined) throw precondition('the cluster has not been created yet');
     if (request.action === 'start' && request.planId === cluster.maintenance?.plan?.id) return;

@@ -1,4 +1,4 @@
-import { isShoalError } from '../../../../shared/errors.ts';
+import { retryConflicts } from '../../../../shared/async/retry-conflicts.ts';
 import {
   type Node,
   NodeAvailability,
@@ -27,12 +27,6 @@ import type { ControlDeps } from '../deps.ts';
 import type { NodeVersions } from './node-versions.ts';
 
 /**
- * Maximum number of attempts to write a node update. An attempt can only conflict with a write to the same node that
- * was already in flight.
- */
-const UPDATE_ATTEMPTS = 5;
-
-/**
  * Updates the availability, labels and role of a node. The role is a desired state that the node's supervisor applies.
  */
 export async function updateNode(
@@ -43,7 +37,8 @@ export async function updateNode(
   given: NodeSpec,
   signal?: AbortSignal,
 ): Promise<string> {
-  for (let tries = 1; ; tries += 1) {
+  // Status reports change the node's version without changing its spec.
+  return await retryConflicts(async () => {
     const stored = find(store, 'node', reference);
     if (!versions.hasPresentSpec(stored, version)) throw outOfSequence();
     checkNodeSpec(given);
@@ -53,13 +48,9 @@ export async function updateNode(
     if (demoted) checkDemotion(store, stored, consensus.status());
     const promoted = stored.spec?.role === NodeRole.WORKER && spec.role === NodeRole.MANAGER;
     if (promoted) checkPromotion(store, stored);
-    try {
-      await writer.write([updateAction('node', { ...stored, spec })], signal);
-      return stored.id;
-    } catch (error) {
-      if (tries === UPDATE_ATTEMPTS || !isShoalError(error, 'out-of-sequence')) throw error;
-    }
-  }
+    await writer.write([updateAction('node', { ...stored, spec })], signal);
+    return stored.id;
+  });
 }
 
 /** Default time for replacement tasks to become ready before the tasks of a draining node are stopped. */

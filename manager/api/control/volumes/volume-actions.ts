@@ -1,5 +1,6 @@
+import { retryConflicts } from '../../../../shared/async/retry-conflicts.ts';
 import { formatExactSize } from '../../../../shared/docker/size.ts';
-import { isShoalError, ShoalError } from '../../../../shared/errors.ts';
+import { ShoalError } from '../../../../shared/errors.ts';
 import type { VolumeAction, VolumePromotion } from '../../../../shared/gen/shoal/v1/control.ts';
 import { NodeState, type Volume } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { VolumeSnapshot, VolumeSpec } from '../../../../shared/gen/shoal/v1/storage.ts';
@@ -17,8 +18,6 @@ import { findSnapshot, writeVolume } from './volumes.ts';
 
 /** The snapshots are stored in the volume, which is rewritten on every change. */
 const MAX_SNAPSHOTS = 100;
-/** The leader records progress in volumes and claims, so their versions can change between a read and a write. */
-const MAX_ATTEMPTS = 5;
 
 /** Stores the intent of an action, which the leader then carries out. The caller must hold the exclusive lock. */
 export async function actOnVolume(
@@ -27,15 +26,12 @@ export async function actOnVolume(
   action: VolumeAction,
   signal?: AbortSignal,
 ): Promise<string> {
-  for (let attempt = 1; ; attempt++) {
+  // The leader records progress in volumes and claims, so their versions can change between a read and a write.
+  return await retryConflicts(async () => {
     const volume = find(deps.store, 'volume', reference);
-    try {
-      await act(deps, volume, action, signal);
-      return volume.id;
-    } catch (error) {
-      if (!isShoalError(error, 'out-of-sequence') || attempt === MAX_ATTEMPTS) throw error;
-    }
-  }
+    await act(deps, volume, action, signal);
+    return volume.id;
+  });
 }
 
 async function act(

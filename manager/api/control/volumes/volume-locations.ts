@@ -1,5 +1,3 @@
-import { sleep } from '../../../../shared/clock.ts';
-import { isShoalError } from '../../../../shared/errors.ts';
 import type {
   ChangeVolumeLocationRequest,
   ListVolumeLocationsRequest,
@@ -31,12 +29,10 @@ import {
 import { checkFeature } from '../../../model/version-gates.ts';
 import { removeAction, updateAction } from '../../../store/tables.ts';
 import type { ReadView } from '../../../store/types.ts';
+import { contendedWrite } from '../contended-write.ts';
 import type { ControlDeps } from '../deps.ts';
 
 type Deps = Pick<ControlDeps, 'store' | 'writer' | 'clock' | 'random'>;
-
-const WRITE_ATTEMPTS = 20;
-const RETRY_MS = 100;
 
 export function listVolumeLocations(
   view: ReadView,
@@ -58,28 +54,12 @@ export async function changeVolumeLocation(
   const { store, random } = deps;
   checkFeature(store, 'volume-copies');
   let ids: string[] = [];
-  await retryConflicts(deps, signal, async () => {
+  await contendedWrite(deps, signal, async () => {
     const { locations, others = [] } = changesOf(store, request, newId(random));
     ids = locations.map(({ id }) => id);
     if (ids.length > 0) await deps.writer.write([...locationActions(locations), ...others], signal);
   });
   return ids.flatMap((id) => store.get('location', id) ?? []).map((one) => statusOf(store, one));
-}
-
-/** Repeats a write that conflicts with the status reports of agents, or with the leader's loops. */
-export async function retryConflicts<T>(
-  { clock }: Pick<Deps, 'clock'>,
-  signal: AbortSignal | undefined,
-  write: () => Promise<T>,
-): Promise<T> {
-  for (let tries = 1; ; tries += 1) {
-    try {
-      return await write();
-    } catch (error) {
-      if (!isShoalError(error, 'out-of-sequence') || tries === WRITE_ATTEMPTS) throw error;
-      await sleep(clock, RETRY_MS, signal);
-    }
-  }
 }
 
 type Changes = Readonly<{ locations: readonly VolumeLocation[]; others?: readonly StoreAction[] }>;

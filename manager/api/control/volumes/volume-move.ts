@@ -15,8 +15,8 @@ import { locationActions, movedTo } from '../../../model/locations/records.ts';
 import { VOLUME_HOLD_MS } from '../../../model/move-timeouts.ts';
 import { placementOf } from '../../../model/placement-labels.ts';
 import { updateAction } from '../../../store/tables.ts';
+import { contendedWrite } from '../contended-write.ts';
 import type { ControlDeps } from '../deps.ts';
-import { retryConflicts } from './volume-locations.ts';
 
 type Deps = Pick<ControlDeps, 'store' | 'writer' | 'clock' | 'random'>;
 
@@ -42,7 +42,7 @@ export async function stepVolumeMove(
   wanted: VolumeMove | undefined,
   signal?: AbortSignal,
 ): Promise<string> {
-  return await retryConflicts(deps, signal, () => tryStep(deps, reference, step, wanted, signal));
+  return await contendedWrite(deps, signal, () => tryStep(deps, reference, step, wanted, signal));
 }
 
 async function tryStep(

@@ -1,5 +1,5 @@
 /** Commits the changes that nodes propose. */
-import { isShoalError } from '../../../../shared/errors.ts';
+import { isChangedOrRemoved, retryConflicts } from '../../../../shared/async/retry-conflicts.ts';
 import type {
   Replication,
   ReplicationProposal,
@@ -14,8 +14,6 @@ import type { ReadView, Writer } from '../../../store/types.ts';
 import { newSecret, recordActions } from './records.ts';
 
 const MAX_ERROR_CHARACTERS = 500;
-/** Other writers change the volume's version without changing its epoch. */
-const MAX_ATTEMPTS = 5;
 
 type Deps = Readonly<{ store: ReadView; writer: Writer; random: Random }>;
 
@@ -26,27 +24,29 @@ export async function proposeReplication(
   proposal: ReplicationProposal,
   signal: AbortSignal,
 ): Promise<ReplicationVerdict> {
-  for (let attempt = 1; ; attempt++) {
-    const volume = store.get('volume', proposal.volumeId);
-    const record = volume?.replication;
-    if (volume === undefined || record === undefined || !holdersOf(record).includes(nodeId)) {
-      return { accepted: false, reason: 'the node has no copy of the volume' };
-    }
-    const outcome = outcomeOf(record, nodeId, proposal, random);
-    if ('rejected' in outcome) {
-      return { accepted: false, reason: outcome.rejected, replication: visibleTo(record, nodeId) };
-    }
-    try {
+  // Other writers change the volume's version without changing its epoch.
+  return await retryConflicts(
+    async () => {
+      const volume = store.get('volume', proposal.volumeId);
+      const record = volume?.replication;
+      if (volume === undefined || record === undefined || !holdersOf(record).includes(nodeId)) {
+        return { accepted: false, reason: 'the node has no copy of the volume' };
+      }
+      const outcome = outcomeOf(record, nodeId, proposal, random);
+      if ('rejected' in outcome) {
+        return {
+          accepted: false,
+          reason: outcome.rejected,
+          replication: visibleTo(record, nodeId),
+        };
+      }
       if (outcome.record !== record)
         await writer.write(recordActions(store, volume, outcome.record), signal);
       // Return the proposal's own epoch, because the node's next report must fail after any later change.
       return { accepted: true, reason: '', replication: visibleTo(outcome.record, nodeId) };
-    } catch (error) {
-      const isConflict =
-        isShoalError(error) && ['out-of-sequence', 'not-found'].includes(error.code);
-      if (!isConflict || attempt === MAX_ATTEMPTS) throw error;
-    }
-  }
+    },
+    { isConflict: isChangedOrRemoved },
+  );
 }
 
 function outcomeOf(
