@@ -1,3 +1,4 @@
+import { KeyedWorkers, type Worker } from '../../../shared/async/keyed-workers.ts';
 import { sleep } from '../../../shared/clock.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import type { AcmeSettings } from '../../../shared/gen/shoal/v1/certificates.ts';
@@ -36,7 +37,7 @@ export async function runCertificates(deps: CertificateDeps, signal: AbortSignal
 }
 
 /** The work for one host. `key` identifies the order and its settings, and is empty for a cleanup of TXT records. */
-type Job = Readonly<{ key: string; cancel: AbortController; done: Promise<void> }>;
+type Job = Worker & Readonly<{ key: string; cancel: AbortController }>;
 
 class CertificateLoop implements LoopBody {
   readonly name = 'certificates';
@@ -44,7 +45,7 @@ class CertificateLoop implements LoopBody {
   readonly #signal: AbortSignal;
   readonly #accounts: Accounts;
   readonly #renewalChecks: RenewalChecks;
-  readonly #jobs = new Map<string, Job>();
+  readonly #jobs: KeyedWorkers<Job>;
   /** The private key of the order that each host had when this leader last could have sent a request for it. */
   readonly #attempted = new Map<string, string>();
   /** Cached results of `declaredHosts` and `reservedNames`. */
@@ -55,6 +56,7 @@ class CertificateLoop implements LoopBody {
   constructor(deps: CertificateDeps, signal: AbortSignal) {
     this.#deps = deps;
     this.#signal = signal;
+    this.#jobs = new KeyedWorkers(deps.clock, signal);
     this.#accounts = new Accounts(deps, signal);
     this.#renewalChecks = new RenewalChecks(deps, signal);
   }
@@ -131,7 +133,7 @@ class CertificateLoop implements LoopBody {
 
   async jobsDone(): Promise<void> {
     await this.#renewalChecks.close();
-    await Promise.all([...this.#jobs.values()].map(({ done }) => done));
+    await this.#jobs.exited();
   }
 
   #track(change: Change): boolean {
@@ -166,21 +168,20 @@ class CertificateLoop implements LoopBody {
     const { clock, log } = this.#deps;
     const cancel = new AbortController();
     const signal = AbortSignal.any([this.#signal, cancel.signal]);
-    const done = work(signal)
-      .catch((error) => {
-        signal.throwIfAborted();
-        log.warn('failed to store the progress of a certificate order', {
-          host,
-          error: messageOf(error),
-        });
-        return sleep(clock, RESTART_PAUSE_MS, signal);
-      })
-      .catch(() => log.debug('a certificate order was cancelled', { host }))
-      .finally(() => {
-        this.#jobs.delete(host);
-        this.#wake();
-      });
-    this.#jobs.set(host, { key, cancel, done });
+    const step = async () => {
+      await work(signal)
+        .catch((error) => {
+          signal.throwIfAborted();
+          log.warn('failed to store the progress of a certificate order', {
+            host,
+            error: messageOf(error),
+          });
+          return sleep(clock, RESTART_PAUSE_MS, signal);
+        })
+        .catch(() => log.debug('a certificate order was cancelled', { host }));
+      return undefined;
+    };
+    this.#jobs.request(host, () => ({ key, cancel, step, onExit: () => this.#wake() }));
   }
 
   async #cleanUp({ id, staleTxt }: RouteCertificate, signal: AbortSignal): Promise<void> {

@@ -1,3 +1,4 @@
+import { KeyedWorkers } from '../../../shared/async/keyed-workers.ts';
 import { ClockSteps } from '../../../shared/clock-steps.ts';
 import { nsToMs } from '../../../shared/docker/units.ts';
 import { messageOf } from '../../../shared/errors.ts';
@@ -79,7 +80,7 @@ class PoolLoop implements LoopBody {
   /** When each pool node became idle, by node id. The value is undefined while the node is busy. */
   readonly #idleSinceMs = new Map<string, number | undefined>();
   /** Running invocations of the provisioning executable, by host name. */
-  readonly #calls = new Map<string, Promise<void>>();
+  readonly #calls: KeyedWorkers;
   #results: ProgramResult[] = [];
   /** Number of results of the provisioning executable (`#results`) that the current pass of the loop has processed. */
   #consumedResults = 0;
@@ -90,10 +91,11 @@ class PoolLoop implements LoopBody {
     this.#deps = deps;
     this.#steps = new ClockSteps(deps.clock);
     this.#signal = signal;
+    this.#calls = new KeyedWorkers(deps.clock, signal);
   }
 
   async ended(): Promise<void> {
-    await Promise.all(this.#calls.values());
+    await this.#calls.exited();
   }
 
   start(wake: () => void): void {
@@ -193,16 +195,13 @@ class PoolLoop implements LoopBody {
       const isAnswered = this.#results.some(({ name }) => name === host.name);
       if (this.#calls.has(host.name) || isAnswered) continue;
       const input = programInput(store, host, action, rootDigest);
-      const call = program
-        .call(action, input, this.#signal)
-        .catch((error: unknown) => messageOf(error))
-        .then((error) => {
-          this.#calls.delete(host.name);
-          if (this.#signal.aborted) return;
-          this.#results.push({ name: host.name, action, ...(error !== undefined && { error }) });
-          this.#wake();
-        });
-      this.#calls.set(host.name, call);
+      const step = async () => {
+        const error = await program.call(action, input, this.#signal).catch(messageOf);
+        if (this.#signal.aborted) return undefined;
+        this.#results.push({ name: host.name, action, ...(error !== undefined && { error }) });
+        return undefined;
+      };
+      this.#calls.request(host.name, () => ({ step, onExit: () => this.#wake() }));
     }
   }
 

@@ -19,8 +19,9 @@ import type { LeaderDeps } from '../../model/loop.ts';
 import type { VolumeCopier } from './copier.ts';
 import { chooseDestination, evaluateNodes, type Sized } from './destination.ts';
 import { begun, dropped, hasData, isStillInUse, nextStep, type Step } from './step.ts';
-import type { Outcome } from './workers.ts';
 
+/** `again` continues immediately, `later` after a backoff, and `done` at the next request. */
+export type Outcome = 'again' | 'later' | 'done';
 export type MoverDeps = LeaderDeps & Readonly<{ copier: VolumeCopier }>;
 
 /** How often a step checks that its move still exists, and that the tasks have stopped or started. */

@@ -1,3 +1,5 @@
+import { doubledMs } from '../../../shared/async/backoff.ts';
+import { KeyedWorkers, type Urgency, type Worker } from '../../../shared/async/keyed-workers.ts';
 import { sleepOrAbort } from '../../../shared/clock.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import { TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
@@ -6,11 +8,17 @@ import { nameOf, peersOf, setOfLocation } from '../../model/locations/volume-set
 import { WakeSignal } from '../../model/wake-signal.ts';
 import type { Change } from '../../store/types.ts';
 import { cleanUp, forgetIfRemoved } from './cleanup.ts';
-import { Mover, type MoverDeps } from './mover.ts';
+import { Mover, type MoverDeps, type Outcome } from './mover.ts';
 import { runRecorder } from './recorder.ts';
-import { type Urgency, Workers } from './workers.ts';
 
 const FORGET_INTERVAL_MS = 600_000;
+const RETRY_PAUSES = { firstMs: 2_000, lastMs: 120_000 };
+
+type Workers = Readonly<{
+  /** The urgency `now` also ends a backoff, for changes that may have removed the cause of a failure. */
+  request: (id: string, urgency?: Urgency) => void;
+  exited: () => Promise<void>;
+}>;
 
 /** Runs the leader's loops for local volumes until `signal` aborts. */
 export async function runLocalVolumes(deps: MoverDeps, signal: AbortSignal): Promise<void> {
@@ -25,10 +33,10 @@ export async function runLocalVolumes(deps: MoverDeps, signal: AbortSignal): Pro
     return first?.id === id;
   };
   // The first record of a set performs the steps for the whole set.
-  const moves: Workers = new Workers(deps, signal, async (id) =>
+  const moves: Workers = workersOf(deps, signal, async (id) =>
     isFirstOfSet(id) ? await mover.step(id, signal) : 'done',
   );
-  const cleanups = new Workers(deps, signal, async (id) => {
+  const cleanups = workersOf(deps, signal, async (id) => {
     await cleanUp(deps, id, signal);
     return 'done';
   });
@@ -72,8 +80,34 @@ export async function runLocalVolumes(deps: MoverDeps, signal: AbortSignal): Pro
     await Promise.all([runRecorder(deps, signal), forgetRemoved(deps, recorded, signal)]);
   } finally {
     unsubscribe();
-    await Promise.all([moves.close(), cleanups.close()]);
+    await Promise.all([moves.exited(), cleanups.exited()]);
   }
+}
+
+/** Returns workers that repeat `step` for a location until it is done, with a backoff after each failure. */
+function workersOf(
+  { clock, log }: MoverDeps,
+  signal: AbortSignal,
+  step: (id: string) => Promise<Outcome>,
+): Workers {
+  const workers = new KeyedWorkers(clock, signal);
+  const newWorker = (key: string): Worker => {
+    let failures = 0;
+    return {
+      step: async () => {
+        const outcome = await step(key).catch((error: unknown): Outcome => {
+          if (!signal.aborted) log.warn('retrying a volume', { key, error: messageOf(error) });
+          return 'later';
+        });
+        if (outcome === 'later') return doubledMs(++failures, RETRY_PAUSES);
+        return outcome === 'again' ? 0 : undefined;
+      },
+    };
+  };
+  return {
+    request: (id, urgency = 'soon') => workers.request(id, () => newWorker(id), urgency),
+    exited: () => workers.exited(),
+  };
 }
 
 function isRelevant({ object, previous, action }: Extract<Change, { table: 'node' }>): boolean {

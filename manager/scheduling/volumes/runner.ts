@@ -1,11 +1,11 @@
 import { aborted } from '../../../shared/async/abort.ts';
 import { backoffMs } from '../../../shared/async/backoff.ts';
+import { KeyedWorkers, type Worker } from '../../../shared/async/keyed-workers.ts';
 import { Limiter } from '../../../shared/async/limiter.ts';
 import { within } from '../../../shared/async/within.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
 import type { LeaderDeps } from '../../model/loop.ts';
-import { WakeSignal } from '../../model/wake-signal.ts';
 import type { Change } from '../../store/types.ts';
 import type { CsiController } from './controller.ts';
 import { type QueueDeps, VolumeQueue } from './queue.ts';
@@ -28,17 +28,18 @@ export async function runVolumes(
   for (const { volumeId } of store.all('claim')) queues.wake(volumeId);
   await aborted(signal);
   unsubscribe();
-  await queues.close();
+  await queues.exited();
 }
 
 /** Runs a queue for each volume that has something pending. */
 class Queues {
   readonly #deps: QueueDeps;
-  readonly #running = new Map<string, { wakeup: WakeSignal; done: Promise<void> }>();
+  readonly #workers: KeyedWorkers;
   readonly #attaches = new Map<string, Limiter>();
 
   constructor(deps: Omit<QueueDeps, 'inTurn'>) {
     this.#deps = { ...deps, inTurn: (key, attach) => this.#inTurn(key, attach) };
+    this.#workers = new KeyedWorkers(deps.clock, deps.signal);
   }
 
   onChange(change: Change): void {
@@ -54,7 +55,7 @@ class Queues {
         object.status?.state === previous?.status?.state &&
         sameValue(object.description?.storage?.csi, previous?.description?.storage?.csi);
       if (isUnchanged) return;
-      for (const { wakeup } of this.#running.values()) wakeup.notify();
+      this.#workers.wakeAll();
       for (const claim of this.#deps.store.byKey('claim', 'node', object.id)) {
         this.wake(claim.volumeId);
       }
@@ -62,48 +63,33 @@ class Queues {
   }
 
   wake(volumeId: string, isInherited = false): void {
-    const running = this.#running.get(volumeId);
-    if (running !== undefined) {
-      running.wakeup.notify();
-      return;
-    }
+    this.#workers.request(volumeId, () => this.#newWorker(volumeId, isInherited));
+  }
+
+  exited(): Promise<void> {
+    return this.#workers.exited();
+  }
+
+  #newWorker(volumeId: string, isInherited: boolean): Worker {
+    const { store, random, log, signal } = this.#deps;
     const queue = new VolumeQueue(this.#deps, volumeId);
     if (isInherited) queue.inherit();
-    const wakeup = new WakeSignal();
-    wakeup.notify();
-    this.#running.set(volumeId, { wakeup, done: this.#run(volumeId, queue, wakeup) });
-  }
-
-  async close(): Promise<void> {
-    const running = [...this.#running.values()];
-    for (const { wakeup } of running) wakeup.notify();
-    await Promise.all(running.map(({ done }) => done));
-  }
-
-  async #run(volumeId: string, queue: VolumeQueue, wakeup: WakeSignal): Promise<void> {
-    const { store, clock, random, log, signal } = this.#deps;
     let failures = 0;
-    await wakeup.wait();
-    while (!signal.aborted) {
+    const step = async () => {
       const index = store.index;
-      let delayMs: number | undefined;
       try {
-        delayMs = await queue.advance();
+        const delayMs = await queue.advance();
         failures = 0;
+        return delayMs ?? (store.index === index ? undefined : 0);
       } catch (error) {
-        if (signal.aborted) break;
+        if (signal.aborted) return undefined;
         failures += 1;
-        delayMs = backoffMs(failures, WRITE_PAUSES, random);
         const fields = { volume: volumeId, error: messageOf(error) };
         if (failures > 3) log.warn('failed to update a cluster volume', fields);
+        return backoffMs(failures, WRITE_PAUSES, random);
       }
-      if (delayMs === undefined && store.index === index) break;
-      if (!delayMs) continue;
-      const timer = delayMs === Infinity ? undefined : clock.after(delayMs, () => wakeup.notify());
-      await wakeup.wait();
-      timer?.cancel();
-    }
-    this.#running.delete(volumeId);
+    };
+    return { step };
   }
 
   /** Serializes attaches, because some drivers choose the same device name for concurrent ones. */

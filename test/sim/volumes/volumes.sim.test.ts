@@ -5,7 +5,8 @@ import { runHistory } from './history.ts';
 import type { Loops } from './world.ts';
 
 const SEEDS = Number(process.env.SHOAL_TEST_CASES ?? 10);
-const MUTANT_SEEDS = 12;
+/** The rarest bug shows in about one history of 15. A search stops at its first violation. */
+const MUTANT_SEEDS = 80;
 const MANAGER = new URL('../../../manager/', import.meta.url).href;
 
 test.serial('no history has two writers, a call out of order or a leak', async (t) => {
