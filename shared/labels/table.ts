@@ -351,6 +351,12 @@ export const LABELS: Readonly<Record<LabelName, LabelInfo>> = {
     default: '`3`',
     description: 'Maximum number of tasks that one task can preempt.',
   },
+  [names.BLOCK_MAINTENANCE_LABEL]: {
+    ...setting('placement', 'service', 'node'),
+    format: 'Any text, which is shown as the reason',
+    description:
+      "[Delays the reboot, upgrade and removal](blockers.md) of the node, or of the nodes that run the service's tasks.",
+  },
   [names.PLACE_VOLUME_LABEL]: {
     ...setting('placement', 'service'),
     format: '`follow`, `prefer`, `require` or `ignore`',

@@ -218,6 +218,14 @@ const TABLE = {
     detect: {},
     requiredInLog: true,
   },
+  'move-images': {
+    title: 'fetching images before a volume move',
+    usage:
+      "Automatic. The destination of a local volume fetches its tasks' images before they stop",
+    since: '0.4.0',
+    detect: {},
+    requiredInLog: false,
+  },
   'secret-drivers': {
     title: 'secret drivers',
     usage: '`docker secret create --driver`',

@@ -6,6 +6,7 @@ export const COPY_PATHS = {
   facts: '/volume-copy/facts',
   grant: '/volume-copy/grant',
   receive: '/volume-copy/receive',
+  image: '/volume-copy/image',
   activate: '/volume-copy/activate',
   retire: '/volume-copy/retire',
   discard: '/volume-copy/discard',

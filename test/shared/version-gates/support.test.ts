@@ -45,6 +45,7 @@ test('every name that was ever announced is still announced', (t) => {
     'alert-sinks',
     'existing-volumes',
     'maintenance',
+    'move-images',
     'token-api',
     'mesh',
   ];
@@ -64,6 +65,7 @@ test('supports() accepts commit b03e9246 for the features that it has, and faa16
       'backup-verification',
       'recovery',
       'maintenance',
+      'move-images',
       'extended-specs',
       'route-certificates',
       'acme-profiles',

@@ -47,7 +47,7 @@ export async function changeMaintenance(
     if (request.action === 'start' && request.planId === cluster.maintenance?.plan?.id) return;
     await writer.write(actionsOf(deps, cluster, request), signal);
   });
-  return { planId: store.cluster()?.maintenance?.plan?.id ?? '' };
+  return { planId: store.cluster()?.maintenance?.plan?.id ?? '', previews: [] };
 }
 
 function actionsOf(deps: Deps, cluster: Cluster, request: ChangeMaintenanceRequest): StoreAction[] {

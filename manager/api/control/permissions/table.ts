@@ -24,6 +24,7 @@ import type { VolumeSpec } from '../../../../shared/gen/shoal/v1/storage.ts';
 import {
   ALLOW_FROM_LABEL,
   BINDS_LABEL,
+  BLOCK_MAINTENANCE_LABEL,
   CANARY_ANALYSIS_LABEL,
   CANARY_ERROR_TOLERANCE_LABEL,
   CANARY_INCONCLUSIVE_LABEL,
@@ -160,6 +161,7 @@ const SERVICE_LABELS: KeyRules<ServiceSpec> &
   [STACK_MEANING_LABEL]: own,
   [REQUESTED_IMAGE_LABEL]: own,
   [ALLOW_FROM_LABEL]: own,
+  [BLOCK_MAINTENANCE_LABEL]: () => [setting('hosts', `the label ${BLOCK_MAINTENANCE_LABEL}`)],
   [DRAIN_DELAY_LABEL]: own,
   [PARTITION_LABEL]: own,
   [PRE_STOP_LABEL]: workload,

@@ -11,11 +11,12 @@ import { progressAfter } from '../../../model/pre-start.ts';
 import { updateAction } from '../../../store/tables.ts';
 import type { ControlDeps } from '../deps.ts';
 
-const ACTIONS = ['pause', 'resume', 'promote'] as const;
-type Action = (typeof ACTIONS)[number];
+const ACTIONS = ['pause', 'resume', 'promote', 'allow-downtime'] as const;
+type Action = Exclude<(typeof ACTIONS)[number], 'allow-downtime'>;
 
 /**
- * Pauses, resumes or promotes a service update that is in progress. A rollback is requested through `updateService`.
+ * Pauses, resumes or promotes a service update that is in progress. `allow-downtime` lifts the availability rule for the
+ * update, and resumes it if it is paused. A rollback is requested through `updateService`.
  */
 export async function changeRollout(
   { store, writer, clock }: ControlDeps,
@@ -29,11 +30,26 @@ export async function changeRollout(
   const action = ACTIONS.find((known) => known === actionName);
   if (action === undefined)
     throw invalid(`unknown action "${actionName}": use ${ACTIONS.join(', ')}`);
-  const updateStatus = changedStatus(service, action, clock.now());
+  const next =
+    action === 'allow-downtime'
+      ? allowingDowntime(service, clock.now())
+      : changed(service, action, clock.now());
+  await writer.write([updateAction('service', next)], signal);
+  return service.id;
+}
+
+function changed(service: Service, action: Action, nowMs: number): Service {
+  const updateStatus = changedStatus(service, action, nowMs);
   // Resuming an update runs its failed `pre_start` step again.
   const retry = service.preStart?.failed && { preStart: progressAfter(service.preStart.completed) };
-  await writer.write([updateAction('service', { ...service, ...retry, updateStatus })], signal);
-  return service.id;
+  return { ...service, ...retry, updateStatus };
+}
+
+function allowingDowntime(service: Service, nowMs: number): Service {
+  const state = service.updateStatus?.state;
+  const isRunning = state === 'updating' || state === 'rollback_started';
+  const running = isRunning ? service : changed(service, 'resume', nowMs);
+  return { ...running, downtimeSpecVersion: service.specVersion };
 }
 
 function changedStatus(service: Service, action: Action, nowMs: number): UpdateStatus {

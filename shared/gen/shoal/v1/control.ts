@@ -430,7 +430,7 @@ export interface UpdateRequest {
     | undefined;
   /**
    * For services, an action to perform instead of changing the spec:
-   * - pause, resume or promote, for a rolling update
+   * - pause, resume, promote or allow-downtime, for a rolling update
    * - rebalance
    * - hold, renew, place or release, for the steps of a volume move (see `volume_move`)
    */

@@ -45,6 +45,8 @@ export interface ChangeVolumeLocationRequest {
   node: string;
   /** Selects the record by its node, if several services have separate volumes with this name. */
   fromNode: string;
+  /** For `move`. Sets `LocationMove.allow_downtime`. */
+  allowDowntime?: boolean | undefined;
 }
 
 export interface ChangeVolumeLocationResponse {
@@ -292,7 +294,7 @@ export const LocationStatus: MessageFns<LocationStatus> = {
 };
 
 function createBaseChangeVolumeLocationRequest(): ChangeVolumeLocationRequest {
-  return { action: "", volume: "", node: "", fromNode: "" };
+  return { action: "", volume: "", node: "", fromNode: "", allowDowntime: undefined };
 }
 
 export const ChangeVolumeLocationRequest: MessageFns<ChangeVolumeLocationRequest> = {
@@ -308,6 +310,9 @@ export const ChangeVolumeLocationRequest: MessageFns<ChangeVolumeLocationRequest
     }
     if (message.fromNode !== "") {
       writer.uint32(34).string(message.fromNode);
+    }
+    if (message.allowDowntime !== undefined) {
+      writer.uint32(40).bool(message.allowDowntime);
     }
     return writer;
   },
@@ -357,6 +362,14 @@ export const ChangeVolumeLocationRequest: MessageFns<ChangeVolumeLocationRequest
             message.fromNode = reader.string();
             continue;
           }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.allowDowntime = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -378,6 +391,7 @@ export const ChangeVolumeLocationRequest: MessageFns<ChangeVolumeLocationRequest
     message.volume = object.volume ?? "";
     message.node = object.node ?? "";
     message.fromNode = object.fromNode ?? "";
+    message.allowDowntime = object.allowDowntime ?? undefined;
     return message;
   },
 };

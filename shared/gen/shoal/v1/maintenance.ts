@@ -16,6 +16,9 @@ export interface RebootWindow {
   timeZone: string;
   /** When the last window that started a plan opened. A window starts at most one plan. */
   usedAtMs: number;
+  /** The values of `MaintenanceSpec` for the plans that the window starts. */
+  timeoutMs?: number | undefined;
+  lbDelayMs?: number | undefined;
 }
 
 export interface MaintenanceSpec {
@@ -27,6 +30,14 @@ export interface MaintenanceSpec {
   force: boolean;
   /** If not empty, the plan includes only these nodes. */
   nodeIds: string[];
+  /** For reboots. If true, a node's tasks stop even if their services then have too few ready replicas. */
+  allowDowntime?:
+    | boolean
+    | undefined;
+  /** For reboots. How long a node reports that it is not ready before its remaining tasks stop. If absent, a default applies. */
+  lbDelayMs?:
+    | number
+    | undefined;
   /** The remaining fields apply to upgrades. */
   version: string;
   /** The SHA-256 of each package, by Debian architecture. */
@@ -111,9 +122,9 @@ export interface MaintenanceReport_RefusalsEntry {
 }
 
 export interface ChangeMaintenanceRequest {
-  /** start, pause, resume, cancel or set-window. */
+  /** start, preview, pause, resume, cancel or set-window. `preview` describes a reboot and changes nothing. */
   action: string;
-  /** For `start`. */
+  /** For `start` and `preview`. */
   spec?:
     | MaintenanceSpec
     | undefined;
@@ -126,10 +137,35 @@ export interface ChangeMaintenanceRequest {
    * If it is empty, the manager chooses an ID.
    */
   planId: string;
+  /** For `resume`. Sets `MaintenanceSpec.allow_downtime` for the rest of the plan. */
+  allowDowntime?: boolean | undefined;
 }
 
 export interface ChangeMaintenanceResponse {
   planId: string;
+  /** For `preview`, the nodes that the plan would include. */
+  previews: NodePreview[];
+}
+
+/** What the reboot of a node would do if it began now. */
+export interface NodePreview {
+  nodeId: string;
+  hostname: string;
+  /** Why the plan would skip the node. */
+  skipReason: string;
+  /** Why the node would have to wait. */
+  obstacle: string;
+  interruptions: ServiceInterruption[];
+}
+
+/** The tasks of one service that stop before a replacement runs. */
+export interface ServiceInterruption {
+  serviceName: string;
+  stoppedTasks: number;
+  /** Number of ready replicas that keep running meanwhile. If it is 0, the service is unavailable. */
+  remainingReplicas: number;
+  /** True if the tasks restart on the node after its reboot. False if they restart on another node before it. */
+  waitsForNode: boolean;
 }
 
 function createBaseMaintenance(): Maintenance {
@@ -204,7 +240,7 @@ export const Maintenance: MessageFns<Maintenance> = {
 };
 
 function createBaseRebootWindow(): RebootWindow {
-  return { times: "", timeZone: "", usedAtMs: 0 };
+  return { times: "", timeZone: "", usedAtMs: 0, timeoutMs: undefined, lbDelayMs: undefined };
 }
 
 export const RebootWindow: MessageFns<RebootWindow> = {
@@ -217,6 +253,12 @@ export const RebootWindow: MessageFns<RebootWindow> = {
     }
     if (message.usedAtMs !== 0) {
       writer.uint32(24).int64(message.usedAtMs);
+    }
+    if (message.timeoutMs !== undefined) {
+      writer.uint32(32).int64(message.timeoutMs);
+    }
+    if (message.lbDelayMs !== undefined) {
+      writer.uint32(40).int64(message.lbDelayMs);
     }
     return writer;
   },
@@ -258,6 +300,22 @@ export const RebootWindow: MessageFns<RebootWindow> = {
             message.usedAtMs = longToNumber(reader.int64());
             continue;
           }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.timeoutMs = longToNumber(reader.int64());
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.lbDelayMs = longToNumber(reader.int64());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -278,6 +336,8 @@ export const RebootWindow: MessageFns<RebootWindow> = {
     message.times = object.times ?? "";
     message.timeZone = object.timeZone ?? "";
     message.usedAtMs = object.usedAtMs ?? 0;
+    message.timeoutMs = object.timeoutMs ?? undefined;
+    message.lbDelayMs = object.lbDelayMs ?? undefined;
     return message;
   },
 };
@@ -288,6 +348,8 @@ function createBaseMaintenanceSpec(): MaintenanceSpec {
     timeoutMs: 0,
     force: false,
     nodeIds: [],
+    allowDowntime: undefined,
+    lbDelayMs: undefined,
     version: "",
     packages: {},
     originNodeId: "",
@@ -308,6 +370,12 @@ export const MaintenanceSpec: MessageFns<MaintenanceSpec> = {
     }
     for (const v of message.nodeIds) {
       writer.uint32(34).string(v!);
+    }
+    if (message.allowDowntime !== undefined) {
+      writer.uint32(40).bool(message.allowDowntime);
+    }
+    if (message.lbDelayMs !== undefined) {
+      writer.uint32(48).int64(message.lbDelayMs);
     }
     if (message.version !== "") {
       writer.uint32(82).string(message.version);
@@ -369,6 +437,22 @@ export const MaintenanceSpec: MessageFns<MaintenanceSpec> = {
             message.nodeIds.push(reader.string());
             continue;
           }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.allowDowntime = reader.bool();
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.lbDelayMs = longToNumber(reader.int64());
+            continue;
+          }
           case 10: {
             if (tag !== 82) {
               break;
@@ -425,6 +509,8 @@ export const MaintenanceSpec: MessageFns<MaintenanceSpec> = {
     message.timeoutMs = object.timeoutMs ?? 0;
     message.force = object.force ?? false;
     message.nodeIds = object.nodeIds?.map((e) => e) || [];
+    message.allowDowntime = object.allowDowntime ?? undefined;
+    message.lbDelayMs = object.lbDelayMs ?? undefined;
     message.version = object.version ?? "";
     message.packages = (globalThis.Object.entries(object.packages ?? {}) as [string, string][]).reduce(
       (acc: { [key: string]: string }, [key, value]: [string, string]) => {
@@ -1148,7 +1234,7 @@ export const MaintenanceReport_RefusalsEntry: MessageFns<MaintenanceReport_Refus
 };
 
 function createBaseChangeMaintenanceRequest(): ChangeMaintenanceRequest {
-  return { action: "", spec: undefined, window: undefined, planId: "" };
+  return { action: "", spec: undefined, window: undefined, planId: "", allowDowntime: undefined };
 }
 
 export const ChangeMaintenanceRequest: MessageFns<ChangeMaintenanceRequest> = {
@@ -1164,6 +1250,9 @@ export const ChangeMaintenanceRequest: MessageFns<ChangeMaintenanceRequest> = {
     }
     if (message.planId !== "") {
       writer.uint32(34).string(message.planId);
+    }
+    if (message.allowDowntime !== undefined) {
+      writer.uint32(40).bool(message.allowDowntime);
     }
     return writer;
   },
@@ -1213,6 +1302,14 @@ export const ChangeMaintenanceRequest: MessageFns<ChangeMaintenanceRequest> = {
             message.planId = reader.string();
             continue;
           }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.allowDowntime = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1238,18 +1335,22 @@ export const ChangeMaintenanceRequest: MessageFns<ChangeMaintenanceRequest> = {
       ? RebootWindow.fromPartial(object.window)
       : undefined;
     message.planId = object.planId ?? "";
+    message.allowDowntime = object.allowDowntime ?? undefined;
     return message;
   },
 };
 
 function createBaseChangeMaintenanceResponse(): ChangeMaintenanceResponse {
-  return { planId: "" };
+  return { planId: "", previews: [] };
 }
 
 export const ChangeMaintenanceResponse: MessageFns<ChangeMaintenanceResponse> = {
   encode(message: ChangeMaintenanceResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.planId !== "") {
       writer.uint32(10).string(message.planId);
+    }
+    for (const v of message.previews) {
+      NodePreview.encode(v!, writer.uint32(18).fork()).join();
     }
     return writer;
   },
@@ -1275,6 +1376,14 @@ export const ChangeMaintenanceResponse: MessageFns<ChangeMaintenanceResponse> = 
             message.planId = reader.string();
             continue;
           }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.previews.push(NodePreview.decode(reader, reader.uint32()));
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1293,6 +1402,201 @@ export const ChangeMaintenanceResponse: MessageFns<ChangeMaintenanceResponse> = 
   fromPartial(object: DeepPartial<ChangeMaintenanceResponse>): ChangeMaintenanceResponse {
     const message = createBaseChangeMaintenanceResponse();
     message.planId = object.planId ?? "";
+    message.previews = object.previews?.map((e) => NodePreview.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBaseNodePreview(): NodePreview {
+  return { nodeId: "", hostname: "", skipReason: "", obstacle: "", interruptions: [] };
+}
+
+export const NodePreview: MessageFns<NodePreview> = {
+  encode(message: NodePreview, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.nodeId !== "") {
+      writer.uint32(10).string(message.nodeId);
+    }
+    if (message.hostname !== "") {
+      writer.uint32(18).string(message.hostname);
+    }
+    if (message.skipReason !== "") {
+      writer.uint32(26).string(message.skipReason);
+    }
+    if (message.obstacle !== "") {
+      writer.uint32(34).string(message.obstacle);
+    }
+    for (const v of message.interruptions) {
+      ServiceInterruption.encode(v!, writer.uint32(42).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): NodePreview {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseNodePreview();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.nodeId = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.hostname = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.skipReason = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.obstacle = reader.string();
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.interruptions.push(ServiceInterruption.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<NodePreview>): NodePreview {
+    return NodePreview.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<NodePreview>): NodePreview {
+    const message = createBaseNodePreview();
+    message.nodeId = object.nodeId ?? "";
+    message.hostname = object.hostname ?? "";
+    message.skipReason = object.skipReason ?? "";
+    message.obstacle = object.obstacle ?? "";
+    message.interruptions = object.interruptions?.map((e) => ServiceInterruption.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBaseServiceInterruption(): ServiceInterruption {
+  return { serviceName: "", stoppedTasks: 0, remainingReplicas: 0, waitsForNode: false };
+}
+
+export const ServiceInterruption: MessageFns<ServiceInterruption> = {
+  encode(message: ServiceInterruption, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.serviceName !== "") {
+      writer.uint32(10).string(message.serviceName);
+    }
+    if (message.stoppedTasks !== 0) {
+      writer.uint32(16).uint32(message.stoppedTasks);
+    }
+    if (message.remainingReplicas !== 0) {
+      writer.uint32(24).uint32(message.remainingReplicas);
+    }
+    if (message.waitsForNode !== false) {
+      writer.uint32(32).bool(message.waitsForNode);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ServiceInterruption {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseServiceInterruption();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.serviceName = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.stoppedTasks = reader.uint32();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.remainingReplicas = reader.uint32();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.waitsForNode = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<ServiceInterruption>): ServiceInterruption {
+    return ServiceInterruption.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<ServiceInterruption>): ServiceInterruption {
+    const message = createBaseServiceInterruption();
+    message.serviceName = object.serviceName ?? "";
+    message.stoppedTasks = object.stoppedTasks ?? 0;
+    message.remainingReplicas = object.remainingReplicas ?? 0;
+    message.waitsForNode = object.waitsForNode ?? false;
     return message;
   },
 };

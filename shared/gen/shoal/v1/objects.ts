@@ -737,6 +737,14 @@ export interface Service {
   preStart?:
     | PreStartProgress
     | undefined;
+  /** The update to this `spec_version` proceeds even if the service then has too few ready replicas. */
+  downtimeSpecVersion?:
+    | number
+    | undefined;
+  /** Why a task that has to move to another node keeps running, and how to override that. */
+  moveProblem?:
+    | string
+    | undefined;
   /** Set from the start of a disaster recovery until the service can run. */
   hold?: RecoveryHold | undefined;
 }
@@ -809,7 +817,11 @@ export interface NodeSpec {
     | number
     | undefined;
   /** While the node is drained, its local volumes stay on it, and their tasks wait for the node. */
-  keepVolumes?: boolean | undefined;
+  keepVolumes?:
+    | boolean
+    | undefined;
+  /** While the node is drained, its tasks stop even if their services then have too few ready replicas. */
+  allowDowntime?: boolean | undefined;
 }
 
 export interface NodeSpec_LabelsEntry {
@@ -1159,6 +1171,8 @@ export interface LocationMove {
   sizeBytes: number;
   /** Bytes transferred in the current pass. It is updated every few seconds. */
   copiedBytes: number;
+  /** If true, the tasks stop even if their services then have too few ready replicas. */
+  allowDowntime?: boolean | undefined;
 }
 
 export interface CopyCleanup {
@@ -1402,7 +1416,16 @@ export interface BackupStatus {
     | BackupVerification
     | undefined;
   /** Absent if the services need no image that is in no registry, and until all managers support it. */
-  images?: ImageBackupStatus | undefined;
+  images?:
+    | ImageBackupStatus
+    | undefined;
+  /** Set from the moment a backup is due until it has ended. No reboot or upgrade of a node begins meanwhile. */
+  run?: BackupRun | undefined;
+}
+
+export interface BackupRun {
+  /** The name of the node whose reboot or upgrade delays the backup. Empty once the backup has started. */
+  awaitedNode: string;
 }
 
 /** The last scheduled check of the stored backups. */
@@ -7448,6 +7471,8 @@ function createBaseService(): Service {
     rebalanced: [],
     automaticOrder: undefined,
     preStart: undefined,
+    downtimeSpecVersion: undefined,
+    moveProblem: undefined,
     hold: undefined,
   };
 }
@@ -7501,6 +7526,12 @@ export const Service: MessageFns<Service> = {
     }
     if (message.preStart !== undefined) {
       PreStartProgress.encode(message.preStart, writer.uint32(130).fork()).join();
+    }
+    if (message.downtimeSpecVersion !== undefined) {
+      writer.uint32(136).int64(message.downtimeSpecVersion);
+    }
+    if (message.moveProblem !== undefined) {
+      writer.uint32(146).string(message.moveProblem);
     }
     if (message.hold !== undefined) {
       RecoveryHold.encode(message.hold, writer.uint32(402).fork()).join();
@@ -7649,6 +7680,22 @@ export const Service: MessageFns<Service> = {
             message.preStart = PreStartProgress.decode(reader, reader.uint32());
             continue;
           }
+          case 17: {
+            if (tag !== 136) {
+              break;
+            }
+
+            message.downtimeSpecVersion = longToNumber(reader.int64());
+            continue;
+          }
+          case 18: {
+            if (tag !== 146) {
+              break;
+            }
+
+            message.moveProblem = reader.string();
+            continue;
+          }
           case 50: {
             if (tag !== 402) {
               break;
@@ -7706,6 +7753,8 @@ export const Service: MessageFns<Service> = {
     message.preStart = (object.preStart !== undefined && object.preStart !== null)
       ? PreStartProgress.fromPartial(object.preStart)
       : undefined;
+    message.downtimeSpecVersion = object.downtimeSpecVersion ?? undefined;
+    message.moveProblem = object.moveProblem ?? undefined;
     message.hold = (object.hold !== undefined && object.hold !== null)
       ? RecoveryHold.fromPartial(object.hold)
       : undefined;
@@ -8249,7 +8298,15 @@ export const Autoscaling: MessageFns<Autoscaling> = {
 };
 
 function createBaseNodeSpec(): NodeSpec {
-  return { name: "", labels: {}, role: 0, availability: 0, drainUntilMs: undefined, keepVolumes: undefined };
+  return {
+    name: "",
+    labels: {},
+    role: 0,
+    availability: 0,
+    drainUntilMs: undefined,
+    keepVolumes: undefined,
+    allowDowntime: undefined,
+  };
 }
 
 export const NodeSpec: MessageFns<NodeSpec> = {
@@ -8271,6 +8328,9 @@ export const NodeSpec: MessageFns<NodeSpec> = {
     }
     if (message.keepVolumes !== undefined) {
       writer.uint32(48).bool(message.keepVolumes);
+    }
+    if (message.allowDowntime !== undefined) {
+      writer.uint32(56).bool(message.allowDowntime);
     }
     return writer;
   },
@@ -8339,6 +8399,14 @@ export const NodeSpec: MessageFns<NodeSpec> = {
             message.keepVolumes = reader.bool();
             continue;
           }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.allowDowntime = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -8370,6 +8438,7 @@ export const NodeSpec: MessageFns<NodeSpec> = {
     message.availability = object.availability ?? 0;
     message.drainUntilMs = object.drainUntilMs ?? undefined;
     message.keepVolumes = object.keepVolumes ?? undefined;
+    message.allowDowntime = object.allowDowntime ?? undefined;
     return message;
   },
 };
@@ -11415,6 +11484,7 @@ function createBaseLocationMove(): LocationMove {
     problem: "",
     sizeBytes: 0,
     copiedBytes: 0,
+    allowDowntime: undefined,
   };
 }
 
@@ -11443,6 +11513,9 @@ export const LocationMove: MessageFns<LocationMove> = {
     }
     if (message.copiedBytes !== 0) {
       writer.uint32(64).int64(message.copiedBytes);
+    }
+    if (message.allowDowntime !== undefined) {
+      writer.uint32(72).bool(message.allowDowntime);
     }
     return writer;
   },
@@ -11524,6 +11597,14 @@ export const LocationMove: MessageFns<LocationMove> = {
             message.copiedBytes = longToNumber(reader.int64());
             continue;
           }
+          case 9: {
+            if (tag !== 72) {
+              break;
+            }
+
+            message.allowDowntime = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -11549,6 +11630,7 @@ export const LocationMove: MessageFns<LocationMove> = {
     message.problem = object.problem ?? "";
     message.sizeBytes = object.sizeBytes ?? 0;
     message.copiedBytes = object.copiedBytes ?? 0;
+    message.allowDowntime = object.allowDowntime ?? undefined;
     return message;
   },
 };
@@ -13249,6 +13331,7 @@ function createBaseBackupStatus(): BackupStatus {
     shrunk: [],
     verification: undefined,
     images: undefined,
+    run: undefined,
   };
 }
 
@@ -13289,6 +13372,9 @@ export const BackupStatus: MessageFns<BackupStatus> = {
     }
     if (message.images !== undefined) {
       ImageBackupStatus.encode(message.images, writer.uint32(122).fork()).join();
+    }
+    if (message.run !== undefined) {
+      BackupRun.encode(message.run, writer.uint32(130).fork()).join();
     }
     return writer;
   },
@@ -13402,6 +13488,14 @@ export const BackupStatus: MessageFns<BackupStatus> = {
             message.images = ImageBackupStatus.decode(reader, reader.uint32());
             continue;
           }
+          case 16: {
+            if (tag !== 130) {
+              break;
+            }
+
+            message.run = BackupRun.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -13439,6 +13533,62 @@ export const BackupStatus: MessageFns<BackupStatus> = {
     message.images = (object.images !== undefined && object.images !== null)
       ? ImageBackupStatus.fromPartial(object.images)
       : undefined;
+    message.run = (object.run !== undefined && object.run !== null) ? BackupRun.fromPartial(object.run) : undefined;
+    return message;
+  },
+};
+
+function createBaseBackupRun(): BackupRun {
+  return { awaitedNode: "" };
+}
+
+export const BackupRun: MessageFns<BackupRun> = {
+  encode(message: BackupRun, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.awaitedNode !== "") {
+      writer.uint32(10).string(message.awaitedNode);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): BackupRun {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseBackupRun();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.awaitedNode = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<BackupRun>): BackupRun {
+    return BackupRun.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<BackupRun>): BackupRun {
+    const message = createBaseBackupRun();
+    message.awaitedNode = object.awaitedNode ?? "";
     return message;
   },
 };
