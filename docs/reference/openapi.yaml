@@ -284,7 +284,7 @@ paths:
             format: int64
         - name: action
           in: query
-          description: '`promote` accepts a canary and updates the remaining tasks.'
+          description: '`promote` accepts a canary and updates the remaining tasks. `allow-downtime` lets the update stop tasks even if the service then has too few ready replicas, and resumes it if it is paused.'
           required: true
           schema:
             type: string
@@ -292,6 +292,7 @@ paths:
               - pause
               - resume
               - promote
+              - allow-downtime
       responses:
         '200':
           description: The request succeeded.
@@ -1339,6 +1340,9 @@ paths:
                       Scheduled:
                         description: Whether the reboot window has started the plan.
                         type: boolean
+                      AllowDowntime:
+                        description: Whether the plan ignores the availability of services.
+                        type: boolean
                     required:
                       - ID
                       - Kind
@@ -1354,6 +1358,12 @@ paths:
                         type: string
                       TimeZone:
                         type: string
+                      TimeoutMs:
+                        type: integer
+                        format: int64
+                      LBDelayMs:
+                        type: integer
+                        format: int64
                     required:
                       - Times
                       - TimeZone
@@ -1422,17 +1432,17 @@ paths:
               type: object
               properties:
                 Action:
-                  description: '`start`, `pause`, `resume`, `cancel` or `set-window`.'
+                  description: '`start`, `preview`, `pause`, `resume`, `cancel` or `set-window`. `preview` changes nothing.'
                   type: string
                 PlanID:
                   description: An optional random ID for the new plan, of 25 digits and lowercase letters. A request that repeats the ID of the current plan changes nothing.
                   type: string
                 Plan:
-                  description: The plan to start.
+                  description: The plan to start or to preview.
                   type: object
                   properties:
                     Kind:
-                      description: '`upgrade` or `reboot`.'
+                      description: '`upgrade` or `reboot`. `preview` takes `reboot`, or `removal` for what delays the removal of `Nodes`.'
                       type: string
                     TimeoutMs:
                       description: The time for each node to come back. 0 selects the default.
@@ -1447,6 +1457,14 @@ paths:
                       type: array
                       items:
                         type: string
+                    AllowDowntime:
+                      description: Whether a reboot stops tasks even if their services then have too few ready replicas. Outside of `Plan`, it applies to `resume`.
+                      type: boolean
+                    LBDelayMs:
+                      description: How long a node reports that it is not ready before its last tasks stop for a reboot. The default is 30 seconds, and the maximum is one hour.
+                      type: integer
+                      format: int64
+                      minimum: 0
                     Version:
                       description: The version of the packages.
                       type: string
@@ -1472,7 +1490,20 @@ paths:
                     TimeZone:
                       description: IANA time zone. The default is UTC.
                       type: string
+                    TimeoutMs:
+                      description: The time for each node to come back. 0 selects the default.
+                      type: integer
+                      format: int64
+                      minimum: 0
+                    LBDelayMs:
+                      description: How long a node reports that it is not ready before its last tasks stop for a reboot. The default is 30 seconds, and the maximum is one hour.
+                      type: integer
+                      format: int64
+                      minimum: 0
                   additionalProperties: false
+                AllowDowntime:
+                  description: Whether a reboot stops tasks even if their services then have too few ready replicas. Outside of `Plan`, it applies to `resume`.
+                  type: boolean
               additionalProperties: false
       responses:
         '200':
@@ -1484,6 +1515,52 @@ paths:
                 properties:
                   ID:
                     type: string
+                  Previews:
+                    description: The result of `preview`.
+                    type: array
+                    items:
+                      type: object
+                      properties:
+                        ID:
+                          type: string
+                        Hostname:
+                          type: string
+                        SkipReason:
+                          description: Why the plan would skip the node.
+                          type: string
+                        Obstacle:
+                          description: Why the node would have to wait.
+                          type: string
+                        Interruptions:
+                          type: array
+                          items:
+                            type: object
+                            properties:
+                              Service:
+                                description: The service's name.
+                                type: string
+                              StoppedTasks:
+                                description: Number of tasks that stop before a replacement runs.
+                                type: integer
+                                format: int64
+                              RemainingReplicas:
+                                description: Number of ready replicas that keep running meanwhile.
+                                type: integer
+                                format: int64
+                              WaitsForNode:
+                                description: Whether the tasks restart only after the reboot, on the same node.
+                                type: boolean
+                            required:
+                              - Service
+                              - StoppedTasks
+                              - RemainingReplicas
+                              - WaitsForNode
+                      required:
+                        - ID
+                        - Hostname
+                        - SkipReason
+                        - Obstacle
+                        - Interruptions
                 required:
                   - ID
         default:
@@ -1830,6 +1907,13 @@ paths:
                             type: array
                             items:
                               type: string
+                      Run:
+                        description: Present while a backup is due or running.
+                        type: object
+                        properties:
+                          AwaitedNode:
+                            description: The node whose reboot or upgrade delays the backup. Empty once it has started.
+                            type: string
                       FailedAtMs:
                         description: Unix time of the last failure, in milliseconds.
                         type: integer
@@ -3532,6 +3616,9 @@ paths:
                 From:
                   description: The current node, if services use separate volumes with this name.
                   type: string
+                AllowDowntime:
+                  description: For `move`, whether tasks stop even if their services then have too few ready replicas.
+                  type: boolean
               additionalProperties: false
       responses:
         '200':
@@ -7299,6 +7386,9 @@ components:
         AllocationError:
           description: Why addresses or ports could not be allocated.
           type: string
+        MoveProblem:
+          description: Why a task that has to move to another node keeps running.
+          type: string
       required:
         - Spec
       additionalProperties: true
@@ -7327,6 +7417,9 @@ components:
       properties:
         KeepVolumes:
           description: Whether the local volumes of a drained node stay on it.
+          type: boolean
+        AllowDowntime:
+          description: Whether the tasks of a drained node stop even if their services then have too few ready replicas.
           type: boolean
         DrainUntil:
           description: Deadline for stopping a drained node's tasks, as Unix time in milliseconds.

@@ -27,6 +27,9 @@ export type Phase =
 
 export const DEFAULT_TIMEOUT_MS = { upgrade: 120_000, reboot: 600_000 } as const;
 export const DEFAULT_BATCH_SIZE = 5;
+/** How long a node reports that it is not ready before its last tasks stop for a reboot, so that load balancers notice. */
+export const DEFAULT_LB_DELAY_MS = 30_000;
+export const MAX_LB_DELAY_MS = 3_600_000;
 
 /** The label in which a cluster keeps its heartbeat period, in nanoseconds, while an upgrade over SSH has extended it. */
 export const ORIGINAL_HEARTBEAT_LABEL = 'shoal-upgrade-heartbeat';

@@ -2,12 +2,14 @@ import { denialReason } from '../../../shared/access/can.ts';
 import type {
   MaintenanceJson,
   MaintenanceNodeJson,
+  NodePreviewJson,
 } from '../../../shared/docker/api/maintenance.ts';
 import { ShoalError } from '../../../shared/errors.ts';
 import type {
   ChangeMaintenanceRequest,
   MaintenancePlan,
   MaintenanceSpec,
+  NodePreview,
   RebootWindow,
 } from '../../../shared/gen/shoal/v1/maintenance.ts';
 import { type Node, NodeRole } from '../../../shared/gen/shoal/v1/objects.ts';
@@ -50,6 +52,8 @@ const specJson = via(
     timeoutMs: ['TimeoutMs', uint64],
     force: ['Force', flag],
     nodeIds: ['Nodes', texts],
+    allowDowntime: ['AllowDowntime', maybe(flag)],
+    lbDelayMs: ['LBDelayMs', maybe(uint64)],
     version: ['Version', text],
     packages: ['Packages', textMap],
     batchSize: ['BatchSize', uint32],
@@ -59,7 +63,12 @@ const specJson = via(
 );
 
 const windowJson = via(
-  exact<Omit<RebootWindow, 'usedAtMs'>>({ times: ['Times', text], timeZone: ['TimeZone', text] }),
+  exact<Omit<RebootWindow, 'usedAtMs'>>({
+    times: ['Times', text],
+    timeZone: ['TimeZone', text],
+    timeoutMs: ['TimeoutMs', maybe(uint64)],
+    lbDelayMs: ['LBDelayMs', maybe(uint64)],
+  }),
   (window): RebootWindow => ({ ...window, usedAtMs: 0 }),
   (window) => window,
 );
@@ -69,6 +78,7 @@ export const maintenanceChange = exact<ChangeMaintenanceRequest>({
   planId: ['PlanID', text],
   spec: ['Plan', maybe(specJson)],
   window: ['Window', maybe(windowJson)],
+  allowDowntime: ['AllowDowntime', maybe(flag)],
 });
 
 /** Returns the routes of `shoal cluster upgrade`, `reboot` and `maintenance`. */
@@ -96,8 +106,14 @@ async function inspect({ access }: Deps, { caller, signal }: Call): Promise<Repl
       Version: plan.spec?.version ?? '',
       StartedAt: new Date(plan.startedAtMs).toISOString(),
       Scheduled: plan.isScheduled,
+      ...(plan.spec?.allowDowntime && { AllowDowntime: true }),
     },
-    Window: window && { Times: window.times, TimeZone: window.timeZone },
+    Window: window && {
+      Times: window.times,
+      TimeZone: window.timeZone,
+      TimeoutMs: window.timeoutMs,
+      LBDelayMs: window.lbDelayMs,
+    },
     Nodes: nodes.map((node) => nodeJson(node, plan, hasAutolock)),
   } satisfies MaintenanceJson);
 }
@@ -130,15 +146,33 @@ async function change({ access, packages, nodeId }: Deps, call: Call): Promise<R
   // An older leader does not have the call at all.
   const { objects } = await control.list('node', { roles: [NodeRole.MANAGER] }, call.signal);
   const older = blockingNode(objects, 'maintenance');
-  if (older !== undefined && ['start', 'set-window'].includes(request.action))
+  if (older !== undefined && ['start', 'preview', 'set-window'].includes(request.action))
     throw new HttpError(400, unsupportedMessage(older, 'maintenance'));
   for (const digest of Object.values(request.spec?.packages ?? {})) {
     if (!(await packages.has(digest)))
       throw new HttpError(400, `package ${digest} was not uploaded to this manager`);
   }
   const spec = request.spec && { ...request.spec, originNodeId: nodeId() };
-  const { planId } = await control.changeMaintenance({ ...request, spec }, call.signal);
-  return json({ ID: planId });
+  const { planId, previews } = await control.changeMaintenance({ ...request, spec }, call.signal);
+  return json({
+    ID: planId,
+    ...(request.action === 'preview' && { Previews: previews.map(previewJson) }),
+  });
+}
+
+function previewJson(preview: NodePreview): NodePreviewJson {
+  return {
+    ID: preview.nodeId,
+    Hostname: preview.hostname,
+    SkipReason: preview.skipReason,
+    Obstacle: preview.obstacle,
+    Interruptions: preview.interruptions.map((interruption) => ({
+      Service: interruption.serviceName,
+      StoppedTasks: interruption.stoppedTasks,
+      RemainingReplicas: interruption.remainingReplicas,
+      WaitsForNode: interruption.waitsForNode,
+    })),
+  };
 }
 
 async function upload({ access, packages }: Deps, call: Call): Promise<Reply> {

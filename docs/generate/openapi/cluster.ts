@@ -76,6 +76,8 @@ const STATUS = fromCodec(statusJson, {
   CheckedAtMs: 'Unix time of the check in milliseconds, or 0 before the first one.',
   Passed: 'Number of backups that passed the check.',
   Shrunk: 'Names of the first 100 suspiciously small backups of the last run.',
+  Run: 'Present while a backup is due or running.',
+  AwaitedNode: 'The node whose reboot or upgrade delays the backup. Empty once it has started.',
   FailedAtMs: 'Unix time of the last failure, in milliseconds.',
   Error: 'The last failure. The next successful backup clears it.',
 });
@@ -90,6 +92,21 @@ const POOL = fromCodec(hostPoolSpec, {
   CoolDown:
     'Nanoseconds for which no host is removed after one has joined, and none is added after one was abandoned.',
   Pack: 'Whether a host also counts as idle if its tasks fit on other nodes.',
+});
+
+const NODE_PREVIEW = object({
+  ID: string(),
+  Hostname: string(),
+  SkipReason: string('Why the plan would skip the node.'),
+  Obstacle: string('Why the node would have to wait.'),
+  Interruptions: array(
+    object({
+      Service: string("The service's name."),
+      StoppedTasks: integer('Number of tasks that stop before a replacement runs.'),
+      RemainingReplicas: integer('Number of ready replicas that keep running meanwhile.'),
+      WaitsForNode: boolean('Whether the tasks restart only after the reboot, on the same node.'),
+    }),
+  ),
 });
 
 export const CLUSTER: Section = {
@@ -231,8 +248,14 @@ export const CLUSTER: Section = {
             Version: string('The version of an upgrade.'),
             StartedAt: time('When the plan was started.'),
             Scheduled: boolean('Whether the reboot window has started the plan.'),
+            'AllowDowntime?': boolean('Whether the plan ignores the availability of services.'),
           }),
-          'Window?': object({ Times: string(), TimeZone: string() }),
+          'Window?': object({
+            Times: string(),
+            TimeZone: string(),
+            'TimeoutMs?': integer(),
+            'LBDelayMs?': integer(),
+          }),
           Nodes: array(
             object({
               ID: string(),
@@ -256,14 +279,19 @@ export const CLUSTER: Section = {
       role: 'admin',
       body: {
         schema: fromCodec(maintenanceChange, {
-          Action: '`start`, `pause`, `resume`, `cancel` or `set-window`.',
+          Action:
+            '`start`, `preview`, `pause`, `resume`, `cancel` or `set-window`. `preview` changes nothing.',
           PlanID:
             'An optional random ID for the new plan, of 25 digits and lowercase letters. A request that repeats the ID of the current plan changes nothing.',
-          Plan: 'The plan to start.',
-          Kind: '`upgrade` or `reboot`.',
+          Plan: 'The plan to start or to preview.',
+          Kind: '`upgrade` or `reboot`. `preview` takes `reboot`, or `removal` for what delays the removal of `Nodes`.',
           TimeoutMs: 'The time for each node to come back. 0 selects the default.',
           Force: 'Whether to include nodes that already run the version, or that need no reboot.',
           Nodes: 'If not empty, the names or IDs of the only nodes to include.',
+          AllowDowntime:
+            'Whether a reboot stops tasks even if their services then have too few ready replicas. Outside of `Plan`, it applies to `resume`.',
+          LBDelayMs:
+            'How long a node reports that it is not ready before its last tasks stop for a reboot. The default is 30 seconds, and the maximum is one hour.',
           Version: 'The version of the packages.',
           Packages:
             'The SHA-256 of each package that was uploaded to this manager, by Debian architecture.',
@@ -273,7 +301,10 @@ export const CLUSTER: Section = {
           TimeZone: 'IANA time zone. The default is UTC.',
         }),
       },
-      responses: returns('The current or last plan.', object({ ID: string() })),
+      responses: returns(
+        'The current or last plan.',
+        object({ ID: string(), 'Previews?': array(NODE_PREVIEW, 'The result of `preview`.') }),
+      ),
     },
     'POST /cluster/packages/{digest}': {
       id: 'MaintenancePackageUpload',

@@ -123,6 +123,7 @@ export const DOCKER_ADDITIONS: Section = {
         'Present until all `PreStart` steps have succeeded.',
       ),
       'AllocationError?': ALLOCATION_ERROR,
+      'MoveProblem?': string('Why a task that has to move to another node keeps running.'),
     }),
     SwarmSpec: openObject({
       'Mesh?': clusterSwitch('Whether the traffic between nodes uses the WireGuard mesh.'),
@@ -130,6 +131,9 @@ export const DOCKER_ADDITIONS: Section = {
     }),
     NodeSpec: openObject({
       'KeepVolumes?': boolean('Whether the local volumes of a drained node stay on it.'),
+      'AllowDowntime?': boolean(
+        'Whether the tasks of a drained node stop even if their services then have too few ready replicas.',
+      ),
       'DrainUntil?': integer(
         "Deadline for stopping a drained node's tasks, as Unix time in milliseconds.",
       ),

@@ -133,8 +133,8 @@ export const SERVICES: Section = {
       query: {
         version: VERSION,
         action: oneOf(
-          ['pause', 'resume', 'promote'],
-          '`promote` accepts a canary and updates the remaining tasks.',
+          ['pause', 'resume', 'promote', 'allow-downtime'],
+          '`promote` accepts a canary and updates the remaining tasks. `allow-downtime` lets the update stop tasks even if the service then has too few ready replicas, and resumes it if it is paused.',
         ),
       },
       responses: DONE,

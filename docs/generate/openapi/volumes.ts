@@ -160,6 +160,8 @@ export const VOLUMES: Section = {
             '`use` makes the volume on `Node` current. `restored` does the same unless a task uses another copy. `empty` starts without the data of a lost node. `move` starts a move to `Node`, and `cancel` ends it.',
           Node: 'An ID or hostname.',
           From: 'The current node, if services use separate volumes with this name.',
+          AllowDowntime:
+            'For `move`, whether tasks stop even if their services then have too few ready replicas.',
         }),
       },
       responses: returns('The records that changed.', array(ref('VolumeLocation'))),

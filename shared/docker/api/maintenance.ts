@@ -2,8 +2,15 @@
 export type MaintenanceJson = Readonly<{
   /** The current plan, or the last one. */
   Plan?: MaintenancePlanJson | undefined;
-  Window?: Readonly<{ Times: string; TimeZone: string }> | undefined;
+  Window?: RebootWindowJson | undefined;
   Nodes: readonly MaintenanceNodeJson[];
+}>;
+
+export type RebootWindowJson = Readonly<{
+  Times: string;
+  TimeZone: string;
+  TimeoutMs?: number | undefined;
+  LBDelayMs?: number | undefined;
 }>;
 
 export type MaintenancePlanJson = Readonly<{
@@ -14,6 +21,7 @@ export type MaintenancePlanJson = Readonly<{
   Version: string;
   StartedAt: string;
   Scheduled: boolean;
+  AllowDowntime?: boolean;
 }>;
 
 export type MaintenanceNodeJson = Readonly<{
@@ -30,4 +38,24 @@ export type MaintenanceNodeJson = Readonly<{
   Phase: string;
   Note: string;
   Error: string;
+}>;
+
+/** What the reboot or removal of a node would do. The action `preview` of `POST /cluster/maintenance` returns it. */
+export type NodePreviewJson = Readonly<{
+  ID: string;
+  Hostname: string;
+  /** Why the plan would skip the node. */
+  SkipReason: string;
+  /** Why the node would have to wait. */
+  Obstacle: string;
+  Interruptions: readonly InterruptionJson[];
+}>;
+
+/** The tasks of one service that stop before a replacement runs. */
+export type InterruptionJson = Readonly<{
+  Service: string;
+  StoppedTasks: number;
+  RemainingReplicas: number;
+  /** True if the tasks restart on the node after its reboot. False if they restart on another node before it. */
+  WaitsForNode: boolean;
 }>;

@@ -59,6 +59,7 @@ export function modelCopier(world: World): VolumeCopier {
         ? call('final pass', signal, pass)
         : call('first pass', signal, pass, FIRST_PASS_MS);
     },
+    fetchImage: (nodeId, _taskId, signal) => call('fetch image', signal, () => void reach(nodeId)),
     activate: ({ nodeId, volume, copyId }, signal) =>
       call('activate', signal, () => reach(nodeId).activate(volume, copyId)),
     retire: ({ nodeId, volume, copyId, movedTo }, signal) =>

@@ -50,6 +50,8 @@ export const nodeSpec: Codec<NodeSpec> = struct<NodeSpec>({
   drainUntilMs: ['DrainUntil', maybe(uint64)],
   // Not in Docker's API. The local volumes of a drained node stay on it.
   keepVolumes: ['KeepVolumes', maybe(flag)],
+  // Not in Docker's API. The tasks of a drained node stop even if their services then have too few ready replicas.
+  allowDowntime: ['AllowDowntime', maybe(flag)],
 });
 
 /** TLS information that `docker node ls` compares between the cluster and each node to display "Ready". */

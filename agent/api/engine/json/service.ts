@@ -193,6 +193,8 @@ export function serviceJson(service: Service, insertDefaults = false): Record<st
     }),
     // Not in Docker's API. Clients that support this field can show why allocation failed.
     ...(service.allocationError !== '' && { AllocationError: service.allocationError }),
+    // Not in Docker's API.
+    ...(service.moveProblem && { MoveProblem: service.moveProblem }),
   };
 }
 

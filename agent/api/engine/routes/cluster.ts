@@ -2,6 +2,7 @@ import { withAccepted } from '../../../../shared/backups/names.ts';
 import { BACKUP_CONTENT_TYPE, backupFrame, backupFrames } from '../../../../shared/backups/wire.ts';
 import { UpdateClusterRequest } from '../../../../shared/gen/shoal/v1/control.ts';
 import {
+  type BackupRun,
   BackupSchedule,
   BackupStatus,
   type BackupVerification,
@@ -99,6 +100,7 @@ export const statusJson = struct<Omit<BackupStatus, 'attempt'>>({
       }),
     ),
   ],
+  run: ['Run', maybe(struct<BackupRun>({ awaitedNode: ['AwaitedNode', text] }))],
   failedAtMs: ['FailedAtMs', int64],
   error: ['Error', text],
   volumes: [

@@ -292,7 +292,7 @@ async function plan(
   return json(planJson(await control.planService(change, call.signal)));
 }
 
-/** Applies `?action=pause|resume|promote` to the update in progress. */
+/** Applies `?action=pause|resume|promote|allow-downtime` to the update in progress. */
 async function changeRollout(deps: Deps, call: Call): Promise<Reply> {
   await actOn(deps, call, { serviceAction: call.query.get('action') ?? '' });
   return empty();

@@ -1,5 +1,5 @@
 import type { ChangeVolumeLocationRequest } from '../../../../shared/gen/shoal/v1/locations.ts';
-import { exact, text } from '../../../../shared/json/codec.ts';
+import { exact, flag, maybe, text } from '../../../../shared/json/codec.ts';
 import { json } from '../../http/http.ts';
 import type { Route } from '../../http/router.ts';
 import type { EngineDeps } from '../deps.ts';
@@ -9,6 +9,7 @@ export const locationChange = exact<Omit<ChangeVolumeLocationRequest, 'volume'>>
   action: ['Action', text],
   node: ['Node', text],
   fromNode: ['From', text],
+  allowDowntime: ['AllowDowntime', maybe(flag)],
 });
 
 /** Routes for the managers' records of local volumes. Docker has no equivalent. */

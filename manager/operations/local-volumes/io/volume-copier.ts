@@ -63,6 +63,12 @@ export function openVolumeCopier({ store, getFromNode }: VolumeCopierDeps): Volu
       }
     },
 
+    async fetchImage(nodeId, taskId, signal) {
+      // The messages only keep the connection alive. The stream throws if the fetch fails.
+      const messages = messagesOf(await call(nodeId, COPY_PATHS.image, { task: taskId }, signal));
+      while (!(await messages.next()).done);
+    },
+
     async activate({ nodeId, volume, copyId }, signal) {
       await bodyOf(await call(nodeId, COPY_PATHS.activate, { volume, copyId }, signal));
     },

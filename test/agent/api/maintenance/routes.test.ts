@@ -19,7 +19,7 @@ async function send(role: Role, target: string, json: unknown) {
     getCluster: async () => ClusterInfo.fromPartial({}),
     async changeMaintenance({ action, spec }) {
       changes.push(`${action} from ${spec?.originNodeId}`);
-      return { planId: 'plan' };
+      return { planId: 'plan', previews: [] };
     },
   });
   const routes = maintenanceRoutes({
