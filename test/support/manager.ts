@@ -7,6 +7,7 @@ import type { ExecutionContext } from 'ava';
 import { AuditLog } from '../../manager/api/audit/audit-log.ts';
 import { Control } from '../../manager/api/control/control.ts';
 import { localRoots } from '../../manager/nodes/ca/io/roots.ts';
+import { type LeaderPorts, leaderLoops } from '../../manager/server/leader/loops.ts';
 import { createManagerServices } from '../../manager/server/rpc/io/services.ts';
 import { Store } from '../../manager/store/store.ts';
 import { createAction } from '../../manager/store/tables.ts';
@@ -20,9 +21,13 @@ import { RpcServer } from '../../shared/rpc/io/server.ts';
 import { issueIdentity } from './identity.ts';
 import { memoryAudit } from './memory-audit.ts';
 import { clusterFixture, nodeFixture } from './objects.ts';
+import { partialFake } from './partial-fake.ts';
 import { InMemoryConsensus } from './store.ts';
 
 export const JOIN_SECRETS = { workerSecret: 'w'.repeat(25), managerSecret: 'm'.repeat(25) };
+
+/** The loops behind the RPC services. They need none of the ports to nodes and external systems. */
+const RPC_LOOPS = ['releases', 'liveness', 'traffic', 'canary-analysis', 'autoscaler'];
 
 export type StartManager = Readonly<{
   root: KeyAndCertificate;
@@ -78,8 +83,8 @@ export async function startManager(
     createAction('node', node),
   ]);
   const stop = new AbortController();
-  const loops = services.leaderLoops
-    .filter(({ name }) => leads && name !== 'members') // The fake consensus has no members to manage.
+  const loops = leaderLoops(partialFake<LeaderPorts>({ ...deps, writer, ...services.shared }))
+    .filter(({ name }) => leads && RPC_LOOPS.includes(name))
     .map(({ run }) => run(stop.signal));
   const running = [services.run(stop.signal), ...loops];
   t.teardown(async () => {

@@ -8,7 +8,7 @@ import type { AlertSinks } from './alert-sinks.ts';
 import { type DeliveryDeps, deliver } from './deliver.ts';
 import { isSink } from './settings.ts';
 
-type RunnerDeps = DeliveryDeps & Readonly<{ alertSinks: Pick<AlertSinks, 'deliver'> }>;
+export type EventsDeps = DeliveryDeps & Readonly<{ alertSinks: Pick<AlertSinks, 'deliver'> }>;
 
 const RESTART_AFTER_MS = 10_000;
 
@@ -18,7 +18,7 @@ type Delivery = Readonly<{ stop: AbortController; ended: Promise<void> }>;
  * Runs the leader loop that keeps one event delivery running for each declared sink. Without sinks, the loop only
  * watches for config changes.
  */
-export async function runEvents(deps: RunnerDeps, signal: AbortSignal): Promise<void> {
+export async function runEvents(deps: EventsDeps, signal: AbortSignal): Promise<void> {
   const { store } = deps;
   const deliveries = new Map<string, Delivery>();
   const wakeup = new WakeSignal();
@@ -50,7 +50,7 @@ export async function runEvents(deps: RunnerDeps, signal: AbortSignal): Promise<
   }
 }
 
-function start(deps: RunnerDeps, config: Config, signal: AbortSignal): Delivery {
+function start(deps: EventsDeps, config: Config, signal: AbortSignal): Delivery {
   const stop = new AbortController();
   const log = deps.log.with({ sink: config.spec?.name ?? config.id });
   return {
@@ -61,7 +61,7 @@ function start(deps: RunnerDeps, config: Config, signal: AbortSignal): Delivery 
 
 /** Restarts a delivery after a failure, so that a broken sink does not affect the others. */
 async function keepDelivering(
-  deps: RunnerDeps,
+  deps: EventsDeps,
   config: Config,
   signal: AbortSignal,
 ): Promise<void> {
@@ -78,7 +78,7 @@ async function keepDelivering(
 
 /** Deletes the positions of removed sinks. A failure is retried on the next sink change or by the next leader. */
 async function forget(
-  { store, writer, log }: RunnerDeps,
+  { store, writer, log }: EventsDeps,
   ids: ReadonlySet<string>,
   signal: AbortSignal,
 ): Promise<void> {

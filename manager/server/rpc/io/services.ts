@@ -24,7 +24,6 @@ import { createExternalReader } from '../../../integrations/autoscaler/sources/i
 import { AlertSinks } from '../../../integrations/events/alert-sinks.ts';
 import { messageSender } from '../../../integrations/events/io/messages.ts';
 import { taskPortClient } from '../../../integrations/outbound/io/task-port.ts';
-import { runCanaryAnalysis } from '../../../integrations/traffic/canary-loop.ts';
 import { TrafficMonitor } from '../../../integrations/traffic/monitor.ts';
 import { affectsAgentClusterInfo, agentClusterInfo } from '../../../model/agent-cluster-info.ts';
 import type { ExternalDeps } from '../../../model/external-signer.ts';
@@ -34,13 +33,11 @@ import { Dispatcher } from '../../../nodes/dispatcher/dispatcher.ts';
 import type { PluginCall } from '../../../nodes/dispatcher/driver-secret.ts';
 import { tcpConnections } from '../../../nodes/dispatcher/io/tcp-connections.ts';
 import { LeaderLiveness } from '../../../nodes/dispatcher/leader-liveness.ts';
-import { runMembers } from '../../../nodes/members/loop.ts';
 import { Members } from '../../../nodes/members/members.ts';
 import { Releases } from '../../../operations/releases/releases.ts';
-import { runReleases } from '../../../operations/releases/runner.ts';
 import type { Consensus, StateMachine } from '../../../raft/client/consensus.ts';
 import type { WatchableStore, Writer } from '../../../store/types.ts';
-import type { LeaderLoop } from '../../leader/leadership.ts';
+import type { SharedComponents } from '../../leader/loops.ts';
 import { type Admitted, Guard } from '../guard.ts';
 import { leaderHandlers, leaderLink } from '../leader-link.ts';
 import { accessHandlers } from './access-handlers.ts';
@@ -74,8 +71,8 @@ export type ManagerServicesDeps = Readonly<{
 export type ManagerServices = Readonly<{
   /** Registers all services. Call it before the server listens. */
   register(server: RpcServer): void;
-  /** The loops to run while this manager is the leader. Each exits when its signal aborts. */
-  leaderLoops: readonly LeaderLoop[];
+  /** The components that the leader's loops use too. */
+  shared: SharedComponents;
   /**
    * Runs agent sessions and reports to the leader for the manager's lifetime. When the signal aborts, it ends all
    * streams.
@@ -86,7 +83,6 @@ export type ManagerServices = Readonly<{
   members: Members;
   authority: CertificateAuthority;
   logs: LogBroker;
-  alertSinks: AlertSinks;
 }>;
 
 /** Creates and connects the manager's RPC services. */
@@ -236,25 +232,20 @@ export function createManagerServices(deps: ManagerServicesDeps): ManagerService
   return {
     register,
     run,
-    leaderLoops: [
-      {
-        name: 'releases',
-        run: (signal) => runReleases({ ...deps, audit: audit.by(hostnameOf(nodeId)) }, signal),
-      },
-      { name: 'liveness', run: (signal) => liveness.run(signal) },
-      { name: 'traffic', run: (signal) => traffic.run(signal) },
-      {
-        name: 'canary-analysis',
-        run: (signal) => runCanaryAnalysis({ store, writer, clock, random, log, traffic }, signal),
-      },
-      { name: 'autoscaler', run: (signal) => autoscaler.run(signal) },
-      { name: 'members', run: (signal) => runMembers({ members, store, clock }, signal) },
-    ],
+    shared: {
+      control,
+      // The node's hostname is unknown until the store has the node, so it is read for each change.
+      audit: { follow: (...change) => audit.by(hostnameOf(nodeId)).follow(...change) },
+      liveness,
+      traffic,
+      autoscaler,
+      members,
+      alertSinks,
+    },
     dispatcher,
     liveness,
     members,
     authority,
     logs,
-    alertSinks,
   };
 }

@@ -5,7 +5,7 @@ import type { ManagerStart } from '../../../../shared/process/manager-start.ts';
 import type { LeaderDeps } from '../../../model/loop.ts';
 import { proxyNodeFilter } from '../../../model/routes.ts';
 import { operatorProgram } from '../../outbound/io/operator-program.ts';
-import { type CertificateDeps, runCertificates } from '../runner.ts';
+import type { CertificateDeps } from '../runner.ts';
 import { HttpAcmeClient } from './acme-client.ts';
 import { certificateTools } from './tools.ts';
 
@@ -21,19 +21,17 @@ type Liveness = Readonly<{
   ): Promise<AwaitAppliedResponse>;
 }>;
 
-/** Returns the leader loop for certificates, with its real dependencies. */
-export function certificateLoop(
+/** Returns the real dependencies of the leader loop for certificates. */
+export function certificatePorts(
   deps: LeaderDeps,
   { acmeDnsProgram, proxies = NO_PROXIES }: Pick<ManagerStart, 'acmeDnsProgram' | 'proxies'>,
   liveness: Liveness,
-): (signal: AbortSignal) => Promise<void> {
+): Omit<CertificateDeps, keyof LeaderDeps> {
   const { store, clock } = deps;
   const log = deps.log.with({ part: 'certificates' });
   const proxyNodes = () =>
     [...store.all('node')].filter(proxyNodeFilter(store)).map(({ id }) => id);
-  const all: CertificateDeps = {
-    ...deps,
-    log,
+  return {
     tools: certificateTools,
     dnsProgram:
       acmeDnsProgram === undefined
@@ -56,5 +54,4 @@ export function certificateLoop(
       }
     },
   };
-  return (signal) => runCertificates(all, signal);
 }

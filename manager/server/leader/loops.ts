@@ -1,0 +1,94 @@
+import type { Autoscaler } from '../../integrations/autoscaler/autoscaler.ts';
+import { type CertificateDeps, runCertificates } from '../../integrations/certificates/runner.ts';
+import { runAlerts } from '../../integrations/events/alerts.ts';
+import { type EventsDeps, runEvents } from '../../integrations/events/runner.ts';
+import { runVolumeAlerts } from '../../integrations/events/volume-alerts.ts';
+import { runCanaryAnalysis } from '../../integrations/traffic/canary-loop.ts';
+import type { TrafficMonitor } from '../../integrations/traffic/monitor.ts';
+import type { LeaderDeps } from '../../model/loop.ts';
+import { runRootRotation } from '../../nodes/ca/rotation.ts';
+import type { LeaderLiveness } from '../../nodes/dispatcher/leader-liveness.ts';
+import { runMembers } from '../../nodes/members/loop.ts';
+import type { Members } from '../../nodes/members/members.ts';
+import { runMesh } from '../../nodes/mesh/runner.ts';
+import { type BackupsDeps, runBackups } from '../../operations/backups/runner.ts';
+import {
+  runBackupVerification,
+  type VerificationDeps,
+} from '../../operations/backups/verification.ts';
+import { type HostPoolDeps, runHostPool } from '../../operations/host-pool/runner.ts';
+import type { MoverDeps } from '../../operations/local-volumes/mover.ts';
+import { runLocalVolumes } from '../../operations/local-volumes/runner.ts';
+import { runMaintenance } from '../../operations/maintenance/runner.ts';
+import { type RunnerDeps, runReleases } from '../../operations/releases/runner.ts';
+import type { Consensus } from '../../raft/client/consensus.ts';
+import { runAllocator } from '../../scheduling/allocator/runner.ts';
+import { runCron } from '../../scheduling/orchestrator/cron-runner.ts';
+import { runOrchestrator } from '../../scheduling/orchestrator/runner.ts';
+import { runConfigCollector } from '../../scheduling/orchestrator/superseded-configs.ts';
+import { runRebalancer } from '../../scheduling/rebalancer/runner.ts';
+import { runScheduler } from '../../scheduling/scheduler/runner.ts';
+import type { CsiController } from '../../scheduling/volumes/controller.ts';
+import { runReplication } from '../../scheduling/volumes/replicated/runner.ts';
+import { runVolumes } from '../../scheduling/volumes/runner.ts';
+import type { LeaderLoop } from './leadership.ts';
+
+/** The components that the RPC services share with the leader's loops. They outlive a term. */
+export type SharedComponents = Pick<RunnerDeps, 'control' | 'audit'> &
+  Pick<EventsDeps, 'alertSinks'> &
+  Readonly<{
+    liveness: LeaderLiveness;
+    traffic: TrafficMonitor;
+    autoscaler: Autoscaler;
+    members: Members;
+  }>;
+
+/** Everything that the leader's loops use. `open.ts` provides real I/O, and the simulation provides models. */
+export type LeaderPorts = SharedComponents &
+  BackupsDeps &
+  VerificationDeps &
+  EventsDeps &
+  HostPoolDeps &
+  MoverDeps &
+  Readonly<{
+    consensus: Pick<Consensus, 'status' | 'onStatus'>;
+    controller: CsiController;
+    certificates: Omit<CertificateDeps, keyof LeaderDeps>;
+  }>;
+
+/** Returns every loop that runs on the leader. A loop that is added here also runs in `test/sim/operations`. */
+export function leaderLoops(ports: LeaderPorts): readonly LeaderLoop[] {
+  const { liveness, traffic, autoscaler, certificates, rootDigest, log } = ports;
+  const loops: Record<string, LeaderLoop['run']> = {
+    releases: (signal) => runReleases(ports, signal),
+    liveness: (signal) => liveness.run(signal),
+    traffic: (signal) => traffic.run(signal),
+    'canary-analysis': (signal) => runCanaryAnalysis(ports, signal),
+    autoscaler: (signal) => autoscaler.run(signal),
+    members: (signal) => runMembers(ports, signal),
+    'root-rotation': (signal) => runRootRotation(ports, rootDigest, signal),
+    allocator: (signal) => runAllocator(ports, signal),
+    mesh: (signal) => runMesh(ports, signal),
+    orchestrator: (signal) => runOrchestrator(ports, signal),
+    cron: (signal) => runCron(ports, signal),
+    scheduler: (signal) => runScheduler(ports, signal),
+    replication: (signal) => runReplication(ports, signal),
+    volumes: (signal) => runVolumes(ports, signal),
+    'config-collector': (signal) => runConfigCollector(ports, signal),
+    'local-volumes': (signal) => runLocalVolumes(ports, signal),
+    rebalancer: (signal) => runRebalancer(ports, signal),
+    maintenance: (signal) => runMaintenance(ports, signal),
+    'host-pool': (signal) => runHostPool(ports, signal),
+    events: (signal) => runEvents(ports, signal),
+    backups: (signal) => runBackups(ports, signal),
+    'backup-verification': (signal) => runBackupVerification(ports, signal),
+    certificates: (signal) =>
+      runCertificates(
+        { ...ports, ...certificates, log: log.with({ part: 'certificates' }) },
+        signal,
+      ),
+    'volume-alerts': (signal) => runVolumeAlerts(ports, signal),
+    alerts: (signal) => runAlerts(ports, signal),
+  };
+  return Object.entries(loops).map(([name, run]) => ({ name, run }));
+}
