@@ -13,12 +13,19 @@ const OVERLAY_CLIENT = `
   while usleep 50000; do timeout 30 wget -q -O /dev/null http://$vip${PAGE} 2>&1 && echo ok || echo failed; done`;
 
 /** A release, and the optional steps of its test. */
-type Release = Readonly<{ commit: string; hasSchedules: boolean; hasDatabase: boolean }>;
+type Release = Readonly<{
+  commit: string;
+  hasSchedules: boolean;
+  hasDatabase: boolean;
+  hasDowngrade: boolean;
+}>;
 
 const RELEASES: readonly Release[] = [
-  { commit: 'faa161a', hasSchedules: false, hasDatabase: false },
-  { commit: 'b03e9246', hasSchedules: true, hasDatabase: false },
-  { commit: '2ad154a9', hasSchedules: true, hasDatabase: true },
+  { commit: 'faa161a', hasSchedules: false, hasDatabase: false, hasDowngrade: true },
+  { commit: 'b03e9246', hasSchedules: true, hasDatabase: false, hasDowngrade: true },
+  // The upgraded managers record the database's volume, and this release cannot read that record.
+  { commit: '2ad154a9', hasSchedules: true, hasDatabase: true, hasDowngrade: false },
+  { commit: '16ae15a1', hasSchedules: true, hasDatabase: true, hasDowngrade: true },
 ];
 
 /** Writes a random value to an empty volume, so that a task that starts without its data has another value. */
@@ -44,7 +51,7 @@ async function upgrade(
   t: ExecutionContext,
   cluster: TestCluster,
   released: string,
-  { hasSchedules, hasDatabase }: Release,
+  { hasSchedules, hasDatabase, hasDowngrade }: Release,
 ) {
   await cluster.up(3, 3, '--root', released);
   const [h1, h2, h3] = [cluster.host(1), cluster.host(2), cluster.host(3)];
@@ -138,11 +145,10 @@ async function upgrade(
       return found.taskId !== database.taskId && found;
     });
     t.is(replaced.data, database.data, 'a new task has the same data');
-    // The managers now have a record of the volume, which the earlier version cannot read.
     t.regex(await cluster.shoal(h1, 'volume', 'move', 'db', '--to', 'h3'), /resumes on h3/);
     await until('db to resume', async () => (await readDatabase(cluster)).data === database.data);
-    return;
   }
+  if (!hasDowngrade) return;
 
   // The earlier version can read this version's state as long as no new feature is in use.
   await restart(h3, released);

@@ -14,17 +14,21 @@ const released = (name: string) => new URL(`../../../support/released/${name}`, 
 test('the manual and scheduled volume backups of every release are fully restored', async (t) => {
   const host = await backupHost(t);
   const trees = await randomTrees(host.root);
-  const open = () => createReadStream(released('2ad154a9-volume.backup'));
-  const scheduled = await openVolumeBackup(open()[Symbol.asyncIterator](), PASSPHRASE);
-  t.deepEqual(scheduled.labels, { app: 'db' });
-  await verifyBackup({ clusterId: scheduled.header.clusterId, volume: 'data' }, open(), PASSPHRASE);
-  const archives = {
-    b03e9246: await readFile(released('b03e9246-volume.tar.gz')),
-    '2ad154a9': await readFile(released('2ad154a9-volume.tar.gz')),
-    scheduled: await buffer(scheduled.archive),
-  };
+  const archives = new Map<string, Buffer>();
+  for (const commit of ['b03e9246', '2ad154a9', '16ae15a1'])
+    archives.set(commit, await readFile(released(`${commit}-volume.tar.gz`)));
+  for (const commit of ['2ad154a9', '16ae15a1']) {
+    const open = () => createReadStream(released(`${commit}-volume.backup`));
+    const { labels, header, archive } = await openVolumeBackup(
+      open()[Symbol.asyncIterator](),
+      PASSPHRASE,
+    );
+    t.deepEqual(labels, { app: 'db' });
+    await verifyBackup({ clusterId: header.clusterId, volume: 'data' }, open(), PASSPHRASE);
+    archives.set(`${commit}-scheduled`, await buffer(archive));
+  }
   const original = (await readFile(released('volume.txt'), 'utf8')).trim().split('\n');
-  for (const [name, archive] of Object.entries(archives))
+  for (const [name, archive] of archives)
     t.deepEqual(
       await trees.describe(await host.restore(name, gunzipSync(archive))),
       original,
