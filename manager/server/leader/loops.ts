@@ -58,7 +58,7 @@ export type LeaderPorts = SharedComponents &
 
 /** Returns every loop that runs on the leader. A loop that is added here also runs in `test/sim/operations`. */
 export function leaderLoops(ports: LeaderPorts): readonly LeaderLoop[] {
-  const { liveness, traffic, autoscaler, certificates, rootDigest, log } = ports;
+  const { liveness, traffic, autoscaler, log } = ports;
   const loops: Record<string, LeaderLoop['run']> = {
     releases: (signal) => runReleases(ports, signal),
     liveness: (signal) => liveness.run(signal),
@@ -66,7 +66,7 @@ export function leaderLoops(ports: LeaderPorts): readonly LeaderLoop[] {
     'canary-analysis': (signal) => runCanaryAnalysis(ports, signal),
     autoscaler: (signal) => autoscaler.run(signal),
     members: (signal) => runMembers(ports, signal),
-    'root-rotation': (signal) => runRootRotation(ports, rootDigest, signal),
+    'root-rotation': (signal) => runRootRotation(ports, ports.rootDigest, signal),
     allocator: (signal) => runAllocator(ports, signal),
     mesh: (signal) => runMesh(ports, signal),
     orchestrator: (signal) => runOrchestrator(ports, signal),
@@ -84,7 +84,7 @@ export function leaderLoops(ports: LeaderPorts): readonly LeaderLoop[] {
     'backup-verification': (signal) => runBackupVerification(ports, signal),
     certificates: (signal) =>
       runCertificates(
-        { ...ports, ...certificates, log: log.with({ part: 'certificates' }) },
+        { ...ports, ...ports.certificates, log: log.with({ part: 'certificates' }) },
         signal,
       ),
     'volume-alerts': (signal) => runVolumeAlerts(ports, signal),
