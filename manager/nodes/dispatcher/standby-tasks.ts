@@ -1,9 +1,24 @@
 import type { Task } from '../../../shared/gen/shoal/v1/objects.ts';
 import { isWanted } from '../../../shared/model/service/task-state.ts';
+import { activeTasks, setOfLocation } from '../../model/locations/volume-set.ts';
 import type { ReadView } from '../../store/types.ts';
 
-/** Returns the tasks of other nodes that would fail over to a node, because it has a copy of their replicated volume. */
+/** Returns the tasks of other nodes whose images a node can fetch, because it would take over their volumes. */
 export function standbyTasks(view: ReadView, nodeId: string): Task[] {
+  return [...failingOver(view, nodeId), ...arriving(view, nodeId)];
+}
+
+/** Returns the tasks whose local volumes are being copied to the node. */
+function arriving(view: ReadView, nodeId: string): Task[] {
+  const tasks = view
+    .byKey('location', 'state', 'moving')
+    .filter(({ move }) => move?.toNodeId === nodeId)
+    .flatMap((location) => activeTasks(setOfLocation(view, location)));
+  return [...new Set(tasks)].filter((task) => task.nodeId !== nodeId);
+}
+
+/** Returns the tasks of whose replicated volumes the node has a copy. */
+function failingOver(view: ReadView, nodeId: string): Task[] {
   return view
     .byKey('volume', 'copy', nodeId)
     .filter(({ replication }) => replication?.copies.includes(nodeId))

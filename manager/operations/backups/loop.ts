@@ -26,7 +26,10 @@ export type ScheduledWork = Readonly<{
     status: BackupStatus | undefined,
     nowMs: number,
   ): NextBackup;
-  run(cluster: Cluster, schedule: BackupSchedule, due: Due): Promise<Outcome>;
+  /** Returns undefined if the work has not started, and the schedule has to be evaluated again. */
+  run(cluster: Cluster, schedule: BackupSchedule, due: Due): Promise<Outcome | undefined>;
+  /** Returns a change of the status that is needed while nothing is due. */
+  whenIdle?(cluster: Cluster): Outcome | undefined;
 }>;
 
 /**
@@ -54,7 +57,12 @@ export async function runWhenDue(
       const next = work.next(cluster?.spec?.backupSchedule, cluster?.backupStatus, nowMs);
       if (next.kind === 'now' && cluster?.spec?.backupSchedule !== undefined) {
         const outcome = await work.run(cluster, cluster.spec.backupSchedule, next.due);
-        if (!signal.aborted) await updateStatus(deps, outcome, signal);
+        if (outcome && !signal.aborted) await updateStatus(deps, outcome, signal);
+        continue;
+      }
+      const cleanup = cluster && work.whenIdle?.(cluster);
+      if (cleanup !== undefined) {
+        await updateStatus(deps, cleanup, signal);
         continue;
       }
       const untilMs = next.kind === 'wait' ? next.untilMs : undefined;

@@ -1,9 +1,15 @@
 import { backupTarget } from '../../../shared/backups/backup-target.ts';
+import { sleep } from '../../../shared/clock.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import { BackupMessage } from '../../../shared/gen/shoal/v1/control.ts';
 import type { BackupSchedule, Cluster } from '../../../shared/gen/shoal/v1/objects.ts';
+import { phaseOf } from '../../../shared/maintenance/plan.ts';
 import { type BackupDeps, backup } from '../../api/control/backups/backup.ts';
+import { isLost } from '../../model/claims.ts';
+import { displayName } from '../../model/find.ts';
 import type { LeaderDeps } from '../../model/loop.ts';
+import { disruptionOf } from '../../model/node-state.ts';
+import type { ReadView } from '../../store/types.ts';
 import { type Attempt, nextAttempt } from './attempt.ts';
 import type { OpenBackupStore } from './backup-store.ts';
 import { type Due, nextBackup } from './due.ts';
@@ -20,6 +26,7 @@ export type BackupsDeps = LeaderDeps &
 
 const MAX_ERROR = 500;
 const MAX_SHRUNK = 100;
+const WAIT_POLL_MS = 1_000;
 
 /** Runs the leader loop for scheduled backups. */
 export function runBackups(deps: BackupsDeps, signal: AbortSignal): Promise<void> {
@@ -27,10 +34,53 @@ export function runBackups(deps: BackupsDeps, signal: AbortSignal): Promise<void
     deps,
     {
       next: nextBackup,
-      run: (cluster, schedule, due) => createBackup(deps, cluster, schedule, due, signal),
+      // The record is left by a wait, by an earlier leader or in a restored state.
+      whenIdle: ({ backupStatus }) => (backupStatus?.run === undefined ? undefined : ended),
+      run: async (cluster, schedule, due) => {
+        // After a wait, the settings are read again.
+        if (!(await beginRun(deps, signal))) return undefined;
+        const outcome = await createBackup(deps, cluster, schedule, due, signal);
+        return (before) => ended(outcome(before));
+      },
     },
     signal,
   );
+}
+
+const ended: Outcome = (before) => ({ ...before, run: undefined });
+
+function isDue({ store, clock }: BackupsDeps): boolean {
+  const { spec, backupStatus } = store.cluster() ?? {};
+  return nextBackup(spec?.backupSchedule, backupStatus, clock.now()).kind === 'now';
+}
+
+/**
+ * Records that a backup is due, which keeps further nodes from being rebooted or upgraded. If a node is already in
+ * progress, waits until it is back or the backup is no longer due, and returns false.
+ */
+async function beginRun(deps: BackupsDeps, signal: AbortSignal): Promise<boolean> {
+  const { store, clock } = deps;
+  const stored = () => store.cluster()?.backupStatus?.run?.awaitedNode;
+  // A node starts in a transaction that also writes the cluster, so this write sees every node that has started.
+  await updateStatus(
+    deps,
+    (before) => ({ ...before, run: { awaitedNode: awaitedNode(store) } }),
+    signal,
+  );
+  if (!stored()) return true;
+  while (awaitedNode(store) === stored() && isDue(deps)) await sleep(clock, WAIT_POLL_MS, signal);
+  return false;
+}
+
+/** Returns the name of a node that a plan is restarting, or an empty string. A node that has failed is not awaited. */
+function awaitedNode(view: ReadView): string {
+  const node = [...view.all('node')].find(
+    (one) =>
+      !isLost(one) &&
+      !one.maintenance?.error &&
+      (disruptionOf(one) !== undefined || phaseOf(one.maintenance) === 'verifying'),
+  );
+  return node === undefined ? '' : displayName('node', node);
 }
 
 async function createBackup(

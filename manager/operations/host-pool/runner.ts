@@ -24,6 +24,8 @@ import {
   type Unit,
 } from '../../model/loop.ts';
 import { TaskScan } from '../../model/task-scan.ts';
+import { isReady as isReadyTask } from '../../safety/availability.ts';
+import { Blockers } from '../../safety/blockers.ts';
 import { isPending } from '../../scheduling/scheduler/mirror.ts';
 import { groupKey } from '../../scheduling/scheduler/plan.ts';
 import { pluginsOf } from '../../scheduling/scheduler/plugins.ts';
@@ -110,7 +112,8 @@ class PoolLoop implements LoopBody {
     }
     let needsRound = false;
     for (const { table, action, object } of batch.changes) {
-      if (['cluster', 'node', 'volume', 'claim', 'location'].includes(table)) needsRound = true;
+      if (['cluster', 'node', 'service', 'release', 'volume', 'claim', 'location'].includes(table))
+        needsRound = true;
       if (table !== 'task') continue;
       const before = this.#waiting.size;
       if (action === 'remove') this.#waiting.delete(object.id);
@@ -268,7 +271,14 @@ class PoolLoop implements LoopBody {
   #nodes(pool: HostPool, nowMs: number, canMove: boolean): Map<string, PoolNode> {
     const { store } = this.#deps;
     const nodes = new Map<string, PoolNode>();
-    const spare = canMove ? this.#spare(pool) : new Set<string>();
+    const blockers = new Blockers(store, []);
+    const keepReasons = new Map(
+      pool.hosts.map(({ nodeId }) => [nodeId, this.#keepReason(nodeId, blockers)]),
+    );
+    const removable = pool.hosts.filter(
+      ({ state, nodeId }) => state === 'joined' && !keepReasons.get(nodeId),
+    );
+    const spare = this.#spare(canMove ? removable.map(({ nodeId }) => nodeId) : []);
     for (const { nodeId } of pool.hosts) {
       const node = nodeId === '' ? undefined : store.get('node', nodeId);
       if (node === undefined) continue;
@@ -278,10 +288,9 @@ class PoolLoop implements LoopBody {
         ({ status, desiredState }) =>
           !isTerminal(status?.state ?? 0) && (!isDown || isWanted(desiredState)),
       );
-      const hasVolumes = this.#hasVolumes(nodeId);
-      const isBusy =
-        hasVolumes ||
-        (!spare.has(nodeId) && tasks.some(({ serviceId }) => !this.#isEverywhere(serviceId)));
+      const keepReason = keepReasons.get(nodeId);
+      const moving = tasks.filter(({ serviceId }) => !this.#isEverywhere(serviceId));
+      const isBusy = keepReason !== undefined || (!spare.has(nodeId) && moving.length > 0);
       const idleSinceMs = isBusy ? undefined : (this.#idleSinceMs.get(nodeId) ?? nowMs);
       nodes.set(nodeId, {
         node,
@@ -289,7 +298,8 @@ class PoolLoop implements LoopBody {
         isDown,
         idleSinceMs,
         tasks: tasks.length,
-        hasVolumes,
+        servingTasks: moving.filter((task) => isReadyTask(store, task)).length,
+        keepReason,
       });
     }
     // Idle times are kept only in memory. A new leader starts them from zero, so an idle host may be removed a little
@@ -300,17 +310,22 @@ class PoolLoop implements LoopBody {
   }
 
   /** Returns the pool nodes whose tasks would fit on other nodes. */
-  #spare(pool: HostPool): Set<string> {
+  #spare(candidateIds: readonly string[]): Set<string> {
     const { store } = this.#deps;
-    const joined = pool.hosts.filter(({ state }) => state === 'joined');
-    if (joined.length === 0) return new Set();
+    if (candidateIds.length === 0) return new Set();
     return spareNodes({
       nodes: [...store.all('node')],
       tasksOfNode: (id) => store.tasksOfNode(id),
-      pool: joined.map(({ nodeId }) => nodeId).filter((id) => !this.#hasVolumes(id)),
+      pool: candidateIds,
       isEverywhere: (id) => this.#isEverywhere(id),
       pluginsOf: (task) => pluginsOf(store, task),
     });
+  }
+
+  #keepReason(nodeId: string, blockers: Blockers): string | undefined {
+    const node = this.#deps.store.get('node', nodeId);
+    if (this.#hasVolumes(nodeId)) return 'the node has a volume';
+    return node && blockers.of(node, 'removal')?.reason;
   }
 
   #hasVolumes(nodeId: string): boolean {

@@ -1,5 +1,4 @@
 import type { Node, Task } from '../../../shared/gen/shoal/v1/objects.ts';
-import { isCordoned } from '../../../shared/maintenance/plan.ts';
 import { isWanted } from '../../../shared/model/service/task-state.ts';
 import type { ClusterView } from '../../scheduling/scheduler/cluster-view.ts';
 import { type Group, groupKey, plan } from '../../scheduling/scheduler/plan.ts';
@@ -36,9 +35,7 @@ export function spareNodes(view: SpareView): Set<string> {
   const count = (id: string) => tasks.get(id)?.length ?? 0;
   for (const id of [...view.pool].sort((a, b) => count(a) - count(b) || (a < b ? -1 : 1))) {
     const moving = tasks.get(id) ?? [];
-    // A node that is being rebooted only looks idle. Its tasks with local data are waiting for it.
-    if (moving.some(hasLocalData) || isCordoned(view.nodes.find((node) => node.id === id)))
-      continue;
+    if (moving.some(hasLocalData)) continue;
     const others = view.nodes.filter((node) => node.id !== id && !spare.has(node.id));
     const cluster: ClusterView = {
       nodes: () => others,

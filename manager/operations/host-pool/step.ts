@@ -18,8 +18,10 @@ export type PoolNode = Readonly<{
   idleSinceMs: number | undefined;
   /** Number of tasks that have not terminated, including those of global services. */
   tasks: number;
-  /** True if the node has a claim on a cluster volume, a copy of one, or a recorded local volume. Such a node is never idle. */
-  hasVolumes: boolean;
+  /** Number of the tasks that would have to move and are still ready. */
+  servingTasks: number;
+  /** Why the node cannot be removed, which is a volume or a blocker. Such a node is never idle. */
+  keepReason: string | undefined;
 }>;
 
 export type ProgramAction = 'add' | 'remove';
@@ -158,13 +160,14 @@ class Step {
       }
     } else if (host.state === 'draining') {
       // A volume can be placed on the node between the decision to drain it and the commit of that decision.
-      if (seen?.hasVolumes) this.#reactivate(host, 'the node has a volume');
+      if (seen?.keepReason !== undefined) this.#reactivate(host, seen.keepReason);
       else if (seen === undefined || seen.tasks === 0) this.#move(host, 'removing', host.reason);
       else if (demand.hosts > this.#reactivated && seen.isReady) {
         this.#reactivated += 1;
         this.#reactivate(host, 'tasks are waiting for capacity');
       } else if (this.#hasPassed(this.#view.adjust(host.sinceMs) + DRAIN_TIMEOUT_MS)) {
-        this.#move(host, 'removing', host.reason);
+        if (seen.servingTasks > 0) this.#reactivate(host, 'its tasks could not move');
+        else this.#move(host, 'removing', host.reason);
       }
     }
   }

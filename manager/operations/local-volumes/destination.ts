@@ -6,6 +6,7 @@ import { hostnameOf } from '../../model/claims.ts';
 import type { Need } from '../../model/locations/need.ts';
 import { avoidedNodes } from '../../model/locations/records.ts';
 import { setOfLocation, type VolumeSet } from '../../model/locations/volume-set.ts';
+import { disruptionOf } from '../../model/node-state.ts';
 import type { NodeInfo } from '../../scheduling/scheduler/filter.ts';
 import { separateGroupOf } from '../../scheduling/scheduler/group.ts';
 import { Mirror } from '../../scheduling/scheduler/mirror.ts';
@@ -114,6 +115,8 @@ function copyRefusal({ locations }: VolumeSet, node: Node): string | undefined {
   if (!supports(node.description?.features, 'volume-copies')) {
     return unsupportedMessage(node, 'volume-copies');
   }
+  const disruption = disruptionOf(node);
+  if (disruption !== undefined) return `is being ${disruption}`;
   const earlier = locations.find(({ left }) => left.some(({ nodeId }) => nodeId === node.id));
   if (earlier === undefined) return undefined;
   return `has earlier data of volume ${earlier.volume}, so first choose a copy with "shoal volume use"`;

@@ -6,16 +6,18 @@ import {
   CopyStart,
   type LocationMove,
   MovePhase,
-  TaskState,
   type VolumeLocation,
 } from '../../../shared/gen/shoal/v1/objects.ts';
+import type { StoreAction } from '../../../shared/gen/shoal/v1/store.ts';
 import { newId } from '../../../shared/ids.ts';
+import { blockingNode, supports } from '../../../shared/version-gates/support.ts';
 import { hostnameOf } from '../../model/claims.ts';
 import { placedLocations } from '../../model/locations/home.ts';
 import { needOf } from '../../model/locations/need.ts';
 import { locationActions, movedTo } from '../../model/locations/records.ts';
-import { activeTasks, setOfLocation, type VolumeSet } from '../../model/locations/volume-set.ts';
+import { isActive, setOfLocation, type VolumeSet } from '../../model/locations/volume-set.ts';
 import type { LeaderDeps } from '../../model/loop.ts';
+import { grantMove, servingImages } from '../../safety/volume-move.ts';
 import type { VolumeCopier } from './copier.ts';
 import { chooseDestination, evaluateNodes, type Sized } from './destination.ts';
 import { begun, dropped, hasData, isStillInUse, nextStep, type Step } from './step.ts';
@@ -33,8 +35,6 @@ const SETTLE_MS = 10_000;
 const CONCURRENT_COPIES = 4;
 /** Grace periods are at most an hour. */
 const STOP_TIMEOUT_MS = 3_900_000;
-/** How long the next slot of a service waits for the previous one to be ready on its new node. */
-const ARRIVAL_TIMEOUT_MS = 60_000;
 const WRITE_ATTEMPTS = 10;
 
 /**
@@ -46,8 +46,6 @@ export class Mover {
   readonly #copies = new Limiter(CONCURRENT_COPIES);
   /** Destinations are chosen one at a time, so that each choice counts the earlier ones. */
   readonly #choices = new Limiter(1);
-  /** By service id, so that the members of a database cluster stop one at a time. */
-  readonly #turns = new Map<string, Limiter>();
 
   constructor(deps: MoverDeps) {
     this.#deps = deps;
@@ -113,7 +111,7 @@ export class Mover {
       const now = current();
       if (now === undefined) return 'again';
       // After a failed write, the store shows which phase the move is in.
-      if (error instanceof WriteError) throw error.cause;
+      if (error instanceof RetryError) throw error.cause;
       const problem = messageOf(error);
       if (kind === 'choose' && !move.isRequested) await this.#report(now.set, problem, outer);
       else await this.#begin(now.set, problem, outer);
@@ -130,7 +128,7 @@ export class Mover {
     const { set, move } = this.#required(attempt);
     const need = needOf(store, set) ?? 'drain';
     if (need === 'capacity' && this.#fitsAtHome(set)) {
-      await this.#change(attempt, (now) => dropped(now, ''));
+      await this.#change(attempt, (now) => ({ locations: dropped(now, '') }));
       return;
     }
     const volumes = await this.#measure(set, attempt.signal);
@@ -149,26 +147,60 @@ export class Mover {
     }));
   }
 
+  /** Runs one pass beside the tasks, and then lets them stop. If they cannot stop yet, the next step runs another pass. */
   async #copyAndStop(attempt: Attempt): Promise<void> {
     const { signal } = attempt;
+    const fetched = await this.#fetchImages(attempt);
     const { set, move } = this.#required(attempt);
     for (const location of leaving(set, move)) {
       const facts = await this.#deps.copier.inspect(location.nodeId, location.volume, signal);
       if (!hasData(location, facts)) continue;
       await this.#copies.run(() => this.#copy(attempt, location, false), signal);
     }
-    const serviceId = set.members[0]?.service.id ?? '';
-    const turn = this.#turns.get(serviceId) ?? new Limiter(1);
-    this.#turns.set(serviceId, turn);
-    try {
-      await turn.run(async () => {
-        await this.#checkBeforeStop(attempt);
-        await this.#changeMove(attempt, () => ({ phase: MovePhase.STOPPING, copiedBytes: 0 }));
-        await this.#finish(attempt);
-        await this.#awaitArrival(attempt);
-      }, signal);
-    } finally {
-      if (!turn.busy) this.#turns.delete(serviceId);
+    await this.#checkBeforeStop(attempt);
+    const { store } = this.#deps;
+    await this.#change(attempt, (now) => {
+      const { actions } = grantMove(store, now);
+      const hasImages = servingImages(store, now).every(({ image }) => fetched.has(image));
+      if (actions === undefined || !hasImages) return { locations: [] };
+      const stopping = { phase: MovePhase.STOPPING, copiedBytes: 0, problem: '' };
+      return { locations: withMove(now, () => stopping), actions };
+    });
+    await this.#awaitPermission(attempt);
+  }
+
+  /** Has the destination fetch the images of the serving tasks, and returns their names. */
+  async #fetchImages(attempt: Attempt): Promise<ReadonlySet<string>> {
+    const { store, copier } = this.#deps;
+    const { set, move } = this.#required(attempt);
+    const images = servingImages(store, set);
+    const isSupported =
+      supports(store.get('node', move.toNodeId)?.description?.features, 'move-images') &&
+      blockingNode(store.all('node'), 'move-images') === undefined;
+    for (const { taskId, nodeId, image } of isSupported ? images : []) {
+      if (nodeId === move.toNodeId) continue;
+      await copier.fetchImage(move.toNodeId, taskId, attempt.signal).catch((cause: unknown) => {
+        // A node can fetch only the image of a task that is still meant to run.
+        const task = store.get('task', taskId);
+        if (task === undefined || !isActive(task))
+          throw new RetryError('a task has changed', { cause });
+        const name = hostnameOf(store, move.toNodeId);
+        throw new Error(`${name} cannot fetch the image ${image}: ${messageOf(cause)}`, { cause });
+      });
+    }
+    return new Set(images.map(({ image }) => image));
+  }
+
+  /** Stores why the tasks cannot stop for as long as that is so. */
+  async #awaitPermission(attempt: Attempt): Promise<void> {
+    const { store, clock } = this.#deps;
+    for (;;) {
+      const { set, move } = this.#required(attempt);
+      if (move.phase !== MovePhase.COPYING) return;
+      const problem = grantMove(store, set).refusal ?? '';
+      if (problem !== move.problem) await this.#changeMove(attempt, () => ({ problem }));
+      if (problem === '') return;
+      await sleep(clock, CHECK_MS, attempt.signal);
     }
   }
 
@@ -216,28 +248,14 @@ export class Mover {
       }
       starts.set(location.id, CopyStart.KEEP);
     }
-    await this.#change(attempt, (now) =>
-      placedLocations(now).map((location) => {
+    await this.#change(attempt, (now) => ({
+      locations: placedLocations(now).map((location) => {
         const start = starts.get(location.id);
         const { move: _, ...staying } = location;
         return start === undefined ? staying : movedTo(store, location, { nodeId, copyId, start });
       }),
-    );
+    }));
     log.info('moved volumes', { volumes: [...starts.keys()].join(), node: nodeId });
-  }
-
-  async #awaitArrival({ id, outer }: Attempt): Promise<void> {
-    const hasArrived = () => {
-      const set = this.#setOf(id);
-      return (
-        set === undefined ||
-        nextStep(this.#deps.store, set).kind === 'begin' ||
-        activeTasks(set).every(
-          ({ status }) => status?.state === TaskState.RUNNING && status.healthy,
-        )
-      );
-    };
-    await this.#until(hasArrived, CHECK_MS, ARRIVAL_TIMEOUT_MS, outer);
   }
 
   /** Runs one pass, and stores its progress every few seconds. */
@@ -303,27 +321,30 @@ export class Mover {
     attempt: Attempt,
     change: (location: VolumeLocation) => Partial<LocationMove>,
   ): Promise<void> {
-    return this.#change(attempt, (set) =>
-      set.locations.flatMap((one) =>
-        one.move ? [{ ...one, move: { ...one.move, ...change(one) } }] : [],
-      ),
-    );
+    return this.#change(attempt, (set) => ({ locations: withMove(set, change) }));
   }
 
   /** Changes the records if they still belong to the attempt. The scheduler's writes can conflict with this one. */
-  async #change(attempt: Attempt, change: (set: VolumeSet) => VolumeLocation[]): Promise<void> {
-    const write = () =>
-      this.#write(change(this.#required(attempt).set), attempt.outer).catch((cause: unknown) => {
-        throw new WriteError('failed to store the state of a move', { cause });
+  async #change(attempt: Attempt, change: (set: VolumeSet) => Changes): Promise<void> {
+    const write = () => {
+      const { locations, actions } = change(this.#required(attempt).set);
+      return this.#write(locations, attempt.outer, actions).catch((cause: unknown) => {
+        throw new RetryError('failed to store the state of a move', { cause });
       });
+    };
     await retryConflicts(write, {
       attempts: WRITE_ATTEMPTS,
-      isConflict: (error) => error instanceof WriteError && isOutOfSequence(error.cause),
+      isConflict: (error) => error instanceof RetryError && isOutOfSequence(error.cause),
     });
   }
 
-  async #write(locations: readonly VolumeLocation[], signal: AbortSignal): Promise<void> {
-    if (locations.length > 0) await this.#deps.writer.write(locationActions(locations), signal);
+  async #write(
+    locations: readonly VolumeLocation[],
+    signal: AbortSignal,
+    actions: readonly StoreAction[] = [],
+  ): Promise<void> {
+    if (locations.length > 0)
+      await this.#deps.writer.write([...locationActions(locations), ...actions], signal);
   }
 
   #setOf(id: string): VolumeSet | undefined {
@@ -366,7 +387,20 @@ export class Mover {
 type Attempt = Readonly<{ id: string; moveId: string; signal: AbortSignal; outer: AbortSignal }>;
 type Current = Readonly<{ set: VolumeSet; move: LocationMove }>;
 
-class WriteError extends Error {}
+/** Changed records, and other actions of their transaction. */
+type Changes = Readonly<{ locations: readonly VolumeLocation[]; actions?: readonly StoreAction[] }>;
+
+/** A failure that leaves the move as it is. The step is repeated after a pause. */
+class RetryError extends Error {}
+
+function withMove(
+  { locations }: VolumeSet,
+  change: (location: VolumeLocation) => Partial<LocationMove>,
+): VolumeLocation[] {
+  return locations.flatMap((one) =>
+    one.move ? [{ ...one, move: { ...one.move, ...change(one) } }] : [],
+  );
+}
 
 /** Returns the records whose data is not on the destination yet. */
 function leaving(set: VolumeSet, { toNodeId }: LocationMove): VolumeLocation[] {

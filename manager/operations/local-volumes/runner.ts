@@ -5,6 +5,7 @@ import { messageOf } from '../../../shared/errors.ts';
 import { TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
 import { isLeaving } from '../../model/locations/home.ts';
 import { nameOf, peersOf, setOfLocation } from '../../model/locations/volume-set.ts';
+import { disruptionOf } from '../../model/node-state.ts';
 import { WakeSignal } from '../../model/wake-signal.ts';
 import type { Change } from '../../store/types.ts';
 import { cleanUp, forgetIfRemoved } from './cleanup.ts';
@@ -114,6 +115,7 @@ function isRelevant({ object, previous, action }: Extract<Change, { table: 'node
   return (
     action !== 'update' ||
     object.spec !== previous?.spec ||
+    disruptionOf(object) !== disruptionOf(previous) ||
     object.status?.state !== previous?.status?.state ||
     object.description?.features.length !== previous?.description?.features.length
   );

@@ -15,6 +15,7 @@ import {
   type LocationView,
   type VolumeSet,
 } from '../../model/locations/volume-set.ts';
+import { disruptionOf } from '../../model/node-state.ts';
 import { isOnNode } from '../../scheduling/scheduler/usage.ts';
 import type { VolumeFacts } from './copier.ts';
 
@@ -33,7 +34,11 @@ export function nextStep(view: LocationView, set: VolumeSet): Step {
   const placed = placedLocations(set);
   const move = set.locations.find((location) => location.move !== undefined)?.move;
   const need = needOf(view, set);
-  const obstacle = sourceObstacle(view, placed);
+  // A reboot or an upgrade waits for a move whose tasks are stopping, and other moves wait for the node.
+  const isStopping = move?.phase === MovePhase.STOPPING;
+  const disrupted = (nodeId: string) => (isStopping ? undefined : disruptionText(view, nodeId));
+  const obstacle =
+    sourceObstacle(view, placed) ?? placed.map(({ nodeId }) => disrupted(nodeId)).find(Boolean);
   if (move === undefined) {
     if (need === undefined || placed.some(({ nodeId }) => isLost(view.get('node', nodeId)))) {
       return { kind: 'idle' };
@@ -50,7 +55,7 @@ export function nextStep(view: LocationView, set: VolumeSet): Step {
   }
   if (isWaiting && obstacle === undefined) return { kind: 'choose', move };
   if (isWaiting && !move.isRequested) return { kind: 'wait', problem: obstacle ?? '' };
-  const problem = obstacle ?? destinationObstacle(view, move);
+  const problem = obstacle ?? destinationObstacle(view, move) ?? disrupted(move.toNodeId);
   if (problem !== undefined) return { kind: 'begin', problem };
   return { kind: move.phase === MovePhase.COPYING ? 'copy' : 'finish', move };
 }
@@ -107,4 +112,9 @@ function destinationObstacle(view: LocationView, { toNodeId }: LocationMove): st
   if (node === undefined || node.status?.state === NodeState.DOWN) return `${name} is down`;
   const isActive = node.spec?.availability === NodeAvailability.ACTIVE;
   return isActive ? undefined : `${name} accepts no new tasks`;
+}
+
+function disruptionText(view: LocationView, nodeId: string): string | undefined {
+  const disruption = disruptionOf(view.get('node', nodeId));
+  return disruption && `${hostnameOf(view, nodeId)} is being ${disruption}`;
 }

@@ -8,31 +8,38 @@ import {
 import type { PlanKind } from '../../../shared/maintenance/plan.ts';
 import { runsToCompletion } from '../../../shared/model/jobs/jobs.ts';
 import { replicasOf } from '../../../shared/model/service/replicas.ts';
-import { isWanted } from '../../../shared/model/service/task-state.ts';
+import { newestFirst } from '../../../shared/model/service/task-order.ts';
 import { isTrusted } from '../../../shared/replication/record.ts';
-import { hostnameOf, isLost } from '../../model/claims.ts';
 import { displayName } from '../../model/find.ts';
+import { meets, takesNewTasks } from '../../model/node-state.ts';
 import { isReplicatedService, rebootEffect } from '../../model/reboot.ts';
 import { replicaTasks } from '../../model/replica-tasks.ts';
 import type { MemberStatus } from '../../raft/client/consensus.ts';
-import { meets, takesNewTasks } from '../../scheduling/orchestrator/nodes.ts';
+import { isReady } from '../../safety/availability.ts';
+import { type Block, Blockers, type Moment } from '../../safety/blockers.ts';
+import type { Grant } from '../../safety/grant.ts';
+import { grantReboot, rebootRefusal } from '../../safety/reboot.ts';
+import { type Fit, fitCheck } from '../../scheduling/rebalancer/reboot-fit.ts';
 import { isOnNode } from '../../scheduling/scheduler/usage.ts';
 import type { ReadView } from '../../store/types.ts';
-import { type Fit, fitCheck } from './fit.ts';
 
 /** The conditions that a plan waits for. A check returns a message for the operator, or undefined if it passes. */
 export type Checks = Readonly<{
-  /** Checks that the quorum and the replicated volumes survive a restart of the node. */
-  hazard(node: Node, kind: PlanKind): string | undefined;
+  blocker(node: Node, kind: PlanKind, moment?: Moment): Block | undefined;
+  /** Requests the permission to stop the tasks that restart on the node. */
+  grant(node: Node): Grant;
   /** Reports whether the node is a Raft member that does not respond to the leader. */
   isUnreachable(node: Node): boolean;
+  /** Checks that the node's tasks fit elsewhere or can restart in place, and that their services can spare them. */
   fit(node: Node): Fit;
   /** Returns the number of ready tasks of each service that has a task on the node. */
   readyTasks(node: Node): Record<string, number>;
-  /** Checks that those services have as many ready tasks as before. */
+  /** Checks that those services have recovered, which means that they have as many ready tasks as before. */
   unready(record: NodeMaintenance): string | undefined;
   /** Checks that only tasks that restart in place are left on the node. */
   unmoved(node: Node): string | undefined;
+  /** Returns the services with a bind mount whose replacement another node has rejected, for example for a missing path. */
+  immovable(node: Node): string[];
   /** Checks that no task is left on the node, and that it has released its cluster volumes. */
   unstopped(node: Node): string | undefined;
   /** Checks that the node's manager and its copies of replicated volumes have caught up. */
@@ -42,13 +49,22 @@ export type Checks = Readonly<{
 /** Returns the checks for the current state of the store. `members` is the leader's view of the Raft group. */
 export function checksOf(view: ReadView, members: readonly MemberStatus[], nowMs: number): Checks {
   const tasksOn = ({ id }: Node) => [...view.tasksOfNode(id)].filter(isOnNode);
+  const [blockers, fitOf] = [new Blockers(view, members), fitCheck(view, nowMs)];
+  const moving = (node: Node) =>
+    tasksOn(node).flatMap((task) => {
+      const service = view.get('service', task.serviceId);
+      return service && rebootEffect(node, service, task) === 'move' ? { task, service } : [];
+    });
   return {
-    hazard: (node, kind) =>
-      quorumHazard(view, members, node, kind) ??
-      (kind === 'reboot' ? volumeHazard(view, node) : undefined),
+    blocker: (node, kind, moment) => blockers.of(node, kind, moment),
+    grant: (node) => grantReboot(view, node, node.maintenance?.pinnedServiceIds ?? []),
     isUnreachable: ({ id }) =>
       members.some(({ member, active }) => member.nodeId === id && !active),
-    fit: fitCheck(view, nowMs),
+    fit(node) {
+      const fit = fitOf(node);
+      const obstacle = fit.obstacle ?? rebootRefusal(view, node, fit.pinnedServiceIds ?? []);
+      return obstacle === undefined ? fit : { obstacle };
+    },
     readyTasks(node) {
       const replicas = tasksOn(node).filter((task) => !runsToCompletion(task));
       const ids = new Set(replicas.map(({ serviceId }) => serviceId));
@@ -69,13 +85,17 @@ export function checksOf(view: ReadView, members: readonly MemberStatus[], nowMs
       return undefined;
     },
     unmoved(node) {
-      for (const task of tasksOn(node)) {
-        const service = view.get('service', task.serviceId);
-        if (runsToCompletion(task)) return waitingFor(task, 'finish');
-        if (service && rebootEffect(view, node, service, task) === 'move')
-          return waitingFor(task, 'move');
-      }
-      return undefined;
+      const job = tasksOn(node).find(runsToCompletion);
+      if (job !== undefined) return waitingFor(job, 'finish');
+      const [first] = moving(node);
+      const problem = first?.service.moveProblem;
+      return first && `${waitingFor(first.task, 'move')}${problem ? `: ${problem}` : ''}`;
+    },
+    immovable(node) {
+      const stuck = moving(node).filter(
+        ({ task }) => hasBind(task) && isRejectedElsewhere(view, task),
+      );
+      return [...new Set(stuck.map(({ service }) => service.id))];
     },
     unstopped(node) {
       const [task] = tasksOn(node);
@@ -98,50 +118,23 @@ export function checksOf(view: ReadView, members: readonly MemberStatus[], nowMs
   };
 }
 
-/**
- * A single manager has no quorum to keep. An upgrade also restarts one of two managers, because it takes seconds and
- * there is no other way.
- */
-function quorumHazard(
-  view: ReadView,
-  members: readonly MemberStatus[],
-  node: Node,
-  kind: PlanKind,
-) {
-  const voters = members.filter(({ learner }) => !learner);
-  const others = voters.filter(({ member }) => member.nodeId !== node.id);
-  if (others.length === voters.length || others.length === 0) return undefined;
-  const isReachable = ({ active, member }: MemberStatus) =>
-    active && !isLost(view.get('node', member.nodeId));
-  if (others.filter(isReachable).length > voters.length / 2) return undefined;
-  const missing = others.find((other) => !isReachable(other));
-  if (missing !== undefined)
-    return `the managers would lose their quorum, because ${hostnameOf(view, missing.member.nodeId)} is unreachable`;
-  return kind === 'reboot'
-    ? 'two managers lose their quorum without either: add a third'
-    : undefined;
-}
-
-function volumeHazard(view: ReadView, { id }: Node): string | undefined {
-  const exposed = view.byKey('volume', 'copy', id).find(({ replication: record }) => {
-    if (!record?.formatted || !record.copies.includes(id)) return false;
-    return !record.copies.some(
-      (other) => other !== id && isTrusted(record, other) && !isLost(view.get('node', other)),
-    );
-  });
-  return exposed && `volume ${exposed.spec?.name} has no current copy on another node`;
-}
-
 /** Counts slots, because a slot has two tasks during a start-first move. */
 function readyCount(view: ReadView, serviceId: string): number {
-  const ready = replicaTasks(view, serviceId).filter(
-    ({ desiredState, status, nodeId }) =>
-      isWanted(desiredState) &&
-      status?.state === TaskState.RUNNING &&
-      status.healthy &&
-      !isLost(view.get('node', nodeId)),
-  );
+  const ready = replicaTasks(view, serviceId).filter((task) => isReady(view, task));
   return new Set(ready.map(({ slot, nodeId }) => slot || nodeId)).size;
+}
+
+function hasBind({ spec }: Task): boolean {
+  return (spec?.container?.mounts ?? []).some(({ type }) => type === 'bind');
+}
+
+function isRejectedElsewhere(view: ReadView, task: Task): boolean {
+  return replicaTasks(view, task.serviceId).some(
+    (other) =>
+      other.slot === task.slot &&
+      other.status?.state === TaskState.REJECTED &&
+      newestFirst(other, task) < 0,
+  );
 }
 
 function desiredCount(view: ReadView, service: Service): number {

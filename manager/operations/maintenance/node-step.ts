@@ -10,6 +10,8 @@ import type { Checks } from './checks.ts';
 export type Context = Readonly<{
   checks: Checks;
   hasAutolock: boolean;
+  /** How long a node reports that it is not ready before its remaining tasks stop. */
+  lbDelayMs: number;
   /** The index of the store. */
   index: number;
   /** Returns for how long every step has asked for `key`. The first call returns 0. */
@@ -22,6 +24,8 @@ const AGENT_LIMIT_MS = 45 * 60_000;
 const SETTLE_MS = 2_000;
 /** Tasks are stopped while a node waits for a safe moment, so the wait is short. It covers a leader election. */
 const UNSAFE_LIMIT_MS = 20_000;
+/** Time for another node to accept the replacement of a task with a bind mount. After that, the task restarts in place. */
+const BIND_LIMIT_MS = 15_000;
 const MAX_TEXT = 400;
 const UNLOCK_HINT = ' (autolock is enabled: run "docker swarm unlock" on it)';
 
@@ -63,11 +67,22 @@ export function stepNode(node: Node, record: NodeMaintenance, context: Context):
       return failed(record, `the node runs ${version} after the installation of ${record.version}`);
     }
     case 'moving': {
-      const note = checks.unmoved(node) ?? checks.unready(record) ?? checks.hazard(node, 'reboot');
-      return note === undefined ? enter(record, 'stopping') : waitFor(note, timeoutMs);
+      const block = checks.blocker(node, 'reboot', 'stop-tasks');
+      // The node receives tasks again, because the other operation or a missing replica may need it.
+      const objection = block?.isTemporary ? block.reason : checks.grant(node).refusal;
+      if (objection !== undefined) return enter(record, 'waiting');
+      const immovable = isLate(Math.min(BIND_LIMIT_MS, timeoutMs / 2))
+        ? checks.immovable(node)
+        : [];
+      if (immovable.length > 0)
+        return { ...record, pinnedServiceIds: [...record.pinnedServiceIds, ...immovable] };
+      const note = checks.unmoved(node) ?? checks.unready(record) ?? block?.reason;
+      if (note !== undefined) return waitFor(note, timeoutMs);
+      if (elapsedMs('phase') >= context.lbDelayMs) return enter(record, 'stopping');
+      return { ...record, note: `waiting ${durationText(context.lbDelayMs)} for load balancers` };
     }
     case 'stopping': {
-      const hazard = checks.hazard(node, 'reboot');
+      const hazard = checks.blocker(node, 'reboot', 'restart')?.reason;
       if (hazard !== undefined && elapsedMs('hazard') > UNSAFE_LIMIT_MS)
         return failed(record, hazard);
       const note = checks.unstopped(node) ?? hazard;

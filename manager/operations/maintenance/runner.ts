@@ -3,10 +3,12 @@ import { MaintenancePlan, type RebootWindow } from '../../../shared/gen/shoal/v1
 import type { Cluster, Node } from '../../../shared/gen/shoal/v1/objects.ts';
 import { newId } from '../../../shared/ids.ts';
 import {
+  DEFAULT_LB_DELAY_MS,
   DEFAULT_TIMEOUT_MS,
   isInProgress,
   isOpen,
   recordIn,
+  stopsAllTasks,
 } from '../../../shared/maintenance/plan.ts';
 import { isAwaiting, skipReason } from '../../../shared/maintenance/selection.ts';
 import { parseWindow } from '../../../shared/maintenance/window.ts';
@@ -68,6 +70,7 @@ class MaintenanceLoop implements LoopBody {
     const all = [...store.all('node')].sort(byHostname);
     const earlier = this.#waits;
     this.#waits = new Map();
+    const checks = checksOf(store, members, nowMs);
     const { plan, nodes } = step(before, {
       nodes: all,
       leaderId: members.find(({ member }) => member.raftId === raftId)?.member.nodeId ?? '',
@@ -75,7 +78,9 @@ class MaintenanceLoop implements LoopBody {
       mayStartNodes:
         !before.isScheduled || openedAtMs(cluster.maintenance?.window, nowMs) !== undefined,
       index: store.index,
-      checks: checksOf(store, members, nowMs),
+      // A load balancer has no alternative to the only node.
+      lbDelayMs: all.length > 1 ? (before.spec?.lbDelayMs ?? DEFAULT_LB_DELAY_MS) : 0,
+      checks,
       elapsedMs: (key) => {
         const sinceMs = earlier.get(key) ?? monotonicMs;
         this.#waits.set(key, sinceMs);
@@ -90,9 +95,12 @@ class MaintenanceLoop implements LoopBody {
       plan.state === 'completed' && plan.spec?.kind === 'reboot'
         ? rebalanceActions(store, nowMs, () => newId(random))
         : [];
+    const permissions = nodes
+      .filter((node) => stopsAllTasks(node) && !stopsAllTasks(store.get('node', node.id)))
+      .flatMap((node) => checks.grant(node).actions ?? []);
     const units = [
       ...rebalances.map((action) => [action]),
-      maintenanceActions(cluster, { plan }, nodes),
+      [...maintenanceActions(cluster, { plan }, nodes), ...permissions],
     ];
     return { units, wakeInMs };
   }
@@ -100,7 +108,11 @@ class MaintenanceLoop implements LoopBody {
   #followWindow(cluster: Cluster, window: RebootWindow): Round {
     const { store, clock, random } = this.#deps;
     const plan = MaintenancePlan.fromPartial({
-      spec: { kind: 'reboot', timeoutMs: DEFAULT_TIMEOUT_MS.reboot },
+      spec: {
+        kind: 'reboot',
+        timeoutMs: window.timeoutMs || DEFAULT_TIMEOUT_MS.reboot,
+        lbDelayMs: window.lbDelayMs,
+      },
       state: 'running',
       startedAtMs: clock.now(),
       isScheduled: true,

@@ -3,6 +3,7 @@ import { type Node, NodeState } from '../../../shared/gen/shoal/v1/objects.ts';
 import {
   isInProgress,
   type Phase,
+  type PlanKind,
   phaseOf,
   recordIn,
   stateOf,
@@ -12,6 +13,8 @@ import { sameValue } from '../../../shared/model/equal.ts';
 import { joinHostPort } from '../../../shared/model/network/host-port.ts';
 import { peerAddress } from '../../../shared/model/network/mesh.ts';
 import { attemptOf, enter, withState } from '../../model/maintenance-plan.ts';
+import type { Block } from '../../safety/blockers.ts';
+import type { Checks } from './checks.ts';
 import { type Context, durationText, stepNode } from './node-step.ts';
 
 export type Facts = Context &
@@ -26,11 +29,15 @@ export type Facts = Context &
 /** The next plan, and the nodes whose records change. */
 export type Step = Readonly<{ plan: MaintenancePlan; nodes: readonly Node[] }>;
 
+type Delay = Block & Readonly<{ node: Node }>;
+
 const CONCURRENT_DOWNLOADS = 16;
 /** Number of other nodes that a download tries before the node to which the package was uploaded. */
 const PEER_SOURCES = 2;
 /** Limits the size of a transaction. */
 const MAX_SKIPPED_PER_STEP = 50;
+/** Limit of the wait for another operation or a label. A backup or a move can take much longer than a reboot. */
+const BLOCKER_LIMIT_MS = 6 * 3_600_000;
 /** Limits the cost of a step, because each check of a reboot runs the scheduler. */
 const MAX_CHECKED_PER_STEP = 20;
 
@@ -89,9 +96,16 @@ function startNext(plan: MaintenancePlan, active: readonly Node[], facts: Facts)
 function startUpgrades(plan: MaintenancePlan, candidates: readonly Node[], facts: Facts): Step {
   const { checks, leaderId } = facts;
   const managers = candidates.filter(isManager);
-  const manager = managers.find(({ id }) => id !== leaderId) ?? managers[0];
-  const hazard = manager && checks.hazard(manager, 'upgrade');
-  if (manager && hazard) return blocked(plan, manager, hazard, facts);
+  const followers = managers.filter(({ id }) => id !== leaderId);
+  const turn = [followers, managers].find(({ length }) => length > 0) ?? candidates;
+  const isProven = facts.nodes.some(
+    (node) => !isManager(node) && phaseOf(recordIn(plan, node)) === 'done',
+  );
+  const size = managers.length === 0 && isProven ? plan.spec?.batchSize : 1;
+  const delays: Delay[] = [];
+  const next = [...unblocked(turn, 'upgrade', checks, delays).take(size || 1)];
+  if (next.length === 0) return blocked(plan, delays, facts);
+  const manager = next.find(isManager);
   // An order extends the deadline of a manager that has just failed, which would keep its tasks from being replaced.
   // If its node stays ready, only the manager process is broken, and the new version might repair it.
   if (manager && checks.isUnreachable(manager)) {
@@ -99,10 +113,6 @@ function startUpgrades(plan: MaintenancePlan, candidates: readonly Node[], facts
     if (waitedMs <= (plan.spec?.timeoutMs ?? 0))
       return { plan: withState(plan, 'running', `${nameOf(manager)} is unreachable`), nodes: [] };
   }
-  const isProven = facts.nodes.some(
-    (node) => !isManager(node) && phaseOf(recordIn(plan, node)) === 'done',
-  );
-  const next = manager ? [manager] : candidates.slice(0, isProven ? plan.spec?.batchSize : 1);
   const start = (node: Node) =>
     withRecord(plan, node, 'installing', { readyTasks: checks.readyTasks(node) });
   return { plan: withState(plan, 'running'), nodes: next.map(start) };
@@ -112,12 +122,10 @@ function startUpgrades(plan: MaintenancePlan, candidates: readonly Node[], facts
 function startReboot(plan: MaintenancePlan, candidates: readonly Node[], facts: Facts): Step {
   const { checks, leaderId } = facts;
   const rank = (node: Node) => Number(isManager(node)) + Number(node.id === leaderId);
-  let first: readonly [Node, string] | undefined;
-  for (const node of candidates
-    .toSorted((a, b) => rank(a) - rank(b))
-    .slice(0, MAX_CHECKED_PER_STEP)) {
-    const hazard = checks.hazard(node, 'reboot');
-    const { obstacle, pinnedServiceIds = [] } = hazard ? { obstacle: hazard } : checks.fit(node);
+  const delays: Delay[] = [];
+  const sorted = candidates.toSorted((a, b) => rank(a) - rank(b));
+  for (const node of unblocked(sorted, 'reboot', checks, delays).take(MAX_CHECKED_PER_STEP)) {
+    const { obstacle, pinnedServiceIds = [] } = checks.fit(node);
     if (obstacle === undefined) {
       const details = { readyTasks: checks.readyTasks(node), pinnedServiceIds };
       return {
@@ -125,17 +133,36 @@ function startReboot(plan: MaintenancePlan, candidates: readonly Node[], facts: 
         nodes: [withRecord(plan, node, 'moving', details)],
       };
     }
-    first ??= [node, obstacle];
+    delays.push({ node, reason: obstacle, isTemporary: false });
   }
-  return first ? blocked(plan, ...first, facts) : { plan, nodes: [] };
+  return blocked(plan, delays, facts);
 }
 
-function blocked(plan: MaintenancePlan, node: Node, obstacle: string, facts: Facts): Step {
+/** Yields the nodes that have no blocker, and adds the others to `delays`. */
+function* unblocked(
+  nodes: readonly Node[],
+  kind: PlanKind,
+  checks: Checks,
+  delays: Delay[],
+): Generator<Node> {
+  for (const node of nodes) {
+    const block = checks.blocker(node, kind);
+    if (block === undefined) yield node;
+    else delays.push({ node, ...block });
+  }
+}
+
+/** Waits while no node can start. The plan's timeout applies once no node waits for another operation. */
+function blocked(plan: MaintenancePlan, delays: readonly Delay[], facts: Facts): Step {
+  const delay = delays.find(({ isTemporary }) => isTemporary) ?? delays[0];
+  if (delay === undefined) return { plan, nodes: [] };
   const { kind, timeoutMs = 0 } = plan.spec ?? {};
-  const message = `cannot ${kind} ${nameOf(node)}: ${obstacle}`;
-  if (facts.elapsedMs(`${attemptOf(plan)} blocked`) <= timeoutMs)
-    return { plan: withState(plan, 'running', message), nodes: [] };
-  const waited = `${message} (waited for ${durationText(timeoutMs)})`;
+  const longMs = Math.max(timeoutMs, BLOCKER_LIMIT_MS);
+  const isLate = facts.elapsedMs(`${attemptOf(plan)} blocked`) > longMs;
+  const isStuck = !delay.isTemporary && facts.elapsedMs(`${attemptOf(plan)} stuck`) > timeoutMs;
+  const message = `cannot ${kind} ${nameOf(delay.node)}: ${delay.reason}`;
+  if (!isLate && !isStuck) return { plan: withState(plan, 'running', message), nodes: [] };
+  const waited = `${message} (waited for ${durationText(isStuck ? timeoutMs : longMs)})`;
   return { plan: withState(plan, 'stopped', waited), nodes: [] };
 }
 

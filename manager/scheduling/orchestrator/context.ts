@@ -3,6 +3,8 @@ import type { LogDriver, Node, Task } from '../../../shared/gen/shoal/v1/objects
 import type { StorageView } from '../../model/claims.ts';
 import type { LocationView } from '../../model/locations/volume-set.ts';
 import type { Unit } from '../../model/loop.ts';
+import type { StopCause } from '../../safety/causes.ts';
+import type { ReadView } from '../../store/types.ts';
 import type { DirtyCheck } from './dirty.ts';
 
 /**
@@ -12,6 +14,8 @@ export type TaskLifetime = Readonly<{ runningSinceMs?: number; endedAtMs?: numbe
 
 /** The cluster state that reconciling a service depends on, as of the start of a round. */
 export interface ClusterContext {
+  /** The store, for the rules of `manager/safety`. The tasks of the service that is being reconciled come from its draft. */
+  readonly view: ReadView;
   readonly nowMs: number;
   /** Converts a stored time to the clock of `nowMs`. The other times of this interface are already converted. */
   readonly adjust: AdjustTime;
@@ -44,9 +48,12 @@ export type ServiceContext = Readonly<{
   cluster: ClusterContext;
   nowMs: number;
   dirty: DirtyCheck;
-  /** Reports whether a task must move to another node although it has not failed. */
-  leaving: (task: Task) => boolean;
+  /** Returns why a task must move to another node although it has not failed, if it must. */
+  leaving: (task: Task) => Departure | undefined;
 }>;
+
+/** After `untilMs`, the task no longer waits for its replacement. It still waits for the availability rule. */
+export type Departure = Readonly<{ cause: StopCause; untilMs: number }>;
 
 export function isDirty(context: ServiceContext, task: Task): boolean {
   return context.dirty.isDirty(task, nodeOf(context, task));

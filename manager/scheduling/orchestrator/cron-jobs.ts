@@ -83,7 +83,7 @@ function runsOf(
         cluster,
         nowMs: cluster.nowMs,
         dirty: new DirtyCheck(asOfRun),
-        leaving: () => false,
+        leaving: () => undefined,
       };
       const draft = new ServiceDraft(service.id, asOfRun, own);
       return { index, draft, service: asOfRun, context };

@@ -4,6 +4,7 @@ import { isPreStart } from '../../../shared/model/service/pre-start.ts';
 import { newestFirst } from '../../../shared/model/service/task-order.ts';
 import { isTerminal, isWanted } from '../../../shared/model/service/task-state.ts';
 import type { Unit } from '../../model/loop.ts';
+import type { StopBudget } from '../../safety/availability.ts';
 import {
   createAction,
   removeAction,
@@ -77,6 +78,11 @@ export function isRunning(entry: Entry): boolean {
   return observed(entry) === TaskState.RUNNING;
 }
 
+/** Reports whether a task is running and has passed its readiness check. */
+export function isServing(entry: Entry): boolean {
+  return isRunning(entry) && entry.task.status?.healthy === true;
+}
+
 /**
  * A working copy of a service and its tasks. Each reconciliation step sees the changes of the earlier steps, and
  * `units()` returns the resulting writes.
@@ -90,6 +96,12 @@ export class ServiceDraft {
   readonly steps = new Slot('', 0, '');
   /** Whether clients connect to the service's tasks. `update.ts` computes it on demand. */
   hasClients: boolean | undefined;
+  /** The service's budget for planned stops. `permit.ts` creates it on demand. */
+  budget: StopBudget | undefined;
+  /** The slots whose stops use the budget. They are written in one transaction with the service. */
+  readonly permitted = new Set<Slot>();
+  /** Why a task that has to move to another node keeps running. */
+  moveProblem: string | undefined;
   /** When to reconcile again even if nothing changes. */
   wakeAtMs: number | undefined;
 
@@ -149,17 +161,19 @@ export class ServiceDraft {
   }
 
   /**
-   * Returns the store writes in atomic groups. One group updates the service and the tasks of its `pre_start` steps, and
-   * one group per slot stops old tasks and creates new ones.
+   * Returns the store writes in atomic groups. One group updates the service, the tasks of its `pre_start` steps and the
+   * permitted slots. One group for each other slot stops old tasks and creates new ones.
    */
   units(): Unit[] {
-    const ofService = this.steps.entries.flatMap(actionsOf);
+    const ofService = [this.steps, ...this.permitted].flatMap(({ entries }) =>
+      entries.flatMap(actionsOf),
+    );
     if (this.service !== undefined && this.service !== this.#storedService) {
       ofService.unshift(updateAction('service', this.service));
-    }
+    } else ofService.unshift(...(this.budget?.record() ?? []));
     const units: Unit[] = ofService.length > 0 ? [ofService] : [];
     for (const slot of this.slots.values()) {
-      if (slot.entries.every(isUnchanged)) continue;
+      if (slot.entries.every(isUnchanged) || this.permitted.has(slot)) continue;
       const unit = slot.entries.flatMap(actionsOf);
       if (unit.length > 0) units.push(unit);
     }

@@ -1,26 +1,21 @@
-import { NodeAvailability, type Service, type Task } from '../../../shared/gen/shoal/v1/objects.ts';
+import {
+  type Node,
+  NodeAvailability,
+  type Service,
+  type Task,
+} from '../../../shared/gen/shoal/v1/objects.ts';
 import { stopsAllTasks } from '../../../shared/maintenance/plan.ts';
+import { isDown, isDrained, meets } from '../../model/node-state.ts';
 import { rebootEffect } from '../../model/reboot.ts';
-import { isDirty, nodeOf, type ServiceContext } from './context.ts';
+import { nodeOf, type ServiceContext } from './context.ts';
+import type { DirtyCheck } from './dirty.ts';
 import { isOnNode } from './draft.ts';
-import { isDown, isDrained, meets } from './nodes.ts';
-import { leavesUnreachableNode } from './outward-only.ts';
 import { awaitsFailover, isNeededPlugin, localTie, losesVolume } from './volumes.ts';
 
 /** The reason why a task cannot stay on its node. */
-export type EvictionReason =
-  | 'gone'
-  | 'down'
-  | 'drained'
-  | 'constraint'
-  | 'volume'
-  | 'unreachable'
-  | 'reboot';
+export type EvictionReason = 'gone' | 'down' | 'drained' | 'constraint' | 'volume' | 'reboot';
 
-/**
- * Returns why a task must leave its node, if it must. An up-to-date task is checked against the service's current
- * constraints. A task that a rolling update has yet to replace is checked against the constraints in its own spec.
- */
+/** Returns why a task must leave its node at once, if it must. */
 export function evictionReasonOf(
   context: ServiceContext,
   service: Service,
@@ -30,7 +25,7 @@ export function evictionReasonOf(
   const node = nodeOf(context, task);
   if (node === undefined) return 'gone';
   if (losesVolume(context.cluster, task)) return 'volume';
-  if (rebootEffect(context.cluster.locations, node, service, task) === 'restart') {
+  if (rebootEffect(node, service, task) === 'restart') {
     // The replacement waits for the node, even if the node is marked as down.
     if (!isOnNode(task)) return undefined;
     if (stopsAllTasks(node)) return 'reboot';
@@ -43,9 +38,21 @@ export function evictionReasonOf(
     return 'drained';
   // Tasks on a paused node are left alone.
   if (node.spec?.availability !== NodeAvailability.ACTIVE) return undefined;
-  if (leavesUnreachableNode(context.cluster, service, task)) return 'unreachable';
+  return breaksConstraints(service, task, node, context.dirty) ? 'constraint' : undefined;
+}
+
+/**
+ * Reports whether a task's node fails its constraints. An up-to-date task is checked against the service's current
+ * constraints. A task that a rolling update has yet to replace is checked against the constraints in its own spec.
+ */
+export function breaksConstraints(
+  service: Service,
+  task: Task,
+  node: Node,
+  dirty: DirtyCheck,
+): boolean {
   const wanted = service.spec?.task?.placement?.constraints ?? [];
   const own = task.spec?.placement?.constraints ?? [];
-  if (wanted.length === 0 && own.length === 0) return undefined;
-  return meets(isDirty(context, task) ? own : wanted, node) ? undefined : 'constraint';
+  if (wanted.length === 0 && own.length === 0) return false;
+  return !meets(dirty.isDirty(task, node) ? own : wanted, node);
 }

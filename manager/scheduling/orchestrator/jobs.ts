@@ -3,12 +3,12 @@ import { jobIterationOf } from '../../../shared/model/jobs/jobs.ts';
 import { isTerminal, isWanted } from '../../../shared/model/service/task-state.ts';
 import type { ServiceContext } from './context.ts';
 import { type Entry, observed, type ServiceDraft, type Slot } from './draft.ts';
+import { finishSlot } from './handover.ts';
 import { mayStillRun } from './partition.ts';
 import { exitedOnItsOwn, shouldRestart, superviseSlot } from './restart.ts';
 import { clearNodes, nodesFor, removeAll } from './scale.ts';
 import { startPrepared } from './start.ts';
 import { newTask } from './tasks.ts';
-import { finishSlot } from './update.ts';
 
 /**
  * Reconciles a job, in which each slot needs one completed task. A slot whose task failed permanently is abandoned

@@ -1,16 +1,27 @@
 import { adjustDeadline } from '../../../shared/clock-steps.ts';
-import { type Service, type Task, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
-import { isTerminal } from '../../../shared/model/service/task-state.ts';
-import { MOVE_TIMEOUT_MS, VOLUME_HOLD_MS } from '../../model/move-timeouts.ts';
-import { isReplicatedService, rebootEffect } from '../../model/reboot.ts';
+import { type Service, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
+import { slotName } from '../../../shared/model/service/task-name.ts';
+import { isTerminal, isWanted } from '../../../shared/model/service/task-state.ts';
+import { VOLUME_HOLD_MS } from '../../model/move-timeouts.ts';
+import { currentPolicyOf, restartPolicyOf } from '../../model/service-policy.ts';
+import type { StopCause } from '../../safety/causes.ts';
+import { awaitsReplacement, hasSuccessorNode } from '../../safety/working-copy.ts';
 import type { ClusterContext, ServiceContext } from './context.ts';
-import { type Entry, isRunning, observed, type ServiceDraft, type Slot } from './draft.ts';
-import { isDown, isDrained } from './nodes.ts';
+import { movesOf } from './departure.ts';
+import {
+  type Entry,
+  isRunning,
+  isServing,
+  observed,
+  type ServiceDraft,
+  type Slot,
+} from './draft.ts';
 import { startsFirst } from './order.ts';
-import { restartPolicyOf, updatePolicyOf } from './policy.ts';
+import { UNREACHABLE_REASON } from './outward-only.ts';
+import { budgetOf, permitStop, RECHECK_RULES_MS } from './permit.ts';
 import { isPaused, moveAway } from './restart.ts';
 import { createdAtMs, newTask } from './tasks.ts';
-import { canOverlap, isNeededPlugin, localTie, losesVolume } from './volumes.ts';
+import { canOverlap } from './volumes.ts';
 
 /**
  * A replacement task that is not ready within this time no longer blocks the next move to another node, so that every
@@ -19,98 +30,114 @@ import { canOverlap, isNeededPlugin, localTie, losesVolume } from './volumes.ts'
 const UP_TIMEOUT_MS = 60_000;
 
 /**
- * Returns a predicate for tasks that should move gracefully, because their node is being drained and its deadline has
- * not passed, because their node is about to reboot, or because a move was requested.
- * Only tasks of replicated services can move.
- */
-export function leavingCheck(service: Service, cluster: ClusterContext): (task: Task) => boolean {
-  if (!isReplicatedService(service)) return () => false;
-  const requested = new Set(movesOf(service, cluster));
-  return (task) => {
-    if (task.nodeId === '') return false;
-    const node = cluster.node(task.nodeId);
-    if (node === undefined || isDown(node)) return false;
-    const effect = rebootEffect(cluster.locations, node, service, task);
-    if (effect === 'restart') return false;
-    if (!isDrained(node) && !requested.has(task.id) && effect !== 'move') return false;
-    if (localTie(cluster, service, task) !== undefined) return false;
-    if (losesVolume(cluster, task) || isNeededPlugin(cluster, service, node.id)) return false;
-    return !isDrained(node) || drainUntilMs(task, cluster) > cluster.nowMs;
-  };
-}
-
-/**
- * Moves tasks to other nodes according to the service's update order, parallelism and delay. If the service has no
- * update configuration, all its tasks leave a drained node at once.
+ * Moves tasks to other nodes according to the service's update order, parallelism and delay. In stop-first order, the
+ * replacement is prepared while the old task still runs, and `handover.ts` then stops the old task.
  */
 export function moveTasks(draft: ServiceDraft, service: Service, context: ServiceContext): void {
-  const { cluster, nowMs, leaving } = context;
+  const { nowMs, leaving } = context;
   const slots = [...draft.slots.values()].filter((slot) =>
     slot.wanted.some(({ task }) => leaving(task)),
   );
   forgetMoves(draft, service, slots, context);
   if (slots.length === 0) return;
-  const { parallelism, delayMs, order } = updatePolicyOf(service, false);
-  const isLimited =
-    parallelism > 0 && (service.spec?.update !== undefined || isMoveRequested(service));
-  let free = isLimited ? parallelism : Number.POSITIVE_INFINITY;
-  if (isLimited) {
-    for (const slot of draft.slots.values()) {
-      const untilMs = movingUntilMs(slot, delayMs, context);
-      if (untilMs <= nowMs) continue;
-      free -= 1;
-      draft.wakeAt(untilMs);
-    }
+  const { delayMs } = currentPolicyOf(service);
+  const budget = budgetOf(draft, service, context);
+  let busy = 0;
+  for (const slot of draft.slots.values()) {
+    const untilMs = movingUntilMs(slot, delayMs, context);
+    if (untilMs <= nowMs) continue;
+    busy += 1;
+    draft.wakeAt(untilMs);
   }
   // Tasks that are not serving move first. They count towards the parallelism until their replacement is ready.
   const serves = (slot: Slot) => Number(slot.wanted.some(isServing));
   for (const slot of slots.sort((a, b) => serves(a) - serves(b) || a.number - b.number)) {
     const old = slot.wanted.filter(({ task }) => leaving(task));
-    for (const { task } of old) {
-      // A move for a reboot has no deadline. The maintenance plan ends it.
-      const untilMs = untilMsOf(task, service, cluster);
-      if (untilMs > nowMs) draft.wakeAt(untilMs);
+    const serving = old.find(isServing);
+    const first = serving ?? old[0];
+    const departure = first && leaving(first.task);
+    if (departure === undefined) continue;
+    const { cause, untilMs } = departure;
+    if (untilMs > nowMs) {
+      if (Number.isFinite(untilMs)) draft.wakeAt(untilMs);
+      const others = slot.wanted.filter((entry) => !old.includes(entry));
+      // A replacement that has failed is restarted while the old task serves.
+      if (others.some((entry) => serving !== undefined || !isTerminal(observed(entry)))) {
+        if (serving !== undefined) draft.moveProblem ??= replacementProblem(slot, serving);
+        continue;
+      }
+      if (serving !== undefined) {
+        if (budget.openings(cause, busy) <= 0) continue;
+        if (beginHandover(draft, service, slot, serving, cause, context)) {
+          busy += 1;
+          continue;
+        }
+      }
     }
-    // Skip a slot that has a replacement. `finishSlot` stops the old task when the new one is ready.
-    if (slot.wanted.some((entry) => !old.includes(entry) && !isTerminal(observed(entry)))) continue;
-    const isUp = old.some(isServing);
-    if (isUp && free <= 0) continue;
-    free -= 1;
-    const [first] = old;
-    if (first === undefined) continue;
-    const overlaps =
-      startsFirst(order, first.task, context) && canOverlap(cluster, service, first.task, 'move');
-    if (isUp && overlaps && canReplace(first)) {
-      // While an update is paused, move the task with its current spec so that the update does not spread.
-      const like = isPaused(service) ? { like: first.task } : {};
-      draft.create(
-        slot,
-        newTask(cluster, service, { slot, desiredState: TaskState.RUNNING, ...like }),
-      );
-    } else for (const entry of old) moveAway(draft, service, slot, entry, 'drained', context);
+    const { isGranted, refusal } = permitStop(draft, slot, old, cause, context);
+    draft.moveProblem = refusal ?? draft.moveProblem;
+    if (!isGranted) continue;
+    busy += 1;
+    for (const entry of old) moveAway(draft, service, slot, entry, 'drained', context);
   }
 }
 
-/** Sets the stop reason on tasks that this round stops because they were requested to move to another node. */
+/** Creates the replacement of a serving task beside it, or waits for a node. Returns false if the task stops first. */
+function beginHandover(
+  draft: ServiceDraft,
+  service: Service,
+  slot: Slot,
+  old: Entry,
+  cause: StopCause,
+  context: ServiceContext,
+): boolean {
+  const { cluster, nowMs } = context;
+  const { task } = old;
+  const isStartedFirst =
+    startsFirst(currentPolicyOf(service).order, task, context) && canReplace(old);
+  const mustWait = awaitsReplacement(cluster.view, service, task, cause);
+  if (!isStartedFirst && !mustWait) return false;
+  if (canOverlap(cluster, service, task, 'move')) {
+    // While an update is paused, move the task with its current spec so that the update does not spread.
+    const like = isPaused(service) ? { like: task } : {};
+    const desiredState = isStartedFirst ? TaskState.RUNNING : TaskState.READY;
+    draft.create(slot, newTask(cluster, service, { slot, desiredState, ...like }));
+    return true;
+  }
+  if (!mustWait || hasSuccessorNode(cluster.view, service, task)) return false;
+  draft.moveProblem ??= `no other node can take over the cluster volumes of task ${slotName(task)}`;
+  draft.wakeAt(nowMs + RECHECK_RULES_MS);
+  return true;
+}
+
+/** Returns the last error of the tasks that were to replace a serving task. */
+function replacementProblem(slot: Slot, old: Entry): string | undefined {
+  const newer = slot.entries.slice(0, slot.entries.indexOf(old));
+  const error = newer.find(({ task }) => task.status?.err)?.task.status?.err;
+  return (
+    error && `task ${slotName(old.task)} keeps running until its replacement can start: ${error}`
+  );
+}
+
+/** Records why tasks that have to move keep running, and the stop reason of those that this round stops. */
 export function explainMoves(
   draft: ServiceDraft,
   { moves }: Service,
   { leaving }: ServiceContext,
 ): void {
-  if (moves === undefined) return;
-  for (const { wanted, entries } of draft.slots.values()) {
-    if (wanted.length === 0) continue;
-    for (const entry of entries) {
-      const stopReason = moves.reasons[entry.task.id];
-      const isStopped = entry.task.desiredState !== entry.stored?.desiredState;
-      if (stopReason === undefined || !isStopped) continue;
-      if (isRunning(entry) && leaving(entry.task)) entry.task = { ...entry.task, stopReason };
+  const { service, moveProblem } = draft;
+  if (service !== undefined && service.moveProblem !== moveProblem)
+    draft.service = { ...service, moveProblem };
+  for (const slot of draft.slots.values()) {
+    for (const entry of slot.entries) {
+      const { task, stored } = entry;
+      if (isWanted(task.desiredState) || !stored || !isWanted(stored.desiredState)) continue;
+      const cause = slot.wanted.length > 0 ? leaving(task)?.cause : undefined;
+      const requested = cause && isRunning(entry) ? moves?.reasons[task.id] : undefined;
+      const stopReason = cause === 'unreachable' ? UNREACHABLE_REASON : requested;
+      if (stopReason !== undefined) entry.task = { ...task, stopReason };
     }
   }
-}
-
-function isServing(entry: Entry): boolean {
-  return isRunning(entry) && entry.task.status?.healthy === true;
 }
 
 function canReplace({ task }: Entry): boolean {
@@ -123,30 +150,6 @@ function movingUntilMs(slot: Slot, delayMs: number, { leaving, cluster }: Servic
   if (current === undefined) return 0;
   const sinceMs = Math.min(cluster.nowMs, createdAtMs(current.task, cluster));
   return sinceMs + (isServing(current) ? delayMs : Math.max(delayMs, UP_TIMEOUT_MS));
-}
-
-function movesOf(service: Service, cluster: ClusterContext): readonly string[] {
-  return movesUntilMs(service, cluster) > cluster.nowMs ? (service.moves?.taskIds ?? []) : [];
-}
-
-function movesUntilMs({ moves }: Service, { adjust }: ClusterContext): number {
-  if (moves === undefined) return 0;
-  return adjustDeadline(adjust, moves.untilMs, moves.untilMs - MOVE_TIMEOUT_MS);
-}
-
-function isMoveRequested({ moves }: Service): boolean {
-  return moves !== undefined;
-}
-
-/** Returns the drain deadline. It is 0 (immediately) if there is none, as on a node drained by an older version. */
-function drainUntilMs({ nodeId }: Task, cluster: ClusterContext): number {
-  const { spec, meta } = cluster.node(nodeId) ?? {};
-  if (!spec?.drainUntilMs) return 0;
-  return adjustDeadline(cluster.adjust, spec.drainUntilMs, meta?.updatedAtMs ?? cluster.nowMs);
-}
-
-function untilMsOf(task: Task, service: Service, cluster: ClusterContext): number {
-  return drainUntilMs(task, cluster) || movesUntilMs(service, cluster);
 }
 
 /**

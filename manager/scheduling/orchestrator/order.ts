@@ -2,7 +2,9 @@ import { type Service, type Task, TaskState } from '../../../shared/gen/shoal/v1
 import { routesOfTask } from '../../../shared/model/http/service-routes.ts';
 import { toleratesOverlap, type UpdateOrder } from '../../../shared/model/http/update-order.ts';
 import { isWanted } from '../../../shared/model/service/task-state.ts';
+import { meets, takesNewTasks } from '../../model/node-state.ts';
 import { listensOnNoRoute, servesMoreRoutes, servesRoutes } from '../../model/route-readiness.ts';
+import { currentPolicyOf } from '../../model/service-policy.ts';
 import { isDirty, nodeOf, type ServiceContext } from './context.ts';
 import {
   type Entry,
@@ -12,8 +14,8 @@ import {
   type ServiceDraft,
   type Slot,
 } from './draft.ts';
-import { meets, takesNewTasks } from './nodes.ts';
 import { mayStillRun } from './partition.ts';
+import { permitStop } from './permit.ts';
 import { hasCapacity } from './volumes.ts';
 
 /** Matches the scheduler's refusals that stopping a task can resolve. */
@@ -25,6 +27,16 @@ const RESCHEDULE_MS = 2_000;
 export function startsFirst(order: UpdateOrder, old: Task, context: ServiceContext): boolean {
   if (order !== 'automatic') return order === 'start-first';
   return toleratesOverlap(old) && !sharesNetwork(old, context);
+}
+
+/** Reports whether the slot has a started task beside which a new one can be prepared, but must not start. */
+export function awaitsHandover(service: Service, slot: Slot, context: ServiceContext): boolean {
+  return slot.wanted.some(
+    ({ task }) =>
+      task.desiredState === TaskState.RUNNING &&
+      isOnNode(task) &&
+      !startsFirst(currentPolicyOf(service).order, task, context),
+  );
 }
 
 /** Reports whether an old task has to keep running, because its replacement cannot serve its routes yet. */
@@ -87,7 +99,10 @@ export function stopBlockingTasks(
     const staying = [...(context.cluster.locations?.tasksOfNode(node.id) ?? [])].filter(
       (task) => isOnNode(task) && !ids.has(task.id),
     );
-    if (hasCapacity(node, staying, spec)) draft.setDesiredState(entry, TaskState.SHUTDOWN);
+    if (!hasCapacity(node, staying, spec)) continue;
+    const slot = draft.slot(entry.task.slot, entry.task.nodeId);
+    if (permitStop(draft, slot, [entry], 'update', context).isGranted)
+      draft.setDesiredState(entry, TaskState.SHUTDOWN);
   }
 }
 

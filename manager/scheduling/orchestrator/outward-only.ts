@@ -1,12 +1,9 @@
 import type { Service, Task } from '../../../shared/gen/shoal/v1/objects.ts';
-import { clusterMounts } from '../../../shared/model/volume/cluster-mounts.ts';
-import { hasLocalVolume } from '../../model/local-volume.ts';
-import { placementGroupOf } from '../../model/locations/slot-volumes.ts';
+import { meets, takesNewTasks } from '../../model/node-state.ts';
 import { hasReachableNode, isUnreachable, needsInbound } from '../../model/outward-only.ts';
-import { placementOf } from '../../model/placement-labels.ts';
+import { restartPolicyOf } from '../../model/service-policy.ts';
+import { hasData } from '../../model/task-data.ts';
 import type { ClusterContext } from './context.ts';
-import { meets, takesNewTasks } from './nodes.ts';
-import { restartPolicyOf } from './policy.ts';
 
 export const UNREACHABLE_REASON = 'its node can only connect outward';
 
@@ -21,17 +18,7 @@ export function leavesUnreachableNode(
 ): boolean {
   if (view === undefined || !isUnreachable(node(task.nodeId))) return false;
   if (task.jobIteration !== undefined || restartPolicyOf(task).condition === 'none') return false;
-  if (isTiedToNode(service, task) || !needsInbound(view, service, task)) return false;
+  if (hasData(service, task.spec) || !needsInbound(view, service, task)) return false;
   const constraints = service.spec?.task?.placement?.constraints ?? [];
   return hasReachableNode(view, (other) => takesNewTasks(other) && meets(constraints, other));
-}
-
-function isTiedToNode(service: Service, { spec }: Task): boolean {
-  const isCache = placementOf(service.spec?.labels ?? {})?.volume === 'ignore';
-  return (
-    (hasLocalVolume(spec) && !isCache) ||
-    clusterMounts(spec).length > 0 ||
-    placementGroupOf(service) !== undefined ||
-    (spec?.container?.mounts ?? []).some(({ type, readOnly }) => type === 'bind' && !readOnly)
-  );
 }

@@ -14,11 +14,13 @@ import {
 } from '../../../shared/model/service/pre-start.ts';
 import { isTerminal, isWanted } from '../../../shared/model/service/task-state.ts';
 import { displayName } from '../../model/find.ts';
+import { isDown } from '../../model/node-state.ts';
 import { progressAfter, stepTitle, withFailedStep } from '../../model/pre-start.ts';
+import { stepObstacle } from '../../safety/steps.ts';
 import { nodeOf, type ServiceContext } from './context.ts';
 import { type Entry, observed, type ServiceDraft, Slot, stateOf } from './draft.ts';
-import { isDown } from './nodes.ts';
 import { mayStillRun } from './partition.ts';
+import { RECHECK_RULES_MS } from './permit.ts';
 import { exitedOnItsOwn } from './restart.ts';
 import { isOccupied } from './scale.ts';
 import { createdAtMs, newTask } from './tasks.ts';
@@ -138,8 +140,13 @@ function followStep(
     draft.service = withFailedStep(service, stopReason || status?.err || status?.message || '');
   } else if (service.updateStatus?.state === 'updating') {
     // A node never creates a container for a step that is allowed to run, even if it has lost the first container.
-    if (observed(entry) === TaskState.READY) draft.setDesiredState(entry, TaskState.RUNNING);
-    report(draft, service, `${stepTitle(service)} ${activityOf(entry.task)}`);
+    const isDue =
+      observed(entry) === TaskState.READY && entry.task.desiredState < TaskState.RUNNING;
+    const obstacle = isDue ? stepObstacle(context.cluster.view, service) : undefined;
+    if (obstacle !== undefined) draft.wakeAt(context.nowMs + RECHECK_RULES_MS);
+    else if (isDue) draft.setDesiredState(entry, TaskState.RUNNING);
+    const activity = obstacle === undefined ? activityOf(entry.task) : `is waiting: ${obstacle}`;
+    report(draft, service, `${stepTitle(service)} ${activity}`);
   }
 }
 

@@ -1,11 +1,11 @@
 import { TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
 import { jobIterationOf } from '../../../shared/model/jobs/jobs.ts';
 import { isTerminal, isWanted } from '../../../shared/model/service/task-state.ts';
+import { isDown } from '../../model/node-state.ts';
+import { restartPolicyOf } from '../../model/service-policy.ts';
 import { nodeOf, type ServiceContext } from './context.ts';
 import { type Entry, observed, type ServiceDraft, type Slot } from './draft.ts';
-import { isDown } from './nodes.ts';
 import { awaitedUntilMs } from './partition.ts';
-import { restartPolicyOf } from './policy.ts';
 import { holdsVolume } from './volumes.ts';
 
 /** As in Swarm, a node that has been down this long is no longer expected to report on its tasks. */

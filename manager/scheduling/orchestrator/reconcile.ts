@@ -1,12 +1,15 @@
 import type { Service, Task } from '../../../shared/gen/shoal/v1/objects.ts';
 import { cronOf } from '../../../shared/model/jobs/cron-labels.ts';
 import { runnableVersion } from '../../model/pre-start.ts';
+import { isUpdating } from '../../model/service-policy.ts';
 import type { ClusterContext, Outcome, ServiceContext } from './context.ts';
 import { reconcileCron } from './cron-jobs.ts';
+import { leavingCheck } from './departure.ts';
 import { DirtyCheck } from './dirty.ts';
 import { ServiceDraft, type SlotId } from './draft.ts';
+import { finishSlot } from './handover.ts';
 import { stepJob } from './jobs.ts';
-import { explainMoves, forgetVolumeMove, leavingCheck, moveTasks } from './move.ts';
+import { explainMoves, forgetVolumeMove, moveTasks } from './move.ts';
 import { stepPreStart } from './pre-start.ts';
 import { orphanLost, reapSlot } from './reap.ts';
 import { replacePreempted, superviseSlot } from './restart.ts';
@@ -14,7 +17,7 @@ import { recordRouteTargets } from './routes.ts';
 import { isOccupied, removeAll, scaleGlobal, scaleReplicated } from './scale.ts';
 import { startPrepared } from './start.ts';
 import { isHealthyReplica, isIndependent, type SteadyState, steadyStateOf } from './steady.ts';
-import { finishSlot, isUpdating, stepUpdate } from './update.ts';
+import { stepUpdate } from './update.ts';
 
 /**
  * Compares a service with its tasks and returns the writes that bring them closer to the spec. The function is pure and
@@ -105,8 +108,8 @@ export function slotReconciler(
 }
 
 function contextOf(service: Service, cluster: ClusterContext): ServiceContext {
-  const [dirty, leaving] = [new DirtyCheck(service), leavingCheck(service, cluster)];
-  return { cluster, nowMs: cluster.nowMs, dirty, leaving };
+  const dirty = new DirtyCheck(service);
+  return { cluster, nowMs: cluster.nowMs, dirty, leaving: leavingCheck(service, cluster, dirty) };
 }
 
 /** Returns a context in which a global service or job can start a task only on the given node. */

@@ -2,12 +2,12 @@ import { type Service, type Task, TaskState } from '../../../shared/gen/shoal/v1
 import { isTerminal, isWanted } from '../../../shared/model/service/task-state.ts';
 import { isUnderAnalysis } from '../../model/canary.ts';
 import { rebootEffect } from '../../model/reboot.ts';
+import { type RestartPolicy, restartPolicyOf } from '../../model/service-policy.ts';
 import { isDirty, nodeOf, type ServiceContext } from './context.ts';
-import { type Entry, observed, type ServiceDraft, type Slot, stateOf } from './draft.ts';
+import { type Entry, isServing, observed, type ServiceDraft, type Slot, stateOf } from './draft.ts';
 import { type EvictionReason, evictionReasonOf } from './eviction-reason.ts';
-import { UNREACHABLE_REASON } from './outward-only.ts';
+import { awaitsHandover } from './order.ts';
 import { awaitedUntilMs, isExclusive, mayStillRun } from './partition.ts';
-import { type RestartPolicy, restartPolicyOf } from './policy.ts';
 import { newTask, startDueMs } from './tasks.ts';
 import { localTie } from './volumes.ts';
 
@@ -78,7 +78,9 @@ function restartExited(
 ): void {
   const { nowMs } = context;
   const { task } = entry;
-  if (hasReplacement(service, slot, entry, context) || !shouldRestart(task, slot)) {
+  // The replacement of a task that has to move is always retried, so that it keeps its restart delay.
+  const isAwaited = slot.wanted.some((other) => isServing(other) && context.leaving(other.task));
+  if (hasReplacement(service, slot, entry, context) || !(isAwaited || shouldRestart(task, slot))) {
     draft.setDesiredState(entry, TaskState.SHUTDOWN);
     return;
   }
@@ -114,7 +116,6 @@ export function moveAway(
   }
   const tie = evictionReason === 'volume' ? localTie(cluster, service, task) : undefined;
   if (tie?.kind === 'leave') entry.task = { ...task, stopReason: tie.reason };
-  if (evictionReason === 'unreachable') entry.task = { ...task, stopReason: UNREACHABLE_REASON };
   if (evictionReason === 'reboot') entry.task = { ...task, stopReason: 'its node reboots' };
   // A job must complete, so its restart policy applies only to failed tasks and not to tasks that lost their node.
   const isNeverRestarted =
@@ -138,8 +139,12 @@ function replace(
   const { cluster } = context;
   draft.setDesiredState(entry, TaskState.SHUTDOWN);
   const node = nodeOf(context, entry.task);
-  const staysOnNode = rebootEffect(cluster.locations, node, service, entry.task) === 'restart';
-  const isLater = startNotBeforeMs > 0 || staysOnNode || mustStopFirst(slot, context);
+  const staysOnNode = rebootEffect(node, service, entry.task) === 'restart';
+  const isLater =
+    startNotBeforeMs > 0 ||
+    staysOnNode ||
+    mustStopFirst(slot, context) ||
+    awaitsHandover(service, slot, context);
   const desiredState = isLater ? TaskState.READY : TaskState.RUNNING;
   if (startNotBeforeMs > 0) draft.wakeAt(startNotBeforeMs);
   // While an update is paused, restart the task with its current spec so that the update does not spread.

@@ -20,16 +20,16 @@ import {
   runLeaderLoop,
   type Unit,
 } from '../../model/loop.ts';
+import { isDown } from '../../model/node-state.ts';
 import { outwardOnlyNodes } from '../../model/outward-only.ts';
 import { closedPortsOf } from '../../model/route-readiness.ts';
+import { isUpdating } from '../../model/service-policy.ts';
 import { TaskScan } from '../../model/task-scan.ts';
 import type { Change, ChangeBatch } from '../../store/types.ts';
 import type { ClusterContext, TaskLifetime } from './context.ts';
 import { type SlotId, slotIdOf, stateOf } from './draft.ts';
 import { EvictionLimiter } from './eviction.ts';
-import { isDown } from './nodes.ts';
 import { ServiceWork } from './service-work.ts';
-import { isUpdating } from './update.ts';
 
 /**
  * A round takes no further service after it has produced this many atomic groups of store writes, or examined this many
@@ -173,6 +173,7 @@ export class Orchestrator implements LoopBody {
     const { store, random, clock } = this.#deps;
     const spec = store.cluster()?.spec;
     return {
+      view: store,
       nowMs,
       adjust: this.#steps.adjust,
       leadingSinceMs: this.#steps.createdAtMs,
@@ -227,8 +228,10 @@ export class Orchestrator implements LoopBody {
     }
     if (previous === undefined) return;
     const [was, is] = [stateOf(previous), stateOf(object)];
-    // States before RUNNING need no action, except for those of steps and for errors that an update reports (see below).
-    if (is !== was && (is >= TaskState.RUNNING || isPreStart(object))) {
+    // States before RUNNING need no action, except for those of steps and prepared replacements,
+    // and for errors that an update or a move reports (see below).
+    const isPrepared = is === TaskState.READY && object.desiredState === TaskState.READY;
+    if (is !== was && (is >= TaskState.RUNNING || isPrepared || isPreStart(object))) {
       this.#recordLifetime(object, nowMs);
       this.#dirty.add(object.serviceId);
     } else if (
@@ -242,7 +245,7 @@ export class Orchestrator implements LoopBody {
       this.#dirty.add(object.serviceId);
     } else if (
       object.status?.err !== previous.status?.err &&
-      this.#lifetimes.has(object.serviceId)
+      (this.#lifetimes.has(object.serviceId) || this.#mayBeReplacement(object))
     ) {
       this.#dirty.add(object.serviceId);
     }
@@ -322,6 +325,11 @@ export class Orchestrator implements LoopBody {
     this.#dirty.add(serviceId);
   }
 
+  /** Reports whether a task can be the replacement of a task that is still running, which a steady service has none of. */
+  #mayBeReplacement({ serviceId, jobIteration, slot }: Task): boolean {
+    return slot > 0 && jobIteration === undefined && !this.#work.has(serviceId);
+  }
+
   /** Reports whether the node was changed or removed after the given version of the task was written. */
   #hasChangedSince(nodeId: string, task: Task): boolean {
     const version = this.#deps.store.get('node', nodeId)?.meta?.version;
@@ -371,6 +379,7 @@ function affectsTasks(before: Node, after: Node): boolean {
   return (
     before.spec !== after.spec ||
     before.maintenance?.phase !== after.maintenance?.phase ||
+    !sameValue(before.maintenance?.pinnedServiceIds, after.maintenance?.pinnedServiceIds) ||
     before.status?.state !== after.status?.state ||
     before.status?.address !== after.status?.address ||
     !sameValue(before.description, after.description) ||

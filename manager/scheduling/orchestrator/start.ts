@@ -2,7 +2,8 @@ import { TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
 import { maxStopMs } from '../../../shared/model/http/stop-time.ts';
 import { isTerminal, isWanted } from '../../../shared/model/service/task-state.ts';
 import type { ServiceContext } from './context.ts';
-import { observed, type ServiceDraft, type Slot } from './draft.ts';
+import { type Entry, observed, type ServiceDraft, type Slot } from './draft.ts';
+import { awaitsHandover } from './order.ts';
 import { awaitedUntilMs, isExclusive, mayStillRun } from './partition.ts';
 import { createdAtMs, startDueMs } from './tasks.ts';
 
@@ -22,6 +23,7 @@ export function startPrepared(draft: ServiceDraft, slot: Slot, context: ServiceC
     const { task, stored } = entry;
     if (stored === undefined || task.desiredState >= TaskState.RUNNING) continue;
     if (isTerminal(observed(entry))) continue;
+    if (draft.service && awaitsHandover(draft.service, slot, context)) continue;
     const stopping = slot.entries.filter(
       (other) =>
         !other.removed && !isWanted(other.task.desiredState) && mayStillRun(other.task, context),
@@ -35,9 +37,15 @@ export function startPrepared(draft: ServiceDraft, slot: Slot, context: ServiceC
         continue;
       }
       const limitMs = Math.max(MIN_STOP_LIMIT_MS, maxStopMs(other.task) + STOP_ALLOWANCE_MS);
-      dueMs = Math.max(dueMs, createdAtMs(task, cluster) + limitMs);
+      // A prepared replacement can be much older than the request to stop.
+      const sinceMs = Math.max(createdAtMs(task, cluster), changedAtMs(other, context));
+      dueMs = Math.max(dueMs, sinceMs + limitMs);
     }
     if (dueMs > nowMs) draft.wakeAt(dueMs);
     else draft.setDesiredState(entry, TaskState.RUNNING);
   }
+}
+
+function changedAtMs({ task, stored }: Entry, { nowMs, cluster }: ServiceContext): number {
+  return task === stored ? cluster.adjust(task.meta?.updatedAtMs ?? 0) : nowMs;
 }

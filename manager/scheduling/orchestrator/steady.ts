@@ -1,12 +1,13 @@
 import { type Service, type Task, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
 import { replicasOf } from '../../../shared/model/service/replicas.ts';
+import { isUpdating } from '../../model/service-policy.ts';
 import { isDirty, type ServiceContext } from './context.ts';
 import { type ServiceDraft, type Slot, stateOf } from './draft.ts';
 import { evictionReasonOf } from './eviction-reason.ts';
 import { hasOpenSteps } from './pre-start.ts';
 import { isPaused } from './restart.ts';
 import { isOccupied } from './scale.ts';
-import { isDirtySlot, isUpdating } from './update.ts';
+import { isDirtySlot } from './update.ts';
 
 /** Describes a service whose slots do not depend on each other, so that each can be reconciled separately. */
 export type SteadyState = Readonly<{

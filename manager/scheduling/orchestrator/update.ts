@@ -5,24 +5,24 @@ import {
   TaskState,
   type UpdateStatus,
 } from '../../../shared/gen/shoal/v1/objects.ts';
-import { routesOfSpec, routesOfTask } from '../../../shared/model/http/service-routes.ts';
+import { routesOfTask } from '../../../shared/model/http/service-routes.ts';
 import { canaryRulesOf } from '../../../shared/model/service/rollout-labels.ts';
 import { slotName } from '../../../shared/model/service/task-name.ts';
-import { isTerminal } from '../../../shared/model/service/task-state.ts';
 import {
   analysisStatus,
   awaitingStatus,
-  isUnderAnalysis,
   pendingCanaryOf,
   withCanaryResult,
 } from '../../model/canary.ts';
-import { closedPortsOf, listensOnNoRoute, servesRoutes } from '../../model/route-readiness.ts';
+import { listensOnNoRoute } from '../../model/route-readiness.ts';
+import { isUpdating, type UpdatePolicy, updatePolicyOf } from '../../model/service-policy.ts';
 import { type ClusterContext, isDirty, type ServiceContext } from './context.ts';
 import { diskPressureCheck } from './disk-pressure.ts';
-import { type Entry, isRunning, observed, type ServiceDraft, type Slot } from './draft.ts';
+import { isRunning, isServing, type ServiceDraft, type Slot } from './draft.ts';
+import { finishSlot, hasRoutes, unreadyUntilMs } from './handover.ts';
 import { awaitsListener, isNeededForRoutes, startsFirst, stopBlockingTasks } from './order.ts';
 import { mayStillRun } from './partition.ts';
-import { type UpdatePolicy, updatePolicyOf } from './policy.ts';
+import { budgetOf, type Permit, permitStop } from './permit.ts';
 import { exitedOnItsOwn, isPaused } from './restart.ts';
 import { isOccupied } from './scale.ts';
 import { createdAtMs, newTask, startDueMs } from './tasks.ts';
@@ -30,16 +30,9 @@ import { canOverlap } from './volumes.ts';
 
 /** Startup time added to the monitor period if this leader did not observe when a failed task started. */
 const START_ALLOWANCE_MS = 30_000;
-/** How long a running but unready task blocks the next step. It equals the time that agents wait for an open port. */
-const READY_TIMEOUT_MS = 30_000;
 /** Minimum interval between changes to the update's status message. */
 const STATUS_INTERVAL_MS = 1000;
 const ANALYSIS_SKIPPED = 'canary analysis skipped because no task of the old version was left';
-
-export function isUpdating(service: Service): boolean {
-  const state = service.updateStatus?.state;
-  return (state === 'updating' && !isUnderAnalysis(service)) || state === 'rollback_started';
-}
 
 /**
  * Performs one step of a rolling update. Progress is derived from the tasks in the store (their versions, creation
@@ -66,7 +59,7 @@ export function stepUpdate(draft: ServiceDraft, service: Service, context: Servi
   }
   if (policy.order === 'automatic') stopBlockingTasks(draft, slots, service, context);
   const busy = progress.inFlight + progress.unready;
-  const count = policy.parallelism === 0 ? dirty.length : policy.parallelism - busy;
+  const count = Math.min(dirty.length, budgetOf(draft, service, context).openings('update', busy));
   const isHeld = policy.canary > 0 && dirty.length > 0;
   const canaries = isHeld
     ? canaryCount(service, policy, slots.length) - countNew(slots, service)
@@ -81,7 +74,8 @@ export function stepUpdate(draft: ServiceDraft, service: Service, context: Servi
     .filter((slot) => blocker(slot) === undefined)
     .sort(brokenFirst)
     .slice(0, maxCanaries);
-  for (const slot of picked) updateSlot(draft, service, slot, policy, context);
+  const permits = picked.map((slot) => updateSlot(draft, service, slot, policy, context));
+  const refusal = permits.find(({ refusal }) => refusal)?.refusal;
 
   const done = dirty.length === 0 && progress.waitingFor.length === 0 && progress.inFlight === 0;
   // A canary update pauses only after its tasks have survived the monitor period.
@@ -95,7 +89,7 @@ export function stepUpdate(draft: ServiceDraft, service: Service, context: Servi
   const stuck = progress.waitingFor.find((task) => task.status?.err);
   const obstacle =
     stuck === undefined
-      ? dirty.map(blocker).find(Boolean)
+      ? (dirty.map(blocker).find(Boolean) ?? (refusal && `more ready replicas: ${refusal}`))
       : `task ${slotName(stuck)}: ${stuck.status?.err ?? ''}`;
   reportProgress(draft, service, obstacle, startedAtMs, context);
 }
@@ -150,72 +144,6 @@ function completedStatus(service: Service, startedAtMs: number, nowMs: number): 
     message,
     ...(canaryResult && { canaryResult }),
   };
-}
-
-/** Stops a slot's old task once its new task is ready. Also stops duplicate tasks, even outside of updates. */
-export function finishSlot(draft: ServiceDraft, slot: Slot, context: ServiceContext): void {
-  const { wanted } = slot;
-  if (wanted.length < 2) return;
-  const staying = wanted.filter(({ task }) => !context.leaving(task));
-  const upToDate = staying.filter(({ task }) => !isDirty(context, task));
-  // During a paused update, the replacement of a task that moves to another node also has the old spec.
-  const clean = upToDate.length > 0 || staying.length === wanted.length ? upToDate : staying;
-  // Two new or two old tasks can result from a write with an unknown outcome. Keep the most advanced of each.
-  const best = furthest(clean);
-  const bestDirty = furthest(wanted.filter((entry) => !clean.includes(entry)));
-  for (const entry of wanted) {
-    if (entry === best || entry === bestDirty) continue;
-    draft.setDesiredState(entry, TaskState.SHUTDOWN);
-  }
-  if (best === undefined || bestDirty === undefined || !isRunning(best)) return;
-  if (hasRoutes(draft) && isNeededForRoutes(bestDirty.task, best.task, context)) return;
-  const isServing = isRunning(bestDirty) && bestDirty.task.status?.healthy === true;
-  const untilMs = isServing ? unreadyUntilMs(draft, best, context) : 0;
-  if (untilMs > context.nowMs) draft.wakeAt(untilMs);
-  else draft.setDesiredState(bestDirty, TaskState.SHUTDOWN);
-}
-
-function hasRoutes({ service }: ServiceDraft): boolean {
-  return routesOfSpec(service?.spec).length > 0;
-}
-
-/** Returns the deadline for a running task to become ready, or 0 if it is ready or the service has no clients. */
-function unreadyUntilMs(draft: ServiceDraft, { task }: Entry, context: ServiceContext): number {
-  const { status } = task;
-  if (status === undefined || status.healthy) return 0;
-  draft.hasClients ??= hasClients(draft, context);
-  if (!draft.hasClients) return 0;
-  const seenMs = context.cluster.lifetime(task.id)?.runningSinceMs;
-  return (
-    (seenMs ?? Math.min(context.nowMs, context.cluster.adjust(status.atMs))) + READY_TIMEOUT_MS
-  );
-}
-
-/**
- * Reports whether the service is assumed to accept connections. Returns false if none of the old tasks opened a port,
- * or if any new task opened no port. An update therefore waits at most once for a port that is never opened.
- */
-function hasClients(draft: ServiceDraft, context: ServiceContext): boolean {
-  const running = [...draft.slots.values()].flatMap(({ wanted }) => wanted.filter(isRunning));
-  const isSilent = ({ task }: Entry) => task.status?.silent === true;
-  const old = running.filter(({ task }) => isDirty(context, task));
-  if (old.length > 0 && old.every(isSilent)) return false;
-  return !running.some((entry) => isSilent(entry) && !isDirty(context, entry.task));
-}
-
-/** Returns the task that has advanced furthest. A running task can still be unready, or lack the ports of its routes. */
-function furthest(entries: readonly Entry[]): Entry | undefined {
-  const rank = (entry: Entry) => (isTerminal(observed(entry)) ? -1 : observed(entry));
-  const readiness = ({ task }: Entry) =>
-    Number(task.status?.healthy === true) + Number(servesRoutes(task));
-  const closed = ({ task }: Entry) => closedPortsOf(task).length;
-  return [...entries].sort(
-    (a, b) =>
-      rank(b) - rank(a) ||
-      readiness(b) - readiness(a) ||
-      closed(a) - closed(b) ||
-      (a.task.id < b.task.id ? -1 : 1),
-  )[0];
 }
 
 /** Reports whether the slot has no up-to-date task, either running or starting. */
@@ -429,7 +357,7 @@ function updateSlot(
   slot: Slot,
   policy: UpdatePolicy,
   context: ServiceContext,
-): void {
+): Permit {
   const { cluster } = context;
   const { wanted } = slot;
   const overlaps = wanted.every(
@@ -444,17 +372,21 @@ function updateSlot(
     );
   if (overlaps && !awaitsStop && wanted.some(isRunning)) {
     draft.create(slot, newTask(cluster, service, { slot, desiredState: TaskState.RUNNING }));
-    return;
+    return { isGranted: true };
   }
+  const permit = permitStop(draft, slot, wanted, 'update', context);
+  if (!permit.isGranted) return permit;
   for (const entry of wanted) draft.setDesiredState(entry, TaskState.SHUTDOWN);
   // The new task stays READY and pulls its image until the old one has stopped (see `start.ts`).
   const stopping = slot.entries.some((entry) => !entry.removed && mayStillRun(entry.task, context));
   const desiredState = stopping ? TaskState.READY : TaskState.RUNNING;
   draft.create(slot, newTask(cluster, service, { slot, desiredState }));
+  return permit;
 }
 
 function brokenFirst(a: Slot, b: Slot): number {
-  const broken = (slot: Slot) => (slot.wanted.some(isRunning) ? 1 : 0);
+  const broken = (slot: Slot) =>
+    Number(slot.wanted.some(isRunning)) + Number(slot.wanted.some(isServing));
   return broken(a) - broken(b) || a.number - b.number || (a.key < b.key ? -1 : 1);
 }
 

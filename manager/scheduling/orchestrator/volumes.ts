@@ -19,10 +19,10 @@ import {
 } from '../../model/claims.ts';
 import { type Tie, tieOf } from '../../model/locations/home.ts';
 import { setOfTask } from '../../model/locations/volume-set.ts';
+import { meets, takesNewTasks } from '../../model/node-state.ts';
 import { volumesOfSource } from '../../model/volumes.ts';
 import type { ClusterContext } from './context.ts';
 import { isOnNode, type Slot } from './draft.ts';
-import { meets, takesNewTasks } from './nodes.ts';
 
 /** Reports whether a task must stop because one of its cluster volumes is drained, or was taken from its node. */
 export function losesVolume({ storage }: ClusterContext, { volumes, nodeId }: Task): boolean {

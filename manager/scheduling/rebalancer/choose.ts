@@ -14,8 +14,6 @@ export type MoveOptions = Readonly<{
   tasks: readonly Task[];
   /** Maximum number of moves. */
   budget: number;
-  /** Whether a replacement starts before the old task stops, and therefore needs additional capacity. */
-  startFirst: boolean;
   /** Selects nodes that must not receive a task. */
   avoids?: (node: Node) => boolean;
 }>;
@@ -34,7 +32,7 @@ const MAX_REFUSALS = 20;
  * tasks than the destination. Each move therefore lowers the sum of the squared task counts, so moves never oscillate.
  */
 export function chooseMoves(cluster: ClusterView, group: Group, options: MoveOptions): Move[] {
-  const { tasks, budget, startFirst, avoids = () => false } = options;
+  const { tasks, budget, avoids = () => false } = options;
   const [next] = group.tasks;
   if (next === undefined) return [];
   const one = { ...group, tasks: [next] };
@@ -47,20 +45,18 @@ export function chooseMoves(cluster: ClusterView, group: Group, options: MoveOpt
     const crowded = findCrowded(places, 0);
     const task = crowded && movable.get(crowded.node.id)?.pop();
     if (crowded === undefined || task === undefined) break;
-    if (!startFirst) overlay.remove(task);
-    const relievedNodeIds = startFirst ? [task.nodeId] : [];
-    const [decision] = plan(overlay, [{ ...one, relievedNodeIds }]);
+    // The replacement is placed while the old task still runs, in either update order.
+    const [decision] = plan(overlay, [{ ...one, relievedNodeIds: [task.nodeId] }]);
     const to = decision?.kind === 'assign' ? decision.nodeId : undefined;
     const target = places.find(({ node }) => node.id === to);
     const gap = target && !avoids(target.node) ? gapBetween(crowded, target, places) : undefined;
     if (target === undefined || gap === undefined) {
       // Keep this task and all others on its node in place.
-      if (!startFirst) overlay.add(task.nodeId, task);
       movable.delete(task.nodeId);
       refusals += 1;
       continue;
     }
-    if (startFirst) overlay.remove(task);
+    overlay.remove(task);
     overlay.add(target.node.id, task);
     moves.push({ task, toNodeId: target.node.id, reason: reasonOf(gap, next, subjects) });
   }

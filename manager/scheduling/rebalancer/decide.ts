@@ -4,14 +4,13 @@ import { isWanted } from '../../../shared/model/service/task-state.ts';
 import { clusterMounts } from '../../../shared/model/volume/cluster-mounts.ts';
 import { isSingleNode } from '../../model/claims.ts';
 import { hasLocalVolume } from '../../model/local-volume.ts';
+import { isDown, takesNewTasks } from '../../model/node-state.ts';
 import { placementOf } from '../../model/placement-labels.ts';
 import type { RebalancePolicy } from '../../model/rebalance-labels.ts';
 import { replicaTasks } from '../../model/replica-tasks.ts';
 import { volumesOfSource } from '../../model/volumes.ts';
 import type { ReadView } from '../../store/types.ts';
 import { nextTask } from '../orchestrator/next-task.ts';
-import { isDown, takesNewTasks } from '../orchestrator/nodes.ts';
-import { updatePolicyOf } from '../orchestrator/policy.ts';
 import { groupOf } from '../scheduler/group.ts';
 import type { Mirror } from '../scheduler/mirror.ts';
 import { chooseMoves, type Move } from './choose.ts';
@@ -56,7 +55,7 @@ export function immovableReason(store: ReadView, { spec }: Service): string | un
   return undefined;
 }
 
-/** Returns the moves that would balance a service, given its placement rules and update order. */
+/** Returns the moves that would balance a service, given its placement rules. */
 export function movesFor(
   view: RebalanceView,
   service: Service,
@@ -72,7 +71,6 @@ export function movesFor(
   return chooseMoves(cluster, groupOf(store, cluster, [nextTask(store, service, nowMs, newId)]), {
     tasks,
     budget,
-    startFirst: updatePolicyOf(service, false).order !== 'stop-first',
     avoids: ({ id }) => avoided.has(id),
   });
 }

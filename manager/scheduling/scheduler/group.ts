@@ -87,8 +87,7 @@ export function separateGroupOf(
 }
 
 /**
- * Returns the nodes that these tasks are moving away from. A start-first move places the new task while the old one
- * still runs.
+ * Returns the nodes that these tasks are moving away from. A move places the new task while the old one still runs.
  */
 function relievedNodes(store: ReadView, tasks: readonly [Task, ...Task[]]): string[] {
   const moves = store.get('service', tasks[0].serviceId)?.moves;

@@ -1,7 +1,9 @@
 import type { Task } from '../../../shared/gen/shoal/v1/objects.ts';
-import { replicaTasks } from '../../model/replica-tasks.ts';
+import type { StoreAction } from '../../../shared/gen/shoal/v1/store.ts';
+import { isJob } from '../../../shared/model/jobs/jobs.ts';
+import { updatePolicyOf } from '../../model/service-policy.ts';
+import { StopBudget } from '../../safety/availability.ts';
 import type { ReadView } from '../../store/types.ts';
-import { spareTasks } from '../orchestrator/policy.ts';
 import type { Mirror } from './mirror.ts';
 import type { Occupancy } from './preempt.ts';
 
@@ -9,6 +11,8 @@ import type { Occupancy } from './preempt.ts';
 export class StoreOccupancy implements Occupancy {
   readonly #priorities: Pick<Mirror, 'priorityOf' | 'leastPriority'>;
   readonly #store: ReadView;
+  readonly #budgets = new Map<string, StopBudget>();
+  /** The number of tasks that can still stop, by service id. A task that is not ready counts too. */
   readonly #spare = new Map<string, number>();
   readonly #stopped = new Set<string>();
 
@@ -35,13 +39,25 @@ export class StoreOccupancy implements Occupancy {
     const known = this.#spare.get(serviceId);
     if (known !== undefined) return known;
     const service = this.#store.get('service', serviceId);
-    const spare = service ? spareTasks(service, replicaTasks(this.#store, serviceId)) : 0;
+    if (service === undefined) return 0;
+    const budget = new StopBudget(this.#store, service);
+    this.#budgets.set(serviceId, budget);
+    // A service that starts replacements first never accepts fewer tasks.
+    const isFixed = !isJob(service.spec) && updatePolicyOf(service, false).order === 'start-first';
+    const spare = isFixed ? 0 : Math.max(0, budget.spare);
     this.#spare.set(serviceId, spare);
     return spare;
   }
 
-  stopped({ id, serviceId }: Task): void {
+  stopped(task: Task): void {
+    const { id, serviceId } = task;
     this.#spare.set(serviceId, this.spareOf(serviceId) - 1);
+    this.#budgets.get(serviceId)?.take('preemption', [task]);
     this.#stopped.add(id);
+  }
+
+  /** Returns the actions that the transaction which stops tasks of the service must include. */
+  record(serviceId: string): StoreAction[] {
+    return this.#budgets.get(serviceId)?.record() ?? [];
   }
 }

@@ -17,7 +17,7 @@ import { groupOf } from './group.ts';
 import { isPending, Mirror } from './mirror.ts';
 import { StoreOccupancy } from './occupancy.ts';
 import { type Decision, type Group, Planner } from './plan.ts';
-import { type Expected, preempt, victimsOfOverbooking } from './preempt.ts';
+import { type Expected, preempt, type Victim, victimsOfOverbooking } from './preempt.ts';
 import { Queue, type WaitingGroup } from './queue.ts';
 import { Reservations } from './reservations.ts';
 import { isOverbooked } from './shortfall.ts';
@@ -167,7 +167,7 @@ class Scheduler implements LoopBody {
   /** Stops tasks on overcommitted nodes, and preempts tasks for those of higher priority. */
   #preempt(waiting: ReadonlyMap<Group, readonly Task[]>): Unit[] {
     const { store } = this.#deps;
-    const units: Unit[] = [];
+    const evicted: Victim[] = [];
     const occupancy = new StoreOccupancy(store, this.#mirror);
     for (const nodeId of this.#overbooked) {
       const node = store.get('node', nodeId);
@@ -177,16 +177,18 @@ class Scheduler implements LoopBody {
       }
       for (const victim of victimsOfOverbooking(this.#mirror, occupancy, node)) {
         occupancy.stopped(victim);
-        units.push([stopAction(victim, "task reservations exceed the node's capacity")]);
+        evicted.push({ victim, reason: "task reservations exceed the node's capacity" });
       }
     }
     // If tasks were stopped above, wait for that write so that preemption sees the freed capacity.
-    if (units.length > 0 || waiting.size === 0 || !this.#mirror.hasPriorities) return units;
+    if (evicted.length > 0 || waiting.size === 0 || !this.#mirror.hasPriorities)
+      return stopUnits(occupancy, evicted);
     const groups = [...waiting].map(([group, tasks]) => ({ ...group, tasks }));
     const { victims, expected } = preempt(this.#mirror, occupancy, groups, MAX_EVALUATIONS);
     for (const { id } of groups.flatMap(({ tasks }) => tasks)) this.#expected.delete(id);
     for (const one of expected) this.#expected.set(one.task.id, one);
-    return victims.map(({ victim, reason }) => [stopAction(victim, reason)]);
+    for (const { victim } of victims) occupancy.stopped(victim);
+    return stopUnits(occupancy, victims);
   }
 
   /** Records and returns whether the node is overcommitted. */
@@ -327,6 +329,15 @@ function setsOf(groups: Iterable<Group>): Map<string, VolumeSet> {
 function setKeys({ local }: Group): string[] {
   const members = local?.set.members ?? [];
   return members.flatMap(({ service, slot, volumes }) => [`${service.id}/${slot}`, ...volumes]);
+}
+
+/** Returns one unit for each service, which stops its victims and records the use of its budget. */
+function stopUnits(occupancy: StoreOccupancy, victims: readonly Victim[]): Unit[] {
+  return [...Map.groupBy(victims, ({ victim }) => victim.serviceId)].flatMap(([serviceId, own]) => {
+    const stops = own.map(({ victim, reason }) => stopAction(victim, reason));
+    const record = occupancy.record(serviceId);
+    return record.length === 0 ? stops.map((stop) => [stop]) : [[...record, ...stops]];
+  });
 }
 
 /** Uses a versioned update, so that the write fails if the task has just terminated. */

@@ -3,6 +3,7 @@ import {
   type ChangeMaintenanceResponse,
   MaintenancePlan,
   type MaintenanceSpec,
+  type NodePreview,
   type RebootWindow,
 } from '../../../../shared/gen/shoal/v1/maintenance.ts';
 import type { Cluster } from '../../../../shared/gen/shoal/v1/objects.ts';
@@ -12,6 +13,7 @@ import {
   DEFAULT_BATCH_SIZE,
   DEFAULT_TIMEOUT_MS,
   isOpen,
+  MAX_LB_DELAY_MS,
   PLAN_KINDS,
   stateOf,
 } from '../../../../shared/maintenance/plan.ts';
@@ -26,21 +28,23 @@ import { checkFeature } from '../../../model/version-gates.ts';
 import type { ReadView } from '../../../store/types.ts';
 import { contendedWrite } from '../contended-write.ts';
 import type { ControlDeps } from '../deps.ts';
+import { previewReboot, previewRemoval } from './maintenance-preview.ts';
 
-type Deps = Pick<ControlDeps, 'store' | 'writer' | 'clock' | 'random'>;
+type Deps = Pick<ControlDeps, 'store' | 'writer' | 'clock' | 'random' | 'consensus'>;
 
 const MIN_TIMEOUT_MS = 5_000;
 const MAX_TIMEOUT_MS = 24 * 3_600_000;
 const MAX_BATCH_SIZE = 50;
 const MAX_LISTED_NODES = 5;
 
-/** Starts, pauses, resumes or cancels the maintenance plan, or sets the reboot window. */
+/** Starts, previews, pauses, resumes or cancels the maintenance plan, or sets the reboot window. */
 export async function changeMaintenance(
   deps: Deps,
   request: ChangeMaintenanceRequest,
   signal?: AbortSignal,
 ): Promise<ChangeMaintenanceResponse> {
   const { store, writer } = deps;
+  if (request.action === 'preview') return { planId: '', previews: previewsOf(deps, request.spec) };
   await contendedWrite(deps, signal, async () => {
     const cluster = store.cluster();
     if (cluster === undefined) throw precondition('the cluster has not been created yet');
@@ -48,6 +52,20 @@ export async function changeMaintenance(
     await writer.write(actionsOf(deps, cluster, request), signal);
   });
   return { planId: store.cluster()?.maintenance?.plan?.id ?? '', previews: [] };
+}
+
+function previewsOf(deps: Deps, given: MaintenanceSpec | undefined): NodePreview[] {
+  const { store, consensus, clock } = deps;
+  const { members } = consensus.status();
+  if (given?.kind === 'removal')
+    return previewRemoval(
+      store,
+      members,
+      given.nodeIds.map((name) => find(store, 'node', name)),
+    );
+  const spec = checkedSpec(store, given);
+  if (spec.kind !== 'reboot') throw invalid('only a reboot or a removal has a preview');
+  return previewReboot(store, members, spec, clock.now());
 }
 
 function actionsOf(deps: Deps, cluster: Cluster, request: ChangeMaintenanceRequest): StoreAction[] {
@@ -74,7 +92,9 @@ function actionsOf(deps: Deps, cluster: Cluster, request: ChangeMaintenanceReque
       plan: state === 'running' ? withState(plan, 'paused') : plan,
     });
   }
-  const resumed = { ...withState(plan, 'running'), resumes: plan.resumes + 1 };
+  const spec =
+    plan.spec && request.allowDowntime ? { ...plan.spec, allowDowntime: true } : plan.spec;
+  const resumed = { ...withState(plan, 'running'), spec, resumes: plan.resumes + 1 };
   return maintenanceActions(
     cluster,
     { plan: resumed },
@@ -115,8 +135,7 @@ function checkedSpec(view: ReadView, spec: MaintenanceSpec | undefined): Mainten
   const kind = PLAN_KINDS.find((known) => known === spec?.kind);
   if (spec === undefined || kind === undefined) throw invalid('the kind must be upgrade or reboot');
   const timeoutMs = spec.timeoutMs || DEFAULT_TIMEOUT_MS[kind];
-  if (timeoutMs < MIN_TIMEOUT_MS || timeoutMs > MAX_TIMEOUT_MS)
-    throw invalid('the timeout must be between 5s and 24h');
+  checkWaits(timeoutMs, spec.lbDelayMs);
   const nodeIds = [...new Set(spec.nodeIds.map((name) => find(view, 'node', name).id))];
   const common = { ...spec, timeoutMs, nodeIds };
   if (kind === 'reboot')
@@ -133,7 +152,16 @@ function checkedSpec(view: ReadView, spec: MaintenanceSpec | undefined): Mainten
   return { ...common, batchSize: spec.batchSize || DEFAULT_BATCH_SIZE };
 }
 
-function checkedWindow({ times, timeZone }: RebootWindow): RebootWindow {
+function checkWaits(timeoutMs: number, lbDelayMs = 0): void {
+  if (timeoutMs < MIN_TIMEOUT_MS || timeoutMs > MAX_TIMEOUT_MS)
+    throw invalid('the timeout must be between 5s and 24h');
+  if (lbDelayMs < 0 || lbDelayMs > MAX_LB_DELAY_MS)
+    throw invalid('the delay for load balancers must be between 0s and 1h');
+}
+
+function checkedWindow(window: RebootWindow): RebootWindow {
+  const { times, timeZone, timeoutMs, lbDelayMs } = window;
+  checkWaits(timeoutMs || DEFAULT_TIMEOUT_MS.reboot, lbDelayMs);
   if (parseWindow(times) === undefined)
     throw invalid(
       `invalid window ${JSON.stringify(times)}: expected, for example, ${WINDOW_EXAMPLE}`,
@@ -142,5 +170,5 @@ function checkedWindow({ times, timeZone }: RebootWindow): RebootWindow {
     throw invalid(
       `unknown time zone ${JSON.stringify(timeZone)}: expected, for example, Europe/Berlin`,
     );
-  return { times, timeZone: timeZone || 'UTC', usedAtMs: 0 };
+  return { ...window, timeZone: timeZone || 'UTC', usedAtMs: 0 };
 }

@@ -13,13 +13,14 @@ import { checkLabels } from '../../../../shared/model/labels.ts';
 import { isTerminal } from '../../../../shared/model/service/task-state.ts';
 import { shoalVersionOf } from '../../../../shared/version-gates/support.ts';
 import { VERSION_GATES } from '../../../../shared/version-gates/table.ts';
-import { isReplicated } from '../../../model/claims.ts';
+import { hostnameOf, isReplicated } from '../../../model/claims.ts';
 import { invalid, outOfSequence, precondition } from '../../../model/errors.ts';
 import { find } from '../../../model/find.ts';
 import { lossReason } from '../../../model/locations/home.ts';
 import { nameOf, setOfLocation } from '../../../model/locations/volume-set.ts';
 import { checkFeature, unsupportedFeatureInUse } from '../../../model/version-gates.ts';
 import type { ConsensusStatus } from '../../../raft/client/consensus.ts';
+import { Blockers } from '../../../safety/blockers.ts';
 import { removeAction, taskStatusAction, updateAction } from '../../../store/tables.ts';
 import type { ReadView } from '../../../store/types.ts';
 import { splitActions } from '../../../store/writer.ts';
@@ -57,17 +58,21 @@ export async function updateNode(
 const DRAIN_TIMEOUT_MS = 600_000;
 
 /**
- * Sets the drain deadline. A node that stays drained keeps its deadline and whether its volumes stay, because clients
+ * Sets the drain deadline. A node that stays drained keeps its deadline and its other options, because clients
  * that do not support these fields omit them.
  */
 function withDrainEnd(
-  { drainUntilMs, keepVolumes, ...given }: NodeSpec,
+  { drainUntilMs, keepVolumes, allowDowntime, ...given }: NodeSpec,
   before: NodeSpec | undefined,
   nowMs: number,
 ): NodeSpec {
   if (given.availability !== NodeAvailability.DRAIN) return given;
   const wasDrained = before?.availability === NodeAvailability.DRAIN;
-  const spec = (keepVolumes ?? before?.keepVolumes) ? { ...given, keepVolumes: true } : given;
+  const spec = {
+    ...given,
+    ...((keepVolumes ?? before?.keepVolumes) && { keepVolumes: true }),
+    ...((allowDowntime ?? before?.allowDowntime) && { allowDowntime: true }),
+  };
   const kept = wasDrained ? before.drainUntilMs : nowMs + DRAIN_TIMEOUT_MS;
   const untilMs = drainUntilMs ?? kept;
   return untilMs === undefined ? spec : { ...spec, drainUntilMs: untilMs };
@@ -94,6 +99,13 @@ export async function removeNode(
     throw precondition(`node ${node.id} is not down and can't be removed`);
   }
   if (!force) checkNoData(store, node);
+  // Removing a lost node can be what lets the other operations finish.
+  const isGivenUp = force && node.status?.state !== NodeState.READY;
+  const block = isGivenUp
+    ? undefined
+    : new Blockers(store, consensus.status().members).of(node, 'removal');
+  if (block !== undefined)
+    throw precondition(`cannot remove node ${hostnameOf(store, node.id)}: ${block.reason}`);
   const fences = fenceActions(store, node, force);
   const nowMs = clock.now();
   const orphans = [...store.tasksOfNode(node.id)].filter(

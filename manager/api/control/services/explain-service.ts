@@ -10,6 +10,7 @@ import {
 } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { newId } from '../../../../shared/ids.ts';
 import { PARTITION_LABEL, REBALANCE_AFTER_LABEL } from '../../../../shared/labels/names.ts';
+import { isCordoned } from '../../../../shared/maintenance/plan.ts';
 import { slotName } from '../../../../shared/model/service/task-name.ts';
 import { isTerminal, isWanted } from '../../../../shared/model/service/task-state.ts';
 import { explainCanary } from '../../../model/canary.ts';
@@ -17,6 +18,7 @@ import { claimId, claimObstacle } from '../../../model/claims.ts';
 import { displayName, find } from '../../../model/find.ts';
 import { moveText } from '../../../model/locations/home.ts';
 import { setOfTask } from '../../../model/locations/volume-set.ts';
+import { isDrained, meets } from '../../../model/node-state.ts';
 import { isUnreachable } from '../../../model/outward-only.ts';
 import { rebalancePolicyOf } from '../../../model/rebalance-labels.ts';
 import { portProblemOf } from '../../../model/route-readiness.ts';
@@ -87,6 +89,14 @@ function explainRebalancing(view: RebalanceView, service: Service): string {
   return `${length} ${length === 1 ? 'task' : 'tasks'} will move once nodes and tasks have been stable for ${after}`;
 }
 
+/** Reports whether a task has been asked to move, or its node would not receive it again. */
+function mustLeave(store: ReadView, { moves, spec }: Service, { id, nodeId }: Task): boolean {
+  const node = store.get('node', nodeId);
+  if (node === undefined || moves?.taskIds.includes(id)) return true;
+  const constraints = spec?.task?.placement?.constraints ?? [];
+  return isDrained(node) || isCordoned(node) || isUnreachable(node) || !meets(constraints, node);
+}
+
 function explainTasks(
   store: ReadView,
   service: Service,
@@ -105,6 +115,8 @@ function explainTasks(
     }
     const moving = setOfTask(store, service, task)?.locations.find(({ move }) => move);
     if (moving !== undefined) return moveText(store, moving);
+    if (service.moveProblem !== undefined && mustLeave(store, service, task))
+      return service.moveProblem;
     const awaited = task.serviceLabels[PARTITION_LABEL];
     if (awaited !== undefined && store.get('node', task.nodeId)?.status?.state === NodeState.DOWN) {
       return `the node is down: ${PARTITION_LABEL} ${awaited} determines when the task is replaced`;

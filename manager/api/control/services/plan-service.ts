@@ -20,11 +20,10 @@ import { newestFirst } from '../../../../shared/model/service/task-order.ts';
 import { isTerminal, isWanted } from '../../../../shared/model/service/task-state.ts';
 import { invalid } from '../../../model/errors.ts';
 import { displayName } from '../../../model/find.ts';
+import { isUpdating, updatePolicyOf } from '../../../model/service-policy.ts';
 import type { ClusterContext, TaskLifetime } from '../../../scheduling/orchestrator/context.ts';
 import { isOnNode, stateOf } from '../../../scheduling/orchestrator/draft.ts';
-import { updatePolicyOf } from '../../../scheduling/orchestrator/policy.ts';
 import { reconcileService } from '../../../scheduling/orchestrator/reconcile.ts';
-import { isUpdating } from '../../../scheduling/orchestrator/update.ts';
 import { groupOf } from '../../../scheduling/scheduler/group.ts';
 import { Mirror } from '../../../scheduling/scheduler/mirror.ts';
 import { StoreOccupancy } from '../../../scheduling/scheduler/occupancy.ts';
@@ -169,6 +168,7 @@ class DryRun implements TransactionBase {
   #context(): ClusterContext {
     const spec = this.#view.cluster()?.spec;
     return {
+      view: this.#view,
       nowMs: this.#nowMs,
       historyLimit: 1,
       defaultLogDriver: spec?.defaultLogDriver,

@@ -9,8 +9,8 @@ import { slotName } from '../../../../shared/model/service/task-name.ts';
 import { newestFirst } from '../../../../shared/model/service/task-order.ts';
 import { isWanted } from '../../../../shared/model/service/task-state.ts';
 import { displayName } from '../../../model/find.ts';
+import { restartPolicyOf } from '../../../model/service-policy.ts';
 import { stateOf } from '../../../scheduling/orchestrator/draft.ts';
-import { restartPolicyOf } from '../../../scheduling/orchestrator/policy.ts';
 import type { ReadView } from '../../../store/types.ts';
 
 /** Older failures are reported only for a slot that has not recovered. */

@@ -27,6 +27,7 @@ import {
   type VolumeSet,
 } from '../../../model/locations/volume-set.ts';
 import { checkFeature } from '../../../model/version-gates.ts';
+import { grantStop } from '../../../safety/grant.ts';
 import { removeAction, updateAction } from '../../../store/tables.ts';
 import type { ReadView } from '../../../store/types.ts';
 import { contendedWrite } from '../contended-write.ts';
@@ -90,8 +91,10 @@ function changesOf(view: ReadView, request: ChangeVolumeLocationRequest, id: str
       const to = { nodeId: '', copyId: id, start: CopyStart.EMPTY };
       return { locations: [relocated(view, location, to)] };
     }
-    case 'move':
-      return { locations: requested(view, set, find(view, 'node', request.node), id) };
+    case 'move': {
+      const to = find(view, 'node', request.node);
+      return { locations: requested(view, set, to, id, request.allowDowntime === true) };
+    }
     case 'cancel':
       return { locations: set.locations.filter(({ move }) => move?.isRequested).map(withoutMove) };
     default:
@@ -167,9 +170,17 @@ function isRunning({ status }: Task): boolean {
   return status?.state === TaskState.RUNNING;
 }
 
-function requested(view: ReadView, set: VolumeSet, to: Node, id: string): VolumeLocation[] {
+function requested(
+  view: ReadView,
+  set: VolumeSet,
+  to: Node,
+  id: string,
+  allowDowntime: boolean,
+): VolumeLocation[] {
   const placed = placedLocations(set);
   if (placed.length === 0) throw precondition('the volume has no data on any node yet');
+  if (allowDowntime && placed.every(({ move }) => move?.toNodeId === to.id))
+    return placed.map((one) => ({ ...one, move: one.move && { ...one.move, allowDowntime } }));
   for (const { volume, nodeId, nodeName, move } of placed) {
     if (isLost(view.get('node', nodeId))) {
       throw precondition(`volume ${volume} is on ${nodeName}, which is down`);
@@ -189,7 +200,18 @@ function requested(view: ReadView, set: VolumeSet, to: Node, id: string): Volume
     );
   }
   const isInUse = activeTasks(set).some(({ nodeId }) => nodeId !== '');
-  const move = LocationMove.fromPartial({ id, toNodeId: to.id, isRequested: true, isInUse });
+  const refusal = allowDowntime
+    ? undefined
+    : grantStop(view, 'volume-move', activeTasks(set)).refusal;
+  if (refusal !== undefined)
+    throw precondition(`cannot move volume ${placed[0]?.volume}: ${refusal}`);
+  const move = LocationMove.fromPartial({
+    id,
+    toNodeId: to.id,
+    isRequested: true,
+    isInUse,
+    ...(allowDowntime && { allowDowntime }),
+  });
   return placed.map((one) => ({ ...one, move, moveError: '' }));
 }
 

@@ -14,7 +14,10 @@ import { localVolumes } from '../../../model/local-volume.ts';
 import { locationActions, movedTo } from '../../../model/locations/records.ts';
 import { VOLUME_HOLD_MS } from '../../../model/move-timeouts.ts';
 import { placementOf } from '../../../model/placement-labels.ts';
+import { replicaTasks } from '../../../model/replica-tasks.ts';
+import { grantStop } from '../../../safety/grant.ts';
 import { updateAction } from '../../../store/tables.ts';
+import type { ReadView } from '../../../store/types.ts';
 import { contendedWrite } from '../contended-write.ts';
 import type { ControlDeps } from '../deps.ts';
 
@@ -89,6 +92,7 @@ async function tryStep(
             .map((task) => ({ ...task, volumeNodeId: move.toNodeId }))
         : [];
   const actions = changed.map((task) => updateAction('task', task));
+  if (step === 'hold') checkAvailability(store, service, move);
   if (step === 'place') {
     const to = { nodeId: move.toNodeId, copyId: newId(random), start: CopyStart.ADOPT };
     actions.push(...locationActions(records.map((record) => movedTo(store, record, to))));
@@ -132,6 +136,13 @@ function checkHold({ spec, volumeMove }: Service, { volume }: VolumeMove): void 
       `the tasks also use ${others.join(', ')} on the same node: scale the service to 0, move each volume, and pin the service to the new node with a constraint`,
     );
   }
+}
+
+/** The hold rewrites the service, which records the permission. */
+function checkAvailability(view: ReadView, service: Service, move: VolumeMove): void {
+  const tasks = replicaTasks(view, service.id).filter((task) => usesVolume(task, move));
+  const refusal = move.allowDowntime ? undefined : grantStop(view, 'volume-move', tasks).refusal;
+  if (refusal !== undefined) throw precondition(`cannot move volume ${move.volume}: ${refusal}`);
 }
 
 function usesVolume({ nodeId, spec, desiredState, status }: Task, move: VolumeMove): boolean {

@@ -761,6 +761,8 @@ export interface VolumeMove {
   toNodeId: string;
   /** Expiry in Unix milliseconds. Unless the copying client renews it, the tasks then start on their old node. */
   untilMs: number;
+  /** If true, the tasks stop even if the service then has too few ready replicas. */
+  allowDowntime?: boolean | undefined;
 }
 
 /** Tasks that have been requested to move to another node. */
@@ -7830,7 +7832,7 @@ export const RebalancedTasks: MessageFns<RebalancedTasks> = {
 };
 
 function createBaseVolumeMove(): VolumeMove {
-  return { volume: "", fromNodeId: "", toNodeId: "", untilMs: 0 };
+  return { volume: "", fromNodeId: "", toNodeId: "", untilMs: 0, allowDowntime: undefined };
 }
 
 export const VolumeMove: MessageFns<VolumeMove> = {
@@ -7846,6 +7848,9 @@ export const VolumeMove: MessageFns<VolumeMove> = {
     }
     if (message.untilMs !== 0) {
       writer.uint32(32).int64(message.untilMs);
+    }
+    if (message.allowDowntime !== undefined) {
+      writer.uint32(40).bool(message.allowDowntime);
     }
     return writer;
   },
@@ -7895,6 +7900,14 @@ export const VolumeMove: MessageFns<VolumeMove> = {
             message.untilMs = longToNumber(reader.int64());
             continue;
           }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.allowDowntime = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -7916,6 +7929,7 @@ export const VolumeMove: MessageFns<VolumeMove> = {
     message.fromNodeId = object.fromNodeId ?? "";
     message.toNodeId = object.toNodeId ?? "";
     message.untilMs = object.untilMs ?? 0;
+    message.allowDowntime = object.allowDowntime ?? undefined;
     return message;
   },
 };

@@ -351,14 +351,14 @@ test('a repeated start changes nothing, whether its plan is running or has ended
   const spec = { kind: 'upgrade', version: NEW_VERSION, packages: { amd64: 'a'.repeat(64) } };
   const request = { action: 'start', planId, spec };
   await t.throwsAsync(world.change({ ...request, planId: '../a' }), { message: /ID of a plan/ });
-  t.deepEqual(await world.change(request), { planId });
-  t.deepEqual(await world.change(request), { planId });
+  t.deepEqual(await world.change(request), { planId, previews: [] });
+  t.deepEqual(await world.change(request), { planId, previews: [] });
   await t.throwsAsync(world.change({ ...request, planId: 'b'.repeat(25) }), {
     message: /the last upgrade is running/,
   });
   await rest();
   const ended = world.plan;
-  t.deepEqual(await world.change(request), { planId });
+  t.deepEqual(await world.change(request), { planId, previews: [] });
   t.like(ended, { id: planId, state: 'completed' });
   t.deepEqual(world.plan, ended);
 });

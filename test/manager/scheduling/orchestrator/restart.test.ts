@@ -1,6 +1,6 @@
 import test from 'ava';
+import { restartPolicyOf } from '../../../../manager/model/service-policy.ts';
 import { Slot } from '../../../../manager/scheduling/orchestrator/draft.ts';
-import { restartPolicyOf } from '../../../../manager/scheduling/orchestrator/policy.ts';
 import {
   restartDelayMs,
   shouldRestart,

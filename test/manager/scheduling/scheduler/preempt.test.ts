@@ -1,5 +1,4 @@
 import test from 'ava';
-import { spareTasks } from '../../../../manager/scheduling/orchestrator/policy.ts';
 import type { ClusterView } from '../../../../manager/scheduling/scheduler/cluster-view.ts';
 import { groupKey } from '../../../../manager/scheduling/scheduler/plan.ts';
 import {
@@ -182,32 +181,4 @@ test('preempt() scans no tasks for a group that cannot preempt any', (t) => {
   };
   t.deepEqual(preempt(view, counting, [group], 1000), { victims: [], expected: [] });
   t.is(looks, 0);
-});
-
-test('spareTasks() counts a global task that was just marked for shutdown as missing', (t) => {
-  const service = serviceFixture({ spec: { mode: { $case: 'global', value: {} } } });
-  const status = { state: TaskState.RUNNING, healthy: true };
-  const tasks = ['n0', 'n1', 'n2'].map((nodeId) => taskOf(service, { nodeId, status, slot: 0 }));
-  t.is(spareTasks(service, tasks), 1);
-  const [first, ...others] = tasks as [Task, ...Task[]];
-  const stopping = { ...first, desiredState: TaskState.SHUTDOWN };
-  t.is(spareTasks(service, [stopping, ...others]), 0);
-});
-
-test('spareTasks() counts a slot once while its old and its new task both run', (t) => {
-  for (const [order, spare] of [
-    ['start-first', 0],
-    ['stop-first', 1],
-  ] as const) {
-    const mode = { $case: 'replicated' as const, value: { replicas: 2 } };
-    const service = serviceFixture({ spec: { mode, update: { order, parallelism: 1 } } });
-    const status = { state: TaskState.RUNNING, healthy: true };
-    t.is(
-      spareTasks(
-        service,
-        [1, 1, 2].map((slot) => taskOf(service, { slot, status })),
-      ),
-      spare,
-    );
-  }
 });

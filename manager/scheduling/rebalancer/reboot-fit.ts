@@ -6,21 +6,14 @@ import {
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import { runsToCompletion } from '../../../shared/model/jobs/jobs.ts';
 import { isWanted } from '../../../shared/model/service/task-state.ts';
-import { hasDataOnNode, isReplicatedService } from '../../model/reboot.ts';
-import { restartPolicyOf } from '../../scheduling/orchestrator/policy.ts';
-import { isUpdating } from '../../scheduling/orchestrator/update.ts';
-import type { ClusterView } from '../../scheduling/scheduler/cluster-view.ts';
-import type { Filter } from '../../scheduling/scheduler/filter.ts';
-import { separateGroupOf } from '../../scheduling/scheduler/group.ts';
-import { Mirror } from '../../scheduling/scheduler/mirror.ts';
-import { type Group, groupKey, Planner } from '../../scheduling/scheduler/plan.ts';
-import {
-  claimOf,
-  isOnNode,
-  MutableUsage,
-  type NodeUsage,
-} from '../../scheduling/scheduler/usage.ts';
+import { restartsInPlace } from '../../model/reboot.ts';
 import type { ReadView } from '../../store/types.ts';
+import type { ClusterView } from '../scheduler/cluster-view.ts';
+import type { Filter } from '../scheduler/filter.ts';
+import { separateGroupOf } from '../scheduler/group.ts';
+import { Mirror } from '../scheduler/mirror.ts';
+import { type Group, groupKey, Planner } from '../scheduler/plan.ts';
+import { claimOf, isOnNode, MutableUsage, type NodeUsage } from '../scheduler/usage.ts';
 
 /** Why a node cannot be emptied for a reboot, or else the services whose placement rules allow no other node. */
 export type Fit = Readonly<{ obstacle?: string; pinnedServiceIds?: string[] }>;
@@ -32,8 +25,6 @@ export function fitCheck(view: ReadView, nowMs: number): (node: Node) => Fit {
     const tasks = [...view.tasksOfNode(node.id)].filter(
       (task) => isOnNode(task) && isWanted(task.desiredState) && !runsToCompletion(task),
     );
-    const obstacle = restartObstacle(view, node, tasks);
-    if (obstacle !== undefined) return { obstacle };
     if (mirror === undefined) {
       mirror = new Mirror();
       mirror.load(view, nowMs);
@@ -42,23 +33,10 @@ export function fitCheck(view: ReadView, nowMs: number): (node: Node) => Fit {
   };
 }
 
-function restartObstacle(view: ReadView, node: Node, tasks: readonly Task[]): string | undefined {
-  const pressure = node.description?.diskPressure;
-  if (pressure && tasks.length > 0) return `its tasks could not start again (${pressure})`;
-  for (const task of tasks) {
-    const service = view.get('service', task.serviceId);
-    if (service && isUpdating(service)) return `service ${task.serviceName} is being updated`;
-    if (restartPolicyOf(task).condition === 'none')
-      return `service ${task.serviceName} has the restart condition none, so its task would not start again`;
-  }
-  const moving = view.byKey('location', 'node', node.id).find(({ move }) => move !== undefined);
-  return moving && `volume ${moving.volume} is being moved`;
-}
-
 function fitOf(view: ReadView, mirror: Mirror, node: Node, tasks: readonly Task[]): Fit {
   const moving = tasks.filter((task) => {
     const service = view.get('service', task.serviceId);
-    return service && isReplicatedService(service) && !hasDataOnNode(view, service, task);
+    return service && !restartsInPlace(service, task, []);
   });
   const groups = [...Map.groupBy(moving, groupKey).values()].flatMap((members) =>
     replacementGroup(view, mirror, members),

@@ -1,6 +1,6 @@
-import { type Node, NodeAvailability, NodeState } from '../../../shared/gen/shoal/v1/objects.ts';
-import { isCordoned } from '../../../shared/maintenance/plan.ts';
-import { meetsConstraints, parseConstraints } from '../../../shared/model/service/constraint.ts';
+import { type Node, NodeAvailability, NodeState } from '../../shared/gen/shoal/v1/objects.ts';
+import { isCordoned, phaseOf } from '../../shared/maintenance/plan.ts';
+import { meetsConstraints, parseConstraints } from '../../shared/model/service/constraint.ts';
 
 export function isDown(node: Node): boolean {
   return node.status?.state === NodeState.DOWN;
@@ -26,4 +26,10 @@ export function meets(constraints: readonly string[], node: Node): boolean {
   } catch {
     return false; // the control API rejects invalid constraints
   }
+}
+
+/** Returns what a maintenance plan is doing to the node, from the moment it begins until the node has restarted. */
+export function disruptionOf(node: Node | undefined): 'rebooted' | 'upgraded' | undefined {
+  if (isCordoned(node)) return 'rebooted';
+  return phaseOf(node?.maintenance) === 'installing' ? 'upgraded' : undefined;
 }

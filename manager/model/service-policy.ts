@@ -1,10 +1,8 @@
-import { nsToMs } from '../../../shared/docker/units.ts';
-import { type Service, type Task, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
-import { type UpdateOrder, updateOrderOf } from '../../../shared/model/http/update-order.ts';
-import { isJob } from '../../../shared/model/jobs/jobs.ts';
-import { replicasOf } from '../../../shared/model/service/replicas.ts';
-import { rolloutOf } from '../../../shared/model/service/rollout-labels.ts';
-import { isTerminal, isWanted } from '../../../shared/model/service/task-state.ts';
+import { nsToMs } from '../../shared/docker/units.ts';
+import type { Service, Task } from '../../shared/gen/shoal/v1/objects.ts';
+import { type UpdateOrder, updateOrderOf } from '../../shared/model/http/update-order.ts';
+import { rolloutOf } from '../../shared/model/service/rollout-labels.ts';
+import { isUnderAnalysis } from './canary.ts';
 
 export type RestartPolicy = Readonly<{
   condition: 'none' | 'on-failure' | 'any';
@@ -65,25 +63,13 @@ export function updatePolicyOf(service: Service, rollback: boolean): UpdatePolic
   };
 }
 
-/**
- * Returns how many tasks can be stopped now without causing more disruption than the service's updates allow. There is
- * no limit for a job. The result is 0 for a service that sets the update order start-first.
- */
-export function spareTasks(service: Service, replicas: Iterable<Task>): number {
-  if (isJob(service.spec)) return Number.POSITIVE_INFINITY;
-  // Count slots rather than tasks, because a slot with an old and a new task is about to lose the old one.
-  const serving = new Set<number | string>();
-  const nodes = new Set<string>();
-  for (const task of replicas) {
-    const { desiredState, status, nodeId, slot } = task;
-    // Include tasks that are being stopped, because their replacements may not exist yet.
-    if (!isTerminal(status?.state ?? TaskState.NEW)) nodes.add(nodeId);
-    if (!isWanted(desiredState)) continue;
-    if (status?.state === TaskState.RUNNING && status.healthy) serving.add(slot || nodeId);
-  }
-  const { parallelism, order } = updatePolicyOf(service, false);
-  if (order === 'start-first') return 0;
-  const all = replicasOf(service.spec) ?? nodes.size;
-  const maxUnavailable = parallelism === 0 ? all : parallelism;
-  return Math.max(0, serving.size - (all - maxUnavailable));
+export function isUpdating(service: Service): boolean {
+  const state = service.updateStatus?.state;
+  return (state === 'updating' && !isUnderAnalysis(service)) || state === 'rollback_started';
+}
+
+/** Returns the rollback policy during a rollback, and otherwise the update policy. */
+export function currentPolicyOf(service: Service): UpdatePolicy {
+  const state = service.updateStatus?.state;
+  return updatePolicyOf(service, state === 'rollback_started' || state === 'rollback_paused');
 }

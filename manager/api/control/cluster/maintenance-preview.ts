@@ -1,0 +1,57 @@
+// Describes what the reboot or the removal of nodes would do if it began now.
+import {
+  MaintenancePlan,
+  type MaintenanceSpec,
+  NodePreview,
+} from '../../../../shared/gen/shoal/v1/maintenance.ts';
+import type { Node } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { isAwaiting, skipReason } from '../../../../shared/maintenance/selection.ts';
+import { displayName } from '../../../model/find.ts';
+import type { MemberStatus } from '../../../raft/client/consensus.ts';
+import { Blockers } from '../../../safety/blockers.ts';
+import { rebootInterruptions, rebootRefusal } from '../../../safety/reboot.ts';
+import { fitCheck } from '../../../scheduling/rebalancer/reboot-fit.ts';
+import type { ReadView } from '../../../store/types.ts';
+
+/** Each node is evaluated as if it were the first, because the placement of the tasks that move is not known yet. */
+export function previewReboot(
+  view: ReadView,
+  members: readonly MemberStatus[],
+  spec: MaintenanceSpec,
+  nowMs: number,
+): NodePreview[] {
+  const plan = MaintenancePlan.fromPartial({ id: 'preview', spec });
+  const [blockers, fitOf] = [new Blockers(view, members), fitCheck(view, nowMs)];
+  return [...view.all('node')]
+    .filter((node) => isAwaiting(plan, node))
+    .map((node) => {
+      const skipped = skipReason(plan, node, false);
+      if (skipped !== undefined) return previewOf(node, { skipReason: skipped });
+      const { obstacle: misfit, pinnedServiceIds: pinnedIds = [] } = fitOf(node);
+      const refusal = spec.allowDowntime ? undefined : rebootRefusal(view, node, pinnedIds);
+      return previewOf(node, {
+        obstacle: blockers.of(node, 'reboot')?.reason ?? misfit ?? refusal ?? '',
+        interruptions: rebootInterruptions(view, node, pinnedIds),
+      });
+    })
+    .sort((a, b) => (a.hostname < b.hostname ? -1 : 1));
+}
+
+export function previewRemoval(
+  view: ReadView,
+  members: readonly MemberStatus[],
+  nodes: readonly Node[],
+): NodePreview[] {
+  const blockers = new Blockers(view, members);
+  return nodes.map((node) =>
+    previewOf(node, { obstacle: blockers.of(node, 'removal')?.reason ?? '' }),
+  );
+}
+
+function previewOf(node: Node, facts: Partial<NodePreview>): NodePreview {
+  return NodePreview.fromPartial({
+    nodeId: node.id,
+    hostname: displayName('node', node),
+    ...facts,
+  });
+}

@@ -1,0 +1,292 @@
+// The table of everything that delays the reboot, upgrade or removal of a node. docs/reference/blockers.md is generated
+// from it.
+import {
+  MovePhase,
+  type Node,
+  NodeState,
+  type Service,
+  type Task,
+} from '../../shared/gen/shoal/v1/objects.ts';
+import { BLOCK_MAINTENANCE_LABEL, STACK_LABEL } from '../../shared/labels/names.ts';
+import { runsToCompletion } from '../../shared/model/jobs/jobs.ts';
+import { isActive, nameOf } from '../model/locations/volume-set.ts';
+import { disruptionOf } from '../model/node-state.ts';
+import { isUpdating, restartPolicyOf } from '../model/service-policy.ts';
+import type { MemberStatus } from '../raft/client/consensus.ts';
+import type { ReadView } from '../store/types.ts';
+import { isReady } from './availability.ts';
+import { quorumHazard, volumeHazard } from './redundancy.ts';
+import { mayUse, outstandingSteps, type Step, stepText } from './steps.ts';
+
+export type NodeAction = 'reboot' | 'upgrade' | 'removal';
+
+/** The moments at which a reboot checks its blockers, in order. The other actions check them only when they begin. */
+const MOMENTS = ['begin', 'stop-tasks', 'restart'] as const;
+export type Moment = (typeof MOMENTS)[number];
+
+/** `reason` includes the way to end the wait. */
+export type Block = Readonly<{ reason: string; isTemporary: boolean }>;
+
+type Subject = Readonly<{
+  view: ReadView;
+  members: readonly MemberStatus[];
+  action: NodeAction;
+  node: Node;
+  /** The node's tasks that are meant to run, without those of jobs and steps. */
+  tasks: readonly Task[];
+  /** The services that have a ready task on the node. A broken task blocks nothing, because a restart may repair it. */
+  serving: readonly Service[];
+  steps: readonly Step[];
+}>;
+
+export type Blocker = Readonly<{
+  name: string;
+  /** When the blocker applies, in Markdown. */
+  condition: string;
+  /** How to end the wait, in Markdown. */
+  remedy: string;
+  delays: readonly NodeAction[];
+  /** True for another operation or a decision of the operator, and false for a fault. */
+  isTemporary: boolean;
+  /** The last moment of a reboot at which the blocker applies. */
+  until: Moment;
+  reason(subject: Subject): string | undefined;
+}>;
+
+const ALL = ['reboot', 'upgrade', 'removal'] as const;
+const MAX_LABEL_TEXT = 100;
+
+export const BLOCKERS: readonly Blocker[] = [
+  {
+    name: 'Label',
+    condition: `The node, or a service with a task on it, has the label \`${BLOCK_MAINTENANCE_LABEL}\`.`,
+    remedy: 'Remove the label.',
+    delays: ALL,
+    isTemporary: true,
+    until: 'stop-tasks',
+    reason: ({ view, node }) => {
+      const tasks = [...view.tasksOfNode(node.id)].filter(isActive);
+      const services = tasks.flatMap(({ serviceId }) => view.get('service', serviceId) ?? []);
+      const service = services.find(
+        ({ spec }) => spec?.labels[BLOCK_MAINTENANCE_LABEL] !== undefined,
+      );
+      const value = (service ?? node).spec?.labels[BLOCK_MAINTENANCE_LABEL];
+      if (value === undefined) return undefined;
+      const owner = service === undefined ? 'the node' : `service ${nameOf(service)}`;
+      return `${owner} has the label ${BLOCK_MAINTENANCE_LABEL}=${JSON.stringify(value.slice(0, MAX_LABEL_TEXT))} (to override, remove the label)`;
+    },
+  },
+  {
+    name: 'Step',
+    condition:
+      'A `pre_start` step is due or running, and either runs on the node, or shares a stack or a network with a ready task on it.',
+    remedy:
+      '`shoal service abort` for a step that has not started. A running step ends at its timeout.',
+    delays: ALL,
+    isTemporary: true,
+    until: 'stop-tasks',
+    reason: ({ node, serving, steps }) => {
+      const step = steps.find(
+        ({ service, task }) =>
+          task?.nodeId === node.id || serving.some((used) => mayUse(service, used)),
+      );
+      return step && `${stepText(step)} (a step ends at its timeout at the latest)`;
+    },
+  },
+  {
+    name: 'Release',
+    condition:
+      'A release is deploying a stack that has a ready task on the node. A paused release delays only a reboot.',
+    remedy: '`shoal stack cancel`',
+    delays: ALL,
+    isTemporary: true,
+    until: 'stop-tasks',
+    reason: ({ view, action, serving }) => {
+      const states = action === 'reboot' ? ['deploying', 'paused'] : ['deploying'];
+      const release = states
+        .flatMap((state) => view.byKey('release', 'state', state))
+        .find(({ stack }) => serving.some(({ spec }) => spec?.labels[STACK_LABEL] === stack));
+      return (
+        release &&
+        `release ${release.number} of stack ${release.stack} is ${release.state} (to override, run "shoal stack cancel ${release.stack}")`
+      );
+    },
+  },
+  {
+    name: 'Update',
+    condition: 'A service that has a ready task on the node is being updated.',
+    remedy: '`shoal service pause`',
+    delays: ['reboot'],
+    isTemporary: true,
+    until: 'stop-tasks',
+    reason: ({ serving }) => {
+      const name = serving.find(isUpdating)?.spec?.name;
+      return (
+        name && `service ${name} is being updated (to override, run "shoal service pause ${name}")`
+      );
+    },
+  },
+  {
+    name: 'Move',
+    condition:
+      'A local volume is being copied from or to the node. A move that waits for something else blocks nothing.',
+    remedy: 'Interrupt `shoal volume move`, or make the drained node active.',
+    delays: ALL,
+    isTemporary: true,
+    until: 'stop-tasks',
+    reason: ({ view, node: { id } }) => {
+      const byLeader = view
+        .byKey('location', 'node', id)
+        .find(
+          ({ nodeId, move }) =>
+            move !== undefined &&
+            move.phase !== MovePhase.WAITING &&
+            move.problem === '' &&
+            (nodeId === id || move.toNodeId === id),
+        );
+      const byClient = [...view.all('service')].find(
+        ({ volumeMove: move }) => move?.fromNodeId === id || move?.toNodeId === id,
+      );
+      const volume = byLeader?.volume ?? byClient?.volumeMove?.volume;
+      return (
+        volume && `volume ${volume} is being moved (to override, cancel the move or the drain)`
+      );
+    },
+  },
+  {
+    name: 'Backup',
+    condition:
+      'A scheduled backup, or one from `shoal backup now`, is due or running. It delays a removal only if the node is up and has a volume.',
+    remedy: '`shoal backup off`',
+    delays: ALL,
+    isTemporary: true,
+    // A backup waits for a reboot that has begun.
+    until: 'begin',
+    reason: ({ view, action, node: { id, status } }) => {
+      if (view.cluster()?.backupStatus?.run === undefined) return undefined;
+      const hasVolume =
+        view.countByKey('claim', 'node', id) > 0 ||
+        view.byKey('location', 'node', id).some(({ nodeId }) => nodeId === id);
+      if (action === 'removal' && !(hasVolume && status?.state === NodeState.READY))
+        return undefined;
+      return 'a backup is running (to override, run "shoal backup off")';
+    },
+  },
+  {
+    name: 'Recovery',
+    condition:
+      '`shoal backup recover` has not finished. It does not delay an upgrade, which a held service may need.',
+    remedy: 'Run `shoal backup recover` again until it finishes.',
+    delays: ['reboot', 'removal'],
+    isTemporary: true,
+    until: 'stop-tasks',
+    reason: ({ view }) =>
+      view.cluster()?.recovery?.isFinished === false
+        ? 'a recovery is in progress (finish it with "shoal backup recover")'
+        : undefined,
+  },
+  {
+    name: 'Maintenance',
+    condition: 'The node is being rebooted or upgraded.',
+    remedy: '`shoal cluster maintenance cancel`',
+    delays: ['removal'],
+    isTemporary: true,
+    until: 'begin',
+    reason: ({ node }) => {
+      const disruption = disruptionOf(node);
+      return (
+        disruption &&
+        `the node is being ${disruption} (to override, run "shoal cluster maintenance cancel")`
+      );
+    },
+  },
+  {
+    name: 'Quorum',
+    condition:
+      'The node is a manager, and the other reachable managers are no majority. A single manager is exempt, and an upgrade also restarts one of two.',
+    remedy: 'Repair or add a manager.',
+    delays: ['reboot', 'upgrade'],
+    isTemporary: false,
+    until: 'restart',
+    reason: ({ view, members, node, action }) =>
+      quorumHazard(view, members, node, action === 'reboot'),
+  },
+  {
+    name: 'Replicated volume',
+    condition:
+      'A replicated volume with a copy on the node has no current copy on another node that is up.',
+    remedy: 'Repair or add a copy.',
+    delays: ['reboot'],
+    isTemporary: false,
+    until: 'restart',
+    reason: ({ view, node }) => volumeHazard(view, node),
+  },
+  {
+    name: 'Disk pressure',
+    condition: 'The node has tasks and is under disk pressure, so they could not start again.',
+    remedy: 'Free space on the node.',
+    delays: ['reboot'],
+    isTemporary: false,
+    until: 'begin',
+    reason: ({ node: { description }, tasks }) =>
+      description?.diskPressure && tasks.length > 0
+        ? `its tasks could not start again (${description.diskPressure})`
+        : undefined,
+  },
+  {
+    name: 'No restart',
+    condition: 'A task on the node has the restart condition `none`.',
+    remedy: "Change the service's restart condition, or remove the service.",
+    delays: ['reboot'],
+    isTemporary: false,
+    until: 'begin',
+    reason: ({ tasks }) => {
+      const task = tasks.find((one) => restartPolicyOf(one).condition === 'none');
+      return (
+        task &&
+        `service ${task.serviceName} has the restart condition none, so its task would not start again`
+      );
+    },
+  },
+];
+
+/** Evaluates the table for one state of the store. `members` is the leader's view of the Raft group. */
+export class Blockers {
+  readonly #view: ReadView;
+  readonly #members: readonly MemberStatus[];
+  #steps: readonly Step[] | undefined;
+
+  constructor(view: ReadView, members: readonly MemberStatus[]) {
+    this.#view = view;
+    this.#members = members;
+  }
+
+  /** Returns the first blocker of an action on a node, or undefined if the action can proceed. */
+  of(node: Node, action: NodeAction, moment: Moment = 'begin'): Block | undefined {
+    const view = this.#view;
+    const tasks = [...view.tasksOfNode(node.id)].filter(
+      (task) => isActive(task) && !runsToCompletion(task),
+    );
+    const servingIds = new Set(
+      tasks.filter((task) => isReady(view, task)).map(({ serviceId }) => serviceId),
+    );
+    const serving = [...servingIds].flatMap((id) => view.get('service', id) ?? []);
+    this.#steps ??= outstandingSteps(view);
+    const subject = {
+      view,
+      members: this.#members,
+      action,
+      node,
+      tasks,
+      serving,
+      steps: this.#steps,
+    };
+    for (const blocker of BLOCKERS) {
+      if (!blocker.delays.includes(action)) continue;
+      if (MOMENTS.indexOf(blocker.until) < MOMENTS.indexOf(moment)) continue;
+      const reason = blocker.reason(subject);
+      if (reason !== undefined) return { reason, isTemporary: blocker.isTemporary };
+    }
+    return undefined;
+  }
+}

@@ -1,0 +1,43 @@
+// The permission to stop tasks of several services at once, as a reboot or the move of a volume set needs it.
+import type { Task } from '../../shared/gen/shoal/v1/objects.ts';
+import type { StoreAction } from '../../shared/gen/shoal/v1/store.ts';
+import { isPreStart } from '../../shared/model/service/pre-start.ts';
+import { updateAction } from '../store/tables.ts';
+import type { ReadView } from '../store/types.ts';
+import { isReady, StopBudget } from './availability.ts';
+import type { StopCause } from './causes.ts';
+import { mayUse, outstandingSteps, stepText } from './steps.ts';
+
+/** The transaction that lets the tasks stop must include `actions`. */
+export type Grant = Readonly<
+  { refusal: string; actions?: never } | { refusal?: never; actions: readonly StoreAction[] }
+>;
+
+/** Returns the permission to stop all of the tasks, or the first reason against it. */
+export function grantStop(view: ReadView, cause: StopCause, tasks: readonly Task[]): Grant {
+  const ready = tasks.filter((task) => !isPreStart(task) && isReady(view, task));
+  const steps = outstandingSteps(view);
+  const running = steps.filter(({ isRunning }) => isRunning);
+  const own = running.find((step) => tasks.some(({ id }) => id === step.task?.id));
+  if (own !== undefined) return { refusal: stepText(own) };
+  const [budgets, related] = [new Map<string, StopBudget>(), new Set<(typeof steps)[number]>()];
+  for (const [id, ofService] of Map.groupBy(ready, ({ serviceId }) => serviceId)) {
+    const service = view.get('service', id);
+    if (service === undefined) continue;
+    const user = running.find((step) => mayUse(step.service, service));
+    if (user !== undefined) return { refusal: stepText(user) };
+    const budget = new StopBudget(view, service);
+    const refusal = budget.refusal(cause, ofService);
+    if (refusal !== undefined) return { refusal };
+    if (budget.take(cause, ofService)) budgets.set(id, budget);
+    for (const step of steps) if (mayUse(step.service, service)) related.add(step);
+  }
+  // A step starts in a transaction that writes its service, so it cannot start concurrently with this permission.
+  const waiting = [...related].map(({ service }) => service).filter(({ id }) => !budgets.has(id));
+  return {
+    actions: [
+      ...[...budgets.values()].flatMap((budget) => budget.record()),
+      ...waiting.map((service) => updateAction('service', service)),
+    ],
+  };
+}

@@ -1,0 +1,74 @@
+// What the reboot of a node means for the services that run on it.
+import type { ServiceInterruption } from '../../shared/gen/shoal/v1/maintenance.ts';
+import type { Node, Service, Task } from '../../shared/gen/shoal/v1/objects.ts';
+import { toleratesOverlap } from '../../shared/model/http/update-order.ts';
+import { runsToCompletion } from '../../shared/model/jobs/jobs.ts';
+import { nameOf } from '../model/locations/volume-set.ts';
+import { restartsInPlace } from '../model/reboot.ts';
+import { currentPolicyOf } from '../model/service-policy.ts';
+import type { ReadView } from '../store/types.ts';
+import { isReady, StopBudget } from './availability.ts';
+import { type Grant, grantStop } from './grant.ts';
+
+/** Ready tasks of one service that are unavailable at the same time. */
+type Stop = Readonly<{ service: Service; tasks: readonly Task[]; waitsForNode: boolean }>;
+
+/** Returns the permission to stop the tasks that restart on the node. `pinnedIds` are the services that cannot move. */
+export function grantReboot(view: ReadView, node: Node, pinnedIds: readonly string[]): Grant {
+  const stops = stopsOf(view, node, pinnedIds).filter(({ waitsForNode }) => waitsForNode);
+  return grantStop(
+    view,
+    'reboot',
+    stops.flatMap(({ tasks }) => tasks),
+  );
+}
+
+/** Returns why the availability rule does not let a reboot begin, or undefined if it does. */
+export function rebootRefusal(
+  view: ReadView,
+  node: Node,
+  pinnedIds: readonly string[],
+): string | undefined {
+  return stopsOf(view, node, pinnedIds)
+    .map(({ service, tasks }) => new StopBudget(view, service).refusal('reboot', tasks))
+    .find(Boolean);
+}
+
+/** Returns the services that have fewer ready replicas at some point of the reboot, sorted by name. */
+export function rebootInterruptions(
+  view: ReadView,
+  node: Node,
+  pinnedIds: readonly string[],
+): ServiceInterruption[] {
+  return stopsOf(view, node, pinnedIds)
+    .map(({ service, tasks, waitsForNode }) => ({
+      serviceName: nameOf(service),
+      stoppedTasks: tasks.length,
+      remainingReplicas: new StopBudget(view, service).availableWithout(tasks),
+      waitsForNode,
+    }))
+    .sort((a, b) => (a.serviceName < b.serviceName ? -1 : 1));
+}
+
+function stopsOf(view: ReadView, node: Node, pinnedIds: readonly string[]): Stop[] {
+  const ready = [...view.tasksOfNode(node.id)].filter(
+    (task) => !runsToCompletion(task) && isReady(view, task),
+  );
+  return [...Map.groupBy(ready, ({ serviceId }) => serviceId)].flatMap(([id, tasks]): Stop[] => {
+    const service = view.get('service', id);
+    if (service === undefined) return [];
+    const staying = tasks.filter((task) => restartsInPlace(service, task, pinnedIds));
+    if (staying.length > 0) return [{ service, tasks: staying, waitsForNode: true }];
+    const { order, parallelism } = currentPolicyOf(service);
+    const startsFirst = (task: Task) =>
+      task.volumes === undefined &&
+      (order === 'start-first' || (order === 'automatic' && toleratesOverlap(task)));
+    const moving = tasks.filter((task) => !startsFirst(task));
+    const budget = new StopBudget(view, service);
+    const isGuarded = moving.some((task) => budget.guards('reboot', task));
+    const atOnce = isGuarded ? Math.max(1, budget.spare) : parallelism || moving.length;
+    return moving.length === 0
+      ? []
+      : [{ service, tasks: moving.slice(0, atOnce), waitsForNode: false }];
+  });
+}

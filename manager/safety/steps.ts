@@ -1,0 +1,76 @@
+// A `pre_start` step, such as a migration, is never repeated. Planned stops therefore wait for the steps that may use a
+// service, and a step waits for the planned stops that have already been granted.
+import { type Service, type Task, TaskState } from '../../shared/gen/shoal/v1/objects.ts';
+import { STACK_LABEL } from '../../shared/labels/names.ts';
+import { phaseOf, stopsAllTasks } from '../../shared/maintenance/plan.ts';
+import { isPreStart, preStartSteps } from '../../shared/model/service/pre-start.ts';
+import { hostnameOf, isLost } from '../model/claims.ts';
+import { isActive, nameOf } from '../model/locations/volume-set.ts';
+import { replicaTasks } from '../model/replica-tasks.ts';
+import type { ReadView } from '../store/types.ts';
+import { isReady, slotsOfStoppingMoves } from './availability.ts';
+
+/** A service whose steps have not finished. `task` is absent between two steps. */
+export type Step = Readonly<{ service: Service; task: Task | undefined; isRunning: boolean }>;
+
+/** Returns the steps that are running or about to run. A step of a paused update is not about to run. */
+export function outstandingSteps(view: ReadView): Step[] {
+  const steps: Step[] = [];
+  for (const service of view.all('service')) {
+    const { spec, previousSpec, preStart, updateStatus, hold } = service;
+    // The step of a superseded update can still be running.
+    if (preStartSteps(spec).length + preStartSteps(previousSpec).length === 0) continue;
+    const task = [...view.tasksOfService(service.id)].find(
+      (one) => isPreStart(one) && isActive(one),
+    );
+    const isRunning = task?.desiredState === TaskState.RUNNING;
+    const isDue =
+      preStart !== undefined && updateStatus?.state === 'updating' && hold === undefined;
+    if (isRunning || isDue) steps.push({ service, task, isRunning });
+  }
+  return steps;
+}
+
+/** Reports whether the steps of `user` may connect to a service, because the two share a stack or a network. */
+export function mayUse(user: Service, service: Service): boolean {
+  const stack = user.spec?.labels[STACK_LABEL];
+  const networks = new Set(user.spec?.task?.networks.map(({ target }) => target));
+  return (
+    user.id === service.id ||
+    (stack !== undefined && stack === service.spec?.labels[STACK_LABEL]) ||
+    (service.spec?.task?.networks ?? []).some(({ target }) => networks.has(target))
+  );
+}
+
+export function stepText({ service }: Step): string {
+  return `a pre_start step of service ${nameOf(service)} has not finished`;
+}
+
+/** Returns why a step of the service must not start yet, or undefined if it can start. */
+export function stepObstacle(view: ReadView, user: Service): string | undefined {
+  for (const service of view.all('service')) {
+    const interruption = mayUse(user, service) ? interruptionOf(view, service, user) : undefined;
+    if (interruption !== undefined) return `service ${nameOf(service)} ${interruption}`;
+  }
+  return undefined;
+}
+
+/** Describes a planned stop from which a service has not recovered yet. A node that has failed meanwhile ends the wait. */
+function interruptionOf(view: ReadView, service: Service, user: Service): string | undefined {
+  if (slotsOfStoppingMoves(view, service).size > 0) return 'is moving to another node';
+  const tasks = replicaTasks(view, service.id).filter(isActive);
+  for (const task of tasks) {
+    const node = view.get('node', task.nodeId);
+    if (node === undefined || isLost(node) || node.maintenance?.error) continue;
+    const { maintenance: record } = node;
+    const isReturning = record?.kind === 'reboot' && phaseOf(record) === 'verifying';
+    // The step can be what repairs its own service.
+    if (stopsAllTasks(node) || (isReturning && service.id !== user.id && !isReady(view, task)))
+      return `is interrupted by the reboot of ${hostnameOf(view, node.id)}`;
+  }
+  const isArriving = view
+    .byKey('location', 'service', nameOf(service))
+    .some(({ isArriving, nodeId }) => isArriving && !isLost(view.get('node', nodeId)));
+  const isStarting = service.id !== user.id && tasks.some((task) => !isReady(view, task));
+  return isArriving && isStarting ? 'is moving to another node' : undefined;
+}

@@ -1,0 +1,40 @@
+// When the tasks of a volume set can stop for the final pass of its move.
+import { isPreStart } from '../../shared/model/service/pre-start.ts';
+import { activeTasks, nameOf, type VolumeSet } from '../model/locations/volume-set.ts';
+import { isUpdating } from '../model/service-policy.ts';
+import type { ReadView } from '../store/types.ts';
+import { isReady } from './availability.ts';
+import { CAUSES } from './causes.ts';
+import { type Grant, grantStop } from './grant.ts';
+
+/** Returns the permission to stop the tasks of a set. */
+export function grantMove(view: ReadView, set: VolumeSet): Grant {
+  const grant = grantStop(view, 'volume-move', activeTasks(set));
+  // The replacement of an outdated task would get the new version, whose image the destination has not fetched.
+  const updated = set.members.find(
+    ({ service, tasks }) =>
+      isUpdating(service) &&
+      tasks.some(
+        (task) =>
+          isReady(view, task) &&
+          !isPreStart(task) &&
+          task.spec?.container?.image !== service.spec?.task?.container?.image &&
+          !CAUSES['volume-move'].isExempt(view, service, task),
+      ),
+  );
+  if (grant.refusal !== undefined || updated === undefined) return grant;
+  const name = nameOf(updated.service);
+  return {
+    refusal: `service ${name} is being updated (to override, run "shoal service pause ${name}")`,
+  };
+}
+
+/** Returns the images that the destination needs before the ready tasks of a set can stop. */
+export function servingImages(
+  view: ReadView,
+  set: VolumeSet,
+): Readonly<{ taskId: string; nodeId: string; image: string }>[] {
+  return activeTasks(set)
+    .filter((task) => !isPreStart(task) && isReady(view, task))
+    .map(({ id, nodeId, spec }) => ({ taskId: id, nodeId, image: spec?.container?.image ?? '' }));
+}

@@ -1,0 +1,66 @@
+// A serving task is not stopped in order to place it elsewhere until its replacement has a reachable node and its image.
+// The first copy of its data precedes the stop by the order of a move's phases.
+import {
+  type Node,
+  type Service,
+  type Task,
+  TaskState,
+} from '../../shared/gen/shoal/v1/objects.ts';
+import { isTrusted } from '../../shared/replication/record.ts';
+import { setOfTask } from '../model/locations/volume-set.ts';
+import { isDown, isDrained, meets, takesNewTasks } from '../model/node-state.ts';
+import { isOutwardOnly, needsInbound } from '../model/outward-only.ts';
+import { restartPolicyOf } from '../model/service-policy.ts';
+import { hasData } from '../model/task-data.ts';
+import type { ReadView } from '../store/types.ts';
+import { CAUSES, type StopCause } from './causes.ts';
+
+/**
+ * Reports whether a serving task that has to leave its node keeps running until its replacement is prepared. It does not
+ * if no replacement can run elsewhere anyway, because it has no other node, or its volumes stay behind.
+ */
+export function awaitsReplacement(
+  view: ReadView,
+  service: Service,
+  task: Task,
+  cause: StopCause,
+): boolean {
+  if (cause === 'constraint' || restartPolicyOf(task).condition === 'none') return false;
+  if (cause === 'drain') {
+    if (!hasData(service, task.spec) || CAUSES.drain.isExempt(view, service, task)) return false;
+  }
+  if (setOfTask(view, service, task) !== undefined) return false;
+  return otherNodes(view, service, task).some((node) => !isDrained(node));
+}
+
+/** Reports whether a replacement has a reachable node, its image and its container, so that it only has to start. */
+export function isPrepared(view: ReadView, service: Service, task: Task): boolean {
+  const node = view.get('node', task.nodeId);
+  if (task.status?.state !== TaskState.READY || node === undefined || isDown(node)) return false;
+  return isReachable(view, service, task, node);
+}
+
+/**
+ * Reports whether another node could take over a task and its cluster volumes. Such a replacement cannot be prepared,
+ * because the task holds the volumes until it stops.
+ */
+export function hasSuccessorNode(view: ReadView, service: Service, task: Task): boolean {
+  const records = (task.volumes?.attachments ?? []).flatMap(
+    ({ volumeId }) => view.get('volume', volumeId)?.replication ?? [],
+  );
+  return otherNodes(view, service, task).some(
+    (node) =>
+      takesNewTasks(node) &&
+      isReachable(view, service, task, node) &&
+      records.every((record) => record.copies.includes(node.id) && isTrusted(record, node.id)),
+  );
+}
+
+function otherNodes(view: ReadView, { spec }: Service, { nodeId }: Task): Node[] {
+  const constraints = spec?.task?.placement?.constraints ?? [];
+  return [...view.all('node')].filter((node) => node.id !== nodeId && meets(constraints, node));
+}
+
+function isReachable(view: ReadView, service: Service, task: Task, node: Node): boolean {
+  return !isOutwardOnly(node) || !needsInbound(view, service, task);
+}

@@ -1,0 +1,124 @@
+// When the old task of a slot stops, once an update or a move has created its replacement.
+import { TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
+import { routesOfSpec } from '../../../shared/model/http/service-routes.ts';
+import { isTerminal } from '../../../shared/model/service/task-state.ts';
+import { closedPortsOf, servesRoutes } from '../../model/route-readiness.ts';
+import { isPrepared } from '../../safety/working-copy.ts';
+import { isDirty, type ServiceContext } from './context.ts';
+import {
+  type Entry,
+  isRunning,
+  isServing,
+  observed,
+  type ServiceDraft,
+  type Slot,
+} from './draft.ts';
+import { awaitsHandover, isNeededForRoutes } from './order.ts';
+import { permitStop } from './permit.ts';
+import { startDueMs } from './tasks.ts';
+
+/** How long a running but unready task blocks the next step. It equals the time that agents wait for an open port. */
+const READY_TIMEOUT_MS = 30_000;
+
+/**
+ * Stops a slot's old task once its new task is ready or, in stop-first order, prepared. Also stops duplicate tasks, even
+ * outside of updates.
+ */
+export function finishSlot(draft: ServiceDraft, slot: Slot, context: ServiceContext): void {
+  const { wanted } = slot;
+  if (wanted.length < 2) return;
+  const staying = wanted.filter(({ task }) => !context.leaving(task));
+  const upToDate = staying.filter(({ task }) => !isDirty(context, task));
+  // During a paused update, the replacement of a task that moves to another node also has the old spec.
+  const clean = upToDate.length > 0 || staying.length === wanted.length ? upToDate : staying;
+  // Two new or two old tasks can result from a write with an unknown outcome. Keep the most advanced of each.
+  const best = furthest(clean);
+  const bestDirty = furthest(wanted.filter((entry) => !clean.includes(entry)));
+  for (const entry of wanted) {
+    if (entry === best || entry === bestDirty) continue;
+    draft.setDesiredState(entry, TaskState.SHUTDOWN);
+  }
+  if (best === undefined || bestDirty === undefined) return;
+  const dueMs = handoverAtMs(draft, slot, bestDirty, best, context);
+  if (dueMs === undefined) return;
+  if (dueMs > context.nowMs) {
+    draft.wakeAt(dueMs);
+    return;
+  }
+  const cause = context.leaving(bestDirty.task)?.cause;
+  const { isGranted, refusal } = permitStop(draft, slot, [bestDirty], cause ?? 'update', context);
+  if (isGranted) draft.setDesiredState(bestDirty, TaskState.SHUTDOWN);
+  else if (cause !== undefined) draft.moveProblem = refusal ?? draft.moveProblem;
+}
+
+/** Returns when the old task can stop, or undefined if that depends on the progress of the new one. */
+function handoverAtMs(
+  draft: ServiceDraft,
+  slot: Slot,
+  old: Entry,
+  next: Entry,
+  context: ServiceContext,
+): number | undefined {
+  const { service } = draft;
+  const { cluster } = context;
+  if (
+    service &&
+    next.task.desiredState < TaskState.RUNNING &&
+    awaitsHandover(service, slot, context)
+  ) {
+    if (!isServing(old)) return 0;
+    return isPrepared(cluster.view, service, next.task)
+      ? startDueMs(next.task, cluster)
+      : undefined;
+  }
+  if (!isRunning(next)) return undefined;
+  if (hasRoutes(draft) && isNeededForRoutes(old.task, next.task, context)) return undefined;
+  return isServing(old) ? unreadyUntilMs(draft, next, context) : 0;
+}
+
+export function hasRoutes({ service }: ServiceDraft): boolean {
+  return routesOfSpec(service?.spec).length > 0;
+}
+
+/** Returns the deadline for a running task to become ready, or 0 if it is ready or the service has no clients. */
+export function unreadyUntilMs(
+  draft: ServiceDraft,
+  { task }: Entry,
+  context: ServiceContext,
+): number {
+  const { status } = task;
+  if (status === undefined || status.healthy) return 0;
+  draft.hasClients ??= hasClients(draft, context);
+  if (!draft.hasClients) return 0;
+  const seenMs = context.cluster.lifetime(task.id)?.runningSinceMs;
+  return (
+    (seenMs ?? Math.min(context.nowMs, context.cluster.adjust(status.atMs))) + READY_TIMEOUT_MS
+  );
+}
+
+/**
+ * Reports whether the service is assumed to accept connections. Returns false if none of the old tasks opened a port,
+ * or if any new task opened no port. An update therefore waits at most once for a port that is never opened.
+ */
+function hasClients(draft: ServiceDraft, context: ServiceContext): boolean {
+  const running = [...draft.slots.values()].flatMap(({ wanted }) => wanted.filter(isRunning));
+  const isSilent = ({ task }: Entry) => task.status?.silent === true;
+  const old = running.filter(({ task }) => isDirty(context, task));
+  if (old.length > 0 && old.every(isSilent)) return false;
+  return !running.some((entry) => isSilent(entry) && !isDirty(context, entry.task));
+}
+
+/** Returns the task that has advanced furthest. A running task can still be unready, or lack the ports of its routes. */
+function furthest(entries: readonly Entry[]): Entry | undefined {
+  const rank = (entry: Entry) => (isTerminal(observed(entry)) ? -1 : observed(entry));
+  const readiness = ({ task }: Entry) =>
+    Number(task.status?.healthy === true) + Number(servesRoutes(task));
+  const closed = ({ task }: Entry) => closedPortsOf(task).length;
+  return [...entries].sort(
+    (a, b) =>
+      rank(b) - rank(a) ||
+      readiness(b) - readiness(a) ||
+      closed(a) - closed(b) ||
+      (a.task.id < b.task.id ? -1 : 1),
+  )[0];
+}
