@@ -39,7 +39,7 @@ import type { Route } from '../http/router.ts';
 type Deps = Readonly<{
   access: Pick<ControlAccess, 'control'>;
   packages: Readonly<{
-    has(digest: string): Promise<boolean>;
+    has(digest: string): boolean;
     write(digest: string, chunks: AsyncIterable<Uint8Array>): Promise<void>;
   }>;
   /** Returns the id of this node. */
@@ -149,7 +149,7 @@ async function change({ access, packages, nodeId }: Deps, call: Call): Promise<R
   if (older !== undefined && ['start', 'preview', 'set-window'].includes(request.action))
     throw new HttpError(400, unsupportedMessage(older, 'maintenance'));
   for (const digest of Object.values(request.spec?.packages ?? {})) {
-    if (!(await packages.has(digest)))
+    if (!packages.has(digest))
       throw new HttpError(400, `package ${digest} was not uploaded to this manager`);
   }
   const spec = request.spec && { ...request.spec, originNodeId: nodeId() };

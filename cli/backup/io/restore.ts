@@ -1,9 +1,8 @@
-import { createWriteStream } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { pipeline } from 'node:stream/promises';
 import type { VolumeJson } from '../../../shared/docker/api/engine.ts';
+import { writeStreamToFile } from '../../../shared/io/write-stream.ts';
 import { type Engine, EngineError } from '../../engine/io/engine.ts';
 import { createFileAtomically } from '../../files/io/atomic-file.ts';
 import { recordCopy } from '../../volume/io/locations.ts';
@@ -109,7 +108,7 @@ export async function withDownload<T>(
   const directory = await mkdtemp(join(tmpdir(), 'shoal-restore-'));
   try {
     const file = join(directory, 'backup');
-    await pipeline(await source.read(name), createWriteStream(file));
+    await writeStreamToFile(file, await source.read(name));
     return await use(file);
   } finally {
     await rm(directory, { recursive: true, force: true });

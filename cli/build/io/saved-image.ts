@@ -1,11 +1,11 @@
 // Reads the output of `docker save`. Docker 24 and older write `ID/layer.tar`, with symbolic links for repeated layers. Newer
 // versions write `blobs/sha256/DIGEST`, and the containerd image store keeps those blobs compressed. All versions list the
 // files in manifest.json, which can come last.
-import { createWriteStream } from 'node:fs';
+
 import { readFile } from 'node:fs/promises';
 import { join, posix } from 'node:path';
 import type { Readable } from 'node:stream';
-import { pipeline } from 'node:stream/promises';
+import { writeStreamToFile } from '../../../shared/io/write-stream.ts';
 import { entriesOf } from './tar-entries.ts';
 
 export type SavedImage = Readonly<{
@@ -24,7 +24,7 @@ export async function readSavedImage(tar: Readable, directory: string): Promise<
   for await (const { header, content } of entriesOf(tar)) {
     const { name, type, linkname } = header;
     const path = join(directory, `entry-${count++}`);
-    await pipeline(content, createWriteStream(path));
+    await writeStreamToFile(path, content);
     if (type === 'file') files.set(posix.normalize(name), path);
     if (type === 'symlink') links.set(name, posix.join(posix.dirname(name), linkname ?? ''));
   }

@@ -1,9 +1,9 @@
-import { createWriteStream } from 'node:fs';
 import { copyFile, mkdir, utimes } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import type { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { extract, type Header } from 'tar-stream';
+import { writeStreamToFile } from '../../../shared/io/write-stream.ts';
 import { windowsComponents } from '../../files/windows.ts';
 import { warn } from '../../output/io/output.ts';
 
@@ -56,7 +56,7 @@ class Extraction {
       if (original === undefined || this.#created.get(original.toLowerCase()) !== original)
         return 'it is a hard link to a file that was skipped';
       await copyFile(original, path);
-    } else await pipeline(content, createWriteStream(path));
+    } else await writeStreamToFile(path, content);
     if (mtime !== undefined) await utimes(path, mtime, mtime);
     this.#created.set(path.toLowerCase(), path);
     return undefined;

@@ -1,10 +1,10 @@
 import { createHash } from 'node:crypto';
-import { createWriteStream, mkdtempSync, rmSync, utimesSync } from 'node:fs';
+import { mkdtempSync, rmSync, utimesSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { unescape as decoded } from 'node:querystring';
-import { pipeline } from 'node:stream/promises';
 import { ShoalError } from '../../../../shared/errors.ts';
+import { writeStreamToFile } from '../../../../shared/io/write-stream.ts';
 import type { ProxySettings } from '../../../../shared/model/network/http-proxy.ts';
 import type { ContainerdImages } from '../../../image/images.ts';
 import type { DownloadedUrl, UrlVersion } from '../../../image/types.ts';
@@ -183,7 +183,7 @@ async function store(
       yield part;
     }
   };
-  await pipeline(hashed, createWriteStream(path, { mode: 0o600 }), { signal });
+  await writeStreamToFile(path, hashed(), { mode: 0o600, signal });
   const modifiedMs = Date.parse(version.lastModified ?? '');
   if (modifiedMs >= 0) utimesSync(path, modifiedMs / 1000, modifiedMs / 1000);
   return `sha256:${hash.digest('hex')}`;

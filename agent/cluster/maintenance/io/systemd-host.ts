@@ -65,13 +65,13 @@ export class SystemdHost implements MaintainedHost {
     if (status !== 0) throw new Error('Shoal was not installed from its Debian package');
     const errors: string[] = [];
     for (const address of sources) {
-      if (await packages.has(digest)) break;
+      if (packages.has(digest)) break;
       await packages.write(digest, fetch(address, digest, signal)).catch((error: unknown) => {
         signal.throwIfAborted();
         errors.push(messageOf(error));
       });
     }
-    if (!(await packages.has(digest)))
+    if (!packages.has(digest))
       throw new Error(`cannot download the package: ${errors.join('; ') || 'no node serves it'}`);
     // biome-ignore lint/suspicious/noTemplateCurlyInString: this is the format syntax of dpkg-deb
     const format = '--showformat=${Package} ${Version} ${Architecture}';
@@ -97,8 +97,7 @@ export class SystemdHost implements MaintainedHost {
 
   async startInstallation(order: NodeMaintenance): Promise<void> {
     const { packages, apiSocket: socket, isManager } = this.#options;
-    if (!(await packages.has(order.packageDigest)))
-      throw new Error('the downloaded package is missing');
+    if (!packages.has(order.packageDigest)) throw new Error('the downloaded package is missing');
     const paths = this.#pathsOf(order);
     const packagePath = packages.pathOf(order.packageDigest);
     const script = join(paths.directory, 'install.sh');

@@ -8,9 +8,10 @@ import {
   openChannel,
   unary,
 } from '../../../../shared/rpc/io/client.ts';
-import { verified } from '../../../containers/shipped/io/blob-store.ts';
+import { BLOB } from '../../../containers/shipped/io/blob-store.ts';
 import type { ShippedMountsDeps } from '../../../containers/shipped/io/shipped-mounts.ts';
 import type { Blobs } from '../../../containers/shipped/types.ts';
+import { verified } from '../../../host/disk/io/digest-store.ts';
 import { PeerClient } from '../../../image/peers/io/peer-client.ts';
 
 const LOCATE_TIMEOUT_MS = 3_000;
@@ -31,14 +32,15 @@ export function blobFetcher(
         signal.throwIfAborted();
         reasons.add(messageOf(error));
       });
-    const own = blobs.has(digest) && (await attempt(buffer(verified(digest, blobs.read(digest)))));
+    const own =
+      blobs.has(digest) && (await attempt(buffer(verified(BLOB, digest, blobs.read(digest)))));
     if (own) return own;
     for (const target of targets()) {
       const addresses = await attempt(managerNodes(identity, target, taskId, signal));
       if (!addresses) continue;
       for (const address of addresses) {
         const data = await attempt(
-          buffer(verified(digest, peers.shipped(address, digest, signal))),
+          buffer(verified(BLOB, digest, peers.shipped(address, digest, signal))),
         );
         if (data) return data;
       }

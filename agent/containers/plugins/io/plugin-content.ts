@@ -2,13 +2,14 @@
 // manifest, configuration and layers, so that a push sends the plugin as it was before it ran.
 
 import { createHash } from 'node:crypto';
-import { createReadStream, createWriteStream } from 'node:fs';
+import { createReadStream } from 'node:fs';
 import { lstat, mkdir, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { join, relative } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { createGzip } from 'node:zlib';
 import { ShoalError } from '../../../../shared/errors.ts';
 import { createDirectory } from '../../../../shared/io/disk-sync.ts';
+import { writeStreamToFile } from '../../../../shared/io/write-stream.ts';
 import { syncTree } from '../../../host/disk/io/tree-sync.ts';
 import type { FileTool } from '../../../host/file-tool/io/file-tool.ts';
 import { decompressed } from '../../../image/io/decompress.ts';
@@ -65,7 +66,11 @@ export class PluginContent {
     await rm(this.#scratch, { recursive: true });
     const gzip = createGzip();
     const { output } = this.#tool.start(['export', this.#rootfs, 'all'], signal);
-    const [, layer] = await Promise.all([pipeline(output, gzip), this.addLayer(gzip)]);
+    const added = this.addLayer(gzip);
+    // After a failure, the caller removes the directory, so the layer's file must be closed first.
+    const [, layer] = await Promise.all([pipeline(output, gzip), added]).finally(() =>
+      Promise.allSettled([added]),
+    );
     // dockerd records the digest of the compressed layer here, unlike in an image.
     const config = { ...given, rootfs: { diff_ids: [layer.digest], type: 'layers' } };
     const manifest = {
@@ -101,7 +106,7 @@ export class PluginContent {
         yield chunk;
       }
     }
-    await pipeline(counted(), createWriteStream(partial));
+    await writeStreamToFile(partial, counted());
     const digest = `sha256:${hash.digest('hex')}`;
     await rename(partial, this.#blobPath(digest));
     return { digest, size };

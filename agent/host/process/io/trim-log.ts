@@ -1,6 +1,6 @@
-import { createReadStream, createWriteStream } from 'node:fs';
+import { createReadStream } from 'node:fs';
 import { stat, truncate } from 'node:fs/promises';
-import { pipeline } from 'node:stream/promises';
+import { writeStreamToFile } from '../../../../shared/io/write-stream.ts';
 
 const LOG_MAX_BYTES = 8 << 20;
 
@@ -19,6 +19,6 @@ export async function trimLog(file: string, maxBytes = LOG_MAX_BYTES): Promise<v
   );
   if (size <= maxBytes) return;
   const last = createReadStream(file, { start: size - maxBytes });
-  await pipeline(last, createWriteStream(`${file}.1`, { mode: 0o640 }));
+  await writeStreamToFile(`${file}.1`, last, { mode: 0o640 });
   await truncate(file);
 }

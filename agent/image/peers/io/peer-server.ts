@@ -46,7 +46,7 @@ export type PeerServerDeps = Readonly<{
   /** Streams an encrypted archive of shipped files. Throws ShoalError `not-found`. */
   shipped?: (digest: string) => AsyncIterable<Uint8Array>;
   /** Streams the package of a cluster upgrade. Throws ShoalError `not-found`. */
-  packages?: (digest: string) => Promise<AsyncIterable<Uint8Array>>;
+  packages?: (digest: string) => AsyncIterable<Uint8Array>;
   /** Returns the locally stored signatures of an image. */
   signatures: (digest: string) => Promise<readonly PeerSignature[]>;
   /**
@@ -184,7 +184,7 @@ export class PeerServer {
         return;
       }
       if (path.startsWith(PACKAGES) && this.#deps.packages) {
-        await pipeline(await this.#deps.packages(path.slice(PACKAGES.length)), response);
+        await pipeline(this.#deps.packages(path.slice(PACKAGES.length)), response);
         return;
       }
       if (path.startsWith(SIGNATURES)) {

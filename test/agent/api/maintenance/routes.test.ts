@@ -25,7 +25,7 @@ async function send(role: Role, target: string, json: unknown) {
   const routes = maintenanceRoutes({
     access: { control: () => control },
     packages: {
-      has: async (digest) => digest === STORED,
+      has: (digest) => digest === STORED,
       write: async () => void changes.push('upload'),
     },
     nodeId: () => 'own',

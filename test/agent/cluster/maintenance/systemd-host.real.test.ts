@@ -66,7 +66,7 @@ test('download() tries the next source after a wrong digest, and checks the vers
     message: /the package is "shoal 0\.4\.0 \w+", but "shoal 0\.5\.0/,
   });
   await host.removeFiles(60_000);
-  t.true(await packages.has(packageDigest));
+  t.true(packages.has(packageDigest));
   await host.removeFiles(0);
   t.deepEqual(readdirSync(packages.directory), []);
 });
