@@ -60,6 +60,7 @@ const SYNCHRONOUS = [
   'manager/raft/io/directory-disk.ts',
   'manager/server/startup/io/forced-recovery.ts',
   'shared/io/{directory-lock,file-systems,replace-file}.ts',
+  'shared/process/io/thread-times.ts',
   'shared/scan/io/{osv-file,zip-files}.ts',
 ];
 

@@ -2,9 +2,9 @@
 // that is proportional to its CPU time. This replaces V8's memory reducer, which would repeat every collection twice.
 
 export const CHECK_MS = 2_000;
-/** CPU time between two checks above which a thread is busy. The manager of a small, idle cluster uses about 5 ms. */
-const BUSY_CPU_MS = 60;
-/** CPU time that earns one collection. This limits collections to about a sixth of the thread's CPU time. */
+/** Demand between two checks above which a thread is busy. The manager of a small, idle cluster uses about 5 ms. */
+const BUSY_DEMAND_MS = 60;
+/** CPU time that earns one collection. This limits collections to at most a sixth of the thread's CPU time. */
 const CPU_MS_PER_COLLECTION = 500;
 /** Number of collections that a thread can save up. It starts with that many. */
 const MAX_BUDGET = 5;
@@ -19,15 +19,18 @@ const MAX_LIVE_BYTES = 96 * 2 ** 20;
  * A thread that is never idle or has a large heap collects incrementally instead: at most every `checks` checks, after
  * its heap has grown by the factor `growth`, and not during heavy work.
  */
-const INCREMENTAL = { checks: 50, growth: 1.25, maxCpuMs: CHECK_MS / 4 } as const;
+const INCREMENTAL = { checks: 50, growth: 1.25, maxDemandMs: CHECK_MS / 4 } as const;
 
 /** `heldBytes` is the memory that a thread holds, possibly unused. It exceeds `heapBytes` if it includes buffers. */
 export type MemoryUsage = Readonly<{ heapBytes: number; heldBytes: number }>;
 
-/** `cpuMs` is the CPU time since the previous check. `isAtWork` reports work that uses little CPU on this thread. */
-export type Sample = MemoryUsage & Readonly<{ cpuMs: number; isAtWork: boolean }>;
+/**
+ * `cpuMs` is the CPU time since the previous check, and `waitMs` the time spent waiting for a core. `isAtWork` reports work
+ * that uses little CPU on this thread.
+ */
+export type Sample = MemoryUsage & Readonly<{ cpuMs: number; waitMs: number; isAtWork: boolean }>;
 
-/** A full collection pauses the thread for about 0.1 s. An incremental one runs between its other tasks. */
+/** A full collection pauses the thread for up to about 0.1 s. An incremental one runs between its other tasks. */
 export type Collection = 'full' | 'incremental';
 
 export type TrimState = Readonly<{
@@ -48,7 +51,10 @@ export const TRIM_START: TrimState = {
   settled: { heapBytes: Infinity, heldBytes: 0 },
 };
 
-const isBusy = ({ cpuMs, isAtWork }: Sample): boolean => isAtWork || cpuMs > BUSY_CPU_MS;
+/** Returns the time in which the thread had work. On an overloaded host, a saturated thread gets little CPU time. */
+const demandMs = ({ cpuMs, waitMs }: Sample): number => cpuMs + waitMs;
+
+const isBusy = (sample: Sample): boolean => sample.isAtWork || demandMs(sample) > BUSY_DEMAND_MS;
 
 const canPause = ({ settled }: TrimState, sample: Sample): boolean =>
   !isBusy(sample) && Math.min(settled.heapBytes, sample.heapBytes) <= MAX_LIVE_BYTES;
@@ -78,6 +84,6 @@ export function dueCollection(state: TrimState, sample: Sample): Collection | un
   const isDue =
     checks >= INCREMENTAL.checks &&
     sample.heapBytes >= settled.heapBytes * INCREMENTAL.growth &&
-    sample.cpuMs <= INCREMENTAL.maxCpuMs;
+    demandMs(sample) <= INCREMENTAL.maxDemandMs;
   return isDue ? 'incremental' : undefined;
 }

@@ -7,11 +7,16 @@ import {
   CHECK_MS,
   dueCollection,
   type MemoryUsage,
+  type Sample,
   TRIM_START,
 } from '../idle-trim.ts';
+import { threadTimes } from './thread-times.ts';
 
 /** The two functions that collect are missing if this build of Node does not export the V8 functions that they call. */
 type Addon = { mallocTrim(): void; collect?(): void; startCollection?(): void };
+
+/** Number of collections after which V8 discards the compiled code of an unused function. It stores the age in 16 bits. */
+const CODE_MAX_AGE = 60_000;
 
 /**
  * Releases memory while this thread is idle. V8 collects garbage only when something allocates, so the garbage from
@@ -21,40 +26,40 @@ type Addon = { mallocTrim(): void; collect?(): void; startCollection?(): void };
  * import).
  *
  * The function does not keep the process alive. `isAtWork` reports work that uses little CPU on this thread. A
- * collection during such work would discard compiled code that is about to run again.
+ * collection would pause that work.
  */
 export function trimWhenIdle(isAtWork: () => boolean = () => false): void {
   const { collect, startCollection, mallocTrim } = loadAddon<Addon>();
   let state = TRIM_START;
-  let seenMs = cpuMs();
+  let seen = usedTime();
   setInterval(() => {
-    const sample = { ...memoryUsage(), cpuMs: cpuMs() - seenMs, isAtWork: isAtWork() };
-    seenMs += sample.cpuMs;
+    const used = usedTime();
+    const sample = {
+      ...memoryUsage(),
+      cpuMs: used.cpuMs - seen.cpuMs,
+      waitMs: used.waitMs - seen.waitMs,
+      isAtWork: isAtWork(),
+    };
+    seen = used;
     state = afterCheck(state, sample);
     const collection = dueCollection(state, sample);
     if (collection === undefined) return;
+    // With V8's default of six collections, the first request after a pause would have to compile its code again. On the
+    // command line, this flag would invalidate the code cache of Node's built-in modules, which doubles the startup time.
+    setFlagsFromString(`--bytecode-old-age=${CODE_MAX_AGE}`);
     if (collection === 'incremental') startCollection?.();
-    else {
-      // The first pass marks compiled code as unused, and the second frees it. On the command line, this flag would
-      // invalidate the code cache of Node's built-in modules, which doubles the startup time.
-      setFlagsFromString('--bytecode-old-age=1');
-      collect?.();
-      collect?.();
-    }
+    else collect?.();
     if (isMainThread) mallocTrim();
     state = afterCollection(state, memoryUsage());
     // The collection itself does not count as work.
-    seenMs = cpuMs();
+    seen = usedTime();
   }, CHECK_MS).unref();
 }
 
-/**
- * Returns this thread's CPU time. Event loop utilization is not used, because on an overloaded host it includes time
- * spent waiting for a core and reads 2 to 10 times too high.
- */
-function cpuMs(): number {
+/** Returns this thread's CPU time, which is available without scheduler statistics, and its wait for a core. */
+function usedTime(): Pick<Sample, 'cpuMs' | 'waitMs'> {
   const { user, system } = process.threadCpuUsage();
-  return (user + system) / 1_000;
+  return { cpuMs: (user + system) / 1_000, waitMs: threadTimes('/proc/thread-self').waitMs };
 }
 
 /** The main thread holds the RSS of the process, and a worker thread only its heap. */

@@ -11,7 +11,13 @@ const MIB = 2 ** 20;
 const HOUR = 3_600_000 / CHECK_MS;
 const IDLE = { cpuMs: 4, garbageMib: 0 };
 const BURST = { cpuMs: 70, garbageMib: 10 };
-type Check = { cpuMs: number; garbageMib: number; isAtWork?: boolean; live?: number };
+type Check = {
+  cpuMs: number;
+  waitMs?: number;
+  garbageMib: number;
+  isAtWork?: boolean;
+  live?: number;
+};
 const repeat = (count: number, ...checks: Check[]): Check[] => Array(count).fill(checks).flat();
 
 /** Returns the numbers of the checks at which a thread collects. The first check has the garbage of startup. */
@@ -21,23 +27,35 @@ function collections(checks: readonly Check[], liveMib = 28) {
     heapBytes: (live + garbage) * MIB,
     heldBytes: (live + garbage + 60) * MIB,
   });
-  return checks.flatMap(({ cpuMs, garbageMib, isAtWork = false, live = liveMib }, index) => {
-    garbage += garbageMib;
-    const sample = { ...usage(live), cpuMs, isAtWork };
-    state = afterCheck(state, sample);
-    const collection = dueCollection(state, sample);
-    if (collection === undefined) return [];
-    garbage = 0;
-    // An incremental collection has not freed anything when it returns.
-    state = afterCollection(state, collection === 'full' ? usage(live) : sample);
-    return [collection === 'full' ? index + 1 : `incremental ${index + 1}`];
-  });
+  return checks.flatMap(
+    ({ cpuMs, waitMs = 0, garbageMib, isAtWork = false, live = liveMib }, index) => {
+      garbage += garbageMib;
+      const sample = { ...usage(live), cpuMs, waitMs, isAtWork };
+      state = afterCheck(state, sample);
+      const collection = dueCollection(state, sample);
+      if (collection === undefined) return [];
+      garbage = 0;
+      // An incremental collection has not freed anything when it returns.
+      state = afterCollection(state, collection === 'full' ? usage(live) : sample);
+      return [collection === 'full' ? index + 1 : `incremental ${index + 1}`];
+    },
+  );
 }
 
 for (const [title, checks, expected] of [
   ['collects the garbage of startup once', repeat(HOUR * 10, IDLE), [1]],
   ['waits for the end of a burst', [IDLE, BURST, BURST, IDLE, IDLE], [1, 4]],
   ['waits for work that uses little CPU', [{ ...IDLE, isAtWork: true }, IDLE], [2]],
+  [
+    'waits while it is starved of CPU',
+    [IDLE, ...repeat(HOUR, { cpuMs: 50, waitMs: 1_900, garbageMib: 1 }), IDLE],
+    [1, HOUR + 2],
+  ],
+  [
+    'earns no collection by waiting for a core',
+    repeat(7, { ...BURST, waitMs: 1_900 }, IDLE),
+    [2, 4, 6, 8, 10],
+  ],
   ['skips a burst that left little garbage', [IDLE, { ...BURST, garbageMib: 2 }, IDLE], [1]],
   ['stops when its budget is spent', repeat(7, BURST, IDLE), [2, 4, 6, 8, 10]],
   [

@@ -1,4 +1,5 @@
-import { readdirSync, readFileSync } from 'node:fs';
+import { readdirSync } from 'node:fs';
+import { threadTimes } from '../../../../shared/process/io/thread-times.ts';
 
 /**
  * Returns the milliseconds that a process's threads have spent running or waiting for a CPU. Returns 0 if the process
@@ -7,23 +8,10 @@ import { readdirSync, readFileSync } from 'node:fs';
 export function cpuDemandMs(pid: number): number {
   const directory = `/proc/${pid}/task`;
   try {
-    return readdirSync(directory).reduce(
-      (sum, thread) => sum + threadMs(`${directory}/${thread}`),
-      0,
-    );
+    return readdirSync(directory)
+      .map((thread) => threadTimes(`${directory}/${thread}`))
+      .reduce((sum, { runMs, waitMs }) => sum + runMs + waitMs, 0);
   } catch {
     return 0;
-  }
-}
-
-/**
- * Reads schedstat, whose fields are nanoseconds running, nanoseconds in the run queue, and the number of time slices.
- */
-function threadMs(directory: string): number {
-  try {
-    const [ranNs = '0', queuedNs = '0'] = readFileSync(`${directory}/schedstat`, 'utf8').split(' ');
-    return (Number(ranNs) + Number(queuedNs)) / 1e6;
-  } catch {
-    return 0; // The thread has exited.
   }
 }
