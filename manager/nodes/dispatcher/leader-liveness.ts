@@ -32,11 +32,10 @@ export type LeaderLivenessDeps = Readonly<{
 
 /** Delay before retrying a write that failed because of a conflict or a lost quorum. */
 const RETRY_MS = 50;
-/**
- * If the leader's thread does not run for this long, the leader counts as stalled. Agents wait at least this long for
- * their manager.
- */
-const STALL_MS = 1_000;
+/** A smaller difference between the two clocks can come from reading them one after the other. */
+const MIN_STALL_MS = 10;
+/** Time after a stall for reading the pending heartbeats, before all nodes are evaluated. */
+const SWEEP_AFTER_STALL_MS = 1_000;
 /** Minimum interval between evaluations of all nodes, per node. It limits their cost when many nodes are overdue. */
 const SWEEP_MS_PER_NODE = 0.1;
 /** Upper limit on the timeout of `awaitApplied`, regardless of the request. */
@@ -54,6 +53,8 @@ export class LeaderLiveness {
   #waits = new AppliedWaits();
   #ended = new AbortController();
   #alarm: Timer | undefined;
+  #stallAlarm: Timer | undefined;
+  #isSweepDue = false;
   #lostMs = 0;
 
   constructor(deps: LeaderLivenessDeps) {
@@ -149,6 +150,8 @@ export class LeaderLiveness {
     } finally {
       unsubscribe();
       this.#alarm?.cancel();
+      this.#stallAlarm?.cancel();
+      this.#stallAlarm = undefined;
       this.#liveness = undefined;
       this.#ended.abort();
     }
@@ -166,7 +169,8 @@ export class LeaderLiveness {
       this.#recordStall(liveness);
       const nowMs = clock.monotonicMs();
       const timing = sessionTiming(store, raftManagers(store));
-      const isSweep = nowMs >= sweepAtMs || !sameValue(timing, sweptTiming);
+      const isSweep = this.#isSweepDue || nowMs >= sweepAtMs || !sameValue(timing, sweptTiming);
+      this.#isSweepDue = false;
       sweptTiming = timing;
       const { changes, nextCheckMs = Number.POSITIVE_INFINITY } = isSweep
         ? liveness.decide(store, timing, nowMs, this.#respondingHosts())
@@ -185,8 +189,16 @@ export class LeaderLiveness {
   #recordStall(liveness: Liveness): void {
     const nowMs = this.#stallAwareClock.monotonicMs();
     const lostMs = this.#deps.clock.monotonicMs() - nowMs;
-    if (lostMs - this.#lostMs >= STALL_MS) liveness.returned(nowMs);
+    const stallMs = lostMs - this.#lostMs;
     this.#lostMs = lostMs;
+    if (stallMs < MIN_STALL_MS) return;
+    liveness.stalled(stallMs, nowMs);
+    // A stall can move a deadline ahead of the next planned evaluation.
+    this.#stallAlarm ??= this.#stallAwareClock.after(SWEEP_AFTER_STALL_MS, () => {
+      this.#stallAlarm = undefined;
+      this.#isSweepDue = true;
+      this.#wakeup.notify();
+    });
   }
 
   /** Returns a test for nodes whose manager is active in Raft. Raft runs on its own thread, which is rarely blocked. */

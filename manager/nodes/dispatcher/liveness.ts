@@ -50,6 +50,8 @@ type Seen = NodeEvidence & {
   description: NodeDescription | undefined;
   /** True if the node's timeout was restarted after a stall of the leader, and the node has sent no heartbeat since. */
   isExcused: boolean;
+  /** Time of the first stall that `postponedMs` includes. */
+  postponedSinceMs: number;
 };
 
 /**
@@ -62,6 +64,13 @@ const SLOW_LINK_TTL_MS = 10_000;
 const RECHECK_MS = 250;
 /** During a mass failure, at most 1/SLICE of the nodes are marked as down per heartbeat period. */
 const SLICE = 10;
+/**
+ * If the leader's thread does not run for this long, the timeouts restart. Agents wait at least this long for their
+ * manager.
+ */
+const RESTART_STALL_MS = 1_000;
+/** A single stall counts as at most this long, because no node had a chance to send a heartbeat during it. */
+const MAX_COUNTED_STALL_MS = 30_000;
 const SILENT_HOST = { hostResponds: false, maintenanceMs: 0 };
 
 /**
@@ -125,14 +134,17 @@ export class Liveness {
   }
 
   /**
-   * Restarts the timeout of every node, as after an election. Called when the leader has stalled for so long that
-   * agents are looking for another manager. A node gets only one restart until its next heartbeat, because a leader
-   * that stalls repeatedly would otherwise never detect a dead node.
+   * Records that the leader's clock has skipped `lostMs` because of a stall. After a long stall, agents are looking for
+   * another manager, so the timeout of every node restarts as after an election. A node gets only one restart until its
+   * next heartbeat, because a leader that stalls repeatedly would otherwise never detect a dead node.
    */
-  returned(nowMs: number): void {
+  stalled(lostMs: number, nowMs: number): void {
     for (const nodeId of this.#nodes.keys()) {
       const seen = this.#seen(nodeId, nowMs);
-      if (seen.isExcused) continue;
+      if (seen.postponedMs === 0) seen.postponedSinceMs = nowMs;
+      seen.postponedMs += Math.min(lostMs, MAX_COUNTED_STALL_MS);
+      if (seen.isExcused || lostMs < RESTART_STALL_MS) continue;
+      seen.postponedMs += nowMs - lastSignMs(seen);
       seen.isExcused = true;
       seen.restartedAtMs = nowMs;
     }
@@ -246,7 +258,7 @@ export class Liveness {
     if (seen.departedAtMs !== undefined && (session.vouched || atMs <= seen.departedAtMs))
       return false;
     seen.departedAtMs = undefined;
-    if (atMs > seen.restartedAtMs) seen.isExcused = false;
+    forgetStallsBefore(seen, atMs);
     seen.heard = {
       atMs: Math.max(atMs, known?.atMs ?? atMs),
       manager,
@@ -335,7 +347,7 @@ export class Liveness {
       const { appliedRevision } = isCurrent ? series.summary : session;
       seen.heard = { atMs, manager, session, reportedAtMs, appliedRevision, isSteady: true };
       seen.rhythm.punctualUntil(atMs, this.#periodMs);
-      if (atMs > seen.restartedAtMs) seen.isExcused = false;
+      forgetStallsBefore(seen, atMs);
     }
     return seen;
   }
@@ -351,6 +363,8 @@ export class Liveness {
       rhythm: new AdaptiveTimeout(),
       slowLink: undefined,
       isExcused: false,
+      postponedMs: 0,
+      postponedSinceMs: nowMs,
     };
     this.#nodes.set(nodeId, created);
     return created;
@@ -378,6 +392,11 @@ function evaluateNode(
   if (!hasChanged && seen.description !== undefined) seen.description = node.description;
   if (!hasChanged && sameValue(status, node.status)) return undefined;
   return { nodeId: node.id, status, description: hasChanged ? seen.description : undefined };
+}
+
+function forgetStallsBefore(seen: Seen, heartbeatAtMs: number): void {
+  if (heartbeatAtMs > seen.restartedAtMs) seen.isExcused = false;
+  if (heartbeatAtMs > seen.postponedSinceMs) seen.postponedMs = 0;
 }
 
 /** Returns the time from which the node's silence is measured. */

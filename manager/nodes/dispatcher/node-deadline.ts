@@ -34,6 +34,8 @@ export type SessionReport = Readonly<{
 export type NodeEvidence = {
   /** Time of the election, the join or the leader's stall at which the timeout restarted. */
   restartedAtMs: number;
+  /** Time by which stalls of the leader have postponed the timeout since the node's last heartbeat. */
+  postponedMs: number;
   /** Undefined if no manager has reported the node to this leader. */
   heard: SessionReport | undefined;
   readonly rhythm: AdaptiveTimeout;
@@ -82,14 +84,16 @@ const BACKOFF_SPREADS = 12;
 const TURNS_PER_SESSION = 20;
 /** Time that overloaded managers are allowed for each session that may be queued ahead of a node's. */
 const QUEUED_SESSION_MS = 100;
-/** Limits the extension, so that a manager that never catches up cannot hide a dead node forever. */
-const MAX_OVERLOAD_MS = 300_000;
+/** Time that an agent can need after an overload for its backoff and its attempts, whatever the heartbeat period. */
+const MAX_RECONNECT_MS = 20_000;
+/** Limits the total delay by stalls and overload, so that a manager that never catches up cannot hide a dead node. */
+const MAX_DELAY_MS = 300_000;
 
 /**
  * Returns the time at which a silent node is marked as down, and the rule that set it. A rule can only add time.
  */
 export function nodeDeadline(
-  { restartedAtMs, heard, rhythm, slowLink }: Readonly<NodeEvidence>,
+  { restartedAtMs, postponedMs, heard, rhythm, slowLink }: Readonly<NodeEvidence>,
   { hostResponds, maintenanceMs }: HostConditions,
   cluster: ClusterConditions,
   nowMs: number,
@@ -97,7 +101,9 @@ export function nodeDeadline(
   const { heartbeatPeriodMs: periodMs, reconnectSpreadMs: spreadMs, overload } = cluster;
   const normalMs = MISSED_HEARTBEATS * periodMs;
   const heartbeatAtMs = heard?.atMs ?? Number.NEGATIVE_INFINITY;
-  let atMs = heartbeatAtMs + normalMs;
+  // Beyond the limit, the time in which the leader was stalled counts as silence.
+  const fromMs = Math.max(heartbeatAtMs, restartedAtMs) - Math.max(0, postponedMs - MAX_DELAY_MS);
+  let atMs = Math.min(heartbeatAtMs, fromMs) + normalMs;
   let rule: DeadlineRule = 'missed-heartbeats';
   const extend = (by: DeadlineRule, toMs: number) => {
     if (toMs <= atMs) return;
@@ -105,32 +111,41 @@ export function nodeDeadline(
     rule = by;
   };
 
-  const fromMs = Math.max(heartbeatAtMs, restartedAtMs);
   const adaptiveMs = rhythm.timeoutMs(normalMs, periodMs);
-  const timeoutMs = adaptiveMs + retransmissionMs(slowLink?.roundTripMs, TOLERATED_LOSSES);
+  const slowLinkMs = retransmissionMs(slowLink?.roundTripMs, TOLERATED_LOSSES);
+  const timeoutMs = adaptiveMs + slowLinkMs;
   extend('restarted-timeout', fromMs + normalMs);
   extend('late-heartbeats', fromMs + adaptiveMs);
   extend('slow-link', fromMs + timeoutMs);
 
+  let hasSession = false;
   let isObserved = false;
   if (heard !== undefined) {
     const { id, digestAtMs, isLagging } = heard.manager;
-    const digestAgeMs = id === heard.session.nodeId ? 0 : nowMs - digestAtMs;
+    // A digest from after the timeout has confirmed the silence. If later gaps counted, each would extend the deadline again.
+    const isConfirmed =
+      digestAtMs >
+      Math.max(fromMs + timeoutMs, heard.session.probing ? heard.reportedAtMs : fromMs);
+    const digestAgeMs = isConfirmed || id === heard.session.nodeId ? 0 : nowMs - digestAtMs;
     // The agents of a lost manager get one more period to connect to another manager.
     if (digestAgeMs > MANAGER_SILENT_MS) extend('manager-lost', digestAtMs + timeoutMs + periodMs);
     else if (digestAgeMs > DIGEST_LATE_MS)
       extend('manager-late', digestAtMs + MANAGER_SILENT_MS + 1);
     const observedUntilMs = heard.reportedAtMs + MANAGER_SILENT_MS;
     if (heard.isSteady || heard.session.probing) extend('session-open', observedUntilMs + 1);
-    isObserved = nowMs <= observedUntilMs && !isLagging;
+    hasSession = nowMs <= observedUntilMs;
+    isObserved = hasSession && !isLagging;
   }
 
   // A node that no manager observes can be waiting for a connection, or its heartbeats can be queued in a manager.
   if (!isObserved) {
     const neededMs = TURNS_PER_SESSION * overload.peakLagMs + QUEUED_SESSION_MS * cluster.nodeCount;
-    const maxMs =
-      overload.peakLagMs >= SEVERE_LAG_MS ? MAX_OVERLOAD_MS : Math.min(neededMs, MAX_OVERLOAD_MS);
-    const recoveredAtMs = overload.lastAtMs + timeoutMs + BACKOFF_SPREADS * spreadMs;
+    // A severe lag can prevent new sessions, but only delays the heartbeats of an open one.
+    const isLockedOut = !hasSession && overload.peakLagMs >= SEVERE_LAG_MS;
+    const leftMs = Math.max(0, MAX_DELAY_MS - postponedMs);
+    const maxMs = isLockedOut ? leftMs : Math.min(neededMs, leftMs);
+    const reconnectMs = Math.min(adaptiveMs, MAX_RECONNECT_MS) + slowLinkMs;
+    const recoveredAtMs = overload.lastAtMs + reconnectMs + BACKOFF_SPREADS * spreadMs;
     const overloadedUntilMs = Math.min(recoveredAtMs, atMs + maxMs);
     extend('reconnect', atMs + RECONNECT_SPREADS * spreadMs);
     extend('overload', overloadedUntilMs + RECONNECT_SPREADS * spreadMs);

@@ -36,6 +36,7 @@ export type HostsOptions = Readonly<{
   handshakeMs?: () => number;
   /** If true, the leader sees Raft traffic from the managers that are alive. */
   hasRaftActivity?: boolean;
+  heartbeatPeriodMs?: number;
 }>;
 
 /** TCP and TLS send this many messages before the first byte of a session arrives. */
@@ -115,12 +116,13 @@ export async function openHosts(
   seed: number,
   workers: readonly string[],
   startAt: (nodeId: string) => string | undefined,
-  { slow, tableReadMs, handshakeMs, hasRaftActivity }: HostsOptions = {},
+  { slow, tableReadMs, handshakeMs, hasRaftActivity, heartbeatPeriodMs = 1_000 }: HostsOptions = {},
 ) {
   const ids = ['m1', 'm2', ...workers];
+  const spec = { ...clusterFixture().spec, dispatcherHeartbeatNs: heartbeatPeriodMs * 1e6 };
   const fixture = await storeFixture(
     {
-      cluster: [clusterFixture()],
+      cluster: [clusterFixture({ spec })],
       node: ids.map((id) =>
         nodeFixture({
           id,

@@ -426,13 +426,22 @@ test('the only node is not marked down while its host is reachable', (t) => {
 });
 
 test('a manager that stays behind delays the detection of a dead node in proportion to its lag', (t) => {
-  const downAtMs = (lagMs: number) => {
+  const downAtMs = (lagMs: number, hasSession = true) => {
     const store = storeOf({ n1: READY, n2: READY });
     const liveness = new Liveness();
     for (let atMs = 0; ; atMs += 500) {
-      liveness.digest({ ...digest('m1', { n1: atMs, n2: 0 }), lagMs }, store, atMs);
+      const silences = { ...((hasSession || atMs === 0) && { n1: atMs }), n2: 0 };
+      liveness.digest({ ...digest('m1', silences), lagMs }, store, atMs);
       if (verdict(liveness, store, atMs).length > 0) return atMs;
     }
   };
-  t.deepEqual([0, 100, 300, 400].map(downAtMs), [3_000, 5_500, 9_500, 303_000]);
+  const lagsMs = [0, 100, 300, 400];
+  t.deepEqual(
+    lagsMs.map((lagMs) => downAtMs(lagMs)),
+    [3_000, 5_500, 9_500, 11_500],
+  );
+  t.deepEqual(
+    lagsMs.map((lagMs) => downAtMs(lagMs, false)),
+    [3_000, 5_500, 9_500, 303_000],
+  );
 });

@@ -19,6 +19,7 @@ const REPORT: SessionReport = {
 };
 const NODE: NodeEvidence = {
   restartedAtMs: 0,
+  postponedMs: 0,
   heard: REPORT,
   rhythm: new AdaptiveTimeout(),
   slowLink: undefined,
@@ -69,6 +70,8 @@ const ROWS: readonly Row[] = [
   ['a worker of a lost manager', { report: lastDigestAt(10_500) }, 'manager-lost', 14_500],
   ['the node of a lost manager', { report: { ...lastDigestAt(10_500), session: { nodeId: 'm1' } } }, 'missed-heartbeats', 13_000],
   ['a late digest', { report: { ...lastDigestAt(11_000), atMs: 9_000 } }, 'manager-late', 12_251],
+  ['a lost manager that has reported the timeout', { report: { ...lastDigestAt(10_500), atMs: 7_000 } }, 'missed-heartbeats', 10_000],
+  ['a manager that is lost during a probe', { report: { ...lastDigestAt(10_500), atMs: 7_000, session: { nodeId: 'n1', probing: true } } }, 'manager-lost', 14_500],
   ['a late digest with time left', { report: lastDigestAt(11_000) }, 'missed-heartbeats', 13_000],
   ['a session that is being probed', { report: { session: { nodeId: 'n1', probing: true } } }, 'session-open', 13_251],
   ['a steady session', { report: { isSteady: true } }, 'session-open', 13_251],
@@ -80,6 +83,10 @@ const ROWS: readonly Row[] = [
   ['a surge without lag', { report: UNOBSERVED, cluster: overload(0) }, 'overload', 13_300],
   ['an overload of a large cluster', { report: UNOBSERVED, cluster: { ...overload(400), reconnectSpreadMs: 256 } }, 'overload', 19_608],
   ['an overload that never ends', { node: { restartedAtMs: -295_000 }, report: { ...UNOBSERVED, atMs: -290_000 }, cluster: overload(400) }, 'overload', 13_000],
+  ['an overload with a long period', { report: { ...UNOBSERVED, atMs: -80_000 }, node: { restartedAtMs: -90_000 }, cluster: { ...overload(400), heartbeatPeriodMs: 30_000 } }, 'overload', 32_000],
+  ['an open session on a manager with severe lag', { node: { restartedAtMs: 0 }, report: { atMs: 1_000, manager: { id: 'm1', digestAtMs: NOW_MS, isLagging: true } }, cluster: overload(400) }, 'overload', 12_300],
+  ['an overload after many stalls', { node: { postponedMs: 299_000 }, report: UNOBSERVED, cluster: overload(400) }, 'overload', 14_000],
+  ['stalls beyond the limit', { node: { postponedMs: 302_000 }, report: UNOBSERVED, cluster: overload(400) }, 'missed-heartbeats', 11_000],
   ['a host that responds', { hostResponds: true }, 'host-responds', 16_000, 13_000],
   ['a mass failure', { cluster: { isMassFailure: true } }, 'mass-failure', 16_000, 13_000],
   ['a host that responds during a mass failure', { hostResponds: true, cluster: { isMassFailure: true } }, 'host-responds', 16_000, 13_000],

@@ -3,7 +3,7 @@
 //
 // Uses `hosts.ts`. The leader repeatedly stalls for up to 8 s. Other hosts stall for up to 1.5 s, which keeps their
 // silence under three heartbeat periods. Then one host dies, and the leader stalls once more. A seed determines each
-// run.
+// run. The tests at the end check the limits on the delay when the leader never stops stalling.
 import test from 'ava';
 import { NodeState } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { randomInt } from '../../../../shared/random.ts';
@@ -56,3 +56,46 @@ for (let seed = 1; seed <= 40; seed++) {
     await hosts.close();
   });
 }
+
+async function withPeriod(heartbeatPeriodMs: number) {
+  const startAt = (id: string) => (id === LEADER || id > 'w2' ? LEADER : 'm1');
+  const hosts = await openHosts(1, WORKERS, startAt, { heartbeatPeriodMs });
+  await hosts.clock.advance(5_000);
+  const downs = () => hosts.history.filter(({ state }) => state === NodeState.DOWN);
+  return { ...hosts, downs };
+}
+
+// biome-ignore format: one row per line
+for (const [title, victim, periodMs, stallMs, runMs, withinMs] of [
+  // The timeout of 90 s, 20 times the lag, and the stalls that the leader's clock skips.
+  ['a leader that always lags', 'w4', 30_000, 700, 300, 130_000],
+  // The timeout, and 20 s without a stall.
+  ['a stall within every timeout', 'm1', 30_000, 1_000, 40_000, 112_000],
+  // The timeout, five minutes, and the stalls in which that time expires.
+  ['a leader that hardly runs', 'w4', 1_000, 8_000, 300, 320_000],
+  ['a leader that hardly runs during a long timeout', 'm1', 30_000, 8_000, 300, 410_000],
+] as const) {
+  test(`only the dead node is marked down, within ${withinMs / 1_000} s, despite ${title}`, async (t) => {
+    const { clock, downs, kill, stall, close } = await withPeriod(periodMs);
+    kill(victim);
+    const dueMs = clock.monotonicMs() + withinMs;
+    while (clock.monotonicMs() < dueMs + 30_000) {
+      stall(LEADER, stallMs);
+      await clock.advance(stallMs + runMs);
+    }
+    t.deepEqual(downs().map(({ nodeId, atMs }) => [nodeId, Math.max(0, atMs - dueMs)]), [[victim, 0]]);
+    await close();
+  });
+}
+
+test('one stall that exceeds the limit on the delay marks no node down', async (t) => {
+  const { clock, downs, stall, close } = await withPeriod(30_000);
+  // The first stall uses up the restart of the timeout.
+  for (const stallMs of [3_000, 420_000]) {
+    stall(LEADER, stallMs);
+    await clock.advance(stallMs + 2_000);
+  }
+  await clock.advance(100_000);
+  t.deepEqual(downs(), []);
+  await close();
+});
