@@ -35,7 +35,18 @@ const subsystemRules = Object.entries(subsystems).flatMap(([program, names]) => 
     to: { path: `^${program}/`, pathNot: `^${program}/(${names.join('|')})/` },
   },
 ]);
+// The only files that can stop a task. Each of them must use the rules of manager/safety.
+const stoppers =
+  '^manager/(scheduling/orchestrator/draft|scheduling/scheduler/occupancy|api/control/volumes/volume-move)\\.ts$';
 module.exports = {
+  required: [
+    {
+      name: 'stoppers-use-the-safety-rules',
+      severity: 'error',
+      module: { path: stoppers },
+      to: { path: '^manager/safety/' },
+    },
+  ],
   forbidden: [
     {
       name: 'programs-apart',
@@ -108,6 +119,20 @@ module.exports = {
       to: { path: roots },
     },
     ...subsystemRules,
+    {
+      // test/modules.test.ts rejects code that builds such an action itself.
+      name: 'only-stoppers-stop-tasks',
+      severity: 'error',
+      from: { path: '^manager/', pathNot: stoppers },
+      to: { path: '^manager/store/desired-state\\.ts$' },
+    },
+    {
+      // An operation records a permission, and the orchestrator then stops the tasks.
+      name: 'operations-do-not-edit-tasks',
+      severity: 'error',
+      from: { path: '^manager/(server|operations|nodes|integrations)/' },
+      to: { path: '^manager/scheduling/orchestrator/draft\\.ts$' },
+    },
     {
       name: 'no-cycles',
       severity: 'error',

@@ -5,6 +5,7 @@
  */
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { parseArgs } from 'node:util';
+import { renderBlockers } from './blockers.ts';
 import { renderCli } from './cli.ts';
 import { renderHaproxyExample } from './haproxy-example.ts';
 import { renderLabels } from './labels.ts';
@@ -17,6 +18,7 @@ import { renderVersions } from './versions.ts';
 const PAGES: readonly Page[] = [
   // Keep this list sorted by path.
   { path: 'agent/network/proxy/haproxy/example.txt', render: renderHaproxyExample },
+  { path: 'docs/reference/blockers.md', render: renderBlockers },
   { path: 'docs/reference/cli.md', render: renderCli },
   { path: 'docs/reference/labels.md', render: renderLabels },
   { path: 'docs/reference/metrics.md', render: renderMetrics },

@@ -175,17 +175,24 @@ function censusOf(view: ReadView, service: Service, tasks: readonly Task[]): Cen
     if (isGranted || !isReady(view, task)) continue;
     ready.set(slot, (ready.get(slot) ?? new Set<string>()).add(task.id));
   }
-  const replicas = replicasOf(service.spec) ?? globalReplicas(view, service, tasks, occupied);
-  return { ready, replicas, surplus: Math.max(0, occupied.size - replicas) };
+  const replicas = replicasOf(service.spec);
+  if (replicas !== undefined)
+    return { ready, replicas, surplus: Math.max(0, occupied.size - replicas) };
+  const nodeIds = new Set<SlotId>(globalNodes(view, service, tasks, occupied));
+  return {
+    ready,
+    replicas: nodeIds.size,
+    surplus: [...ready.keys()].filter((id) => !nodeIds.has(id)).length,
+  };
 }
 
-/** Counts the nodes on which a global service should run. A node that is down counts only if it has the service's data. */
-function globalReplicas(
+/** Returns the nodes on which a global service should run. A node that is down counts only if it has the service's data. */
+function globalNodes(
   view: ReadView,
   service: Service,
   tasks: readonly Task[],
   occupied: ReadonlySet<SlotId>,
-): number {
+): string[] {
   const spec = service.spec?.task;
   return [...new Set(tasks.map(({ nodeId }) => nodeId))].filter((id) => {
     const node = view.get('node', id);
@@ -193,7 +200,7 @@ function globalReplicas(
     if (!meets(spec?.placement?.constraints ?? [], node)) return false;
     if (isDown(node)) return hasData(service, spec);
     return occupied.has(id) || node.spec?.availability === NodeAvailability.ACTIVE;
-  }).length;
+  });
 }
 
 function slotIdOf({ slot, nodeId }: Task): SlotId {

@@ -97,11 +97,3 @@ export function requireAction(name: Feature): StoreAction {
 export function scaleDecisionAction(decision: ScaleDecision): StoreAction {
   return { action: { $case: 'scaleDecision', value: decision } };
 }
-
-/** Advances a task's desired state. It never conflicts, because a state that is not later is ignored. */
-export function taskDesiredStateAction(
-  taskId: string,
-  desiredState: Tables['task']['desiredState'],
-): StoreAction {
-  return { action: { $case: 'taskDesiredState', value: { taskId, desiredState } } };
-}

@@ -5,13 +5,8 @@ import { newestFirst } from '../../../shared/model/service/task-order.ts';
 import { isTerminal, isWanted } from '../../../shared/model/service/task-state.ts';
 import type { Unit } from '../../model/loop.ts';
 import type { StopBudget } from '../../safety/availability.ts';
-import {
-  createAction,
-  removeAction,
-  taskDesiredStateAction,
-  taskStatusAction,
-  updateAction,
-} from '../../store/tables.ts';
+import { taskDesiredStateAction } from '../../store/desired-state.ts';
+import { createAction, removeAction, taskStatusAction, updateAction } from '../../store/tables.ts';
 
 /** A task as it will be once the writes of the current reconciliation are applied. */
 export type Entry = {

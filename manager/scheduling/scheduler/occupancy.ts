@@ -1,11 +1,12 @@
 import type { Task } from '../../../shared/gen/shoal/v1/objects.ts';
-import type { StoreAction } from '../../../shared/gen/shoal/v1/store.ts';
 import { isJob } from '../../../shared/model/jobs/jobs.ts';
+import type { Unit } from '../../model/loop.ts';
 import { updatePolicyOf } from '../../model/service-policy.ts';
 import { StopBudget } from '../../safety/availability.ts';
+import { taskStopAction } from '../../store/desired-state.ts';
 import type { ReadView } from '../../store/types.ts';
 import type { Mirror } from './mirror.ts';
-import type { Occupancy } from './preempt.ts';
+import type { Occupancy, Victim } from './preempt.ts';
 
 /** The tasks in the store, excluding those already chosen to stop. An instance is valid for one round. */
 export class StoreOccupancy implements Occupancy {
@@ -56,8 +57,12 @@ export class StoreOccupancy implements Occupancy {
     this.#stopped.add(id);
   }
 
-  /** Returns the actions that the transaction which stops tasks of the service must include. */
-  record(serviceId: string): StoreAction[] {
-    return this.#budgets.get(serviceId)?.record() ?? [];
+  /** Returns the writes that stop the victims. Those of one service are atomic with the use of its budget. */
+  stopUnits(victims: readonly Victim[]): Unit[] {
+    return [...Map.groupBy(victims, ({ victim }) => victim.serviceId)].flatMap(([id, own]) => {
+      const stops = own.map(({ victim, reason }) => taskStopAction(victim, reason));
+      const record = this.#budgets.get(id)?.record() ?? [];
+      return record.length === 0 ? stops.map((stop) => [stop]) : [[...record, ...stops]];
+    });
   }
 }

@@ -182,13 +182,13 @@ class Scheduler implements LoopBody {
     }
     // If tasks were stopped above, wait for that write so that preemption sees the freed capacity.
     if (evicted.length > 0 || waiting.size === 0 || !this.#mirror.hasPriorities)
-      return stopUnits(occupancy, evicted);
+      return occupancy.stopUnits(evicted);
     const groups = [...waiting].map(([group, tasks]) => ({ ...group, tasks }));
     const { victims, expected } = preempt(this.#mirror, occupancy, groups, MAX_EVALUATIONS);
     for (const { id } of groups.flatMap(({ tasks }) => tasks)) this.#expected.delete(id);
     for (const one of expected) this.#expected.set(one.task.id, one);
     for (const { victim } of victims) occupancy.stopped(victim);
-    return stopUnits(occupancy, victims);
+    return occupancy.stopUnits(victims);
   }
 
   /** Records and returns whether the node is overcommitted. */
@@ -329,20 +329,6 @@ function setsOf(groups: Iterable<Group>): Map<string, VolumeSet> {
 function setKeys({ local }: Group): string[] {
   const members = local?.set.members ?? [];
   return members.flatMap(({ service, slot, volumes }) => [`${service.id}/${slot}`, ...volumes]);
-}
-
-/** Returns one unit for each service, which stops its victims and records the use of its budget. */
-function stopUnits(occupancy: StoreOccupancy, victims: readonly Victim[]): Unit[] {
-  return [...Map.groupBy(victims, ({ victim }) => victim.serviceId)].flatMap(([serviceId, own]) => {
-    const stops = own.map(({ victim, reason }) => stopAction(victim, reason));
-    const record = occupancy.record(serviceId);
-    return record.length === 0 ? stops.map((stop) => [stop]) : [[...record, ...stops]];
-  });
-}
-
-/** Uses a versioned update, so that the write fails if the task has just terminated. */
-function stopAction(task: Task, stopReason: string): StoreAction {
-  return updateAction('task', { ...task, desiredState: TaskState.SHUTDOWN, stopReason });
 }
 
 function assignment(task: Task, nodeId: string, nowMs: number): StoreAction {

@@ -1,7 +1,8 @@
 import test from 'ava';
 import { runOrchestrator } from '../../../manager/scheduling/orchestrator/runner.ts';
 import { runScheduler } from '../../../manager/scheduling/scheduler/runner.ts';
-import { createAction, taskDesiredStateAction } from '../../../manager/store/tables.ts';
+import { taskDesiredStateAction } from '../../../manager/store/desired-state.ts';
+import { createAction } from '../../../manager/store/tables.ts';
 import { writeInBatches } from '../../../manager/store/writer.ts';
 import { type Task, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
 import { silentLog } from '../../../shared/log.ts';

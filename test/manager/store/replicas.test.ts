@@ -2,13 +2,13 @@
 // follows the changes ends with the same tables. The random transactions use few ids and names, so many conflict and
 // are rejected.
 import test from 'ava';
+import { taskDesiredStateAction } from '../../../manager/store/desired-state.ts';
 import { type Outcome, Store } from '../../../manager/store/store.ts';
 import {
   createAction,
   removeAction,
   scaleDecisionAction,
   TABLE_NAMES,
-  taskDesiredStateAction,
   taskStatusAction,
   toStoreObject,
   updateAction,

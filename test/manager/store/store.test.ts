@@ -1,10 +1,10 @@
 import test from 'ava';
+import { taskDesiredStateAction } from '../../../manager/store/desired-state.ts';
 import { Store } from '../../../manager/store/store.ts';
 import {
   createAction,
   removeAction,
   scaleDecisionAction,
-  taskDesiredStateAction,
   taskStatusAction,
   updateAction,
 } from '../../../manager/store/tables.ts';

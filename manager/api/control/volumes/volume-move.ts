@@ -6,6 +6,7 @@ import {
   TaskState,
   type VolumeMove,
 } from '../../../../shared/gen/shoal/v1/objects.ts';
+import type { StoreAction } from '../../../../shared/gen/shoal/v1/store.ts';
 import { newId } from '../../../../shared/ids.ts';
 import { isTerminal, isWanted } from '../../../../shared/model/service/task-state.ts';
 import { invalid, precondition } from '../../../model/errors.ts';
@@ -16,6 +17,7 @@ import { VOLUME_HOLD_MS } from '../../../model/move-timeouts.ts';
 import { placementOf } from '../../../model/placement-labels.ts';
 import { replicaTasks } from '../../../model/replica-tasks.ts';
 import { grantStop } from '../../../safety/grant.ts';
+import { taskStopAction } from '../../../store/desired-state.ts';
 import { updateAction } from '../../../store/tables.ts';
 import type { ReadView } from '../../../store/types.ts';
 import { contendedWrite } from '../contended-write.ts';
@@ -83,17 +85,16 @@ async function tryStep(
       `replacement tasks for service ${name} have not been created yet`,
     );
   }
-  const changed =
-    step === 'hold'
-      ? tasks.filter((task) => usesVolume(task, move)).map((task) => stopped(task, move))
-      : step === 'place'
-        ? tasks
-            .filter((task) => waitsFor(task, move))
-            .map((task) => ({ ...task, volumeNodeId: move.toNodeId }))
-        : [];
-  const actions = changed.map((task) => updateAction('task', task));
-  if (step === 'hold') checkAvailability(store, service, move);
-  if (step === 'place') {
+  const actions: StoreAction[] = [];
+  if (step === 'hold') {
+    checkAvailability(store, service, move);
+    const users = tasks.filter((task) => usesVolume(task, move));
+    actions.push(...users.map((task) => taskStopAction(task, reasonOf(move))));
+  } else if (step === 'place') {
+    const waiting = tasks.filter((task) => waitsFor(task, move));
+    actions.push(
+      ...waiting.map((task) => updateAction('task', { ...task, volumeNodeId: move.toNodeId })),
+    );
     const to = { nodeId: move.toNodeId, copyId: newId(random), start: CopyStart.ADOPT };
     actions.push(...locationActions(records.map((record) => movedTo(store, record, to))));
   }
@@ -152,10 +153,6 @@ function usesVolume({ nodeId, spec, desiredState, status }: Task, move: VolumeMo
     !isTerminal(status?.state ?? TaskState.NEW) &&
     localVolumes(spec).includes(move.volume)
   );
-}
-
-function stopped(task: Task, move: VolumeMove): Task {
-  return { ...task, desiredState: TaskState.SHUTDOWN, stopReason: reasonOf(move) };
 }
 
 const reasonOf = ({ volume }: VolumeMove) => `its volume ${volume} moves to another node`;

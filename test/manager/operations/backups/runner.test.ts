@@ -8,15 +8,21 @@ import { managerMetrics } from '../../../../manager/api/control/reads/metrics.ts
 import { eventsOf } from '../../../../manager/integrations/events/cloud-event.ts';
 import { backupStoreOpener } from '../../../../manager/operations/backups/io/open-store.ts';
 import { runBackups } from '../../../../manager/operations/backups/runner.ts';
+import { updateAction } from '../../../../manager/store/tables.ts';
 import { sealBackup } from '../../../../shared/backups/io/sealed-backup.ts';
 import { UpdateClusterRequest } from '../../../../shared/gen/shoal/v1/control.ts';
-import { BackupSchedule, NodeRole } from '../../../../shared/gen/shoal/v1/objects.ts';
+import {
+  BackupSchedule,
+  BackupStatus,
+  type Cluster,
+  NodeRole,
+} from '../../../../shared/gen/shoal/v1/objects.ts';
 import { silentLog } from '../../../../shared/log.ts';
 import { controlFixture } from '../../../support/control.ts';
 import { nodeFixture, secretFixture } from '../../../support/objects.ts';
 import { B03E9246_FEATURES } from '../../../support/released-features.ts';
 import { soon } from '../../integrations/autoscaler/sources/support/servers.ts';
-import { noImages } from './support.ts';
+import { HOUR_MS, noImages, scheduledCluster } from './support.ts';
 
 const KEY = secretFixture({ spec: { name: 'key', data: Buffer.from('correct horse\r\n') } });
 
@@ -126,4 +132,36 @@ test('S3 options are rejected while a manager of an earlier version would drop t
   };
   await set(false);
   await t.throwsAsync(set(true), { message: /virtual-hosted addressing .*: manager old / });
+});
+
+test('a backup waits for a rebooting node, and is recorded until it has ended', async (t) => {
+  const node = nodeFixture({
+    description: { hostname: 'h2' },
+    maintenance: { phase: 'rebooting' },
+  });
+  const { store, writer, files, lead, pass } = await scheduledCluster({}, { node: [node] });
+  const runs: (string | undefined)[] = [];
+  store.onCommit(() => {
+    const awaited = store.cluster()?.backupStatus?.run?.awaitedNode;
+    if (awaited !== runs.at(-1)) runs.push(awaited);
+  });
+  t.teardown(lead());
+  await pass(HOUR_MS);
+  t.is(files.size, 0);
+  await writer.write([
+    updateAction('node', { ...(store.get('node', node.id) ?? node), maintenance: undefined }),
+  ]);
+  await pass(1_000);
+  t.is(files.size, 1);
+  t.deepEqual(runs, ['h2', '', undefined]);
+});
+
+test('a leader clears the record of a backup that is no longer due', async (t) => {
+  const { store, writer, lead, pass } = await scheduledCluster();
+  const cluster = store.cluster() as Cluster;
+  const backupStatus = BackupStatus.fromPartial({ ...cluster.backupStatus, run: {} });
+  await writer.write([updateAction('cluster', { ...cluster, backupStatus })]);
+  t.teardown(lead());
+  await pass(0);
+  t.is(store.cluster()?.backupStatus?.run, undefined);
 });

@@ -2,12 +2,8 @@
 // makes the same decisions. The real loops run over the in-memory store with fake hosts and a manual clock.
 
 import test, { type ExecutionContext } from 'ava';
-import {
-  createAction,
-  removeAction,
-  taskDesiredStateAction,
-  updateAction,
-} from '../../../../manager/store/tables.ts';
+import { taskDesiredStateAction } from '../../../../manager/store/desired-state.ts';
+import { createAction, removeAction, updateAction } from '../../../../manager/store/tables.ts';
 import {
   type RestartPolicy,
   type Task,

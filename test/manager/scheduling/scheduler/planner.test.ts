@@ -17,11 +17,11 @@ import {
 } from '../../../../manager/scheduling/scheduler/preempt.ts';
 import { Reservations } from '../../../../manager/scheduling/scheduler/reservations.ts';
 import { isOnNode } from '../../../../manager/scheduling/scheduler/usage.ts';
+import { taskDesiredStateAction } from '../../../../manager/store/desired-state.ts';
 import { Store } from '../../../../manager/store/store.ts';
 import {
   createAction,
   removeAction,
-  taskDesiredStateAction,
   taskStatusAction,
   updateAction,
 } from '../../../../manager/store/tables.ts';

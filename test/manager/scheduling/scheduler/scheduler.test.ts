@@ -1,11 +1,7 @@
 import test from 'ava';
 import { runScheduler } from '../../../../manager/scheduling/scheduler/runner.ts';
-import {
-  createAction,
-  taskDesiredStateAction,
-  taskStatusAction,
-  updateAction,
-} from '../../../../manager/store/tables.ts';
+import { taskDesiredStateAction } from '../../../../manager/store/desired-state.ts';
+import { createAction, taskStatusAction, updateAction } from '../../../../manager/store/tables.ts';
 import {
   NodeAvailability,
   NodeState,
