@@ -6,6 +6,7 @@ export const RELEASE_LEVELS: Readonly<Record<ReleaseJson['State'], Level>> = {
   paused: 'bad',
   deployed: 'ok',
   failed: 'bad',
+  cancelled: 'off',
   superseded: 'off',
 };
 

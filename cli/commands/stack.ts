@@ -23,6 +23,8 @@ import { type ChangeOptions, type StackChange, stackChange } from '../stack/stac
 import { changeText } from '../stack/stack-change-text.ts';
 import { deploy as deployChange, refusalsOf } from '../stack/stack-deploy.ts';
 import {
+  cancelRelease,
+  cancelText,
   historyText,
   releasesOf,
   requireReleases,
@@ -96,6 +98,21 @@ const NOTE = {
   note: { value: 'TEXT', about: 'Record a note with the release, such as the commit' },
 } as const satisfies Flags;
 
+const RELEASE_FLAGS = {
+  timeout: {
+    ...TIMEOUT_FLAG.timeout,
+    about:
+      'Maximum time for each wait for services (default: 15m, plus the timeouts of pre_start steps)',
+  },
+  'allow-downtime': {
+    about: 'Update services even if that leaves them with too few ready replicas',
+  },
+} as const satisfies Flags;
+
+function releaseTimeoutMs(timeout: string | undefined): number | undefined {
+  return timeout === undefined ? undefined : Math.ceil(parseTimeoutMs(timeout));
+}
+
 function parseExpiryMs(expires: string | undefined): number | undefined {
   if (expires === undefined) return undefined;
   if (expires === 'never') return 0;
@@ -118,7 +135,7 @@ const deploy = command({
   flags: {
     ...FILES,
     ...BUILD_ON_FLAG,
-    ...TIMEOUT_FLAG,
+    ...RELEASE_FLAGS,
     ...DETACH,
     atomic: { about: 'Roll back all services if one of them fails' },
     ...NOTE,
@@ -138,7 +155,9 @@ const deploy = command({
     const options = {
       detach: flags.detach ?? false,
       withinMs: parseTimeoutMs(flags.timeout),
+      timeoutMs: releaseTimeoutMs(flags.timeout),
       atomic: flags.atomic,
+      allowDowntime: flags['allow-downtime'],
       note: flags.note && noteOf(flags.note),
       expiresInMs: parseExpiryMs(flags.expires),
     };
@@ -221,7 +240,12 @@ const rollback = command({
   takes: 'STACK',
   flags: {
     to: { value: 'NUMBER', about: 'Release to return to (default: the previous successful one)' },
+    'allow-empty-volumes': {
+      about:
+        'Start services without their data if an earlier volume or bind source no longer exists',
+    },
     ...NOTE,
+    ...RELEASE_FLAGS,
     ...TIMEOUT_FLAG,
     ...DETACH,
   },
@@ -231,7 +255,9 @@ const rollback = command({
     const body = {
       To: flags.to === undefined ? 0 : parseRelease('--to', flags.to),
       Note: flags.note && noteOf(flags.note),
-      TimeoutMs: Math.ceil(parseTimeoutMs(flags.timeout)),
+      TimeoutMs: releaseTimeoutMs(flags.timeout),
+      AllowDowntime: flags['allow-downtime'],
+      AllowEmptyVolumes: flags['allow-empty-volumes'],
     };
     await requireReleases(engine, '"stack rollback"');
     await interruptible(async (signal) => {
@@ -242,6 +268,20 @@ const rollback = command({
       if (Release === undefined) printLine('No changes.');
       else await followRelease(engine, Release, { signal, detach: flags.detach ?? false });
     });
+  },
+});
+
+const cancel = command({
+  name: 'cancel',
+  about:
+    'End the release in progress without its remaining changes, and without a rollback. Updates that have begun continue',
+  takes: 'STACK',
+  examples: ['shoal stack cancel shop'],
+  async run({ engine, flags, rest }) {
+    const stack = oneArgument(rest, 'a stack name');
+    await requireReleases(engine, '"stack cancel"');
+    const release = await cancelRelease(engine, stack);
+    printOutput(flags, { json: release, text: cancelText(release) });
   },
 });
 
@@ -328,5 +368,5 @@ const rm = command({
 export const stack: Group = {
   name: 'stack',
   about: 'Manage stacks',
-  commands: [deploy, diff, history, rollback, ls, services, ps, rm],
+  commands: [deploy, diff, history, rollback, cancel, ls, services, ps, rm],
 };

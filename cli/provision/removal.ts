@@ -3,8 +3,8 @@ import type { NodeJson, TaskJson } from '../../shared/docker/api/swarm.ts';
 import type { VolumeLocationJson } from '../../shared/docker/api/volume-location.ts';
 import type { VolumeOverviewJson } from '../../shared/docker/api/volume-overview.ts';
 import { SSH_ADDRESS_LABEL, TASK_ID_LABEL } from '../../shared/labels/names.ts';
+import { isOnEveryNode, isWithin } from '../../shared/model/volume/bind-paths.ts';
 import { hostnameOf } from '../output/hostname.ts';
-import { isOnEveryNode, isWithin } from '../stack/bind-paths.ts';
 
 /** The directories of devices and sockets. Their contents do not survive a reboot. */
 const RUNTIME_TREES = ['/dev', '/run', '/var/run'];

@@ -3,7 +3,7 @@
 import { absolutePath } from '../../shared/compose/paths.ts';
 import type { NodeSourcesJson } from '../../shared/docker/api/bind-sources.ts';
 import { ShoalError } from '../../shared/errors.ts';
-import { isSystemPath, isWithin } from './bind-paths.ts';
+import { isSystemPath, isWithin } from '../../shared/model/volume/bind-paths.ts';
 import type { BindRecord } from './bind-records.ts';
 import { derivedVolumeKey } from './derived-volume.ts';
 

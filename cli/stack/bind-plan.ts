@@ -7,9 +7,9 @@ import type {
 } from '../../shared/docker/api/service-spec.ts';
 import { ShoalError } from '../../shared/errors.ts';
 import { BINDS_LABEL, STACK_LABEL } from '../../shared/labels/names.ts';
+import { below, isWithin } from '../../shared/model/volume/bind-paths.ts';
 import { CONTENT_PATH } from '../../shared/shipped/archive.ts';
 import { type BindDecision, isOfProject, volumeNameOf } from './bind-decisions.ts';
-import { below, isWithin } from './bind-paths.ts';
 import { type BindRecord, mountsOf } from './bind-records.ts';
 
 export type BindPlan = Readonly<{

@@ -108,6 +108,7 @@ function isApplied({ Services }: ReleaseJson): boolean {
 async function problemOf(engine: Engine, release: ReleaseJson): Promise<string> {
   const { State, Message, Number: number, FailedTaskID } = release;
   if (State === 'superseded') return `release ${number} was superseded by a newer one`;
+  if (State === 'cancelled') return `release ${number} was ${Message}`;
   if (State === 'paused') return `${Message}\nRelease ${number} continues when the update does.`;
   if (FailedTaskID === undefined) return Message;
   const output = await engine.get<TaskJson>(`/tasks/${FailedTaskID}`).then(

@@ -5,7 +5,7 @@ import { NANO_CPUS_PER_CPU } from '../../shared/docker/units.ts';
 import { Node, NodeRole } from '../../shared/gen/shoal/v1/objects.ts';
 import { PLACE_GROUP_LABEL, PLACE_GROUP_RESERVE_LABEL } from '../../shared/labels/names.ts';
 import { meetsConstraints, parseConstraints } from '../../shared/model/service/constraint.ts';
-import { isSystemPath, isWithin } from './bind-paths.ts';
+import { isSystemPath, isWithin } from '../../shared/model/volume/bind-paths.ts';
 import { constraintsOf, withConstraints } from './bind-plan.ts';
 import { mountsOf } from './bind-records.ts';
 

@@ -5,6 +5,7 @@ import type { ServiceSpecJson } from '../../shared/docker/api/service-spec.ts';
 import type { FileJson, ServiceJson } from '../../shared/docker/api/swarm.ts';
 import { isShoalError, messageOf } from '../../shared/errors.ts';
 import { SHIPPED_BLOB_LABEL, SHIPPED_LABEL, STACK_LABEL } from '../../shared/labels/names.ts';
+import { below } from '../../shared/model/volume/bind-paths.ts';
 import {
   CONTENT_PATH,
   emptyDirectory,
@@ -15,7 +16,6 @@ import { pack, type ShippedPackage } from '../../shared/shipped/io/package.ts';
 import type { Engine } from '../engine/io/engine.ts';
 import { printLine, warn } from '../output/io/output.ts';
 import { type BindDecision, type BindFacts, isOfProject, volumeNameOf } from './bind-decisions.ts';
-import { below } from './bind-paths.ts';
 import { mountsOf } from './bind-records.ts';
 import { existsLocally, readLocalFiles } from './io/project-files.ts';
 

@@ -5,6 +5,7 @@ import type { Stack } from '../../shared/compose/stack.ts';
 import type { BindSourcesJson } from '../../shared/docker/api/bind-sources.ts';
 import type { ServiceSpecJson } from '../../shared/docker/api/service-spec.ts';
 import type { NodeJson } from '../../shared/docker/api/swarm.ts';
+import { isWithin } from '../../shared/model/volume/bind-paths.ts';
 import type { Engine } from '../engine/io/engine.ts';
 import { withNamedVolumes } from './anonymous-volumes.ts';
 import {
@@ -16,7 +17,6 @@ import {
   isOfProject,
   volumeNameOf,
 } from './bind-decisions.ts';
-import { isWithin } from './bind-paths.ts';
 import { volumesBelow, withBinds } from './bind-plan.ts';
 import { recordsOf } from './bind-records.ts';
 import { bindSourcesOf, sourcePathOf } from './bind-sources.ts';

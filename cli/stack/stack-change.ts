@@ -60,6 +60,8 @@ export type StackChange = Readonly<{
   specs: readonly ServiceSpecJson[];
   /** Names of the services that belong to the stack but are not in the Compose file. */
   others: readonly string[];
+  /** Names of the cluster volumes that the file declares as its own, although another stack has created them. */
+  foreignVolumes: readonly string[];
   held: readonly HeldChange[];
   storage: StorageChange;
   /** Outdated versions of the stack's secrets and configs. */
@@ -191,6 +193,10 @@ export async function stackChange(
     services: [...inFile],
     specs: after.services,
     others,
+    foreignVolumes: liveVolumes
+      .filter(({ Name }) => after.volumes.some((volume) => volume.Name === Name))
+      .filter(({ Labels }) => (Labels[STACK_LABEL] ?? stack) !== stack)
+      .map(({ Name }) => Name),
     held,
     storage,
     outdated: [...files.outdated, { kind: 'secret', objects: shipped.outdated }],

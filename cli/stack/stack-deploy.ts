@@ -3,10 +3,12 @@ import { checkSteps } from '../../shared/compose/check-steps.ts';
 import type { Step } from '../../shared/compose/plan.ts';
 import {
   changesService,
+  checkRelease,
   type ReleaseRequest,
   submitRelease,
 } from '../../shared/compose/release.ts';
 import type { Need } from '../../shared/compose/stack.ts';
+import { foreignVolumeText } from '../../shared/deploy/limits.ts';
 import {
   dependenciesOf,
   inDependencyOrder,
@@ -33,23 +35,29 @@ import { STEP_LABELS } from './step-labels.ts';
 
 export type DeployOptions = FollowOptions &
   Pick<WatchOptions, 'withinMs'> &
-  Pick<ReleaseRequest, 'note' | 'atomic' | 'expiresInMs'>;
+  Pick<ReleaseRequest, 'note' | 'atomic' | 'expiresInMs' | 'allowDowntime' | 'timeoutMs'>;
 
 const isService = ({ kind }: Step) => kind === 'create' || kind === 'update';
 
 /** Returns a message for each step that the managers would reject. */
 export async function refusalsOf(
   engine: Engine,
-  { steps, needs }: Pick<StackChange, 'steps' | 'needs'>,
-): Promise<string[]> {
+  change: StackChange,
+  expiresInMs?: number,
+): Promise<readonly string[]> {
+  const { stack, steps, needs, services, hasReleases, foreignVolumes } = change;
   const ordered = [
     ...steps.filter((step) => !isService(step)),
     ...inDependencyOrder(steps.filter(isService), needs),
   ];
   const refusals = await checkSteps(engine, ordered);
-  return refusals.map(
-    ({ step, message }) => `cannot ${STEP_LABELS[step.kind][0]} ${step.name}: ${message}`,
-  );
+  if (refusals.length > 0 || !hasReleases)
+    return refusals.map(
+      ({ step, message }) => `cannot ${STEP_LABELS[step.kind][0]} ${step.name}: ${message}`,
+    );
+  if (foreignVolumes.length > 0 && (expiresInMs ?? (await releasesOf(engine, stack))[0]?.ExpiresAt))
+    return foreignVolumes.map((volume) => foreignVolumeText(stack, volume));
+  return checkRelease(engine, stack, { steps, services, expiresInMs });
 }
 
 /**
@@ -61,9 +69,9 @@ export async function deploy(
   change: StackChange,
   options: DeployOptions,
 ): Promise<void> {
-  const { steps, needs, outdated, storage } = change;
+  const { steps, outdated, storage } = change;
   await checkReleaseOptions(engine, change, options);
-  const refusals = await refusalsOf(engine, { steps, needs });
+  const refusals = await refusalsOf(engine, change, options.expiresInMs);
   if (refusals.length > 0) throw new Error([...refusals, 'Nothing was changed.'].join('\n'));
   if (steps.length > 0) for (const line of storage.summary) printLine(line);
   for (const step of steps.filter((each) => !changesService(each)))
@@ -101,13 +109,12 @@ async function checkReleaseOptions(
 async function recordRelease(
   engine: Engine,
   { stack, hasReleases, steps, services, needs }: StackChange,
-  { signal, withinMs, note, atomic, expiresInMs }: DeployOptions,
+  { signal, timeoutMs, note, atomic, expiresInMs, allowDowntime }: DeployOptions,
 ): Promise<ReleaseJson | undefined> {
   if (!hasReleases || (services.length === 0 && !steps.some(changesService))) return undefined;
   signal.throwIfAborted();
   const { Release, Warnings } = await submitRelease(engine, stack, {
-    ...{ steps, services, needs, note, atomic, expiresInMs },
-    timeoutMs: Math.ceil(withinMs),
+    ...{ steps, services, needs, note, atomic, expiresInMs, allowDowntime, timeoutMs },
     loginFor: (image) => engine.loginFor(image),
   });
   for (const warning of Warnings) warn(warning);

@@ -6,7 +6,7 @@ import { changesText, stackPath } from '../../shared/compose/release.ts';
 import type { ReleaseJson } from '../../shared/docker/api/release.ts';
 import { humanDuration } from '../../shared/docker/duration.ts';
 import { printable } from '../../shared/text/text.ts';
-import type { Engine } from '../engine/io/engine.ts';
+import { type Engine, EngineError } from '../engine/io/engine.ts';
 import { table } from '../terminal/table.ts';
 import { differenceText } from './stack-change-text.ts';
 import { STEP_LABELS } from './step-labels.ts';
@@ -27,6 +27,32 @@ export function releasesOf(engine: Engine, stack: string): Promise<ReleaseJson[]
   return engine.get(`${stackPath(stack)}/releases`);
 }
 
+/** Ends the release in progress, and returns it. */
+export async function cancelRelease(engine: Engine, stack: string): Promise<ReleaseJson> {
+  try {
+    return await engine.post<ReleaseJson>(`${stackPath(stack)}/cancel`, {});
+  } catch (error) {
+    const isOutdated =
+      error instanceof EngineError && (error.status === 501 || error.message === 'page not found');
+    if (!isOutdated) throw error;
+    throw new Error(
+      'cannot use "stack cancel": upgrade all managers first, or end the release with another deployment or a rollback',
+      { cause: error },
+    );
+  }
+}
+
+/** Formats the output of `stack cancel`. */
+export function cancelText({ Stack, Number: number, Services }: ReleaseJson): string {
+  const changes = Services.filter(({ Action }) => Action !== 'keep');
+  const list = (heading: string, isApplied: boolean) => {
+    const found = changes.filter(({ Applied }) => Applied > 0 === isApplied);
+    const names = found.map(({ Action, Name }) => `${Action} ${Name}`).join(', ');
+    return names === '' ? '' : `${heading}: ${names}\n`;
+  };
+  return `Cancelled release ${number}\n${list('Applied', true)}${list('Not applied', false)}To continue, deploy again. To return to the last successful release, run "shoal stack rollback ${Stack}".\n`;
+}
+
 /** Formats the output of `stack history`. `releases` is newest first, and the table is oldest first. */
 export function historyText(releases: readonly ReleaseJson[], nowMs: number): string {
   const rows = releases
@@ -44,9 +70,10 @@ export function historyText(releases: readonly ReleaseJson[], nowMs: number): st
     .slice(0, newest?.Kind === 'undo' ? 2 : 1)
     .filter(({ Message }) => Message);
   const remarks = [
-    ...problem.map(
-      ({ Number: number, State, Message }) =>
-        `Release ${number} ${State === 'paused' ? 'is paused' : 'failed'}: ${Message}`,
+    ...problem.map(({ Number: number, State, Message }) =>
+      State === 'cancelled'
+        ? `Release ${number} was ${Message}.`
+        : `Release ${number} ${State === 'paused' ? 'is paused' : 'failed'}: ${Message}`,
     ),
     ...(newest?.Waiting ?? []).map(
       ({ Name, Text, Notice }) => `Waiting for ${Name}: ${Text}${Notice && `: ${Notice}`}`,

@@ -478,7 +478,7 @@ paths:
                       - Action
                       - Name
                 Watch:
-                  description: The unchanged services that must also be ready.
+                  description: The unchanged services that must also be ready. If there are any, no service can start to share the data of an unchanged service that is not listed.
                   type: array
                   items:
                     type: string
@@ -515,9 +515,12 @@ paths:
                   description: One line of at most 500 characters, such as a commit.
                   type: string
                 TimeoutMs:
-                  description: The maximum duration of each wait for services. The default is 15 minutes.
+                  description: The maximum duration of each wait for services. The default is 15 minutes, plus the timeouts of the `pre_start` steps.
                   type: integer
                   format: int64
+                AllowDowntime:
+                  description: Updates services even if that leaves them with too few ready replicas.
+                  type: boolean
       responses:
         '200':
           description: The release was recorded, and the leader executes it.
@@ -608,6 +611,112 @@ paths:
                 $ref: '#/components/schemas/Release'
         default:
           $ref: '#/components/responses/Error'
+  /stacks/{name}/check:
+    post:
+      operationId: ReleaseCheck
+      tags:
+        - Releases
+      summary: Check the volumes and binds of a deployment
+      description: Reports the changes that would give a service the data of another one. The deployment's networks, secrets and configs need not exist. Nothing is stored.
+      x-shoal-permission:
+        role: viewer
+        scoped: true
+        hosts: false
+      parameters:
+        - name: name
+          in: path
+          description: Name of the stack.
+          required: true
+          schema:
+            type: string
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              properties:
+                Changes:
+                  type: array
+                  items:
+                    type: object
+                    properties:
+                      Action:
+                        type: string
+                        enum:
+                          - create
+                          - update
+                          - remove
+                      Name:
+                        type: string
+                      Spec:
+                        $ref: '#/components/schemas/ServiceSpec'
+                      RegistryAuth:
+                        description: The value of the header `X-Registry-Auth`.
+                        type: string
+                    required:
+                      - Action
+                      - Name
+                Watch:
+                  description: The unchanged services that must also be ready. If there are any, no service can start to share the data of an unchanged service that is not listed.
+                  type: array
+                  items:
+                    type: string
+                Needs:
+                  description: The dependencies between the services.
+                  type: array
+                  items:
+                    type: object
+                    properties:
+                      Service:
+                        type: string
+                      'On':
+                        type: string
+                      Until:
+                        type: string
+                        enum:
+                          - started
+                          - healthy
+                          - completed
+                      Optional:
+                        type: boolean
+                    required:
+                      - Service
+                      - 'On'
+                      - Until
+                Atomic:
+                  description: Rolls back all services if one fails.
+                  type: boolean
+                ExpiresInMs:
+                  description: The time until the stack is removed. 0 makes it permanent.
+                  type: integer
+                  format: int64
+                Note:
+                  description: One line of at most 500 characters, such as a commit.
+                  type: string
+                TimeoutMs:
+                  description: The maximum duration of each wait for services. The default is 15 minutes, plus the timeouts of the `pre_start` steps.
+                  type: integer
+                  format: int64
+                AllowDowntime:
+                  description: Updates services even if that leaves them with too few ready replicas.
+                  type: boolean
+      responses:
+        '200':
+          description: The result.
+          content:
+            application/json:
+              schema:
+                type: object
+                properties:
+                  Refusals:
+                    type: array
+                    items:
+                      type: string
+                required:
+                  - Refusals
+        default:
+          $ref: '#/components/responses/Error'
   /stacks/{name}/rollback:
     post:
       operationId: ReleaseRollback
@@ -637,6 +746,9 @@ paths:
                   description: The default is the previous successful release.
                   type: integer
                   format: int64
+                AllowEmptyVolumes:
+                  description: Starts services without their data if a volume or a bind source no longer exists.
+                  type: boolean
                 DryRun:
                   description: Returns the planned release with its specs. Requires only the viewer role.
                   type: boolean
@@ -644,9 +756,12 @@ paths:
                   description: One line of at most 500 characters, such as a commit.
                   type: string
                 TimeoutMs:
-                  description: The maximum duration of each wait for services. The default is 15 minutes.
+                  description: The maximum duration of each wait for services. The default is 15 minutes, plus the timeouts of the `pre_start` steps.
                   type: integer
                   format: int64
+                AllowDowntime:
+                  description: Updates services even if that leaves them with too few ready replicas.
+                  type: boolean
       responses:
         '200':
           description: The release was recorded, and the leader executes it.
@@ -664,6 +779,33 @@ paths:
                       type: string
                 required:
                   - Warnings
+        default:
+          $ref: '#/components/responses/Error'
+  /stacks/{name}/cancel:
+    post:
+      operationId: ReleaseCancel
+      tags:
+        - Releases
+      summary: Cancel the release in progress
+      description: The remaining changes are not applied, and nothing is rolled back. Updates that have begun continue.
+      x-shoal-permission:
+        role: operator
+        scoped: true
+        hosts: false
+      parameters:
+        - name: name
+          in: path
+          description: Name of the stack.
+          required: true
+          schema:
+            type: string
+      responses:
+        '200':
+          description: The cancelled release.
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/Release'
         default:
           $ref: '#/components/responses/Error'
   /autoscale:
@@ -5579,15 +5721,18 @@ components:
             - paused
             - deployed
             - failed
+            - cancelled
             - superseded
         Message:
-          description: Why the release is paused or has failed.
+          description: Why the release is paused or has failed, or who has cancelled it.
           type: string
         User:
           type: string
         Note:
           type: string
         Atomic:
+          type: boolean
+        AllowDowntime:
           type: boolean
         CreatedAt:
           type: string

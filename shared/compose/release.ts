@@ -14,6 +14,8 @@ export type ReleaseRequest = Readonly<{
   needs: readonly Need[];
   note?: string | undefined;
   atomic?: boolean | undefined;
+  allowDowntime?: boolean | undefined;
+  /** If undefined, the managers use a default that leaves time for the `pre_start` steps. */
   timeoutMs?: number | undefined;
   /** 0 makes the stack permanent. If undefined, the stack keeps its expiry. */
   expiresInMs?: number | undefined;
@@ -33,15 +35,42 @@ export function changesService({ kind }: Step): boolean {
 export async function submitRelease(
   api: ClusterApi,
   stack: string,
-  { steps, services, needs, loginFor, ...options }: ReleaseRequest,
+  request: ReleaseRequest,
 ): Promise<CreatedReleaseJson> {
+  return api.post(`${stackPath(stack)}/releases`, await bodyOf(api, request));
+}
+
+/**
+ * Returns the reasons why a release would be refused because of its volumes and binds. Its other objects need not exist
+ * yet. Returns no reasons if a manager predates this check.
+ */
+export async function checkRelease(
+  api: ClusterApi,
+  stack: string,
+  request: Pick<ReleaseRequest, 'steps' | 'services' | 'expiresInMs'>,
+): Promise<readonly string[]> {
+  const body = await bodyOf(api, { ...request, needs: [] });
+  if (!body.Changes.some(({ Spec }) => Spec?.TaskTemplate.ContainerSpec?.Mounts?.length)) return [];
+  try {
+    return (await api.post<{ Refusals: string[] }>(`${stackPath(stack)}/check`, body)).Refusals;
+  } catch (error) {
+    const status = error instanceof Error && 'status' in error ? error.status : undefined;
+    if (status === 404 || status === 501) return [];
+    throw error;
+  }
+}
+
+async function bodyOf(
+  api: ClusterApi,
+  { steps, services, needs, loginFor, ...options }: ReleaseRequest,
+) {
   const Changes = [];
   for (const step of steps.filter(changesService)) {
     const Spec = await specAfter(api, step);
     const RegistryAuth = Spec && (await loginFor?.(Spec.TaskTemplate.ContainerSpec?.Image ?? ''));
     Changes.push({ Action: step.kind, Name: step.name, Spec, RegistryAuth });
   }
-  return api.post(`${stackPath(stack)}/releases`, {
+  return {
     Changes,
     Watch: services,
     Needs: needs.map(({ service, on, until, isOptional }) => ({
@@ -54,7 +83,8 @@ export async function submitRelease(
     Atomic: options.atomic,
     TimeoutMs: options.timeoutMs,
     ExpiresInMs: options.expiresInMs,
-  });
+    ...(options.allowDowntime && { AllowDowntime: true }),
+  };
 }
 
 async function specAfter(api: ClusterApi, step: Step): Promise<ServiceSpecJson | undefined> {

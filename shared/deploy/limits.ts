@@ -1,6 +1,8 @@
 // The limits of a release, which the client checks before it changes anything.
 
 const MAX_NOTE = 500;
+/** How long each wait of a release lasts if the request has no timeout. */
+export const DEFAULT_RELEASE_TIMEOUT_MS = 900_000;
 export const MAX_EXPIRY_MS = 10 * 365 * 86_400_000;
 
 /** Returns why a text cannot be the note of a release, or undefined if it can. */
@@ -18,4 +20,9 @@ export function noteOf(text: string): string {
     .slice(0, MAX_NOTE)
     .replace(/\p{Cs}$/u, '')
     .trimEnd();
+}
+
+/** Explains why a temporary stack cannot declare a volume as its own. */
+export function foreignVolumeText(stack: string, volume: string): string {
+  return `volume ${volume} belongs to another stack, and ${stack} is temporary: remove the volume's "name" to get a separate volume, or declare it "external: true" to use that data`;
 }

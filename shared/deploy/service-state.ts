@@ -22,7 +22,7 @@ export type ServiceState = Readonly<{
   isRepeating: boolean;
   /** Why the last update was rolled back. Undefined if it was not. */
   rollbackReason: string | undefined;
-  /** The most recent error of a task. For a task that has not started, this is the step that it waits for. */
+  /** What delays the update, or else the most recent error of a task. For a task that has not started, that is the step that it waits for. */
   lastError: string | undefined;
   /** A progress message for `lastError` that distinguishes a failed task from a waiting one. */
   notice: string | undefined;
@@ -98,6 +98,14 @@ export function serviceState(
     : own.find(({ ID }) => isStopped && UpdateStatus?.Message?.endsWith(` task ${ID}`));
   const causeError = cause?.Status.Err;
   const exited = [cause, last].find((task) => EXITED.includes(task?.Status.State ?? ''));
+  const obstacle = isBusy(UpdateStatus?.State)
+    ? /; waiting for (.+)/s.exec(UpdateStatus?.Message ?? '')?.[1]
+    : undefined;
+  // The obstacle can be the error of a new task, which `lastError` has too.
+  const delay =
+    obstacle === undefined || /^task \S+: /.test(obstacle)
+      ? undefined
+      : `the update is waiting for ${obstacle}`;
   return {
     name: Spec.Name,
     text: job ? `${job.done}/${job.total} completed` : `${running}/${wanted} tasks running`,
@@ -126,8 +134,8 @@ export function serviceState(
     rollbackReason: isRolledBack
       ? (canaryResult ?? (causeError || lastError) ?? 'see "service ps"')
       : undefined,
-    lastError,
-    notice: lastError && `a task ${outcome}: ${lastError}`,
+    lastError: delay ?? lastError,
+    notice: delay ?? (lastError && `a task ${outcome}: ${lastError}`),
   };
 }
 
@@ -139,17 +147,27 @@ function preStartState(
   const { State = '', Message = '' } = UpdateStatus ?? {};
   const isStopped = STOPPED.includes(State);
   return {
-    name: Spec.Name,
-    text: Message,
-    reached: { started: false, healthy: false, completed: false },
+    ...waitingState(Spec.Name, Message),
     failure: isStopped ? `the update is paused: ${Message}` : undefined,
     failedTask: Failed && TaskID !== undefined ? { ID: TaskID, Spec: {} } : undefined,
+    notice: isStopped || !Message.startsWith('pre_start') ? undefined : Message,
+  };
+}
+
+/** Returns the state of a service that has no tasks of its new spec yet, for the reason in `text`. */
+export function waitingState(name: string, text: string): ServiceState {
+  return {
+    name,
+    text,
+    reached: { started: false, healthy: false, completed: false },
+    failure: undefined,
+    failedTask: undefined,
     isListening: true,
     wrongPort: undefined,
     isRepeating: false,
     rollbackReason: undefined,
     lastError: undefined,
-    notice: isStopped || !Message.startsWith('pre_start') ? undefined : Message,
+    notice: text,
   };
 }
 

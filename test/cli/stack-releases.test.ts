@@ -93,6 +93,23 @@ test.serial('only a new stack can expire, and removing a stack removes its histo
   t.is(host.store.count('release'), 0);
 });
 
+test.serial('a renaming needs --prune, and a release can be cancelled', async (t) => {
+  const rename = async (key: string, ...args: string[]) => {
+    const waits = 'deploy: {placement: {constraints: [node.labels.ready==true]}}';
+    const file = `services: {${key}: {image: db, volumes: ["data:/data"], ${waits}}}\nvolumes: {data: {}}`;
+    await writeFile(join(host.folder, 'compose.yaml'), file);
+    return stack('deploy', '--resolve-image', 'never', '-d', ...args, 'renamed');
+  };
+  t.like(await rename('db', '--allow-downtime'), { code: 0 });
+  t.true(host.store.get('release', 'renamed/1')?.allowDowntime);
+  t.regex((await rename('postgres')).stderr, /deploy with --prune .*\nNothing was changed/);
+  t.regex(
+    (await stack('cancel', 'renamed')).stdout,
+    /^Cancelled release 1\nApplied: create renamed_db\n/,
+  );
+  t.regex((await stack('history', 'renamed')).stdout, /Release 1 was cancelled by /);
+});
+
 test.serial('the client executes a deployment itself while a manager is older', async (t) => {
   const node = host.store.get('node', host.self.id) as Node;
   const description = node.description && {

@@ -424,7 +424,33 @@ export const SAMPLES: Readonly<Record<string, readonly Sample[]>> = {
       },
     },
   ],
-  'POST /stacks/{name}/rollback': [{ body: { To: 1, DryRun: true, Note: '', TimeoutMs: 1 } }],
+  'POST /stacks/{name}/check': [
+    {
+      body: {
+        Changes: [
+          {
+            Action: 'create',
+            Name: 'new',
+            Spec: { ...service, Name: 'new', Labels: { 'com.docker.stack.namespace': TARGET } },
+          },
+        ],
+        Watch: ['new'],
+        ExpiresInMs: 1000,
+      },
+    },
+  ],
+  'POST /stacks/{name}/rollback': [
+    {
+      body: {
+        To: 1,
+        DryRun: true,
+        AllowDowntime: true,
+        AllowEmptyVolumes: true,
+        Note: '',
+        TimeoutMs: 1,
+      },
+    },
+  ],
   'POST /services/plan': [{ body: { ...service, Name: 'new' } }],
   'POST /services/{id}/plan': [{ query: version, body: service }],
   'POST /services/{id}/update': [

@@ -632,7 +632,10 @@ export class EngineHost {
 
   #client(): ControlClient {
     const { control, store, consensus } = this;
-    const releases = new Releases({ control, store, consensus, audit: NO_AUDIT }, SOCKET_CALLER);
+    const releases = new Releases(
+      { control, store, consensus, clock: systemClock, audit: NO_AUDIT },
+      SOCKET_CALLER,
+    );
     const value = <K extends ObjectKind>(kind: K, object: StoreObject | undefined): ObjectOf<K> => {
       if (object?.kind?.$case !== kind) throw new Error(`not a ${kind}`);
       return object.kind.value as ObjectOf<K>;
@@ -695,6 +698,8 @@ export class EngineHost {
         this.control.rehearse((draft, rehearsal) => checkChanges(rehearsal, draft, { changes })),
       createRelease: (request) => releases.create(request),
       listReleases: (request) => releases.list(request),
+      checkDeployment: (request) => releases.check(request),
+      cancelRelease: (stack) => releases.cancel({ stack }),
       removeReleases: (stack) => releases.remove({ stack }),
       planService: (change) => this.control.planService({ change }),
       nodeLoads: async () => ({ [this.self.id]: { cpu: 0.25, memory: 0.5 } }),

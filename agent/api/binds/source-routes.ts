@@ -3,6 +3,7 @@ import type { Clock } from '../../../shared/clock.ts';
 import {
   type BindSourcesJson,
   MAX_BIND_SOURCES,
+  NODE_SOURCES_PATH,
   type NodeSourcesJson,
   type SourceStatesJson,
 } from '../../../shared/docker/api/bind-sources.ts';
@@ -21,7 +22,6 @@ import { type Call, HttpError, json, type Reply } from '../http/http.ts';
 import type { Route } from '../http/router.ts';
 import { type TaskHosts, toRelayedCall } from '../relay/relayed-routes.ts';
 
-const NODE_PATH = '/bind-sources';
 const NODE_TIMEOUT_MS = 10_000;
 const CONCURRENT_NODES = 128;
 
@@ -43,7 +43,7 @@ export function bindSourceRoutes(deps: BindSourceDeps): Route[] {
 
 /** Returns the route that managers call on this node. The manager has already authorized the user. */
 export function nodeBindSourceRoutes(probe: Probe): Route[] {
-  return [[`GET ${NODE_PATH}`, async (call) => json(await probe.states(sourcesOf(call)))]];
+  return [[`GET ${NODE_SOURCES_PATH}`, async (call) => json(await probe.states(sourcesOf(call)))]];
 }
 
 async function clusterSources(deps: BindSourceDeps, call: Call): Promise<Reply> {
@@ -75,7 +75,7 @@ async function nodeSources(
   if (node.status?.state === NodeState.DOWN) return { ...base, Problem: 'it is down' };
   try {
     const states = await withDeadline(deps.clock, NODE_TIMEOUT_MS, call.signal, async (signal) => {
-      const relayed = toRelayedCall({ ...call, signal }, '', NODE_PATH, undefined);
+      const relayed = toRelayedCall({ ...call, signal }, '', NODE_SOURCES_PATH, undefined);
       const reply = await deps.hosts.send(location, relayed);
       if (reply.kind !== 'stream') throw new Error('its response is empty');
       await checkResponse(reply);

@@ -130,6 +130,8 @@ function withRpcErrors(client: ControlClient, by: Reads | undefined): ControlCli
     checkChanges: (changes, signal) => client.checkChanges(changes, signal).catch(raise),
     createRelease: (request, signal) => client.createRelease(request, signal).catch(raise),
     listReleases: (request, signal) => client.listReleases(request, signal).catch(raise),
+    checkDeployment: (request, signal) => client.checkDeployment(request, signal).catch(raise),
+    cancelRelease: (stack, signal) => client.cancelRelease(stack, signal).catch(raise),
     removeReleases: (stack, signal) => client.removeReleases(stack, signal).catch(raise),
     planService: (change, signal) => client.planService(change, signal).catch(raise),
     metrics: (signal) => client.metrics(signal).catch(raise),

@@ -56,6 +56,9 @@ import type {
   ChangeRecoveryResponse,
 } from '../../../shared/gen/shoal/v1/recovery.ts';
 import type {
+  CancelReleaseResponse,
+  CheckDeploymentRequest,
+  CheckDeploymentResponse,
   CreateReleaseRequest,
   CreateReleaseResponse,
   ListReleasesRequest,
@@ -269,6 +272,11 @@ export interface ControlClient {
     signal?: AbortSignal,
   ): Promise<CreateReleaseResponse>;
   listReleases(request: ListReleasesRequest, signal?: AbortSignal): Promise<ListReleasesResponse>;
+  checkDeployment(
+    request: CheckDeploymentRequest,
+    signal?: AbortSignal,
+  ): Promise<CheckDeploymentResponse>;
+  cancelRelease(stack: string, signal?: AbortSignal): Promise<CancelReleaseResponse>;
   removeReleases(stack: string, signal?: AbortSignal): Promise<RemoveReleasesResponse>;
   /** Dry run that returns the effect that creating or updating a service would have on its tasks. */
   planService(

@@ -2,6 +2,7 @@ import { lstatSync, readdirSync, readFileSync, realpathSync } from 'node:fs';
 import { join, posix } from 'node:path';
 import { mountPathOf, windowsPathOf } from '../../../shared/compose/paths.ts';
 import { isShoalError, ShoalError } from '../../../shared/errors.ts';
+import { isWithin } from '../../../shared/model/volume/bind-paths.ts';
 import {
   isLinkInside,
   MAX_SHIPPED_BYTES,
@@ -11,7 +12,6 @@ import {
 } from '../../../shared/shipped/archive.ts';
 import { fileReason } from '../../../shared/text/io/text-file.ts';
 import { IS_WINDOWS, linkTargetOf, modeOf } from '../../files/io/local-system.ts';
-import { isWithin } from '../bind-paths.ts';
 
 export type LocalFiles = Readonly<{
   entries: readonly ShippedEntry[];

@@ -6,9 +6,38 @@ const SPECS = { 'specs?': boolean('Includes the specs of the services.') };
 const COMMON = {
   'Note?': string('One line of at most 500 characters, such as a commit.'),
   'TimeoutMs?': integer(
-    'The maximum duration of each wait for services. The default is 15 minutes.',
+    'The maximum duration of each wait for services. The default is 15 minutes, plus the timeouts of the `pre_start` steps.',
+  ),
+  'AllowDowntime?': boolean(
+    'Updates services even if that leaves them with too few ready replicas.',
   ),
 };
+const DEPLOYMENT = object({
+  'Changes?': array(
+    object({
+      Action: oneOf(['create', 'update', 'remove']),
+      Name: string(),
+      'Spec?': ref('ServiceSpec'),
+      'RegistryAuth?': string('The value of the header `X-Registry-Auth`.'),
+    }),
+  ),
+  'Watch?': array(
+    string(),
+    'The unchanged services that must also be ready. If there are any, no service can start to share the data of an unchanged service that is not listed.',
+  ),
+  'Needs?': array(
+    object({
+      Service: string(),
+      On: string(),
+      Until: oneOf(['started', 'healthy', 'completed']),
+      'Optional?': boolean(),
+    }),
+    'The dependencies between the services.',
+  ),
+  'Atomic?': boolean('Rolls back all services if one fails.'),
+  'ExpiresInMs?': integer('The time until the stack is removed. 0 makes it permanent.'),
+  ...COMMON,
+});
 const CREATED = returns(
   'The release was recorded, and the leader executes it.',
   object({
@@ -28,11 +57,12 @@ export const RELEASES: Section = {
         ['deploy', 'rollback', 'undo', 'baseline'],
         '`undo` is the rollback of a failed atomic release. `baseline` records a stack that existed before its history.',
       ),
-      State: oneOf(['deploying', 'paused', 'deployed', 'failed', 'superseded']),
-      Message: string('Why the release is paused or has failed.'),
+      State: oneOf(['deploying', 'paused', 'deployed', 'failed', 'cancelled', 'superseded']),
+      Message: string('Why the release is paused or has failed, or who has cancelled it.'),
       User: string(),
       Note: string(),
       Atomic: boolean(),
+      'AllowDowntime?': boolean(),
       CreatedAt: string(),
       'FinishedAt?': string(),
       'ExpiresAt?': string("When the stack is removed. Only the newest release's value applies."),
@@ -77,32 +107,17 @@ export const RELEASES: Section = {
       description:
         'Validates and authorizes all changes, and records them as a release. The networks, secrets, configs and volumes must exist. A request that repeats the release in progress returns that release. If the stack already matches its newest release and the request, the response has no release and nothing is applied.',
       ...CHANGES,
-      body: {
-        schema: object({
-          'Changes?': array(
-            object({
-              Action: oneOf(['create', 'update', 'remove']),
-              Name: string(),
-              'Spec?': ref('ServiceSpec'),
-              'RegistryAuth?': string('The value of the header `X-Registry-Auth`.'),
-            }),
-          ),
-          'Watch?': array(string(), 'The unchanged services that must also be ready.'),
-          'Needs?': array(
-            object({
-              Service: string(),
-              On: string(),
-              Until: oneOf(['started', 'healthy', 'completed']),
-              'Optional?': boolean(),
-            }),
-            'The dependencies between the services.',
-          ),
-          'Atomic?': boolean('Rolls back all services if one fails.'),
-          'ExpiresInMs?': integer('The time until the stack is removed. 0 makes it permanent.'),
-          ...COMMON,
-        }),
-      },
+      body: { schema: DEPLOYMENT },
       responses: CREATED,
+    },
+    'POST /stacks/{name}/check': {
+      id: 'ReleaseCheck',
+      summary: 'Check the volumes and binds of a deployment',
+      description:
+        "Reports the changes that would give a service the data of another one. The deployment's networks, secrets and configs need not exist. Nothing is stored.",
+      ...READS,
+      body: { schema: DEPLOYMENT },
+      responses: returns('The result.', object({ Refusals: array(string()) })),
     },
     'POST /stacks/{name}/rollback': {
       id: 'ReleaseRollback',
@@ -112,6 +127,9 @@ export const RELEASES: Section = {
       body: {
         schema: object({
           'To?': integer('The default is the previous successful release.'),
+          'AllowEmptyVolumes?': boolean(
+            'Starts services without their data if a volume or a bind source no longer exists.',
+          ),
           'DryRun?': boolean(
             'Returns the planned release with its specs. Requires only the viewer role.',
           ),
@@ -119,6 +137,14 @@ export const RELEASES: Section = {
         }),
       },
       responses: CREATED,
+    },
+    'POST /stacks/{name}/cancel': {
+      id: 'ReleaseCancel',
+      summary: 'Cancel the release in progress',
+      description:
+        'The remaining changes are not applied, and nothing is rolled back. Updates that have begun continue.',
+      ...CHANGES,
+      responses: returns('The cancelled release.', ref('Release')),
     },
     'DELETE /stacks/{name}/releases': {
       id: 'ReleaseDeleteAll',

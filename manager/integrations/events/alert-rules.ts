@@ -28,6 +28,7 @@ import {
   nameOf,
   setOfTask,
 } from '../../model/locations/volume-set.ts';
+import { kindOf, stateOf } from '../../model/releases.ts';
 import type { MemberStatus } from '../../raft/client/consensus.ts';
 
 export type AlertKind =
@@ -185,10 +186,10 @@ export function unreadableMetric(scaling: Autoscaling | undefined, { spec }: Ser
 export function releaseFailed(releases: readonly Release[]): Finding {
   const newestFirst = releases.toSorted((a, b) => b.number - a.number);
   const at = newestFirst.findIndex(
-    ({ state, kind }) => state === 'failed' || (state === 'deployed' && kind !== 'undo'),
+    (one) => stateOf(one) === 'failed' || (stateOf(one) === 'deployed' && kindOf(one) !== 'undo'),
   );
   const last = newestFirst[at];
-  if (last?.state !== 'failed') return {};
+  if (last === undefined || stateOf(last) !== 'failed') return {};
   const undo = newestFirst[at - 1]?.kind === 'undo' ? ' and is rolled back' : '';
   return { message: `release ${last.number} failed${undo}: ${last.message}` };
 }

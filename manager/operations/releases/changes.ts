@@ -1,8 +1,10 @@
 // Applies the changes of a release through the control API's own functions, so that they are validated and authorized
 // like any other change.
+
 import type { AuthMethod, Caller } from '../../../shared/access/caller.ts';
 import { can } from '../../../shared/access/can.ts';
 import { parseRole } from '../../../shared/access/roles.ts';
+import { isShoalError } from '../../../shared/errors.ts';
 import {
   type ReleaseAuthor,
   Service,
@@ -39,6 +41,8 @@ export type Change = Readonly<{
   isRollback: boolean;
   /** If true, a spec without `autoscale` removes the stored setting. */
   isComplete: boolean;
+  /** The specs that the release has replaced. The change needs no permission for the restricted settings of one of them. */
+  replaced?: readonly (ServiceSpec | undefined)[];
 }>;
 
 export function draftOf(deps: ControlDeps): Draft {
@@ -56,11 +60,16 @@ export function draftOf(deps: ControlDeps): Draft {
 export async function applyChange(
   draft: Draft,
   actor: Actor,
-  { before, spec, isRollback, isComplete }: Change,
+  { before, spec, isRollback, isComplete, replaced = [] }: Change,
 ): Promise<string> {
   const { caller } = actor;
   const after = spec && toStoreObject('service', { ...(before ?? Service.create()), spec });
-  authorize(draft, actor, before && toStoreObject('service', before), after);
+  const stored = before && toStoreObject('service', before);
+  const restored = replaced
+    .flatMap((one) => (one ? [toStoreObject('service', { ...Service.create(), spec: one })] : []))
+    .find((one) => after && isAuthorized(draft, actor, one, after));
+  if (restored && stored) checkPermission(caller, 'change', subjectOf(draft.store, stored));
+  authorize(draft, actor, restored ?? stored, after);
   const inScope =
     caller.scope.length === 0
       ? undefined
@@ -84,7 +93,7 @@ export async function applyChange(
 
 /** Throws ShoalError `permission-denied` unless the actor is allowed to turn `before` into `after`. */
 export function authorize(
-  { store }: ControlDeps,
+  { store }: Pick<ControlDeps, 'store'>,
   actor: Actor,
   before: StoreObject | undefined,
   after: StoreObject | undefined,
@@ -92,6 +101,16 @@ export function authorize(
   for (const object of [before, after])
     if (object !== undefined) checkPermission(actor.caller, 'change', subjectOf(store, object));
   authorizeFields({ view: store, ...actor }, before, after);
+}
+
+export function isAuthorized(...change: Parameters<typeof authorize>): boolean {
+  try {
+    authorize(...change);
+    return true;
+  } catch (error) {
+    if (isShoalError(error, 'permission-denied')) return false;
+    throw error;
+  }
 }
 
 export function canChange(caller: Caller, spec: ServiceSpec | undefined): boolean {
@@ -111,12 +130,4 @@ export function callerOfAuthor(author: ReleaseAuthor | undefined): Caller {
   const { name = '', role = 'viewer', scope = [], mayUseHosts = false, from = '' } = author ?? {};
   const way = (author?.way ?? 'token') as AuthMethod;
   return { name, role: parseRole(role), scope, mayUseHosts, way, from, credentialId: '' };
-}
-
-/**
- * Returns the caller for whom an undo acts. An undo restores only what its release replaced. Like the rollback of a
- * failed update, it needs no permission for those settings.
- */
-export function undoCaller(author: ReleaseAuthor | undefined): Caller {
-  return { ...callerOfAuthor(author), role: 'admin', scope: [] };
 }

@@ -1,21 +1,24 @@
 // Plans the release of a deployment from the changes that the client has computed.
 
 import { inDependencyOrder } from '../../../shared/deploy/order.ts';
+import type { ReleaseAction } from '../../../shared/docker/api/release.ts';
 import type { Release, Service, ServiceSpec } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { Deployment, ServiceChange } from '../../../shared/gen/shoal/v1/releases.ts';
 import { STACK_LABEL } from '../../../shared/labels/names.ts';
 import { invalid, notFound, precondition } from '../../model/errors.ts';
 import { runnableVersion } from '../../model/pre-start.ts';
-import { isRunning } from '../../model/releases.ts';
+import { isRecreation, isRunning, stateOf } from '../../model/releases.ts';
 import type { ReadView } from '../../store/types.ts';
 import type { Actor, Draft } from './changes.ts';
-import { declaredSpec, isEquivalent, servicesOf, specOf } from './history.ts';
+import { previewRefusals, writerRefusals } from './data-checks.ts';
+import { declaredSpec, isEquivalent, isUpdating, servicesOf, specOf } from './history.ts';
 import {
   checkRefusals,
   type Entry,
   isUnscheduledJob,
   keptEntry,
   type Plan,
+  type Refusal,
   rehearse,
   withDeferredRemovals,
 } from './plan.ts';
@@ -25,16 +28,51 @@ const MAX_CHANGES = 5000;
 const ACTIONS = ['create', 'update', 'remove'];
 const CONDITIONS = ['started', 'healthy', 'completed'];
 
-/** Validates and authorizes all changes on the draft. `newest` is the stack's newest release so far. */
+/** The stack to which a deployment applies. `newest` is its newest release so far. */
+export type StackFacts = Readonly<{
+  stack: string;
+  newest: Release | undefined;
+  isTemporary: boolean;
+}>;
+
+/** Validates and authorizes all changes on the draft. */
 export async function planDeployment(
   draft: Draft,
   actor: Actor,
-  stack: string,
   deployment: Deployment,
-  newest: Release | undefined,
+  facts: StackFacts,
 ): Promise<Plan> {
-  const { changes, needs, atomic } = deployment;
-  const live = servicesOf(draft.store, stack);
+  const { needs, atomic } = deployment;
+  const wanted = entriesOf(draft.store, deployment, facts);
+  const dataErrors = dataRefusals(draft.store, wanted, deployment, facts);
+  const planned = atomic ? withDeferredRemovals(wanted) : wanted;
+  const { entries, refusals } = await rehearse(draft, actor, planned, false);
+  checkRefusals(refusals);
+  checkRefusals(dataErrors);
+  return { kind: 'deploy', entries, needs, atomic };
+}
+
+/** Returns the changes that would give a service the data of another one. */
+export function dataRefusals(
+  view: ReadView,
+  entries: readonly Entry[],
+  { watched }: Deployment,
+  { stack, isTemporary }: StackFacts,
+): Refusal[] {
+  return [
+    ...writerRefusals(view, entries, watched),
+    ...(isTemporary ? previewRefusals(view, stack, entries) : []),
+  ];
+}
+
+/** Returns the entries of a deployment, with the specs as the client has sent them. */
+export function entriesOf(
+  view: ReadView,
+  deployment: Deployment,
+  { stack, newest }: StackFacts,
+): Entry[] {
+  const { changes, needs } = deployment;
+  const live = servicesOf(view, stack);
   checkDeployment(stack, deployment, live);
   const others = changes.filter(({ action }) => action !== 'remove');
   const sorted = inDependencyOrder(others, needsOf(deployment));
@@ -43,22 +81,22 @@ export async function planDeployment(
   const changed = new Map(ordered.map((change) => [change.name, change]));
   const watched = new Set([...deployment.watched, ...others.map(({ name }) => name)]);
   const awaited = new Set(needs.filter(({ until }) => until === 'completed').map(({ on }) => on));
-  const wanted = [...new Set([...changed.keys(), ...live.keys()])].map((name): Entry => {
+  // An undo also creates the services again that a superseded release has removed.
+  const removed = (newest?.services ?? [])
+    .map(({ name }) => name)
+    .filter((name) => !live.has(name) && undoSpecOf(view, name, undefined, newest) !== undefined);
+  return [...new Set([...changed.keys(), ...live.keys(), ...removed])].map((name): Entry => {
     const kept = keptEntry(name, live.get(name), newest);
     const { action = 'keep', spec = action === 'keep' ? kept.spec : undefined } =
       changed.get(name) ?? {};
     const isWatched = watched.has(name) && action !== 'remove';
     const runsOnce = isWatched ? awaited.has(name) || isUnscheduledJob(spec) : kept.runsOnce;
-    const earlier = undoSpecOf(draft.store, name, kept.live, newest);
+    const earlier = undoSpecOf(view, name, kept.live, newest);
     // An undo runs no `pre_start` steps, so it must not return to a spec that still needs them.
     const needsSteps = action !== 'keep' && kept.live?.preStart && isEquivalent(earlier, kept.spec);
     const undoSpec = needsSteps ? declaredSpec(kept.live && runnableVersion(kept.live)) : earlier;
-    return { ...kept, action, spec, undoSpec, isWatched, runsOnce };
+    return { ...kept, action: action as ReleaseAction, spec, undoSpec, isWatched, runsOnce };
   });
-  const planned = atomic ? withDeferredRemovals(wanted) : wanted;
-  const { entries, refusals } = await rehearse(draft, actor, planned, false);
-  checkRefusals(refusals);
-  return { kind: 'deploy', entries, needs, atomic };
 }
 
 function checkDeployment(
@@ -112,12 +150,15 @@ function undoSpecOf(
 ): ServiceSpec | undefined {
   const current = declaredSpec(live);
   const entry = newest?.services.find((one) => one.name === name);
-  if (newest === undefined || entry === undefined || newest.state === 'deployed') return current;
+  if (newest === undefined || entry === undefined || stateOf(newest) === 'deployed') return current;
   const earlier = specOf(view, entry.undoSpecId);
-  const isUpdating = live?.updateStatus?.state.endsWith('completed') === false;
   const isUnfinished = isRunning(newest)
     ? newest.atomic || (earlier !== undefined && live !== undefined)
-    : isUpdating;
-  const isFromRelease = isEquivalent(current, specOf(view, entry.specId));
+    : isUpdating(live);
+  const isAwaitingCreation = isRecreation(entry) && entry.applied === 0;
+  const isFromRelease = isEquivalent(
+    current,
+    isAwaitingCreation ? undefined : specOf(view, entry.specId),
+  );
   return isUnfinished && isFromRelease && !isEquivalent(current, earlier) ? earlier : current;
 }

@@ -1,20 +1,21 @@
 // Writes the effects of a release's steps. Each effect is one transaction that also updates the release, so its version
 // check rejects an effect that an earlier attempt or an earlier leader has already written.
-import { merged } from '../../../shared/compose/merge.ts';
-import type { Tree } from '../../../shared/compose/reader.ts';
+import type { ReleaseState } from '../../../shared/docker/api/release.ts';
 import { isShoalError, type ShoalError } from '../../../shared/errors.ts';
 import type { Release, ReleaseService, ServiceSpec } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../../shared/gen/shoal/v1/store.ts';
-import { sameValue } from '../../../shared/model/equal.ts';
 import type { AuditTrail } from '../../api/audit/audit-log.ts';
 import type { ControlDeps } from '../../api/control/deps.ts';
 import { precondition } from '../../model/errors.ts';
-import { REQUIRE_RELEASES } from '../../model/releases.ts';
+import { isRecreation, kindOf, REQUIRE_RELEASES, stateAction } from '../../model/releases.ts';
+import type { Handover } from '../../safety/writers.ts';
 import { createAction, updateAction } from '../../store/tables.ts';
-import { applyChange, callerOfAuthor, draftOf, undoCaller } from './changes.ts';
+import { applyChange, callerOfAuthor, draftOf } from './changes.ts';
 import { declaredSpec, specOf, storedReleases } from './history.ts';
-import { Recorder } from './record.ts';
+import { mergedSpec } from './merge.ts';
+import { Recorder, releaseId } from './record.ts';
 import { planUndo } from './rollback.ts';
+import type { FoundSources } from './sources.ts';
 import type { Failure } from './step.ts';
 
 const MAX_MESSAGE = 4000;
@@ -30,14 +31,15 @@ export async function applyEntry(
   entry: ReleaseService,
 ): Promise<ShoalError | undefined> {
   const { store, writer, audit } = deps;
-  const { kind, author } = release;
-  const caller = kind === 'undo' ? undoCaller(author) : callerOfAuthor(author);
+  const caller = callerOfAuthor(release.author);
   const before = store.get('service', entry.serviceId);
   const draft = draftOf(deps);
   let serviceId: string;
   try {
     const spec = specToApply(deps, entry, declaredSpec(before));
-    const change = { before, spec, isRollback: kind !== 'deploy', isComplete: true };
+    const replaced = replacedSpecs(deps, release, entry);
+    const isRollback = kindOf(release) !== 'deploy';
+    const change = { before, spec, isRollback, isComplete: true, replaced };
     serviceId = (await applyChange(draft, { caller }, change)) || entry.serviceId;
   } catch (error) {
     if (isShoalError(error)) return error;
@@ -57,6 +59,63 @@ export async function applyEntry(
   return undefined;
 }
 
+/**
+ * Removes a service whose update cannot precede the handover of its data, and turns that update into a creation. Unlike
+ * a lower replica count, a removal stops the tasks of every kind of service, and nothing can start them again.
+ */
+export async function stopEntry(
+  deps: EffectDeps,
+  release: Release,
+  entry: ReleaseService,
+  { to, data }: Handover,
+): Promise<ShoalError | undefined> {
+  const { store, writer, audit, random } = deps;
+  const { name, serviceId } = entry;
+  const caller = callerOfAuthor(release.author);
+  const before = store.get('service', serviceId);
+  const live = declaredSpec(before);
+  const draft = draftOf(deps);
+  const recorder = new Recorder(store, random, release.stack);
+  const recreation = { ...entry, action: 'create', serviceId: '' };
+  try {
+    recreation.specId = recorder.idOf(specToApply(deps, entry, live));
+    const change = { before, spec: undefined, isRollback: false, isComplete: true };
+    await applyChange(draft, { caller }, change);
+  } catch (error) {
+    if (isShoalError(error)) return error;
+    throw error;
+  }
+  const [base, undo] = [specOf(store, entry.baseSpecId), specOf(store, entry.undoSpecId)];
+  recreation.baseSpecId = recorder.idOf(live);
+  recreation.undoSpecId = recorder.idOf(
+    live && base && undo && mergedSpec(live, base, undo, 'live'),
+  );
+  const progress = updateAction('release', {
+    ...release,
+    services: release.services.map((one) => (one.name === name ? recreation : one)),
+    warnings: [
+      ...release.warnings,
+      `${name} is removed and created again, so that ${to} can take over ${data}`,
+    ],
+  });
+  await audit.follow(
+    caller,
+    () => ({ action: 'remove', kind: 'service', name, id: serviceId }),
+    () => recorder.write(writer, [], [...draft.actions, progress]),
+  );
+  return undefined;
+}
+
+/** Returns the specs whose restricted settings a change can restore, because its own release has removed them. */
+function replacedSpecs({ store }: ControlDeps, release: Release, entry: ReleaseService) {
+  const { stack, number } = release;
+  const failed =
+    kindOf(release) === 'undo' ? store.get('release', releaseId(stack, number - 1)) : undefined;
+  const undone = failed?.services.find(({ name }) => name === entry.name);
+  const ids = [undone?.undoSpecId ?? '', isRecreation(entry) ? entry.baseSpecId : ''];
+  return ids.map((id) => specOf(store, id));
+}
+
 /** Returns the release's spec for a service. Changes that others have made since the release was recorded are kept. */
 function specToApply(
   { store }: ControlDeps,
@@ -66,13 +125,15 @@ function specToApply(
   if (action === 'remove') return undefined;
   const [spec, base] = [specOf(store, specId), specOf(store, baseSpecId)];
   if (spec === undefined) throw precondition('its spec is missing from the release');
-  if (live === undefined || base === undefined || sameValue(live, base)) return spec;
-  const trees = [live, base, spec] as unknown as [Tree, Tree, Tree];
-  return merged(...trees) as unknown as ServiceSpec;
+  return live && base ? mergedSpec(live, base, spec, 'release') : spec;
 }
 
-export function reportActions(release: Release, state: string, message: string): StoreAction[] {
-  return [REQUIRE_RELEASES, updateAction('release', { ...release, state, message })];
+export function reportActions(
+  release: Release,
+  state: ReleaseState,
+  message: string,
+): StoreAction[] {
+  return [REQUIRE_RELEASES, stateAction(release, state, message)];
 }
 
 export function finishActions(
@@ -86,23 +147,27 @@ export function finishActions(
 }
 
 /** Marks a release as failed. Its undo is created in the same transaction, so no leader sees one without the other. */
-export async function fail(deps: ControlDeps, release: Release, failure: Failure): Promise<void> {
+export async function fail(
+  deps: ControlDeps,
+  release: Release,
+  failure: Failure,
+  found: FoundSources,
+): Promise<void> {
   const { store, writer, clock, random } = deps;
-  const { stack, number, author, expiresAtMs } = release;
-  const failed = updateAction('release', {
+  const { stack, number, author, expiresAtMs, allowDowntime } = release;
+  const ended = {
     ...release,
-    state: 'failed',
-    message: failure.message.slice(0, MAX_MESSAGE),
     failedService: failure.service,
     failedTaskId: failure.taskId,
     finishedAtMs: clock.now(),
-  });
+  };
+  const failed = stateAction(ended, 'failed', failure.message.slice(0, MAX_MESSAGE));
   if (!failure.undoes) {
     await writer.write([REQUIRE_RELEASES, failed]);
     return;
   }
   const files = draftOf(deps);
-  const plan = await planUndo(files, draftOf(files), release, storedReleases(store, stack));
+  const plan = await planUndo(files, draftOf(files), ended, storedReleases(store, stack), found);
   const recorder = new Recorder(files.store, random, stack);
   const timeoutMs = Math.max(release.timeoutMs, MIN_UNDO_TIMEOUT_MS);
   const undo = recorder.release(plan, {
@@ -111,6 +176,7 @@ export async function fail(deps: ControlDeps, release: Release, failure: Failure
     note: '',
     timeoutMs,
     expiresAtMs,
+    allowDowntime,
   });
   await recorder.write(writer, files.actions, [failed, createAction('release', undo)]);
 }

@@ -8,7 +8,7 @@ import type {
 import { STACK_LABEL } from '../../../shared/labels/names.ts';
 import { followsLoad } from '../../../shared/model/autoscale/labels.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
-import { isRunning } from '../../model/releases.ts';
+import { isRunning, stateOf } from '../../model/releases.ts';
 import { labelFilterKey } from '../../store/indexes.ts';
 import type { ReadView, Tables } from '../../store/types.ts';
 
@@ -103,7 +103,12 @@ export function modifiedServices(view: ReadView, release: Release): string[] {
     const entry = entries.get(name);
     if (entry === undefined) return true;
     // Unless the release has succeeded, a service can still have its earlier spec, or have rolled back to it.
-    const ids = release.state === 'deployed' ? [entry.specId] : [entry.specId, entry.baseSpecId];
+    const ids = stateOf(release) === 'deployed' ? [entry.specId] : [entry.specId, entry.baseSpecId];
     return !ids.some((id) => isEquivalent(specOf(view, id), declaredSpec(live.get(name))));
   });
+}
+
+/** Reports whether a service's update or rollback has begun and has not completed. */
+export function isUpdating(service: Service | undefined): boolean {
+  return service?.updateStatus?.state.endsWith('completed') === false;
 }

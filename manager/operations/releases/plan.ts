@@ -1,11 +1,24 @@
 // The plan of a release before it is stored, and the dry run that resolves its specs.
+
 import { sleep } from '../../../shared/clock.ts';
+import type {
+  ReleaseAction,
+  ReleaseKind,
+  ReleaseState,
+} from '../../../shared/docker/api/release.ts';
 import { isShoalError, ShoalError } from '../../../shared/errors.ts';
-import type { Release, Service, ServiceSpec } from '../../../shared/gen/shoal/v1/objects.ts';
+import type {
+  Release,
+  ReleaseService,
+  Service,
+  ServiceSpec,
+} from '../../../shared/gen/shoal/v1/objects.ts';
 import { routeAddresses, routesOf } from '../../../shared/model/http/routes.ts';
 import { cronOf } from '../../../shared/model/jobs/cron-labels.ts';
 import { isJob } from '../../../shared/model/jobs/jobs.ts';
 import { portKey } from '../../../shared/model/network/port-key.ts';
+import { precondition } from '../../model/errors.ts';
+import type { Transition } from '../../safety/writers.ts';
 import { updateAction } from '../../store/tables.ts';
 import { type Actor, applyChange, type Draft } from './changes.ts';
 import { declaredSpec } from './history.ts';
@@ -16,7 +29,7 @@ const CHANGES_PER_PAUSE = 20;
 /** One service of a release. The fields correspond to those of `ReleaseService`. */
 export type Entry = Readonly<{
   name: string;
-  action: string;
+  action: ReleaseAction;
   live: Service | undefined;
   spec: ServiceSpec | undefined;
   undoSpec: ServiceSpec | undefined;
@@ -25,9 +38,12 @@ export type Entry = Readonly<{
   isDeferred: boolean;
 }>;
 
-export type Plan = Readonly<{ entries: readonly Entry[] }> &
-  Pick<Release, 'kind'> &
-  Partial<Pick<Release, 'needs' | 'atomic' | 'rollbackTo' | 'warnings' | 'state'>>;
+export type Plan = Readonly<{
+  entries: readonly Entry[];
+  kind: ReleaseKind;
+  state?: ReleaseState;
+}> &
+  Partial<Pick<Release, 'needs' | 'atomic' | 'rollbackTo' | 'warnings' | 'failedService'>>;
 
 /** Returns the entry of a service that a release does not change. */
 export function keptEntry(name: string, live: Service | undefined, newest?: Release): Entry {
@@ -50,7 +66,7 @@ export function claimsOf(spec: ServiceSpec | undefined): string[] {
 
 /**
  * Defers the removals until the other services are ready, because their old tasks can depend on a removed service. A
- * service is still removed first if another one takes over its port or route.
+ * service is still removed first if another one takes over its port or route. `step` does the same for its data.
  */
 export function withDeferredRemovals(entries: readonly Entry[]): Entry[] {
   const wanted = new Set(entries.flatMap(({ spec }) => claimsOf(spec)));
@@ -62,12 +78,24 @@ export function withDeferredRemovals(entries: readonly Entry[]): Entry[] {
 
 export type Refusal = Readonly<{ entry: Entry; error: ShoalError }>;
 
-/** Applies the changes to a draft in order. Returns the entries with the specs that the services would have. */
+export function refusalOf(entry: Entry, reason: string): Refusal {
+  return { entry, error: precondition(reason) };
+}
+
+export function transitionsOf(entries: readonly Entry[]): Transition[] {
+  return entries.map(({ name, live, spec }) => ({ name, before: live?.spec, after: spec }));
+}
+
+/**
+ * Applies the changes to a draft in order. Returns the entries with the specs that the services would have. For an undo,
+ * `replacedOf` returns the spec that the failed release has replaced.
+ */
 export async function rehearse(
   draft: Draft,
   actor: Actor,
   entries: readonly Entry[],
   isRollback: boolean,
+  replacedOf?: (name: string) => ServiceSpec | undefined,
 ): Promise<Readonly<{ entries: Entry[]; refusals: Refusal[] }>> {
   const { store, clock } = draft;
   const resolved = new Map<Entry, ServiceSpec | undefined>();
@@ -79,7 +107,8 @@ export async function rehearse(
     if (index % CHANGES_PER_PAUSE === CHANGES_PER_PAUSE - 1) await sleep(clock, 1);
     try {
       const before = entry.live && store.get('service', entry.live.id);
-      const change = { before, spec: entry.spec, isRollback, isComplete: isRollback };
+      const replaced = [replacedOf?.(entry.name)];
+      const change = { before, spec: entry.spec, isRollback, isComplete: isRollback, replaced };
       const after = store.get('service', await applyChange(draft, actor, change));
       resolved.set(entry, declaredSpec(after));
       // The allocator would now release the ports that the service no longer publishes.
@@ -103,6 +132,9 @@ export function checkRefusals(refusals: readonly Refusal[]): void {
   throw new ShoalError(first.error.code, lines.join('\n'));
 }
 
-export function refusalText({ action, name }: Pick<Entry, 'action' | 'name'>, why: string): string {
+export function refusalText(
+  { action, name }: Pick<ReleaseService, 'action' | 'name'>,
+  why: string,
+): string {
   return `cannot ${action} service ${name}: ${why}`;
 }

@@ -19,7 +19,8 @@ import type { Plan } from './plan.ts';
 export type ReleaseFields = Pick<
   Release,
   'number' | 'author' | 'note' | 'timeoutMs' | 'expiresAtMs'
->;
+> &
+  Partial<Pick<Release, 'allowDowntime'>>;
 
 export const releaseId = (stack: string, number: number): string => `${stack}/${number}`;
 export const configRecordId = (stack: string, configId: string): string => `${stack}/${configId}`;
@@ -48,9 +49,9 @@ export class Recorder {
       ({ live, spec, undoSpec, ...entry }): ReleaseService => ({
         ...entry,
         serviceId: live?.id ?? '',
-        specId: this.#idOf(spec),
-        baseSpecId: this.#idOf(declaredSpec(live)),
-        undoSpecId: this.#idOf(undoSpec),
+        specId: this.idOf(spec),
+        baseSpecId: this.idOf(declaredSpec(live)),
+        undoSpecId: this.idOf(undoSpec),
         applied: 0,
       }),
     );
@@ -74,7 +75,8 @@ export class Recorder {
     await writer.write([REQUIRE_RELEASES, ...tail, ...last]);
   }
 
-  #idOf(service: ServiceSpec | undefined): string {
+  /** Returns the id of the record with a spec, which `write` stores if it is new. */
+  idOf(service: ServiceSpec | undefined): string {
     if (service === undefined) return '';
     const stack = this.#stack;
     const known = this.#byName.get(service.name) ?? [];

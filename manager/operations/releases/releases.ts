@@ -1,16 +1,23 @@
 import type { Caller } from '../../../shared/access/caller.ts';
 import { MAX_EXPIRY_MS, noteProblem } from '../../../shared/deploy/limits.ts';
+import type { ReleaseState } from '../../../shared/docker/api/release.ts';
 import { ShoalError } from '../../../shared/errors.ts';
-import type { Release, ServiceSpec } from '../../../shared/gen/shoal/v1/objects.ts';
-import type {
-  CreateReleaseRequest,
-  CreateReleaseResponse,
+import { type Release, Service, type ServiceSpec } from '../../../shared/gen/shoal/v1/objects.ts';
+import {
+  type CancelReleaseRequest,
+  type CancelReleaseResponse,
+  type CheckDeploymentRequest,
+  type CheckDeploymentResponse,
+  type CreateReleaseRequest,
+  type CreateReleaseResponse,
   Deployment,
-  ListReleasesRequest,
-  ListReleasesResponse,
-  RemoveReleasesRequest,
-  RemoveReleasesResponse,
+  type ListReleasesRequest,
+  type ListReleasesResponse,
+  type RemoveReleasesRequest,
+  type RemoveReleasesResponse,
+  Rollback,
 } from '../../../shared/gen/shoal/v1/releases.ts';
+import { preStartSteps, stepTimeoutMs } from '../../../shared/model/service/pre-start.ts';
 import { blockingNode, unsupportedMessage } from '../../../shared/version-gates/support.ts';
 import type { AuditTrail } from '../../api/audit/audit-log.ts';
 import type { Control } from '../../api/control/control.ts';
@@ -18,19 +25,37 @@ import type { ControlDeps } from '../../api/control/deps.ts';
 import { checkPermission, subjectOf } from '../../api/control/permissions/method-permissions.ts';
 import type { NodeListeners } from '../../api/control/permissions/rules.ts';
 import { invalid, precondition } from '../../model/errors.ts';
-import { isRunning, REQUIRE_RELEASES } from '../../model/releases.ts';
-import { createAction, updateAction } from '../../store/tables.ts';
+import { isRunning, kindOf, REQUIRE_RELEASES, stateOf } from '../../model/releases.ts';
+import { createAction, toStoreObject, updateAction } from '../../store/tables.ts';
 import type { ReadView } from '../../store/types.ts';
-import { type Actor, authorOf, canChange, draftOf, subjectOfSpec, undoCaller } from './changes.ts';
-import { planDeployment } from './deployment.ts';
-import { declaredSpec, historyOf, isEquivalent, servicesOf, specOf, specsOf } from './history.ts';
-import { keptEntry, type Plan } from './plan.ts';
+import {
+  type Actor,
+  authorOf,
+  canChange,
+  draftOf,
+  isAuthorized,
+  subjectOfSpec,
+} from './changes.ts';
+import { dataRefusals, entriesOf, planDeployment } from './deployment.ts';
+import { reportActions } from './effects.ts';
+import {
+  declaredSpec,
+  historyOf,
+  isEquivalent,
+  isUpdating,
+  servicesOf,
+  specOf,
+  specsOf,
+} from './history.ts';
+import { type Entry, keptEntry, type Plan, refusalText } from './plan.ts';
 import { Recorder } from './record.ts';
 import { historyRemoval } from './retention.ts';
-import { planRollback } from './rollback.ts';
+import { planRollback, type RollbackRequest } from './rollback.ts';
+import { type FoundSources, lookUpSources, type SourceDeps } from './sources.ts';
 import { statusOf } from './status.ts';
 
-export type ReleasesDeps = Pick<ControlDeps, 'store' | 'consensus'> &
+export type ReleasesDeps = Pick<ControlDeps, 'store' | 'consensus' | 'clock'> &
+  Pick<SourceDeps, 'getFromNode'> &
   Readonly<{
     control: Pick<Control, 'exclusively'>;
     audit: AuditTrail;
@@ -63,19 +88,80 @@ export class Releases {
     request: CreateReleaseRequest,
     signal?: AbortSignal,
   ): Promise<CreateReleaseResponse> {
-    const { control, consensus, audit, readListeners } = this.#deps;
+    const { store, control, consensus, audit, readListeners } = this.#deps;
     const { stack, plan } = request;
     checkRequest(request);
     await consensus.readBarrier(signal);
-    if (plan?.$case === 'rollback' && plan.value.dryRun)
-      return control.exclusively((deps) => this.#preview(deps, request, plan.value.to), signal);
     const caller = this.#caller;
+    const rollback = plan?.$case === 'rollback' ? plan.value : undefined;
+    if (rollback) readableHistory(store, caller, stack);
+    const found = rollback ? await lookUpSources(this.#deps, stack, signal) : new Map();
+    if (rollback?.dryRun)
+      return control.exclusively(
+        (deps) => this.#preview(deps, request, { ...rollback, found }),
+        signal,
+      );
     const listeners = caller.role === 'operator' ? await readListeners?.() : undefined;
-    const action = plan?.$case === 'rollback' ? 'rollback' : 'deploy';
+    const action = rollback ? 'rollback' : 'deploy';
     return audit.follow(
       caller,
       () => ({ action, kind: 'stack', name: stack, id: '' }),
-      () => control.exclusively((deps) => create(deps, { caller, listeners }, request), signal),
+      () =>
+        control.exclusively((deps) => create(deps, { caller, listeners }, request, found), signal),
+    );
+  }
+
+  /**
+   * Returns the refusals that concern the data of a deployment, before the client has created anything for it. Changes
+   * that the caller is not allowed to make are omitted, so that the result reveals nothing about other teams' volumes.
+   */
+  async check(
+    { stack, deployment = Deployment.create() }: CheckDeploymentRequest,
+    signal?: AbortSignal,
+  ): Promise<CheckDeploymentResponse> {
+    const { store, consensus } = this.#deps;
+    const actor = { caller: this.#caller };
+    await consensus.readBarrier(signal);
+    for (const { name, spec } of deployment.changes) {
+      const subject = spec ?? store.byName('service', name)?.spec;
+      checkPermission(actor.caller, 'read', subjectOfSpec(subject));
+    }
+    const [newest] = historyOf(store, stack);
+    const isTemporary = (deployment.expiresInMs ?? newest?.expiresAtMs ?? 0) > 0;
+    const facts = { stack, newest, isTemporary };
+    const entries = entriesOf(store, deployment, facts);
+    const refusals = dataRefusals(store, entries, deployment, facts)
+      .filter(({ entry: { live, spec } }) => {
+        const after = toStoreObject('service', { ...(live ?? Service.create()), spec });
+        return isAuthorized({ store }, actor, live && toStoreObject('service', live), after);
+      })
+      .map(({ entry, error }) => refusalText(entry, error.message));
+    return { refusals };
+  }
+
+  /** Ends the release in progress where it is. This requires the permission to change all of its services. */
+  async cancel(
+    { stack }: CancelReleaseRequest,
+    signal?: AbortSignal,
+  ): Promise<CancelReleaseResponse> {
+    const { store, control, consensus, audit } = this.#deps;
+    const caller = this.#caller;
+    await consensus.readBarrier(signal);
+    const cancel = async ({ writer, clock }: ControlDeps) => {
+      const [newest] = readableHistory(store, caller, stack);
+      if (newest === undefined || !isRunning(newest))
+        throw precondition(`stack ${stack} has no release in progress: see "shoal stack history"`);
+      checkOwner(store, caller, newest);
+      const ended = { ...newest, finishedAtMs: clock.now() };
+      await writer.write(reportActions(ended, 'cancelled', `cancelled by ${caller.name}`));
+      const stored = store.get('release', newest.id);
+      const options = { isNewest: true, withSpecs: false };
+      return { release: stored && statusOf(store, caller, stored, options) };
+    };
+    return audit.follow(
+      caller,
+      () => ({ action: 'cancel', kind: 'stack', name: stack, id: '' }),
+      () => control.exclusively(cancel, signal),
     );
   }
 
@@ -101,12 +187,13 @@ export class Releases {
   }
 
   /** Plans a rollback without authorizing its changes, so that every reader of a release can compare it with the stack. */
-  async #preview(deps: ControlDeps, request: CreateReleaseRequest, to: number) {
+  async #preview(deps: ControlDeps, request: CreateReleaseRequest, rollback: RollbackRequest) {
     const { stack, note, timeoutMs } = request;
     const history = readableHistory(deps.store, this.#caller, stack);
     const files = draftOf(deps);
     const author = authorOf(this.#caller);
-    const plan = await planRollback(files, undefined, { caller: undoCaller(author) }, history, to);
+    const caller = { ...this.#caller, role: 'admin', scope: [] } as const;
+    const plan = await planRollback(files, undefined, { caller }, history, rollback);
     const recorder = new Recorder(files.store, deps.random, stack);
     const number = (history[0]?.number ?? 0) + 1;
     const release = recorder.release(plan, { number, author, note, timeoutMs, expiresAtMs: 0 });
@@ -119,8 +206,10 @@ export class Releases {
 async function create(
   deps: ControlDeps,
   actor: Actor,
-  { stack, note, timeoutMs, plan: wanted }: CreateReleaseRequest,
+  request: CreateReleaseRequest,
+  found: FoundSources,
 ): Promise<CreateReleaseResponse> {
+  const { stack, note, allowDowntime, plan: wanted } = request;
   const { store, writer, clock, random } = deps;
   const { caller } = actor;
   checkGate(store);
@@ -132,24 +221,30 @@ async function create(
   if (newest === undefined) await files.writer.write(historyRemoval(store, stack));
   const deployment = wanted?.$case === 'deployment' ? wanted.value : undefined;
   const expiresAtMs = expiryOf(deps, stack, newest, deployment);
-  const to = wanted?.$case === 'rollback' ? wanted.value.to : 0;
-  const plan = deployment
-    ? await planDeployment(draftOf(files), actor, stack, deployment, newest)
-    : await planRollback(files, draftOf(files), actor, history, to);
+  const rollback = wanted?.$case === 'rollback' ? wanted.value : Rollback.create();
+  const facts = { stack, newest, isTemporary: expiresAtMs > 0 };
+  const planned = deployment
+    ? await planDeployment(draftOf(files), actor, deployment, facts)
+    : await planRollback(files, draftOf(files), actor, history, { ...rollback, found });
+  const plan = allowDowntime ? watchingUpdates(planned) : planned;
+  const timeoutMs = request.timeoutMs + (request.addsStepTimeouts ? stepsTimeoutMs(plan) : 0);
   checkAuthor(store, caller, plan, newest, expiresAtMs);
+  // The override applies to all services of the stack.
+  for (const { live } of allowDowntime ? plan.entries : [])
+    if (live) checkPermission(caller, 'change', subjectOfSpec(live.spec));
   const statusFor = (id: string) => {
     const release = store.get('release', id);
     return release && statusOf(store, caller, release, { isNewest: true, withSpecs: false });
   };
 
-  if (newest !== undefined && isRedundant(store, plan, newest, timeoutMs)) {
+  if (newest !== undefined && isRedundant(store, plan, newest, { timeoutMs, allowDowntime })) {
     if (expiresAtMs !== newest.expiresAtMs)
       await writer.write([REQUIRE_RELEASES, updateAction('release', { ...newest, expiresAtMs })]);
     return { release: isRunning(newest) ? statusFor(newest.id) : undefined };
   }
   const recorder = new Recorder(files.store, random, stack);
   const baseline = newest === undefined ? baselineOf(plan) : undefined;
-  const fields = { author: authorOf(caller), note, timeoutMs, expiresAtMs };
+  const fields = { author: authorOf(caller), note, timeoutMs, expiresAtMs, allowDowntime };
   const number = (newest?.number ?? (baseline ? 1 : 0)) + 1;
   const release = recorder.release(plan, { ...fields, number });
   const actions = [createAction('release', release)];
@@ -158,11 +253,30 @@ async function create(
     actions.unshift(createAction('release', recorder.release(baseline, first)));
   }
   if (newest) {
-    const end = { state: 'superseded', message: '', finishedAtMs: clock.now() };
+    const end = {
+      state: 'superseded' satisfies ReleaseState,
+      message: '',
+      finishedAtMs: clock.now(),
+    };
     actions.unshift(updateAction('release', { ...newest, ...(isRunning(newest) && end) }));
   }
   await recorder.write(writer, files.actions, actions);
   return { release: statusFor(release.id) };
+}
+
+/** Makes a release wait for all unfinished updates of its stack, because its override ends with it. */
+function watchingUpdates(plan: Plan): Plan {
+  const entries = plan.entries.map((one) =>
+    one.action === 'keep' && isUpdating(one.live) ? { ...one, isWatched: true } : one,
+  );
+  return { ...plan, entries };
+}
+
+/** Returns the longest time that the `pre_start` steps of one service can take. A rollback runs no steps. */
+function stepsTimeoutMs({ kind, entries }: Plan): number {
+  const totalMs = ({ spec }: Entry) =>
+    preStartSteps(spec).reduce((sum, one) => sum + stepTimeoutMs(one), 0);
+  return kind === 'deploy' ? Math.max(0, ...entries.map(totalMs)) : 0;
 }
 
 function checkRequest({ stack, note, timeoutMs, plan }: CreateReleaseRequest): void {
@@ -242,21 +356,30 @@ function checkOwner(view: ReadView, caller: Caller, release: Release): void {
  * Reports whether a plan repeats the newest release. A repeated request joins a release in progress. After a successful
  * release, it is redundant if the stack still matches, even if it would run jobs again.
  */
-function isRedundant(view: ReadView, plan: Plan, newest: Release, timeoutMs: number): boolean {
+function isRedundant(
+  view: ReadView,
+  plan: Plan,
+  newest: Release,
+  { timeoutMs, allowDowntime }: Pick<Release, 'timeoutMs' | 'allowDowntime'>,
+): boolean {
   const recorded = new Map(newest.services.map(({ name, specId }) => [name, specOf(view, specId)]));
   const planned = new Map<string, ServiceSpec | undefined>(
     plan.entries.map((one) => [one.name, one.spec]),
   );
   const names = [...recorded.keys(), ...planned.keys()];
   if (!names.every((name) => isEquivalent(recorded.get(name), planned.get(name)))) return false;
-  if (!isRunning(newest)) return newest.state === 'deployed' && changesNothing(plan);
+  if (!isRunning(newest)) {
+    const unblocks = allowDowntime && plan.entries.some(({ live }) => isUpdating(live));
+    return stateOf(newest) === 'deployed' && changesNothing(plan) && !unblocks;
+  }
   // A change that the release has applied can have been reverted since.
   const pending = new Set(
     newest.services.filter((one) => !one.applied && one.action !== 'keep').map(({ name }) => name),
   );
   const entries = plan.entries.filter(({ name }) => !pending.has(name));
   const isSameRequest =
-    newest.kind === plan.kind &&
+    kindOf(newest) === plan.kind &&
+    newest.allowDowntime === allowDowntime &&
     newest.atomic === (plan.atomic ?? false) &&
     newest.timeoutMs === timeoutMs;
   return isSameRequest && changesNothing({ entries });

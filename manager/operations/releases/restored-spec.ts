@@ -18,7 +18,6 @@ import {
 import { sameValue } from '../../../shared/model/equal.ts';
 import { withRouteSecrets } from '../../../shared/model/http/routes.ts';
 import { secretNamesOf, withoutVersion } from '../../../shared/model/secret/versions.ts';
-import { meetsConstraints, parseConstraints } from '../../../shared/model/service/constraint.ts';
 import { createFile } from '../../api/control/files.ts';
 import { inheritedLogin } from '../../api/control/services/registry-login.ts';
 import { sameTaskSpec } from '../../model/spec-change.ts';
@@ -28,13 +27,15 @@ import type { ReadView, Tables } from '../../store/types.ts';
 import { type Actor, authorize, type Draft } from './changes.ts';
 import { objectsOf } from './history.ts';
 import { configRecordId } from './record.ts';
+import { usableNodes } from './rollback-checks.ts';
+import { regainedSources } from './sources.ts';
 
 export type RestoreContext = Readonly<{
   files: Draft;
   actor: Actor;
   stack: string;
   live: Service | undefined;
-  /** For an undo, the names of the secrets that the failed release has given to the service. Otherwise undefined. */
+  /** For an undo, the names of the secrets that the failed release has given to the services that failed. Otherwise undefined. */
   undone: readonly string[] | undefined;
 }>;
 
@@ -57,7 +58,7 @@ export async function restoredSpec(
     if (SHIPPED_LABEL in (stored?.spec?.labels ?? {})) return stored;
     const { used, current } = versionsFor(context, name, stored);
     const secret = `secret ${withoutVersion(name)}`;
-    // The new content can be the cause of the failure, so a failed release has rotated nothing. Other rotations stay.
+    // The new content of a failed service's secret can be the cause of the failure. All other rotations stay.
     if (stored && undone && (used === undefined || undone.includes(used.spec?.name ?? ''))) {
       if (used !== undefined && used !== stored)
         warnings.add(`${secret} was not rotated, and has its previous content again`);
@@ -82,14 +83,19 @@ export async function restoredSpec(
   const present = live?.spec?.task;
   let { placement } = task;
   const constraints = present?.placement?.constraints ?? [];
+  // On another node, the path of an earlier bind has other data.
+  const regainsBind = regainedSources(live?.spec, recorded).some((one) => one.startsWith('/'));
   if (
     placement &&
     present &&
-    !hasNode(store, placement.constraints) &&
-    hasNode(store, constraints)
+    !regainsBind &&
+    usableNodes(store, placement.constraints).length === 0 &&
+    usableNodes(store, constraints).length > 0
   ) {
     placement = { ...placement, constraints };
-    warnings.add('no node meets the earlier placement constraints, so the current ones are kept');
+    warnings.add(
+      'no available node meets the earlier placement constraints, so the current ones are kept',
+    );
   }
   // The recorded credentials can have expired.
   const registryAuth =
@@ -104,11 +110,6 @@ export async function restoredSpec(
     task: sameTaskSpec(restarted, present) ? restarted : restored,
   };
   return { spec, warnings: [...warnings] };
-}
-
-function hasNode(view: ReadView, expressions: readonly string[]): boolean {
-  const constraints = parseConstraints(expressions);
-  return [...view.all('node')].some((node) => meetsConstraints(constraints, node));
 }
 
 /**

@@ -12,7 +12,7 @@ import {
 import { removeFile } from '../../api/control/files.ts';
 import { removeNetwork } from '../../api/control/networks/networks.ts';
 import { removeService } from '../../api/control/services/services.ts';
-import { REQUIRE_RELEASES } from '../../model/releases.ts';
+import { kindOf, REQUIRE_RELEASES, stateOf } from '../../model/releases.ts';
 import { removeAction, toStoreObject, updateAction } from '../../store/tables.ts';
 import type { ReadView } from '../../store/types.ts';
 import { authorize, callerOfAuthor, type Draft } from './changes.ts';
@@ -30,7 +30,7 @@ export function historyRemoval(view: ReadView, stack: string): StoreAction[] {
 }
 
 /**
- * Removes the releases beyond the newest ten, except for the newest successful one. Also removes the records, configs
+ * Removes the releases that are not retained, and the records, configs
  * and shipped files that only they used. The history of a removed stack is dropped, but its files are left to the
  * client that removes the stack.
  */
@@ -42,8 +42,8 @@ export async function collect(draft: Draft, stack: string): Promise<void> {
     await writer.write(historyRemoval(store, stack));
     return;
   }
-  const good = history.find(({ state }) => state === 'deployed');
-  const dropped = history.slice(RETAINED_RELEASES).filter((release) => release !== good);
+  const retained = retainedReleases(store, history);
+  const dropped = history.filter((release) => !retained.has(release));
   const used = recordsOf(
     store,
     history.filter((release) => !dropped.includes(release)),
@@ -71,6 +71,24 @@ export async function collect(draft: Draft, stack: string): Promise<void> {
     const isOwn = labels[STACK_LABEL] === stack && SHIPPED_LABEL in labels;
     if (isOwn && !previous.includes(id)) await unlessRefused(() => removeFile(draft, 'secret', id));
   }
+}
+
+/** Returns the newest ten releases and the newest ten successful ones, so that failures displace no rollback target. */
+function retainedReleases(view: ReadView, history: readonly Release[]): Set<Release> {
+  const successful = history.filter((one) => stateOf(one) === 'deployed');
+  const targets = successful.filter((one) => kindOf(one) !== 'undo').slice(0, RETAINED_RELEASES);
+  // A rollback removes the services that the releases after its target have created.
+  const creators = history.filter(
+    ({ number, services }) =>
+      number > (targets.at(-1)?.number ?? Number.POSITIVE_INFINITY) &&
+      services.some((one) => one.action === 'create' && view.get('service', one.serviceId)),
+  );
+  return new Set([
+    ...history.slice(0, RETAINED_RELEASES),
+    ...successful.slice(0, 1),
+    ...targets,
+    ...creators,
+  ]);
 }
 
 /** Returns the ids of the records that the releases use. */

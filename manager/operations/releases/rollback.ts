@@ -1,94 +1,176 @@
 // Plans the releases that return a stack to an earlier state.
-import type { Release, ServiceSpec } from '../../../shared/gen/shoal/v1/objects.ts';
+
+import type { Release, ReleaseService, ServiceSpec } from '../../../shared/gen/shoal/v1/objects.ts';
+import type { Rollback } from '../../../shared/gen/shoal/v1/releases.ts';
 import { secretNamesOf } from '../../../shared/model/secret/versions.ts';
 import { precondition } from '../../model/errors.ts';
+import { isRecreation, isRunning, kindOf, stateOf } from '../../model/releases.ts';
 import type { ReadView } from '../../store/types.ts';
-import { type Actor, type Draft, undoCaller } from './changes.ts';
-import { isEquivalent, servicesOf, specOf, specsOf } from './history.ts';
+import { type Actor, callerOfAuthor, type Draft, draftOf } from './changes.ts';
+import { declaredSpec, isEquivalent, servicesOf, specOf, specsOf } from './history.ts';
+import { mergedSpec } from './merge.ts';
+import { observe } from './observe.ts';
 import {
   checkRefusals,
   claimsOf,
   type Entry,
   keptEntry,
   type Plan,
+  type Refusal,
   rehearse,
   withDeferredRemovals,
 } from './plan.ts';
 import { restoredSpec } from './restored-spec.ts';
+import { type ReturnRules, returnRefusals } from './rollback-checks.ts';
+import type { FoundSources } from './sources.ts';
 
-/** The spec that each service returns to. Undefined removes the service. */
-type Targets = ReadonlyMap<string, ServiceSpec | undefined>;
+/** The state to which a stack returns. */
+type Return = Readonly<{
+  /** The release whose specs return. It is undefined for an undo. */
+  target: Release | undefined;
+  /** The spec that each service returns to. Undefined removes the service. */
+  specs: ReadonlyMap<string, ServiceSpec | undefined>;
+  /** For an undo, the specs that the failed release has left. Later changes of a service are kept. */
+  left?: ReadonlyMap<string, ServiceSpec | undefined>;
+  /** For an undo, the secrets whose earlier versions return. */
+  undone?: readonly string[];
+}>;
+
+export type RollbackRequest = Pick<Rollback, 'to' | 'allowEmptyVolumes'> &
+  Readonly<{ found: FoundSources }>;
 
 /**
  * Plans a rollback to the release with the number `to`, or with 0 to the previous successful one. `history` is newest
  * first. Configs that no longer exist are created in `files`. The changes are checked in `rehearsal`, a draft on top of
- * it, which is absent for a preview.
+ * it. That is absent for a preview, which has a warning for each change that the nodes or the data would prevent.
  */
 export async function planRollback(
   files: Draft,
   rehearsal: Draft | undefined,
   actor: Actor,
   history: readonly Release[],
-  to: number,
+  { to, allowEmptyVolumes, found }: RollbackRequest,
 ): Promise<Plan> {
   const { store } = files;
-  const target = to === 0 ? previousRelease(store, history) : numbered(history, to);
+  const target = to === 0 ? await defaultTarget(files, actor, history) : numbered(history, to);
+  const earlier = specsOf(store, target);
   // Services that no later release has created were added by other means, and are kept.
   const added = history
     .filter(({ number }) => number > target.number)
     .flatMap(({ services }) => services.filter(({ action }) => action === 'create'));
-  const targets = new Map<string, ServiceSpec | undefined>([
+  const specs = new Map<string, ServiceSpec | undefined>([
     ...added.map(({ name }) => [name, undefined] as const),
-    ...specsOf(store, target),
+    ...earlier,
   ]);
-  const planned = await planReturn(files, actor, history[0] ?? target, target, targets);
+  const planned = await planReturn(files, actor, history[0] ?? target, { target, specs });
   checkSteps(target, planned.entries);
-  const { entries, refusals } = rehearsal
-    ? await rehearse(rehearsal, actor, planned.entries, true)
-    : { ...planned, refusals: [] };
+  const obstacles = returnRefusals(store, planned.entries, {
+    found,
+    earlierOf: (name) => earlier.get(name),
+    allowsEmpty: allowEmptyVolumes,
+    isUndo: false,
+  });
+  const plan = { ...planned, kind: 'rollback', rollbackTo: target.number } as const;
+  if (rehearsal === undefined) {
+    const failures = obstacles.map(
+      ({ entry, error }) => `${entry.name}: the rollback would be refused: ${error.message}`,
+    );
+    return { ...plan, warnings: [...planned.warnings, ...failures] };
+  }
+  const { entries, refusals } = await rehearse(rehearsal, actor, planned.entries, true);
   checkRefusals(refusals);
-  return { ...planned, kind: 'rollback', entries, rollbackTo: target.number };
+  checkRefusals(obstacles);
+  return { ...plan, entries };
 }
 
 /** A rollback runs no `pre_start` steps, so it cannot apply a spec whose steps may not have succeeded. */
-function checkSteps({ state, number }: Release, entries: readonly Entry[]): void {
+function checkSteps(target: Release, entries: readonly Entry[]): void {
   const found = entries.find(({ action, spec }) => action !== 'keep' && spec?.preStart);
-  if (state === 'deployed' || found === undefined) return;
+  if (stateOf(target) === 'deployed' || found === undefined) return;
   throw precondition(
-    `release ${number} did not succeed, so the pre_start steps of ${found.name} may not have run: deploy that version instead`,
+    `release ${target.number} did not succeed, so the pre_start steps of ${found.name} may not have run: deploy that version instead`,
   );
 }
 
-/** Plans the rollback of everything that a failed atomic release has changed. The arguments are as in `planRollback`. */
+/**
+ * Plans the rollback of the changes of a failed atomic release, with the permissions of its author. The other arguments
+ * are as in `planRollback`.
+ */
 export async function planUndo(
   files: Draft,
   rehearsal: Draft,
   failed: Release,
   history: readonly Release[],
+  found: FoundSources,
 ): Promise<Plan> {
-  const actor = { caller: undoCaller(failed.author) };
-  const targets = new Map(
-    failed.services
-      .filter(({ applied, baseSpecId, undoSpecId }) => applied > 0 || baseSpecId !== undoSpecId)
-      .map(({ name, undoSpecId }) => [name, specOf(files.store, undoSpecId)]),
-  );
-  const planned = await planReturn(files, actor, failed, undefined, targets);
-  const { entries, refusals } = await rehearse(rehearsal, actor, planned.entries, true);
+  const { store } = files;
+  const actor = { caller: callerOfAuthor(failed.author) };
+  const earlier = new Map(failed.services.map((one) => [one.name, specOf(store, one.undoSpecId)]));
+  const earlierOf = (name: string) => earlier.get(name);
+  const changed = failed.services
+    .filter((entry) => {
+      const { applied, baseSpecId, undoSpecId } = entry;
+      return isRecreation(entry) || applied > 0 || baseSpecId !== undoSpecId;
+    })
+    .filter((entry) => isStillOwn(store, entry));
+  const planned = await planReturn(files, actor, failed, {
+    target: undefined,
+    specs: new Map(changed.map(({ name }) => [name, earlierOf(name)])),
+    left: new Map(changed.map((entry) => [entry.name, specLeftBy(store, entry)])),
+    undone: suspectSecrets(store, failed),
+  });
+  const rules = { found, earlierOf, allowsEmpty: false, isUndo: true };
+  const { possible, omitted } = withoutRefused(store, planned.entries, rules);
+  const { entries, refusals } = await rehearse(rehearsal, actor, possible, true, earlierOf);
   // A change that will be refused comes last, so that the other services still return.
   const refused = new Set(refusals.map(({ entry }) => entry.name));
   entries.sort((a, b) => Number(refused.has(a.name)) - Number(refused.has(b.name)));
-  const rollbackTo = history.find(({ state }) => state === 'deployed')?.number ?? 0;
-  return { ...planned, kind: 'undo', entries, rollbackTo };
+  return {
+    kind: 'undo',
+    entries,
+    rollbackTo: history.find((one) => stateOf(one) === 'deployed')?.number ?? 0,
+    failedService: omitted[0]?.entry.name ?? '',
+    warnings: [
+      ...planned.warnings,
+      ...omitted.map(({ entry, error }) => `${entry.name} is not rolled back: ${error.message}`),
+    ],
+  };
 }
 
-/** `target` is undefined for an undo. */
+/** Reports whether nobody else has removed or created a service since a release last touched it. */
+function isStillOwn(view: ReadView, { name, action, applied, serviceId }: ReleaseService): boolean {
+  const expected = action === 'remove' && applied > 0 ? '' : serviceId;
+  return (view.byName('service', name)?.id ?? '') === expected;
+}
+
+/** Returns the spec that a service would have now if only its release and its own rollback had changed it. */
+function specLeftBy(view: ReadView, entry: ReleaseService): ServiceSpec | undefined {
+  const base = specOf(view, entry.baseSpecId);
+  const isBack = isEquivalent(declaredSpec(view.get('service', entry.serviceId)), base);
+  return entry.applied === 0 || isBack ? base : specOf(view, entry.specId);
+}
+
+/** Omits the refused changes of an undo. A service that keeps its data can cause the refusal of another change. */
+function withoutRefused(view: ReadView, entries: readonly Entry[], rules: ReturnRules) {
+  let possible = entries;
+  const omitted: Refusal[] = [];
+  for (;;) {
+    const refusals = returnRefusals(view, possible, rules);
+    if (refusals.length === 0) return { possible, omitted };
+    omitted.push(...refusals);
+    possible = possible.flatMap((one) => {
+      if (!refusals.some(({ entry }) => entry === one)) return [one];
+      return one.live ? [keptEntry(one.name, one.live)] : [];
+    });
+  }
+}
+
 async function planReturn(
   files: Draft,
   actor: Actor,
   newest: Release,
-  target: Release | undefined,
-  targets: Targets,
-): Promise<Pick<Plan, 'entries' | 'warnings'>> {
+  { target, specs: targets, left, undone }: Return,
+): Promise<Readonly<{ entries: readonly Entry[]; warnings: string[] }>> {
   const { stack } = newest;
   const live = servicesOf(files.store, stack);
   const ranOnce = new Set(
@@ -106,10 +188,13 @@ async function planReturn(
     else if (wanted === undefined)
       entries.push({ ...kept, action: 'remove', spec: undefined, undoSpec: undefined });
     else {
-      const undone = target ? undefined : secretsGiven(files.store, newest, name);
       const context = { files, actor, stack, live: kept.live, undone };
       const restored = await restoredSpec(wanted, context);
-      const { spec } = restored;
+      const from = left?.get(name);
+      const spec =
+        kept.spec && from ? mergedSpec(kept.spec, from, restored.spec, 'live') : restored.spec;
+      if (!isEquivalent(spec, restored.spec))
+        warnings.push(`${name}: keeps the changes that were made outside of the release`);
       warnings.push(...restored.warnings.map((warning) => `${name}: ${warning}`));
       const action = isEquivalent(spec, kept.spec) ? 'keep' : kept.live ? 'update' : 'create';
       // A service that is rolling back on its own needs no change, but has to become ready.
@@ -126,10 +211,10 @@ async function planReturn(
   return { entries: withDeferredRemovals(existing), warnings };
 }
 
-/** Returns the names of the secrets that a service has from a release, or from the release that it superseded. */
-function secretsGiven(view: ReadView, { services }: Release, name: string): string[] {
+/** Returns the names of the secrets that the failed services have from a release, or from the one that it superseded. */
+function suspectSecrets(view: ReadView, { services, failedService }: Release): string[] {
   return services
-    .filter((one) => one.name === name)
+    .filter((one) => one.name === failedService || observe(view, one)?.failedTask !== undefined)
     .flatMap(({ specId, baseSpecId }) => [specId, baseSpecId])
     .flatMap((id) => specOf(view, id) ?? [])
     .flatMap(secretNamesOf);
@@ -149,6 +234,32 @@ function numbered(history: readonly Release[], number: number): Release {
   throw precondition(`release ${number} is not in the history: see "shoal stack history"`);
 }
 
+/** Returns the release to which a rollback without a number returns. */
+async function defaultTarget(
+  files: Draft,
+  actor: Actor,
+  history: readonly Release[],
+): Promise<Release> {
+  const [newest] = history;
+  if (newest === undefined) return previousRelease(files.store, history);
+  // A repeated command joins the rollback in progress, instead of reverting it.
+  const joined = history.find(({ number }) => number === newest.rollbackTo);
+  if (joined && isRunning(newest) && kindOf(newest) === 'rollback') return joined;
+  const isModified = stateOf(newest) === 'deployed' && (await wasModified(files, actor, newest));
+  return isModified ? newest : previousRelease(files.store, history);
+}
+
+/** Reports whether a rollback to a release would change more than the replica counts. */
+async function wasModified(files: Draft, actor: Actor, target: Release): Promise<boolean> {
+  const specs = specsOf(files.store, target);
+  const { entries } = await planReturn(draftOf(files), actor, target, { target, specs });
+  const uncounted = (spec: ServiceSpec | undefined) => spec && { ...spec, mode: undefined };
+  return entries.some(
+    ({ action, live, spec }) =>
+      action !== 'keep' && !isEquivalent(uncounted(live?.spec), uncounted(spec)),
+  );
+}
+
 /**
  * Returns the newest successful release if a later one did not succeed. Otherwise returns the newest successful release
  * to which a rollback changes something.
@@ -166,9 +277,9 @@ function previousRelease(view: ReadView, [newest, ...earlier]: readonly Release[
   };
   const found = earlier.find(
     (one) =>
-      one.state === 'deployed' &&
+      stateOf(one) === 'deployed' &&
       restorable(one).size > 0 &&
-      (newest?.state !== 'deployed' || differs(one, newest)),
+      (newest === undefined || stateOf(newest) !== 'deployed' || differs(one, newest)),
   );
   if (found !== undefined) return found;
   throw precondition('the stack has no earlier successful release: see "shoal stack history"');

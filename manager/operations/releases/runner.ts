@@ -1,22 +1,39 @@
 import { sleepOrAbort } from '../../../shared/clock.ts';
 import { isShoalError, messageOf } from '../../../shared/errors.ts';
-import type { Release, ReleaseService } from '../../../shared/gen/shoal/v1/objects.ts';
+import type { Release } from '../../../shared/gen/shoal/v1/objects.ts';
 import { STACK_LABEL } from '../../../shared/labels/names.ts';
 import type { AuditTrail } from '../../api/audit/audit-log.ts';
 import type { Control } from '../../api/control/control.ts';
 import type { LeaderDeps } from '../../model/loop.ts';
-import { isRunning, runningReleases } from '../../model/releases.ts';
+import { isRecreation, isRunning, runningReleases } from '../../model/releases.ts';
 import { WakeSignal } from '../../model/wake-signal.ts';
 import type { ChangeBatch } from '../../store/types.ts';
 import { callerOfAuthor, draftOf } from './changes.ts';
-import { applyEntry, type EffectDeps, fail, finishActions, reportActions } from './effects.ts';
+import {
+  applyEntry,
+  type EffectDeps,
+  fail,
+  finishActions,
+  reportActions,
+  stopEntry,
+} from './effects.ts';
+import { handoversIn } from './handovers.ts';
 import { historyOf } from './history.ts';
 import { observe } from './observe.ts';
 import { refusalText } from './plan.ts';
 import { collect, removeExpired } from './retention.ts';
-import { type Effect, firstMemory, type Memory, removedFailure, step } from './step.ts';
+import { lookUpSources, type SourceDeps } from './sources.ts';
+import {
+  type Effect,
+  type Failure,
+  firstMemory,
+  type Memory,
+  removedFailure,
+  step,
+} from './step.ts';
 
 export type RunnerDeps = Pick<LeaderDeps, 'store' | 'clock' | 'log'> &
+  Pick<SourceDeps, 'getFromNode'> &
   Readonly<{ control: Pick<Control, 'exclusively'>; audit: AuditTrail }>;
 
 /** The interval at which the services of a release in progress are observed, and failed writes are retried. */
@@ -128,14 +145,32 @@ class Runner {
       return this.#locked((deps) => this.#expire(deps, release));
     if (!isRunning(release)) return;
     const progress = this.#progressOf(release);
-    const next = step(release, (one) => observe(store, one), progress.memory, clock.monotonicMs());
-    progress.memory = next.memory;
-    const { effect } = next;
-    if (effect) await this.#locked((deps) => this.#carryOut(deps, release, effect, progress));
+    const { memory, effect } = step(
+      release,
+      (one) => observe(store, one),
+      handoversIn(store, release),
+      progress.memory,
+      clock.monotonicMs(),
+    );
+    progress.memory = memory;
+    if (effect === undefined) return;
+    const failure =
+      effect.kind === 'fail'
+        ? effect
+        : await this.#locked((deps) => this.#carryOut(deps, release, effect, progress));
+    if (failure !== undefined) await this.#fail(release, failure);
+  }
+
+  async #fail(release: Release, failure: Failure): Promise<void> {
+    const found = failure.undoes
+      ? await lookUpSources(this.#deps, release.stack, this.#signal)
+      : new Map();
+    await this.#locked((deps) => fail(deps, release, failure, found));
+    this.#deps.log.warn('a release has failed', { release: release.id, error: failure.message });
   }
 
   #progressOf({ id, meta, services }: Release): Progress {
-    const key = `${meta?.createdAtMs}/${services.filter(({ applied }) => applied > 0).length}`;
+    const key = `${meta?.createdAtMs}/${services.filter((one) => one.applied > 0).length}/${services.filter(isRecreation).length}`;
     const known = this.#progress.get(id);
     if (known?.key === key) return known;
     const progress = { key, memory: firstMemory(this.#deps.clock.monotonicMs()) };
@@ -143,35 +178,40 @@ class Runner {
     return progress;
   }
 
-  async #carryOut(deps: EffectDeps, release: Release, effect: Effect, progress: Progress) {
-    const { writer, clock, log } = deps;
-    if (effect.kind === 'apply') await this.#apply(deps, release, effect.entry, progress);
-    else if (effect.kind === 'report')
-      await writer.write(reportActions(release, effect.state, effect.message));
-    else if (effect.kind === 'finish')
-      await writer.write(finishActions(release, effect.warnings, clock.now()));
-    else {
-      await fail(deps, release, effect);
-      log.warn('a release has failed', { release: release.id, error: effect.message });
+  /** Writes an effect. Returns the failure of the release if a change is refused for good. */
+  async #carryOut(
+    deps: EffectDeps,
+    release: Release,
+    effect: Exclude<Effect, Failure>,
+    progress: Progress,
+  ): Promise<Failure | undefined> {
+    const { store, writer, clock } = deps;
+    if (effect.kind === 'report' || effect.kind === 'finish') {
+      await writer.write(
+        effect.kind === 'report'
+          ? reportActions(release, effect.state, effect.message)
+          : finishActions(release, effect.warnings, clock.now()),
+      );
+      return undefined;
     }
-  }
-
-  async #apply(deps: EffectDeps, release: Release, entry: ReleaseService, progress: Progress) {
+    const { entry } = effect;
     const { name, action, serviceId } = entry;
-    if (action === 'update' && deps.store.get('service', serviceId) === undefined)
-      return this.#carryOut(deps, release, removedFailure(name), progress);
-    const refusal = await applyEntry(deps, release, entry).catch((error: unknown) => {
+    if (action === 'update' && store.get('service', serviceId) === undefined)
+      return removedFailure(name);
+    const change =
+      effect.kind === 'stop'
+        ? stopEntry(deps, release, entry, effect.handover)
+        : applyEntry(deps, release, entry);
+    const refusal = await change.catch((error: unknown) => {
       if (isShoalError(error, 'resource-exhausted')) return error;
       throw error;
     });
-    if (refusal === undefined) return;
-    const nowMs = deps.clock.monotonicMs();
+    if (refusal === undefined) return undefined;
+    const nowMs = clock.monotonicMs();
     progress.refusedSinceMs ??= nowMs;
-    if (nowMs - progress.refusedSinceMs < REFUSAL_MS) return;
+    if (nowMs - progress.refusedSinceMs < REFUSAL_MS) return undefined;
     const message = refusalText(entry, refusal.message);
-    const undoes = release.atomic;
-    const failure = { kind: 'fail', message, service: name, taskId: '', undoes } as const;
-    await this.#carryOut(deps, release, failure, progress);
+    return { kind: 'fail', message, service: name, taskId: '', undoes: release.atomic };
   }
 
   async #expire(deps: EffectDeps, release: Release): Promise<void> {
@@ -189,7 +229,7 @@ class Runner {
   }
 
   /** Runs `work` under the control API's lock, with writes that end with this leader's term. */
-  #locked(work: (deps: EffectDeps) => Promise<void>): Promise<void> {
+  #locked<T>(work: (deps: EffectDeps) => Promise<T>): Promise<T> {
     const { control, audit } = this.#deps;
     const signal = this.#signal;
     return control.exclusively((deps) => {

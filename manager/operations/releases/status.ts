@@ -5,13 +5,14 @@ import { type Release, ReleaseAuthor } from '../../../shared/gen/shoal/v1/object
 import type { ReleaseStatus } from '../../../shared/gen/shoal/v1/releases.ts';
 import { subjectOf } from '../../api/control/permissions/method-permissions.ts';
 import { redactServiceSpec } from '../../api/control/reads/redact.ts';
-import { isRunning } from '../../model/releases.ts';
+import { isRunning, stateOf } from '../../model/releases.ts';
 import { toStoreObject } from '../../store/tables.ts';
 import type { ReadView } from '../../store/types.ts';
 import { subjectOfSpec } from './changes.ts';
+import { handoversIn } from './handovers.ts';
 import { modifiedServices, specOf } from './history.ts';
 import { observe } from './observe.ts';
-import { awaitedServices } from './step.ts';
+import { waitOf } from './step.ts';
 
 /** Returns a release without the services that the caller is not allowed to read, or undefined if none is left. */
 export function statusOf(
@@ -31,12 +32,18 @@ export function statusOf(
   const isComplete = services.length === release.services.length;
   if (services.length === 0 && !can(caller, 'read', ofStack)) return undefined;
   const visible = new Set(services.map(({ name }) => name));
-  const awaited = isRunning(release) ? awaitedServices(release) : [];
+  const { awaited = [], blocked = [] } = isRunning(release)
+    ? waitOf(release, handoversIn(view, release))
+    : {};
   const specs = (withSpecs ? services : []).flatMap(({ name, specId }) => {
     const spec = redactServiceSpec(specOf(view, specId));
     return spec ? [[name, spec] as const] : [];
   });
-  const isOwnMessage = isComplete || release.message === '' || visible.has(release.failedService);
+  const isOwnMessage =
+    isComplete ||
+    release.message === '' ||
+    stateOf(release) === 'cancelled' ||
+    visible.has(release.failedService);
   return {
     release: {
       ...release,
@@ -56,10 +63,11 @@ export function statusOf(
       ? modifiedServices(view, release).filter((name) => visible.has(name) || isReadable(name))
       : [],
     specs: Object.fromEntries(specs),
-    waiting: awaited
-      .filter(({ name }) => visible.has(name))
-      .flatMap((entry) => observe(view, entry) ?? [])
-      .filter(isOpen)
+    waiting: [
+      ...awaited.flatMap((entry) => observe(view, entry) ?? []),
+      ...blocked.map((state) => ({ ...state, text: 'not started' })),
+    ]
+      .filter((state) => visible.has(state.name) && isOpen(state))
       .map(({ name, text, notice = '' }) => ({ name, text, notice })),
   };
 }

@@ -1,4 +1,5 @@
 // Decides the next step of a release. All progress is in the release's record, so any leader can continue it.
+
 import type { Need, Wait } from '../../../shared/compose/stack.ts';
 import {
   dependenciesOf,
@@ -8,9 +9,16 @@ import {
   unblocked,
   unreadyWarnings,
 } from '../../../shared/deploy/order.ts';
-import type { ServiceState, ServiceStates } from '../../../shared/deploy/service-state.ts';
+import {
+  type ServiceState,
+  type ServiceStates,
+  waitingState,
+} from '../../../shared/deploy/service-state.ts';
 import { beginWait, checkWait, type WaitTimes } from '../../../shared/deploy/wait.ts';
 import type { Release, ReleaseService } from '../../../shared/gen/shoal/v1/objects.ts';
+import { kindOf, stateOf } from '../../model/releases.ts';
+import type { Handover } from '../../safety/writers.ts';
+import type { Handovers } from './handovers.ts';
 
 /** How long the services of an atomic release must stay ready if it has created one. Updates have their monitor period. */
 const STABLE_MS = 5_000;
@@ -44,6 +52,8 @@ export type Failure = Readonly<{
 
 export type Effect =
   | Readonly<{ kind: 'apply'; entry: ReleaseService }>
+  /** Removes a service that is yet to be updated, so that it is created again later. */
+  | Readonly<{ kind: 'stop'; entry: ReleaseService; handover: Handover }>
   | Readonly<{ kind: 'report'; state: 'deploying' | 'paused'; message: string }>
   | Readonly<{ kind: 'finish'; warnings: readonly string[] }>
   | Failure;
@@ -63,23 +73,33 @@ export function needsOf({ needs }: Pick<Release, 'needs'>): Need[] {
 
 /**
  * Returns the next effect of a release in progress, if any. Removals come first, then each service after its
- * dependencies, then the wait for all services, and then the deferred removals. After it has applied a change, the
+ * dependencies and after the former writers of its data, then the wait for all services, and then the deferred removals. After it has applied a change, the
  * caller must start again with `firstMemory`.
  */
-export function step(release: Release, observe: Observe, memory: Memory, nowMs: number): Step {
-  const pending = release.services.filter(({ action, applied }) => action !== 'keep' && !applied);
-  const waiting = pending.filter(({ isDeferred }) => !isDeferred);
-  const deferred = pending.filter(({ isDeferred }) => isDeferred);
-  const needs = needsOf(release);
-  const next = unblocked(waiting, needs);
-  const free = waiting.find(({ action }) => action === 'remove') ?? satisfied(next, needs, NONE)[0];
-  if (free !== undefined) return { memory, effect: { kind: 'apply', entry: free } };
-
+export function step(
+  release: Release,
+  observe: Observe,
+  handovers: Handovers,
+  memory: Memory,
+  nowMs: number,
+): Step {
+  const { waiting, deferred, next, needs, order } = agendaOf(release, handovers);
   const elapsedMs = nowMs - memory.times.sinceMs;
+  const isInLogGrace = kindOf(release) === 'undo' && elapsedMs < LOG_GRACE_MS;
+  const isClear = ({ name }: ReleaseService) => handovers.formerWriter(name) === undefined;
+  const removal = waiting.find(({ action }) => action === 'remove');
+  if (removal?.isDeferred && isInLogGrace && !release.services.some(({ applied }) => applied))
+    return { memory };
+  const free = removal ?? satisfied(next, needs, NONE).find(isClear);
+  if (free !== undefined) return { memory, effect: { kind: 'apply', entry: free } };
+  const stop = next.length === 0 ? stopInCycle(waiting, order, handovers.open) : undefined;
+  if (stop !== undefined) return { memory, effect: stop };
+
+  const { awaited, blocked } = waitOf(release, handovers);
   const optional = optionalServices(needs);
-  const states = new Map<string, ServiceState>();
+  const states = new Map(blocked.map((state) => [state.name, state]));
   let held: string | undefined;
-  for (const entry of awaitedServices(release)) {
+  for (const entry of awaited) {
     const { name } = entry;
     const state = observe(entry);
     if (state === undefined) return { memory, effect: removedFailure(name) };
@@ -94,7 +114,7 @@ export function step(release: Release, observe: Observe, memory: Memory, nowMs: 
       }),
     });
   }
-  const [ready] = satisfied(next, needs, states);
+  const ready = satisfied(next, needs, states).find(isClear);
   const isOver = waiting.length > 0 ? ready !== undefined : isSettled(states, optional);
   const rules = { withinMs: release.timeoutMs, updated: updatedServices(release), optional };
   // No timeout applies while an operator has to decide.
@@ -107,7 +127,7 @@ export function step(release: Release, observe: Observe, memory: Memory, nowMs: 
   }
   if (result.kind === 'open') {
     const [state, message] = held ? (['paused', held] as const) : (['deploying', ''] as const);
-    const isKnown = release.state === state && release.message === message;
+    const isKnown = stateOf(release) === state && release.message === message;
     return {
       memory: { times: result.times },
       effect: isKnown ? undefined : { kind: 'report', state, message },
@@ -117,46 +137,97 @@ export function step(release: Release, observe: Observe, memory: Memory, nowMs: 
 
   const settledSinceMs = memory.settledSinceMs ?? nowMs;
   const settled = { ...memory, settledSinceMs };
+  // A removal that a handover has brought forward is followed by other changes.
+  const last = Math.max(...release.services.map(({ applied }) => applied));
   const hasBegunRemoving = release.services.some(
-    ({ isDeferred, applied }) => isDeferred && applied,
+    ({ isDeferred, applied }) => isDeferred && applied > 0 && applied === last,
   );
   const isProving = release.atomic && release.services.some(({ action }) => action === 'create');
   const isEarly =
-    (isProving && nowMs - settledSinceMs < STABLE_MS) ||
-    (release.kind === 'undo' && deferred.length > 0 && elapsedMs < LOG_GRACE_MS);
+    (isProving && nowMs - settledSinceMs < STABLE_MS) || (isInLogGrace && deferred.length > 0);
   if (isEarly && !hasBegunRemoving) return { memory: settled };
   const [entry] = deferred;
-  return {
-    memory: settled,
-    effect: entry
-      ? { kind: 'apply', entry }
-      : { kind: 'finish', warnings: unreadyWarnings(states) },
-  };
+  return { memory: settled, effect: entry ? { kind: 'apply', entry } : endOf(release, states) };
+}
+
+/** Returns the last effect of a release whose services are ready. An undo fails if it had to omit a service. */
+function endOf({ failedService: service, warnings }: Release, states: ServiceStates): Effect {
+  if (service === '') return { kind: 'finish', warnings: unreadyWarnings(states) };
+  const message = warnings.findLast((text) => text.startsWith(`${service} `)) ?? '';
+  return { kind: 'fail', message, service, taskId: '', undoes: false };
+}
+
+/** Sorts the pending changes. A removal is not deferred if another service needs the data. */
+function agendaOf(release: Release, { open }: Handovers) {
+  const pending = release.services.filter(({ action, applied }) => action !== 'keep' && !applied);
+  const isLast = ({ name, isDeferred }: ReleaseService) =>
+    isDeferred && !open.some(({ from }) => from === name);
+  const waiting = pending.filter((entry) => !isLast(entry));
+  const needs = needsOf(release);
+  const order = [
+    ...needs,
+    ...open.map(({ from, to }): Need => ({ service: to, on: from, until: 'started' })),
+  ];
+  const next = unblocked(waiting, order);
+  return { waiting, deferred: pending.filter(isLast), next, needs, order };
+}
+
+/**
+ * Returns the stop of a service that has to give up its data before a change that it waits for. That happens if two
+ * services exchange their volumes, or if a service depends on the one that gets its volume.
+ */
+function stopInCycle(
+  waiting: readonly ReleaseService[],
+  order: readonly Need[],
+  open: readonly Handover[],
+): Effect | undefined {
+  const entries = new Map(waiting.map((entry) => [entry.name, entry]));
+  for (const handover of open) {
+    const entry = entries.get(handover.from);
+    const before = new Set([handover.from]);
+    // The iteration also visits the names that it adds.
+    for (const name of before)
+      for (const { service, on } of order) if (service === name && entries.has(on)) before.add(on);
+    if (entry && before.has(handover.to)) return { kind: 'stop', entry, handover };
+  }
+  return undefined;
 }
 
 const NONE: ServiceStates = new Map();
 
 /**
- * Returns the services whose state decides the next step. These are the dependencies of the next changes, or all
- * watched services once the changes are applied. An atomic release also stops as soon as any changed service fails.
+ * Returns the services whose state decides the next step. These are the dependencies and the former writers of the next
+ * changes, or all watched services once the changes are applied. An atomic release also stops as soon as any changed
+ * service fails. `blocked` has a state for each change that waits for a former writer.
  */
-export function awaitedServices(release: Release): ReleaseService[] {
+export function waitOf(
+  release: Release,
+  handovers: Handovers,
+): Readonly<{ awaited: ReleaseService[]; blocked: ServiceState[] }> {
   const { services, atomic } = release;
-  const waiting = services.filter(
-    (one) => one.action !== 'keep' && !one.applied && !one.isDeferred,
+  const { waiting, next, needs } = agendaOf(release, handovers);
+  if (waiting.length === 0)
+    return { awaited: services.filter((one) => one.isWatched), blocked: [] };
+  const names = new Set(dependenciesOf(next, needs));
+  const blocked = next.flatMap(({ name }) => {
+    const writer = handovers.formerWriter(name);
+    if (writer === undefined) return [];
+    const entry = services.find((one) => one.name === writer.service);
+    if (entry?.isWatched && !waiting.includes(entry)) names.add(entry.name);
+    return [waitingState(name, writer.reason)];
+  });
+  const awaited = services.filter(
+    (one) => names.has(one.name) || (atomic && one.isWatched && one.applied),
   );
-  if (waiting.length === 0) return services.filter(({ isWatched }) => isWatched);
-  const needs = needsOf(release);
-  const names = new Set(dependenciesOf(unblocked(waiting, needs), needs));
-  return services.filter((one) => names.has(one.name) || (atomic && one.isWatched && one.applied));
+  return { awaited, blocked };
 }
 
 /** Returns the services for which a rollback is a failure, including those that a superseded release has updated. */
-function updatedServices({ kind, services }: Release): Set<string> {
-  const updated = services.filter(
+function updatedServices(release: Release): Set<string> {
+  const updated = release.services.filter(
     ({ action, baseSpecId, undoSpecId }) => action === 'update' || baseSpecId !== undoSpecId,
   );
-  return new Set(kind === 'deploy' ? updated.map(({ name }) => name) : []);
+  return new Set(kindOf(release) === 'deploy' ? updated.map(({ name }) => name) : []);
 }
 
 /** Somebody is removing the stack or a part of it, so an undo must not bring services back. */

@@ -3,6 +3,7 @@ import { jobIterationOf } from '../../../shared/model/jobs/jobs.ts';
 import { isTerminal, isWanted } from '../../../shared/model/service/task-state.ts';
 import { isDown } from '../../model/node-state.ts';
 import { restartPolicyOf } from '../../model/service-policy.ts';
+import { isAwaitedWriter } from '../../safety/writers.ts';
 import { nodeOf, type ServiceContext } from './context.ts';
 import { type Entry, observed, type ServiceDraft, type Slot } from './draft.ts';
 import { awaitedUntilMs } from './partition.ts';
@@ -10,6 +11,9 @@ import { holdsVolume } from './volumes.ts';
 
 /** As in Swarm, a node that has been down this long is no longer expected to report on its tasks. */
 export const ORPHAN_AFTER_MS = 24 * 3600_000;
+
+/** How often a former writer on a down node is checked, because the removal of a stack's history wakes no service. */
+const WRITER_RECHECK_MS = 10_000;
 
 /** Marks tasks as orphaned if their node was removed or has been down for a day. */
 export function orphanLost(draft: ServiceDraft, slot: Slot, context: ServiceContext): void {
@@ -47,6 +51,7 @@ export function reapSlot(
     if (entry.task.desiredState === TaskState.REMOVE) {
       const awaitedMs = awaitedUntilMs(entry.task, context);
       if (awaitedMs > context.nowMs) draft.wakeAt(awaitedMs);
+      else if (isAwaited(entry, context)) draft.wakeAt(context.nowMs + WRITER_RECHECK_MS);
       else if (isGone(entry, context)) draft.remove(entry);
       continue;
     }
@@ -78,6 +83,14 @@ function isGone(entry: Entry, context: ServiceContext): boolean {
   if (state < TaskState.ASSIGNED || isTerminal(state)) return true;
   const node = nodeOf(context, entry.task);
   return node === undefined || (isDown(node) && !holdsVolume(context.cluster, entry.task));
+}
+
+/** Reports whether a task on a down node can still write to data that a release has taken from its service. */
+function isAwaited(entry: Entry, context: ServiceContext): boolean {
+  const { locations: view } = context.cluster;
+  const node = nodeOf(context, entry.task);
+  if (view === undefined || node === undefined || !isDown(node)) return false;
+  return !isTerminal(observed(entry)) && isAwaitedWriter(view, entry.task);
 }
 
 function historyLimit(slot: Slot, { cluster }: ServiceContext, updating: boolean): number {

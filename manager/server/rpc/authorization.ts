@@ -69,6 +69,8 @@ export const ACCESS: Readonly<Record<MethodPath, readonly CallerKind[]>> = {
   '/shoal.v1.Control/CheckChanges': ADMINISTRATORS,
   '/shoal.v1.Control/CreateRelease': ADMINISTRATORS,
   '/shoal.v1.Control/ListReleases': ADMINISTRATORS,
+  '/shoal.v1.Control/CheckDeployment': ADMINISTRATORS,
+  '/shoal.v1.Control/CancelRelease': ADMINISTRATORS,
   '/shoal.v1.Control/RemoveReleases': ADMINISTRATORS,
   '/shoal.v1.Control/ListCertificates': ADMINISTRATORS,
   '/shoal.v1.Control/RenewCertificate': ADMINISTRATORS,

@@ -25,3 +25,6 @@ export type BindSourcesJson = Readonly<{
 
 /** Maximum number of sources in one request. */
 export const MAX_BIND_SOURCES = 32;
+
+/** The route on which a node reports the states of sources to managers. */
+export const NODE_SOURCES_PATH = '/bind-sources';

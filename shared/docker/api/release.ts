@@ -1,17 +1,30 @@
 import type { ServiceSpecJson } from './service-spec.ts';
 
+export type ReleaseState =
+  | 'deploying'
+  | 'paused'
+  | 'deployed'
+  | 'failed'
+  | 'cancelled'
+  | 'superseded';
+
+/** `undo` is the automatic rollback of an atomic release. `baseline` records a stack that existed before its history. */
+export type ReleaseKind = 'deploy' | 'rollback' | 'undo' | 'baseline';
+
+export type ReleaseAction = 'create' | 'update' | 'remove' | 'keep';
+
 /** A release of a stack, as `GET /stacks/{name}/releases` returns it. */
 export type ReleaseJson = Readonly<{
   Stack: string;
   Number: number;
-  /** `undo` is the automatic rollback of an atomic release. `baseline` records a stack that existed before its history. */
-  Kind: 'deploy' | 'rollback' | 'undo' | 'baseline';
-  State: 'deploying' | 'paused' | 'deployed' | 'failed' | 'superseded';
-  /** Why the release is paused or has failed. */
+  Kind: ReleaseKind;
+  State: ReleaseState;
+  /** Why the release is paused or has failed, or who has cancelled it. */
   Message: string;
   User: string;
   Note: string;
   Atomic: boolean;
+  AllowDowntime?: true;
   CreatedAt: string;
   FinishedAt?: string;
   /** When the stack is removed. Only the newest release's value applies. */
@@ -31,7 +44,7 @@ export type ReleaseJson = Readonly<{
 
 export type ReleaseServiceJson = Readonly<{
   Name: string;
-  Action: 'create' | 'update' | 'remove' | 'keep';
+  Action: ReleaseAction;
   /** The position of the change among the applied ones, starting at 1. It is 0 until the change is applied. */
   Applied: number;
   /** Present if the specs were requested, unless the release removes the service. */

@@ -193,7 +193,7 @@ export async function runHistory(seed: number, code?: Code): Promise<string[]> {
   }
   world.nextFault = () => undefined;
   await world.cluster.run(500);
-  if (world.history().length > 11) violations.add('the history is not trimmed');
+  if (world.history().length > 21) violations.add('the history is not trimmed');
   await world.stop();
   return [...violations];
 }

@@ -60,8 +60,8 @@ const FAULT_MUTANTS = [
     'dependencies are ignored',
     /before the migration/,
     'step.ts',
-    'satisfied(next, needs, NONE)[0]',
-    'next[0]',
+    'satisfied(next, needs, NONE)',
+    'next',
   ],
   [
     'removals are not deferred',

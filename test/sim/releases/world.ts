@@ -1,5 +1,6 @@
 // Runs the real release runner, control API, orchestrator and scheduler on fake hosts. The image decides what a task
 // does: `bad` fails at once, `job` completes, and any other image keeps running.
+
 import type { AuditTrail } from '../../../manager/api/audit/audit-log.ts';
 import { Control } from '../../../manager/api/control/control.ts';
 import { isRunning } from '../../../manager/model/releases.ts';
@@ -12,6 +13,7 @@ import { UpdateRequest } from '../../../shared/gen/shoal/v1/control.ts';
 import { type Release, ServiceSpec, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
 import { CreateReleaseRequest, Deployment } from '../../../shared/gen/shoal/v1/releases.ts';
 import { STACK_LABEL } from '../../../shared/labels/names.ts';
+import type { NodeGet } from '../../../shared/volumes/node-report.ts';
 import { SimulatedCluster } from '../../support/leader.ts';
 import { storeObject } from '../../support/objects.ts';
 import type { MessageInitShape } from '../../support/types.ts';
@@ -46,7 +48,8 @@ export function spec(key: string, image: string, more: SpecShape = {}): ServiceS
 }
 
 export type DeployOptions = MessageInitShape<typeof Deployment> &
-  Readonly<{ caller?: Caller; timeoutMs?: number }>;
+  Partial<Pick<CreateReleaseRequest, 'timeoutMs' | 'allowDowntime' | 'addsStepTimeouts'>> &
+  Readonly<{ caller?: Caller }>;
 
 export class World {
   readonly cluster: SimulatedCluster;
@@ -54,7 +57,17 @@ export class World {
   readonly audited: string[] = [];
   /** Decides the fate of each write of the release runner and of the control API. */
   nextFault: () => Fault | undefined = () => undefined;
+  /** The volumes and bind sources that no node has. */
+  readonly missing = new Set<string>();
   control!: Control;
+  readonly #getFromNode: NodeGet = async (_, path) => {
+    const sources = new URLSearchParams(path.split('?')[1]).getAll('source');
+    const states = sources.map((one) => [one, this.missing.has(one) ? 'missing' : 'present']);
+    async function* body() {
+      yield JSON.stringify(Object.fromEntries(states));
+    }
+    return { status: 200, chunks: body() };
+  };
   readonly #code: Code;
   #leader = new AbortController();
   readonly #runs: Promise<void>[] = [];
@@ -111,7 +124,7 @@ export class World {
         throw new ShoalError(fault === 'reject' ? 'unavailable' : 'unknown-outcome', fault);
       },
     };
-    const deps = { ...fixture, writer, log };
+    const deps = { ...fixture, writer, log, getFromNode: this.#getFromNode };
     this.control = new Control({ ...deps, rootDigest: () => '', roots: localRoots });
     const { control } = this;
     this.#runs.push(this.#code.runReleases({ ...deps, control, audit: this.#audit }, signal));
@@ -127,7 +140,7 @@ export class World {
   api(caller = SOCKET_CALLER) {
     const { control } = this;
     return new this.#code.Releases(
-      { ...this.cluster.fixture, control, audit: this.#audit },
+      { ...this.cluster.fixture, control, getFromNode: this.#getFromNode, audit: this.#audit },
       caller,
     );
   }
@@ -148,7 +161,8 @@ export class World {
     ];
     const value = Deployment.fromPartial({ changes, ...rest });
     const plan = { $case: 'deployment', value } as const;
-    const { release } = await this.api(caller).create({ stack: STACK, note: '', timeoutMs, plan });
+    const request = CreateReleaseRequest.fromPartial({ ...rest, stack: STACK, timeoutMs, plan });
+    const { release } = await this.api(caller).create(request);
     return release?.release;
   }
 

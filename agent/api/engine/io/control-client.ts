@@ -144,6 +144,10 @@ function controlClient(
       link.unary(ControlService.createRelease, request, write(signal)),
     listReleases: (request, signal) =>
       link.unary(ControlService.listReleases, request, read(signal)),
+    checkDeployment: (request, signal) =>
+      link.unary(ControlService.checkDeployment, request, read(signal)),
+    cancelRelease: (stack, signal) =>
+      link.unary(ControlService.cancelRelease, { stack }, write(signal)),
     removeReleases: (stack, signal) =>
       link.unary(ControlService.removeReleases, { stack }, write(signal)),
     planService: (change, signal) =>

@@ -23,11 +23,11 @@ const need = exact<ReleaseNeed>({
   isOptional: ['Optional', flag],
 });
 
-type Common = { note: string; timeoutMs: number | undefined };
+export type CommonBody = { note: string; timeoutMs: number | undefined; allowDowntime: boolean };
 
-/** The body of `POST /stacks/{name}/releases`. */
+/** The body of `POST /stacks/{name}/releases` and of `POST /stacks/{name}/check`. */
 export const deploymentBody = exact<
-  Common & {
+  CommonBody & {
     changes: ChangeBody[];
     watched: string[];
     needs: ReleaseNeed[];
@@ -40,14 +40,19 @@ export const deploymentBody = exact<
   needs: ['Needs', list(need)],
   atomic: ['Atomic', flag],
   expiresInMs: ['ExpiresInMs', maybe(uint64)],
+  allowDowntime: ['AllowDowntime', flag],
   note: ['Note', text],
   timeoutMs: ['TimeoutMs', maybe(uint64)],
 });
 
 /** The body of `POST /stacks/{name}/rollback`. */
-export const rollbackBody = exact<Common & { to: number; dryRun: boolean }>({
+export const rollbackBody = exact<
+  CommonBody & { to: number; dryRun: boolean; allowEmptyVolumes: boolean }
+>({
   to: ['To', uint64],
   dryRun: ['DryRun', flag],
+  allowEmptyVolumes: ['AllowEmptyVolumes', flag],
+  allowDowntime: ['AllowDowntime', flag],
   note: ['Note', text],
   timeoutMs: ['TimeoutMs', maybe(uint64)],
 });
@@ -64,6 +69,7 @@ export function releaseJson(status: ReleaseStatus): ReleaseJson {
     User: release.author?.name ?? '',
     Note: release.note,
     Atomic: release.atomic,
+    ...(release.allowDowntime && { AllowDowntime: true }),
     CreatedAt: rfc3339(release.meta?.createdAtMs ?? 0),
     ...(finishedAtMs > 0 && { FinishedAt: rfc3339(finishedAtMs) }),
     ...(expiresAtMs > 0 && { ExpiresAt: rfc3339(expiresAtMs) }),

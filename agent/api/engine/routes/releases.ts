@@ -1,18 +1,23 @@
+import { DEFAULT_RELEASE_TIMEOUT_MS } from '../../../../shared/deploy/limits.ts';
 import type { CreatedReleaseJson } from '../../../../shared/docker/api/release.ts';
 import { digestOfName } from '../../../../shared/docker/reference.ts';
-import type { ServiceChange } from '../../../../shared/gen/shoal/v1/releases.ts';
+import { ReleaseStatus, type ServiceChange } from '../../../../shared/gen/shoal/v1/releases.ts';
 import { routesOfSpec } from '../../../../shared/model/http/service-routes.ts';
 import { type Call, HttpError, isTrue, json, type Reply } from '../../http/http.ts';
 import type { Route } from '../../http/router.ts';
 import type { EngineDeps } from '../deps.ts';
-import { type ChangeBody, deploymentBody, releaseJson, rollbackBody } from '../json/release.ts';
+import {
+  type ChangeBody,
+  type CommonBody,
+  deploymentBody,
+  releaseJson,
+  rollbackBody,
+} from '../json/release.ts';
 import { withStoredParts } from '../json/service-defaults.ts';
 import { proxyWarnings } from './proxy-warnings.ts';
 import { preparedSpec } from './services.ts';
 
 type Deps = Pick<EngineDeps, 'access' | 'clock' | 'images' | 'log' | 'membership'>;
-
-const DEFAULT_TIMEOUT_MS = 900_000;
 
 /** Routes for the releases of stacks. Docker has no equivalent. */
 export function releaseRoutes(deps: Deps): Route[] {
@@ -20,7 +25,9 @@ export function releaseRoutes(deps: Deps): Route[] {
     ['GET /stacks/{name}/releases', async (call) => json(await list(deps, call, 0))],
     ['GET /stacks/{name}/releases/{number}', (call) => inspect(deps, call)],
     ['POST /stacks/{name}/releases', (call) => deploy(deps, call)],
+    ['POST /stacks/{name}/check', (call) => check(deps, call)],
     ['POST /stacks/{name}/rollback', (call) => rollBack(deps, call)],
+    ['POST /stacks/{name}/cancel', (call) => cancel(deps, call)],
     ['DELETE /stacks/{name}/releases', (call) => remove(deps, call)],
   ];
 }
@@ -43,12 +50,11 @@ async function inspect(deps: Deps, call: Call): Promise<Reply> {
 
 async function deploy(deps: Deps, call: Call): Promise<Reply> {
   const body = deploymentBody.decode(await call.json(), '');
-  const { note, timeoutMs = DEFAULT_TIMEOUT_MS, ...deployment } = body;
   const changes: ServiceChange[] = [];
   const warnings = new Set<string>();
   for (const given of body.changes) changes.push(await changeOf(deps, call, given, warnings));
-  const plan = { $case: 'deployment', value: { ...deployment, changes } } as const;
-  const request = { stack: call.params.name ?? '', note, timeoutMs, plan };
+  const plan = { $case: 'deployment', value: { ...body, changes } } as const;
+  const request = { ...commonOf(call, body), plan };
   const digests = await digestsOf(deps, call, changes, body.watched);
   const { release } = await deps.access.control(call.caller).createRelease(request, call.signal);
   deps.images.submitted(digests);
@@ -95,11 +101,32 @@ async function changeOf(
 
 async function rollBack({ access }: Deps, call: Call): Promise<Reply> {
   const body = rollbackBody.decode(await call.json(), '');
-  const { note, timeoutMs = DEFAULT_TIMEOUT_MS, ...value } = body;
-  const plan = { $case: 'rollback', value } as const;
-  const request = { stack: call.params.name ?? '', note, timeoutMs, plan };
+  const plan = { $case: 'rollback', value: body } as const;
+  const request = { ...commonOf(call, body), plan };
   const { release } = await access.control(call.caller).createRelease(request, call.signal);
   return created({ ...(release && { Release: releaseJson(release) }), Warnings: [] });
+}
+
+function commonOf({ params }: Call, { note, timeoutMs, allowDowntime }: CommonBody) {
+  return {
+    stack: params.name ?? '',
+    note,
+    allowDowntime,
+    timeoutMs: timeoutMs ?? DEFAULT_RELEASE_TIMEOUT_MS,
+    addsStepTimeouts: timeoutMs === undefined,
+  };
+}
+
+async function check({ access }: Deps, call: Call): Promise<Reply> {
+  const deployment = deploymentBody.decode(await call.json(), '');
+  const request = { stack: call.params.name ?? '', deployment };
+  const { refusals } = await access.control(call.caller).checkDeployment(request, call.signal);
+  return json({ Refusals: refusals });
+}
+
+async function cancel({ access }: Deps, { caller, params, signal }: Call): Promise<Reply> {
+  const { release } = await access.control(caller).cancelRelease(params.name ?? '', signal);
+  return json(releaseJson(release ?? ReleaseStatus.create()));
 }
 
 const created = (body: CreatedReleaseJson): Reply => json(body);

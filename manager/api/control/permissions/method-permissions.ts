@@ -46,6 +46,8 @@ export const METHOD_PERMISSIONS: Readonly<Record<AuthorizedPath, Rule>> = {
   '/shoal.v1.Control/CheckChanges': 'by-object',
   '/shoal.v1.Control/CreateRelease': 'by-object',
   '/shoal.v1.Control/ListReleases': 'by-object',
+  '/shoal.v1.Control/CheckDeployment': 'by-object',
+  '/shoal.v1.Control/CancelRelease': 'by-object',
   '/shoal.v1.Control/RemoveReleases': 'by-object',
   '/shoal.v1.Control/GetTaskSummary': 'by-object',
   '/shoal.v1.Control/GetTaskPage': 'by-object',

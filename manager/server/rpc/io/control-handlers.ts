@@ -245,6 +245,16 @@ export function controlHandlers(methods: Methods, deps: ControlHandlerDeps) {
         deps.releasesFor(caller).list(request, signal),
       ),
     ),
+    checkDeployment: handleUnary(
+      methods.onLeader(ControlService.checkDeployment, (request, signal, caller) =>
+        deps.releasesFor(caller).check(request, signal),
+      ),
+    ),
+    cancelRelease: handleUnary(
+      methods.onLeader(ControlService.cancelRelease, (request, signal, caller) =>
+        deps.releasesFor(caller).cancel(request, signal),
+      ),
+    ),
     removeReleases: handleUnary(
       methods.onLeader(ControlService.removeReleases, (request, signal, caller) =>
         deps.releasesFor(caller).remove(request, signal),

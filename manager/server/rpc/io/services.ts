@@ -23,6 +23,7 @@ import { decide } from '../../../integrations/autoscaler/decide.ts';
 import { createExternalReader } from '../../../integrations/autoscaler/sources/io/external-reader.ts';
 import { AlertSinks } from '../../../integrations/events/alert-sinks.ts';
 import { messageSender } from '../../../integrations/events/io/messages.ts';
+import { nodeClient } from '../../../integrations/outbound/io/node-get.ts';
 import { taskPortClient } from '../../../integrations/outbound/io/task-port.ts';
 import { TrafficMonitor } from '../../../integrations/traffic/monitor.ts';
 import { affectsAgentClusterInfo, agentClusterInfo } from '../../../model/agent-cluster-info.ts';
@@ -181,9 +182,18 @@ export function createManagerServices(deps: ManagerServicesDeps): ManagerService
       { control, store, consensus, audit: audit.by(hostnameOf(host)), readListeners },
       user,
     );
+  const getFromNode = nodeClient(identity);
   const releasesFor = ({ user, nodeId: host }: Admitted) =>
     new Releases(
-      { control, store, consensus, audit: audit.by(hostnameOf(host)), readListeners },
+      {
+        control,
+        store,
+        consensus,
+        clock,
+        getFromNode,
+        audit: audit.by(hostnameOf(host)),
+        readListeners,
+      },
       user,
     );
   const guard = new Guard({ store, consensus, clusterId, clock });

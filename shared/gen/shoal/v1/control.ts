@@ -45,6 +45,10 @@ import { ChangeMaintenanceRequest, ChangeMaintenanceResponse } from "./maintenan
 import { Cluster, ClusterSpec, NodeRole, StoreObject, Task, TaskState, VolumeMove } from "./objects.ts";
 import { ChangeRecoveryRequest, ChangeRecoveryResponse } from "./recovery.ts";
 import {
+  CancelReleaseRequest,
+  CancelReleaseResponse,
+  CheckDeploymentRequest,
+  CheckDeploymentResponse,
   CreateReleaseRequest,
   CreateReleaseResponse,
   ListReleasesRequest,
@@ -6108,6 +6112,29 @@ export const ControlService = {
       Buffer.from(ListReleasesResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): ListReleasesResponse => ListReleasesResponse.decode(value),
   },
+  /** Checks only who would write to which data, so the networks and files of the deployment need not exist yet. */
+  checkDeployment: {
+    path: "/shoal.v1.Control/CheckDeployment" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: CheckDeploymentRequest): Buffer =>
+      Buffer.from(CheckDeploymentRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): CheckDeploymentRequest => CheckDeploymentRequest.decode(value),
+    responseSerialize: (value: CheckDeploymentResponse): Buffer =>
+      Buffer.from(CheckDeploymentResponse.encode(value).finish()),
+    responseDeserialize: (value: Buffer): CheckDeploymentResponse => CheckDeploymentResponse.decode(value),
+  },
+  /** Ends the release in progress, without applying its remaining changes and without an undo. */
+  cancelRelease: {
+    path: "/shoal.v1.Control/CancelRelease" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: CancelReleaseRequest): Buffer => Buffer.from(CancelReleaseRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): CancelReleaseRequest => CancelReleaseRequest.decode(value),
+    responseSerialize: (value: CancelReleaseResponse): Buffer =>
+      Buffer.from(CancelReleaseResponse.encode(value).finish()),
+    responseDeserialize: (value: Buffer): CancelReleaseResponse => CancelReleaseResponse.decode(value),
+  },
   /** Removes the history of a stack, which also stops a release in progress. */
   removeReleases: {
     path: "/shoal.v1.Control/RemoveReleases" as const,
@@ -6257,6 +6284,10 @@ export interface ControlServer extends UntypedServiceImplementation {
   /** Validates, authorizes and records a deployment or a rollback of a stack. The leader then executes it. */
   createRelease: handleUnaryCall<CreateReleaseRequest, CreateReleaseResponse>;
   listReleases: handleUnaryCall<ListReleasesRequest, ListReleasesResponse>;
+  /** Checks only who would write to which data, so the networks and files of the deployment need not exist yet. */
+  checkDeployment: handleUnaryCall<CheckDeploymentRequest, CheckDeploymentResponse>;
+  /** Ends the release in progress, without applying its remaining changes and without an undo. */
+  cancelRelease: handleUnaryCall<CancelReleaseRequest, CancelReleaseResponse>;
   /** Removes the history of a stack, which also stops a release in progress. */
   removeReleases: handleUnaryCall<RemoveReleasesRequest, RemoveReleasesResponse>;
   /** Returns the node that runs a task's container, and records the action in the audit log. Called by the local shoald. */
@@ -6729,6 +6760,38 @@ export interface ControlClient extends Client {
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: ListReleasesResponse) => void,
+  ): ClientUnaryCall;
+  /** Checks only who would write to which data, so the networks and files of the deployment need not exist yet. */
+  checkDeployment(
+    request: CheckDeploymentRequest,
+    callback: (error: ServiceError | null, response: CheckDeploymentResponse) => void,
+  ): ClientUnaryCall;
+  checkDeployment(
+    request: CheckDeploymentRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: CheckDeploymentResponse) => void,
+  ): ClientUnaryCall;
+  checkDeployment(
+    request: CheckDeploymentRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: CheckDeploymentResponse) => void,
+  ): ClientUnaryCall;
+  /** Ends the release in progress, without applying its remaining changes and without an undo. */
+  cancelRelease(
+    request: CancelReleaseRequest,
+    callback: (error: ServiceError | null, response: CancelReleaseResponse) => void,
+  ): ClientUnaryCall;
+  cancelRelease(
+    request: CancelReleaseRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: CancelReleaseResponse) => void,
+  ): ClientUnaryCall;
+  cancelRelease(
+    request: CancelReleaseRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: CancelReleaseResponse) => void,
   ): ClientUnaryCall;
   /** Removes the history of a stack, which also stops a release in progress. */
   removeReleases(

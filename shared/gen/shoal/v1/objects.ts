@@ -1612,7 +1612,7 @@ export interface Release {
    * existed before its first release).
    */
   kind: string;
-  /** deploying, paused, deployed, failed or superseded. */
+  /** deploying, paused, deployed, failed, cancelled or superseded. */
   state: string;
   /** Why the release is paused or has failed. */
   message: string;
@@ -1630,6 +1630,7 @@ export interface Release {
   /** The number of the release that a rollback returns to. 0 if there is none. */
   rollbackTo: number;
   finishedAtMs: number;
+  /** An undo that cannot restore a service names it from the start, and fails after it has restored the others. */
   failedService: string;
   failedTaskId: string;
   warnings: string[];
@@ -1651,7 +1652,10 @@ export interface ReleaseAuthor {
 /** The fields that end in `spec_id` refer to ReleaseSpec records, and are empty if the service does not exist in that state. */
 export interface ReleaseService {
   name: string;
-  /** create, update, remove or keep. */
+  /**
+   * create, update, remove or keep. An update becomes a creation with a `base_spec_id` if the release has to remove the
+   * service first, so that another service can take over its data.
+   */
   action: string;
   /** Empty until the service is created. */
   serviceId: string;

@@ -10,13 +10,23 @@ export interface CreateReleaseRequest {
   note: string;
   /** The maximum duration of each wait for services. */
   timeoutMs: number;
-  plan: { $case: "deployment"; value: Deployment } | { $case: "rollback"; value: Rollback } | undefined;
+  plan:
+    | { $case: "deployment"; value: Deployment }
+    | { $case: "rollback"; value: Rollback }
+    | undefined;
+  /** If true, the availability rule does not delay the stack's updates until the release has ended. */
+  allowDowntime: boolean;
+  /** If true, the timeouts of the `pre_start` steps are added to `timeout_ms`. */
+  addsStepTimeouts: boolean;
 }
 
 export interface Deployment {
   /** In the order of execution, unless `needs` delays a change. */
   changes: ServiceChange[];
-  /** The names of the unchanged services that must also be ready. */
+  /**
+   * The names of the unchanged services that must also be ready. If there are any, the other unchanged services are
+   * left over, and no service can start to share their data.
+   */
   watched: string[];
   needs: ReleaseNeed[];
   atomic: boolean;
@@ -37,6 +47,8 @@ export interface Rollback {
   to: number;
   /** If true, the response has the planned release, and nothing is stored. */
   dryRun: boolean;
+  /** If true, a service can return to a volume or a bind source that no longer exists. */
+  allowEmptyVolumes: boolean;
 }
 
 export interface CreateReleaseResponse {
@@ -82,6 +94,24 @@ export interface ServiceProgress {
   notice: string;
 }
 
+export interface CheckDeploymentRequest {
+  stack: string;
+  deployment: Deployment | undefined;
+}
+
+export interface CheckDeploymentResponse {
+  /** One message for each service that the deployment would be refused for. */
+  refusals: string[];
+}
+
+export interface CancelReleaseRequest {
+  stack: string;
+}
+
+export interface CancelReleaseResponse {
+  release: ReleaseStatus | undefined;
+}
+
 export interface RemoveReleasesRequest {
   stack: string;
 }
@@ -91,7 +121,7 @@ export interface RemoveReleasesResponse {
 }
 
 function createBaseCreateReleaseRequest(): CreateReleaseRequest {
-  return { stack: "", note: "", timeoutMs: 0, plan: undefined };
+  return { stack: "", note: "", timeoutMs: 0, plan: undefined, allowDowntime: false, addsStepTimeouts: false };
 }
 
 export const CreateReleaseRequest: MessageFns<CreateReleaseRequest> = {
@@ -112,6 +142,12 @@ export const CreateReleaseRequest: MessageFns<CreateReleaseRequest> = {
       case "rollback":
         Rollback.encode(message.plan.value, writer.uint32(42).fork()).join();
         break;
+    }
+    if (message.allowDowntime !== false) {
+      writer.uint32(48).bool(message.allowDowntime);
+    }
+    if (message.addsStepTimeouts !== false) {
+      writer.uint32(56).bool(message.addsStepTimeouts);
     }
     return writer;
   },
@@ -169,6 +205,22 @@ export const CreateReleaseRequest: MessageFns<CreateReleaseRequest> = {
             message.plan = { $case: "rollback", value: Rollback.decode(reader, reader.uint32()) };
             continue;
           }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.allowDowntime = reader.bool();
+            continue;
+          }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.addsStepTimeouts = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -203,6 +255,8 @@ export const CreateReleaseRequest: MessageFns<CreateReleaseRequest> = {
         break;
       }
     }
+    message.allowDowntime = object.allowDowntime ?? false;
+    message.addsStepTimeouts = object.addsStepTimeouts ?? false;
     return message;
   },
 };
@@ -392,7 +446,7 @@ export const ServiceChange: MessageFns<ServiceChange> = {
 };
 
 function createBaseRollback(): Rollback {
-  return { to: 0, dryRun: false };
+  return { to: 0, dryRun: false, allowEmptyVolumes: false };
 }
 
 export const Rollback: MessageFns<Rollback> = {
@@ -402,6 +456,9 @@ export const Rollback: MessageFns<Rollback> = {
     }
     if (message.dryRun !== false) {
       writer.uint32(16).bool(message.dryRun);
+    }
+    if (message.allowEmptyVolumes !== false) {
+      writer.uint32(24).bool(message.allowEmptyVolumes);
     }
     return writer;
   },
@@ -435,6 +492,14 @@ export const Rollback: MessageFns<Rollback> = {
             message.dryRun = reader.bool();
             continue;
           }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.allowEmptyVolumes = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -454,6 +519,7 @@ export const Rollback: MessageFns<Rollback> = {
     const message = createBaseRollback();
     message.to = object.to ?? 0;
     message.dryRun = object.dryRun ?? false;
+    message.allowEmptyVolumes = object.allowEmptyVolumes ?? false;
     return message;
   },
 };
@@ -897,6 +963,242 @@ export const ServiceProgress: MessageFns<ServiceProgress> = {
     message.name = object.name ?? "";
     message.text = object.text ?? "";
     message.notice = object.notice ?? "";
+    return message;
+  },
+};
+
+function createBaseCheckDeploymentRequest(): CheckDeploymentRequest {
+  return { stack: "", deployment: undefined };
+}
+
+export const CheckDeploymentRequest: MessageFns<CheckDeploymentRequest> = {
+  encode(message: CheckDeploymentRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.stack !== "") {
+      writer.uint32(10).string(message.stack);
+    }
+    if (message.deployment !== undefined) {
+      Deployment.encode(message.deployment, writer.uint32(18).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): CheckDeploymentRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseCheckDeploymentRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.stack = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.deployment = Deployment.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<CheckDeploymentRequest>): CheckDeploymentRequest {
+    return CheckDeploymentRequest.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<CheckDeploymentRequest>): CheckDeploymentRequest {
+    const message = createBaseCheckDeploymentRequest();
+    message.stack = object.stack ?? "";
+    message.deployment = (object.deployment !== undefined && object.deployment !== null)
+      ? Deployment.fromPartial(object.deployment)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseCheckDeploymentResponse(): CheckDeploymentResponse {
+  return { refusals: [] };
+}
+
+export const CheckDeploymentResponse: MessageFns<CheckDeploymentResponse> = {
+  encode(message: CheckDeploymentResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.refusals) {
+      writer.uint32(10).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): CheckDeploymentResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseCheckDeploymentResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.refusals.push(reader.string());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<CheckDeploymentResponse>): CheckDeploymentResponse {
+    return CheckDeploymentResponse.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<CheckDeploymentResponse>): CheckDeploymentResponse {
+    const message = createBaseCheckDeploymentResponse();
+    message.refusals = object.refusals?.map((e) => e) || [];
+    return message;
+  },
+};
+
+function createBaseCancelReleaseRequest(): CancelReleaseRequest {
+  return { stack: "" };
+}
+
+export const CancelReleaseRequest: MessageFns<CancelReleaseRequest> = {
+  encode(message: CancelReleaseRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.stack !== "") {
+      writer.uint32(10).string(message.stack);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): CancelReleaseRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseCancelReleaseRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.stack = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<CancelReleaseRequest>): CancelReleaseRequest {
+    return CancelReleaseRequest.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<CancelReleaseRequest>): CancelReleaseRequest {
+    const message = createBaseCancelReleaseRequest();
+    message.stack = object.stack ?? "";
+    return message;
+  },
+};
+
+function createBaseCancelReleaseResponse(): CancelReleaseResponse {
+  return { release: undefined };
+}
+
+export const CancelReleaseResponse: MessageFns<CancelReleaseResponse> = {
+  encode(message: CancelReleaseResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.release !== undefined) {
+      ReleaseStatus.encode(message.release, writer.uint32(10).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): CancelReleaseResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseCancelReleaseResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.release = ReleaseStatus.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<CancelReleaseResponse>): CancelReleaseResponse {
+    return CancelReleaseResponse.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<CancelReleaseResponse>): CancelReleaseResponse {
+    const message = createBaseCancelReleaseResponse();
+    message.release = (object.release !== undefined && object.release !== null)
+      ? ReleaseStatus.fromPartial(object.release)
+      : undefined;
     return message;
   },
 };

@@ -5,7 +5,13 @@ import { interruptReleases } from '../../../../manager/model/releases.ts';
 import { unsupportedFeatureInUse } from '../../../../manager/model/version-gates.ts';
 import { updateAction } from '../../../../manager/store/tables.ts';
 import { type Caller, SOCKET_CALLER } from '../../../../shared/access/caller.ts';
-import { NodeRole, type Service, StoreObject } from '../../../../shared/gen/shoal/v1/objects.ts';
+import {
+  type ContainerSpec,
+  NodeRole,
+  type Service,
+  ServiceSpec,
+  StoreObject,
+} from '../../../../shared/gen/shoal/v1/objects.ts';
 import {
   SHIPPED_LABEL,
   STACK_LABEL,
@@ -310,12 +316,147 @@ test('configs and shipped files stay with their release, and are collected after
   );
 });
 
-test('failed releases never push the last successful one out of the history', async (t) => {
+test('failed releases push no successful one out of the history', async (t) => {
+  const world = t.context;
+  await world.deploy([web(1)]);
+  await world.deploy([web(2)]);
+  for (let version = 3; version <= 9; version++)
+    await world.deploy([spec('web', `bad:${version}`)], { atomic: true });
+  t.is(world.history().length, 12);
+  t.like(await world.rollBack(), { rollbackTo: 1, state: 'deployed' });
+});
+
+test('a rollback removes a service that a failed release created long ago', async (t) => {
   const world = t.context;
   await world.deploy([web(1)]);
   for (let version = 2; version <= 13; version++)
-    await world.deploy([spec('web', `bad:${version}`)]);
+    await world.deploy([spec('web', `bad:${version}`), spec('extra', 'extra')]);
   t.like(await world.rollBack(), { rollbackTo: 1, state: 'deployed' });
+  t.deepEqual(world.images(), { web: 'web:1' });
+});
+
+const withContainer = (live: ServiceSpec, container: Partial<ContainerSpec>) =>
+  ServiceSpec.fromPartial({
+    ...live,
+    task: { ...live.task, container: { ...live.task?.container, ...container } },
+  });
+const stuck = spec('worker', 'slow');
+
+test('an undo reverts only the changes of its release', async (t) => {
+  const world = t.context;
+  const caller = user('operator', 'shop_');
+  const version = (number: number, env: string[]) =>
+    web(number, { task: { container: { env, labels: { 'shoal.privileged': 'true' } } } });
+  await world.deploy([version(1, ['A=1', 'B=1'])]);
+  const scaled = withReplicas(version(1, ['A=1', 'B=1']), 2);
+  await world.submit([scaled, stuck], { atomic: true, timeoutMs: 2000, caller });
+  await world.cluster.run(500);
+  await world.edit('web', (live) => withContainer(live, { labels: {} }));
+  t.like(await world.untilEnded(), { kind: 'undo', state: 'deployed' });
+  t.deepEqual([containerOf(world)?.labels, replicasOf(world.service('web')?.spec)], [{}, 1]);
+
+  await world.submit([version(2, ['A=2', 'C=2']), stuck], { atomic: true, timeoutMs: 2000 });
+  await world.cluster.run(500);
+  await world.edit('web', (live) => withReplicas(withContainer(live, { env: ['A=2', 'C=3'] }), 3));
+  t.like(await world.untilEnded(), {
+    warnings: ['shop_web: keeps the changes that were made outside of the release'],
+  });
+  const { image, env, labels } = containerOf(world) ?? {};
+  t.deepEqual([image, env, labels], ['web:1', ['A=1', 'C=3', 'B=1'], {}]);
+  t.is(replicasOf(world.service('web')?.spec), 3);
+});
+
+test('a waiting release does not restore a capability that was removed from a list that it changes', async (t) => {
+  const world = t.context;
+  const stack = (version: number, capabilityAdd: string[]) => [
+    spec('db', `db:${version}`),
+    web(version, { task: { container: { capabilityAdd } } }),
+  ];
+  await world.deploy(stack(1, ['CAP_SYS_ADMIN']));
+  await world.submit(stack(2, ['CAP_SYS_ADMIN', 'CAP_NET_RAW']), after('web', 'db'));
+  await world.edit('web', (live) => withContainer(live, { capabilityAdd: [] }));
+  await world.untilEnded();
+  t.deepEqual(containerOf(world)?.capabilityAdd, ['CAP_NET_RAW']);
+});
+
+test('an undo changes no service that has left the scope of its author', async (t) => {
+  const world = t.context;
+  const caller = { ...user('operator', ''), scope: [{ prefixes: [], labels: ['team=a'] }] };
+  const own = (key: string, image: string) => spec(key, image, { labels: { team: 'a' } });
+  await world.deploy([own('web', 'web:1'), own('db', 'db:1')], { caller });
+  const wanted = [own('web', 'web:2'), own('db', 'db:2'), own('a', 'slow'), own('b', 'b')];
+  await world.submit(wanted, { ...after('b', 'a'), caller, atomic: true, timeoutMs: 2000 });
+  await world.cluster.run(500);
+  await world.edit('web', (live) => ({ ...live, labels: { ...live.labels, team: 'b' } }));
+  t.like(await world.untilEnded(), { kind: 'undo', state: 'failed', failedService: 'shop_web' });
+  t.like(world.images(), { web: 'web:2', db: 'db:1' });
+});
+
+test('an undo keeps the new version of a secret that no failed service uses', async (t) => {
+  const world = t.context;
+  await createKeys(world);
+  await world.deploy([mounting(1, KEYS[0])]);
+  const options = { ...after('worker', 'web'), atomic: true };
+  t.like(await world.deploy([mounting(2, KEYS[1]), spec('worker', 'bad-job')], options), {
+    warnings: ['shop_web: secret shop_key was rotated, and keeps its current content'],
+  });
+  t.deepEqual([world.images(), keyOf(world)], [{ web: 'web:1' }, KEYS[1]]);
+});
+
+test('the default rollback first reverts a direct update, but not a mere scaling', async (t) => {
+  const world = t.context;
+  await world.deploy([web(1)]);
+  await world.deploy([web(2)]);
+  await world.edit('web', () => web('direct'));
+  t.like(await world.rollBack(), { rollbackTo: 2 });
+  await world.edit('web', (live) => withReplicas(live, 3));
+  await world.submitRollback();
+  t.like(await world.rollBack(), { number: 4, rollbackTo: 1 }, 'a repeated command joins it');
+});
+
+test('a cancelled release applies no further change, and is not undone', async (t) => {
+  const world = t.context;
+  const cancel = (caller?: Caller) => world.api(caller).cancel({ stack: STACK });
+  await world.deploy([spec('db', 'db:1'), web(1)]);
+  await t.throwsAsync(cancel(), { message: /no release in progress/ });
+  await world.submit([spec('db', 'db:2'), web(2)], { ...after('web', 'db'), atomic: true });
+  await world.cluster.run(20);
+  await t.throwsAsync(cancel(user('viewer', 'shop_')), { code: 'permission-denied' });
+  await t.throwsAsync(cancel(user('operator', 'shop_web')), { code: 'permission-denied' });
+  await t.throwsAsync(cancel(user('operator', 'blog_')), { code: 'not-found' });
+  const { release } = await cancel(user('operator', 'shop_'));
+  t.like(release?.release, { state: 'cancelled', message: 'cancelled by ann' });
+  await world.cluster.run(2000);
+  t.deepEqual(world.images(), { db: 'db:2', web: 'web:1' });
+  t.deepEqual(
+    [world.summary().at(-1), world.audited.at(-1)],
+    ['2 deploy cancelled', 'ann cancel shop'],
+  );
+  t.like(await world.rollBack(), { rollbackTo: 1, state: 'deployed' });
+});
+
+test('a release that allows downtime lasts until the updates end, and its undo inherits that', async (t) => {
+  const world = t.context;
+  await world.deploy([web(1)]);
+  t.is(await world.submit([web(1)], { allowDowntime: true }), undefined);
+  await world.edit('web', () => spec('web', 'slow'));
+  const options = { changes: [], allowDowntime: true };
+  await world.submit([], { changes: [] });
+  t.like(await world.untilEnded(), { number: 2, state: 'deployed' });
+  await world.submit([], options);
+  await world.cluster.run(2000);
+  t.like(await world.submit([], options), { number: 3, state: 'deploying', allowDowntime: true });
+  await world.submit([spec('web', 'bad')], { allowDowntime: true, atomic: true });
+  await world.cluster.run(2000);
+  t.like(world.history()[0], { kind: 'undo', allowDowntime: true });
+});
+
+test('the default timeout leaves time for the pre_start steps', async (t) => {
+  const steps = [{ args: ['migrate'] }, { args: ['seed'], timeoutNs: 60e9 }];
+  const release = await t.context.submit([web(1, { preStart: { steps } })], {
+    addsStepTimeouts: true,
+  });
+  t.is(release?.timeoutMs, (15 + 30 + 1) * 60_000);
 });
 
 test('a stack that is removed during an atomic release stays removed', async (t) => {

@@ -1,0 +1,66 @@
+// Checks that a deployment gives no service data that belongs to another one.
+import { foreignVolumeText } from '../../../shared/deploy/limits.ts';
+import type { Mount, ServiceSpec } from '../../../shared/gen/shoal/v1/objects.ts';
+import { STACK_LABEL } from '../../../shared/labels/names.ts';
+import { sourcesOf, undeclaredSharing, unreachableWriter } from '../../safety/writers.ts';
+import type { ReadView } from '../../store/types.ts';
+import { type Entry, type Refusal, refusalOf, transitionsOf } from './plan.ts';
+
+/**
+ * Refuses the changes that break the rule of one writer. `declared` has the services of the client's files. If it is
+ * empty, the client has not listed them, and every service that stays is assumed to stay on purpose.
+ */
+export function writerRefusals(
+  view: ReadView,
+  entries: readonly Entry[],
+  declared: readonly string[],
+): Refusal[] {
+  const listed = new Set(declared);
+  const isLeftOver = ({ name, action, runsOnce }: Entry) =>
+    listed.size > 0 && action === 'keep' && !listed.has(name) && !runsOnce;
+  const specs = new Map(entries.map((one) => [one.name, isLeftOver(one) ? undefined : one.spec]));
+  const transitions = transitionsOf(entries);
+  const shared = undeclaredSharing(transitions, (name) => specs.get(name));
+  return entries.flatMap((entry, index) => {
+    const sharing = shared.find(({ to }) => to === entry.name);
+    const taker = transitions[index];
+    const reason = sharing
+      ? `it would write to ${sharing.data} at the same time as ${sharing.from}, which is not in the Compose files: deploy with --prune to replace ${sharing.from}, or deploy both services together to share the data`
+      : taker && unreachableWriter(view, taker, transitions);
+    return reason === undefined ? [] : [refusalOf(entry, reason)];
+  });
+}
+
+/** Refuses the new mounts of a temporary stack that declare another stack's volume as their own. */
+export function previewRefusals(
+  view: ReadView,
+  stack: string,
+  entries: readonly Entry[],
+): Refusal[] {
+  const mounted = new Set(entries.flatMap(({ live }) => volumesOf(live?.spec)));
+  // The mount of an external volume has no label. Nor has that of a cluster volume, which the client checks.
+  const isOwn = ({ volume }: Mount) => volume?.labels[STACK_LABEL] === stack;
+  return entries.flatMap((entry) => {
+    const volume = volumesOf(entry.spec, isOwn).find(
+      (name) => !mounted.has(name) && belongsToOther(view, stack, name),
+    );
+    return volume === undefined ? [] : [refusalOf(entry, foreignVolumeText(stack, volume))];
+  });
+}
+
+function belongsToOther(view: ReadView, stack: string, volume: string): boolean {
+  const isOther = (spec: ServiceSpec | undefined) =>
+    spec?.labels[STACK_LABEL] !== stack && volumesOf(spec).includes(volume);
+  // A record still lists the services that were removed.
+  const users = view.byKey('location', 'volume', volume).flatMap(({ services }) => services);
+  return (
+    users.some((name) => !name.startsWith(`${stack}_`)) ||
+    [...view.all('service')].some(({ spec }) => isOther(spec))
+  );
+}
+
+function volumesOf(spec: ServiceSpec | undefined, test?: (mount: Mount) => boolean): string[] {
+  return (spec?.task?.container?.mounts ?? []).flatMap((mount) =>
+    spec && mount.type === 'volume' && (test?.(mount) ?? true) ? sourcesOf(spec, mount) : [],
+  );
+}

@@ -1,0 +1,122 @@
+// Checks that the nodes and the data of an earlier spec are still there, before a rollback stops anything.
+import {
+  type Node,
+  NodeAvailability,
+  Service,
+  type ServiceSpec,
+} from '../../../shared/gen/shoal/v1/objects.ts';
+import { meetsConstraints, parseConstraints } from '../../../shared/model/service/constraint.ts';
+import { hostnameOf, isLost } from '../../model/claims.ts';
+import { slotCount, slotVolumes } from '../../model/locations/slot-volumes.ts';
+import { replacesTasks } from '../../model/spec-change.ts';
+import { handoversOf, undeclaredSharing, unreachableWriter } from '../../safety/writers.ts';
+import type { ReadView } from '../../store/types.ts';
+import { type Entry, type Refusal, refusalOf, transitionsOf } from './plan.ts';
+import { type FoundSources, regainedSources } from './sources.ts';
+
+export type ReturnRules = Readonly<{
+  found: FoundSources;
+  /** Returns a service's spec in the state to which the stack returns. */
+  earlierOf: (name: string) => ServiceSpec | undefined;
+  allowsEmpty: boolean;
+  /** An undo cannot be repeated, so it waits for a node that is down, and assumes that a silent node has its data. */
+  isUndo: boolean;
+}>;
+
+const OVERRIDE = 'roll back with --allow-empty-volumes to start without the data';
+
+/** Returns the changes of a rollback that would stop a service for good, or start it on the wrong data. */
+export function returnRefusals(
+  view: ReadView,
+  entries: readonly Entry[],
+  rules: ReturnRules,
+): Refusal[] {
+  const transitions = transitionsOf(entries);
+  const ranOnce = new Map(entries.map((one) => [one.name, one.runsOnce ? one.spec : undefined]));
+  const shared = undeclaredSharing(
+    transitions,
+    (name) => ranOnce.get(name) ?? rules.earlierOf(name),
+  );
+  const takers = new Set(handoversOf(transitions).map(({ to }) => to));
+  return entries.flatMap((entry, index) => {
+    const { name, action, live, spec } = entry;
+    const taker = transitions[index];
+    if (action === 'keep' || spec === undefined || slotCount(spec) === 0 || !taker) return [];
+    const sharing = shared.find(({ to }) => to === name);
+    const nodes = usableNodes(view, spec.task?.placement?.constraints ?? []);
+    const stopsTasks = live?.spec
+      ? replacesTasks(live.spec, spec) && view.taskCounts(live.id, undefined).running > 0
+      : takers.has(name) && !rules.isUndo;
+    const reasons = [
+      sharing &&
+        `it would write to ${sharing.data} at the same time as ${sharing.from}: remove ${sharing.from} first`,
+      rules.isUndo ? undefined : unreachableWriter(view, taker, transitions),
+      stopsTasks && nodes.length === 0
+        ? 'no node that meets its placement constraints is up and active: see "shoal node ls"'
+        : undefined,
+      ...regainedSources(live?.spec, spec).map((source) =>
+        sourceProblem(view, spec, source, nodes, rules),
+      ),
+    ];
+    const reason = reasons.find((one) => one !== undefined);
+    return reason === undefined ? [] : [refusalOf(entry, reason)];
+  });
+}
+
+/** Returns the nodes that meet the constraints and accept tasks. */
+export function usableNodes(view: ReadView, expressions: readonly string[]): Node[] {
+  const constraints = parseConstraints(expressions);
+  return [...view.all('node')].filter(
+    (node) =>
+      !isLost(node) &&
+      node.spec?.availability === NodeAvailability.ACTIVE &&
+      meetsConstraints(constraints, node),
+  );
+}
+
+function sourceProblem(
+  view: ReadView,
+  spec: ServiceSpec,
+  source: string,
+  usable: readonly Node[],
+  { found, allowsEmpty, isUndo }: ReturnRules,
+): string | undefined {
+  const subject = `${source.startsWith('/') ? 'the bind source' : 'volume'} ${source}`;
+  const isOwn = isSlotVolume(spec, source);
+  const records = isOwn ? view.byKey('location', 'volume', source) : [];
+  const record = records.find(({ services }) => services.includes(spec.name)) ?? records[0];
+  // The operator has chosen to start without the data.
+  if (record?.nodeId === '') return undefined;
+  if (record !== undefined && isLost(view.get('node', record.nodeId))) {
+    const canWait = isUndo && view.byName('service', spec.name) === undefined;
+    return canWait
+      ? undefined
+      : `${subject} is on ${record.nodeName}, which is down or was removed: wait for the node, restore a backup with "shoal volume restore", or start without the data with "shoal volume use ${source} --empty"`;
+  }
+  const nodeIds = (record ? [record.nodeId] : usable.map(({ id }) => id)).filter((id) =>
+    found.has(id),
+  );
+  if (allowsEmpty || nodeIds.length === 0) return undefined;
+  const inState = (...states: string[]) =>
+    nodeIds.filter((id) => states.includes(found.get(id)?.[source] ?? 'unknown'));
+  const names = (ids: readonly string[]) => ids.map((id) => hostnameOf(view, id)).join(', ');
+  const [having, silent] = [inState('present', 'written'), inState('unknown')];
+  if (having.length > 0) {
+    return isOwn && inState('missing').length > 0
+      ? `${subject} exists only on ${names(having)}: choose its node with "shoal volume use ${source} NODE", or ${OVERRIDE}`
+      : undefined;
+  }
+  if (silent.length === 0)
+    return `${subject} no longer exists where the service would run: restore it, or ${OVERRIDE}`;
+  return isUndo
+    ? undefined
+    : `cannot determine whether ${subject} exists, because ${names(silent)} did not respond: try again, or ${OVERRIDE}`;
+}
+
+/** Reports whether a volume belongs to one slot, so that the managers record its node. */
+function isSlotVolume(spec: ServiceSpec, volume: string): boolean {
+  const service = { ...Service.create(), spec };
+  for (let slot = slotCount(spec) ?? 0; slot > 0; slot--)
+    if (slotVolumes(service, spec.task, slot).includes(volume)) return true;
+  return false;
+}
