@@ -73,6 +73,7 @@ test.serial(
       diff.stdout,
       /- +by: hand\n(.*\n)*- +image: web:2\n\+ +image: web:1@sha256:\w+\n(.*\n)*update service shop_web\n$/,
     );
+    t.regex((await stack('rollback', 'shop')).stdout, /^Rolling back to release 4 as release 5\n/);
     t.like(await stack('rollback', 'shop'), { code: 0, stderr: '' });
     t.deepEqual(images('shop'), first);
     t.like(await stack('diff', '--release', '1', 'shop'), { stdout: 'No changes.\n' });
@@ -108,6 +109,7 @@ test.serial('a renaming needs --prune, and a release can be cancelled', async (t
     /^Cancelled release 1\nApplied: create renamed_db\n/,
   );
   t.regex((await stack('history', 'renamed')).stdout, /Release 1 was cancelled by /);
+  await stack('rm', 'renamed');
 });
 
 test.serial('the client executes a deployment itself while a manager is older', async (t) => {
