@@ -83,7 +83,7 @@ import { TaskServer } from './relay/io/task-server.ts';
 import { relayedRoutes } from './relay/relayed-routes.ts';
 import { taskRoutes } from './relay/task-routes.ts';
 import { volumeRoutes, volumeRoutesOfNodes } from './relay/volume-routes.ts';
-import { volumeCopyRoutes } from './volumes/copy-routes.ts';
+import { type VolumeCopyDeps, volumeCopyRoutes } from './volumes/copy-routes.ts';
 import { VolumeSender } from './volumes/io/volume-sender.ts';
 import { nodeVolumeRoutes } from './volumes/node-routes.ts';
 import { readVolumeOverview } from './volumes/overview.ts';
@@ -106,6 +106,7 @@ export type NodePorts = Readonly<{
   storedIdentity: () => Promise<TlsIdentity | undefined>;
   inboundProblem: ExamineDeps['inboundProblem'];
   meshPeers: ExamineDeps['meshPeers'];
+  fetchMoveImage: VolumeCopyDeps['fetchImage'];
   /** Returns the usage that the driver of a mounted cluster volume reports, if any. */
   volumeUsage: (volumeId: string) => Promise<VolumeSpace | undefined>;
 }>;
@@ -239,6 +240,7 @@ async function serve(context: DaemonContext, options: ServeOptions): Promise<voi
         sender: resolve(VOLUME_SENDER),
         tool: resolve(FILE_TOOL),
         connect: (node, signal) => connectToNode(identity(), node, signal, VOLUME_COPY_PROTOCOL),
+        fetchImage: options.node.fetchMoveImage,
         clock,
       }),
     ]),

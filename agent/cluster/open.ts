@@ -2,6 +2,7 @@
 // that exist only while the host is a member.
 
 import { fileURLToPath } from 'node:url';
+import { ShoalError } from '../../shared/errors.ts';
 import { DamagedFileError, ifDamaged } from '../../shared/io/state-file.ts';
 import { systemClock as clock, systemRandom as random } from '../../shared/io/system.ts';
 import { provide, resolve, token } from '../../shared/process/open.ts';
@@ -93,6 +94,12 @@ async function resume(context: DaemonContext, saved: SavedMembership): Promise<N
     identity: () => membership.member?.identity,
     volumeUsage: async (volumeId) => membership.member?.volumeUsage(volumeId),
     storedIdentity: async () => (await store.load())?.identity,
+    async fetchMoveImage(taskId, signal) {
+      const { member } = membership;
+      if (member === undefined)
+        throw new ShoalError('unavailable', 'this node is not in a cluster');
+      await member.fetchMoveImage(taskId, signal);
+    },
     meshPeers: () => membership.member?.meshPeers(),
     inboundProblem: (signal) => membership.member?.inboundProblem(signal),
   };

@@ -42,6 +42,7 @@ const IDENTITIES = {
 type Options = Readonly<{
   clock?: Clock;
   settleMs?: number;
+  fetchImage?: VolumeCopyDeps['fetchImage'];
   sourceParent?: string;
   destinationParent?: string;
 }>;
@@ -106,9 +107,12 @@ export async function volumeNodes(t: ExecutionContext, options: Options = {}) {
     const joined = Duplex.from({ readable: socket.pipe(filter), writable: socket });
     return joined.on('error', () => socket.destroy());
   };
+  const { fetchImage = async () => undefined } = options;
   const getFromNode: NodeGet = async ({ nodeId }, target, signal, method) => {
     const { pathname, searchParams: query } = new URL(target, 'http://shoal');
-    const routes = new Map(volumeCopyRoutes({ ...(nodeId === 'a' ? a : b), connect: dial }));
+    const routes = new Map(
+      volumeCopyRoutes({ ...(nodeId === 'a' ? a : b), connect: dial, fetchImage }),
+    );
     const reply = await routes.get(`${method} ${pathname}`)?.(partialFake<Call>({ query, signal }));
     if (reply?.kind === 'stream') return reply;
     const body = reply?.kind === 'json' ? JSON.stringify(reply.body) : '';

@@ -89,6 +89,8 @@ export type LocalNodeStatus = Readonly<{
   description: NodeDescription;
   /** Problems that need the attention of this host's administrator. */
   warnings: readonly string[];
+  /** Why a planned reboot keeps this node from being ready. */
+  rebootProblem?: string | undefined;
 }>;
 
 export type InitRequest = Readonly<{

@@ -7,6 +7,7 @@ import { type Call, empty, isTrue, json, type Reply } from '../http/http.ts';
 import type { Route } from '../http/router.ts';
 import { type ReceiveDeps, receiveVolume, type Source } from './io/receive-volume.ts';
 import type { VolumeSender } from './io/volume-sender.ts';
+import { withKeepAlive } from './keep-alive.ts';
 
 export type VolumeCopyDeps = ReceiveDeps &
   Readonly<{
@@ -14,6 +15,8 @@ export type VolumeCopyDeps = ReceiveDeps &
     sender: Pick<VolumeSender, 'grant'>;
     /** Connects to the `VolumeSender` of another node. */
     connect(node: TaskContainer, signal: AbortSignal): ReturnType<Source['connect']>;
+    /** Fetches the image of a task whose volumes are moving to this node. */
+    fetchImage(taskId: string, signal: AbortSignal): Promise<void>;
   }>;
 
 /** Returns the routes with which the leader moves a local volume from or to this node. */
@@ -38,6 +41,7 @@ export function volumeCopyRoutes(deps: VolumeCopyDeps): Route[] {
       },
     ],
     [`POST ${COPY_PATHS.receive}`, (call) => receive(deps, call)],
+    [`POST ${COPY_PATHS.image}`, (call) => messages(withKeepAlive(deps.clock, image(deps, call)))],
     [`POST ${COPY_PATHS.activate}`, (call) => copies.activate(keyOf(call)).then(() => empty())],
     [
       `POST ${COPY_PATHS.retire}`,
@@ -59,6 +63,12 @@ function receive(deps: VolumeCopyDeps, call: Call): Reply {
     connect: (signal) => deps.connect(node, signal),
   };
   return messages(receiveVolume(deps, keyOf(call), source, call.signal));
+}
+
+/** Yields one empty message, which sends the response's headers, and ends when the node has the image. */
+async function* image(deps: VolumeCopyDeps, call: Call): AsyncGenerator<Uint8Array> {
+  yield new Uint8Array();
+  await deps.fetchImage(parameter(call, 'task'), call.signal);
 }
 
 function messages(chunks: AsyncIterable<Uint8Array>): Reply {

@@ -16,6 +16,7 @@ import type { IdentityHolder, IdentitySource, TlsIdentity } from '../../../share
 import type { ClusterLinks } from '../../network/guests/cluster-links.ts';
 import type { DataPlane } from '../../network/model/types.ts';
 import type { MaintenanceFollower } from '../maintenance/follower.ts';
+import { RebootReadiness } from '../maintenance/reboot-readiness.ts';
 import type { ProxyController } from '../proxy/controller.ts';
 import type { ManagerDirectory } from '../session/managers.ts';
 import type { Session, SessionHandler } from '../session/types.ts';
@@ -23,6 +24,7 @@ import type { TaskManager } from '../task/manager.ts';
 import type { ClusterVolumes } from '../volumes/cluster-volumes.ts';
 import type { InboundMonitor } from './inbound.ts';
 import type { Member } from './membership-ports.ts';
+import type { MoveImages } from './move-images.ts';
 import type { QuorumView } from './quorum.ts';
 import type { NodeRecord } from './record.ts';
 import type { CertificateRenewer } from './renewal.ts';
@@ -65,10 +67,14 @@ export type ClusterMemberDeps = Readonly<{
   managers: ManagerDirectory;
   tasks: TaskManager;
   dataPlane: DataPlane;
-  proxy: Pick<ProxyController, 'adopt' | 'onApplied' | 'problem' | 'remove' | 'close'>;
+  proxy: Pick<
+    ProxyController,
+    'adopt' | 'onApplied' | 'isSettled' | 'problem' | 'remove' | 'close'
+  >;
   volumes: Pick<ClusterVolumes, 'assignments' | 'usage' | 'releaseAll' | 'close'>;
   /** Returns the images of the tasks that would fail over to this node. */
   standbyImages(): readonly string[];
+  moveImages: Pick<MoveImages, 'fetch' | 'references'>;
   /** Attachments of standalone containers to cluster networks. */
   guests: Pick<ClusterLinks, 'setAttachments' | 'leave'>;
   images: Readonly<{ findByName: Member['findImage']; close(): Promise<void> }>;
@@ -123,6 +129,7 @@ export class ClusterMember implements Member {
   readonly #deps: ClusterMemberDeps;
   readonly #shutdown = new AbortController();
   readonly #roles: RoleReconciler;
+  readonly #reboot: RebootReadiness;
   #record: NodeRecord;
   #manager: LocalManager | undefined;
   #saving: Promise<void> = Promise.resolve();
@@ -135,6 +142,7 @@ export class ClusterMember implements Member {
   constructor(deps: ClusterMemberDeps) {
     this.#deps = deps;
     this.#record = deps.record;
+    this.#reboot = new RebootReadiness(deps.proxy, deps.record.isRebooting === true);
     const { identity, renew, clock, log } = deps;
     const isRunning = () => this.#manager !== undefined;
     this.#roles = new RoleReconciler({
@@ -282,6 +290,10 @@ export class ClusterMember implements Member {
     return [...dataPlane.warnings, ...[inbound, proxy].flatMap(({ problem }) => problem ?? [])];
   }
 
+  rebootProblem(): string | undefined {
+    return this.#reboot.problem();
+  }
+
   async inboundProblem(recheck?: AbortSignal): Promise<string | undefined> {
     const { inbound } = this.#deps;
     await (recheck === undefined ? inbound.checked : inbound.check(recheck));
@@ -293,7 +305,12 @@ export class ClusterMember implements Member {
   }
 
   taskImages(): readonly string[] {
-    return [...this.#deps.tasks.images(), ...this.#deps.standbyImages()];
+    const { tasks, standbyImages, moveImages } = this.#deps;
+    return [...tasks.images(), ...standbyImages(), ...moveImages.references()];
+  }
+
+  fetchMoveImage(taskId: string, signal: AbortSignal): Promise<void> {
+    return this.#deps.moveImages.fetch(taskId, signal);
   }
 
   networks(): readonly Network[] {
@@ -422,6 +439,7 @@ export class ClusterMember implements Member {
     const { tasks, certificates, log } = this.#deps;
     this.#roles.update(update);
     certificates.update(update);
+    this.#reboot.update(update.node);
     this.#deps.maintenance.update(update);
     tasks.setDataPathPort(update.dataPathPort);
     if (update.drill) tasks.blockEgress();
@@ -436,6 +454,7 @@ export class ClusterMember implements Member {
       servesTokenApi: update.servesTokenApi,
       ...(update.drill && { isDrill: true }),
       isUnreachable: unreachableNodeIds.includes(this.#record.nodeId) || undefined,
+      isRebooting: this.#reboot.isRebooting || undefined,
       dataPathPort: update.dataPathPort || this.#record.dataPathPort,
     }).catch((error) =>
       log.warn('failed to save the cluster settings received from the managers', {

@@ -41,6 +41,8 @@ export interface Member {
   backup(signal: AbortSignal): AsyncIterable<BackupMessage> | undefined;
   /** Returns the image names of all tasks on this host. */
   taskImages(): readonly string[];
+  /** Fetches the image of a task whose local volumes are moving to this node. */
+  fetchMoveImage(taskId: string, signal: AbortSignal): Promise<void>;
   /** Returns the cluster networks that this host uses. */
   networks(): readonly Network[];
   /** Returns the hosts that take part in an overlay network that this host uses. */
@@ -60,6 +62,8 @@ export interface Member {
   managers(): readonly Readonly<{ nodeId: string; address: string }>[];
   /** Returns warnings for the administrator of this host. */
   warnings(): readonly string[];
+  /** Returns why a planned reboot keeps this node from being ready, if one does. */
+  rebootProblem(): string | undefined;
   /** Why other nodes cannot connect to this one. Waits for the first check or, with `recheck`, runs a new one. */
   inboundProblem(recheck?: AbortSignal): Promise<string | undefined>;
   /** Measures the paths of the mesh. Returns undefined in a cluster without the mesh. */

@@ -134,6 +134,7 @@ export class NodeMembership implements Membership {
       remoteManagers: this.#member?.managers() ?? [],
       clusterId: record?.clusterId ?? '',
       warnings: this.#member?.warnings() ?? [],
+      rebootProblem: this.#member?.rebootProblem(),
       // Compute this lazily. It lists CPUs and interfaces, and every API request reads the other fields.
       get description() {
         return describe();

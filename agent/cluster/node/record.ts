@@ -44,4 +44,6 @@ export type NodeRecord = Readonly<{
   isDrill?: boolean | undefined;
   /** Whether the managers listed this node as unreachable at the last contact. */
   isUnreachable?: boolean | undefined;
+  /** Whether a planned reboot of this node was in progress at the last contact. */
+  isRebooting?: boolean | undefined;
 }>;

@@ -42,8 +42,10 @@ import { ClusterVolumes } from '../../volumes/cluster-volumes.ts';
 import { HostCsi } from '../../volumes/csi/io/host-csi.ts';
 import { pluginEndpoints } from '../../volumes/csi/plugin-endpoints.ts';
 import { HostReplication } from '../../volumes/replicated/io/host-replication.ts';
+import { managerCalls } from '../../volumes/replicated/io/managers.ts';
 import { ClusterMember } from '../cluster-member.ts';
 import { InboundMonitor } from '../inbound.ts';
+import { MoveImages } from '../move-images.ts';
 import type { NodeRecord } from '../record.ts';
 import { CertificateRenewer } from '../renewal.ts';
 import { ServiceImageKeeper } from '../service-images.ts';
@@ -237,6 +239,19 @@ export async function startMember(
     clock,
     log: log.with({ part: 'replication' }),
   });
+  const moveImages = new MoveImages({
+    async list(signal) {
+      const managers = managerCalls(identity, () => directory.targets());
+      return (await managers.standbyImages(signal).finally(managers.close)).images;
+    },
+    async pull({ taskId, image: name, registryAuth: encoded }, signal) {
+      const auth = registryAuth(encoded);
+      const neighbours = sharing.neighboursOf(taskId);
+      const image = await parts.images.ensure(name, auth, signal, neighbours);
+      await parts.gate.admit({ image, name, auth, neighbours }, signal);
+    },
+    clock,
+  });
   const clusterVolumes = new ClusterVolumes([replication.loader, csi.loader], log);
   const description = () =>
     NodeDescription.fromPartial({
@@ -405,6 +420,7 @@ export async function startMember(
     proxy,
     volumes: clusterVolumes,
     standbyImages: () => replication.standbyImages,
+    moveImages,
     guests: parts.guests,
     images: sharing,
     serviceImages,

@@ -107,6 +107,18 @@ test('/healthz succeeds, and /readyz succeeds when the manager has a leader', as
   t.is((await http(socketPath, 'GET', '/readyz')).status, 200);
 });
 
+test.serial('/readyz fails on both listeners during a planned reboot', async (t) => {
+  const { host, port } = t.context;
+  const before = host.localStatus;
+  t.teardown(() => {
+    host.localStatus = before;
+  });
+  host.localStatus = { ...before, rebootProblem: 'the node is being rebooted' };
+  const { status, body } = await http(host.socketPath, 'GET', '/readyz');
+  t.deepEqual([status, body], [503, 'not ready: the node is being rebooted\n']);
+  t.is((await fetch(`http://127.0.0.1:${port}/readyz`)).status, 503);
+});
+
 test('Prometheus scrapes the metrics, and every dashboard and alert query returns data', async (t) => {
   const folder = join(t.context.host.folder, 'prometheus');
   mkdirSync(folder);

@@ -333,3 +333,17 @@ test('corrupt operations never crash the receiver or leave its directory', async
     t.deepEqual(fs.readdirSync(join(stage, 'volume')), ['_data']);
   }
 });
+
+test('fetchImage() ends when the node has the image, and throws the error of a failed pull', async (t) => {
+  const pulled: string[] = [];
+  const { copier } = await volumeNodes(t, {
+    async fetchImage(taskId) {
+      await setImmediate();
+      if (taskId === 'private') throw new Error('pull access denied');
+      pulled.push(taskId);
+    },
+  });
+  await copier.fetchImage('b', 'public', never);
+  t.deepEqual(pulled, ['public']);
+  await t.throwsAsync(copier.fetchImage('b', 'private', never), { message: 'pull access denied' });
+});

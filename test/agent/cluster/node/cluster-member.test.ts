@@ -166,6 +166,17 @@ test('the mesh learns whether the node has a session', (t) => {
   t.deepEqual(done, ['connected true', 'connected false']);
 });
 
+test('a planned reboot is saved, so that the node is not ready after a restart either', (t) => {
+  const { member } = sideOf('worker', 'worker');
+  const savedIn = (phase: string) => {
+    const update = SessionUpdate.fromPartial({ node: { maintenance: { phase } } });
+    ClusterMember.handler(() => member).update(update);
+    return [member.record.isRebooting, member.rebootProblem()];
+  };
+  t.deepEqual(savedIn('moving'), [true, 'the node is being rebooted']);
+  t.deepEqual(savedIn('done'), [undefined, undefined]);
+});
+
 test('only a manager that reports it proves that there are no cluster volumes', (t) => {
   const { member } = sideOf('worker', 'worker');
   const handler = ClusterMember.handler(() => member);
