@@ -12,6 +12,7 @@ import type { NodeJson, ServiceJson, TaskJson } from '../shared/docker/api/swarm
 import { withoutDigest } from '../shared/docker/reference.ts';
 import { STACK_LABEL } from '../shared/labels/names.ts';
 import { hostAddressesOf } from '../shared/model/network/port-address.ts';
+import { updateObstacle } from '../shared/model/service/waiting.ts';
 
 export type ServiceRow = Readonly<{
   id: string;
@@ -28,6 +29,10 @@ export type ServiceRow = Readonly<{
   level: Level;
   /** The reason why the service is not running as desired, or empty. */
   reason: string;
+  /** Why the managers delay the service's update, or empty. */
+  updateProblem: string;
+  /** Why a task that has to move to another node keeps running, or empty. */
+  moveProblem: string;
   canRollBack: boolean;
 }>;
 
@@ -118,7 +123,10 @@ function serviceRow(service: ServiceJson, problem: string): ServiceRow {
       ? service.AllocationError || problem
       : '';
   const isOff = wanted === 0 && running === 0;
-  const isMoving = running !== wanted || UpdateStatus?.State === 'updating';
+  const updateProblem = updateObstacle(service) ?? '';
+  const moveProblem = service.MoveProblem ?? '';
+  const isWaiting = updateProblem !== '' || moveProblem !== '';
+  const isMoving = running !== wanted || UpdateStatus?.State === 'updating' || isWaiting;
   return {
     id: service.ID,
     name: Spec.Name,
@@ -131,8 +139,15 @@ function serviceRow(service: ServiceJson, problem: string): ServiceRow {
     wanted,
     level: reason !== '' ? 'bad' : isMoving ? 'busy' : isOff ? 'off' : 'ok',
     reason,
+    updateProblem,
+    moveProblem,
     canRollBack: service.PreviousSpec !== undefined,
   };
+}
+
+/** Returns the reasons for which the managers delay the stop of a service's tasks. */
+export function delaysOf({ updateProblem, moveProblem }: ServiceRow): string[] {
+  return [updateProblem, moveProblem && `cannot move yet: ${moveProblem}`].filter(Boolean);
 }
 
 function portText({ Name, PublishedPort, TargetPort, Protocol }: PortJson): string {

@@ -22,6 +22,8 @@ export type BackupJson = Readonly<{
     Bytes: number;
     FailedAtMs: number;
     Error: string;
+    /** Present while a backup is due or running. */
+    Run?: Readonly<{ AwaitedNode: string }>;
     Verification?: Readonly<{
       CheckedAtMs: number;
       Passed: number;
@@ -62,6 +64,7 @@ export function backupText(backup: BackupJson, nowMs: number): string {
         ? 'none yet'
         : `${ago(Status.MadeAtMs)}: ${Status.Name} (${Status.Bytes} bytes)`,
     ],
+    ...(Status.Run ? [['next backup', delayText(backup) ?? 'running']] : []),
     ...(Status.Error === '' ? [] : [['FAILED', `${ago(Status.FailedAtMs)}: ${Status.Error}`]]),
     ...volumeLines(backup),
     ...imageLines(backup),
@@ -69,6 +72,12 @@ export function backupText(backup: BackupJson, nowMs: number): string {
     ...(Status.Shrunk ?? []).map((name) => ['SHRUNK', shrunkText(name)]),
   ];
   return lines.map(([name = '', text]) => `${name.padEnd(13)}${text}\n`).join('');
+}
+
+/** Returns why a backup that is due has not started, or undefined if nothing delays it. */
+export function delayText({ Status: { Run } }: BackupJson): string | undefined {
+  if (!Run?.AwaitedNode) return undefined;
+  return `waiting for the reboot or upgrade of ${printable(Run.AwaitedNode)}: see "shoal cluster maintenance"`;
 }
 
 function volumeLines({ Volumes: settings, Status: { Volumes: last } }: BackupJson): string[][] {

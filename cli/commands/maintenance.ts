@@ -1,10 +1,17 @@
 // `cluster upgrade`, `reboot` and `maintenance`. Their implementation is imported lazily, so that other commands do not load it.
 import { parseDuration } from '../../shared/docker/duration.ts';
-import { DEFAULT_BATCH_SIZE, DEFAULT_TIMEOUT_MS } from '../../shared/maintenance/plan.ts';
+import {
+  DEFAULT_BATCH_SIZE,
+  DEFAULT_LB_DELAY_MS,
+  DEFAULT_TIMEOUT_MS,
+  MAX_LB_DELAY_MS,
+} from '../../shared/maintenance/plan.ts';
 import { positiveInteger, UsageError } from '../command-line/arguments.ts';
 import { command, type Flags } from '../command-line/command.ts';
+import { ALLOW_DOWNTIME } from '../command-line/downtime-flag.ts';
 import { parseSshTarget } from '../engine/io/ssh.ts';
-import { statusText } from '../maintenance/text.ts';
+import { requiringSupport } from '../engine/io/unsupported-flag.ts';
+import { previewText, statusText, windowText } from '../maintenance/text.ts';
 import { printLine, printOutput } from '../output/io/output.ts';
 import { PASSPHRASE } from './stored-backups.ts';
 
@@ -90,6 +97,12 @@ export const clusterReboot = command({
       value: 'DURATION',
       about: 'Time for each node to come back, and for its tasks to move (default: 10m)',
     },
+    'lb-delay': {
+      value: 'DURATION',
+      about: `Time for which a node's /readyz fails before its last tasks stop, so that load balancers notice (default: ${DEFAULT_LB_DELAY_MS / 1000}s)`,
+    },
+    ...ALLOW_DOWNTIME,
+    'dry-run': { about: 'Only list the services that the reboots would interrupt' },
     window: {
       value: 'TIMES',
       about:
@@ -104,30 +117,54 @@ export const clusterReboot = command({
   failover: 'any-time',
   examples: [
     'shoal cluster reboot',
+    'shoal cluster reboot --dry-run',
     'shoal cluster reboot h2 h3',
     'shoal cluster reboot --window "Sun 03:00-05:00" --time-zone Europe/Berlin',
   ],
   async run({ engine, flags, rest }) {
     const { window, 'time-zone': TimeZone = '', force: Force = false, detach = false } = flags;
-    const TimeoutMs = timeoutMs(flags.timeout) ?? 0;
-    if (window !== undefined && (rest.length > 0 || Force || TimeoutMs > 0))
-      throw new UsageError('--window cannot be combined with nodes, --force or --timeout');
+    const AllowDowntime = flags['allow-downtime'];
+    const isDryRun = flags['dry-run'] === true;
+    const TimeoutMs = timeoutMs(flags.timeout);
+    const LBDelayMs = lbDelayMs(flags['lb-delay']);
+    if (window !== undefined && (rest.length > 0 || Force || AllowDowntime || isDryRun))
+      throw new UsageError(
+        '--window cannot be combined with nodes, --force, --allow-downtime or --dry-run',
+      );
+    if (window === 'off' && (TimeoutMs ?? LBDelayMs) !== undefined)
+      throw new UsageError('"--window off" cannot be combined with --timeout or --lb-delay');
     if (window === undefined && TimeZone !== '')
       throw new UsageError('--time-zone requires --window');
     const { MAINTENANCE_PATH, readStatus, runPlan } = await plans();
     const { Nodes } = await readStatus(engine);
     if (window !== undefined) {
-      const Window = window === 'off' ? undefined : { Times: window, TimeZone };
-      await engine.post(MAINTENANCE_PATH, { Action: 'set-window', Window });
-      const times = `${window} ${TimeZone || 'UTC'}`;
+      const Window =
+        window === 'off' ? undefined : { Times: window, TimeZone, TimeoutMs, LBDelayMs };
+      await requiringSupport(
+        { 'timeout with --window': TimeoutMs, 'lb-delay': LBDelayMs },
+        engine.post(MAINTENANCE_PATH, { Action: 'set-window', Window }),
+      );
       return printLine(
-        Window ? `nodes that need it reboot during ${times}` : 'the reboot window is off',
+        Window
+          ? `nodes that need it reboot during ${windowText(Window)}`
+          : 'the reboot window is off',
       );
     }
-    if (rest.length === 0 && !Force && !Nodes.some(({ NeedsReboot }) => NeedsReboot))
+    if (rest.length === 0 && !Force && !Nodes.some(({ NeedsReboot }) => NeedsReboot)) {
+      if (isDryRun && flags.format === 'json') return printOutput(flags, { json: [], text: '' });
       return printLine('no node needs a reboot: to reboot anyway, name the nodes or add --force');
+    }
+    const plan = { Kind: 'reboot', Nodes: rest, Force, TimeoutMs, AllowDowntime, LBDelayMs };
+    if (isDryRun) {
+      const { previewPlan } = await import('../maintenance/io/preview.ts');
+      const json = await requiringSupport({ 'dry-run': true }, previewPlan(engine, plan));
+      return printOutput(flags, { json, text: previewText(json) });
+    }
     await (await upgrades()).warnAboutAutolock(engine);
-    await runPlan(engine, { Kind: 'reboot', Nodes: rest, Force, TimeoutMs }, detach);
+    await requiringSupport(
+      { 'allow-downtime': AllowDowntime, 'lb-delay': LBDelayMs },
+      runPlan(engine, plan, detach),
+    );
   },
 });
 
@@ -136,20 +173,30 @@ export const clusterMaintenance = command({
   about:
     'Show the versions of the nodes and their need for a reboot, or control the current upgrade or reboot',
   takes: '[follow|pause|resume|cancel]',
-  flags: DETACH,
+  flags: { ...ALLOW_DOWNTIME, ...DETACH },
   failover: 'any-time',
-  examples: ['shoal cluster maintenance', 'shoal cluster maintenance pause'],
+  examples: [
+    'shoal cluster maintenance',
+    'shoal cluster maintenance pause',
+    'shoal cluster maintenance resume --allow-downtime',
+  ],
   async run({ engine, flags, rest }) {
     const [action] = rest;
     if (rest.length > 1 || (action !== undefined && !Object.hasOwn(ACTIONS, action)))
       throw new UsageError(
         `invalid action "${rest.join(' ')}": expected follow, pause, resume or cancel`,
       );
+    const AllowDowntime = flags['allow-downtime'];
+    if (AllowDowntime && action !== 'resume')
+      throw new UsageError('--allow-downtime requires the action resume');
     const { MAINTENANCE_PATH, followPlan, readStatus } = await plans();
     const status = await readStatus(engine);
     if (action === undefined) return printOutput(flags, { json: status, text: statusText(status) });
     if (status.Plan === undefined) throw new Error('no upgrade or reboot is in progress');
-    if (action !== 'follow') await engine.post(MAINTENANCE_PATH, { Action: action });
+    if (action !== 'follow') {
+      const change = engine.post(MAINTENANCE_PATH, { Action: action, AllowDowntime });
+      await requiringSupport({ 'allow-downtime': AllowDowntime }, change);
+    }
     if (!flags.detach) await followPlan(engine, status.Plan.ID, ACTIONS[action]);
   },
 });
@@ -161,4 +208,11 @@ function timeoutMs(text: string | undefined): number | undefined {
       `invalid --timeout "${text}": expected a duration of at least 5s, for example 5m`,
     );
   return ms && Math.ceil(ms);
+}
+
+function lbDelayMs(text: string | undefined): number | undefined {
+  if (text === undefined) return undefined;
+  const ms = parseDuration(text);
+  if (ms !== undefined && ms >= 0 && ms <= MAX_LB_DELAY_MS) return Math.ceil(ms);
+  throw new UsageError(`invalid --lb-delay "${text}": expected a duration from 0s to 1h`);
 }

@@ -1,8 +1,11 @@
 import type { InfoJson } from '../../shared/docker/api/engine.ts';
 import type { NodeJson } from '../../shared/docker/api/swarm.ts';
 import { parseDuration } from '../../shared/docker/duration.ts';
+import { isAvailabilityReason } from '../../shared/model/service/waiting.ts';
 import { oneArgument, UsageError } from '../command-line/arguments.ts';
 import { command, type Flags, type Group, STALE } from '../command-line/command.ts';
+import { ALLOW_DOWNTIME } from '../command-line/downtime-flag.ts';
+import { unsupportedFlag } from '../engine/io/unsupported-flag.ts';
 import { printLine, printList } from '../output/io/output.ts';
 import { nodeRows } from '../output/rows.ts';
 import { waitForDrain } from '../service/io/wait-for-tasks.ts';
@@ -29,7 +32,7 @@ const DEADLINE = {
   deadline: {
     value: 'DURATION',
     about:
-      'Stop the remaining tasks after this time, even if they have no replacement (default: 10m). It does not apply to tasks whose volumes have not moved yet',
+      'Stop the remaining tasks after this time, even if they have no replacement (default: 10m). It does not apply to tasks whose volumes have not moved yet, or to replicas that a service with data needs to stay available',
   },
 } as const satisfies Flags;
 
@@ -50,6 +53,7 @@ const drain = command({
       about:
         'Leave local volumes on the node, for a reboot. Their tasks stop, and start again when the node is active',
     },
+    ...ALLOW_DOWNTIME,
     wait: { about: 'Wait until the node has no tasks, and show the progress' },
   },
   examples: [
@@ -60,11 +64,21 @@ const drain = command({
     const name = oneArgument(rest, 'a node');
     const withinMs = deadlineMs(flags.deadline);
     const { ID, Spec, Version } = await engine.get<NodeJson>(`/nodes/${encodeURIComponent(name)}`);
-    const DrainUntil = Math.round(Date.now() + withinMs);
-    const keepsVolumes = flags['keep-volumes'] === true;
+    const allowsDowntime = flags['allow-downtime'] === true;
+    if (allowsDowntime) {
+      // A daemon of an earlier release would ignore the field.
+      const { previewRemoval } = await import('../maintenance/io/preview.ts');
+      if (!(await previewRemoval(engine, ID))) throw unsupportedFlag('--allow-downtime');
+    }
+    // Overriding the availability rule for a drain in progress keeps the other settings of that drain.
+    const kept = allowsDowntime && Spec.Availability === 'drain' ? Spec : undefined;
+    const keptUntil = flags.deadline === undefined ? kept?.DrainUntil : undefined;
+    const DrainUntil = keptUntil ?? Math.round(Date.now() + withinMs);
+    const keepsVolumes = flags['keep-volumes'] === true || kept?.KeepVolumes === true;
     // Daemons of earlier releases do not know the field, so it is sent only if it matters.
     const volumes = (keepsVolumes || 'KeepVolumes' in Spec) && { KeepVolumes: keepsVolumes };
-    const spec = { ...Spec, Availability: 'drain', DrainUntil, ...volumes };
+    const downtime = allowsDowntime && { AllowDowntime: true };
+    const spec = { ...Spec, Availability: 'drain', DrainUntil, ...volumes, ...downtime };
     await engine.post(`/nodes/${ID}/update?version=${Version.Index}`, spec);
     for (const location of await readLocations(engine, { node: ID })) {
       if (location.Move === undefined) printLine(stayingLine(location, keepsVolumes));
@@ -76,8 +90,11 @@ const drain = command({
     if (flags.wait) {
       const blocked = await waitForVolumes(engine, ID, withinMs);
       if (blocked !== undefined) {
+        const advice = isAvailabilityReason(blocked)
+          ? ''
+          : '. To stop the tasks in place instead, use --keep-volumes';
         throw new Error(
-          `the drain has not finished: ${blocked}. The drain continues when the cause is fixed. To stop the tasks in place instead, use --keep-volumes`,
+          `the drain has not finished: ${blocked}. The drain continues when the cause is fixed${advice}`,
         );
       }
       const now = await engine.get<NodeJson>(`/nodes/${ID}`);
@@ -102,6 +119,7 @@ const remove = command({
       about:
         'Remove the node even if it is down, if data stays on it, or if its tasks cannot start elsewhere',
     },
+    ...ALLOW_DOWNTIME,
   },
   examples: ['shoal node remove h3', 'shoal node remove root@203.0.113.3'],
   async run({ engine, flags, rest }) {
@@ -110,6 +128,7 @@ const remove = command({
     const { removeNode } = await import('../provision/io/remove.ts');
     await removeNode(engine, name, {
       force: flags.force === true,
+      allowDowntime: flags['allow-downtime'] === true,
       withinMs,
       context: engine.context,
     });

@@ -5,14 +5,16 @@ import { BUILD_FLAGS, BUILD_ON_FLAG, buildOptions } from '../build/build-options
 import { serviceBuilder } from '../build/io/service-builder.ts';
 import { oneArgument, requireArguments, UsageError } from '../command-line/arguments.ts';
 import { command, type Flags, type Group, STALE } from '../command-line/command.ts';
+import { ALLOW_DOWNTIME } from '../command-line/downtime-flag.ts';
 import type { Engine } from '../engine/io/engine.ts';
+import { requiringSupport } from '../engine/io/unsupported-flag.ts';
 import { envFile } from '../files/io/input-file.ts';
 import { yamlFile } from '../files/io/yaml-file.ts';
 import { cronText, hasSchedule, withForceUpdate } from '../jobs/cron.ts';
 import { printLine, printList, printOutput, warn } from '../output/io/output.ts';
 import { serviceRows, taskRows } from '../output/rows.ts';
 import { failuresText, serviceFailures } from '../service/failures.ts';
-import { converge } from '../service/io/converge.ts';
+import { converge, followUpdate } from '../service/io/converge.ts';
 import { plansOfDocker } from '../service/io/docker-plan.ts';
 import { serviceLogs } from '../service/io/service-logs.ts';
 import { waitForMove } from '../service/io/wait-for-tasks.ts';
@@ -194,7 +196,7 @@ const update = command({
     );
     Warnings?.forEach(warn);
     printLine(`${name} updated to ${image}`);
-    if (!flags.detach) await converge(engine, ID);
+    if (!flags.detach) await followUpdate(engine, ID);
   },
 });
 
@@ -238,11 +240,17 @@ const pause = command({
 
 const resume = command({
   name: 'resume',
-  about: 'Resume a rolling update that was paused manually or by a failure',
+  about:
+    'Resume a rolling update that was paused manually or by a failure, or that waits for ready replicas',
   takes: 'SERVICE',
-  examples: ['shoal service resume web'],
-  async run({ engine, rest }) {
-    printLine(`resumed the update of ${await rollout(engine, rest, 'resume')}`);
+  flags: ALLOW_DOWNTIME,
+  examples: ['shoal service resume web', 'shoal service resume db --allow-downtime'],
+  async run({ engine, flags, rest }) {
+    if (!flags['allow-downtime'])
+      return printLine(`resumed the update of ${await rollout(engine, rest, 'resume')}`);
+    const request = rollout(engine, rest, 'allow-downtime');
+    const name = await requiringSupport({ 'allow-downtime': true }, request);
+    printLine(`the update of ${name} continues, even if that causes downtime`);
   },
 });
 
@@ -274,7 +282,7 @@ const abort = command({
     }
     await engine.post(`/services/${ID}/update?version=${Version.Index}&rollback=previous`, Spec);
     printLine(`aborted the update of ${name}`);
-    if (!flags.detach) await converge(engine, ID);
+    if (!flags.detach) await followUpdate(engine, ID);
   },
 });
 

@@ -2,6 +2,7 @@ import type { VolumeOverviewJson } from '../../shared/docker/api/volume-overview
 import { volumeTexts } from '../../shared/volumes/row-text.ts';
 import { oneArgument, UsageError } from '../command-line/arguments.ts';
 import { command, type Group } from '../command-line/command.ts';
+import { ALLOW_DOWNTIME } from '../command-line/downtime-flag.ts';
 import { EngineError } from '../engine/io/engine.ts';
 import { clearProgress, printLine, printList, showBytes, warn } from '../output/io/output.ts';
 import { untilStopped } from '../output/io/until-stopped.ts';
@@ -83,14 +84,21 @@ const move = command({
     to: { value: 'NODE', about: 'Destination node (required)' },
     from: { value: 'NODE', about: 'Source node, if several nodes have a volume with this name' },
     'remove-source': { about: 'Remove the volume from the source node after the move' },
+    ...ALLOW_DOWNTIME,
   },
   examples: ['shoal volume move data --to h2', 'shoal volume move data --from h1 --to h2'],
   async run({ engine, flags, rest }) {
     const name = oneArgument(rest, 'a volume');
     if (flags.to === undefined)
       throw new UsageError('--to is required: specify the destination node');
-    const { to, from } = flags;
-    const wanted = { volume: name, to, from, removeSource: flags['remove-source'] === true };
+    const { to, from, 'allow-downtime': allowDowntime } = flags;
+    const wanted = {
+      volume: name,
+      to,
+      from,
+      allowDowntime,
+      removeSource: flags['remove-source'] === true,
+    };
     const { services, idle, ...moved } = await untilStopped(
       { note: 'stopping', reason: `interrupted: volume ${name} was not moved` },
       (signal) => moveVolume(engine, wanted, showBytes('copied'), signal),

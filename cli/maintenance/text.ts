@@ -1,7 +1,10 @@
 import type {
+  InterruptionJson,
   MaintenanceJson,
   MaintenanceNodeJson,
   MaintenancePlanJson,
+  NodePreviewJson,
+  RebootWindowJson,
 } from '../../shared/docker/api/maintenance.ts';
 import { printable } from '../../shared/text/text.ts';
 import { table } from '../terminal/table.ts';
@@ -12,8 +15,8 @@ const NEXT_STEPS = 'run "shoal cluster maintenance resume" or "shoal cluster mai
 export function progressLines({ Plan, Nodes }: MaintenanceJson): Map<string, string> {
   const lines = new Map<string, string>();
   for (const node of sorted(Nodes)) {
-    if (node.Phase === '' || node.Phase === 'waiting') continue;
     const detail = node.Error || node.Note;
+    if (node.Phase === '' || (node.Phase === 'waiting' && detail === '')) continue;
     lines.set(node.ID, printable(`[${node.Hostname}] ${node.Phase}${detail && `: ${detail}`}`));
   }
   if (Plan?.State === 'running' && Plan.Message !== '')
@@ -56,8 +59,8 @@ export function statusText({ Plan, Window, Nodes }: MaintenanceJson): string {
   const title = Plan && (Plan.Kind === 'upgrade' ? `upgrade to ${Plan.Version}` : 'reboot');
   const plan =
     Plan &&
-    `${title}, started at ${Plan.StartedAt}: ${Plan.State}${Plan.Message && `: ${Plan.Message}`}`;
-  const window = Window && `${Window.Times} ${Window.TimeZone}`;
+    `${title}, started at ${Plan.StartedAt}${Plan.AllowDowntime ? ' (downtime allowed)' : ''}: ${Plan.State}${Plan.Message && `: ${Plan.Message}`}`;
+  const window = Window && windowText(Window);
   const rows = sorted(Nodes).map((node) => [
     node.Hostname,
     node.Manager ? 'manager' : 'worker',
@@ -68,6 +71,37 @@ export function statusText({ Plan, Window, Nodes }: MaintenanceJson): string {
   ]);
   const nodes = table(['HOSTNAME', 'ROLE', 'VERSION', 'NEEDS REBOOT', 'PHASE', 'NOTE'], rows);
   return `Plan: ${printable(plan ?? 'none')}\nReboot window: ${printable(window ?? 'none')}\n\n${nodes}`;
+}
+
+export function windowText({ Times, TimeZone, TimeoutMs, LBDelayMs }: RebootWindowJson): string {
+  const settings = [
+    ...(TimeoutMs === undefined ? [] : [`timeout ${TimeoutMs / 1000}s`]),
+    ...(LBDelayMs === undefined ? [] : [`load balancer delay ${LBDelayMs / 1000}s`]),
+  ];
+  return `${Times} ${TimeZone || 'UTC'}${settings.length > 0 ? ` (${settings.join(', ')})` : ''}`;
+}
+
+/** Formats the result of `cluster reboot --dry-run`. */
+export function previewText(previews: readonly NodePreviewJson[]): string {
+  const lines = previews.flatMap(({ Hostname, SkipReason, Obstacle, Interruptions }) => {
+    if (SkipReason !== '') return [`${Hostname}: skipped: ${SkipReason}`];
+    return [
+      `${Hostname}:${Interruptions.length === 0 ? ' no service is interrupted' : ''}`,
+      ...Interruptions.map((one) => `  ${interruptionText(one)}`),
+      ...(Obstacle === '' ? [] : [`  would wait: ${Obstacle}`]),
+    ];
+  });
+  return [...lines, 'dry run: no node was rebooted'].map((line) => `${printable(line)}\n`).join('');
+}
+
+function interruptionText(interruption: InterruptionJson): string {
+  const { Service, StoppedTasks, RemainingReplicas, WaitsForNode } = interruption;
+  const effect =
+    RemainingReplicas === 0
+      ? 'is unavailable'
+      : `runs ${RemainingReplicas} of ${RemainingReplicas + StoppedTasks} replicas`;
+  const moves = StoppedTasks === 1 ? 'its task moves' : 'its tasks move';
+  return `${Service} ${effect} ${WaitsForNode ? 'until the node is back' : `while ${moves}`}`;
 }
 
 export function countText(nodes: number): string {

@@ -1450,6 +1450,13 @@ paths:
         role: viewer
         scoped: false
         hosts: false
+      parameters:
+        - name: open
+          in: query
+          description: List the nodes only while a plan is open.
+          required: false
+          schema:
+            type: boolean
       responses:
         '200':
           description: The current or last plan, the reboot window, and all nodes.

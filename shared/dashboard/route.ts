@@ -13,7 +13,7 @@ const NAME = '[\\w.-]+';
 const CALLS: Readonly<Record<string, readonly string[]>> = {
   GET: [
     'nodes|services|tasks|autoscale|routes|events|networks|volumes|secrets|configs',
-    'cluster/(load|task-summary|task-page|volumes)',
+    'cluster/(load|maintenance|task-summary|task-page|volumes)',
     'containers/json',
     `services/${NAME}(/logs|/autoscale|/failures)?`,
     `(tasks|containers)/${NAME}/logs`,

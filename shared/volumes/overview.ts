@@ -99,8 +99,13 @@ function hostRows(
     ...copyField(copyState(nodeId, isOutdated, records.get(name) ?? [])),
     ...(usedBytes !== undefined && { UsedBytes: usedBytes }),
     Health: problem === '' ? 'healthy' : 'degraded',
-    Message: problem,
+    Message: problem || moveMessage(records.get(name)?.find((record) => record.nodeId === nodeId)),
   }));
+}
+
+function moveMessage(record: VolumeLocation | undefined): string {
+  const problem = record?.move?.problem;
+  return problem ? `cannot move yet: ${problem}` : '';
 }
 
 function copyField(Copy: CopyState | undefined): Pick<VolumeRowJson, 'Copy'> {

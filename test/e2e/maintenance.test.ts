@@ -232,7 +232,7 @@ test.serial('the nodes that need it reboot in turn without a lost write', async 
   const order = [...WORKERS, ...(await managerOrder())];
   const [database] = await cluster.running(h1, 'db', 1);
   const { requests } = await underLoad(t, async () => {
-    const { code, text } = await hosts.withReboots(() => shoal(['reboot']));
+    const { code, text } = await hosts.withReboots(() => shoal(['reboot', '--lb-delay', '0s']));
     t.is(code, 0, text);
     t.regex(text, /rebooted 5 nodes/);
   });

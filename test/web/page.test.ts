@@ -387,6 +387,43 @@ test.serial('a node can be drained and reactivated', async (t) => {
   await dialog.getByRole('button', { name: 'Close' }).click();
 });
 
+test.serial('the dashboard shows why an update, a move and a reboot wait', async (t) => {
+  const { engine, host, server, visitor } = t.context;
+  const page = await visitor.newPage();
+  t.teardown(() => page.close());
+  const web = await engine.get<ServiceJson>('/services/web');
+  const nodeId = [...host.store.tasksOfService(web.ID)].find(
+    ({ desiredState }) => desiredState === TaskState.RUNNING,
+  )?.nodeId;
+  const Message = 'web would have 1 of 3 ready replicas: use --allow-downtime';
+  const waiting = {
+    ...web,
+    UpdateStatus: { State: 'updating', Message },
+    MoveProblem: 'no node has the image',
+  };
+  const status = {
+    Plan: { Kind: 'reboot', State: 'running', Message: 'a backup is running' },
+    Nodes: [{ ID: nodeId, Phase: 'moving', Note: 'a task is starting', Error: '' }],
+  };
+  await page.route('**/api/services?*', (route) => route.fulfill({ json: [waiting] }));
+  await page.route('**/api/cluster/maintenance?*', (route) => route.fulfill({ json: status }));
+  await page.goto(server.url);
+  await page.getByRole('status').getByText('a backup is running').waitFor();
+  await row(page, 'services', 'web').getByText(Message).waitFor();
+  await row(page, 'services', 'web').click();
+  const notices = page.getByRole('dialog').locator('.notice');
+  await notices.nth(1).waitFor();
+  t.deepEqual(await notices.allTextContents(), [Message, 'cannot move yet: no node has the image']);
+  await page.keyboard.press('Escape');
+  await row(
+    page,
+    'nodes',
+    host.store.get('node', nodeId ?? '')?.description?.hostname ?? '',
+  ).click();
+  await notices.getByText('web cannot move yet: no node has the image').waitFor();
+  t.is(await notices.first().textContent(), 'Reboot: moving: a task is starting');
+});
+
 test.serial('the dashboard reports an unreachable manager and reconnects', async (t) => {
   const { host, page, complaints } = t.context;
   const { localStatus } = host;

@@ -12,6 +12,7 @@ import { Confirm } from './dialog.ts';
 import { Icon } from './icons.ts';
 import { lazy } from './lazy.ts';
 import { LostManager } from './lost-manager.ts';
+import { MaintenanceBanner, useMaintenance } from './maintenance.ts';
 import { Navigation, TITLES } from './navigation.ts';
 import { Node } from './node.ts';
 import { Objects } from './objects.ts';
@@ -40,6 +41,7 @@ export function App() {
   const [action, setAction] = useState<Action>();
   const [route, navigate] = useRoute();
   const searchBox = useSearchKey();
+  const maintenance = useMaintenance();
   useEffect(() => {
     const stop = new AbortController();
     watchCluster(setSeen, stop.signal);
@@ -54,6 +56,7 @@ export function App() {
   const shared: ViewContext | undefined = cluster &&
     session && {
       cluster,
+      maintenance,
       session,
       scaledIds,
       navigate,
@@ -88,6 +91,7 @@ export function App() {
         shared && h(CreateButtons, { shared }),
       ),
       h(LostManager, { problem, others: session?.others ?? [], hasShown: cluster !== undefined }),
+      h(MaintenanceBanner, { status: maintenance }),
       h(
         'main',
         { 'aria-busy': shared === undefined && problem === '' },

@@ -14,6 +14,8 @@ type Props = Readonly<{
   facts: readonly string[];
   /** The reason why the object is unhealthy. */
   problem?: string;
+  /** What the object waits for. */
+  notices?: readonly string[];
   /** Further details of the problem. */
   diagnosis?: ComponentChildren;
   buttons?: ComponentChildren;
@@ -43,6 +45,7 @@ export function Details(props: Props) {
       ),
     ),
     problem !== '' && h('p', { class: 'problem' }, problem),
+    props.notices?.map((text) => h('p', { key: text, class: 'problem notice' }, text)),
     props.diagnosis,
     buttons && h('div', { class: 'buttons' }, buttons),
     tabs.length > 1 &&

@@ -1,6 +1,7 @@
 import { h } from 'preact';
 import { sortedTasks, type TaskRow } from '../../shared/dashboard/tasks.ts';
 import { activate, drain } from '../io/actions.ts';
+import { nodeNotice } from '../maintenance.ts';
 import type { NodeRow } from '../model.ts';
 import { changeDeniedReason } from '../permissions.ts';
 import { Details } from './details.ts';
@@ -12,10 +13,17 @@ import { useTasks } from './use-tasks.ts';
 type Props = Readonly<{ node: NodeRow; shared: ViewContext; close: () => void }>;
 
 export function Node({ node, shared, close }: Props) {
-  const { cluster, session, confirm, navigate } = shared;
+  const { cluster, maintenance, session, confirm, navigate } = shared;
   const { id, name, address, role, state, level, reason, availability, labels, version } = node;
   const tasks = useTasks('node', id);
   const deniedReason = changeDeniedReason(session.caller, 'node', node);
+  const own = new Set(tasks?.filter(({ isWanted }) => isWanted).map(({ serviceId }) => serviceId));
+  const progress = nodeNotice(maintenance, id);
+  // A service's reason can be about its task on another node, unless tasks have to leave this one.
+  const staying = cluster.services
+    .filter((service) => own.has(service.id) && service.moveProblem !== '')
+    .filter(() => availability === 'drain' || progress !== '')
+    .map((service) => `${service.name} cannot move yet: ${service.moveProblem}`);
   return h(Details, {
     kind: 'Node',
     name,
@@ -29,6 +37,7 @@ export function Node({ node, shared, close }: Props) {
       ...labels,
     ],
     problem: level === 'bad' ? reason : '',
+    notices: [progress, ...staying].filter(Boolean),
     buttons: [
       availability !== 'drain' &&
         h(ActionButton, { label: 'Drain…', deniedReason, onClick: () => confirm(drain(node)) }),

@@ -1,5 +1,6 @@
 import { type ComponentChildren, h } from 'preact';
 import type { Level } from '../../shared/dashboard/tasks.ts';
+import type { MaintenanceJson } from '../../shared/docker/api/maintenance.ts';
 import type { Action } from '../actions.ts';
 import type { Cluster } from '../model.ts';
 import type { SessionInfo } from '../permissions.ts';
@@ -8,6 +9,7 @@ import type { Route } from '../route.ts';
 /** The state and callbacks that every view receives. */
 export type ViewContext = Readonly<{
   cluster: Cluster;
+  maintenance: MaintenanceJson | undefined;
   session: SessionInfo;
   /** IDs of the autoscaled services. */
   scaledIds: ReadonlySet<string>;

@@ -2,11 +2,13 @@ import { h } from 'preact';
 import { rowName, type TaskRow, taskLevel } from '../../shared/dashboard/tasks.ts';
 import { tasksText } from '../actions.ts';
 import type { EventRow } from '../events.ts';
-import type { Cluster, NodeRow, ServiceRow } from '../model.ts';
+import { type Cluster, delaysOf, type NodeRow, type ServiceRow } from '../model.ts';
 import { Age, Gauge, Replicas, StatusDot, Time } from './parts.ts';
 
 /** Renders a service row on two lines, so that a failure reason can use the full width. */
-export function drawService({ level, name, image, ports, running, wanted, reason }: ServiceRow) {
+export function drawService(service: ServiceRow) {
+  const { level, name, image, ports, running, wanted, reason } = service;
+  const note = reason || delaysOf(service)[0];
   return h(
     'div',
     { class: 'cells service' },
@@ -17,8 +19,8 @@ export function drawService({ level, name, image, ports, running, wanted, reason
       h('span', { class: 'name' }, name),
       h(
         'span',
-        { class: reason === '' ? 'quiet' : 'reason bad', title: reason || image },
-        reason || [image, ...ports].join(' · '),
+        { class: reason === '' ? 'quiet' : 'reason bad', title: note || image },
+        note || [image, ...ports].join(' · '),
       ),
     ),
     h(Replicas, { running, wanted, level }),

@@ -2,7 +2,7 @@ import { h } from 'preact';
 import { useMemo } from 'preact/hooks';
 import { slotLabel, sortedTasks, type TaskRow } from '../../shared/dashboard/tasks.ts';
 import { removeService, restart, rollBack, scale } from '../io/actions.ts';
-import type { ServiceRow } from '../model.ts';
+import { delaysOf, type ServiceRow } from '../model.ts';
 import { changeDeniedReason } from '../permissions.ts';
 import { Details } from './details.ts';
 import { Failures } from './failures.ts';
@@ -40,6 +40,7 @@ export function Service({ service, shared, tab, show, close }: Props) {
     level,
     facts: [image, kind, `${running} of ${wanted} running`, ...ports.map((port) => `port ${port}`)],
     problem: reason,
+    notices: delaysOf(service),
     diagnosis: h(Failures, { id }),
     buttons: [
       kind !== 'global' && button('Scale…', scale(service, isScaled)),

@@ -3,6 +3,7 @@ import { useMemo, useState } from 'preact/hooks';
 import type { Level } from '../../shared/dashboard/tasks.ts';
 import type { EventRow } from '../events.ts';
 import type { NodeRow, ServiceRow } from '../model.ts';
+import { delaysOf } from '../model.ts';
 import { type StackRow, stacksOf } from '../stacks.ts';
 import { List } from './list.ts';
 import { matches } from './overview.ts';
@@ -63,21 +64,20 @@ export function Services({ shared, aside }: Props) {
       keyOf: ({ id }) => id,
       open: ({ id }) => navigate({ kind: 'service', id }),
       empty: emptyText(query, 'No services.'),
-      draw: ({ level, name, kind, image, ports, running, wanted, reason, updatedAt }) =>
-        h(
+      draw: (service) => {
+        const { level, name, kind, image, ports, running, wanted, reason, updatedAt } = service;
+        const note = reason || delaysOf(service)[0] || image;
+        return h(
           'div',
           { class: 'cells wide-service' },
           h(StatusDot, { level }),
           h('span', { class: 'name' }, name, kind !== 'replicated' && h('small', null, kind)),
           h(Replicas, { running, wanted, level }),
-          h(
-            'span',
-            { class: reason === '' ? 'quiet' : 'reason bad', title: reason || image },
-            reason || image,
-          ),
+          h('span', { class: reason === '' ? 'quiet' : 'reason bad', title: note }, note),
           h('span', { class: 'ports quiet' }, ports.join(', ')),
           h(Age, { atMs: Date.parse(updatedAt) }),
-        ),
+        );
+      },
     }),
   );
 }

@@ -45,6 +45,11 @@ export function Volumes({ shared }: Readonly<{ shared: ViewContext }>) {
     ...warnings.slice(0, MAX_WARNINGS),
     ...(more > 0 ? [`And ${more} more. "shoal volume ls" lists all of them.`] : []),
   ];
+  // The message of a healthy volume is the reason why its move waits, which is too long for its row.
+  const waiting = rows
+    .filter(({ Health, Message }) => Health === 'healthy' && Message !== '')
+    .slice(0, MAX_WARNINGS)
+    .map(({ Name, Message }) => `${Name}: ${Message}`);
   const removeButton = (row: VolumeRowJson) =>
     h(ActionButton, {
       label: 'Remove…',
@@ -57,6 +62,7 @@ export function Volumes({ shared }: Readonly<{ shared: ViewContext }>) {
   return h(
     Panel,
     { name: 'page', title: 'Volumes', ...(listed && { count: rows.length }) },
+    waiting.map((text) => h('p', { key: text, class: 'problem notice' }, text)),
     problems.map((text) => h('p', { key: text, class: 'problem', role: 'alert' }, text)),
     rows.length > 0 &&
       h(
@@ -83,7 +89,8 @@ export function Volumes({ shared }: Readonly<{ shared: ViewContext }>) {
 
 function cellsOf(row: VolumeRowJson) {
   const { size, used, nodes, health } = volumeTexts(row);
-  const level = row.Health === 'healthy' && isNearlyFull(row) ? 'busy' : LEVELS[row.Health];
+  const needsAttention = isNearlyFull(row) || row.Message !== '';
+  const level = row.Health === 'healthy' && needsAttention ? 'busy' : LEVELS[row.Health];
   const note = row.Message === '' ? health : `${health}: ${row.Message}`;
   return [
     h(StatusDot, { level }),

@@ -33,7 +33,7 @@ import {
   unsupportedMessage,
 } from '../../../shared/version-gates/support.ts';
 import type { ControlAccess } from '../engine/control-access.ts';
-import { type Call, empty, HttpError, json, type Reply } from '../http/http.ts';
+import { type Call, empty, HttpError, isTrue, json, type Reply } from '../http/http.ts';
 import type { Route } from '../http/router.ts';
 
 type Deps = Readonly<{
@@ -90,12 +90,13 @@ export function maintenanceRoutes(deps: Deps): Route[] {
   ];
 }
 
-async function inspect({ access }: Deps, { caller, signal }: Call): Promise<Reply> {
+async function inspect({ access }: Deps, { caller, query, signal }: Call): Promise<Reply> {
   const control = access.control(caller);
   // The plan is read first, so that the nodes of a plan that has ended show their final phases.
   const { cluster } = await control.getCluster(signal);
-  const { objects: nodes } = await control.list('node', {}, signal);
   const { plan, window } = cluster?.maintenance ?? {};
+  const omitsNodes = isTrue(query.get('open')) && !isOpen(plan);
+  const nodes = omitsNodes ? [] : (await control.list('node', {}, signal)).objects;
   const hasAutolock = cluster?.spec?.autolockManagers === true;
   return json({
     Plan: plan && {
@@ -134,7 +135,7 @@ function nodeJson(
     Refusals: node.description?.maintenance?.refusals ?? {},
     NeedsReboot: node.description?.maintenance?.needsReboot ?? false,
     Phase: record?.phase ?? (isQueued ? 'waiting' : ''),
-    Note: (isQueued ? skipReason(plan, node, hasAutolock) : record?.note) ?? '',
+    Note: (isQueued ? skipReason(plan, node, hasAutolock) : undefined) ?? record?.note ?? '',
     Error: record?.error ?? '',
   };
 }

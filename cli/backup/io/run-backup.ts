@@ -1,6 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Engine } from '../../engine/io/engine.ts';
-import type { BackupJson } from '../backup.ts';
+import { reasonPrinter } from '../../output/io/output.ts';
+import { type BackupJson, delayText } from '../backup.ts';
 
 const POLL_MS = 500;
 const TIMEOUT_MS = 3600_000;
@@ -14,7 +15,9 @@ export async function runBackup(
   path: string,
 ): Promise<BackupJson> {
   const { Requests } = await engine.post<{ Requests: number }>(`${path}/run`);
-  const endMs = performance.now() + TIMEOUT_MS;
+  let endMs = performance.now() + TIMEOUT_MS;
+  const showReasons = reasonPrinter();
+  let wasDelayed = false;
   for (;;) {
     const found = await engine.get<BackupJson>(path);
     if (found.Status.Requests >= Requests) {
@@ -22,6 +25,13 @@ export async function runBackup(
         throw new Error([found.Status.Error, ...(found.Status.Volumes?.Errors ?? [])].join('\n'));
       return found;
     }
+    const reason = delayText(found);
+    showReasons(reason === undefined ? [] : [reason]);
+    // A backup that was delayed gets the whole time once it has started.
+    if (wasDelayed && reason === undefined) endMs = performance.now() + TIMEOUT_MS;
+    wasDelayed = reason !== undefined;
+    if (reason !== undefined && performance.now() > endMs)
+      throw new Error(`the backup has not started, and is still ${reason}`);
     if (performance.now() > endMs)
       throw new Error(
         'timed out waiting for the backup: check its progress with "shoal backup status"',

@@ -5,10 +5,13 @@ import type { VolumeLocationJson } from '../../../shared/docker/api/volume-locat
 import type { VolumeOverviewJson } from '../../../shared/docker/api/volume-overview.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import { SSH_ADDRESS_LABEL } from '../../../shared/labels/names.ts';
+import { isAvailabilityReason } from '../../../shared/model/service/waiting.ts';
 import { requireContext, writeContext } from '../../engine/io/contexts.ts';
 import type { Engine } from '../../engine/io/engine.ts';
+import { unsupportedFlag } from '../../engine/io/unsupported-flag.ts';
+import { previewRemoval } from '../../maintenance/io/preview.ts';
 import { hostnameOf } from '../../output/hostname.ts';
-import { printLine, printNote, warn } from '../../output/io/output.ts';
+import { printLine, printNote, reasonPrinter, warn } from '../../output/io/output.ts';
 import { waitForDrain } from '../../service/io/wait-for-tasks.ts';
 import { waitForVolumes } from '../../volume/io/follow-moves.ts';
 import { readLocations } from '../../volume/io/locations.ts';
@@ -30,6 +33,7 @@ const QUIET_MS = 5_000;
 
 export type RemoveOptions = Readonly<{
   force: boolean;
+  allowDowntime: boolean;
   /** The drain's deadline. */
   withinMs: number;
   /** The context in use. It provides the other managers, and loses the address of the removed one. */
@@ -40,8 +44,9 @@ export type RemoveOptions = Readonly<{
 export async function removeNode(
   connected: Engine,
   reference: string,
-  { force, withinMs, context }: RemoveOptions,
+  options: RemoveOptions,
 ): Promise<void> {
+  const { force, withinMs, context } = options;
   const nodes = await connected.get<NodeJson[]>('/nodes');
   const node = findNode(nodes, reference);
   const { ID, Status } = node;
@@ -58,6 +63,9 @@ export async function removeNode(
   const { engine, addresses } = await otherManager(connected, nodes, node, listed);
 
   if (isUp) {
+    // A daemon of an earlier release would ignore the field.
+    if (options.allowDowntime && !(await previewRemoval(engine, ID)))
+      throw unsupportedFlag('--allow-downtime');
     const tasks = await engine.get<TaskJson[]>('/tasks', { node: [ID] });
     const candidates = addressesToTry(node, reference, listed);
     const containers = await containersOf(connected, node, candidates, force);
@@ -71,7 +79,10 @@ export async function removeNode(
     // Check before the drain too, because it restarts some tasks without their volumes and deletes anonymous ones.
     const before = await staying(await readLocations(engine, { node: ID }));
     checkData(name, before, force);
-    await drain(engine, node, withinMs, force);
+    // The moves of a drain that has already started are blockers too, and can be waiting for `allowDowntime`.
+    if (node.Spec.Availability !== 'drain') await waitForBlockers(engine, node, withinMs);
+    await drain(engine, node, options);
+    await waitForBlockers(engine, node, withinMs);
     const after = (await staying([])).filter((line) => !before.includes(line));
     checkData(name, after, force);
   }
@@ -156,11 +167,24 @@ function checkData(name: string, staying: readonly string[], force: boolean): vo
   warn(`this data does not move off ${name}:${indented(staying)}`);
 }
 
+/** Waits until nothing delays the removal of a node, and prints what does. Throws if something still does after `withinMs`. */
+async function waitForBlockers(engine: Engine, node: NodeJson, withinMs: number): Promise<void> {
+  const showReasons = reasonPrinter();
+  const endMs = performance.now() + withinMs;
+  await waitFor(`the blockers of ${hostnameOf(node)}`, withinMs, async () => {
+    const obstacle = (await previewRemoval(engine, node.ID))?.obstacle ?? '';
+    if (obstacle === '') return true;
+    if (performance.now() >= endMs)
+      throw new Error(`cannot remove ${hostnameOf(node)} yet: ${obstacle}`);
+    showReasons([`waiting: ${obstacle}`]);
+    return false;
+  });
+}
+
 async function drain(
   engine: Engine,
   node: NodeJson,
-  withinMs: number,
-  force: boolean,
+  { withinMs, force, allowDowntime }: RemoveOptions,
 ): Promise<void> {
   const { ID } = node;
   printNote(`draining ${hostnameOf(node)}\n`);
@@ -177,11 +201,17 @@ async function drain(
     Availability: 'drain',
     DrainUntil,
     KeepVolumes: false,
+    ...(allowDowntime && { AllowDowntime: true }),
   }));
   const blocked = await waitForVolumes(engine, ID, withinMs);
   if ((await engine.get<NodeJson>(`/nodes/${ID}`)).Spec.Availability !== 'drain') {
     throw new Error(`the drain of ${hostnameOf(node)} was cancelled`);
   }
+  // `force` abandons only data that cannot move. This data can, as soon as downtime is allowed.
+  if (blocked !== undefined && isAvailabilityReason(blocked))
+    throw new Error(
+      `cannot remove ${hostnameOf(node)}, because ${blocked}\nThe node stays drained`,
+    );
   // The tasks of a volume that cannot move stay on the node until it is removed.
   if (blocked === undefined) await waitForDrain(engine, ID, withinMs);
   else refuseUnlessForced(blocked);

@@ -2,14 +2,32 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { serviceState } from '../../../shared/deploy/service-state.ts';
 import type { ServiceJson } from '../../../shared/docker/api/swarm.ts';
 import { completions } from '../../../shared/model/jobs/completions.ts';
+import { updateObstacle } from '../../../shared/model/service/waiting.ts';
 import type { Engine } from '../../engine/io/engine.ts';
+import { reasonPrinter } from '../../output/io/output.ts';
 
 const POLL_MS = 200;
 const CONVERGE_TIMEOUT_MS = 300_000;
 
 /** Waits until the desired number of tasks is running, or until a job completes. Shows progress on a terminal. */
-export async function converge(engine: Engine, id: string, signal?: AbortSignal): Promise<void> {
-  const end = performance.now() + CONVERGE_TIMEOUT_MS;
+export function converge(engine: Engine, id: string, signal?: AbortSignal): Promise<void> {
+  return waitForTasks(engine, id, () => undefined, signal);
+}
+
+/** Like `converge`, but also waits while the update cannot stop its next task, and prints why. */
+export function followUpdate(engine: Engine, id: string): Promise<void> {
+  return waitForTasks(engine, id, updateObstacle);
+}
+
+async function waitForTasks(
+  engine: Engine,
+  id: string,
+  obstacleOf: (service: ServiceJson) => string | undefined,
+  signal?: AbortSignal,
+): Promise<void> {
+  let end = performance.now() + CONVERGE_TIMEOUT_MS;
+  const showReasons = reasonPrinter();
+  let lastObstacle: string | undefined;
   let last = '';
   for (;;) {
     signal?.throwIfAborted();
@@ -23,12 +41,23 @@ export async function converge(engine: Engine, id: string, signal?: AbortSignal)
     last = text;
     if (service === undefined)
       throw new Error('the service was removed while waiting for its tasks');
+    const obstacle = obstacleOf(service);
+    if (showReasons(obstacle === undefined ? [] : [obstacle])) last = '';
+    // The tasks get the whole time to start after the update has waited.
+    if (lastObstacle !== undefined && obstacle === undefined)
+      end = performance.now() + CONVERGE_TIMEOUT_MS;
+    lastObstacle = obstacle;
+    if (obstacle !== undefined && performance.now() > end)
+      throw new Error(
+        `the update of ${service.Spec.Name} has not finished, and continues when the cause is fixed: ${obstacle}`,
+      );
     if (job === undefined && service.Spec.Mode.Replicated?.Replicas !== 0) checkSteps(service);
     // A new global job has no tasks at first, so 0 of 0 does not mean that it is complete.
     if (job && job.done >= job.total && (job.total > 0 || service.Spec.Mode.ReplicatedJob)) break;
     const wanted = service.Spec.Mode.Replicated?.Replicas ?? desired;
     if (
       job === undefined &&
+      obstacle === undefined &&
       running === desired &&
       running >= Math.min(wanted, desired) &&
       (desired > 0 || wanted === 0)

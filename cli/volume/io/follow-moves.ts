@@ -1,5 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { VolumeLocationJson } from '../../../shared/docker/api/volume-location.ts';
+import { isAvailabilityReason } from '../../../shared/model/service/waiting.ts';
 import { type Engine, EngineError } from '../../engine/io/engine.ts';
 import { clearProgress, printNote, showBytes } from '../../output/io/output.ts';
 import { moveLine } from '../move-progress.ts';
@@ -45,19 +46,23 @@ export async function followMoves(
 
 /**
  * Waits until a drained node has no volume left that has to move. A move that copies has no time limit. If all
- * remaining moves are still blocked after `withinMs`, returns the reason for the first one.
+ * remaining moves are still blocked after `withinMs`, returns the reason for one of them. A move can wait for the replica
+ * of an earlier move to become ready, so the time starts again after each finished move.
  */
 export async function waitForVolumes(
   engine: Engine,
   nodeId: string,
   withinMs: number,
 ): Promise<string | undefined> {
-  const endMs = performance.now() + withinMs;
+  let endMs = performance.now() + withinMs;
+  let count = 0;
   const last = await followMoves(engine, { node: nodeId }, (locations) => {
     const moves = locations.flatMap(({ Move }) => Move ?? []);
     if (moves.length === 0) return true;
+    if (moves.length < count) endMs = performance.now() + withinMs;
+    count = moves.length;
     return performance.now() >= endMs && moves.every(({ Problem }) => Problem !== '');
   });
-  const blocked = last.find(({ Move }) => Move !== undefined);
-  return blocked && moveLine(blocked);
+  const lines = last.flatMap((location) => moveLine(location) ?? []);
+  return lines.find(isAvailabilityReason) ?? lines[0];
 }

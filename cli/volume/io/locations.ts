@@ -10,6 +10,7 @@ export type LocationChange = Readonly<{
   Action: 'use' | 'restored' | 'empty' | 'move' | 'cancel';
   Node?: string | undefined;
   From?: string | undefined;
+  AllowDowntime?: true | undefined;
 }>;
 
 /** Returns the managers' records of local volumes. A daemon of an earlier release has none. */

@@ -1,6 +1,7 @@
 import type { NodeJson } from '../../../shared/docker/api/swarm.ts';
 import type { VolumeLocationJson } from '../../../shared/docker/api/volume-location.ts';
 import type { Engine } from '../../engine/io/engine.ts';
+import { requiringSupport } from '../../engine/io/unsupported-flag.ts';
 import { hostnameOf } from '../../output/hostname.ts';
 import { followMoves } from './follow-moves.ts';
 import { changeLocation, readLocations } from './locations.ts';
@@ -16,9 +17,14 @@ export async function moveRecorded(
   engine: Engine,
   { ID, Volume, NodeID }: VolumeLocationJson,
   to: NodeJson,
+  allowDowntime: boolean,
   signal: AbortSignal,
 ): Promise<readonly VolumeLocationJson[]> {
-  const all = await changeLocation(engine, Volume, { Action: 'move', Node: to.ID, From: NodeID });
+  const AllowDowntime = allowDowntime || undefined;
+  const all = await requiringSupport(
+    { 'allow-downtime': AllowDowntime },
+    changeLocation(engine, Volume, { Action: 'move', Node: to.ID, From: NodeID, AllowDowntime }),
+  );
   const own = (locations: readonly VolumeLocationJson[]) => locations.find((one) => one.ID === ID);
   const moveId = own(all)?.Move?.ID;
   const follow = (isDone: (now: VolumeLocationJson | undefined) => boolean, until?: AbortSignal) =>

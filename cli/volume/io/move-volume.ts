@@ -36,6 +36,7 @@ export type Move = Readonly<{
   to: string;
   from: string | undefined;
   removeSource: boolean;
+  allowDowntime?: boolean | undefined;
 }>;
 export type Moved = Readonly<{
   from: string;
@@ -57,7 +58,7 @@ type Route = Readonly<{ volume: string; from: NodeJson; to: NodeJson }>;
  */
 export async function moveVolume(
   engine: Engine,
-  { volume, to: toName, from: fromName, removeSource }: Move,
+  { volume, to: toName, from: fromName, removeSource, allowDowntime = false }: Move,
   progress: (bytes: number) => void,
   signal: AbortSignal,
 ): Promise<Moved> {
@@ -68,7 +69,7 @@ export async function moveVolume(
     for (const name of record.Services) {
       await checkPlacement(engine, await engine.get<ServiceJson>(`/services/${name}`), to);
     }
-    const sources = await moveRecorded(engine, record, to, signal);
+    const sources = await moveRecorded(engine, record, to, allowDowntime, signal);
     for (const { NodeID, Volume } of removeSource ? sources : []) {
       await engine.remove(`${pathAt({ ID: NodeID }, Volume)}?moved=1`);
     }

@@ -235,6 +235,7 @@ export const CLUSTER: Section = {
       id: 'MaintenanceInspect',
       summary: 'Get the progress of an upgrade or of reboots',
       role: 'viewer',
+      query: { 'open?': boolean('List the nodes only while a plan is open.') },
       responses: returns(
         'The current or last plan, the reboot window, and all nodes.',
         object({

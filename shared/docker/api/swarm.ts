@@ -13,6 +13,10 @@ export type NodeJson = SwarmObjectJson &
       Role: string;
       Availability: string;
       Labels?: StringMap | null;
+      /** The deadline of a drain, as Unix time in milliseconds. */
+      DrainUntil?: number;
+      KeepVolumes?: boolean;
+      AllowDowntime?: boolean;
     }>;
     Description: Readonly<{
       /** Absent, like the other fields, until the node has connected for the first time. */
@@ -50,6 +54,8 @@ export type ServiceJson = SwarmObjectJson &
     JobStatus?: Readonly<{ LastExecution?: string; NextExecution?: string }>;
     /** The reason why the service's addresses or ports could not be allocated. */
     AllocationError?: string;
+    /** Why a task that has to move to another node keeps running. */
+    MoveProblem?: string;
     ServiceStatus?: Readonly<{
       RunningTasks: number;
       DesiredTasks: number;

@@ -1,7 +1,7 @@
 import test from 'ava';
 import { backupText } from '../../../cli/backup/backup.ts';
 
-test('backupText() shows the warnings of volumes and the damaged backups', (t) => {
+test('backupText() shows the warnings of volumes, the damaged backups and a delay', (t) => {
   const text = backupText(
     {
       Schedule: '@daily',
@@ -20,6 +20,7 @@ test('backupText() shows the warnings of volumes and the damaged backups', (t) =
         Bytes: 0,
         FailedAtMs: 0,
         Error: '',
+        Run: { AwaitedNode: 'h2' },
         Volumes: { Stored: 1, Failed: 0, Errors: [], Warnings: ['volume data: /log changed'] },
         Verification: { CheckedAtMs: 1, Passed: 1, Failed: 0, Errors: [], Damaged: ['old.backup'] },
       },
@@ -27,5 +28,6 @@ test('backupText() shows the warnings of volumes and the damaged backups', (t) =
     1,
   );
   t.regex(text, /^WARNING +volume data: \/log changed$/m);
+  t.regex(text, /^next backup +waiting for the reboot or upgrade of h2/m);
   t.regex(text, /^DAMAGED +old\.backup$/m);
 });

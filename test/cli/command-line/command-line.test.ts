@@ -78,16 +78,16 @@ backup resume
 backup off
 cluster hosts --max=1 --min=1 --adding=1 --pending=1s --join-within=1m --idle=1m --cool-down=1m --pack=yes
 cluster upgrade --checksums=F --backup-file=F --passphrase-file=F --no-backup --batch=1 --timeout=D --force --ssh=S --detach -d | package
-cluster reboot --force --timeout=D --window=W --time-zone=Z --detach -d | h1
-cluster maintenance --detach -d | pause
+cluster reboot --force --timeout=D --lb-delay=D --allow-downtime --dry-run --window=W --time-zone=Z --detach -d | h1
+cluster maintenance --allow-downtime --detach -d | pause
 service pause | web
-service resume | web
+service resume --allow-downtime | web
 service promote | web
 service abort --detach -d | web
 service plan --file=F
 service plan | create
 service rebalance --budget=1 --detach -d | web
-node drain --deadline=1m --wait | h2
+node drain --deadline=1m --allow-downtime --wait | h2
 user add --role=R --prefix=P --label=a=b -l=a=b --use-hosts --password-file=F | ann
 user ls
 user rm | ann ben
@@ -100,7 +100,7 @@ token rm | deploy
 audit --since=1h --user=U --limit=5
 volume backup --pause | data data.tar.gz
 volume restore | data data.tar.gz
-volume move --to=H2 --from=H1 --remove-source | data
+volume move --to=H2 --from=H1 --remove-source --allow-downtime | data
 migrate --from=A --plan --yes -y --service=S --stop-old --live --volumes-copied
 migrate --from=A --rollback
 attach --no-stdin --detach-keys=K | web.1

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { outcomeOf } from '../../../cli/maintenance/text.ts';
+import { outcomeOf, previewText, progressLines } from '../../../cli/maintenance/text.ts';
 import type { MaintenanceNodeJson } from '../../../shared/docker/api/maintenance.ts';
 
 const PLAN = {
@@ -41,3 +41,33 @@ for (const [State, phases, isSuccess, text] of ROWS) {
     t.regex(outcome?.text ?? '', text ?? /^$/);
   });
 }
+
+test('progressLines() shows a waiting node only if it has a reason', (t) => {
+  const Nodes = nodes(['waiting', 'waiting']).map((node, i) => ({
+    ...node,
+    Note: i ? 'a backup is running' : '',
+  }));
+  t.deepEqual([...progressLines({ Nodes }).values()], ['[h2] waiting: a backup is running']);
+});
+
+test('previewText() lists the interruptions, obstacles and skipped nodes', (t) => {
+  const node = { ID: '', SkipReason: '', Obstacle: '', Interruptions: [] };
+  const Interruptions = [
+    { Service: 'db', StoppedTasks: 1, RemainingReplicas: 0, WaitsForNode: true },
+    { Service: 'web', StoppedTasks: 2, RemainingReplicas: 3, WaitsForNode: false },
+  ];
+  const text = previewText([
+    { ...node, Hostname: 'h1' },
+    { ...node, Hostname: 'h2', Interruptions, Obstacle: 'a backup is running' },
+    { ...node, Hostname: 'h3', SkipReason: 'the node is down' },
+  ]);
+  t.deepEqual(text.trimEnd().split('\n'), [
+    'h1: no service is interrupted',
+    'h2:',
+    '  db is unavailable until the node is back',
+    '  web runs 3 of 5 replicas while its tasks move',
+    '  would wait: a backup is running',
+    'h3: skipped: the node is down',
+    'dry run: no node was rebooted',
+  ]);
+});

@@ -115,7 +115,7 @@ export const STEPS: Readonly<Record<string, (scenario: Scenario) => Promise<stri
     await waitFor('all nodes to need a reboot', async () => (await waiting()) === all.length);
     const startMs = Date.now();
     const report = await underLoad(scenario, async () => {
-      const output = await shoal('cluster', 'reboot');
+      const output = await shoal('cluster', 'reboot', '--lb-delay', '0s');
       assert.match(output, new RegExp(`rebooted ${all.length} nodes$`));
     });
     assert.equal(await waiting(), 0);

@@ -179,3 +179,22 @@ test('a truncated or modified volume backup never yields its last chunk', async 
     t.false(chunks.includes('last'));
   }
 });
+
+test('the overview shows why a move waits, on the current copy only', (t) => {
+  const own = [
+    { name: 'data', driver: 'local', labels: {}, usedBytes: 1, problem: '', isOutdated: false },
+  ];
+  const reports = ['a', 'b'].map((nodeId) => ({
+    nodeId,
+    hostname: nodeId,
+    report: { own, mounted: [], warnings: [] },
+  }));
+  const move = { problem: 'h2 is being rebooted' };
+  const { Volumes } = volumeOverview({ volumes: [], claims: [], nodes: [] }, reports, [
+    VolumeLocation.fromPartial({ volume: 'data', nodeId: 'a', move }),
+  ]);
+  t.deepEqual(
+    Volumes.map(({ Message }) => Message),
+    ['cannot move yet: h2 is being rebooted', ''],
+  );
+});

@@ -1,0 +1,31 @@
+import type { NodePreviewJson } from '../../../shared/docker/api/maintenance.ts';
+import { type Engine, EngineError } from '../../engine/io/engine.ts';
+import { MAINTENANCE_PATH } from './follow.ts';
+
+type Api = Pick<Engine, 'post'>;
+
+/** Returns what a plan would do. A manager of an earlier release rejects the action, and starts nothing. */
+export async function previewPlan(api: Api, Plan: object): Promise<readonly NodePreviewJson[]> {
+  const request = { Action: 'preview', Plan };
+  return (await api.post<{ Previews: NodePreviewJson[] }>(MAINTENANCE_PATH, request)).Previews;
+}
+
+/**
+ * Returns what delays the removal of a node. Returns undefined if the managers are too old to have blockers and the
+ * availability rule, which were added together.
+ */
+export async function previewRemoval(
+  api: Api,
+  nodeId: string,
+): Promise<Readonly<{ obstacle: string }> | undefined> {
+  try {
+    const [preview] = await previewPlan(api, { Kind: 'removal', Nodes: [nodeId] });
+    return { obstacle: preview?.Obstacle ?? '' };
+  } catch (error) {
+    if (!(error instanceof EngineError)) throw error;
+    // A preview needs the permission to use hosts, and a removal does not. The managers check the blockers again anyway.
+    if (error.status === 403) return { obstacle: '' };
+    if ([400, 404, 501].includes(error.status)) return undefined;
+    throw error;
+  }
+}

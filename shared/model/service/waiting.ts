@@ -1,0 +1,13 @@
+import type { ServiceJson } from '../../docker/api/swarm.ts';
+
+/** Reports whether a reason from the managers comes from the availability rule. Those reasons name their override. */
+export function isAvailabilityReason(reason: string): boolean {
+  return reason.includes('--allow-downtime');
+}
+
+/** Returns why the running update or rollback of a service cannot stop its next task, or undefined if it can. */
+export function updateObstacle({ UpdateStatus }: ServiceJson): string | undefined {
+  const { State, Message = '' } = UpdateStatus ?? {};
+  const isRunning = State === 'updating' || State === 'rollback_started';
+  return isRunning && isAvailabilityReason(Message) ? Message : undefined;
+}
