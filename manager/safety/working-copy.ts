@@ -7,9 +7,11 @@ import {
   TaskState,
 } from '../../shared/gen/shoal/v1/objects.ts';
 import { isTrusted } from '../../shared/replication/record.ts';
+import { hasLocalVolume } from '../model/local-volume.ts';
 import { setOfTask } from '../model/locations/volume-set.ts';
 import { isDown, isDrained, meets, takesNewTasks } from '../model/node-state.ts';
 import { isOutwardOnly, needsInbound } from '../model/outward-only.ts';
+import { placementOf } from '../model/placement-labels.ts';
 import { restartPolicyOf } from '../model/service-policy.ts';
 import { hasData } from '../model/task-data.ts';
 import type { ReadView } from '../store/types.ts';
@@ -29,7 +31,9 @@ export function awaitsReplacement(
   if (cause === 'drain') {
     if (!hasData(service, task.spec) || CAUSES.drain.isExempt(view, service, task)) return false;
   }
-  if (setOfTask(view, service, task) !== undefined) return false;
+  const isRequired =
+    placementOf(service.spec?.labels ?? {})?.volume === 'require' && hasLocalVolume(task.spec);
+  if (isRequired || setOfTask(view, service, task) !== undefined) return false;
   return otherNodes(view, service, task).some((node) => !isDrained(node));
 }
 

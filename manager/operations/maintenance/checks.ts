@@ -5,7 +5,7 @@ import {
   type Task,
   TaskState,
 } from '../../../shared/gen/shoal/v1/objects.ts';
-import type { PlanKind } from '../../../shared/maintenance/plan.ts';
+import { type PlanKind, recordIn } from '../../../shared/maintenance/plan.ts';
 import { runsToCompletion } from '../../../shared/model/jobs/jobs.ts';
 import { replicasOf } from '../../../shared/model/service/replicas.ts';
 import { newestFirst } from '../../../shared/model/service/task-order.ts';
@@ -62,8 +62,12 @@ export function checksOf(view: ReadView, members: readonly MemberStatus[], nowMs
       members.some(({ member, active }) => member.nodeId === id && !active),
     fit(node) {
       const fit = fitOf(node);
-      const obstacle = fit.obstacle ?? rebootRefusal(view, node, fit.pinnedServiceIds ?? []);
-      return obstacle === undefined ? fit : { obstacle };
+      // A service that has failed to move in an earlier turn of this plan would fail again.
+      const plan = view.cluster()?.maintenance?.plan;
+      const earlier = (plan && recordIn(plan, node)?.pinnedServiceIds) ?? [];
+      const pinnedServiceIds = [...new Set([...earlier, ...(fit.pinnedServiceIds ?? [])])];
+      const obstacle = fit.obstacle ?? rebootRefusal(view, node, pinnedServiceIds);
+      return obstacle === undefined ? { pinnedServiceIds } : { obstacle };
     },
     readyTasks(node) {
       const replicas = tasksOn(node).filter((task) => !runsToCompletion(task));

@@ -137,6 +137,18 @@ test('a task with data waits for its replacement only until the deadline of a dr
   t.false(isServing(0));
 });
 
+test('a drain stops a task at once if its replacement has to wait for the same node', async (t) => {
+  const spec = {
+    ...replicas(2),
+    ...mounting('volume', 'data'),
+    labels: { 'shoal.place-volume': 'require' },
+  };
+  const { cluster, tasks, drain, isServing } = await running(t, spec);
+  await drain(tasks[0]?.nodeId);
+  await cluster.run(100);
+  t.false(isServing(0));
+});
+
 test('a prepared replacement is discarded when the drain is cancelled', async (t) => {
   const { cluster, id, tasks, drain, breakThird } = await running(t, WITH_BIND);
   await breakThird();
