@@ -114,6 +114,7 @@ else
   bash test/support/haproxy-versions.sh
   bash test/support/docker-clients.sh
   bash test/support/docker-daemon.sh
+  bash test/support/etcd.sh
   bash test/support/ntfy.sh
   bash test/support/openssh.sh
   bash test/support/pebble.sh

@@ -17,9 +17,11 @@ export type Reply =
   | Readonly<{ kind: 'unsent'; why: string }>
   | Readonly<{ kind: 'lost'; why: string }>;
 
+export type Daemon = 'shoald' | 'shoal-manager';
+
 /** Three managers created by `deploy/local-cluster`, with methods that inject faults on their hosts. */
 export class ChaosCluster {
-  readonly hosts = ['h1', 'h2', 'h3'] as const;
+  readonly hosts: readonly string[] = ['h1', 'h2', 'h3'];
   readonly #name: string;
 
   /** `name` is the name of the local cluster. `up` removes an existing cluster with that name. */
@@ -110,11 +112,15 @@ export class ChaosCluster {
     return `${BASE}/${this.#name}/${host}`;
   }
 
-  /** Returns the pid of the host's manager in the test's own pid namespace. */
-  async managerPid(host: string): Promise<number | undefined> {
+  /** Returns the pid of one of the host's daemons in the test's own pid namespace. */
+  async pidOf(host: string, daemon: Daemon): Promise<number | undefined> {
     const pids = await this.local('pids', '--host', host);
-    const pid = /^shoal-manager (\d+)$/m.exec(pids)?.[1];
+    const pid = new RegExp(`^${daemon} (\\d+)$`, 'm').exec(pids)?.[1];
     return pid === undefined ? undefined : Number(pid);
+  }
+
+  async powerOff(host: string): Promise<void> {
+    await this.local('kill', '--host', host);
   }
 
   /** Drops the given percentages of the packets that the host receives and sends. */
@@ -158,24 +164,25 @@ export class ChaosCluster {
   }
 
   /** Fills the disk that holds the manager's log. */
-  fill(host: string): void {
+  async fill(host: string): Promise<void> {
     const zeros = new Uint8Array(1 << 20);
     try {
-      for (;;) writeFileSync(this.#ballast(host), zeros, { flag: 'a' });
+      for (;;) writeFileSync(this.ballast(host), zeros, { flag: 'a' });
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code !== 'ENOSPC') throw error;
     }
   }
 
   makeRoom(host: string): void {
-    rmSync(this.#ballast(host), { force: true });
+    rmSync(this.ballast(host), { force: true });
   }
 
   #disk(host: string): string {
     return `${this.folder(host)}/state/manager/raft`;
   }
 
-  #ballast(host: string): string {
+  /** Returns the path of the file that fills the disk. */
+  protected ballast(host: string): string {
     return `${this.#disk(host)}/ballast`;
   }
 

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { unreachable } from '../../shared/unreachable.ts';
-import type { ChaosCluster } from './cluster.ts';
+import type { ChaosCluster, Daemon } from './cluster.ts';
 import type { History } from './history.ts';
 import type { Fault, FaultKind } from './plan.ts';
 
@@ -11,17 +11,23 @@ const BULK_WITHIN_MS = 4_000;
 const LEADER_WITHIN_MS = 1_000;
 const FREE_AGAIN_MS = 200;
 
+type Recorder = Pick<History, 'now' | 'fault'>;
+
+/** A fault as it happened. `toMs` is infinite until the fault has been reverted. */
+export type InjectedFault = { kind: FaultKind; host: string; fromMs: number; toMs: number };
+
 /** Injects the faults of a plan, at most one per host at a time, and reverts all of them at the end. */
 export class Nemesis {
   /** Number of injected faults, by kind. */
   readonly done = new Map<FaultKind, number>();
+  readonly injected: InjectedFault[] = [];
   readonly #cluster: ChaosCluster;
-  readonly #history: History;
+  readonly #history: Recorder;
   readonly #busy = new Set<string>();
   readonly #stopped = new Map<string, number>();
   #bulk = 0;
 
-  constructor(cluster: ChaosCluster, history: History) {
+  constructor(cluster: ChaosCluster, history: Recorder) {
     this.#cluster = cluster;
     this.#history = history;
   }
@@ -34,7 +40,7 @@ export class Nemesis {
       try {
         const waitMs = Math.max(0, startedAt + fault.atMs - this.#history.now());
         await sleep(waitMs, undefined, { signal: ending.signal });
-        await this.#carryOut(fault, ending.signal);
+        await this.inject(fault, ending.signal);
       } catch (error) {
         ending.abort(error);
       }
@@ -45,27 +51,47 @@ export class Nemesis {
 
   /** Reverts any faults that a failed run left behind. Healthy hosts are not affected. */
   async heal(): Promise<void> {
-    for (const host of this.#cluster.hosts) {
-      this.#cluster.makeRoom(host);
-      await this.#cluster.local('start', '--host', host);
-      await this.#cluster.local('thaw', '--host', host);
-      this.#resume(host);
-      await this.#cluster.mend(host);
+    for (const host of this.#cluster.hosts) await this.#healHost(host);
+  }
+
+  /** Runs `work` when the host has no fault, and keeps new faults away from the host meanwhile. */
+  async withoutFaults<T>(host: string, signal: AbortSignal, work: () => Promise<T>): Promise<T> {
+    while (this.#busy.has(host)) await sleep(FREE_AGAIN_MS, undefined, { signal });
+    this.#busy.add(host);
+    try {
+      return await work();
+    } finally {
+      this.#busy.delete(host);
     }
   }
 
-  async #carryOut(fault: Fault, signal: AbortSignal): Promise<void> {
+  /** Injects a fault now, and resolves when it has been reverted. */
+  async inject(fault: Fault, signal: AbortSignal): Promise<void> {
     const host = await this.#claimHost(fault, signal);
+    const injected = { kind: fault.kind, host, fromMs: this.#history.now(), toMs: Infinity };
+    this.injected.push(injected);
     try {
       this.#history.fault(`${fault.kind} at ${host} (${fault.target}) for ${fault.forMs} ms`);
       this.done.set(fault.kind, (this.done.get(fault.kind) ?? 0) + 1);
       await this.#begin(fault, host);
-      await sleep(fault.forMs);
+      await sleep(fault.forMs, undefined, { signal });
       await this.#end(fault.kind, host);
       this.#history.fault(`${fault.kind} at ${host} is over`);
+    } catch (error) {
+      if (!signal.aborted) await this.#healHost(host);
+      throw error;
     } finally {
+      injected.toMs = this.#history.now();
       this.#busy.delete(host);
     }
+  }
+
+  async #healHost(host: string): Promise<void> {
+    this.#cluster.makeRoom(host);
+    await this.#cluster.local('thaw', '--host', host);
+    await this.#cluster.local('start', '--host', host);
+    this.#resume(host);
+    await this.#cluster.mend(host);
   }
 
   /** Reserves the target host for a fault, or another host if the target already has one. */
@@ -110,11 +136,9 @@ export class Nemesis {
       case 'pause manager':
         return this.#signal(host, 'SIGSTOP');
       case 'kill shoald':
-        await cluster.local('kill', '--host', host, '--only', 'agent');
-        return;
+        return this.#signal(host, 'SIGKILL', 'shoald');
       case 'power loss':
-        await cluster.local('kill', '--host', host);
-        return;
+        return cluster.powerOff(host);
       case 'freeze host':
         await cluster.local('freeze', '--host', host);
         return;
@@ -130,7 +154,7 @@ export class Nemesis {
       case 'narrow link':
         return cluster.narrow(host, degree);
       case 'full disk':
-        cluster.fill(host);
+        await cluster.fill(host);
         return this.#writeMuch(host);
       default:
         return unreachable(kind);
@@ -165,9 +189,13 @@ export class Nemesis {
     }
   }
 
-  /** Signals the host's manager. Does nothing if the manager was just killed and has not restarted yet. */
-  async #signal(host: string, signal: 'SIGKILL' | 'SIGTERM' | 'SIGSTOP'): Promise<void> {
-    const pid = await this.#cluster.managerPid(host);
+  /** Signals one of the host's daemons. Does nothing if the daemon is not running. */
+  async #signal(
+    host: string,
+    signal: 'SIGKILL' | 'SIGTERM' | 'SIGSTOP',
+    daemon: Daemon = 'shoal-manager',
+  ): Promise<void> {
+    const pid = await this.#cluster.pidOf(host, daemon);
     if (pid === undefined) return;
     if (signal === 'SIGSTOP') this.#stopped.set(host, pid);
     sendSignal(pid, signal);
