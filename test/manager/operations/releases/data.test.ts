@@ -236,3 +236,25 @@ test('a rollback stops no service in favor of a node that is down', async (t) =>
     'shop_web: no available node meets the earlier placement constraints, so the current ones are kept',
   );
 });
+
+test('an update that lacks ready replicas shows why, until a release allows downtime', async (t) => {
+  const { world } = t.context;
+  const members = (image: string) => [
+    writer('db', 'data-{{.Task.Slot}}', image, {
+      mode: { $case: 'replicated', value: { replicas: 2 } },
+      update: { ...stopFirst, failureAction: 'continue' },
+    }),
+  ];
+  const serving = () => world.cluster.serving(world.service('db')?.id ?? '').length;
+  await world.deploy(members('db:1'));
+  await world.submit(members('bad'));
+  await world.cluster.run(4 * STOP_MS);
+  t.regex(
+    (await waiting(world))?.[0]?.notice ?? '',
+    /^the update is waiting for more ready .*--allow-downtime/,
+  );
+  t.is(serving(), 1);
+  await world.submit([], { changes: [], watched: ['shop_db'], allowDowntime: true });
+  await world.cluster.run(4 * STOP_MS);
+  t.is(serving(), 0);
+});

@@ -392,6 +392,19 @@ test('an undo changes no service that has left the scope of its author', async (
   t.like(world.images(), { web: 'web:2', db: 'db:1' });
 });
 
+test('an undo does not create a service that somebody has removed', async (t) => {
+  const world = t.context;
+  await world.deploy([web(1), spec('db', 'db:1')]);
+  await world.submit([web(2), spec('db', 'db:2')], { atomic: true });
+  await world.cluster.run(20);
+  // The next release does not wait for the service, but inherits its unfinished change.
+  const changes = [{ action: 'create', name: stuck.name, spec: stuck }];
+  await world.submit([], { changes, atomic: true, timeoutMs: 1000 });
+  await remove(world, 'service', 'shop_web');
+  t.like(await world.untilEnded(), { kind: 'undo', state: 'deployed' });
+  t.deepEqual(world.images(), { db: 'db:1' });
+});
+
 test('an undo keeps the new version of a secret that no failed service uses', async (t) => {
   const world = t.context;
   await createKeys(world);
