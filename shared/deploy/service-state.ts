@@ -3,6 +3,7 @@ import type { ServiceJson, TaskJson } from '../docker/api/swarm.ts';
 import { CRON_SCHEDULE_LABEL } from '../labels/names.ts';
 import { routePorts, routesOf } from '../model/http/routes.ts';
 import { completions } from '../model/jobs/completions.ts';
+import { updateObstacle } from '../model/service/waiting.ts';
 
 /** The progress of a service in converging to its spec. */
 export type ServiceState = Readonly<{
@@ -98,14 +99,7 @@ export function serviceState(
     : own.find(({ ID }) => isStopped && UpdateStatus?.Message?.endsWith(` task ${ID}`));
   const causeError = cause?.Status.Err;
   const exited = [cause, last].find((task) => EXITED.includes(task?.Status.State ?? ''));
-  const obstacle = isBusy(UpdateStatus?.State)
-    ? /; waiting for (.+)/s.exec(UpdateStatus?.Message ?? '')?.[1]
-    : undefined;
-  // The obstacle can be the error of a new task, which `lastError` has too.
-  const delay =
-    obstacle === undefined || /^task \S+: /.test(obstacle)
-      ? undefined
-      : `the update is waiting for ${obstacle}`;
+  const delay = updateObstacle(service);
   return {
     name: Spec.Name,
     text: job ? `${job.done}/${job.total} completed` : `${running}/${wanted} tasks running`,

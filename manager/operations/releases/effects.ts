@@ -1,5 +1,6 @@
 // Writes the effects of a release's steps. Each effect is one transaction that also updates the release, so its version
 // check rejects an effect that an earlier attempt or an earlier leader has already written.
+
 import type { ReleaseState } from '../../../shared/docker/api/release.ts';
 import { isShoalError, type ShoalError } from '../../../shared/errors.ts';
 import type { Release, ReleaseService, ServiceSpec } from '../../../shared/gen/shoal/v1/objects.ts';
@@ -10,6 +11,7 @@ import { precondition } from '../../model/errors.ts';
 import { isRecreation, kindOf, REQUIRE_RELEASES, stateAction } from '../../model/releases.ts';
 import type { Handover } from '../../safety/writers.ts';
 import { createAction, updateAction } from '../../store/tables.ts';
+import type { ReadView } from '../../store/types.ts';
 import { applyChange, callerOfAuthor, draftOf } from './changes.ts';
 import { declaredSpec, specOf, storedReleases } from './history.ts';
 import { mergedSpec } from './merge.ts';
@@ -46,15 +48,18 @@ export async function applyEntry(
     throw error;
   }
   const applied = release.services.filter((one) => one.applied > 0).length + 1;
+  const recorder = new Recorder(store, deps.random, release.stack);
+  const removed =
+    entry.action === 'remove' && removedSpecIds(store, recorder, entry, declaredSpec(before));
   const services = release.services.map((one) =>
-    one.name === entry.name ? { ...one, serviceId, applied } : one,
+    one.name === entry.name ? { ...one, ...removed, serviceId, applied } : one,
   );
   const progress = updateAction('release', { ...release, services });
   const subject = { action: entry.action, kind: 'service', name: entry.name, id: serviceId };
   await audit.follow(
     caller,
     () => subject,
-    () => writer.write([REQUIRE_RELEASES, ...draft.actions, progress]),
+    () => recorder.write(writer, [], [...draft.actions, progress]),
   );
   return undefined;
 }
@@ -85,11 +90,7 @@ export async function stopEntry(
     if (isShoalError(error)) return error;
     throw error;
   }
-  const [base, undo] = [specOf(store, entry.baseSpecId), specOf(store, entry.undoSpecId)];
-  recreation.baseSpecId = recorder.idOf(live);
-  recreation.undoSpecId = recorder.idOf(
-    live && base && undo && mergedSpec(live, base, undo, 'live'),
-  );
+  Object.assign(recreation, removedSpecIds(store, recorder, entry, live));
   const progress = updateAction('release', {
     ...release,
     services: release.services.map((one) => (one.name === name ? recreation : one)),
@@ -104,6 +105,20 @@ export async function stopEntry(
     () => recorder.write(writer, [], [...draft.actions, progress]),
   );
   return undefined;
+}
+
+/** Records the last spec of a service that is being removed, so that an undo keeps the changes that others have made. */
+function removedSpecIds(
+  view: ReadView,
+  recorder: Recorder,
+  { baseSpecId, undoSpecId }: ReleaseService,
+  live: ServiceSpec | undefined,
+): Pick<ReleaseService, 'baseSpecId' | 'undoSpecId'> {
+  const [base, undo] = [specOf(view, baseSpecId), specOf(view, undoSpecId)];
+  return {
+    baseSpecId: recorder.idOf(live ?? base),
+    undoSpecId: recorder.idOf(live && base && undo && mergedSpec(live, base, undo, 'live')),
+  };
 }
 
 /** Returns the specs whose restricted settings a change can restore, because its own release has removed them. */

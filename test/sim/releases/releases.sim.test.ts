@@ -46,8 +46,8 @@ const FAULT_MUTANTS = [
     'a change and its mark are separate writes',
     /ran the migration twice|wrong specs/,
     'effects.ts',
-    'writer.write([REQUIRE_RELEASES, ...draft.actions, progress])',
-    'writer.write(draft.actions).then(() => writer.write([progress]))',
+    '() => subject,\n    () => recorder.write(writer, [], [...draft.actions, progress])',
+    '() => subject, () => writer.write(draft.actions).then(() => recorder.write(writer, [], [progress]))',
   ],
   [
     'a failure and its undo are separate writes',

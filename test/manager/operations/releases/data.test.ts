@@ -249,10 +249,7 @@ test('an update that lacks ready replicas shows why, until a release allows down
   await world.deploy(members('db:1'));
   await world.submit(members('bad'));
   await world.cluster.run(4 * STOP_MS);
-  t.regex(
-    (await waiting(world))?.[0]?.notice ?? '',
-    /^the update is waiting for more ready .*--allow-downtime/,
-  );
+  t.regex((await waiting(world))?.[0]?.notice ?? '', /waiting for more ready .*--allow-downtime/);
   t.is(serving(), 1);
   await world.submit([], { changes: [], watched: ['shop_db'], allowDowntime: true });
   await world.cluster.run(4 * STOP_MS);
