@@ -9,7 +9,7 @@ import type { VolumeLocationJson } from '../../../shared/docker/api/volume-locat
 import { SHOAL_VERSION } from '../../../shared/version.ts';
 import type { SeededRandom } from '../../sim/random.ts';
 import { Refusal } from './admin.ts';
-import { MANAGERS, ROOT } from './hosts.ts';
+import { ROOT } from './hosts.ts';
 import { isOpen } from './leftovers.ts';
 import { type Context, type Lane, type Operation, verify } from './operator.ts';
 import { VOLUMES } from './stack.ts';
@@ -98,19 +98,16 @@ async function replaceNode(context: Context, host: string): Promise<string> {
   });
   await removeNodes(context, ({ ID }) => ID === node.ID);
   await nemesis.withoutFaults(host, signal, () => hosts.replace(host));
-  await join(context, host);
+  const id = await join(context, host);
   context.drainedUntilMs.set(host, Date.now());
-  // The new host and the former worker are equal candidates.
-  await admin.patiently('a promotion', async () => {
-    const nodes = await admin.get<NodeJson[]>('/nodes');
-    const workers = nodes.filter(({ Spec }) => Spec.Role === 'worker');
-    if (nodes.length - workers.length < MANAGERS)
-      await admin.docker(`node promote ${workers[0]?.ID}`);
-  });
+  // The host gets its role back, because a client that follows an operation through it waits for its manager.
+  if (node.Spec.Role === 'manager')
+    await admin.patiently('the promotion', () => admin.docker(`node promote ${id}`));
   return `${host}, a ${node.Spec.Role}`;
 }
 
-async function join(context: Context, host: string): Promise<void> {
+/** Joins a host as a worker, and returns its node's ID. */
+async function join(context: Context, host: string): Promise<string> {
   const { admin, hosts } = context;
   const id = await admin.patiently(`${host} to join`, async () => {
     if ((await swarmOf(context, host)).LocalNodeState === 'inactive') {
@@ -129,6 +126,7 @@ async function join(context: Context, host: string): Promise<void> {
     context,
     ({ ID, Description }) => ID !== id && (Description.Hostname || host) === host,
   );
+  return id;
 }
 
 async function removeNodes(
