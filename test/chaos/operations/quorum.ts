@@ -163,8 +163,8 @@ function causeOfLoss(
         absent.some((b) => b.cause === (second ?? b.cause) && a.slot !== b.slot && overlap(a, b)),
     );
   if (absent.some(({ despiteSlot }) => despiteSlot !== undefined)) return 'planned stop';
-  if (coincide('fault', 'fault')) return 'faults alone';
   if (coincide('fault', 'planned')) return 'fault during a planned stop';
+  if (coincide('fault', 'fault')) return 'faults alone';
   if (stalls.some((stall) => overlap(extended(stall, RECOVERY_MS), loss))) return 'starved machine';
   if (coincide('unknown') || loss.toMs - loss.fromMs > ELECTION_MS) return 'unexplained';
   return 'election with two members up';
