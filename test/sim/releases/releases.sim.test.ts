@@ -109,7 +109,7 @@ for (const [search, mutants] of [
 ] as const) {
   for (const [name, violation, file, find, replace] of mutants) {
     test.serial(`the simulation finds the bug: ${name}`, async (t) => {
-      const entry = '../../test/sim/releases/code.ts';
+      const entry = '../../../test/sim/releases/code.ts';
       const code = (await loadEdited(name, [{ file, find, replace }], entry, RELEASES)) as Code;
       t.regex((await search(code)).join('; '), violation);
     });
