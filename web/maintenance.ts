@@ -20,7 +20,9 @@ export function planNotice(status: MaintenanceJson | undefined): PlanNotice | un
   const subject = plan.Kind === 'upgrade' ? `upgrade to ${plan.Version}` : 'reboot of the nodes';
   return {
     title: `The ${subject} is ${plan.State === 'cancelling' ? 'being cancelled' : plan.State}.`,
-    text: plan.Message || active.join(', '),
+    text:
+      (plan.Message && `${plan.State === 'running' ? 'Waiting' : 'Reason'}: ${plan.Message}`) ||
+      active.join(', '),
     isFailure: plan.State === 'stopped',
   };
 }

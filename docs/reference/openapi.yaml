@@ -393,6 +393,12 @@ paths:
           required: true
           schema:
             type: string
+        - name: allowDowntime
+          in: query
+          description: Whether the tasks stop even if the service then has too few ready replicas.
+          required: false
+          schema:
+            type: boolean
       responses:
         '200':
           description: The request succeeded.

@@ -9,6 +9,7 @@ import { promisify } from 'node:util';
 import test, { type ExecutionContext } from 'ava';
 import type { MaintenanceJson } from '../../shared/docker/api/maintenance.ts';
 import { SHOAL_VERSION } from '../../shared/version.ts';
+import { http } from '../support/engine-http.ts';
 import { SshFixture } from '../support/sshd.ts';
 import { type Host, IMAGE_TAR, PAGE, TestCluster, until } from './support/cluster.ts';
 import { PackagedHosts } from './support/packaged-hosts.ts';
@@ -147,6 +148,8 @@ function shoal(args: readonly string[], env: Readonly<Record<string, string>> = 
   });
 }
 
+const readiness = async ({ socket }: Host) => (await http(socket, 'GET', '/readyz')).status;
+
 async function versions(): Promise<string[]> {
   const { body } = await cluster.api(cluster.host(1), 'GET', '/cluster/maintenance');
   const nodes = (body as MaintenanceJson).Nodes.toSorted((a, b) =>
@@ -231,8 +234,18 @@ test.serial('the nodes that need it reboot in turn without a lost write', async 
   await until('all nodes to need a reboot', async () => (await waiting()) === 5);
   const order = [...WORKERS, ...(await managerOrder())];
   const [database] = await cluster.running(h1, 'db', 1);
+  const preview = await shoal(['reboot', '--dry-run']);
+  t.is(
+    preview.text.match(/^ {2}db is unavailable until the node is back$/gm)?.length,
+    1,
+    preview.text,
+  );
+  t.notRegex(preview.text, /web/);
   const { requests } = await underLoad(t, async () => {
-    const { code, text } = await hosts.withReboots(() => shoal(['reboot', '--lb-delay', '0s']));
+    const { code, text } = await hosts.withReboots(
+      () => shoal(['reboot', '--lb-delay', '0s']),
+      async (host) => void t.is(await readiness(host), 503, host.name),
+    );
     t.is(code, 0, text);
     t.regex(text, /rebooted 5 nodes/);
   });
@@ -242,6 +255,7 @@ test.serial('the nodes that need it reboot in turn without a lost write', async 
     order.map((name) => `reboot ${name}`),
   );
   t.is(await waiting(), 0);
+  for (const host of cluster.hosts) t.is(await readiness(host), 200, host.name);
 
   const [restarted] = await cluster.running(h1, 'db', 1);
   t.not(restarted?.ID, database?.ID);

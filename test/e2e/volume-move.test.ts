@@ -4,7 +4,7 @@ import { readdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import test from 'ava';
-import { type TaskView, TestCluster, until } from './support/cluster.ts';
+import { IMAGE, type TaskView, TestCluster, until } from './support/cluster.ts';
 
 const SHOAL = fileURLToPath(new URL('../../deploy/shoal', import.meta.url));
 const cluster = new TestCluster('e2e-vmv');
@@ -106,3 +106,38 @@ test.serial(
     t.false((await readdir(join(dirname(old?.socket ?? ''), 'state/volumes'))).includes('data'));
   },
 );
+
+test.serial('the last ready replica moves only with --allow-downtime', async (t) => {
+  const [h1, h2] = [cluster.host(1), cluster.host(2)];
+  await cluster.ok(h2, `create --name base ${IMAGE} true`);
+  await cluster.ok(h2, 'commit base only-on-h2:1');
+  for (const name of ['h1', 'h3']) await cluster.ok(h1, `node update --availability pause ${name}`);
+  await cluster.ok(
+    h1,
+    'service create -d --name pair --replicas 2 --stop-grace-period 1s -e SLOT={{.Task.Slot}}',
+    ...['--mount', 'src=pair-{{.Task.Slot}},dst=/data', '--health-cmd', 'test $SLOT = 1'],
+    ...['--health-interval', '1s', '--health-start-interval', '1s', '--health-start-period', '1h'],
+    ...['only-on-h2:1', 'sleep', '1d'],
+  );
+  const readyTask = () =>
+    cluster.ok(h1, 'service ps pair --filter name=pair.1 --format', '{{.Node}} {{.CurrentState}}');
+  const readyOn = (name: string) =>
+    until(`pair.1 on ${name}`, async () => (await readyTask()).includes(`${name} Running`));
+  await readyOn('h2');
+  await cluster.ok(h1, 'node update --availability active h3');
+
+  const move = ['volume', 'move', 'pair-1', '--to', 'h3'];
+  await t.throwsAsync(cluster.shoal(h1, ...move), {
+    message: /would have 0 of 2 replicas ready.*--allow-downtime/,
+  });
+  t.regex(await readyTask(), /^h2 Running/);
+  await cluster.shoal(h1, ...move, '--allow-downtime');
+  await readyOn('h3');
+
+  await t.throwsAsync(cluster.shoal(h1, 'node', 'drain', 'h3', '--wait', '--deadline', '1s'), {
+    message: /cannot move yet: .*shoal node drain h3 --allow-downtime/,
+  });
+  t.regex(await readyTask(), /^h3 Running/);
+  await cluster.shoal(h1, 'node', 'drain', 'h3', '--wait', '--allow-downtime');
+  await readyOn('h2');
+});

@@ -49,7 +49,7 @@ export type Moved = Readonly<{
   idle: readonly string[];
 }>;
 
-type Route = Readonly<{ volume: string; from: NodeJson; to: NodeJson }>;
+type Route = Readonly<{ volume: string; from: NodeJson; to: NodeJson; allowDowntime: boolean }>;
 
 /**
  * Copies a volume to another node and restarts the tasks that use it there. If the move fails or `signal` aborts, the
@@ -96,7 +96,7 @@ export async function moveVolume(
     ),
   );
   for (const service of services) await checkPlacement(engine, service, to);
-  const route = { volume, from: from.node, to };
+  const route = { volume, from: from.node, to, allowDowntime };
   await whileHeld(engine, route, services, signal, async (held) => {
     await untilUnused(engine, route, held);
     await copy(engine, route, from.state?.Labels ?? {}, progress, held);
@@ -178,12 +178,13 @@ async function checkPlacement(
  */
 async function whileHeld(
   engine: Engine,
-  { volume, from, to }: Route,
+  { volume, from, to, allowDowntime }: Route,
   services: readonly ServiceJson[],
   signal: AbortSignal,
   copyTo: (signal: AbortSignal) => Promise<void>,
 ): Promise<void> {
   const query = new URLSearchParams({ volume, from: from.ID, to: to.ID });
+  if (allowDowntime) query.set('allowDowntime', '1');
   const step = async (word: string, done: string[] = []) => {
     for (const { ID } of services) {
       await engine.post(`/services/${ID}/volume-move?step=${word}&${query}`);

@@ -163,6 +163,9 @@ export const SERVICES: Section = {
         volume: string('Name of the volume.'),
         from: string('ID of the node that has the volume.'),
         to: string('ID of the new node.'),
+        'allowDowntime?': boolean(
+          'Whether the tasks stop even if the service then has too few ready replicas.',
+        ),
       },
       responses: DONE,
     },

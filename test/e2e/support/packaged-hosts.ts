@@ -101,11 +101,15 @@ ${copy}/deploy/shoald --version`;
   }
 
   /** Restarts each host that requests a reboot while `work` runs. */
-  async withReboots<T>(work: () => Promise<T>): Promise<T> {
+  async withReboots<T>(
+    work: () => Promise<T>,
+    beforeStop?: (host: Host) => Promise<void>,
+  ): Promise<T> {
     let isOver = false;
     const restarts = this.#cluster.hosts.map(async (host) => {
       for (; !isOver; await delay(100)) {
         if (!existsSync(this.pathOf(host, 'rebooting'))) continue;
+        await beforeStop?.(host);
         await this.#cluster.local('stop', '--host', host.name);
         await this.#cluster.local('start', '--host', host.name);
       }

@@ -1,3 +1,4 @@
+import { retryConflicts } from '../../../../shared/async/retry-conflicts.ts';
 import { withAccepted } from '../../../../shared/backups/names.ts';
 import { BACKUP_CONTENT_TYPE, backupFrame, backupFrames } from '../../../../shared/backups/wire.ts';
 import { UpdateClusterRequest } from '../../../../shared/gen/shoal/v1/control.ts';
@@ -260,12 +261,15 @@ export async function changeCluster(
   change: (spec: ClusterSpec) => Partial<ClusterSpec>,
 ): Promise<void> {
   const control = deps.access.control(call.caller);
-  const { cluster } = await control.getCluster(call.signal);
-  if (cluster?.spec === undefined) throw new HttpError(503, 'the cluster is not initialized yet');
-  const update = UpdateClusterRequest.fromPartial({ version: cluster.meta?.version ?? 0 });
-  const spec = { ...cluster.spec, ...change(cluster.spec) };
-  await checkVersionGates(control, 'cluster', spec, cluster.spec);
-  await control.updateCluster({ ...update, spec }, call.signal);
+  // The leader also writes the cluster object, for example for the progress of a backup or a reboot.
+  await retryConflicts(async () => {
+    const { cluster } = await control.getCluster(call.signal);
+    if (cluster?.spec === undefined) throw new HttpError(503, 'the cluster is not initialized yet');
+    const update = UpdateClusterRequest.fromPartial({ version: cluster.meta?.version ?? 0 });
+    const spec = { ...cluster.spec, ...change(cluster.spec) };
+    await checkVersionGates(control, 'cluster', spec, cluster.spec);
+    await control.updateCluster({ ...update, spec }, call.signal);
+  });
 }
 
 /** Updates the host pool's settings. Omitted fields keep their values. */

@@ -315,7 +315,8 @@ async function moveVolume(deps: Deps, call: Call): Promise<Reply> {
   const [step, volume, fromNodeId, toNodeId] = ['step', 'volume', 'from', 'to'].map(
     (name) => call.query.get(name) ?? '',
   ) as [string, string, string, string];
-  const volumeMove = { volume, fromNodeId, toNodeId, untilMs: 0 };
+  const allowDowntime = isTrue(call.query.get('allowDowntime')) || undefined;
+  const volumeMove = { volume, fromNodeId, toNodeId, untilMs: 0, allowDowntime };
   // Skip the check of the service's version, because each step of a volume move depends only on the previous step and
   // not on other changes to the service.
   await actOn(deps, call, { serviceAction: step, volumeMove }, 0);
