@@ -1,4 +1,5 @@
 import type { Service, TaskSpec } from '../../shared/gen/shoal/v1/objects.ts';
+import { isDataPath } from '../../shared/model/volume/bind-paths.ts';
 import { clusterMounts } from '../../shared/model/volume/cluster-mounts.ts';
 import { hasLocalVolume } from './local-volume.ts';
 import { placementGroupOf } from './locations/slot-volumes.ts';
@@ -6,7 +7,7 @@ import { placementOf } from './placement-labels.ts';
 
 /**
  * Reports whether a task keeps data on its node, in a local volume, a writable bind or through its placement group.
- * A socket such as Docker's is not data, and neither is a volume that the service declares to be a cache.
+ * A volume that the service declares to be a cache is not data.
  */
 export function hasDataOnNode(service: Service, spec: TaskSpec | undefined): boolean {
   const isCache = () => placementOf(service.spec?.labels ?? {})?.volume === 'ignore';
@@ -14,7 +15,7 @@ export function hasDataOnNode(service: Service, spec: TaskSpec | undefined): boo
     (hasLocalVolume(spec) && !isCache()) ||
     placementGroupOf(service) !== undefined ||
     (spec?.container?.mounts ?? []).some(
-      ({ type, readOnly, source }) => type === 'bind' && !readOnly && !source.endsWith('.sock'),
+      ({ type, readOnly, source }) => type === 'bind' && !readOnly && isDataPath(source),
     )
   );
 }

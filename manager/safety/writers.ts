@@ -10,7 +10,7 @@ import {
 import { STACK_LABEL } from '../../shared/labels/names.ts';
 import { isPreStart } from '../../shared/model/service/pre-start.ts';
 import { isTerminal, isWanted } from '../../shared/model/service/task-state.ts';
-import { isSystemPath, isWithin } from '../../shared/model/volume/bind-paths.ts';
+import { isDataPath, isWithin } from '../../shared/model/volume/bind-paths.ts';
 import { groupOfSource, isClusterMount } from '../../shared/model/volume/cluster-mounts.ts';
 import { expandedName } from '../../shared/model/volume/expanded-name.ts';
 import { hostnameOf, isLost } from '../model/claims.ts';
@@ -116,11 +116,6 @@ export function sourcesOf(spec: ServiceSpec, { source }: Mount, slots = slotsOf(
   const service = { ...Service.create(), id: spec.name, spec };
   const perNode = source.replace(/\{\{\s*\.Service\.(Name|ID)\s*\}\}/g, () => spec.name);
   return [...new Set(slots.map((slot) => expandedName(service, source, slot) ?? perNode))];
-}
-
-/** Reports whether a bind's source can hold data, unlike a socket or a part of the operating system. */
-export function isDataPath(path: string): boolean {
-  return !isSystemPath(path) && !/\.sock(et)?$/.test(path);
 }
 
 function matches(

@@ -9,6 +9,7 @@ import {
 import type { Mount, Node, ServiceSpec } from '../../../shared/gen/shoal/v1/objects.ts';
 import { parseJson } from '../../../shared/json/fields.ts';
 import { isString, recordOf } from '../../../shared/json/shape.ts';
+import { isDataPath } from '../../../shared/model/volume/bind-paths.ts';
 import { isVolumeName } from '../../../shared/model/volume/volume-name.ts';
 import { supports } from '../../../shared/version-gates/support.ts';
 import {
@@ -18,7 +19,7 @@ import {
   type NodeGet,
 } from '../../../shared/volumes/node-report.ts';
 import { isLost } from '../../model/claims.ts';
-import { isDataPath, sourcesOf } from '../../safety/writers.ts';
+import { sourcesOf } from '../../safety/writers.ts';
 import type { ReadView } from '../../store/types.ts';
 
 const TIMEOUT_MS = 10_000;

@@ -24,8 +24,10 @@ export const isOnEveryNode = (path: string) =>
   NODE_FILES.includes(path) || NODE_TREES.some((tree) => isWithin(tree, path));
 
 const SYSTEM_TREES = ['/boot', '/dev', '/etc/ssl', '/lib', '/usr/lib', '/usr/share', '/usr/src'];
+/** Every host has these directories, but their content is the user's. */
+const USER_PATHS = ['/home', '/media', '/mnt', '/opt', '/srv'];
 const SYSTEM_PATHS = [
-  ...['/etc', '/home', '/media', '/mnt', '/opt', '/run', '/srv', '/tmp', '/usr', '/var'],
+  ...['/etc', '/run', '/tmp', '/usr', '/var'],
   ...['group', 'hostname', 'hosts', 'machine-id', 'os-release'].map((name) => `/etc/${name}`),
   ...['passwd', 'resolv.conf', 'timezone'].map((name) => `/etc/${name}`),
   ...['/run/dbus', '/run/udev', '/var/lib', '/var/log', '/var/run', '/var/run/dbus', '/var/tmp'],
@@ -37,5 +39,10 @@ const SYSTEM_PATHS = [
  */
 export const isSystemPath = (path: string) =>
   isOnEveryNode(path) ||
+  USER_PATHS.includes(path) ||
   SYSTEM_PATHS.includes(path) ||
   SYSTEM_TREES.some((tree) => isWithin(tree, path));
+
+/** Reports whether a writable bind of the path can hold a service's data, unlike a socket or a path such as `/etc/localtime`. */
+export const isDataPath = (path: string) =>
+  !isOnEveryNode(path) && !SYSTEM_PATHS.includes(path) && !/\.sock(et)?$/.test(path);

@@ -161,6 +161,7 @@ const ALLOWED: Record<string, Case> = {
   'a service without data is updated': { cause: 'update', spec: STATELESS, objects: h3Down },
   'the only bind is read-only': { spec: mounting('bind', '/etc/localtime', true), objects: h3Down },
   'the only bind is a socket': { spec: mounting('bind', '/var/run/docker.sock'), objects: h3Down },
+  'the only bind is a system file': { spec: mounting('bind', '/etc/localtime'), objects: h3Down },
   'the volume is a cache': {
     spec: { labels: { 'shoal.place-volume': 'ignore' } },
     objects: h3Down,
