@@ -38,7 +38,7 @@ export type OperationsOptions = Readonly<{
   /** The time during which operations and faults begin. */
   durationMs: number;
   pace: keyof typeof PACES;
-  /** The directory for the journal, and after a failure for the logs and the cluster's last state. */
+  /** The directory for the journal, the daemons' logs, and the cluster's last state if something is left over. */
   output: string;
   signal: AbortSignal;
   tell: (line: string) => void;
@@ -83,7 +83,6 @@ export async function runOperations(options: OperationsOptions): Promise<Operati
     ...journal.problems,
     ...(record ? violationsOf(record) : ['the run did not finish']),
   ];
-  if (found.length === 0) rmSync(logs, { recursive: true });
   return { record, found };
 }
 
