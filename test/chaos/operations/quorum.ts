@@ -19,8 +19,6 @@ const HARMLESS: readonly FaultKind[] = [
   'leader transfer',
   'kill shoald',
 ];
-/** The faults that can terminate a container. */
-const FATAL: readonly FaultKind[] = ['power loss', 'full disk'];
 
 export type Span = Readonly<{ fromMs: number; toMs: number }>;
 
@@ -31,7 +29,7 @@ export type Member = Readonly<{ taskId: string; host: string; isReady: boolean }
 export type Sample = Span &
   Readonly<{
     members: readonly Member[];
-    /** The tasks that have failed, or whose node is down. */
+    /** The tasks that have exited without a request, or whose node is down. */
     lostTaskIds: readonly string[];
   }>;
 
@@ -132,7 +130,7 @@ function causeOfStop(
     const isExplained = recent.some(({ kind }) => wasMarkedDown || !HARMLESS.includes(kind));
     return isExplained ? 'fault' : 'unknown';
   }
-  return recent.some(({ kind }) => FATAL.includes(kind)) ? 'fault' : 'planned';
+  return 'planned';
 }
 
 /** Returns an absence for each member whose host had a fault. The managers do not notice a short one. */

@@ -83,7 +83,8 @@ export class Watcher {
     const tasks = await this.#admin.getOnce<TaskJson[]>(ETCD_TASKS);
     const nodeOf = (task: TaskJson | undefined) => nodes.find(({ ID }) => ID === task?.NodeID);
     const isLost = (task: TaskJson) =>
-      ['failed', 'orphaned'].includes(task.Status.State) || nodeOf(task)?.Status.State === 'down';
+      ['failed', 'complete', 'rejected', 'orphaned'].includes(task.Status.State) ||
+      nodeOf(task)?.Status.State === 'down';
     const isStopGranted = ({ NodeID, Slot = 0 }: TaskJson) =>
       locations.some(
         ({ Volume, Move }) => Volume === etcdVolume(Slot) && Move?.Phase === 'stopping',
