@@ -95,11 +95,11 @@ export function previewText(previews: readonly NodePreviewJson[]): string {
 }
 
 function interruptionText(interruption: InterruptionJson): string {
-  const { Service, StoppedTasks, RemainingReplicas, WaitsForNode } = interruption;
+  const { Service, StoppedTasks, Replicas, RemainingReplicas, WaitsForNode } = interruption;
   const effect =
     RemainingReplicas === 0
       ? 'is unavailable'
-      : `runs ${RemainingReplicas} of ${RemainingReplicas + StoppedTasks} replicas`;
+      : `runs ${RemainingReplicas} of ${Replicas} replicas`;
   const moves = StoppedTasks === 1 ? 'its task moves' : 'its tasks move';
   return `${Service} ${effect} ${WaitsForNode ? 'until the node is back' : `while ${moves}`}`;
 }

@@ -1698,6 +1698,10 @@ paths:
                                 description: Number of tasks that stop before a replacement runs.
                                 type: integer
                                 format: int64
+                              Replicas:
+                                description: The service's replica count.
+                                type: integer
+                                format: int64
                               RemainingReplicas:
                                 description: Number of ready replicas that keep running meanwhile.
                                 type: integer
@@ -1708,6 +1712,7 @@ paths:
                             required:
                               - Service
                               - StoppedTasks
+                              - Replicas
                               - RemainingReplicas
                               - WaitsForNode
                       required:

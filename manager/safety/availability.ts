@@ -10,8 +10,9 @@ import type { StoreAction } from '../../shared/gen/shoal/v1/store.ts';
 import { stopsAllTasks } from '../../shared/maintenance/plan.ts';
 import { isJob } from '../../shared/model/jobs/jobs.ts';
 import { replicasOf } from '../../shared/model/service/replicas.ts';
+import { slotName } from '../../shared/model/service/task-name.ts';
 import { isWanted } from '../../shared/model/service/task-state.ts';
-import { isLost } from '../model/claims.ts';
+import { hostnameOf, isLost } from '../model/claims.ts';
 import { nameOf, setOfLocation } from '../model/locations/volume-set.ts';
 import { isDown, isDrained, meets } from '../model/node-state.ts';
 import { replicaTasks } from '../model/replica-tasks.ts';
@@ -26,6 +27,8 @@ type SlotId = number | string;
 type Census = Readonly<{
   /** The ready tasks whose stop has not been granted, by slot. A slot has two during a start-first replacement. */
   ready: Map<SlotId, Set<string>>;
+  /** The tasks that are meant to run. */
+  wanted: readonly Task[];
   replicas: number;
   /** Number of slots that a scale-down is about to remove. Any of them can be ready. */
   surplus: number;
@@ -120,7 +123,7 @@ export class StopBudget {
     if (lost === 0 || lost <= this.spare) return undefined;
     const remedy = CAUSES[cause].remedy(this.#view, this.#service, guarded);
     const ready = Math.max(0, left - this.#census.surplus);
-    return `service ${nameOf(this.#service)} would have ${ready} of ${this.replicas} replicas ready, but needs ${this.#minimum} (to override, ${remedy})`;
+    return `service ${nameOf(this.#service)} would have ${ready} of ${this.replicas} replicas ready, but needs ${this.#minimum}${this.#missingText()} (to override, ${remedy})`;
   }
 
   /** Deducts tasks that stop. Returns true if that uses a part of the budget, which the transaction must then record. */
@@ -141,6 +144,18 @@ export class StopBudget {
    */
   record(): StoreAction[] {
     return this.#isUsed ? [updateAction('service', this.#service)] : [];
+  }
+
+  /** Names the replica with the lowest slot that is unavailable, if there is one. */
+  #missingText(): string {
+    const { ready, wanted } = this.#census;
+    const [first] = wanted
+      .filter((task) => !ready.has(slotIdOf(task)))
+      .sort((a, b) => a.slot - b.slot);
+    if (first === undefined) return '';
+    const name =
+      first.slot > 0 ? slotName(first) : `the task on ${hostnameOf(this.#view, first.nodeId)}`;
+    return `, and ${name} is unavailable`;
   }
 
   get #minimum(): number {
@@ -166,10 +181,10 @@ export function slotsOfStoppingMoves(view: ReadView, service: Service): Set<numb
 function censusOf(view: ReadView, service: Service, tasks: readonly Task[]): Census {
   const moving = slotsOfStoppingMoves(view, service);
   const ready = new Map<SlotId, Set<string>>();
-  const occupied = new Set<SlotId>();
-  for (const task of tasks) {
+  const wanted = tasks.filter(({ desiredState }) => isWanted(desiredState));
+  const occupied = new Set(wanted.map(slotIdOf));
+  for (const task of wanted) {
     const slot = slotIdOf(task);
-    if (isWanted(task.desiredState)) occupied.add(slot);
     // A reboot or a move records its permission before the orchestrator stops the tasks.
     const isGranted = moving.has(task.slot) || stopsAllTasks(view.get('node', task.nodeId));
     if (isGranted || !isReady(view, task)) continue;
@@ -177,10 +192,11 @@ function censusOf(view: ReadView, service: Service, tasks: readonly Task[]): Cen
   }
   const replicas = replicasOf(service.spec);
   if (replicas !== undefined)
-    return { ready, replicas, surplus: Math.max(0, occupied.size - replicas) };
+    return { ready, wanted, replicas, surplus: Math.max(0, occupied.size - replicas) };
   const nodeIds = new Set<SlotId>(globalNodes(view, service, tasks, occupied));
   return {
     ready,
+    wanted,
     replicas: nodeIds.size,
     surplus: [...ready.keys()].filter((id) => !nodeIds.has(id)).length,
   };

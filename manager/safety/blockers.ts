@@ -58,6 +58,21 @@ const MAX_LABEL_TEXT = 100;
 
 export const BLOCKERS: readonly Blocker[] = [
   {
+    name: 'Maintenance',
+    condition: 'The node is being rebooted or upgraded.',
+    remedy: '`shoal cluster maintenance cancel`',
+    delays: ['removal'],
+    isTemporary: true,
+    until: 'begin',
+    reason: ({ node }) => {
+      const disruption = disruptionOf(node);
+      return (
+        disruption &&
+        `the node is being ${disruption} (to override, run "shoal cluster maintenance cancel")`
+      );
+    },
+  },
+  {
     name: 'Label',
     condition: `The node, or a service with a task on it, has the label \`${BLOCK_MAINTENANCE_LABEL}\`.`,
     remedy: 'Remove the label.',
@@ -157,19 +172,20 @@ export const BLOCKERS: readonly Blocker[] = [
     name: 'Backup',
     condition:
       'A scheduled backup, or one from `shoal backup now`, is due or running. It delays a removal only if the node is up and has a volume.',
-    remedy: '`shoal backup off`',
+    remedy: '`shoal backup off`, which also removes the schedule',
     delays: ALL,
     isTemporary: true,
     // A backup waits for a reboot that has begun.
     until: 'begin',
     reason: ({ view, action, node: { id, status } }) => {
-      if (view.cluster()?.backupStatus?.run === undefined) return undefined;
+      const run = view.cluster()?.backupStatus?.run;
+      if (run === undefined) return undefined;
       const hasVolume =
         view.countByKey('claim', 'node', id) > 0 ||
         view.byKey('location', 'node', id).some(({ nodeId }) => nodeId === id);
       if (action === 'removal' && !(hasVolume && status?.state === NodeState.READY))
         return undefined;
-      return 'a backup is running (to override, run "shoal backup off")';
+      return `a backup is ${run.awaitedNode === '' ? 'running' : 'due'} (to override, run "shoal backup off", which also removes the schedule)`;
     },
   },
   {
@@ -184,21 +200,6 @@ export const BLOCKERS: readonly Blocker[] = [
       view.cluster()?.recovery?.isFinished === false
         ? 'a recovery is in progress (finish it with "shoal backup recover")'
         : undefined,
-  },
-  {
-    name: 'Maintenance',
-    condition: 'The node is being rebooted or upgraded.',
-    remedy: '`shoal cluster maintenance cancel`',
-    delays: ['removal'],
-    isTemporary: true,
-    until: 'begin',
-    reason: ({ node }) => {
-      const disruption = disruptionOf(node);
-      return (
-        disruption &&
-        `the node is being ${disruption} (to override, run "shoal cluster maintenance cancel")`
-      );
-    },
   },
   {
     name: 'Quorum',

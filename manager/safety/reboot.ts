@@ -41,12 +41,16 @@ export function rebootInterruptions(
   pinnedIds: readonly string[],
 ): ServiceInterruption[] {
   return stopsOf(view, node, pinnedIds)
-    .map(({ service, tasks, waitsForNode }) => ({
-      serviceName: nameOf(service),
-      stoppedTasks: tasks.length,
-      remainingReplicas: new StopBudget(view, service).availableWithout(tasks),
-      waitsForNode,
-    }))
+    .map(({ service, tasks, waitsForNode }) => {
+      const budget = new StopBudget(view, service);
+      return {
+        serviceName: nameOf(service),
+        replicas: budget.replicas,
+        stoppedTasks: tasks.length,
+        remainingReplicas: budget.availableWithout(tasks),
+        waitsForNode,
+      };
+    })
     .sort((a, b) => (a.serviceName < b.serviceName ? -1 : 1));
 }
 

@@ -170,6 +170,7 @@ function previewJson(preview: NodePreview): NodePreviewJson {
     Interruptions: preview.interruptions.map((interruption) => ({
       Service: interruption.serviceName,
       StoppedTasks: interruption.stoppedTasks,
+      Replicas: interruption.replicas,
       RemainingReplicas: interruption.remainingReplicas,
       WaitsForNode: interruption.waitsForNode,
     })),

@@ -103,6 +103,7 @@ const NODE_PREVIEW = object({
     object({
       Service: string("The service's name."),
       StoppedTasks: integer('Number of tasks that stop before a replacement runs.'),
+      Replicas: integer("The service's replica count."),
       RemainingReplicas: integer('Number of ready replicas that keep running meanwhile.'),
       WaitsForNode: boolean('Whether the tasks restart only after the reboot, on the same node.'),
     }),

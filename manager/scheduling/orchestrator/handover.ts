@@ -18,7 +18,7 @@ import { permitStop } from './permit.ts';
 import { startDueMs } from './tasks.ts';
 
 /** How long a running but unready task blocks the next step. It equals the time that agents wait for an open port. */
-const READY_TIMEOUT_MS = 30_000;
+export const READY_TIMEOUT_MS = 30_000;
 
 /**
  * Stops a slot's old task once its new task is ready or, in stop-first order, prepared. Also stops duplicate tasks, even

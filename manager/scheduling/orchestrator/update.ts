@@ -19,7 +19,7 @@ import { isUpdating, type UpdatePolicy, updatePolicyOf } from '../../model/servi
 import { type ClusterContext, isDirty, type ServiceContext } from './context.ts';
 import { diskPressureCheck } from './disk-pressure.ts';
 import { isRunning, isServing, type ServiceDraft, type Slot } from './draft.ts';
-import { finishSlot, hasRoutes, unreadyUntilMs } from './handover.ts';
+import { finishSlot, hasRoutes, READY_TIMEOUT_MS, unreadyUntilMs } from './handover.ts';
 import { awaitsListener, isNeededForRoutes, startsFirst, stopBlockingTasks } from './order.ts';
 import { mayStillRun } from './partition.ts';
 import { budgetOf, type Permit, permitStop } from './permit.ts';
@@ -75,7 +75,11 @@ export function stepUpdate(draft: ServiceDraft, service: Service, context: Servi
     .sort(brokenFirst)
     .slice(0, maxCanaries);
   const permits = picked.map((slot) => updateSlot(draft, service, slot, policy, context));
-  const refusal = permits.find(({ refusal }) => refusal)?.refusal;
+  // Waiting for a new task to become ready is the normal course of an update.
+  const refusal =
+    progress.startingUntilMs > context.nowMs
+      ? undefined
+      : permits.find(({ refusal }) => refusal)?.refusal;
 
   const done = dirty.length === 0 && progress.waitingFor.length === 0 && progress.inFlight === 0;
   // A canary update pauses only after its tasks have survived the monitor period.
@@ -162,6 +166,8 @@ type Progress = {
   inFlight: number;
   /** Number of additional slots whose new task is running but not yet accepting connections. */
   unready: number;
+  /** Until when a running new task is still expected to become ready. */
+  startingUntilMs: number;
   /** New tasks that are not running yet. */
   waitingFor: Task[];
   /** The first failed task of each slot. */
@@ -182,6 +188,7 @@ function measure(
     updatedSlots: 0,
     inFlight: 0,
     unready: 0,
+    startingUntilMs: 0,
     waitingFor: [],
     failed: [],
     watchedUntilMs: nowMs,
@@ -210,6 +217,11 @@ function measure(
     ) {
       if (runningSinceMs === undefined) continue;
       if (failed === undefined) {
+        if (!isServing(current))
+          progress.startingUntilMs = Math.max(
+            progress.startingUntilMs,
+            runningSinceMs + READY_TIMEOUT_MS,
+          );
         const untilMs = unreadyUntilMs(draft, current, context);
         up.push({ sinceMs: runningSinceMs, unreadyUntilMs: untilMs });
       } else holdsUntil(runningSinceMs + policy.delayMs);

@@ -56,6 +56,7 @@ export type InterruptionJson = Readonly<{
   Service: string;
   StoppedTasks: number;
   RemainingReplicas: number;
+  Replicas: number;
   /** True if the tasks restart on the node after its reboot. False if they restart on another node before it. */
   WaitsForNode: boolean;
 }>;

@@ -53,8 +53,8 @@ test('progressLines() shows a waiting node only if it has a reason', (t) => {
 test('previewText() lists the interruptions, obstacles and skipped nodes', (t) => {
   const node = { ID: '', SkipReason: '', Obstacle: '', Interruptions: [] };
   const Interruptions = [
-    { Service: 'db', StoppedTasks: 1, RemainingReplicas: 0, WaitsForNode: true },
-    { Service: 'web', StoppedTasks: 2, RemainingReplicas: 3, WaitsForNode: false },
+    { Service: 'db', StoppedTasks: 1, Replicas: 1, RemainingReplicas: 0, WaitsForNode: true },
+    { Service: 'web', StoppedTasks: 2, Replicas: 5, RemainingReplicas: 3, WaitsForNode: false },
   ];
   const text = previewText([
     { ...node, Hostname: 'h1' },

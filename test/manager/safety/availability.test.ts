@@ -237,7 +237,7 @@ for (const [situation, given] of Object.entries(ALLOWED)) {
 test('a refusal names the numbers and the command that overrides it', (t) => {
   t.is(
     refusalOf({ objects: h3Down }),
-    'service db would have 1 of 3 replicas ready, but needs 2 (to override, run "shoal node drain h1 --allow-downtime")',
+    'service db would have 1 of 3 replicas ready, but needs 2, and db.3 is unavailable (to override, run "shoal node drain h1 --allow-downtime")',
   );
 });
 
@@ -280,8 +280,20 @@ test('the preview of a reboot lists the services that lose replicas', (t) => {
   if (h1 === undefined) throw new Error('no node');
   t.is(rebootRefusal(store, h1, []), undefined);
   t.deepEqual(rebootInterruptions(store, h1, []), [
-    { serviceName: 'db', stoppedTasks: 1, remainingReplicas: 2, waitsForNode: true },
-    { serviceName: 'single', stoppedTasks: 1, remainingReplicas: 0, waitsForNode: true },
-    { serviceName: 'stop-first', stoppedTasks: 1, remainingReplicas: 1, waitsForNode: false },
+    { serviceName: 'db', replicas: 3, stoppedTasks: 1, remainingReplicas: 2, waitsForNode: true },
+    {
+      serviceName: 'single',
+      replicas: 1,
+      stoppedTasks: 1,
+      remainingReplicas: 0,
+      waitsForNode: true,
+    },
+    {
+      serviceName: 'stop-first',
+      replicas: 2,
+      stoppedTasks: 1,
+      remainingReplicas: 1,
+      waitsForNode: false,
+    },
   ]);
 });

@@ -110,6 +110,21 @@ test('an update waits for a missing member, says why, and can be overridden', as
   await cluster.until(() => cluster.service(id).updateStatus?.state === 'completed');
 });
 
+test('an update of healthy members that open no port reports no missing replica', async (t) => {
+  const update = { parallelism: 1, monitorNs: 1e6 };
+  const { cluster, id, ready } = await running(t, { ...WITH_BIND, update });
+  cluster.behaviour = () => ({ silentMs: 1_500 });
+  await cluster.update(id, (spec) => ({
+    ...spec,
+    task: TaskSpec.fromPartial({ ...spec.task, forceUpdate: 1 }),
+  }));
+  cluster.onStep = () => {
+    t.true(ready().length >= 2);
+    t.notRegex(cluster.service(id).updateStatus?.message ?? '', /allow-downtime/);
+  };
+  await cluster.until(() => cluster.service(id).updateStatus?.state === 'completed');
+});
+
 test('a task stays on an unreachable node while its replacements are rejected', async (t) => {
   const { cluster, id, tasks, ready, isServing } = await running(t, PUBLISHED, 2);
   cluster.behaviour = ({ id: taskId }) => (taskId === tasks[0]?.id ? {} : REJECTS);

@@ -166,6 +166,8 @@ export interface ServiceInterruption {
   remainingReplicas: number;
   /** True if the tasks restart on the node after its reboot. False if they restart on another node before it. */
   waitsForNode: boolean;
+  /** The service's replica count. */
+  replicas: number;
 }
 
 function createBaseMaintenance(): Maintenance {
@@ -1511,7 +1513,7 @@ export const NodePreview: MessageFns<NodePreview> = {
 };
 
 function createBaseServiceInterruption(): ServiceInterruption {
-  return { serviceName: "", stoppedTasks: 0, remainingReplicas: 0, waitsForNode: false };
+  return { serviceName: "", stoppedTasks: 0, remainingReplicas: 0, waitsForNode: false, replicas: 0 };
 }
 
 export const ServiceInterruption: MessageFns<ServiceInterruption> = {
@@ -1527,6 +1529,9 @@ export const ServiceInterruption: MessageFns<ServiceInterruption> = {
     }
     if (message.waitsForNode !== false) {
       writer.uint32(32).bool(message.waitsForNode);
+    }
+    if (message.replicas !== 0) {
+      writer.uint32(40).uint32(message.replicas);
     }
     return writer;
   },
@@ -1576,6 +1581,14 @@ export const ServiceInterruption: MessageFns<ServiceInterruption> = {
             message.waitsForNode = reader.bool();
             continue;
           }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.replicas = reader.uint32();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1597,6 +1610,7 @@ export const ServiceInterruption: MessageFns<ServiceInterruption> = {
     message.stoppedTasks = object.stoppedTasks ?? 0;
     message.remainingReplicas = object.remainingReplicas ?? 0;
     message.waitsForNode = object.waitsForNode ?? false;
+    message.replicas = object.replicas ?? 0;
     return message;
   },
 };
