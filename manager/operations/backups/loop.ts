@@ -2,7 +2,7 @@
 import { retryConflicts } from '../../../shared/async/retry-conflicts.ts';
 import { backupPassphrase } from '../../../shared/backups/backup-target.ts';
 import { sleepOrAbort } from '../../../shared/clock.ts';
-import { ShoalError } from '../../../shared/errors.ts';
+import { isShoalError, ShoalError } from '../../../shared/errors.ts';
 import {
   type BackupSchedule,
   BackupStatus,
@@ -91,7 +91,10 @@ export function passphraseOf({ store }: Deps, name: string): string {
   return backupPassphrase(data);
 }
 
-/** Changes the backup status in the cluster object, and retries if that object is updated concurrently. */
+/**
+ * Changes the backup status in the cluster object, and retries if the write fails. Otherwise a lost write would
+ * discard the result of a finished backup. `outcome` must be idempotent, because a failed write can still be applied.
+ */
 export async function updateStatus(
   deps: Deps,
   outcome: Outcome,
@@ -115,6 +118,10 @@ export async function updateStatus(
       };
       await writer.write([updateAction('cluster', { ...cluster, backupStatus })], signal);
     },
-    { attempts: MAX_WRITE_ATTEMPTS, pause: { clock, delayMs: WRITE_RETRY_MS, signal } },
+    {
+      attempts: MAX_WRITE_ATTEMPTS,
+      isConflict: (error) => isShoalError(error),
+      pause: { clock, delayMs: WRITE_RETRY_MS, signal },
+    },
   );
 }
