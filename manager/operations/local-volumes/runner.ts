@@ -59,7 +59,7 @@ export async function runLocalVolumes(deps: MoverDeps, signal: AbortSignal): Pro
         : [];
       for (const { id } of [...own, ...moving, ...drained]) moves.request(id, 'now');
       for (const { id } of store.byKey('location', 'state', 'cleanup')) cleanups.request(id, 'now');
-    } else if (change.table === 'service' && change.object.spec !== change.previous?.spec) {
+    } else if (change.table === 'service' && affectsMoves(change)) {
       for (const peer of peersOf(store, change.object)) requestFor(nameOf(peer), 'now');
     } else if (change.table === 'task') {
       const { object, previous } = change;
@@ -118,6 +118,13 @@ function isRelevant({ object, previous, action }: Extract<Change, { table: 'node
     disruptionOf(object) !== disruptionOf(previous) ||
     object.status?.state !== previous?.status?.state ||
     object.description?.features.length !== previous?.description?.features.length
+  );
+}
+
+/** The volumes of a service that a recovery holds do not move, so the end of the hold can start a move. */
+function affectsMoves({ object, previous }: Extract<Change, { table: 'service' }>): boolean {
+  return (
+    object.spec !== previous?.spec || (previous?.hold !== undefined && object.hold === undefined)
   );
 }
 
