@@ -9,7 +9,7 @@ export const LONG = [
   '!test/e2e/{stack,tutorial}.test.ts',
   '!test/differential/{container,images}.test.ts',
   'test/sim/{managers,mutants}.sim.test.ts',
-  'test/sim/{autoscale/routed,cluster,maintenance,moves,releases,replication,volumes}/*.sim.test.ts',
+  'test/sim/{autoscale/routed,cluster,operations,replication,volumes}/*.sim.test.ts',
   'test/manager/{scheduling/orchestrator/chaos,nodes/dispatcher/overload}.sim.test.ts',
   'test/manager/raft/io/crash.test.ts',
   'test/cli/backup/backup.test.ts',

@@ -1,4 +1,4 @@
-import type { ManualClock } from '../support/manual-clock.ts';
+import type { Clock } from '../../shared/clock.ts';
 import { SeededRandom } from './random.ts';
 
 const HOUR_MS = 3_600_000;
@@ -7,15 +7,23 @@ const ERRORS_MS = [10_000, 5 * HOUR_MS, 400 * 24 * HOUR_MS].flatMap((ms) => [ms,
 /** Errors of a wall clock: none, drift, a hardware clock in local time, and a wrong year. */
 export const CLOCK_ERRORS_MS: readonly number[] = [0, 0, ...ERRORS_MS];
 
-/** With an odd seed, steps the wall clock every 2 to 20 seconds, for the rest of the run. */
-export function stepClock(clock: ManualClock, seed: number): void {
-  if (seed % 2 === 0) return;
+/** With an odd seed, steps the wall clock every 2 to 20 seconds. Returns a function that corrects the clock for good. */
+export function stepClock(clock: Clock & { step(byMs: number): void }, seed: number): () => void {
+  if (seed % 2 === 0) return () => undefined;
   const random = new SeededRandom(seed);
-  const next = (errorMs: number) =>
+  let errorMs = 0;
+  const stepTo = (nextMs: number) => {
+    clock.step(nextMs - errorMs);
+    errorMs = nextMs;
+  };
+  const next = () =>
     clock.after(random.between(2_000, 20_000), () => {
-      const nextMs = random.pick(CLOCK_ERRORS_MS);
-      clock.step(nextMs - errorMs);
-      next(nextMs);
+      stepTo(random.pick(CLOCK_ERRORS_MS));
+      timer = next();
     });
-  next(0);
+  let timer = next();
+  return () => {
+    timer.cancel();
+    stepTo(0);
+  };
 }

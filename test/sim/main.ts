@@ -7,6 +7,7 @@
  * - `--mutants [--seeds N] [--only WORDS]` injects one bug at a time and prints the seed that detected it.
  * - `--managers` runs whole managers instead of only Raft cores.
  * - `--cluster [--agents N]` runs a whole cluster with services, on one thread (`cluster/`).
+ * - `--operations` overlaps the operator's operations on all leader loops, on one thread (`operations/`).
  */
 import { parseArgs } from 'node:util';
 import { isMainThread, parentPort, Worker, workerData } from 'node:worker_threads';
@@ -63,12 +64,15 @@ async function main(): Promise<number> {
       mutants: { type: 'boolean', default: false },
       managers: { type: 'boolean', default: false },
       cluster: { type: 'boolean', default: false },
+      operations: { type: 'boolean', default: false },
       agents: { type: 'string', default: '100' },
       verbose: { type: 'boolean', default: false },
     },
   });
-  if (values.cluster) {
-    const { runMutantSeeds, runSeeds } = await import('./cluster/seeds.ts');
+  if (values.cluster || values.operations) {
+    const { runMutantSeeds, runSeeds } = await (values.cluster
+      ? import('./cluster/seeds.ts')
+      : import('./operations/seeds.ts'));
     const search = {
       ...values,
       from: whole(values.from, '--from'),

@@ -34,20 +34,21 @@ export async function loadMutant({
 /**
  * Imports a module under `root` with edits applied to it or to its imports from that directory. The modules are loaded
  * again under a different URL, so the unmodified ones are not affected. Throws unless each edit matches exactly once,
- * because a mutant without effect would prove nothing.
+ * because a mutant without effect would prove nothing. `isCopied` can limit the modules that are loaded again.
  */
 export async function loadEdited(
   name: string,
   edits: readonly Edit[],
   entry: string,
   root: string = RAFT,
+  isCopied = (url: string) => url.startsWith(root),
 ): Promise<unknown> {
   const mark = `?mutant=${++loaded}`;
   const found = new Map(edits.map((edit) => [edit, 0]));
   const hooks = registerHooks({
     resolve(specifier: string, context: ResolveHookContext, next) {
       const resolved = next(specifier, context);
-      const inside = context.parentURL?.endsWith(mark) === true && resolved.url.startsWith(root);
+      const inside = context.parentURL?.endsWith(mark) === true && isCopied(resolved.url);
       // Do not duplicate this module. The simulated disk throws its error class, which `instanceof` must recognize.
       if (resolved.url === `${RAFT}node/ports.ts`) return resolved;
       return inside ? { ...resolved, url: `${resolved.url}${mark}` } : resolved;

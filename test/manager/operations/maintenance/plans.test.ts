@@ -1,5 +1,5 @@
-// Scripted plans in the simulated cluster of test/sim/maintenance.
-import test, { type ExecutionContext } from 'ava';
+// Scripted plans in the simulated cluster of test/sim/operations.
+import test from 'ava';
 import { planStopped } from '../../../../manager/integrations/events/alert-rules.ts';
 import { unsupportedFeatureInUse } from '../../../../manager/model/version-gates.ts';
 import { abandonActions } from '../../../../manager/operations/maintenance/actions.ts';
@@ -10,41 +10,44 @@ import {
   type Cluster,
   type Node,
   NodeAvailability,
-  NodeSpec,
   NodeState,
   TaskState,
 } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { isCordoned, isOpen } from '../../../../shared/maintenance/plan.ts';
 import { FEATURES } from '../../../../shared/version-gates/table.ts';
-import type { SimulatedHost } from '../../../sim/maintenance/host.ts';
-import { NEW_VERSION, World } from '../../../sim/maintenance/world.ts';
-import { taskSpecFixture } from '../../../support/objects.ts';
+import {
+  Client,
+  type MaintenanceRequest,
+  NEW_VERSION,
+  PLAN_TIMEOUT_MS,
+} from '../../../sim/operations/client.ts';
+import { startCluster } from '../../../sim/operations/oracle/rules.ts';
+import { restarted, type SpecOptions, serviceSpec } from '../../../sim/operations/specs.ts';
+import type { Host } from '../../../sim/operations/world/host.ts';
 import { StepCluster } from '../../../support/pre-start.ts';
 
 const GIB = 2 ** 30;
 const HOUR_MS = 3_600_000;
 
-async function start(t: ExecutionContext, managers: number, workers: number) {
-  const world = await World.start({ seed: 1, managers, workers });
-  t.teardown(() => world.close());
-  const service = async (
-    name: string,
-    replicas: number,
-    task: Parameters<typeof taskSpecFixture>[0] = {},
-  ) => {
-    const id = await world.createService(name, replicas, { task: taskSpecFixture(task) });
-    await world.until(name, () => world.ready(id).length === replicas);
-    return { id, host: world.host(world.ready(id)[0]?.nodeId ?? '') };
+async function start(managers: number, workers: number) {
+  const world = await startCluster({ managers, workers });
+  const client = new Client(world);
+  const node = ({ id }: Host) => world.store.get('node', id) as Node;
+  const service = async (name: string, replicas: number, task: SpecOptions['task'] = {}) => {
+    const [nodeId = ''] = await client.start(serviceSpec(name, `${name}:1`, { replicas, task }));
+    return { name, host: world.host(nodeId) };
   };
   return {
     world,
+    client,
+    node,
     service,
-    host: (index: number) => world.hosts[index] as SimulatedHost,
+    host: (index: number) => world.host(`n${index}`),
     rest: () =>
-      world.until('the plan', () => !['running', 'cancelling'].includes(world.plan?.state ?? '')),
+      world.until('the plan', () => !['running', 'cancelling'].includes(client.plan?.state ?? '')),
     phases: () =>
       world.hosts.map((host) => {
-        const { phase = '', note = '' } = world.node(host).maintenance ?? {};
+        const { phase = '', note = '' } = node(host).maintenance ?? {};
         return note === '' ? phase : `${phase}: ${note}`;
       }),
   };
@@ -55,32 +58,32 @@ const mounting = (type: string, source: string) => ({
 });
 
 test('an upgrade stops if it breaks a proxy, but not at a proxy that was broken before', async (t) => {
-  const { world, host, rest, phases } = await start(t, 1, 2);
+  const { world, client, host, rest, phases } = await start(1, 2);
   const problem = 'cannot serve HTTP routes: port 80/tcp is already in use on this host';
-  host(0).proxyProblem = problem;
+  host(0).describe({ proxyProblem: problem });
   await world.run(2_000);
-  await world.start('upgrade');
+  await client.startPlan('upgrade');
   await world.until('the first worker', () => phases()[1] === 'installing');
-  host(1).proxyProblem = problem;
+  host(1).describe({ proxyProblem: problem });
   await rest();
   t.deepEqual(phases(), ['done', `verifying: ${problem}`, 'downloaded']);
-  t.regex(world.plan?.message ?? '', /timed out after 20s: cannot serve HTTP routes/);
-  host(1).proxyProblem = undefined;
-  await world.change({ action: 'resume' });
+  t.regex(client.plan?.message ?? '', /timed out after 20s: cannot serve HTTP routes/);
+  host(1).describe({ proxyProblem: undefined });
+  await client.changePlan({ action: 'resume' });
   await rest();
   t.deepEqual(phases(), ['done', 'done', 'done']);
 });
 
 test('an upgrade skips and lists the nodes that are down, refuse it or run a newer version', async (t) => {
-  const { world, host, rest, phases } = await start(t, 1, 4);
+  const { world, client, host, rest, phases } = await start(1, 4);
   host(1).die();
   host(2).refusals = { upgrade: 'refused by a setting' };
-  await host(2).follower?.refresh();
-  host(3).version = '1.0.0';
+  await host(2).refresh();
+  host(3).describe({ shoalVersion: '1.0.0' });
   await world.run(5_000);
-  await world.start('upgrade');
+  await client.startPlan('upgrade');
   await rest();
-  t.is(world.plan?.state, 'completed');
+  t.is(client.plan?.state, 'completed');
   t.deepEqual(phases(), [
     'done',
     'skipped: the node is down',
@@ -89,149 +92,142 @@ test('an upgrade skips and lists the nodes that are down, refuse it or run a new
     'done',
   ]);
   t.deepEqual(host(2).installs, []);
-  await t.throwsAsync(world.start('upgrade'), {
+  await t.throwsAsync(client.startPlan('upgrade'), {
     message: /cannot upgrade any node \(.*the node is down/,
   });
 });
 
 test('a manager that fails just before its turn is skipped, and gets no extended deadline', async (t) => {
-  const { world, rest, phases } = await start(t, 3, 0);
-  const leader = world.leader as SimulatedHost;
-  await world.start('upgrade');
+  const { world, client, rest, phases } = await start(3, 0);
+  const leader = world.term?.leader as Host;
+  await client.startPlan('upgrade');
   await world.until('a follower', () => phases().includes('done'));
   await world.until('the other follower', () => phases().join().includes('verifying'));
-  await world.change({ action: 'pause' });
+  await client.changePlan({ action: 'pause' });
   await world.until('the pause', () => !phases().join().includes('verifying'));
   leader.die();
-  await world.until('an election', () => ![leader, undefined].includes(world.leader));
-  await world.change({ action: 'resume' });
+  await world.until('an election', () => ![leader, undefined].includes(world.term?.leader));
+  await client.changePlan({ action: 'resume' });
   await rest();
-  t.is(world.plan?.state, 'completed');
+  t.is(client.plan?.state, 'completed');
   t.deepEqual(phases().sort(), ['done', 'done', 'skipped: the node is down']);
 });
 
 test('a host refuses an order that its setting forbids, even if the leader sends one', async (t) => {
-  const { world, host, rest } = await start(t, 1, 1);
-  await world.start('reboot', [host(1).id]);
-  await world.until('the cordon', () => isCordoned(world.node(host(1))));
+  const { world, client, node, host, rest } = await start(1, 1);
+  await client.startPlan('reboot', { nodeIds: [host(1).id] });
+  await world.until('the cordon', () => isCordoned(node(host(1))));
   host(1).refusals = { reboot: 'refused by a setting' };
-  await host(1).follower?.refresh();
+  await host(1).refresh();
   await rest();
-  t.regex(world.plan?.message ?? '', /refused by a setting/);
+  t.regex(client.plan?.message ?? '', /refused by a setting/);
   t.is(host(1).reboots, 0);
-  t.false(isCordoned(world.node(host(1))));
+  t.false(isCordoned(node(host(1))));
 });
 
 test('a node that does not return stops the plan, raises an alert, and keeps its tasks with local data', async (t) => {
-  const { world, service, rest } = await start(t, 3, 0);
+  const { world, client, node, service, rest } = await start(3, 0);
   const db = await service('db', 1, mounting('volume', 'db'));
-  await world.start('reboot', [db.host.id]);
+  await client.startPlan('reboot', { nodeIds: [db.host.id] });
   await world.until('the reboot', () => !db.host.isOn);
   db.host.die();
   await rest();
-  t.is(world.node(db.host).status?.state, NodeState.DOWN);
+  t.is(node(db.host).status?.state, NodeState.DOWN);
   t.regex(planStopped(world.store.cluster(), 'reboot').message ?? '', /did not come back/);
   t.deepEqual(planStopped(world.store.cluster(), 'upgrade'), {});
-  await t.throwsAsync(world.start('upgrade'), { message: /the last reboot is stopped/ });
+  await t.throwsAsync(client.startPlan('upgrade'), { message: /the last reboot is stopped/ });
   // An update replaces the waiting task, and must not start the new one on another node.
-  await world.cluster.update(db.id, (spec) => ({
-    ...spec,
-    task: spec.task && { ...spec.task, forceUpdate: 1 },
-  }));
+  await client.update('db', restarted);
   await world.run(70_000);
-  t.deepEqual(world.cluster.running(db.id), []);
+  t.deepEqual(client.nodesOf('db'), []);
 
   db.host.repair();
-  await world.until('db', () => world.ready(db.id).length === 1);
-  t.is(world.ready(db.id)[0]?.nodeId, db.host.id);
-  await world.change({ action: 'resume' });
+  await world.until('db', () => client.ready(db.name).length === 1);
+  t.is(client.ready(db.name)[0]?.nodeId, db.host.id);
+  await client.changePlan({ action: 'resume' });
   t.deepEqual(planStopped(world.store.cluster(), 'reboot'), {});
   await rest();
-  t.is(world.plan?.state, 'completed');
+  t.is(client.plan?.state, 'completed');
   t.is(db.host.reboots, 1);
 });
 
 test('with autolock, the error for a manager that does not return explains how to unlock it', async (t) => {
-  const { world, host, rest } = await start(t, 3, 0);
+  const { world, client, host, rest } = await start(3, 0);
   const cluster = { ...(world.store.cluster() as Cluster), unlockKey: Buffer.alloc(32) };
-  await world.cluster.fixture.writer.write([updateAction('cluster', cluster)]);
-  await world.start('reboot', [host(0).id]);
+  world.commit('test', [updateAction('cluster', cluster)]);
+  await client.startPlan('reboot', { nodeIds: [host(0).id] });
   await world.until('the reboot', () => !host(0).isOn);
   host(0).die();
   await rest();
-  t.regex(world.plan?.message ?? '', /did not come back .*"docker swarm unlock"/);
+  t.regex(client.plan?.message ?? '', /did not come back .*"docker swarm unlock"/);
 });
 
 test('a reboot does not start while the tasks fit nowhere else', async (t) => {
-  const { world, service, rest } = await start(t, 1, 1);
-  const { id } = await service('big', 2, { resources: { reservations: { memoryBytes: 5 * GIB } } });
-  const before = world.ready(id);
-  await world.start('reboot');
+  const { client, service, rest } = await start(1, 1);
+  const { name } = await service('big', 2, {
+    resources: { reservations: { memoryBytes: 5 * GIB } },
+  });
+  const before = client.ready(name);
+  await client.startPlan('reboot');
   await rest();
   t.regex(
-    world.plan?.message ?? '',
+    client.plan?.message ?? '',
     /service big does not fit on the other nodes.*insufficient resources/,
   );
-  t.deepEqual(world.ready(id), before);
-  await world.change({ action: 'cancel' });
+  t.deepEqual(client.ready(name), before);
+  await client.changePlan({ action: 'cancel' });
   await rest();
-  t.is(world.plan?.state, 'cancelled');
+  t.is(client.plan?.state, 'cancelled');
 });
 
 test('tasks that their placement rules keep on a node restart in place', async (t) => {
-  const { world, host, service, rest, phases } = await start(t, 1, 1);
+  const { client, host, service, rest, phases } = await start(1, 1);
   const pinned = await service('pinned', 1, {
     placement: { constraints: [`node.id==${host(1).id}`] },
   });
   const spread = await service('spread', 2, { placement: { maxReplicasPerNode: 1 } });
-  await world.start('reboot');
+  await client.startPlan('reboot');
   await rest();
   t.deepEqual(phases(), ['done', 'done']);
-  t.deepEqual([world.ready(pinned.id).length, world.ready(spread.id).length], [1, 2]);
+  t.deepEqual([client.ready(pinned.name).length, client.ready(spread.name).length], [1, 2]);
 });
 
 test('a single node reboots with all of its tasks', async (t) => {
-  const { world, service, rest, phases } = await start(t, 1, 0);
-  const { id } = await service('web', 2);
-  await world.start('reboot');
+  const { client, service, rest, phases } = await start(1, 0);
+  const { name } = await service('web', 2);
+  await client.startPlan('reboot');
   await rest();
   t.deepEqual(phases(), ['done']);
-  t.is(world.ready(id).length, 2);
+  t.is(client.ready(name).length, 2);
 });
 
 test('one of two managers is upgraded, but not rebooted', async (t) => {
-  const { world, rest, phases } = await start(t, 2, 0);
-  await world.start('upgrade');
+  const { client, rest, phases } = await start(2, 0);
+  await client.startPlan('upgrade');
   await rest();
   t.deepEqual(phases(), ['done', 'done']);
-  await world.start('reboot');
+  await client.startPlan('reboot');
   await rest();
-  t.regex(world.plan?.message ?? '', /two managers lose their quorum/);
+  t.regex(client.plan?.message ?? '', /two managers lose their quorum/);
 });
 
 test('a reboot lets a job finish, and refuses a task that would not start again', async (t) => {
-  const { world, host, service, rest } = await start(t, 1, 1);
+  const { world, client, host, service, rest } = await start(1, 1);
   const placement = { constraints: [`node.id==${host(1).id}`] };
-  world.cluster.behaviour = ({ serviceName }) =>
-    serviceName === 'job' ? { end: { state: TaskState.COMPLETE, afterMs: 10_000 } } : {};
-  const mode = {
-    $case: 'replicatedJob',
-    value: { maxConcurrent: 1, totalCompletions: 1 },
-  } as const;
-  const job = await world.createService('job', 1, { mode, task: taskSpecFixture({ placement }) });
-  await world.until('the job', () => world.cluster.running(job).length === 1);
-  await world.start('reboot', [host(1).id]);
+  await client.create('service', serviceSpec('job', 'job:1', { task: { placement } }));
+  await world.until('the job', () => client.nodesOf('job').length === 1);
+  await client.startPlan('reboot', { nodeIds: [host(1).id] });
   await rest();
   t.deepEqual(
-    world.cluster.tasks(job).map(({ status }) => status?.state),
+    client.tasks('job').map(({ status }) => status?.state),
     [TaskState.COMPLETE],
   );
   t.is(host(1).reboots, 1);
 
   await service('once', 1, { placement, restart: { condition: 'none' } });
-  await world.start('reboot', [host(1).id]);
+  await client.startPlan('reboot', { nodeIds: [host(1).id] });
   await rest();
-  t.regex(world.plan?.message ?? '', /service once has the restart condition none/);
+  t.regex(client.plan?.message ?? '', /service once has the restart condition none/);
 });
 
 test('a pre_start step does not count as a replica, and a reboot lets it finish', async (t) => {
@@ -252,41 +248,41 @@ test('a pre_start step does not count as a replica, and a reboot lets it finish'
 });
 
 test('a reboot skips a paused node, and leaves a drained node drained', async (t) => {
-  const { world, host, rest, phases } = await start(t, 1, 2);
+  const { client, node, host, rest, phases } = await start(1, 2);
   const set = (index: number, availability: NodeAvailability) =>
-    world.cluster.changeNode(host(index).id, (node) => ({
-      ...node,
-      spec: NodeSpec.fromPartial({ ...node.spec, availability }),
-    }));
+    client.updateNode(host(index).id, { availability });
   await set(1, NodeAvailability.PAUSE);
   await set(2, NodeAvailability.DRAIN);
-  await world.start('reboot');
+  await client.startPlan('reboot');
   await rest();
   t.deepEqual(phases(), [
     'done',
     'skipped: the node is paused, so its tasks could not start again',
     'done',
   ]);
-  t.is(world.node(host(2)).spec?.availability, NodeAvailability.DRAIN);
+  t.is(node(host(2)).spec?.availability, NodeAvailability.DRAIN);
 });
 
 test('the window starts one plan, and no node starts after it has closed', async (t) => {
-  const { world, host, rest, phases } = await start(t, 1, 2);
-  const { clock } = world.cluster.fixture;
+  const { world, client, host, rest, phases } = await start(1, 2);
+  const { clock } = world;
   const opens = new Date(Math.ceil(clock.now() / HOUR_MS + 1) * HOUR_MS);
   const [day, hour] = [opens.toUTCString().slice(0, 3), opens.getUTCHours()];
-  await world.change({ action: 'set-window', window: { times: `${day} ${hour}:00-${hour}:30` } });
+  await client.changePlan({
+    action: 'set-window',
+    window: { times: `${day} ${hour}:00-${hour}:30` },
+  });
   const goTo = async (atMs: number) => {
-    await clock.advance(atMs - clock.now());
+    clock.step(atMs - clock.now());
     await world.run(1_000);
   };
   await goTo(opens.getTime() - 10_000);
-  t.is(world.plan, undefined);
-  await world.until('the window', () => isOpen(world.plan), 15_000);
-  await world.change({ action: 'cancel' });
+  t.is(client.plan, undefined);
+  await world.until('the window', () => isOpen(client.plan), 15_000);
+  await client.changePlan({ action: 'cancel' });
   await rest();
   await goTo(opens.getTime() + 600_000);
-  t.is(world.plan?.state, 'cancelled', 'a cancelled plan does not start again in the same window');
+  t.is(client.plan?.state, 'cancelled', 'a cancelled plan does not start again in the same window');
 
   await goTo(opens.getTime() + 7 * 24 * HOUR_MS - 5_000);
   await world.until('the first reboot', () => host(1).boots === 1);
@@ -297,36 +293,34 @@ test('the window starts one plan, and no node starts after it has closed', async
 });
 
 test('restoring a backup cancels its plan and releases the nodes', async (t) => {
-  const { world, host } = await start(t, 1, 1);
+  const { world, client, node, host } = await start(1, 1);
   t.deepEqual(abandonActions(world.store), []);
-  await world.start('reboot');
-  await world.until('the cordon', () => isCordoned(world.node(host(1))));
-  await world.cluster.fixture.writer.write(abandonActions(world.store));
-  t.is(world.plan?.state, 'cancelled');
-  t.false(isCordoned(world.node(host(1))));
+  await client.startPlan('reboot');
+  await world.until('the cordon', () => isCordoned(node(host(1))));
+  world.commit('test', abandonActions(world.store));
+  t.is(client.plan?.state, 'cancelled');
+  t.false(isCordoned(node(host(1))));
 });
 
 test('a plan needs managers that support it, and keeps older ones from joining', async (t) => {
-  const { world, host, rest } = await start(t, 1, 1);
+  const { world, client, host, rest } = await start(1, 1);
   const features = FEATURES.filter((name) => name !== 'maintenance');
-  await world.start('upgrade');
+  await client.startPlan('upgrade');
   t.is(unsupportedFeatureInUse(world.store, features), 'maintenance');
   await rest();
   t.is(unsupportedFeatureInUse(world.store, features), undefined);
-  await world.cluster.changeNode(host(0).id, (node) => ({
-    ...node,
-    description: node.description && { ...node.description, features },
-  }));
-  await t.throwsAsync(world.start('reboot'), {
+  host(0).describe({ features });
+  await world.run(100);
+  await t.throwsAsync(client.startPlan('reboot'), {
     message: /cannot use cluster upgrades and coordinated reboots/,
   });
 });
 
 test('invalid requests are rejected and store nothing', async (t) => {
-  const { world } = await start(t, 1, 0);
+  const { world, client } = await start(1, 0);
   const upgrade = { kind: 'upgrade', version: NEW_VERSION, packages: { amd64: 'a'.repeat(64) } };
   // biome-ignore format: one row per line
-  const rows: readonly (readonly [Parameters<World['change']>[0], RegExp])[] = [
+  const rows: readonly (readonly [MaintenanceRequest, RegExp])[] = [
     [{ action: 'stop' }, /unknown action/],
     [{ action: 'pause' }, /no upgrade or reboot is in progress/],
     [{ action: 'start' }, /the kind must be/],
@@ -341,24 +335,99 @@ test('invalid requests are rejected and store nothing', async (t) => {
     [{ action: 'set-window', window: { times: 'sometimes' } }, /invalid window/],
     [{ action: 'set-window', window: { times: 'Sun 03:00-05:00', timeZone: 'Mars' } }, /unknown time zone/],
   ];
-  for (const [request, message] of rows) await t.throwsAsync(world.change(request), { message });
+  for (const [request, message] of rows)
+    await t.throwsAsync(client.changePlan(request), { message });
   t.is(world.store.cluster()?.maintenance, undefined);
 });
 
 test('a repeated start changes nothing, whether its plan is running or has ended', async (t) => {
-  const { world, rest } = await start(t, 1, 1);
+  const { client, rest } = await start(1, 1);
   const planId = 'a'.repeat(25);
   const spec = { kind: 'upgrade', version: NEW_VERSION, packages: { amd64: 'a'.repeat(64) } };
   const request = { action: 'start', planId, spec };
-  await t.throwsAsync(world.change({ ...request, planId: '../a' }), { message: /ID of a plan/ });
-  t.deepEqual(await world.change(request), { planId, previews: [] });
-  t.deepEqual(await world.change(request), { planId, previews: [] });
-  await t.throwsAsync(world.change({ ...request, planId: 'b'.repeat(25) }), {
+  await t.throwsAsync(client.changePlan({ ...request, planId: '../a' }), {
+    message: /ID of a plan/,
+  });
+  t.deepEqual(await client.changePlan(request), { planId, previews: [] });
+  t.deepEqual(await client.changePlan(request), { planId, previews: [] });
+  await t.throwsAsync(client.changePlan({ ...request, planId: 'b'.repeat(25) }), {
     message: /the last upgrade is running/,
   });
   await rest();
-  const ended = world.plan;
-  t.deepEqual(await world.change(request), { planId, previews: [] });
+  const ended = client.plan;
+  t.deepEqual(await client.changePlan(request), { planId, previews: [] });
   t.like(ended, { id: planId, state: 'completed' });
-  t.deepEqual(world.plan, ended);
+  t.deepEqual(client.plan, ended);
+});
+
+test('a node waits for load balancers before its tasks stop, unless it is the only node', async (t) => {
+  for (const [workers, expected] of [
+    [1, /^moving: waiting 15s for load balancers/],
+    [0, /^(?!moving)/],
+  ] as const) {
+    const { world, client, phases, rest } = await start(1, workers);
+    await client.startPlan('reboot', { nodeIds: [`n${workers}`], lbDelayMs: 15_000 });
+    await world.run(14_000);
+    t.regex(phases()[workers] ?? '', expected);
+    await rest();
+    t.is(phases()[workers], 'done');
+  }
+});
+
+test('a label that appears while tasks move releases the node, and outlasts the timeout of the plan', async (t) => {
+  const { world, client, node, host, phases, rest } = await start(1, 1);
+  await client.startPlan('reboot', { nodeIds: ['n1'], lbDelayMs: 5_000 });
+  await world.until('the cordon', () => isCordoned(node(host(1))));
+  await client.updateNode('n1', { labels: { 'shoal.block-maintenance': 'import' } });
+  await world.run(3 * PLAN_TIMEOUT_MS);
+  t.deepEqual([phases()[1], client.plan?.state], ['waiting', 'running']);
+  t.regex(client.plan?.message ?? '', /has the label shoal.block-maintenance="import"/);
+  await client.updateNode('n1', { labels: {} });
+  await rest();
+  t.deepEqual([phases()[1], host(1).reboots], ['done', 1]);
+});
+
+/** Starts replicas whose read-only bind has its source only on n1. */
+async function withLocalConfig(replicas: number) {
+  const cluster = await start(1, 1);
+  cluster.host(0).disk.missingPaths.add('/etc/app');
+  const mounts = [{ type: 'bind', source: '/etc/app', target: '/etc/app', readOnly: true }];
+  await cluster.client.drain('n0');
+  await cluster.service('app', replicas, { container: { mounts } });
+  await cluster.client.activate('n0');
+  await cluster.client.startPlan('reboot', { nodeIds: ['n1'] });
+  await cluster.rest();
+  return cluster;
+}
+
+test('a task with a read-only bind that the other nodes reject restarts in place', async (t) => {
+  const { client, phases } = await withLocalConfig(1);
+  t.deepEqual([phases()[1], client.nodesOf('app')], ['done', ['n1']]);
+});
+
+test('two replicas that can only restart in place stop the plan, until downtime is allowed', async (t) => {
+  const { client, host, phases, rest } = await withLocalConfig(2);
+  t.deepEqual([client.plan?.state, host(1).reboots, client.ready('app').length], ['stopped', 0, 2]);
+  t.regex(
+    client.plan?.message ?? '',
+    /service app would have 0 of 2 replicas ready.*--allow-downtime/,
+  );
+  await client.changePlan({ action: 'resume', allowDowntime: true });
+  await rest();
+  t.deepEqual([phases()[1], client.nodesOf('app')], ['done', ['n1', 'n1']]);
+});
+
+test('a preview lists the services that a reboot interrupts, and stores nothing', async (t) => {
+  const { world, client, service } = await start(1, 1);
+  const db = await service('db', 1, mounting('volume', 'db'));
+  const spec = { kind: 'reboot', nodeIds: [db.host.id] };
+  const { previews } = await client.changePlan({ action: 'preview', spec });
+  const interruption = {
+    serviceName: 'db',
+    stoppedTasks: 1,
+    remainingReplicas: 0,
+    waitsForNode: true,
+  };
+  t.like(previews, [{ nodeId: db.host.id, interruptions: [interruption] }]);
+  t.is(world.store.cluster()?.maintenance, undefined);
 });

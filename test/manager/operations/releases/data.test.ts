@@ -6,16 +6,16 @@ import { type Task, TaskState } from '../../../../shared/gen/shoal/v1/objects.ts
 import { CreateReleaseRequest, Deployment } from '../../../../shared/gen/shoal/v1/releases.ts';
 import { PLACE_VOLUME_LABEL, STACK_LABEL } from '../../../../shared/labels/names.ts';
 import { isTerminal } from '../../../../shared/model/service/task-state.ts';
-import { STACK, spec, World } from '../../../sim/releases/world.ts';
-import { storeObject } from '../../../support/objects.ts';
+import { STACK } from '../../../sim/operations/client.ts';
+import { StackFixture, spec } from '../../../sim/operations/scripts/stack.ts';
 
-const test = anyTest as TestFn<{ world: World; overlaps: Set<string> }>;
+const test = anyTest as TestFn<{ world: StackFixture; overlaps: Set<string> }>;
 const STOP_MS = 1000;
 
 test.beforeEach(async (t) => {
-  const world = await World.start();
-  const { behaviour } = world.cluster;
-  world.cluster.behaviour = (task) => ({ ...behaviour(task), stopMs: STOP_MS });
+  const world = await StackFixture.start();
+  const { behaviorOf } = world.cluster;
+  world.cluster.behaviorOf = (task) => ({ ...behaviorOf(task), stopMs: STOP_MS });
   const overlaps = new Set<string>();
   // A task whose record is deleted before its exit stays in this map.
   const running = new Map<string, Task>();
@@ -36,9 +36,8 @@ test.beforeEach(async (t) => {
   });
   t.context = { world, overlaps };
 });
-test.afterEach.always(async (t) => {
-  await t.context.world.stop();
-  t.deepEqual([...t.context.overlaps], []);
+test.afterEach.always((t) => {
+  t.deepEqual([...t.context.overlaps, ...t.context.world.cluster.violations], []);
 });
 
 const stopFirst = { parallelism: 1, order: 'stop-first', monitorNs: 1e8 };
@@ -54,14 +53,13 @@ function writer(key: string, source: string, image = key, more: Parameters<typeo
     task: { ...more.task, container: { mounts: [mount] } },
   });
 }
-const on = (world: World, index: number) => ({
-  task: { placement: { constraints: [`node.id==${world.cluster.nodes[index]?.id}`] } },
+const on = (world: StackFixture, index: number) => ({
+  task: { placement: { constraints: [`node.id==${world.cluster.hosts[index]?.id}`] } },
 });
-const taskOf = (world: World, key: string) =>
-  world.cluster.serving(world.service(key)?.id ?? '')[0];
-const sourceOf = (world: World, key: string) =>
+const taskOf = (world: StackFixture, key: string) => world.ready(key)[0];
+const sourceOf = (world: StackFixture, key: string) =>
   taskOf(world, key)?.spec?.container?.mounts[0]?.source;
-const waiting = async (world: World) =>
+const waiting = async (world: StackFixture) =>
   (await world.api().list({ stack: STACK, number: 0, withSpecs: false })).releases[0]?.waiting;
 
 for (const source of ['data', '/srv/data']) {
@@ -96,7 +94,7 @@ test('an undo returns the volume, also after a new leader and a superseded renam
     atomic: true,
     timeoutMs: 3000,
   });
-  world.changeLeader();
+  world.cluster.changeLeader();
   t.like(await world.untilEnded(), { kind: 'undo', state: 'deployed' });
   t.deepEqual([world.images(), sourceOf(world, 'db')], [{ db: 'db' }, 'data']);
 });
@@ -145,13 +143,14 @@ test('a writer on a node that is down is awaited, also after a cancellation', as
   await world.deploy([writer('db', '/srv/data')]);
   const nodeId = taskOf(world, 'db')?.nodeId ?? '';
   await world.submit([writer('postgres', '/srv/data')]);
-  await cluster.down(nodeId);
+  await cluster.cutOff(nodeId);
   await cluster.run(3000);
   t.regex((await waiting(world))?.[0]?.notice ?? '', /is down: wait for the node, or remove it/);
   await world.api().cancel({ stack: STACK });
   await t.throwsAsync(world.submit([writer('pg', '/srv/data')]), { message: /may still write/ });
   await t.throwsAsync(world.submitRollback(), { message: /may still write/ });
-  await cluster.up(nodeId);
+  cluster.host(nodeId).repair();
+  await cluster.run(2 * STOP_MS);
   t.like(await world.deploy([writer('pg', '/srv/data')]), { state: 'deployed' });
 });
 
@@ -161,6 +160,7 @@ test('a left-over writer refuses a deployment, unless both services are declared
     changes: [{ action: 'create', name: `shop_${key}`, spec: writer(key, source) }],
     watched: [key, ...others].map((one) => `shop_${one}`),
   });
+  world.cluster.ledger.untracked.add('/srv/data').add('/var/run/docker.sock');
   await world.deploy([writer('db', '/srv/data'), writer('proxy', '/var/run/docker.sock')]);
   await t.throwsAsync(world.submit([], added('pg', '/srv/data/pg/')), {
     message: /^cannot create service shop_pg: .* path \/srv\/data\/pg .* shop_db, .* --prune/,
@@ -174,7 +174,7 @@ test('a left-over writer refuses a deployment, unless both services are declared
 test("a temporary stack mounts another stack's volume only if it is external", async (t) => {
   const { world } = t.context;
   const other = { ...writer('db', 'live'), name: 'prod_db', labels: { [STACK_LABEL]: 'prod' } };
-  await world.control.create({ object: storeObject('service', { spec: other }) });
+  await world.client.create('service', other);
   const [own, expiresInMs] = [writer('db', 'live'), 60_000];
   const message = /volume live belongs to another stack/;
   await t.throwsAsync(world.submit([own], { expiresInMs }), { message });
@@ -195,14 +195,17 @@ for (const source of ['old', '/srv/old']) {
     const { world } = t.context;
     await world.deploy([writer('db', source)]);
     await world.deploy([writer('db', 'new')]);
-    world.missing.add(source);
+    world.cluster.removeSource(source);
     await t.throwsAsync(world.submitRollback(), { message: /no longer exists.*--allow-empty/ });
     const preview = await world.submitRollback(1, SOCKET_CALLER, true);
     t.regex(preview.release?.release?.warnings.join() ?? '', /would be refused/);
+    // The operator gives up the data, and creates an empty directory for a bind.
+    world.cluster.ledger.untracked.add(source);
     const plan = { $case: 'rollback', value: { allowEmptyVolumes: true } } as const;
     await world
       .api()
       .create(CreateReleaseRequest.fromPartial({ stack: STACK, timeoutMs: 9000, plan }));
+    for (const { disk } of world.cluster.hosts) disk.missingPaths.clear();
     await world.untilEnded();
     t.is(sourceOf(world, 'db'), source);
   });
@@ -211,7 +214,7 @@ for (const source of ['old', '/srv/old']) {
 test('an undo restores the other services and fails if an earlier volume is gone', async (t) => {
   const { world } = t.context;
   await world.deploy([writer('db', 'old'), spec('web', 'web:1')]);
-  world.missing.add('old');
+  world.cluster.removeSource('old');
   const undo = await world.deploy([writer('db', 'new'), spec('web', 'bad')], { atomic: true });
   t.like(undo, { kind: 'undo', state: 'failed' });
   t.regex(undo.message, /^shop_db is not rolled back: volume old no longer exists/);
@@ -227,7 +230,7 @@ test('a rollback stops no service in favor of a node that is down', async (t) =>
   ];
   await world.deploy(stack(0, 'old'));
   await world.deploy(stack(1, 'new'));
-  await world.cluster.down(world.cluster.nodes[0]?.id ?? '');
+  await world.cluster.cutOff('n0');
   await t.throwsAsync(world.submitRollback(), {
     message: /^cannot update service shop_db: volume old is on .*, which is down[^\n]*$/,
   });
@@ -245,7 +248,7 @@ test('an update that lacks ready replicas shows why, until a release allows down
       update: { ...stopFirst, failureAction: 'continue' },
     }),
   ];
-  const serving = () => world.cluster.serving(world.service('db')?.id ?? '').length;
+  const serving = () => world.ready('db').length;
   await world.deploy(members('db:1'));
   await world.submit(members('bad'));
   await world.cluster.run(4 * STOP_MS);

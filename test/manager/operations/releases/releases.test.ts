@@ -7,7 +7,6 @@ import { updateAction } from '../../../../manager/store/tables.ts';
 import { type Caller, SOCKET_CALLER } from '../../../../shared/access/caller.ts';
 import {
   type ContainerSpec,
-  NodeRole,
   type Service,
   ServiceSpec,
   StoreObject,
@@ -20,13 +19,14 @@ import {
 } from '../../../../shared/labels/names.ts';
 import { replicasOf, withReplicas } from '../../../../shared/model/service/replicas.ts';
 import { FEATURES } from '../../../../shared/version-gates/table.ts';
-import { STACK, spec, World } from '../../../sim/releases/world.ts';
+import { STACK } from '../../../sim/operations/client.ts';
+import { StackFixture, spec } from '../../../sim/operations/scripts/stack.ts';
 
-const test = anyTest as TestFn<World>;
+const test = anyTest as TestFn<StackFixture>;
 test.beforeEach(async (t) => {
-  t.context = await World.start();
+  t.context = await StackFixture.start();
 });
-test.afterEach.always((t) => t.context.stop());
+test.afterEach.always((t) => t.deepEqual(t.context.cluster.violations, []));
 
 const HOUR_MS = 3_600_000;
 const web = (version: number | string, more = {}) => spec('web', `web:${version}`, more);
@@ -40,7 +40,7 @@ const user = (role: Caller['role'], prefix: string): Caller => ({
 });
 
 async function create(
-  world: World,
+  world: StackFixture,
   kind: 'secret' | 'config' | 'network',
   name: string,
   labels = {},
@@ -48,10 +48,11 @@ async function create(
   const value = {
     spec: { name, data: Buffer.from(name), labels: { [STACK_LABEL]: STACK, ...labels } },
   };
-  await world.control.create({ object: StoreObject.fromPartial({ kind: { $case: kind, value } }) });
+  await world.client.call((control) =>
+    control.create({ object: StoreObject.fromPartial({ kind: { $case: kind, value } }) }),
+  );
 }
-const remove = (world: World, kind: string, id: string) =>
-  world.control.remove({ kind, id, force: false });
+const remove = (world: StackFixture, kind: string, id: string) => world.client.remove(kind, id);
 const mounting = (version: number | string, secret: string, config?: string) =>
   web(version, {
     task: {
@@ -61,8 +62,8 @@ const mounting = (version: number | string, secret: string, config?: string) =>
       },
     },
   });
-const containerOf = (world: World) => world.service('web')?.spec?.task?.container;
-const list = async (world: World, caller?: Caller) =>
+const containerOf = (world: StackFixture) => world.service('web')?.spec?.task?.container;
+const list = async (world: StackFixture, caller?: Caller) =>
   (await world.api(caller).list({ stack: STACK, number: 0, withSpecs: true })).releases;
 
 test('an unchanged stack records no release, and a repeated request joins the one in progress', async (t) => {
@@ -161,9 +162,11 @@ test('a direct change marks the release as modified, and a waiting release prese
 
 test('the first release of an existing stack records the state before it', async (t) => {
   const world = t.context;
-  await world.control.create({
-    object: StoreObject.fromPartial({ kind: { $case: 'service', value: { spec: web(0) } } }),
-  });
+  await world.client.call((control) =>
+    control.create({
+      object: StoreObject.fromPartial({ kind: { $case: 'service', value: { spec: web(0) } } }),
+    }),
+  );
   await world.deploy([web(1), spec('new', 'new')]);
   await world.rollBack();
   t.deepEqual(world.summary(), ['1 baseline deployed', '2 deploy deployed', '3 rollback deployed']);
@@ -191,7 +194,7 @@ test('releases and rollbacks keep an autoscaled count, which is no modification'
   await world.deploy([web(1, scaled(1))]);
   await world.deploy([web(2, scaled(2))]);
   const live = world.service('web') as Service;
-  await world.cluster.fixture.writer.write([
+  world.cluster.commit('test', [
     updateAction('service', { ...live, spec: live.spec && withReplicas(live.spec, 5) }),
   ]);
   t.deepEqual((await list(world))[0]?.modified, []);
@@ -231,14 +234,14 @@ for (const isDeleted of [true, false]) {
 }
 
 const KEYS = ['shop_key', 'shop_key.0123456789', 'shop_key.abcdef0123'] as const;
-async function createKeys(world: World) {
+async function createKeys(world: StackFixture) {
   await create(world, 'secret', KEYS[0]);
   for (const name of KEYS.slice(1)) {
     await world.cluster.run(10);
     await create(world, 'secret', name, { [VERSION_OF_LABEL]: KEYS[0] });
   }
 }
-const keyOf = (world: World) => containerOf(world)?.secrets[0]?.secretName;
+const keyOf = (world: StackFixture) => containerOf(world)?.secrets[0]?.secretName;
 
 test('an undo reverts the change of a secret that its release has made, with a warning', async (t) => {
   const world = t.context;
@@ -442,7 +445,7 @@ test('a cancelled release applies no further change, and is not undone', async (
   await world.cluster.run(2000);
   t.deepEqual(world.images(), { db: 'db:2', web: 'web:1' });
   t.deepEqual(
-    [world.summary().at(-1), world.audited.at(-1)],
+    [world.summary().at(-1), world.cluster.audited.at(-1)],
     ['2 deploy cancelled', 'ann cancel shop'],
   );
   t.like(await world.rollBack(), { rollbackTo: 1, state: 'deployed' });
@@ -496,12 +499,12 @@ test('a preview is removed after its last expiry, also by a new leader', async (
   await world.deploy([mounting(2, 'shop_key')], { caller });
   await cluster.run(3000);
   t.deepEqual(world.images(), { web: 'web:2' });
-  world.changeLeader();
-  await cluster.fixture.clock.advance(HOUR_MS);
+  world.cluster.changeLeader();
+  await cluster.run(HOUR_MS);
   await cluster.run(200);
   t.deepEqual([world.images(), world.summary(), store.count('secret')], [{}, [], 0]);
   t.is(store.byName('network', 'shop_default'), undefined);
-  t.is(world.audited.at(-1), 'ann expire shop');
+  t.is(world.cluster.audited.at(-1), 'ann expire shop');
 });
 
 test('a permanent stack cannot expire, and does not inherit the expiry of a removed one', async (t) => {
@@ -524,7 +527,7 @@ test('a rollback is authorized for its caller, but an undo can restore a restric
   await world.deploy([spec('web', 'bad')], { atomic: true, caller });
   t.is(containerOf(world)?.mounts.length, 1);
   await world.deploy([web(2)], { caller });
-  t.deepEqual(world.audited.slice(-2).sort(), ['ann deploy shop', 'ann update shop_web']);
+  t.deepEqual(world.cluster.audited.slice(-2).sort(), ['ann deploy shop', 'ann update shop_web']);
   const denied = { code: 'permission-denied' };
   await t.throwsAsync(world.submitRollback(1, caller), denied);
   await t.throwsAsync(world.submit([web(3, bind)], { caller }), denied);
@@ -563,11 +566,8 @@ test('an older manager blocks releases, and cannot join a cluster that has some'
   const features = FEATURES.filter((name) => name !== 'stack-releases');
   await world.deploy([web(1)]);
   t.is(unsupportedFeatureInUse(world.store, features), 'stack-releases');
-  await world.cluster.changeNode(world.cluster.nodes[0]?.id ?? '', (node) => ({
-    ...node,
-    spec: node.spec && { ...node.spec, role: NodeRole.MANAGER },
-    description: node.description && { ...node.description, features },
-  }));
+  world.cluster.managers[0]?.describe({ features });
+  await world.cluster.run(100);
   await t.throwsAsync(world.submit([web(2)]), { message: /cannot use stack releases/ });
 });
 
@@ -576,7 +576,7 @@ test('a restore ends a release in progress without continuing or undoing it', as
   await world.deploy([spec('db', 'db:1'), web(1)]);
   await world.submit([spec('db', 'db:2'), web(2)], { ...after('web', 'db'), atomic: true });
   await world.cluster.run(20);
-  await world.cluster.fixture.writer.write(interruptReleases(world.store));
+  world.cluster.commit('test', interruptReleases(world.store));
   await world.cluster.run(2000);
   t.deepEqual(
     [world.images(), world.summary().at(-1)],

@@ -1,0 +1,12 @@
+// The production code under test, in one module, so that a planted bug can load an edited copy of it.
+
+export { MaintenanceFollower } from '../../../agent/cluster/maintenance/follower.ts';
+export { Control } from '../../../manager/api/control/control.ts';
+export { Autoscaler } from '../../../manager/integrations/autoscaler/autoscaler.ts';
+export { AlertSinks } from '../../../manager/integrations/events/alert-sinks.ts';
+export { TrafficMonitor } from '../../../manager/integrations/traffic/monitor.ts';
+export { LeaderLiveness } from '../../../manager/nodes/dispatcher/leader-liveness.ts';
+export { Members } from '../../../manager/nodes/members/members.ts';
+export { Releases } from '../../../manager/operations/releases/releases.ts';
+export { leaderLoops } from '../../../manager/server/leader/loops.ts';
+export { restoreCluster } from '../../../manager/server/startup/initial-state.ts';

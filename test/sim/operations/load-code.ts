@@ -1,0 +1,32 @@
+import { readFileSync } from 'node:fs';
+import type { Edit } from '../mutant-list.ts';
+import { loadEdited } from '../mutants.ts';
+import type { Code } from './world/world.ts';
+
+const ROOT = new URL('../../../', import.meta.url).href;
+const ENTRY = 'test/sim/operations/code.ts';
+/** Matches the static imports of values from relative paths. */
+const IMPORT = /^(?:import|export) (?!type )[^;]*?from '(\.[^']+)';/gm;
+
+let importers: Map<string, string[]> | undefined;
+
+/** Loads the production code with an edit. Only the edited file and the files that depend on it are loaded again. */
+export async function loadCode(name: string, edit: Edit): Promise<Code> {
+  importers ??= importersOf(`${ROOT}${ENTRY}`);
+  const affected = new Set([`${ROOT}${edit.file}`]);
+  for (const url of affected)
+    for (const importer of importers.get(url) ?? []) affected.add(importer);
+  return (await loadEdited(name, [edit], ENTRY, ROOT, (url) => affected.has(url))) as Code;
+}
+
+function importersOf(entry: string): Map<string, string[]> {
+  const found = new Map<string, string[]>([[entry, []]]);
+  for (const url of found.keys()) {
+    if (url.includes('/shared/gen/')) continue;
+    for (const [, path = ''] of readFileSync(new URL(url), 'utf8').matchAll(IMPORT)) {
+      const { href } = new URL(path, url);
+      found.set(href, [...(found.get(href) ?? []), url]);
+    }
+  }
+  return found;
+}

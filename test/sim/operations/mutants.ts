@@ -1,0 +1,209 @@
+// Bugs that are planted in the production code at load time. Each removes one guard, and the simulation must notice.
+import type { Edit } from '../mutant-list.ts';
+import { loadCode } from './load-code.ts';
+import type { Outcome, Trials } from './outcome.ts';
+import { killAt, runMoveHistory, VICTIMS } from './scripts/moves.ts';
+import { type PlanScenario, runPlan } from './scripts/plans.ts';
+import { faultAt, runReleaseHistory, VERSIONS } from './scripts/releases.ts';
+import { STORIES } from './scripts/stories.ts';
+import { runStory } from './scripts/story.ts';
+import { WRITE_FAULTS } from './world/raft.ts';
+
+/** `trial` is the run that is tried first. If a change of the code has moved the bug's effect, the others follow. */
+type Mutant = Edit & Readonly<{ name: string; violation: RegExp; trials: Trials; trial: number }>;
+
+type Row = readonly [
+  name: string,
+  file: string,
+  find: string,
+  replace: string,
+  violation: RegExp,
+  trials: Trials,
+  trial?: number,
+];
+
+const at = <T>(choices: readonly T[], number: number) => choices[number % choices.length] as T;
+const story = (name: keyof typeof STORIES): Trials => ({
+  count: 10,
+  run: (seed, code) => runStory(STORIES[name], seed, code),
+});
+const plan = (
+  kind: PlanScenario['kind'],
+  phase: PlanScenario['phase'] = 'verifying',
+  fault: PlanScenario['fault'] = 'the leader changes',
+): Trials => ({
+  count: 20,
+  run: (seed, code) => runPlan({ kind, phase, fault, seed }, code),
+});
+/** The first three trials kill nothing. */
+const KILLS: Trials = {
+  count: 200,
+  run: (trial, code) =>
+    killAt(Math.floor((trial - 1) / VICTIMS.length) - 1, at(VICTIMS, trial), code),
+};
+const MOVES: Trials = { count: 60, run: runMoveHistory };
+const RELEASE_FAULTS: Trials = {
+  count: 240,
+  run: (trial, code) =>
+    faultAt(
+      Math.floor(trial / 12),
+      at(WRITE_FAULTS, Math.floor(trial / 3)),
+      at(VERSIONS, trial),
+      code,
+    ),
+};
+const RELEASES: Trials = { count: 30, run: runReleaseHistory };
+
+const BUDGET = 'manager/safety/availability.ts';
+const BLOCKERS = 'manager/safety/blockers.ts';
+const ORCHESTRATOR = 'manager/scheduling/orchestrator';
+const PLAN = 'manager/operations/maintenance';
+const MOVER = 'manager/operations/local-volumes/mover.ts';
+const CLEANUP = 'manager/operations/local-volumes/cleanup.ts';
+const HOME = 'manager/model/locations/home.ts';
+const POOL = 'manager/operations/host-pool/runner.ts';
+const RELEASE = 'manager/operations/releases';
+const FOLLOWER = 'agent/cluster/maintenance/follower.ts';
+const [UNAVAILABLE, LOST, TWO_WRITERS] = [/^availability/, /has lost writes/, /^one writer/];
+const EXPECTED = 'move !== undefined || isArriving ||';
+
+/** Returns the row of a bug that ignores one entry of the table of blockers. */
+function ignored(blocker: string, violation: RegExp, trials: Trials, trial?: number): Row {
+  const find = 'if (!blocker.delays.includes(action)';
+  return [
+    `the blocker "${blocker}" is ignored`,
+    BLOCKERS,
+    find,
+    `${find} || blocker.name === '${blocker}'`,
+    violation,
+    trials,
+    trial ?? 1,
+  ];
+}
+
+// biome-ignore format: one bug per line
+const ROWS: readonly Row[] = [
+  // Availability
+  ['any number of replicas can stop', BUDGET, 'lost <= this.spare', 'true', UNAVAILABLE, story('two nodes are drained')],
+  ['the stop that a move was granted is not counted', BUDGET, 'moving.has(task.slot)', 'false', UNAVAILABLE, story('a move is decided while the permission of another is in flight')],
+  ['the stop that a reboot was granted is not counted', BUDGET, "stopsAllTasks(view.get('node', task.nodeId))", 'false', UNAVAILABLE, story('a move is decided while the permission of a reboot is in flight')],
+  ['a permission is not recorded', BUDGET, "this.#isUsed ? [updateAction('service', this.#service)] : []", '[]', UNAVAILABLE, story('a move is decided while the permission of another is in flight')],
+  ['a replica on a node that is down counts as ready', BUDGET, "!isLost(view.get('node', nodeId))", 'true', UNAVAILABLE, story('a move is decided before the task of a lost node is replaced')],
+  ['an update needs no permission', `${ORCHESTRATOR}/update.ts`, 'if (!permit.isGranted) return permit;', '', UNAVAILABLE, story('an update continues after its first task has failed')],
+  ['an eviction needs no permission', `${ORCHESTRATOR}/move.ts`, 'if (!isGranted) continue;', '', UNAVAILABLE, story('both nodes of a service with a bind are drained at once')],
+  ['a handover needs no permission', `${ORCHESTRATOR}/handover.ts`, 'if (isGranted) draft', 'if (true) draft', UNAVAILABLE, story('a replica crashes while the replacement of another is prepared')],
+  ['a move needs no permission', MOVER, 'actions === undefined ||', '', UNAVAILABLE, story('a node is drained while another reboots')],
+  ['a reboot needs no permission', `${PLAN}/node-step.ts`, 'checks.grant(node).refusal', 'undefined', UNAVAILABLE, story('a member is added while a node waits for load balancers')],
+  ['a reboot does not record its permission', `${PLAN}/runner.ts`, '...permissions', '...[]', UNAVAILABLE, story('a move is decided while the permission of a reboot is in flight')],
+  ['preemption needs no permission', 'manager/scheduling/scheduler/occupancy.ts', 'Math.max(0, budget.spare)', '99', UNAVAILABLE, story('a service with a higher priority needs all nodes')],
+  // The last working copy
+  ['a task does not wait for its replacement', 'manager/safety/working-copy.ts', "if (cause === 'constraint' ||", 'if (true ||', /before its replacement/, story('a node becomes unreachable while the other nodes lack the image')],
+  ['any replacement counts as prepared', 'manager/safety/working-copy.ts', 'task.status?.state !== TaskState.READY || node === undefined || isDown(node)) return false;', 'true) return true;', /before its replacement/, story('a node becomes unreachable while the other nodes lack the image')],
+  ['a move does not fetch the image', MOVER, 'isSupported ? images : []', '[]', /has its image/, story('a volume has to move while the other nodes lack the image')],
+  // Blockers
+  ignored('Label', /despite its label/, story('a node with the label is to reboot')),
+  ignored('Step', /despite the step/, story('a database is to be upgraded during a migration')),
+  ignored('Release', /despite a release/, story('a node is to be upgraded during a release'), 2),
+  ignored('Update', /despite an update/, story('a node is to reboot during an update')),
+  ignored('Move', /despite the move/, story('the destination of a move is to reboot')),
+  ignored('Backup', /despite a backup/, story('a node is to reboot during a backup')),
+  ignored('Recovery', /despite a recovery/, story('a node is to reboot during a recovery')),
+  ignored('Maintenance', /during its reboot/, story('a host of the pool becomes idle by its reboot')),
+  ignored('Quorum', /breaks the quorum/, plan('upgrade', 'downloading', 'another manager dies')),
+  ignored('Replicated volume', /only current copy/, plan('reboot')),
+  ['a node that is emptied does not yield to a blocker', `${PLAN}/node-step.ts`, 'block?.isTemporary ?', 'false ?', /despite its label|stops the plan/, story('a node gets the label while its tasks move')],
+  ['a removal ignores the blockers', 'manager/api/control/nodes/nodes.ts', 'const isGivenUp =', 'const isGivenUp = true ||', /is removed despite/, story('a node with the label is to be removed')],
+  ['the forced removal of a lost node is blocked', 'manager/api/control/nodes/nodes.ts', 'const isGivenUp =', 'const isGivenUp = false &&', /forced removal/, story('a node with the label is to be removed')],
+  ['the pool ignores the blockers', POOL, "node && blockers.of(node, 'removal')?.reason", 'undefined', /during its reboot/, story('a host of the pool becomes idle by its reboot')],
+  ['the pool removes a host with a volume', POOL, "if (this.#hasVolumes(nodeId)) return", 'if (false) return', /with the current copy/, story('a host of the pool has only the volume of a stopped service')],
+  ['the pool adds hosts for held tasks', POOL, "?.hold !== undefined) continue;", '?.hold === null) continue;', /for a held service/, story('held tasks wait beside a host pool')],
+  ['a move stops a database under a step', 'manager/safety/grant.ts', 'if (user !== undefined) return', 'if (false) return', /under the running step/, story('a volume is to move during a migration')],
+  ['a drain stops a database under a step', `${ORCHESTRATOR}/permit.ts`, 'holdsData ?', 'false ?', /under the running step/, story('a task with a bind is drained during a migration')],
+  ['a step does not wait for a reboot', `${ORCHESTRATOR}/pre-start.ts`, 'isDue ? stepObstacle(', 'false ? stepObstacle(', /reboot interrupts|is being stopped/, story('a migration is due while the tasks of a rebooting node stop')],
+  ['a backup does not wait for a reboot', 'manager/operations/backups/runner.ts', 'if (!stored()) return true;', 'return true;', /interrupts a backup|lacks the volume/, story('a backup is due during a reboot')],
+  ['a move does not wait for a reboot', 'manager/operations/local-volumes/step.ts', '(isStopping ? undefined :', '(true ? undefined :', /during the maintenance/, story('a volume is to leave a node that is being rebooted')],
+  ['the volume of a held service moves', 'manager/model/locations/need.ts', 'service.hold !== undefined', 'false', /of a held service/, story('the node of a held volume is drained during a recovery')],
+  ['the end of a hold starts no move', 'manager/operations/local-volumes/runner.ts', 'previous?.hold !== undefined', 'false', /waiting for the database/, story('the node of a held volume is drained during a recovery')],
+  // Reboots
+  ['a task without data waits for a lost node', 'manager/model/reboot.ts', 'if (isDown(node) && !hasDataOnNode(', 'if (false && !hasDataOnNode(', /waiting for web/, story('a node with a pinned task without data does not return from its reboot')],
+  ['prefer gives up on a rebooted node', HOME, '|| isCordoned(node);', ';', LOST, story('a node with a volume of the policy prefer does not return from its reboot')],
+  ['a task restarts on a drained node that is rebooting', HOME, '&& !isCordoned(node)', '', /assigned to a node that is being rebooted/, story('a drained node reboots while no other node has space for its volume')],
+  ['a rebooting node keeps an unused claim', 'manager/scheduling/volumes/transitions.ts', '!isCordoned(node) &&', '', /keeps a volume/, story('a node with a CSI volume reboots')],
+  // One writer, and deferred work
+  ['a service does not wait for the former writer', `${RELEASE}/step.ts`, 'handovers.formerWriter(name) === undefined', 'true', TWO_WRITERS, story('a service is renamed atomically, and the renaming is rolled back')],
+  ['a writer counts as gone once it is asked to stop', 'manager/safety/writers.ts', "return task.nodeId !== '' && !hasExited;", 'return false;', TWO_WRITERS, story('a service is renamed atomically, and the renaming is rolled back')],
+  ['a writer that can roll back is forgotten', 'manager/safety/writers.ts', 'preStart !== undefined || canRollBack', 'false', TWO_WRITERS, story('a service that gives its bind away rolls itself back')],
+  ['a writer on a node that is down is forgotten', `${ORCHESTRATOR}/reap.ts`, '&& isAwaitedWriter(view, entry.task)', '&& false', /old task can write|has lost writes|^one writer/, story('the node of a renamed service is cut off')],
+  ['the removal of a former writer is deferred', `${RELEASE}/step.ts`, 'isDeferred && !open.some(({ from }) => from === name)', 'isDeferred', /the stack has/, story('a service is renamed atomically, and the renaming is rolled back')],
+  ['two writers wait for each other', `${RELEASE}/step.ts`, 'if (stop !== undefined) return { memory, effect: stop };', '', /the stack has/, story('two services exchange their volumes')],
+  ['a renaming needs no pruning', `${RELEASE}/deployment.ts`, 'checkRefusals(dataErrors);', '', TWO_WRITERS, story('a service is renamed without pruning')],
+  ["a preview can mount another stack's volume", `${RELEASE}/data-checks.ts`, '!mounted.has(name) && belongsToOther(view, stack, name)', 'false', TWO_WRITERS, story("a preview declares another stack's volume")],
+  ['a rollback does not check its volumes', `${RELEASE}/rollback.ts`, 'checkRefusals(obstacles);', '', LOST, story('a rollback needs a volume that was removed')],
+  ['an undo writes the whole earlier spec', `${RELEASE}/rollback.ts`, 'kept.spec && from ?', 'false ?', /reverts a manual change/, story('a privilege is removed and a service is scaled before an undo')],
+  ['an undo creates a removed service', `${RELEASE}/rollback.ts`, 'isStillOwn(store, entry)', 'true', /operator has removed/, story('a service is removed before an undo')],
+  ['a waiting release writes its whole spec', `${RELEASE}/effects.ts`, 'live && base ?', 'false ?', /reverts a manual change/, story('a service is scaled while its release waits')],
+  ['deferred work has no scope', `${RELEASE}/changes.ts`, 'parseRole(role), scope,', 'parseRole(role), scope: [],', /outside its author's scope/, story("a service leaves its author's scope before an undo")],
+  ['an undo forgets a superseded removal', `${RELEASE}/deployment.ts`, ', ...removed])', '])', /the stack has/, story('a failing release supersedes a renaming')],
+  ['failed releases displace successful ones', `${RELEASE}/retention.ts`, '    ...targets,', '', /out of the history/, story('many releases fail in a row')],
+  // The steps of a move
+  ['the final pass is skipped', MOVER, 'isDone = await isInPlace()', 'isDone = true', LOST, KILLS],
+  ['a task starts during the final pass', HOME, 'if (stopping !== undefined)', 'if (0)', /to settle/, KILLS],
+  ['the deadline of a drain stops a task with a volume', `${ORCHESTRATOR}/departure.ts`, '|| localTie(cluster, service, task) !== undefined', '', /stopped before/, KILLS],
+  ['prefer gives up on a move', HOME, EXPECTED, 'isArriving ||', LOST, KILLS, 4],
+  ['prefer gives up on an arrival', HOME, EXPECTED, 'move !== undefined ||', LOST, KILLS, 155],
+  ['the source of a move is not marked', CLEANUP, "kind === 'retire' ||", '', /is not marked/, KILLS],
+  ['an abandoned copy is not marked', CLEANUP, '|| facts.copyId === copyId', '', /is not marked/, KILLS, 119],
+  ['a placement group is ignored', 'manager/model/locations/volume-set.ts', 'if (group === undefined)', 'if (1)', /group is split|has lost writes/, KILLS],
+  ['follow does not wait for its node', HOME, "set.policy !== 'prefer' ||", '', LOST, MOVES],
+  ['all moves have one copy id', MOVER, 'newId(this.#deps.random)', "'same'", /to settle|has lost writes/, MOVES, 5],
+  // The steps of a plan
+  ['the leader is upgraded first', `${PLAN}/step.ts`, 'id !== leaderId', 'id === leaderId', /precedes a follower/, plan('upgrade')],
+  ['an upgrade starts with a batch of workers', `${PLAN}/step.ts`, '&& isProven ?', '?', /too many nodes/, plan('upgrade')],
+  ['a plan continues after a failure', `${PLAN}/step.ts`, 'if (failure !== undefined)', 'if (false)', /after a failure/, plan('upgrade', 'downloading', 'its programs fail')],
+  ['a plan ignores a pause', `${PLAN}/step.ts`, "state !== 'running' || ", '', /while the plan is paused/, plan('reboot', 'moving', 'the operator pauses')],
+  ['a node that is restarting is cancelled', `${PLAN}/step.ts`, ' && !isRestarting', '', /marked as down/, plan('upgrade', 'installing', 'the operator cancels')],
+  ['a cancelled plan leaves nodes behind', `${PLAN}/step.ts`, 'active.length > 0 ? plan : withState', 'withState', /left in maintenance/, plan('reboot', 'rebooting', 'the operator cancels')],
+  ['a plan does not wait for a manager to catch up', `${PLAN}/checks.ts`, 'if (own && ', 'if (false && ', /before it has caught up/, plan('upgrade')],
+  ['a plan does not wait for the services', `${PLAN}/node-step.ts`, 'checks.unrecovered(node) ?? checks.unready(record)', 'undefined', /before the services are ready|caught up/, plan('reboot', 'verifying', 'its daemon crashes')],
+  ['a plan does not wait for the proxy', FOLLOWER, '!isProxySettled()', 'false', /before its proxy/, plan('upgrade')],
+  ['a host reboots before its tasks have stopped', `${PLAN}/node-step.ts`, 'checks.unstopped(node) ?? hazard', 'hazard', /with running tasks/, plan('reboot')],
+  ['a plan does not compare boot IDs', `${PLAN}/node-step.ts`, 'report.bootId !== record.bootId', 'true', /untouched node|marked as down/, plan('reboot')],
+  ['a host reboots again after its reboot', FOLLOWER, 'order.bootId !== this.#state.bootId', 'false', /rebooted twice|running tasks|marked as down/, plan('reboot')],
+  ['an installer that is running is restarted', FOLLOWER, "if (installation === 'running') continue;\n      if (installation !== 'absent')", "if (installation === 'running' && hasStarted) continue;\n      if (typeof installation !== 'string')", /ran twice|marked as down/, plan('upgrade')],
+  // The steps of a release
+  ['a change and its mark are separate writes', `${RELEASE}/effects.ts`, 'subject,\n    () => recorder.write(writer, [], [...draft.actions, progress])', 'subject, () => writer.write(draft.actions).then(() => recorder.write(writer, [], [progress]))', /ran the migration twice|wrong specs/, RELEASE_FAULTS, 39],
+  ['a failure and its undo are separate writes', `${RELEASE}/effects.ts`, "await recorder.write(writer, files.actions, [failed, createAction('release', undo)]);", "await writer.write([failed]); await recorder.write(writer, files.actions, [createAction('release', undo)]);", /the stack is broken/, RELEASE_FAULTS, 51],
+  ['dependencies are ignored', `${RELEASE}/step.ts`, 'satisfied(next, needs, NONE)', 'next', /before the migration/, RELEASE_FAULTS],
+  ['removals are not deferred', `${RELEASE}/deployment.ts`, 'atomic ? withDeferredRemovals(wanted) : wanted', 'wanted', /removed a service before/, RELEASE_FAULTS],
+  ['an undo runs jobs', `${RELEASE}/rollback.ts`, '|| wouldRun)', ')', /a rollback ran the migration/, RELEASE_FAULTS],
+  ['a release does not wait for its last service', `${RELEASE}/step.ts`, 'isSettled(states, optional)', 'true', /succeeded during an update/, RELEASE_FAULTS],
+  ['a release is not superseded', `${RELEASE}/releases.ts`, 'isRunning(newest) && end', 'false', /two releases/, RELEASES],
+  ['an undo forgets a superseded release', `${RELEASE}/rollback.ts`, ' || baseSpecId !== undoSpecId', '', /wrong specs/, RELEASES],
+  ['the specs for an undo are collected', `${RELEASE}/retention.ts`, ', one.baseSpecId, one.undoSpecId', '', /lost a spec/, RELEASES],
+];
+
+export const MUTANTS: readonly Mutant[] = ROWS.map(
+  ([name, file, find, replace, violation, trials, trial = 1]) => ({
+    name,
+    file,
+    find,
+    replace,
+    violation,
+    trials,
+    trial,
+  }),
+);
+
+/** Returns the first trial in which a bug causes its violation. Throws if the bug no longer matches the source. */
+export async function findMutant(
+  mutant: Mutant,
+): Promise<Readonly<{ trial: number; outcome: Outcome }> | undefined> {
+  const { name, trials, violation } = mutant;
+  const code = await loadCode(name, mutant);
+  const all = Array.from({ length: trials.count }, (_, index) => index + 1);
+  for (const trial of new Set([mutant.trial, ...all])) {
+    const outcome = await trials.run(trial, code);
+    if (outcome.world.violations.some((one) => violation.test(one))) return { trial, outcome };
+  }
+  return undefined;
+}

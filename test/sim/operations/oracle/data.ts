@@ -1,0 +1,85 @@
+import type { Node, VolumeLocation } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { taskName } from '../world/journal.ts';
+import type { Write } from '../world/raft.ts';
+import { sourcesOf } from '../world/tasks.ts';
+import type { Observer, World } from '../world/world.ts';
+import { isRebooting, isUp, updatesOf } from './facts.ts';
+
+/** Checks that two services never write to one volume or bind, unless a placement group shares it on purpose. */
+export function oneWriterRule(world: World): Observer {
+  return {
+    starting(host, task) {
+      if ('shoal.place-group' in task.serviceLabels) return;
+      for (const type of ['volume', 'bind']) {
+        for (const source of sourcesOf(task, type)) {
+          if (world.ledger.untracked.has(source)) continue;
+          const other = host.tasks.running.find(
+            (one) => one.serviceId !== task.serviceId && sourcesOf(one, type).includes(source),
+          );
+          if (other)
+            world.fail(
+              'one writer',
+              `${taskName(task)} starts while ${taskName(other)} writes to ${source}`,
+            );
+        }
+      }
+    },
+  };
+}
+
+/**
+ * Decides when the ledger lets a volume continue without its acknowledged writes. That takes the operator's choice of a
+ * copy, or the documented failover of the policy `prefer`, which the record lists for its alert.
+ */
+export function dataRule(world: World): Observer {
+  const failovers = new WeakMap<Write, Set<string>>();
+  return {
+    proposed(write) {
+      if (write.author !== 'scheduler') return;
+      const { store } = world;
+      const allowed = updatesOf(store, write, 'location').filter(
+        ([next, stored]) =>
+          next.left.some(({ nodeId }) => nodeId === stored.nodeId) &&
+          mayFailOver(world, stored, store.get('node', stored.nodeId)),
+      );
+      if (allowed.length > 0) failovers.set(write, new Set(allowed.map(([{ id }]) => id)));
+    },
+    committed({ changes }, write) {
+      for (const { table, object, previous } of changes) {
+        if (table !== 'location' || previous === undefined || object.copyId === previous.copyId)
+          continue;
+        if (write.author !== 'control' && !failovers.get(write)?.has(object.id)) {
+          if (object.isArriving) world.journal.count('moves completed');
+          continue;
+        }
+        world.journal.count(write.author === 'control' ? 'copies chosen' : 'failovers');
+        world.ledger.abandon(object.volume, previous.copyId);
+      }
+    },
+    deleting(host) {
+      // The operator has removed the node, or it has failed.
+      if (!isUp(world.store.get('node', host.id))) return;
+      for (const [volume, { lastWrite, movedTo }] of host.disk.volumes) {
+        const isCurrent = world.store
+          .byKey('location', 'volume', volume)
+          .some(({ nodeId }) => nodeId === host.id);
+        if (isCurrent && movedTo === '' && lastWrite === world.ledger.acknowledged.get(volume))
+          world.fail('data', `the pool deletes ${host.id} with the current copy of ${volume}`);
+      }
+    },
+  };
+}
+
+/** `prefer` does not fail over from a node whose absence is planned, or in the middle of a move. */
+function mayFailOver({ store }: World, location: VolumeLocation, node: Node | undefined): boolean {
+  const policies = location.services.map(
+    (name) => store.byName('service', name)?.spec?.labels['shoal.place-volume'],
+  );
+  if (isUp(node) || policies.some((policy) => (policy ?? 'prefer') !== 'prefer')) return false;
+  const isExpected =
+    location.move !== undefined ||
+    location.isArriving ||
+    node?.spec?.keepVolumes ||
+    isRebooting(node);
+  return node === undefined || !isExpected;
+}

@@ -1,0 +1,73 @@
+import type { ReadView } from '../../../../manager/store/types.ts';
+import { MovePhase, type Task, TaskState } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { meetsConstraints, parseConstraints } from '../../../../shared/model/service/constraint.ts';
+import { taskName } from '../world/journal.ts';
+import type { Observer, World } from '../world/world.ts';
+import { ruleOnDecisions } from './decisions.ts';
+import { isDrained, isInPhase, isLive, isUp, locationsOf, movesEntering } from './facts.ts';
+import { hasData, type Stop, stopsOf } from './stops.ts';
+
+/**
+ * Checks that no automatic action stops a serving task in order to place it elsewhere, before its replacement has a
+ * reachable node, its image and the first copy of its data.
+ */
+export function workingCopyRule(world: World): Observer {
+  return ruleOnDecisions(world, 'last working copy', function* (write) {
+    const { store } = world;
+    const moves = movesEntering(store, write, MovePhase.STOPPING);
+    for (const stop of stopsOf(store, write)) {
+      const { task, cause } = stop;
+      const name = `a ${cause} stops ${taskName(task)}`;
+      if (cause !== 'move') {
+        if (write.author !== 'orchestrator' || !needsReplacement(world, stop)) continue;
+        world.journal.count('handovers');
+        if (!hasReplacement(store, task)) yield `${name} before its replacement is prepared`;
+        continue;
+      }
+      for (const { volume, nodeId, move } of moves) {
+        if (nodeId !== task.nodeId || move === undefined) continue;
+        const { disk, description } = world.host(move.toNodeId);
+        if (!disk.staged.has(`${volume}/${move.id}`))
+          yield `${name} before the first pass of ${volume} has ended`;
+        // An update can replace the task between the fetch and the stop.
+        const repository = task.spec?.container?.image.replace(/:.*/, ':') ?? '';
+        const hasImage = [...disk.images].some((image) => image.startsWith(repository));
+        if (!hasImage && description.features.includes('move-images'))
+          yield `${name} before ${move.toNodeId} has its image`;
+      }
+    }
+  });
+}
+
+function needsReplacement(
+  { store, clock }: World,
+  { task, service, cause, isOverridden }: Stop,
+): boolean {
+  const node = store.get('node', task.nodeId);
+  // The replacement of a task with a cluster volume cannot be prepared, because the task holds the volume.
+  if (cause === 'update' || service.spec?.mode?.$case === 'global' || task.volumes !== undefined)
+    return false;
+  if (isDrained(node)) {
+    if ((node?.spec?.drainUntilMs ?? 0) <= clock.now()) return false;
+    // A task whose volumes stay on the node has no other place.
+    if (task.localVolumes !== undefined || locationsOf(store, task).length > 0) return false;
+    if (cause === 'drain' && (isOverridden || !hasData(task) || isInPhase(node, 'moving')))
+      return false;
+  }
+  const constraints = parseConstraints(task.spec?.placement?.constraints ?? []);
+  return [...store.all('node')].some(
+    (other) => other !== node && !isDrained(other) && meetsConstraints(constraints, other),
+  );
+}
+
+function hasReplacement(view: ReadView, task: Task): boolean {
+  return [...view.tasksOfService(task.serviceId)].some(
+    (other) =>
+      other.id !== task.id &&
+      other.slot === task.slot &&
+      other.preStart === undefined &&
+      isLive(other) &&
+      (other.status?.state ?? 0) >= TaskState.READY &&
+      isUp(view.get('node', other.nodeId)),
+  );
+}

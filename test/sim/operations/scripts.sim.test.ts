@@ -1,0 +1,84 @@
+// Runs the scripts in `scripts/` and some random seeds. SHOAL_TEST_CASES multiplies the number of seeds.
+import test, { type ExecutionContext } from 'ava';
+import { PLAN_KINDS } from '../../../shared/maintenance/plan.ts';
+import { failureReport, type Outcome } from './outcome.ts';
+import { runSeed } from './run.ts';
+import { killAt, runMoveHistory, VICTIMS } from './scripts/moves.ts';
+import { PHASES, PLAN_FAULTS, runPlan } from './scripts/plans.ts';
+import { faultAt, runReleaseHistory, VERSIONS } from './scripts/releases.ts';
+import { STORIES } from './scripts/stories.ts';
+import { runStory } from './scripts/story.ts';
+import { WRITE_FAULTS } from './world/raft.ts';
+
+const FACTOR = Number(process.env.SHOAL_TEST_CASES ?? 1);
+
+const keysOf = <T extends object>(table: T) => Object.keys(table) as (keyof T & string)[];
+const seeds = (count: number) => Array.from({ length: count * FACTOR }, (_, index) => index + 1);
+
+function passes(t: ExecutionContext, outcome: Outcome, title = ''): void {
+  t.is(outcome.violation, undefined, `${title}\n${failureReport(outcome)}`);
+}
+
+test.serial('random operations and faults break no rule, and everything finishes', async (t) => {
+  for (const seed of seeds(24)) passes(t, await runSeed(seed), `seed ${seed}`);
+});
+
+test.serial('a seed repeats its run exactly', async (t) => {
+  const [first, second] = [await runSeed(5), await runSeed(5)];
+  t.deepEqual(second.world.journal.lines(), first.world.journal.lines());
+});
+
+for (const name of keysOf(STORIES)) {
+  test.serial(`no rule is broken when ${name}`, async (t) => {
+    for (const seed of seeds(1)) passes(t, await runStory(STORIES[name], seed), `seed ${seed}`);
+  });
+}
+
+test.serial('a drain copies while the tasks run, and then copies the changes', async (t) => {
+  const outcome = await killAt(-1, 'leader');
+  passes(t, outcome);
+  const calls = outcome.points.filter((name) => /^after (\w+ pass|activate)/.test(name));
+  const [first, last] = [['after first pass'], ['after final pass', 'after activate']];
+  t.deepEqual(calls, [...first, ...first, ...last, ...last]);
+});
+
+test.serial('no kill at any step of a move loses a write or stops the move', async (t) => {
+  const { points } = await killAt(-1, 'leader');
+  for (const [point, name] of points.entries())
+    for (const victim of VICTIMS)
+      passes(t, await killAt(point, victim), `${victim} killed at ${point} (${name})`);
+});
+
+test.serial('no history of drains, requests and failures loses a write', async (t) => {
+  for (const seed of seeds(8)) passes(t, await runMoveHistory(seed), `seed ${seed}`);
+});
+
+let planSeed = 0;
+for (const kind of PLAN_KINDS) {
+  for (const phase of PHASES[kind]) {
+    for (const fault of keysOf(PLAN_FAULTS)) {
+      const scenarios = seeds(1).map(() => ({ kind, phase, fault, seed: ++planSeed }));
+      test.serial(`${kind}: a node is ${phase} and ${fault}`, async (t) => {
+        for (const scenario of scenarios)
+          passes(t, await runPlan(scenario), `seed ${scenario.seed}`);
+      });
+    }
+  }
+}
+
+test.serial(
+  'no fault at any step of a release repeats a migration or leaves a mixed stack',
+  async (t) => {
+    for (const version of VERSIONS) {
+      const outcome = await faultAt(-1, 'crash', version);
+      passes(t, outcome, version);
+      for (let index = 0; index < outcome.writes; index++)
+        for (const fault of WRITE_FAULTS)
+          passes(t, await faultAt(index, fault, version), `${version}, ${fault} at write ${index}`);
+    }
+  },
+);
+
+test.serial('no history of releases, rollbacks and faults breaks the stack', async (t) => {
+  for (const seed of seeds(6)) passes(t, await runReleaseHistory(seed), `seed ${seed}`);
+});

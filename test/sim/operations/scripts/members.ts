@@ -1,0 +1,127 @@
+// Planned operations on a database with three members, of which two must stay ready.
+import { MovePhase } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { isOpen } from '../../../../shared/maintenance/plan.ts';
+import { withReplicas } from '../../../../shared/model/service/replicas.ts';
+import { isDrained, nodesEntering } from '../oracle/facts.ts';
+import { withContainer } from '../specs.ts';
+import type { Steps, Story } from './story.ts';
+
+type Script = (steps: Steps, members: readonly [string, string, string]) => Promise<unknown>;
+
+const updateImage = (steps: Steps) => steps.update('db', withContainer({ image: 'db:2' }));
+
+/** Counts the ready members at every commit, until all operations of the script have finished. */
+function withMembers(script: Script): Story {
+  return async (steps) => {
+    const { world } = steps;
+    const members = await steps.startMembers();
+    world.observers.push({
+      committed() {
+        if (steps.ready('db').length < 2)
+          world.fail('availability', 'fewer than two members are ready');
+      },
+    });
+    await script(steps, members);
+    const image = steps.service('db')?.spec?.task?.container?.image;
+    const isSettled = () =>
+      !isOpen(steps.plan) &&
+      [...world.store.all('location')].every(({ move }) => move === undefined) &&
+      steps
+        .ready('db')
+        .filter(
+          ({ nodeId, spec }) =>
+            spec?.container?.image === image && !isDrained(world.store.get('node', nodeId)),
+        ).length >= 3;
+    await world.until('the operations to finish', isSettled);
+  };
+}
+
+export const MEMBER_STORIES = {
+  'all three nodes reboot': withMembers((steps, members) =>
+    steps.startPlan('reboot', { nodeIds: [...members] }),
+  ),
+  'two nodes are drained': withMembers(async (steps, [a, b]) => {
+    await steps.drain(a);
+    await steps.drain(b);
+  }),
+  'the database is updated': withMembers(updateImage),
+  'a node is drained while another reboots': withMembers(async (steps, [a, b]) => {
+    await steps.reboot(a);
+    await steps.untilPhase(a, 'rebooting');
+    await steps.drain(b);
+  }),
+  'a node reboots while another is drained': withMembers(async (steps, [a, b]) => {
+    await steps.drain(b);
+    await steps.untilMove(MovePhase.STOPPING);
+    await steps.world.run(400);
+    await steps.reboot(a);
+  }),
+  'a node is drained during an update': withMembers(async (steps, [, , c]) => {
+    await updateImage(steps);
+    await steps.world.run(400);
+    await steps.drain(c);
+  }),
+  'an update begins while a node reboots': withMembers(async (steps, [, , c]) => {
+    await steps.reboot(c);
+    await steps.untilPhase(c, 'rebooting');
+    await updateImage(steps);
+  }),
+  'the leader changes while two nodes are drained': withMembers(async (steps, [a, b]) => {
+    await steps.drain(a);
+    await steps.drain(b);
+    await steps.untilMove(MovePhase.STOPPING);
+    steps.world.changeLeader();
+  }),
+  'a reboot window opens while a member is down': withMembers(async (steps, [, , c]) => {
+    const { world } = steps;
+    world.host(c).die();
+    await world.run(10_000);
+    const times = 'Mon,Tue,Wed,Thu,Fri,Sat,Sun 00:00-23:59';
+    await steps.changePlan({ action: 'set-window', window: { times, lbDelayMs: 500 } });
+    await world.run(60_000);
+    world.host(c).repair();
+  }),
+  'a move is decided while the permission of a reboot is in flight': withMembers(
+    async (steps, [a]) => {
+      const { world } = steps;
+      world.firstPassMs = 1_500;
+      world.latencyOf = (write) =>
+        nodesEntering(world.store, write, 'stopping').length > 0 ? 2_000 : undefined;
+      await steps.reboot(a, 1_000);
+      await steps.changeLocation('move', 'data-2', steps.idleNode);
+    },
+  ),
+  'a move is decided while the permission of another is in flight': withMembers(
+    async (steps, [a, b]) => {
+      const { world } = steps;
+      await steps.drain(a);
+      await steps.drain(b);
+      await world.run(400);
+      world.latencyOf = ({ author }) => (author === 'local-volumes' ? 1_000 : undefined);
+    },
+  ),
+  'a move is decided before the task of a lost node is replaced': withMembers(
+    async (steps, [a, , c]) => {
+      const { world } = steps;
+      world.faultOf = ({ author }) => (author === 'orchestrator' ? 'reject' : undefined);
+      await world.cutOff(c);
+      await steps.drain(a);
+      await world.run(5_000);
+      world.faultOf = () => undefined;
+      world.host(c).repair();
+    },
+  ),
+  'an update continues after its first task has failed': withMembers(async (steps) => {
+    await steps.update('db', (spec) => {
+      const update = spec.update && { ...spec.update, failureAction: 'continue' };
+      return { ...withContainer({ image: 'db:bad' })(spec), update };
+    });
+    await steps.world.run(10_000);
+    await updateImage(steps);
+  }),
+  'a member is added while a node waits for load balancers': withMembers(async (steps, [a]) => {
+    await steps.reboot(a, 1_000);
+    await steps.untilPhase(a, 'moving');
+    await steps.update('db', (spec) => withReplicas(spec, 4));
+  }),
+} satisfies Record<string, Story>;

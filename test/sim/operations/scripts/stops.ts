@@ -1,0 +1,124 @@
+// Planned stops of tasks that have no recorded volume, and their replacements.
+import { OverlayReach } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { ClaimState } from '../../../../shared/gen/shoal/v1/storage.ts';
+import { restarted, serviceSpec } from '../specs.ts';
+import { CSI_DRIVER } from '../world/storage.ts';
+import { FOLLOW, type Steps, type Story } from './story.ts';
+
+const files = () => serviceSpec('files', 'files:1', { replicas: 2, data: ['/srv/files'] });
+
+function setRegistry({ world }: Steps, canPull: boolean): void {
+  for (const host of world.hosts) host.canPull = canPull;
+}
+
+function untilGone(
+  steps: Steps,
+  service: string,
+  replicas: number,
+  ...nodeIds: string[]
+): Promise<void> {
+  const isDone = () =>
+    steps.ready(service).filter(({ nodeId }) => !nodeIds.includes(nodeId)).length === replicas;
+  return steps.world.until(`${service} to leave ${nodeIds}`, isDone);
+}
+
+/** Reboots a node, and keeps it from returning until the plan has stopped. */
+async function loseInReboot(steps: Steps, id: string): Promise<void> {
+  const { world } = steps;
+  await steps.startPlan('reboot', { nodeIds: [id], timeoutMs: 6_000 });
+  await world.until('the reboot', () => !world.host(id).isOn);
+  world.host(id).die();
+  await world.until('the plan to stop', () => steps.plan?.state === 'stopped');
+}
+
+export const STOP_STORIES = {
+  'both nodes of a service with a bind are drained at once': async (steps) => {
+    const nodeIds = await steps.start(files());
+    for (const id of nodeIds) await steps.drain(id, 0);
+    await untilGone(steps, 'files', 2, ...nodeIds);
+  },
+  'a replica crashes while the replacement of another is prepared': async (steps) => {
+    const [a = '', b = ''] = await steps.start(files());
+    await steps.drain(a);
+    await steps.world.run(100);
+    steps.world.host(b).tasks.kill();
+    await untilGone(steps, 'files', 2, a);
+  },
+  'a service with a higher priority needs all nodes': async (steps) => {
+    const task = { resources: { reservations: { memoryBytes: 6 * 2 ** 30 } } };
+    await steps.start(serviceSpec('low', 'low:1', { replicas: 5, task }));
+    await steps.create(
+      'service',
+      serviceSpec('high', 'high:1', {
+        replicas: 3,
+        task,
+        labels: { 'shoal.place-priority': '10' },
+      }),
+    );
+    await steps.world.run(10_000);
+    steps.expect(steps.ready('high').length === 1, 'the service does not preempt exactly one task');
+  },
+  'a node becomes unreachable while the other nodes lack the image': async (steps) => {
+    const endpoint = { ports: [{ targetPort: 80, publishedPort: 8080 }] };
+    const id = await steps.startOne(serviceSpec('web', 'web:1', { endpoint }));
+    setRegistry(steps, false);
+    steps.world.host(id).describe({ overlayReach: OverlayReach.UNREACHABLE });
+    await steps.world.run(10_000);
+    setRegistry(steps, true);
+    await untilGone(steps, 'web', 1, id);
+  },
+  'a volume has to move while the other nodes lack the image': async (steps) => {
+    const id = await steps.startOne(serviceSpec('db', 'db:1', { data: ['data'] }));
+    setRegistry(steps, false);
+    await steps.drain(id);
+    await steps.world.run(10_000);
+    setRegistry(steps, true);
+    await untilGone(steps, 'db', 1, id);
+  },
+  'a node with a pinned task without data does not return from its reboot': async (steps) => {
+    const labels = { zone: 'a' };
+    await steps.updateNode('n1', { labels });
+    await steps.start(
+      serviceSpec('web', 'web:1', {
+        task: { placement: { constraints: ['node.labels.zone==a'] } },
+      }),
+    );
+    await loseInReboot(steps, 'n1');
+    await steps.updateNode('n2', { labels });
+    await untilGone(steps, 'web', 1, 'n1');
+  },
+  'a node with a volume of the policy prefer does not return from its reboot': async (steps) => {
+    const id = await steps.startOne(serviceSpec('db', 'db:1', { data: ['data'] }));
+    await loseInReboot(steps, id);
+    await steps.update('db', restarted);
+    await steps.world.run(70_000);
+    steps.world.host(id).repair();
+    await untilGone(steps, 'db', 1);
+  },
+  'a drained node reboots while no other node has space for its volume': async (steps) => {
+    const id = await steps.startOne(serviceSpec('db', 'db:1', { data: ['data'], labels: FOLLOW }));
+    for (const { disk } of steps.world.hosts) disk.freeBytes = 10;
+    await steps.drain(id);
+    await steps.world.run(1_000);
+    await steps.reboot(id);
+    await steps.untilPlanEnds();
+  },
+  'a node with a CSI volume reboots': async (steps) => {
+    const { world } = steps;
+    await steps.create('volume', {
+      name: 'media',
+      driver: CSI_DRIVER,
+      access: { scope: 'single', sharing: 'all' },
+    });
+    const id = await steps.startOne(serviceSpec('media', 'media:1', { data: ['csi:media'] }));
+    await steps.reboot(id);
+    await world.until('the task to stop', () => world.host(id).tasks.running.length === 0);
+    await world.run(1_000);
+    const isKept = world.store
+      .byKey('claim', 'node', id)
+      .some(({ state }) => state === ClaimState.PUBLISHED);
+    steps.expect(!isKept, 'the node keeps a volume for a task that cannot return to it');
+    await steps.untilPlanEnds();
+    await untilGone(steps, 'media', 1, id);
+  },
+} satisfies Record<string, Story>;

@@ -1,0 +1,11 @@
+import { BLOCKER_STORIES } from './blockers.ts';
+import { HANDOVER_STORIES } from './handovers.ts';
+import { MEMBER_STORIES } from './members.ts';
+import { STOP_STORIES } from './stops.ts';
+
+export const STORIES = {
+  ...MEMBER_STORIES,
+  ...STOP_STORIES,
+  ...BLOCKER_STORIES,
+  ...HANDOVER_STORIES,
+};

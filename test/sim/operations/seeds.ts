@@ -1,0 +1,62 @@
+// The command line of `npm run sim -- --operations`.
+import { setImmediate } from 'node:timers/promises';
+import { findMutant, MUTANTS } from './mutants.ts';
+import { failureReport } from './outcome.ts';
+import { profileOf, runSeed } from './run.ts';
+
+type Search = Readonly<{
+  from: number;
+  count: number;
+  /** Lines of the journal to print for a failure. */
+  events: number;
+  /** Prints whole journals. */
+  verbose: boolean;
+  /** Selects the planted bugs whose name contains this string. */
+  only: string;
+  tell: (line: string) => void;
+}>;
+
+/** Runs the seeds and returns whether all of them passed. */
+export async function runSeeds({ from, count, events, verbose, tell }: Search): Promise<boolean> {
+  const totals = new Map<string, number>();
+  let failed = 0;
+  for (let seed = from; seed < from + count; seed++) {
+    const outcome = await runSeed(seed);
+    if (verbose) tell(outcome.world.journal.lines().join('\n'));
+    if (outcome.violation !== undefined) {
+      failed += 1;
+      tell(
+        `seed ${seed} (${profileOf(seed)}) FAILED: ${failureReport(outcome, verbose ? 0 : events)}`,
+      );
+      tell(`  repeat: npm run sim -- --operations --from ${seed} --seeds 1 --verbose`);
+    }
+    for (const [what, times] of Object.entries(outcome.world.journal.counts))
+      totals.set(what, (totals.get(what) ?? 0) + times);
+    // A run never yields to the event loop, which keeps the targets of weak references alive.
+    await setImmediate();
+  }
+  const { user, system } = process.cpuUsage();
+  tell(
+    [...totals]
+      .map(([what, times]) => `${what} ${times}`)
+      .sort()
+      .join(', '),
+  );
+  tell(`${count} seeds, ${failed} failed, ${((user + system) / 1e6).toFixed(0)} s of CPU time`);
+  return failed === 0;
+}
+
+/** Returns whether every planted bug was found. */
+export async function runMutantSeeds({ only, events, verbose, tell }: Search): Promise<boolean> {
+  const mutants = MUTANTS.filter(({ name }) => name.includes(only));
+  let missed = 0;
+  for (const mutant of mutants) {
+    const found = await findMutant(mutant);
+    if (found === undefined) missed += 1;
+    const report = found && failureReport(found.outcome, verbose ? events : 0);
+    const trial = found?.trial === mutant.trial ? '' : ` (pin trial ${found?.trial})`;
+    tell(found ? `caught  ${mutant.name}${trial}: ${report}` : `MISSED  ${mutant.name}`);
+  }
+  tell(`${mutants.length - missed} of ${mutants.length} planted bugs were caught`);
+  return missed === 0;
+}

@@ -1,0 +1,91 @@
+// A model of the leader's calls for moving volumes. A call takes time, and can arrive long after its caller has given up.
+import type {
+  VolumeCopier,
+  VolumeFacts,
+} from '../../../../manager/operations/local-volumes/copier.ts';
+import { sleep } from '../../../../shared/clock.ts';
+import type { Host } from './host.ts';
+import type { World } from './world.ts';
+
+const CALL_MS = 20;
+const MAX_LATE_MS = 4000;
+const VOLUME_BYTES = 100;
+
+export function modelCopier(world: World): VolumeCopier {
+  const reach = (nodeId: string) => world.reach(nodeId);
+  async function call<T>(name: string, signal: AbortSignal, effect: () => T, ms = CALL_MS) {
+    signal.throwIfAborted();
+    world.reached(`before ${name}`);
+    try {
+      await sleep(world.clock, ms, signal);
+    } catch (error) {
+      const late = () =>
+        Promise.resolve()
+          .then(effect)
+          .catch(() => 'nobody receives the result');
+      world.clock.after(world.random.between(0, MAX_LATE_MS), late);
+      throw error;
+    }
+    const result = effect();
+    world.reached(`after ${name}`);
+    signal.throwIfAborted();
+    if (world.fault(0.03)) throw new Error('the response was lost');
+    return result;
+  }
+  return {
+    inspect: (nodeId, volume, signal) =>
+      call('inspect', signal, () => factsOf(reach(nodeId), volume)),
+    copy({ volume, fromNodeId, toNodeId, copyId, isFinal }, _onProgress, signal) {
+      const lastWrite = world.host(fromNodeId).disk.volumes.get(volume)?.lastWrite ?? 0;
+      const pass = () => {
+        const [from, { disk }] = [reach(fromNodeId), reach(toNodeId)];
+        if (disk.volumes.get(volume)?.id === copyId)
+          throw new Error('the copy is already in place');
+        if (disk.freeBytes < VOLUME_BYTES) throw new Error('no space left on device');
+        // A node ends a pass when the leader's connection closes, so a canceled move leaves no staged copy.
+        if (signal.aborted && !disk.staged.has(`${volume}/${copyId}`)) return;
+        const staged = { lastWrite, isFinished: false };
+        disk.staged.set(`${volume}/${copyId}`, staged);
+        const users = from.tasks.usersOf(volume).map(({ id }) => id);
+        if (!isFinal) {
+          world.firstPasses.push({ volume, users });
+          return;
+        }
+        if (users.length > 0) throw new Error('a container uses the volume');
+        staged.lastWrite = from.disk.volumes.get(volume)?.lastWrite ?? 0;
+        staged.isFinished = true;
+      };
+      return isFinal
+        ? call('final pass', signal, pass)
+        : call('first pass', signal, pass, world.firstPassMs);
+    },
+    fetchImage: (nodeId, taskId, signal) =>
+      call('fetch', signal, () => {
+        const image = world.store.get('task', taskId)?.spec?.container?.image ?? '';
+        if (!reach(nodeId).pull(image)) throw new Error(`No such image: ${image}`);
+      }),
+    activate: ({ nodeId, volume, copyId }, signal) =>
+      call('activate', signal, () => reach(nodeId).disk.activate(volume, copyId)),
+    retire: ({ nodeId, volume, copyId, movedTo }, signal) =>
+      call('retire', signal, () => {
+        const copy = reach(nodeId).disk.volumes.get(volume);
+        if (copy && [copyId, ''].includes(copy.id)) copy.movedTo = movedTo;
+      }),
+    discard: ({ nodeId, volume, copyId }, signal) =>
+      call('discard', signal, () => void reach(nodeId).disk.staged.delete(`${volume}/${copyId}`)),
+  };
+}
+
+function factsOf({ disk, tasks }: Host, volume: string): VolumeFacts {
+  const copy = disk.volumes.get(volume);
+  return {
+    isPresent: copy !== undefined,
+    isPlain: true,
+    copyId: copy?.id ?? '',
+    movedTo: copy?.movedTo ?? '',
+    isEmpty: !copy?.lastWrite,
+    usedBytes: copy === undefined ? 0 : VOLUME_BYTES,
+    freeBytes: disk.freeBytes,
+    runningContainers: tasks.usersOf(volume).map(({ id }) => ({ name: id, taskId: id })),
+  };
+}

@@ -1,0 +1,52 @@
+import { CopyStart, type LocalVolumeUse } from '../../../../shared/gen/shoal/v1/objects.ts';
+
+/** `lastWrite` identifies the newest write that the copy contains. It is 0 for an empty copy. */
+type Copy = { id: string; lastWrite: number; movedTo: string };
+
+/** The local volumes and images of a host, with the agent's rules for copies. */
+export class Disk {
+  readonly volumes = new Map<string, Copy>();
+  /** By `NAME/ID`. */
+  readonly staged = new Map<string, { lastWrite: number; isFinished: boolean }>();
+  readonly setAside: Copy[] = [];
+  readonly images = new Set<string>();
+  /** Every other path exists. */
+  readonly missingPaths = new Set<string>();
+  freeBytes = 1000;
+
+  /** Reports whether a volume or the source of a bind exists. */
+  has(source: string): boolean {
+    return source.startsWith('/') ? !this.missingPaths.has(source) : this.volumes.has(source);
+  }
+
+  /** Stores a volume without a copy id, as a restore or a standalone container does. */
+  put(volume: string, lastWrite: number): void {
+    this.#replace(volume, { id: '', lastWrite, movedTo: '' });
+  }
+
+  activate(volume: string, id: string): void {
+    const staged = this.staged.get(`${volume}/${id}`);
+    if (!staged?.isFinished) return;
+    this.#replace(volume, { id, lastWrite: staged.lastWrite, movedTo: '' });
+    this.staged.delete(`${volume}/${id}`);
+  }
+
+  /** Provides the copy that a task names. Returns false if the host has another copy that it must not replace. */
+  prepare({ name, copyId: id, start }: LocalVolumeUse): boolean {
+    this.activate(name, id);
+    const copy = this.volumes.get(name);
+    if (copy?.id === id) return copy.movedTo === '';
+    const isOutdated = copy !== undefined && copy.movedTo !== '';
+    if (!copy || start === CopyStart.EMPTY || (start === CopyStart.REUSE && isOutdated)) {
+      this.#replace(name, { id, lastWrite: 0, movedTo: '' });
+    } else if (start === CopyStart.KEEP && (isOutdated || copy.id !== '')) return false;
+    else Object.assign(copy, { id, movedTo: '' });
+    return true;
+  }
+
+  #replace(name: string, copy: Copy): void {
+    const present = this.volumes.get(name);
+    if (present !== undefined) this.setAside.push(present);
+    this.volumes.set(name, copy);
+  }
+}

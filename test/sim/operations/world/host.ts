@@ -1,0 +1,275 @@
+import type {
+  Installation,
+  MaintainedHost,
+  MaintenanceFollower,
+} from '../../../../agent/cluster/maintenance/follower.ts';
+import { agentClusterInfo, updateFor } from '../../../../manager/model/agent-cluster-info.ts';
+import { isShoalError } from '../../../../shared/errors.ts';
+import type { NodeMaintenance } from '../../../../shared/gen/shoal/v1/maintenance.ts';
+import { NodeDescription } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { silentLog } from '../../../../shared/log.ts';
+import { FEATURES } from '../../../../shared/version-gates/table.ts';
+import { Disk } from './disk.ts';
+import { storageOf } from './storage.ts';
+import { Tasks } from './tasks.ts';
+import type { World } from './world.ts';
+
+const FIRST_VERSION = '0.3.0';
+/** Only some proxies start this slowly, because the wait for them would hide a plan that omits its other waits. */
+const SLOW_PROXY_START_MS = 4_000;
+const RETRY_MS = 200;
+
+/** A machine with a power supply, a network link, an installer and an agent. Its maintenance follower is real. */
+export class Host implements MaintainedHost {
+  readonly id: string;
+  /** Empty for a worker. */
+  readonly raftId: string;
+  readonly disk = new Disk();
+  readonly tasks: Tasks;
+  /** Changes with each `describe`, and with each report of the follower. */
+  description: NodeDescription;
+  boots = 0;
+  /** Number of reboots that the follower has requested. */
+  reboots = 0;
+  /** The attempts for which an installer was started, with repetitions. */
+  readonly installs: string[] = [];
+  /** Undefined while the daemon is not running. */
+  follower: MaintenanceFollower | undefined;
+  /** When the daemon last connected or disconnected. */
+  changedAtMs = Number.NEGATIVE_INFINITY;
+  /** When the daemon's proxy has its routes. */
+  proxyReadyAtMs = 0;
+  isOn = true;
+  isLinked = true;
+  isDead = false;
+  /** True once the host has lost its power or its link by a fault. */
+  hasFailed = false;
+  /** True if the host and its disk are gone for good. */
+  isDestroyed = false;
+  /** While set, downloads, installations and reboots fail. */
+  isBroken = false;
+  canPull = true;
+  needsReboot = true;
+  refusals: Record<string, string> = {};
+  readonly #world: World;
+  readonly #installations = new Map<string, Installation>();
+  #hasPackage = false;
+  #isWaking = false;
+  #isReporting = false;
+  #followed: unknown;
+
+  constructor(world: World, id: string, raftId: string) {
+    this.#world = world;
+    this.id = id;
+    this.raftId = raftId;
+    this.tasks = new Tasks(world, this);
+    this.description = NodeDescription.fromPartial({
+      hostname: id,
+      platform: { architecture: 'x86_64', os: 'linux' },
+      resources: { nanoCpus: 4e9, memoryBytes: 8 * 2 ** 30 },
+      plugins: ['Network/overlay', 'Volume/local', 'Log/json-file'],
+      dataPathAddress: '192.0.2.1',
+      imagePort: 2378,
+      shoalVersion: FIRST_VERSION,
+      features: [...FEATURES],
+      storage: storageOf(id),
+    });
+  }
+
+  get isManager(): boolean {
+    return this.raftId !== '';
+  }
+
+  get isConnected(): boolean {
+    return this.follower !== undefined && this.isLinked;
+  }
+
+  describe(change: Partial<NodeDescription> = {}): void {
+    this.description = { ...this.description, ...change, maintenance: this.follower?.report };
+    this.#world.clock.after(this.#world.delayMs(), () => this.#world.sendDigest());
+  }
+
+  /** Returns whether the host has the image afterwards. */
+  pull(image: string): boolean {
+    if (this.canPull) this.disk.images.add(image);
+    return this.disk.images.has(image);
+  }
+
+  /** Makes the agent read its assignments and send its reports, after a network delay. */
+  wake(delayMs = this.#world.delayMs()): void {
+    if (this.#isWaking) return;
+    this.#isWaking = true;
+    this.#world.clock.after(delayMs, () => {
+      this.#isWaking = false;
+      this.#sync();
+    });
+  }
+
+  async state() {
+    const { id, boots, needsReboot, refusals } = this;
+    return { bootId: `${id}/${boots}`, needsReboot, refusals };
+  }
+
+  /** Makes the daemon report changes of `refusals` and `needsReboot`. */
+  async refresh(): Promise<void> {
+    await this.follower?.refresh();
+    this.describe();
+  }
+
+  async download(): Promise<void> {
+    await new Promise<void>((resolve) => this.#after(200, 1_500, resolve));
+    if (this.isBroken) throw new Error('the download failed');
+    this.#hasPackage = true;
+  }
+
+  async installation({ attempt }: NodeMaintenance): Promise<Installation> {
+    return this.#installations.get(attempt) ?? 'absent';
+  }
+
+  async startInstallation({ attempt, version }: NodeMaintenance): Promise<void> {
+    if (!this.#hasPackage) throw new Error('the package is missing');
+    this.installs.push(attempt);
+    this.#installations.set(attempt, 'running');
+    const { boots } = this;
+    this.#after(100, 1_000, () => {
+      if (this.boots !== boots || !this.isOn) return;
+      const error = this.isBroken ? 'the installation failed' : '';
+      if (error === '') this.description = { ...this.description, shoalVersion: version };
+      for (const observer of this.#world.observers) observer.restarting?.(this, 'upgrade');
+      this.restartDaemon(500, 5_000, () =>
+        this.#after(0, 500, () => this.#installations.set(attempt, { error })),
+      );
+    });
+  }
+
+  async reboot(): Promise<void> {
+    if (this.isBroken) throw new Error('the reboot failed');
+    if (!this.isOn) return;
+    this.reboots += 1;
+    for (const observer of this.#world.observers) observer.restarting?.(this, 'reboot');
+    this.#powerOff();
+    this.#after(1_000, 6_000, () => this.#boot());
+  }
+
+  async removeFiles(ageMs: number): Promise<void> {
+    if (ageMs === 0) this.#hasPackage = false;
+  }
+
+  async startDaemon(): Promise<void> {
+    if (!this.isOn || this.follower !== undefined) return;
+    const { code, clock, random } = this.#world;
+    this.proxyReadyAtMs = clock.monotonicMs() + (random.chance(0.3) ? SLOW_PROXY_START_MS : 0);
+    const follower = new code.MaintenanceFollower({
+      host: this,
+      isProxySettled: () => clock.monotonicMs() >= this.proxyReadyAtMs,
+      onChange: () => this.describe(),
+      clock,
+      log: silentLog,
+    });
+    await follower.refresh();
+    this.follower = follower;
+    this.#followed = undefined;
+    this.describe();
+    this.#connectionChanged();
+  }
+
+  restartDaemon(minMs: number, maxMs: number, onStart: () => void = () => undefined): void {
+    this.stopDaemon();
+    this.#after(minMs, maxMs, () => this.#world.watch(this.startDaemon().then(onStart)));
+  }
+
+  stopDaemon(): void {
+    if (this.follower === undefined) return;
+    this.follower.close();
+    this.follower = undefined;
+    this.#connectionChanged();
+  }
+
+  /** Cuts the link. The containers keep running and writing. */
+  partition(): void {
+    this.hasFailed = true;
+    this.isLinked = false;
+    this.#connectionChanged();
+  }
+
+  die(): void {
+    this.isDead = true;
+    this.hasFailed = true;
+    this.#powerOff();
+  }
+
+  destroy(): void {
+    this.isDestroyed = true;
+    this.die();
+  }
+
+  /** Ends the faults of the power supply, the link and the installer. */
+  repair(): void {
+    if (this.isDestroyed) return;
+    this.isBroken = false;
+    if (!this.isLinked) {
+      this.isLinked = true;
+      this.#connectionChanged();
+    }
+    if (!this.isDead) return;
+    this.isDead = false;
+    this.#boot();
+  }
+
+  #sync(): void {
+    const world = this.#world;
+    const { store, leader } = world;
+    const node = store.get('node', this.id);
+    if (!this.isConnected || leader === undefined || node === undefined) return;
+    const plan = store.cluster()?.maintenance?.plan;
+    const order = `${node.maintenance?.attempt} ${node.maintenance?.phase} ${plan?.id} ${plan?.state}`;
+    if (order !== this.#followed) this.follower?.update(updateFor(node, agentClusterInfo(store)));
+    this.#followed = order;
+    const reports = this.tasks.sync();
+    const releases = world.storage.releasesOf(this);
+    if (this.#isReporting || reports.length + releases.length === 0) return;
+    this.#isReporting = true;
+    const sent = Promise.all([leader.writer.write(reports), ...releases.map((send) => send())]);
+    const ended = (delayMs?: number) => {
+      this.#isReporting = false;
+      this.wake(delayMs);
+    };
+    world.watch(
+      sent.then(
+        () => ended(),
+        (error: unknown) => {
+          if (!isShoalError(error)) throw error;
+          ended(RETRY_MS);
+        },
+      ),
+    );
+  }
+
+  #connectionChanged(): void {
+    this.changedAtMs = this.#world.nowMs;
+    this.#world.connectionChanged(this);
+    this.wake();
+  }
+
+  #powerOff(): void {
+    this.stopDaemon();
+    if (!this.isOn) return;
+    this.isOn = false;
+    this.tasks.kill();
+    for (const [attempt, state] of this.#installations)
+      if (state === 'running') this.#installations.delete(attempt);
+  }
+
+  #boot(): void {
+    if (this.isDead || this.isOn) return;
+    this.isOn = true;
+    this.boots += 1;
+    this.needsReboot = false;
+    this.#world.watch(this.startDaemon());
+  }
+
+  #after(minMs: number, maxMs: number, run: () => void): void {
+    const { clock, random } = this.#world;
+    clock.after(random.between(minMs, maxMs), run);
+  }
+}

@@ -1,0 +1,95 @@
+// Runs the production list of leader loops on the simulated ports.
+import type { AuditTrail } from '../../../../manager/api/audit/audit-log.ts';
+import type { Control } from '../../../../manager/api/control/control.ts';
+import { decide } from '../../../../manager/integrations/autoscaler/decide.ts';
+import type { ExternalReader } from '../../../../manager/integrations/autoscaler/sources.ts';
+import { certificateTools } from '../../../../manager/integrations/certificates/io/tools.ts';
+import { localRoots } from '../../../../manager/nodes/ca/io/roots.ts';
+import type { LeaderLiveness } from '../../../../manager/nodes/dispatcher/leader-liveness.ts';
+import { superviseLeadership } from '../../../../manager/server/leader/leadership.ts';
+import type { LeaderPorts } from '../../../../manager/server/leader/loops.ts';
+import type { Writer } from '../../../../manager/store/types.ts';
+import { modelCopier } from './copier.ts';
+import type { Term } from './raft.ts';
+import type { World } from './world.ts';
+
+/** The leader's components that the operator and the agents call. */
+export type Leader = Readonly<{
+  control: Control;
+  audit: AuditTrail;
+  liveness: LeaderLiveness;
+  /** Writes the reports of agents. */
+  writer: Writer;
+}>;
+
+const NO_METRICS: ExternalReader = {
+  follow: () => undefined,
+  latest: () => undefined,
+  close: async () => undefined,
+};
+
+const rootDigest = () => 'a'.repeat(50);
+
+function noExternalSystem(): never {
+  throw new Error('the simulation has no event sinks and no certificate authority');
+}
+
+/** Starts the loops of a new leader, which has no memory of earlier terms. */
+export function startLeader(world: World, consensus: Term): Leader {
+  const { code, store, clock, random, log, backups } = world;
+  const depsOf = (author: string) => ({
+    store,
+    consensus,
+    clock,
+    random,
+    log,
+    rootDigest,
+    writer: consensus.writerOf(author),
+  });
+  const traffic = new code.TrafficMonitor({ store, clock });
+  const audit: AuditTrail = {
+    follow: async (caller, subject, change) => {
+      const result = await change();
+      world.audited.push(`${caller.name} ${subject().action} ${subject().name}`);
+      return result;
+    },
+  };
+  const ports: LeaderPorts = {
+    ...depsOf('leader'),
+    ...backups.ports,
+    audit,
+    traffic,
+    control: new code.Control({ ...depsOf('control'), roots: localRoots }),
+    liveness: new code.LeaderLiveness(depsOf('liveness')),
+    members: new code.Members(depsOf('members')),
+    alertSinks: new code.AlertSinks({ ...depsOf('alerts'), sendMessage: noExternalSystem }),
+    autoscaler: new code.Autoscaler({
+      ...depsOf('autoscaler'),
+      decide,
+      traffic,
+      openOutside: () => NO_METRICS,
+    }),
+    copier: modelCopier(world),
+    controller: world.storage.controller,
+    program: world.provider,
+    openSink: noExternalSystem,
+    certificates: {
+      tools: certificateTools,
+      dnsProgram: undefined,
+      openAcme: noExternalSystem,
+      awaitProxies: noExternalSystem,
+    },
+  };
+  // Each loop has its own writer, so that the oracle and the journal can name the author of a commit.
+  const loops = code
+    .leaderLoops(ports)
+    .flatMap(({ name }, index) => code.leaderLoops({ ...ports, ...depsOf(name) })[index] ?? []);
+  world.watch(superviseLeadership(consensus, loops, clock, log, consensus.signal));
+  const { liveness } = ports;
+  return {
+    control: ports.control as Control,
+    audit,
+    liveness,
+    writer: consensus.writerOf('agent'),
+  };
+}

@@ -1,0 +1,46 @@
+import type { Task } from '../../../../shared/gen/shoal/v1/objects.ts';
+import type { Host } from './host.ts';
+import { taskName } from './journal.ts';
+import { sourcesOf } from './tasks.ts';
+import type { World } from './world.ts';
+
+/** Records the writes that tasks have acknowledged. A task must only write to a copy that has all earlier ones. */
+export class Ledger {
+  /** The newest acknowledged write of each volume. A volume without an entry can continue from any copy. */
+  readonly acknowledged = new Map<string, number>();
+  /** The volumes and binds that services share on purpose, or that are meant to have independent copies. */
+  readonly untracked = new Set<string>();
+  /** The copies, as `VOLUME/ID`, whose data was given up by a documented failover or by the operator. */
+  readonly #abandoned = new Set<string>();
+  readonly #world: World;
+  #writes = 0;
+
+  constructor(world: World) {
+    this.#world = world;
+  }
+
+  /** Lets a running task write to each of its volumes. */
+  write(host: Host, task: Task): void {
+    for (const volume of sourcesOf(task, 'volume')) {
+      const copy = host.disk.volumes.get(volume);
+      if (copy === undefined || this.untracked.has(volume) || this.isAbandoned(volume, copy.id))
+        continue;
+      const expected = this.acknowledged.get(volume) ?? copy.lastWrite;
+      if (copy.lastWrite !== expected)
+        this.#world.fail('data', `volume ${volume} has lost writes, but ${taskName(task)} uses it`);
+      if (copy.movedTo !== '')
+        this.#world.fail('data', `${taskName(task)} uses an outdated copy of ${volume}`);
+      copy.lastWrite = ++this.#writes;
+      this.acknowledged.set(volume, copy.lastWrite);
+    }
+  }
+
+  abandon(volume: string, copyId: string): void {
+    if (copyId !== '') this.#abandoned.add(`${volume}/${copyId}`);
+    this.acknowledged.delete(volume);
+  }
+
+  isAbandoned(volume: string, copyId: string): boolean {
+    return this.#abandoned.has(`${volume}/${copyId}`);
+  }
+}

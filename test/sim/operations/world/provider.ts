@@ -1,0 +1,53 @@
+import { admitted } from '../../../../manager/model/host-pool.ts';
+import type { HostProgram } from '../../../../manager/operations/host-pool/program.ts';
+import { createAction, updateAction } from '../../../../manager/store/tables.ts';
+import { sleep } from '../../../../shared/clock.ts';
+import type { Host } from './host.ts';
+import type { World } from './world.ts';
+
+const CALL_MS = 300;
+const BOOT_MS = 2_000;
+
+/** A model of the operator's program for the host pool, and of the cloud behind it. */
+export class Provider implements HostProgram {
+  /** The machines that exist, by name. A machine has no host until it has joined. */
+  readonly machines = new Map<string, Host | undefined>();
+  readonly #world: World;
+
+  constructor(world: World) {
+    this.#world = world;
+  }
+
+  async call(...[action, { text }]: Parameters<HostProgram['call']>): Promise<string | undefined> {
+    const world = this.#world;
+    const { name } = JSON.parse(text) as { name: string };
+    await sleep(world.clock, CALL_MS);
+    if (world.fault(0.1)) return 'the provider is unavailable';
+    if (action === 'remove') {
+      const host = this.machines.get(name);
+      this.machines.delete(name);
+      if (host === undefined) return undefined;
+      for (const observer of world.observers) observer.deleting?.(host);
+      host.destroy();
+    } else if (!this.machines.has(name)) {
+      this.machines.set(name, undefined);
+      this.#joinLater(name);
+    }
+    return undefined;
+  }
+
+  #joinLater(name: string): void {
+    const world = this.#world;
+    world.clock.after(BOOT_MS, () => {
+      const cluster = world.store.cluster();
+      const record = cluster?.hostPool?.hosts.find((one) => one.name === name);
+      if (cluster === undefined || !record?.joinSecret || !this.machines.has(name)) return;
+      if (world.leader === undefined) return this.#joinLater(name);
+      const host = world.addHost((node) => {
+        const joined = admitted(cluster, node, record);
+        return [updateAction('cluster', joined.cluster), createAction('node', joined.node)];
+      });
+      this.machines.set(name, host);
+    });
+  }
+}

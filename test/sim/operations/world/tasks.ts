@@ -1,0 +1,176 @@
+// A model of an agent's task runners and their containers.
+import { isHeld } from '../../../../manager/model/items.ts';
+import { taskStatusAction } from '../../../../manager/store/tables.ts';
+import type { Timer } from '../../../../shared/clock.ts';
+import { type Task, TaskState, TaskStatus } from '../../../../shared/gen/shoal/v1/objects.ts';
+import type { StoreAction } from '../../../../shared/gen/shoal/v1/store.ts';
+import { isTerminal, isWanted } from '../../../../shared/model/service/task-state.ts';
+import type { Host } from './host.ts';
+import type { World } from './world.ts';
+
+/** What a task's program does. Without `end`, it runs until it is stopped. */
+export type Behavior = Readonly<{
+  pullMs: number;
+  readyMs: number;
+  stopMs: number;
+  end?: Readonly<{ state: TaskState; afterMs: number }> | undefined;
+}>;
+
+type Runner = {
+  task: Task;
+  state: TaskState;
+  healthy: boolean;
+  err: string;
+  isStopping: boolean;
+  timers: Timer[];
+};
+
+export class Tasks {
+  readonly #world: World;
+  readonly #host: Host;
+  readonly #runners = new Map<string, Runner>();
+
+  constructor(world: World, host: Host) {
+    this.#world = world;
+    this.#host = host;
+  }
+
+  /** The tasks whose container is running. */
+  get running(): Task[] {
+    const running: Task[] = [];
+    for (const { task, state } of this.#runners.values())
+      if (state === TaskState.RUNNING) running.push(task);
+    return running;
+  }
+
+  usersOf(volume: string): Task[] {
+    return this.running.filter((task) => sourcesOf(task, 'volume').includes(volume));
+  }
+
+  /** Kills the containers that `selects` accepts, as a crash of their programs or a power loss does. */
+  kill(selects: (task: Task) => boolean = () => true): void {
+    for (const runner of this.#runners.values())
+      if (runner.state === TaskState.RUNNING && selects(runner.task))
+        this.#exit(runner, TaskState.FAILED, 'the container was killed');
+  }
+
+  /** Follows the node's assignments, and returns the status reports that the store lacks. */
+  sync(): StoreAction[] {
+    const { store, clock } = this.#world;
+    const assigned = new Map<string, Task>();
+    for (const task of store.tasksOfNode(this.#host.id))
+      if (isHeld(task)) assigned.set(task.id, task);
+    for (const [id, runner] of this.#runners) {
+      if (assigned.has(id)) continue;
+      this.#stop(runner);
+      if (isTerminal(runner.state)) this.#runners.delete(id);
+    }
+    const reports: StoreAction[] = [];
+    for (const task of assigned.values()) {
+      const runner = this.#runners.get(task.id) ?? this.#add(task);
+      runner.task = task;
+      this.#advance(runner);
+      const { state, healthy, err } = runner;
+      const stored = task.status?.state ?? TaskState.NEW;
+      if (state < stored || (state === stored && healthy === task.status?.healthy)) continue;
+      const container = state >= TaskState.READY && state !== TaskState.REJECTED ? {} : undefined;
+      // Like the agent, the model keeps a task's reports in order after a step of the clock.
+      const atMs = Math.max(clock.now(), state === stored ? (task.status?.atMs ?? 0) : 0);
+      const status = TaskStatus.fromPartial({ state, healthy, err, atMs, container });
+      reports.push(taskStatusAction(task.id, status));
+    }
+    return reports;
+  }
+
+  #add(task: Task): Runner {
+    const state = TaskState.ASSIGNED;
+    const runner = { task, state, healthy: false, err: '', isStopping: false, timers: [] };
+    this.#runners.set(task.id, runner);
+    return runner;
+  }
+
+  #advance(runner: Runner): void {
+    const { task, state, timers } = runner;
+    if (!isWanted(task.desiredState)) this.#stop(runner);
+    else if (state === TaskState.ASSIGNED && timers.length === 0) this.#prepare(runner);
+    else if (state === TaskState.READY && task.desiredState >= TaskState.RUNNING)
+      this.#start(runner);
+  }
+
+  #prepare(runner: Runner): void {
+    const [world, host] = [this.#world, this.#host];
+    const { task } = runner;
+    if (!world.storage.isPublished(task)) return;
+    const image = task.spec?.container?.image ?? '';
+    const delayMs = host.disk.images.has(image) ? world.delayMs() : world.behaviorOf(task).pullMs;
+    this.#after(runner, delayMs, () => {
+      runner.timers = [];
+      if (!host.isConnected) return;
+      const missing = task.spec?.container?.mounts.find(({ source }) =>
+        host.disk.missingPaths.has(source),
+      );
+      if (missing)
+        this.#exit(
+          runner,
+          TaskState.REJECTED,
+          `bind source path does not exist: ${missing.source}`,
+        );
+      else if (!host.pull(image)) this.#exit(runner, TaskState.REJECTED, `No such image: ${image}`);
+      else if (this.#hasVolumes(runner)) runner.state = TaskState.READY;
+    });
+  }
+
+  #hasVolumes(runner: Runner): boolean {
+    const { disk } = this.#host;
+    const hasAll = (runner.task.localVolumes?.uses ?? []).every((use) => disk.prepare(use));
+    if (!hasAll) this.#exit(runner, TaskState.REJECTED, 'the node has another copy of the volume');
+    return hasAll;
+  }
+
+  #start(runner: Runner): void {
+    const [world, host] = [this.#world, this.#host];
+    const { task } = runner;
+    if (!this.#hasVolumes(runner)) return;
+    for (const name of sourcesOf(task, 'volume'))
+      if (!host.disk.volumes.has(name)) host.disk.put(name, 0);
+    for (const observer of world.observers) observer.starting?.(host, task);
+    const { readyMs, end } = world.behaviorOf(task);
+    runner.state = TaskState.RUNNING;
+    world.ledger.write(host, task);
+    if (end !== undefined) this.#after(runner, end.afterMs, () => this.#exit(runner, end.state));
+    if (end?.state === TaskState.FAILED) return;
+    this.#after(runner, readyMs, () => {
+      runner.healthy = true;
+    });
+  }
+
+  #stop(runner: Runner): void {
+    if (isTerminal(runner.state) || runner.isStopping) return;
+    runner.isStopping = true;
+    const exit = () => this.#exit(runner, TaskState.SHUTDOWN);
+    if (runner.state !== TaskState.RUNNING) exit();
+    else this.#after(runner, this.#world.behaviorOf(runner.task).stopMs, exit);
+  }
+
+  #exit(runner: Runner, state: TaskState, err = state === TaskState.FAILED ? 'exit 1' : ''): void {
+    if (runner.state === TaskState.RUNNING) this.#world.ledger.write(this.#host, runner.task);
+    for (const timer of runner.timers) timer.cancel();
+    Object.assign(runner, { state, err, healthy: false, timers: [] });
+    this.#host.wake();
+  }
+
+  #after(runner: Runner, delayMs: number, change: () => void): void {
+    const timer = this.#world.clock.after(delayMs, () => {
+      change();
+      this.#host.wake();
+    });
+    runner.timers.push(timer);
+  }
+}
+
+/** Returns the sources of a task's writable mounts of one type. */
+export function sourcesOf({ spec, slot }: Task, type: string): string[] {
+  return (spec?.container?.mounts ?? [])
+    .filter((mount) => mount.type === type && !mount.readOnly)
+    .map(({ source }) => source.replace('{{.Task.Slot}}', String(slot)));
+}
