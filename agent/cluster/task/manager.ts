@@ -20,6 +20,7 @@ import { type AssignmentFile, AssignmentSaver } from './assignment-saver.ts';
 import { AssignmentSet, viewUpdateOf } from './assignment-set.ts';
 import { adoptedTask, attachedTask, detachTask, hasOnlyNodeLocalNetworks } from './attach.ts';
 import { DriverSecrets, type FetchSecret } from './driver-secrets.ts';
+import { formerWriters, writtenSources } from './former-writers.ts';
 import { type AppliedRevisions, LoadBalancerSync } from './load-balancer-sync.ts';
 import { PartitionGuard } from './partition-guard.ts';
 import { ProgressDelay } from './progress-delay.ts';
@@ -30,7 +31,13 @@ import { UnreachableEndpoints } from './unreachable-endpoints.ts';
 export type TaskManagerDeps = Readonly<
   Omit<
     RunnerDeps,
-    'secret' | 'config' | 'network' | 'loadBalancerSync' | 'driverSecrets' | 'startedTasks'
+    | 'secret'
+    | 'config'
+    | 'network'
+    | 'loadBalancerSync'
+    | 'driverSecrets'
+    | 'startedTasks'
+    | 'formerWriters'
   > & {
     /** If omitted, secrets from drivers are unavailable. */
     fetchSecret?: FetchSecret;
@@ -64,6 +71,7 @@ export class TaskManager {
   readonly #saver: AssignmentSaver;
   /** Task containers that have not been matched to an assignment yet. */
   #orphans = new Map<string, Container>();
+  readonly #orphanRemovals = new Set<Promise<void>>();
   readonly #unreachable: UnreachableEndpoints;
   #dataPathPort = 4789;
   #blocksEgress = false;
@@ -274,6 +282,13 @@ export class TaskManager {
     );
   }
 
+  #formerWriters(task: Task): Promise<void>[] {
+    if (writtenSources(task).length === 0) return [];
+    const stopping = [...this.#runners.values()].flatMap((runner) => runner.stopping ?? []);
+    // The task of an orphaned container is unknown, so any of them can be a former writer.
+    return [...formerWriters(task, stopping).map(({ exited }) => exited), ...this.#orphanRemovals];
+  }
+
   #withDefaults(task: Task): Task {
     return withTaskDefaults(task, this.#deps.defaults ?? NO_TASK_DEFAULTS);
   }
@@ -309,6 +324,7 @@ export class TaskManager {
         loadBalancerSync: this.#loadBalancerSync,
         driverSecrets: this.#driverSecrets,
         startedTasks: () => this.#startedTasks(),
+        formerWriters: (current) => this.#formerWriters(current),
         secret: (id) => this.#set.secret(id),
         config: (id) => this.#set.config(id),
         network: (id) => this.#set.network(id),
@@ -335,6 +351,7 @@ export class TaskManager {
     if (!this.#synchronized) return;
     const { log } = this.#deps;
     const orphans = [...this.#orphans];
+    if (orphans.length === 0) return;
     this.#orphans.clear();
     const removals = orphans.map(([taskId, container]) =>
       Promise.all([
@@ -347,7 +364,11 @@ export class TaskManager {
         }),
       ),
     );
-    await Promise.all(removals);
+    const removed: Promise<void> = Promise.all(removals).then(() => {
+      this.#orphanRemovals.delete(removed);
+    });
+    this.#orphanRemovals.add(removed);
+    await removed;
   }
 }
 

@@ -6,6 +6,7 @@ import { isTerminal, isWanted } from '../../../shared/model/service/task-state.t
 import { unreachable } from '../../../shared/unreachable.ts';
 import type { Container } from '../../containers/runtime/types.ts';
 import { Drain } from './drain.ts';
+import type { StoppingTask } from './former-writers.ts';
 import {
   type Report,
   type Result,
@@ -19,9 +20,21 @@ import { TaskProcess, type TaskProcessDeps } from './task-process.ts';
 /** The runner's dependencies on the rest of the agent. */
 export type RunnerDeps = TaskContainerDeps &
   TaskProcessDeps &
-  Readonly<{ report(taskId: string, status: TaskStatus): void }>;
+  Readonly<{
+    report(taskId: string, status: TaskStatus): void;
+    /** Returns a promise for each container that has to exit before the task can write to its data. */
+    formerWriters?(task: Task): readonly Promise<void>[];
+  }>;
 
 const DONE: Result = { kind: 'done' };
+const WITH_PROCESS: readonly RunnerState['phase'][] = [
+  'starting',
+  'running',
+  'withdrawing',
+  'draining',
+  'stopping',
+];
+const AWAITS_WRITER = 'waiting for an earlier task with the same data to exit';
 
 /**
  * Runs one task from assignment to removal by executing the state machine in `state-machine.ts`. The runner performs the
@@ -36,6 +49,7 @@ export class TaskRunner {
   readonly #drain: Drain;
   readonly #stop = new AbortController();
   readonly #removal = new AbortController();
+  readonly #exited = Promise.withResolvers<void>();
   #state: RunnerState = { phase: 'assigned' };
   #task: Task;
   #process: TaskProcess | undefined;
@@ -71,6 +85,16 @@ export class TaskRunner {
   /** Whether the task's process has started and is not being stopped. */
   get isStarted(): boolean {
     return this.#state.phase === 'running';
+  }
+
+  /** Describes the task from the request to stop it until its process has exited. */
+  get stopping(): StoppingTask | undefined {
+    if (!this.#stop.signal.aborted || !WITH_PROCESS.includes(this.#state.phase)) return undefined;
+    return {
+      task: this.#task,
+      isRemoved: this.#removal.signal.aborted,
+      exited: this.#exited.promise,
+    };
   }
 
   /**
@@ -127,6 +151,7 @@ export class TaskRunner {
   #dispatch(event: RunnerEvent): void {
     const { state, reports } = step(this.#state, event, this.#stop.signal.aborted);
     this.#state = state;
+    if (state.phase === 'detaching') this.#exited.resolve();
     for (const report of reports) this.#report(report);
   }
 
@@ -157,6 +182,7 @@ export class TaskRunner {
         return DONE;
       case 'ready':
         await this.#waitForStartOrStop();
+        await this.#waitForFormerWriters();
         return DONE;
       case 'starting': {
         await container.waitForVolumes(required(container.id));
@@ -194,6 +220,13 @@ export class TaskRunner {
         this.#onUpdate = resolve;
       });
     }
+  }
+
+  async #waitForFormerWriters(): Promise<void> {
+    const exits = this.#deps.formerWriters?.(this.#task) ?? [];
+    if (exits.length === 0 || this.#stop.signal.aborted) return;
+    this.#report({ state: TaskState.READY, message: 'ready', err: AWAITS_WRITER });
+    await Promise.race([Promise.all(exits), aborted(this.#stop.signal)]);
   }
 
   #monitor(pid: number): Promise<Result> {

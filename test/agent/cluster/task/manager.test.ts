@@ -23,6 +23,7 @@ function manager(
     save?: () => Promise<void>;
     adopt?: (tasks: readonly LocalTask[]) => Promise<void>;
     dataPlane?: FakeDataPlane;
+    newContainerId?: () => string;
   } = {},
 ): TaskManager {
   const { clock = new ManualClock(), save = async () => undefined } = deps;
@@ -55,7 +56,7 @@ function manager(
       address: '192.0.2.10',
     },
     file: { load: async () => undefined, save, append: async () => false },
-    newContainerId: () => 'new',
+    newContainerId: deps.newContainerId ?? (() => 'new'),
     registryAuth: () => undefined,
     report: () => undefined,
     clock,
@@ -207,3 +208,41 @@ test('a lost host stops its tasks after its data plane catches up, or after a ti
     await tasks.removeAll();
   }
 });
+
+const { SHUTDOWN, REMOVE } = TaskState;
+
+for (const [what, stop, next, readOnly, waits] of [
+  ['an earlier task of its slot', SHUTDOWN, {}, false, true],
+  ['a task of a removed service', REMOVE, { serviceName: 'postgres' }, false, true],
+  ['another replica', SHUTDOWN, { slot: 2 }, false, false],
+  ['a task of a service that stays', SHUTDOWN, { serviceName: 'backup' }, false, false],
+  ['an earlier task that only reads', SHUTDOWN, {}, true, false],
+] as const) {
+  test(`a task ${waits ? 'waits for' : 'starts beside'} ${what} that is stopping on its volume`, async (t) => {
+    const runtime = new FakeRuntime();
+    runtime.diesOf.delete(15);
+    const clock = new ManualClock();
+    const ids = ['old', 'new'];
+    const tasks = manager(runtime, { clock, newContainerId: () => ids.shift() ?? '' });
+    await tasks.adopt();
+    const mounts = [{ type: 'volume', source: 'data', target: '/data', readOnly }];
+    const assign = (...list: Parameters<typeof taskFixture>[0][]) => {
+      const changes = list.map((fields) => {
+        const spec = { container: { image: 'db:1', mounts } };
+        const status = { state: TaskState.ASSIGNED };
+        const value = taskFixture({ serviceId: 'id', serviceName: 'db', spec, status, ...fields });
+        return { key: `task/${value.id}`, item: { item: { $case: 'task' as const, value } } };
+      });
+      tasks.assignments(Assignments.fromPartial({ complete: true, changes }));
+    };
+    const statusOf = (id: string) => runtime.lives.get(id)?.container.state.status;
+    assign({ id: 't1' });
+    await settle();
+    assign({ id: 't2', ...next }, { id: 't1', desiredState: stop });
+    await clock.advance(1_000);
+    t.deepEqual(['old', 'new'].map(statusOf), ['running', waits ? 'created' : 'running']);
+    runtime.end('old', 0);
+    await clock.advance(1_000);
+    t.is(statusOf('new'), 'running');
+  });
+}
