@@ -37,6 +37,24 @@ export function previewRefusals(
   stack: string,
   entries: readonly Entry[],
 ): Refusal[] {
+  return foreignMounts(view, stack, entries).map(({ entry, volume }) =>
+    refusalOf(entry, foreignVolumeText(stack, volume)),
+  );
+}
+
+/** Warns about such mounts in a permanent stack. Compose projects share volumes by name, so they are allowed. */
+export function foreignVolumeWarnings(
+  view: ReadView,
+  stack: string,
+  entries: readonly Entry[],
+): string[] {
+  return foreignMounts(view, stack, entries).map(
+    ({ entry, volume }) =>
+      `${entry.name}: volume ${volume} belongs to another stack, and two services that write to it can corrupt it: remove the volume's "name" to get a separate volume, or declare it "external: true"`,
+  );
+}
+
+function foreignMounts(view: ReadView, stack: string, entries: readonly Entry[]) {
   const mounted = new Set(entries.flatMap(({ live }) => volumesOf(live?.spec)));
   // The mount of an external volume has no label. Nor has that of a cluster volume, which the client checks.
   const isOwn = ({ volume }: Mount) => volume?.labels[STACK_LABEL] === stack;
@@ -44,7 +62,7 @@ export function previewRefusals(
     const volume = volumesOf(entry.spec, isOwn).find(
       (name) => !mounted.has(name) && belongsToOther(view, stack, name),
     );
-    return volume === undefined ? [] : [refusalOf(entry, foreignVolumeText(stack, volume))];
+    return volume === undefined ? [] : [{ entry, volume }];
   });
 }
 

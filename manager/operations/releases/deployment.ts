@@ -10,7 +10,7 @@ import { runnableVersion } from '../../model/pre-start.ts';
 import { isRecreation, isRunning, stateOf } from '../../model/releases.ts';
 import type { ReadView } from '../../store/types.ts';
 import type { Actor, Draft } from './changes.ts';
-import { previewRefusals, writerRefusals } from './data-checks.ts';
+import { foreignVolumeWarnings, previewRefusals, writerRefusals } from './data-checks.ts';
 import { declaredSpec, isEquivalent, isUpdating, servicesOf, specOf } from './history.ts';
 import {
   checkRefusals,
@@ -45,11 +45,12 @@ export async function planDeployment(
   const { needs, atomic } = deployment;
   const wanted = entriesOf(draft.store, deployment, facts);
   const dataErrors = dataRefusals(draft.store, wanted, deployment, facts);
+  const warnings = foreignVolumeWarnings(draft.store, facts.stack, wanted);
   const planned = atomic ? withDeferredRemovals(wanted) : wanted;
   const { entries, refusals } = await rehearse(draft, actor, planned, false);
   checkRefusals(refusals);
   checkRefusals(dataErrors);
-  return { kind: 'deploy', entries, needs, atomic };
+  return { kind: 'deploy', entries, needs, atomic, warnings };
 }
 
 /** Returns the changes that would give a service the data of another one. */
