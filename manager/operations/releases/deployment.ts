@@ -6,12 +6,12 @@ import type { Release, Service, ServiceSpec } from '../../../shared/gen/shoal/v1
 import type { Deployment, ServiceChange } from '../../../shared/gen/shoal/v1/releases.ts';
 import { STACK_LABEL } from '../../../shared/labels/names.ts';
 import { invalid, notFound, precondition } from '../../model/errors.ts';
-import { runnableVersion } from '../../model/pre-start.ts';
 import { isRecreation, isRunning, stateOf } from '../../model/releases.ts';
 import type { ReadView } from '../../store/types.ts';
 import type { Actor, Draft } from './changes.ts';
 import { foreignVolumeWarnings, previewRefusals, writerRefusals } from './data-checks.ts';
 import { declaredSpec, isEquivalent, isUpdating, servicesOf, specOf } from './history.ts';
+import { withRunnableUndo } from './pending-steps.ts';
 import {
   checkRefusals,
   type Entry,
@@ -50,7 +50,8 @@ export async function planDeployment(
   const { entries, refusals } = await rehearse(draft, actor, planned, false);
   checkRefusals(refusals);
   checkRefusals(dataErrors);
-  return { kind: 'deploy', entries, needs, atomic, warnings };
+  const undoable = entries.map((entry) => withRunnableUndo(draft.store, actor, entry));
+  return { kind: 'deploy', entries: undoable, needs, atomic, warnings };
 }
 
 /** Returns the changes that would give a service the data of another one. */
@@ -92,10 +93,7 @@ export function entriesOf(
       changed.get(name) ?? {};
     const isWatched = watched.has(name) && action !== 'remove';
     const runsOnce = isWatched ? awaited.has(name) || isUnscheduledJob(spec) : kept.runsOnce;
-    const earlier = undoSpecOf(view, name, kept.live, newest);
-    // An undo runs no `pre_start` steps, so it must not return to a spec that still needs them.
-    const needsSteps = action !== 'keep' && kept.live?.preStart && isEquivalent(earlier, kept.spec);
-    const undoSpec = needsSteps ? declaredSpec(kept.live && runnableVersion(kept.live)) : earlier;
+    const undoSpec = undoSpecOf(view, name, kept.live, newest);
     return { ...kept, action: action as ReleaseAction, spec, undoSpec, isWatched, runsOnce };
   });
 }

@@ -15,6 +15,7 @@ import type { ReadView } from '../../store/types.ts';
 import { applyChange, callerOfAuthor, draftOf } from './changes.ts';
 import { declaredSpec, specOf, storedReleases } from './history.ts';
 import { mergedSpec } from './merge.ts';
+import { keepsSteps } from './pending-steps.ts';
 import { Recorder, releaseId } from './record.ts';
 import { planUndo } from './rollback.ts';
 import type { FoundSources } from './sources.ts';
@@ -40,7 +41,9 @@ export async function applyEntry(
   try {
     const spec = specToApply(deps, entry, declaredSpec(before));
     const replaced = replacedSpecs(deps, release, entry);
-    const isRollback = kindOf(release) !== 'deploy';
+    // A rollback cancels the outstanding steps, which here belong to another change.
+    const isRollback =
+      kindOf(release) === 'undo' ? !keepsSteps(before, spec) : kindOf(release) !== 'deploy';
     const change = { before, spec, isRollback, isComplete: true, replaced };
     serviceId = (await applyChange(draft, { caller }, change)) || entry.serviceId;
   } catch (error) {

@@ -140,6 +140,7 @@ const ROWS: readonly Row[] = [
   ["a preview can mount another stack's volume", `${RELEASE}/data-checks.ts`, '!mounted.has(name) && belongsToOther(view, stack, name)', 'false', TWO_WRITERS, story("a preview declares another stack's volume")],
   ['a rollback does not check its volumes', `${RELEASE}/rollback.ts`, 'checkRefusals(obstacles);', '', LOST, story('a rollback needs a volume that was removed')],
   ['an undo writes the whole earlier spec', `${RELEASE}/rollback.ts`, 'kept.spec && from ?', 'false ?', /reverts a manual change/, story('a privilege is removed and a service is scaled before an undo')],
+  ['an undo regains a privilege with the last runnable version', `${RELEASE}/pending-steps.ts`, '&& isAllowed(candidate)', '', /reverts a manual change/, story('a release replaces the removal of a privilege whose step is running')],
   ['an undo creates a removed service', `${RELEASE}/rollback.ts`, 'isStillOwn(store, entry)', 'true', /operator has removed/, story('a service is removed before an undo')],
   ['a waiting release writes its whole spec', `${RELEASE}/effects.ts`, 'live && base ?', 'false ?', /reverts a manual change/, story('a service is scaled while its release waits')],
   ['deferred work has no scope', `${RELEASE}/changes.ts`, 'parseRole(role), scope,', 'parseRole(role), scope: [],', /outside its author's scope/, story("a service leaves its author's scope before an undo")],

@@ -37,9 +37,7 @@ export function authorizeFields(
   const stored = findingsOf(request, before);
   const wanted = findingsOf(request, after);
   const changesWorkload = !sameValue(workloadOf(stored), workloadOf(wanted));
-  const existing = Map.groupBy(restrictionsOf(stored), ({ reason }) => reason);
-  const isNew = ({ reason, details }: Restriction) =>
-    !existing.get(reason)?.some((each) => sameValue(each.details, details));
+  const isNew = absentFrom(stored);
   const checked = [
     ...restrictionsOf(wanted).filter(
       (each) => isNew(each) || (each.kind === 'grant' && changesWorkload),
@@ -55,6 +53,19 @@ export function authorizeFields(
   const listed = [...reasons].slice(0, MAX_REASONS).join('; ');
   const kind = (after ?? before)?.kind?.$case;
   throw new ShoalError('permission-denied', `${first}. The ${kind} requests ${listed}`);
+}
+
+/** Reports whether `after` has a setting that `before` lacks, and that requires host access or an administrator. */
+export function addsPrivilege(request: Request, before: StoreObject, after: StoreObject): boolean {
+  return restrictionsOf(findingsOf(request, after))
+    .filter(({ permission }) => permission === 'hosts' || permission === 'admin')
+    .some(absentFrom(findingsOf(request, before)));
+}
+
+function absentFrom(findings: readonly Finding[]): (restriction: Restriction) => boolean {
+  const existing = Map.groupBy(restrictionsOf(findings), ({ reason }) => reason);
+  return ({ reason, details }) =>
+    !existing.get(reason)?.some((each) => sameValue(each.details, details));
 }
 
 function findingsOf(request: Request, object: StoreObject | undefined): Finding[] {

@@ -10,6 +10,7 @@ import {
   type Service,
   ServiceSpec,
   StoreObject,
+  TaskState,
 } from '../../../../shared/gen/shoal/v1/objects.ts';
 import {
   SHIPPED_LABEL,
@@ -465,6 +466,48 @@ test('a release that allows downtime lasts until the updates end, and its undo i
   await world.submit([spec('web', 'bad')], { allowDowntime: true, atomic: true });
   await world.cluster.run(2000);
   t.like(world.history()[0], { kind: 'undo', allowDowntime: true });
+});
+
+/** Starts a direct update that removes a capability, and whose step takes a second. */
+async function withPendingStep(world: StackFixture) {
+  const version = (number: number, capabilityAdd: string[], replicas = 1) =>
+    web(number, {
+      replicas,
+      preStart: { steps: [{ image: 'migrate' }] },
+      task: { container: { capabilityAdd } },
+    });
+  await world.deploy([version(1, ['CAP_NET_ADMIN'])]);
+  const { behaviorOf } = world.cluster;
+  const end = { state: TaskState.COMPLETE, afterMs: 1000 };
+  world.cluster.behaviorOf = (task) => ({ ...behaviorOf(task), ...(task.preStart && { end }) });
+  await world.edit('web', () => version(2, []));
+  return version;
+}
+
+test('an undo returns to the version whose steps have succeeded, without its removed privilege', async (t) => {
+  const world = t.context;
+  const version = await withPendingStep(world);
+  t.like(await world.deploy([version(3, []), stuck], { atomic: true, timeoutMs: 300 }), {
+    kind: 'undo',
+  });
+  t.deepEqual([world.images(), containerOf(world)?.capabilityAdd], [{ web: 'web:1' }, []]);
+});
+
+test('the undo of a scaling leaves a direct update and its outstanding step alone', async (t) => {
+  const world = t.context;
+  const version = await withPendingStep(world);
+  await world.submit([version(2, [], 2), stuck], { atomic: true, timeoutMs: 300 });
+  await world.cluster.run(700);
+  t.like(world.history()[0], { kind: 'undo' });
+  t.deepEqual(
+    [replicasOf(world.service('web')?.spec), world.service('web')?.preStart?.failed],
+    [1, false],
+  );
+  await world.cluster.until(
+    'the update',
+    () => world.ready('web')[0]?.spec?.container?.image === 'web:2',
+  );
+  t.deepEqual(containerOf(world)?.capabilityAdd, []);
 });
 
 test('the default timeout leaves time for the pre_start steps', async (t) => {

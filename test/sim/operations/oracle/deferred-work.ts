@@ -33,6 +33,13 @@ export function deferredWorkRule(world: World): Observer {
       if (isManual) manual.add(key);
       else manual.delete(key);
     }
+    // An undo returns from a replaced update whose steps have not finished, and keeps only its removals of privileges.
+    const isReplaced =
+      release?.kind === 'deploy' &&
+      previous.preStart !== undefined &&
+      service.specVersion !== previous.specVersion;
+    if (isReplaced && SETTINGS.capabilities?.(previous.spec))
+      manual.delete(`${service.id} capabilities`);
     if (release?.author === undefined || previous.spec === undefined) return;
     if (!isInScope(release.author.scope, previous.spec))
       fail(

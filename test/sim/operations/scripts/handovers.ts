@@ -118,6 +118,16 @@ export const HANDOVER_STORIES = {
     );
     await steps.untilReleased();
   },
+  'a release replaces the removal of a privilege whose step is running': async (steps) => {
+    const version = (image: string, capabilityAdd: string[]) =>
+      web(image, {
+        preStart: { steps: [{ image: 'migrate:1' }] },
+        task: { container: { capabilityAdd } },
+      });
+    await steps.release([version('web:1', ['CAP_NET_ADMIN'])]);
+    await steps.update('shop_web', withContainer({ capabilityAdd: [] }));
+    await steps.release([version('bad', [])], { atomic: true, ...TIMEOUT });
+  },
   'a service is removed before an undo': async (steps) => {
     await steps.release([web('web:1'), stackSpec('db', 'db:1')]);
     await steps.deploy([web('web:2'), stackSpec('db', 'db:2')], { atomic: true });
