@@ -1,20 +1,35 @@
-import type { Node, VolumeLocation } from '../../../../shared/gen/shoal/v1/objects.ts';
+import {
+  type Node,
+  type Task,
+  TaskState,
+  type VolumeLocation,
+} from '../../../../shared/gen/shoal/v1/objects.ts';
 import { taskName } from '../world/journal.ts';
 import type { Write } from '../world/raft.ts';
 import { sourcesOf } from '../world/tasks.ts';
 import type { Observer, World } from '../world/world.ts';
 import { isRebooting, isUp, updatesOf } from './facts.ts';
 
-/** Checks that two services never write to one volume or bind, unless a placement group shares it on purpose. */
+/**
+ * Checks that two services never write to one volume or bind, unless a placement group shares it on purpose, and that no
+ * task starts while the stopped task of its slot still writes.
+ */
 export function oneWriterRule(world: World): Observer {
   return {
     starting(host, task) {
-      if ('shoal.place-group' in task.serviceLabels) return;
+      const isReplaced = ({ id, slot, preStart }: Task) =>
+        slot === task.slot &&
+        !preStart &&
+        (world.store.get('task', id)?.desiredState ?? TaskState.REMOVE) > TaskState.RUNNING;
+      const isRival = (other: Task) =>
+        other.serviceId === task.serviceId
+          ? isReplaced(other)
+          : !('shoal.place-group' in task.serviceLabels);
       for (const type of ['volume', 'bind']) {
         for (const source of sourcesOf(task, type)) {
           if (world.ledger.untracked.has(source)) continue;
           const other = host.tasks.running.find(
-            (one) => one.serviceId !== task.serviceId && sourcesOf(one, type).includes(source),
+            (one) => isRival(one) && sourcesOf(one, type).includes(source),
           );
           if (other)
             world.fail(

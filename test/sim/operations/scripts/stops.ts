@@ -103,6 +103,13 @@ export const STOP_STORIES = {
     await steps.reboot(id);
     await steps.untilPlanEnds();
   },
+  'a node returns with the task that its replacement waits for': async (steps) => {
+    const id = await steps.startOne(serviceSpec('db', 'db:1', { data: ['data'], labels: FOLLOW }));
+    await steps.world.cutOff(id);
+    await steps.world.run(5_000);
+    steps.world.host(id).repair();
+    await untilGone(steps, 'db', 1);
+  },
   'a node with a CSI volume reboots': async (steps) => {
     const { world } = steps;
     await steps.create('volume', {

@@ -61,9 +61,9 @@ export class Tasks {
     for (const task of store.tasksOfNode(this.#host.id))
       if (isHeld(task)) assigned.set(task.id, task);
     for (const [id, runner] of this.#runners) {
-      if (assigned.has(id)) continue;
-      this.#stop(runner);
-      if (isTerminal(runner.state)) this.#runners.delete(id);
+      const task = assigned.get(id);
+      if (task === undefined || !isWanted(task.desiredState)) this.#stop(runner);
+      if (task === undefined && isTerminal(runner.state)) this.#runners.delete(id);
     }
     const reports: StoreAction[] = [];
     for (const task of assigned.values()) {
@@ -130,7 +130,7 @@ export class Tasks {
   #start(runner: Runner): void {
     const [world, host] = [this.#world, this.#host];
     const { task } = runner;
-    if (!this.#hasVolumes(runner)) return;
+    if (this.#awaitsWriter(task) || !this.#hasVolumes(runner)) return;
     for (const name of sourcesOf(task, 'volume'))
       if (!host.disk.volumes.has(name)) host.disk.put(name, 0);
     for (const observer of world.observers) observer.starting?.(host, task);
@@ -142,6 +142,15 @@ export class Tasks {
     this.#after(runner, readyMs, () => {
       runner.healthy = true;
     });
+  }
+
+  /** Unlike the agent, the model never waits for the task of another service, so the managers alone must order those. */
+  #awaitsWriter(task: Task): boolean {
+    const stopping = [...this.#runners.values()]
+      .filter(({ isStopping, state }) => isStopping && state === TaskState.RUNNING)
+      .filter((other) => other.task.serviceId === task.serviceId)
+      .map((other) => ({ task: other.task, isRemoved: false, exited: Promise.resolve() }));
+    return this.#world.code.formerWriters(task, stopping).length > 0;
   }
 
   #stop(runner: Runner): void {
