@@ -198,7 +198,7 @@ test("a permanent stack gets a warning if it mounts another stack's volume as it
     task: writer('db', 'live').task,
     mode: { $case: 'replicated', value: { replicas: 0 } },
   };
-  await world.control.create({ object: storeObject('service', { spec: idle }) });
+  await world.client.create('service', idle);
   const release = await world.deploy([writer('db', 'live')]);
   t.is(release?.state, 'deployed');
   t.regex(release?.warnings.join() ?? '', /shop_db: volume live belongs to another stack/);

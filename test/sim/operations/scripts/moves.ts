@@ -72,7 +72,7 @@ export async function killAt(
     await world.run(6_000);
     if (point < 0 && !world.firstPasses.every(({ users }) => running.includes(users[0] ?? '')))
       world.fail('last working copy', 'the tasks stopped before the first pass had ended');
-    await settle(world, client, {});
+    await settle(world, client, {}, point < 0 ? 0 : SETTLE_MS);
   });
   return { ...outcome, points };
 }
@@ -117,7 +117,7 @@ export async function runMoveHistory(seed: number, code?: Code): Promise<Outcome
     world.hasFaults = false;
     for (const id of NODES) await script.activate(id);
     await script.drain(host().id, 0);
-    await settle(world, script, { cache: 2 });
+    await settle(world, script, { cache: 2 }, SETTLE_MS);
   });
 }
 
@@ -126,7 +126,12 @@ function ignoreRefusal(error: unknown): void {
 }
 
 /** Heals all hosts. Each task must then run on an active node, and every other copy must be marked as outdated. */
-async function settle(world: World, client: Client, others: Readonly<Record<string, number>>) {
+async function settle(
+  world: World,
+  client: Client,
+  others: Readonly<Record<string, number>>,
+  limitMs: number,
+) {
   const { store } = world;
   world.reached = () => undefined;
   for (const id of NODES) world.host(id).repair();
@@ -139,7 +144,7 @@ async function settle(world: World, client: Client, others: Readonly<Record<stri
     });
   for (const pauseMs of [2_000, 1_000]) {
     await world.run(pauseMs);
-    await world.until('the tasks to settle', isSettled, SETTLE_MS, 500);
+    await world.until('the tasks to settle', isSettled, limitMs, 500);
   }
   if (new Set(GROUP.flatMap((name) => client.nodesOf(name))).size > 1)
     world.fail('moves', 'the group is split');
