@@ -67,12 +67,20 @@ export class StackOperations {
 
   async #failingRelease(random: SeededRandom): Promise<string> {
     await this.#endedReleases();
-    const before = versionsOfSpecs(await this.#specs());
+    const services = await this.#context.admin.get<ServiceJson[]>('/services');
+    const before = versionsOfSpecs(services.map(({ Spec }) => Spec));
     const broken = random.pick(['migration', 'crash'] as const);
     const file = { ...(await this.#nextFile(random)), broken };
     const output = await this.#submit(file, '--atomic --prune');
     verify(output.code !== 0, `the release has a ${broken} that fails`);
     if (!output.stderr.includes(`stack ${STACK} was rolled back`)) stdoutOf(output);
+    // The undo also reverts an update that an earlier release has left unfinished.
+    const after = versionsOfSpecs(await this.#specs());
+    for (const { Spec, UpdateStatus } of services) {
+      const is = after[Spec.Name] ?? 0;
+      const isUnfinished = UpdateStatus?.State?.endsWith('completed') === false;
+      if (isUnfinished && is !== file.versions.web) before[Spec.Name] = is;
+    }
     await this.#verifySpecs(before);
     // The tasks can be older than their specs, because the updates of a cancelled release continue.
     const kept = (await this.#desiredTasks()).find(
