@@ -20,9 +20,15 @@ import { type AssignmentFile, AssignmentSaver } from './assignment-saver.ts';
 import { AssignmentSet, viewUpdateOf } from './assignment-set.ts';
 import { adoptedTask, attachedTask, detachTask, hasOnlyNodeLocalNetworks } from './attach.ts';
 import { DriverSecrets, type FetchSecret } from './driver-secrets.ts';
-import { formerWriters, writtenSources } from './former-writers.ts';
 import { type AppliedRevisions, LoadBalancerSync } from './load-balancer-sync.ts';
 import { PartitionGuard } from './partition-guard.ts';
+import {
+  fixedHostPorts,
+  formerListeners,
+  formerWriters,
+  type StoppingTask,
+  writtenSources,
+} from './predecessors.ts';
 import { ProgressDelay } from './progress-delay.ts';
 import { type RunnerDeps, TaskRunner } from './runner.ts';
 import type { StartedTask } from './shared-network.ts';
@@ -38,6 +44,7 @@ export type TaskManagerDeps = Readonly<
     | 'driverSecrets'
     | 'startedTasks'
     | 'formerWriters'
+    | 'formerListeners'
   > & {
     /** If omitted, secrets from drivers are unavailable. */
     fetchSecret?: FetchSecret;
@@ -178,19 +185,19 @@ export class TaskManager {
       .filter((task) => !isAttachment(task))
       .map((task) => this.#withDefaults(task));
     this.#adoptNamed(tasks);
-    for (const task of tasks) {
-      const runner = this.#runners.get(task.id);
-      if (runner === undefined) this.#add(task);
-      else runner.update(task, this.#set.drainWaitsFor(task.id));
-    }
+    const added = tasks.filter(({ id }) => !this.#runners.has(id));
+    for (const task of tasks)
+      this.#runners.get(task.id)?.update(task, this.#set.drainWaitsFor(task.id));
     for (const id of diff.removedTasks) this.#runners.get(id)?.remove();
     if (message.complete) {
       this.#synchronized = true;
-      // Remove the runners of saved tasks that are no longer assigned, and the containers that match no task.
+      // Remove the runners of saved tasks that are no longer assigned.
       const listed = new Set(diff.tasks.map(({ id }) => id));
       for (const [id, runner] of this.#runners) if (!listed.has(id)) runner.remove();
-      void this.#dropOrphans();
     }
+    // New tasks begin after the stops of this message, so that they wait for the ports and data of those tasks.
+    for (const task of added) this.#add(task);
+    if (message.complete) void this.#dropOrphans();
     if (tasks.length > 0) this.#guard.check();
     this.#saver.saveSoon(message);
   }
@@ -282,11 +289,13 @@ export class TaskManager {
     );
   }
 
-  #formerWriters(task: Task): Promise<void>[] {
-    if (writtenSources(task).length === 0) return [];
+  /** Returns the promises of the stopping tasks that `select` chooses. An orphaned container can have any data or port. */
+  #awaited(
+    task: Task,
+    select: (task: Task, stopping: readonly StoppingTask[]) => StoppingTask[],
+  ): Promise<void>[] {
     const stopping = [...this.#runners.values()].flatMap((runner) => runner.stopping ?? []);
-    // The task of an orphaned container is unknown, so any of them can be a former writer.
-    return [...formerWriters(task, stopping).map(({ exited }) => exited), ...this.#orphanRemovals];
+    return [...select(task, stopping).map(({ released }) => released), ...this.#orphanRemovals];
   }
 
   #withDefaults(task: Task): Task {
@@ -324,7 +333,10 @@ export class TaskManager {
         loadBalancerSync: this.#loadBalancerSync,
         driverSecrets: this.#driverSecrets,
         startedTasks: () => this.#startedTasks(),
-        formerWriters: (current) => this.#formerWriters(current),
+        formerWriters: (own) =>
+          writtenSources(own).length === 0 ? [] : this.#awaited(own, formerWriters),
+        formerListeners: (own) =>
+          fixedHostPorts(own).length === 0 ? [] : this.#awaited(own, formerListeners),
         secret: (id) => this.#set.secret(id),
         config: (id) => this.#set.config(id),
         network: (id) => this.#set.network(id),

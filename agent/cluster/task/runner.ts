@@ -6,7 +6,7 @@ import { isTerminal, isWanted } from '../../../shared/model/service/task-state.t
 import { unreachable } from '../../../shared/unreachable.ts';
 import type { Container } from '../../containers/runtime/types.ts';
 import { Drain } from './drain.ts';
-import type { StoppingTask } from './former-writers.ts';
+import type { StoppingTask } from './predecessors.ts';
 import {
   type Report,
   type Result,
@@ -24,6 +24,8 @@ export type RunnerDeps = TaskContainerDeps &
     report(taskId: string, status: TaskStatus): void;
     /** Returns a promise for each container that has to exit before the task can write to its data. */
     formerWriters?(task: Task): readonly Promise<void>[];
+    /** Returns a promise for each task that has to release a port before the task can publish it. */
+    formerListeners?(task: Task): readonly Promise<void>[];
   }>;
 
 const DONE: Result = { kind: 'done' };
@@ -34,6 +36,7 @@ const WITH_PROCESS: readonly RunnerState['phase'][] = [
   'draining',
   'stopping',
 ];
+const AWAITS_PORT = 'waiting for an earlier task to release its port';
 const AWAITS_WRITER = 'waiting for an earlier task with the same data to exit';
 
 /**
@@ -49,7 +52,7 @@ export class TaskRunner {
   readonly #drain: Drain;
   readonly #stop = new AbortController();
   readonly #removal = new AbortController();
-  readonly #exited = Promise.withResolvers<void>();
+  readonly #released = Promise.withResolvers<void>();
   #state: RunnerState = { phase: 'assigned' };
   #task: Task;
   #process: TaskProcess | undefined;
@@ -87,13 +90,15 @@ export class TaskRunner {
     return this.#state.phase === 'running';
   }
 
-  /** Describes the task from the request to stop it until its process has exited. */
+  /** Describes the task from the request to stop it until its process has exited and its networks are detached. */
   get stopping(): StoppingTask | undefined {
-    if (!this.#stop.signal.aborted || !WITH_PROCESS.includes(this.#state.phase)) return undefined;
+    const { phase } = this.#state;
+    if (phase !== 'detaching' && !(this.#stop.signal.aborted && WITH_PROCESS.includes(phase)))
+      return undefined;
     return {
       task: this.#task,
       isRemoved: this.#removal.signal.aborted,
-      exited: this.#exited.promise,
+      released: this.#released.promise,
     };
   }
 
@@ -151,7 +156,7 @@ export class TaskRunner {
   #dispatch(event: RunnerEvent): void {
     const { state, reports } = step(this.#state, event, this.#stop.signal.aborted);
     this.#state = state;
-    if (state.phase === 'detaching') this.#exited.resolve();
+    if (state.phase === 'retained') this.#released.resolve();
     for (const report of reports) this.#report(report);
   }
 
@@ -174,9 +179,16 @@ export class TaskRunner {
   async #perform(state: Exclude<RunnerState, { phase: 'assigned' | 'removed' }>): Promise<Result> {
     const container = this.#container;
     switch (state.phase) {
-      case 'preparing':
+      case 'preparing': {
+        const listeners = this.#deps.formerListeners?.(this.#task) ?? [];
+        if (listeners.length > 0) {
+          this.#dispatch({ kind: 'preparation-slow', steps: AWAITS_PORT });
+          await this.#waitForAll(listeners);
+          this.#stop.signal.throwIfAborted();
+        }
         await container.prepare((steps) => this.#dispatch({ kind: 'preparation-slow', steps }));
         return DONE;
+      }
       case 'reattaching':
         await container.reattach();
         return DONE;
@@ -226,7 +238,11 @@ export class TaskRunner {
     const exits = this.#deps.formerWriters?.(this.#task) ?? [];
     if (exits.length === 0 || this.#stop.signal.aborted) return;
     this.#report({ state: TaskState.READY, message: 'ready', err: AWAITS_WRITER });
-    await Promise.race([Promise.all(exits), aborted(this.#stop.signal)]);
+    await this.#waitForAll(exits);
+  }
+
+  async #waitForAll(promises: readonly Promise<void>[]): Promise<void> {
+    await Promise.race([Promise.all(promises), aborted(this.#stop.signal)]);
   }
 
   #monitor(pid: number): Promise<Result> {

@@ -1,7 +1,7 @@
 // The production code under test, in one module, so that a planted bug can load an edited copy of it.
 
 export { MaintenanceFollower } from '../../../agent/cluster/maintenance/follower.ts';
-export { formerWriters } from '../../../agent/cluster/task/former-writers.ts';
+export { formerWriters } from '../../../agent/cluster/task/predecessors.ts';
 export { Control } from '../../../manager/api/control/control.ts';
 export { Autoscaler } from '../../../manager/integrations/autoscaler/autoscaler.ts';
 export { AlertSinks } from '../../../manager/integrations/events/alert-sinks.ts';

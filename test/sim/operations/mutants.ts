@@ -134,7 +134,7 @@ const ROWS: readonly Row[] = [
   ['a writer counts as gone once it is asked to stop', 'manager/safety/writers.ts', "return task.nodeId !== '' && !hasExited;", 'return false;', TWO_WRITERS, story('a service is renamed atomically, and the renaming is rolled back')],
   ['a writer that can roll back is forgotten', 'manager/safety/writers.ts', 'preStart !== undefined || canRollBack', 'false', TWO_WRITERS, story('a service that gives its bind away rolls itself back')],
   ['a writer on a node that is down is forgotten', `${ORCHESTRATOR}/reap.ts`, '&& isAwaitedWriter(view, entry.task)', '&& false', /old task can write|has lost writes|^one writer/, story('the node of a renamed service is cut off')],
-  ['an agent starts a task beside the stopping task of its slot', 'agent/cluster/task/former-writers.ts', 'other.slot === task.slot', 'false', TWO_WRITERS, story('a node returns with the task that its replacement waits for')],
+  ['an agent starts a task beside the stopping task of its slot', 'agent/cluster/task/predecessors.ts', 'other.slot === task.slot', 'false', TWO_WRITERS, story('a node returns with the task that its replacement waits for')],
   ['the removal of a former writer is deferred', `${RELEASE}/step.ts`, 'isDeferred && !open.some(({ from }) => from === name)', 'isDeferred', /the stack has/, story('a service is renamed atomically, and the renaming is rolled back')],
   ['two writers wait for each other', `${RELEASE}/step.ts`, 'if (stop !== undefined) return { memory, effect: stop };', '', /the stack has/, story('two services exchange their volumes')],
   ['a renaming needs no pruning', `${RELEASE}/deployment.ts`, 'checkRefusals(dataErrors);', '', TWO_WRITERS, story('a service is renamed without pruning')],

@@ -246,3 +246,34 @@ for (const [what, stop, next, readOnly, waits] of [
     t.is(statusOf('new'), 'running');
   });
 }
+
+test('a task attaches its networks only after a stopping task has released its host port', async (t) => {
+  const runtime = new FakeRuntime();
+  runtime.diesOf.delete(15);
+  const clock = new ManualClock();
+  const ids = ['old', 'new'];
+  const tasks = manager(runtime, { clock, newContainerId: () => ids.shift() ?? '' });
+  await tasks.adopt();
+  const ports = [{ protocol: 'tcp', targetPort: 80, publishedPort: 80, publishMode: 'host' }];
+  const change = (id: string, desiredState: TaskState) => {
+    const value = taskFixture({
+      id,
+      serviceId: 'web',
+      ports,
+      desiredState,
+      status: { state: TaskState.ASSIGNED },
+    });
+    return { key: `task/${id}`, item: { item: { $case: 'task' as const, value } } };
+  };
+  tasks.assignments(
+    Assignments.fromPartial({ complete: true, changes: [change('t1', TaskState.RUNNING)] }),
+  );
+  await settle();
+  const changes = [change('t2', TaskState.RUNNING), change('t1', SHUTDOWN)];
+  tasks.assignments(Assignments.fromPartial({ complete: true, changes }));
+  await clock.advance(1_000);
+  t.deepEqual([...runtime.lives.keys()], ['old']);
+  runtime.end('old', 0);
+  await clock.advance(1_000);
+  t.is(runtime.lives.get('new')?.container.state.status, 'running');
+});

@@ -149,7 +149,7 @@ export class Tasks {
     const stopping = [...this.#runners.values()]
       .filter(({ isStopping, state }) => isStopping && state === TaskState.RUNNING)
       .filter((other) => other.task.serviceId === task.serviceId)
-      .map((other) => ({ task: other.task, isRemoved: false, exited: Promise.resolve() }));
+      .map((other) => ({ task: other.task, isRemoved: false, released: Promise.resolve() }));
     return this.#world.code.formerWriters(task, stopping).length > 0;
   }
 
