@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import type { Edit } from '../mutant-list.ts';
 import { loadEdited } from '../mutants.ts';
-import type { Code } from './world/world.ts';
+import type { Code } from './world/environment.ts';
 
 const ROOT = new URL('../../../', import.meta.url).href;
 const ENTRY = 'test/sim/operations/code.ts';

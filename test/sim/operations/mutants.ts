@@ -7,7 +7,7 @@ import { type PlanScenario, runPlan } from './scripts/plans.ts';
 import { faultAt, runReleaseHistory, VERSIONS } from './scripts/releases.ts';
 import { STORIES } from './scripts/stories.ts';
 import { runStory } from './scripts/story.ts';
-import { WRITE_FAULTS } from './world/raft.ts';
+import { WRITE_FAULTS } from './world/environment.ts';
 
 /** `trial` is the run that is tried first. If a change of the code has moved the bug's effect, the others follow. */
 type Mutant = Edit & Readonly<{ name: string; violation: RegExp; trials: Trials; trial: number }>;

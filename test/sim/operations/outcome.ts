@@ -1,4 +1,5 @@
-import { type Code, Violation, type World } from './world/world.ts';
+import type { Code } from './world/environment.ts';
+import { Violation, type World } from './world/world.ts';
 
 /** `violation` is undefined if the run has passed. */
 export type Outcome = Readonly<{ world: World; violation: string | undefined }>;

@@ -9,9 +9,9 @@ import { loseAndRecover } from './recovery.ts';
 import { settle } from './settle.ts';
 import { serviceSpec } from './specs.ts';
 import { StackFile } from './stack-file.ts';
-import { WRITE_FAULTS } from './world/raft.ts';
+import { type Code, WRITE_FAULTS } from './world/environment.ts';
 import { CSI_DRIVER } from './world/storage.ts';
-import type { Code, World } from './world/world.ts';
+import type { World } from './world/world.ts';
 
 /** The operations that a run repeats most often. Every run also draws from all operations and faults. */
 const PROFILES = {

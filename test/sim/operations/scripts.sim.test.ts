@@ -8,7 +8,7 @@ import { PHASES, PLAN_FAULTS, runPlan } from './scripts/plans.ts';
 import { faultAt, runReleaseHistory, VERSIONS } from './scripts/releases.ts';
 import { STORIES } from './scripts/stories.ts';
 import { runStory } from './scripts/story.ts';
-import { WRITE_FAULTS } from './world/raft.ts';
+import { WRITE_FAULTS } from './world/environment.ts';
 
 const FACTOR = Number(process.env.SHOAL_TEST_CASES ?? 1);
 

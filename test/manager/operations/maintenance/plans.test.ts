@@ -106,7 +106,7 @@ test('a manager that fails just before its turn is skipped, and gets no extended
   await client.changePlan({ action: 'pause' });
   await world.until('the pause', () => !phases().join().includes('verifying'));
   leader.die();
-  await world.until('an election', () => ![leader, undefined].includes(world.term?.leader));
+  await world.until('an election', () => ![leader.id, undefined].includes(world.term?.leader.id));
   await client.changePlan({ action: 'resume' });
   await rest();
   t.is(client.plan?.state, 'completed');

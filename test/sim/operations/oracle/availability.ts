@@ -1,9 +1,9 @@
 import type { ReadView } from '../../../../manager/store/types.ts';
 import type { Service, Task } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { meetsConstraints, parseConstraints } from '../../../../shared/model/service/constraint.ts';
+import type { Observer, Write } from '../world/environment.ts';
 import { taskName } from '../world/journal.ts';
-import type { Write } from '../world/raft.ts';
-import type { Observer, World } from '../world/world.ts';
+import type { World } from '../world/world.ts';
 import { isDrained, isLive, isReady, isStopGranted, isUp } from './facts.ts';
 import { hasData, type Stop, stopsOf } from './stops.ts';
 

@@ -5,9 +5,9 @@ import {
   type Task,
   TaskState,
 } from '../../../../shared/gen/shoal/v1/objects.ts';
+import type { Observer, Write } from '../world/environment.ts';
 import { taskName } from '../world/journal.ts';
-import type { Write } from '../world/raft.ts';
-import type { Observer, World } from '../world/world.ts';
+import type { World } from '../world/world.ts';
 import { ruleOnDecisions } from './decisions.ts';
 import {
   isInPhase,
@@ -21,7 +21,6 @@ import {
   stackOf,
   updatesOf,
 } from './facts.ts';
-
 import { hasData, stopsOf } from './stops.ts';
 
 export const BLOCK_LABEL = 'shoal.block-maintenance';

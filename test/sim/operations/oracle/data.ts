@@ -4,10 +4,10 @@ import {
   TaskState,
   type VolumeLocation,
 } from '../../../../shared/gen/shoal/v1/objects.ts';
+import type { Observer, Write } from '../world/environment.ts';
 import { taskName } from '../world/journal.ts';
-import type { Write } from '../world/raft.ts';
 import { sourcesOf } from '../world/tasks.ts';
-import type { Observer, World } from '../world/world.ts';
+import type { World } from '../world/world.ts';
 import { isRebooting, isUp, updatesOf } from './facts.ts';
 
 /**

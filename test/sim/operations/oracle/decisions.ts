@@ -1,5 +1,5 @@
-import type { Write } from '../world/raft.ts';
-import type { Observer, World } from '../world/world.ts';
+import type { Observer, Write } from '../world/environment.ts';
+import type { World } from '../world/world.ts';
 
 /** Returns a rule that evaluates each write in the state in which it was decided, and fails if the write commits. */
 export function ruleOnDecisions(

@@ -1,6 +1,7 @@
 import { isInScope } from '../../../../shared/access/scope.ts';
 import type { Release, Service, ServiceSpec } from '../../../../shared/gen/shoal/v1/objects.ts';
-import type { Observer, World } from '../world/world.ts';
+import type { Observer } from '../world/environment.ts';
+import type { World } from '../world/world.ts';
 
 /** Number of successful releases that the history keeps. */
 const ROLLBACK_TARGETS = 10;

@@ -9,7 +9,7 @@ import {
   TaskState,
 } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { PLACE_GROUP_LABEL, STACK_LABEL } from '../../../../shared/labels/names.ts';
-import type { Write } from '../world/raft.ts';
+import type { Write } from '../world/environment.ts';
 
 export function isUp(node: Node | undefined): boolean {
   return node !== undefined && node.status?.state !== NodeState.DOWN;

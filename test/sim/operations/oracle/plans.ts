@@ -7,10 +7,11 @@ import {
   phaseOf,
 } from '../../../../shared/maintenance/plan.ts';
 import { BATCH_SIZE, Client, NEW_VERSION } from '../client.ts';
+import type { Machine, Observer } from '../world/environment.ts';
 import type { Host } from '../world/host.ts';
 import { CATCH_UP_MS } from '../world/raft.ts';
 import { REPLICATED_ID } from '../world/storage.ts';
-import type { Observer, World } from '../world/world.ts';
+import type { World } from '../world/world.ts';
 import { isRebooting, isUp } from './facts.ts';
 
 /** A write of the leader can be delayed, so a plan cannot react to more recent events. */
@@ -53,7 +54,7 @@ export class PlanObserver implements Observer {
     this.#state = this.#client.plan?.state ?? '';
   }
 
-  restarting(host: Host, kind: PlanKind): void {
+  restarting(host: Machine, kind: PlanKind): void {
     if (kind !== 'reboot') return;
 
     const current = this.#world.store.get('volume', REPLICATED_ID)?.replication?.current ?? [];

@@ -6,7 +6,7 @@ import {
   type Task,
   TaskState,
 } from '../../../../shared/gen/shoal/v1/objects.ts';
-import type { Write } from '../world/raft.ts';
+import type { Write } from '../world/environment.ts';
 import {
   isDrained,
   isInPhase,

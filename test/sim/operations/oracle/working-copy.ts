@@ -1,8 +1,9 @@
 import type { ReadView } from '../../../../manager/store/types.ts';
 import { MovePhase, type Task, TaskState } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { meetsConstraints, parseConstraints } from '../../../../shared/model/service/constraint.ts';
+import type { Observer } from '../world/environment.ts';
 import { taskName } from '../world/journal.ts';
-import type { Observer, World } from '../world/world.ts';
+import type { World } from '../world/world.ts';
 import { ruleOnDecisions } from './decisions.ts';
 import { isDrained, isInPhase, isLive, isUp, locationsOf, movesEntering } from './facts.ts';
 import { hasData, type Stop, stopsOf } from './stops.ts';

@@ -6,7 +6,8 @@ import { isDrained } from '../oracle/facts.ts';
 import { startCluster } from '../oracle/rules.ts';
 import { type Outcome, outcomeOf } from '../outcome.ts';
 import { restarted, serviceSpec } from '../specs.ts';
-import type { Code, World } from '../world/world.ts';
+import type { Code } from '../world/environment.ts';
+import type { World } from '../world/world.ts';
 
 export const NODES = ['n0', 'n1', 'n2'] as const;
 export const VICTIMS = ['leader', 'source', 'destination'] as const;

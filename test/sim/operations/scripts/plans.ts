@@ -12,8 +12,9 @@ import { PlanObserver } from '../oracle/plans.ts';
 import { startCluster } from '../oracle/rules.ts';
 import { type Outcome, outcomeOf } from '../outcome.ts';
 import { serviceSpec } from '../specs.ts';
+import type { Code } from '../world/environment.ts';
 import type { Host } from '../world/host.ts';
-import type { Code, World } from '../world/world.ts';
+import type { World } from '../world/world.ts';
 
 export const PHASES: Readonly<Record<PlanKind, readonly Phase[]>> = {
   upgrade: ['downloading', 'downloaded', 'installing', 'verifying'],

@@ -5,8 +5,7 @@ import { type ServiceSpec, TaskState } from '../../../../shared/gen/shoal/v1/obj
 import { sameValue } from '../../../../shared/model/equal.ts';
 import { STACK } from '../client.ts';
 import { type Outcome, outcomeOf } from '../outcome.ts';
-import { WRITE_FAULTS, type WriteFault } from '../world/raft.ts';
-import type { Code, Observer } from '../world/world.ts';
+import { type Code, type Observer, WRITE_FAULTS, type WriteFault } from '../world/environment.ts';
 import { imagesOf, StackFixture, spec } from './stack.ts';
 
 const need = (service: string, on: string, until: string) => ({

@@ -9,7 +9,8 @@ import {
 import { Client, type DeployOptions, STACK } from '../client.ts';
 import { startCluster } from '../oracle/rules.ts';
 import { type SpecOptions, stackSpec } from '../specs.ts';
-import type { Code, World } from '../world/world.ts';
+import type { Code } from '../world/environment.ts';
+import type { World } from '../world/world.ts';
 
 type Api = Pick<Releases, 'create' | 'list' | 'check' | 'cancel' | 'remove'>;
 

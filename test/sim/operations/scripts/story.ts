@@ -5,7 +5,8 @@ import { isInPhase } from '../oracle/facts.ts';
 import { startCluster } from '../oracle/rules.ts';
 import { type Outcome, outcomeOf } from '../outcome.ts';
 import { serviceSpec } from '../specs.ts';
-import type { Code, World } from '../world/world.ts';
+import type { Code } from '../world/environment.ts';
+import type { World } from '../world/world.ts';
 
 /** A short sequence of requests and faults that makes two features meet. The oracle checks every commit of it. */
 export type Story = (steps: Steps) => Promise<unknown>;

@@ -3,7 +3,6 @@ import {
   alreadyStored,
   type BackupStore,
 } from '../../../../manager/operations/backups/backup-store.ts';
-import type { LeaderPorts } from '../../../../manager/server/leader/loops.ts';
 import { sleep } from '../../../../shared/clock.ts';
 import { NODE_SOURCES_PATH } from '../../../../shared/docker/api/bind-sources.ts';
 import { BackupMessage } from '../../../../shared/gen/shoal/v1/control.ts';
@@ -13,13 +12,7 @@ import {
   VOLUME_REPORT_PATH,
   volumeReportJson,
 } from '../../../../shared/volumes/node-report.ts';
-import type { Host } from './host.ts';
-import type { World } from './world.ts';
-
-type Ports = Pick<
-  LeaderPorts,
-  'openStore' | 'getFromNode' | 'seal' | 'verify' | 'verifyImages' | 'backUpImages'
->;
+import type { BackupPorts, Environment, Machine } from './environment.ts';
 
 /** A larger archive does not count as empty, and is not decompressed. */
 const ARCHIVE = new Uint8Array(5000);
@@ -31,15 +24,15 @@ export class Backups {
   writing = 0;
   /** The last write in the newest backup of each volume. */
   readonly volumes = new Map<string, number>();
-  readonly #world: World;
+  readonly #world: Environment;
   readonly #files = new Map<string, Uint8Array[]>();
   #newestState = '';
 
-  constructor(world: World) {
+  constructor(world: Environment) {
     this.#world = world;
   }
 
-  readonly ports: Ports = {
+  readonly ports: BackupPorts = {
     openStore: () => this.#store,
     getFromNode: (...request) => this.#get(...request),
     async *seal(_passphrase, messages) {
@@ -110,7 +103,7 @@ export class Backups {
     return { status: 200, chunks: framedArchive(this.#archive(host, volume, signal)) };
   };
 
-  async *#archive(host: Host, volume: string, signal: AbortSignal): AsyncGenerator<Uint8Array> {
+  async *#archive(host: Machine, volume: string, signal: AbortSignal): AsyncGenerator<Uint8Array> {
     const { changedAtMs, disk } = host;
     const lastWrite = disk.volumes.get(volume)?.lastWrite ?? 0;
     await sleep(this.#world.clock, VOLUME_MS, signal);
@@ -120,7 +113,7 @@ export class Backups {
   }
 }
 
-function reportOf({ disk }: Host): string {
+function reportOf({ disk }: Machine): string {
   const own = [...disk.volumes].map(([name, { movedTo }]) => ({
     name,
     driver: 'local',

@@ -4,14 +4,13 @@ import type {
   VolumeFacts,
 } from '../../../../manager/operations/local-volumes/copier.ts';
 import { sleep } from '../../../../shared/clock.ts';
-import type { Host } from './host.ts';
-import type { World } from './world.ts';
+import type { Environment, Machine } from './environment.ts';
 
 const CALL_MS = 20;
 const MAX_LATE_MS = 4000;
 const VOLUME_BYTES = 100;
 
-export function modelCopier(world: World): VolumeCopier {
+export function modelCopier(world: Environment): VolumeCopier {
   const reach = (nodeId: string) => world.reach(nodeId);
   async function call<T>(name: string, signal: AbortSignal, effect: () => T, ms = CALL_MS) {
     signal.throwIfAborted();
@@ -76,7 +75,7 @@ export function modelCopier(world: World): VolumeCopier {
   };
 }
 
-function factsOf({ disk, tasks }: Host, volume: string): VolumeFacts {
+function factsOf({ disk, tasks }: Machine, volume: string): VolumeFacts {
   const copy = disk.volumes.get(volume);
   return {
     isPresent: copy !== undefined,

@@ -10,9 +10,9 @@ import { NodeDescription } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { silentLog } from '../../../../shared/log.ts';
 import { FEATURES } from '../../../../shared/version-gates/table.ts';
 import { Disk } from './disk.ts';
+import type { Environment } from './environment.ts';
 import { storageOf } from './storage.ts';
 import { Tasks } from './tasks.ts';
-import type { World } from './world.ts';
 
 const FIRST_VERSION = '0.3.0';
 /** Only some proxies start this slowly, because the wait for them would hide a plan that omits its other waits. */
@@ -51,14 +51,14 @@ export class Host implements MaintainedHost {
   canPull = true;
   needsReboot = true;
   refusals: Record<string, string> = {};
-  readonly #world: World;
+  readonly #world: Environment;
   readonly #installations = new Map<string, Installation>();
   #hasPackage = false;
   #isWaking = false;
   #isReporting = false;
   #followed: unknown;
 
-  constructor(world: World, id: string, raftId: string) {
+  constructor(world: Environment, id: string, raftId: string) {
     this.#world = world;
     this.id = id;
     this.raftId = raftId;

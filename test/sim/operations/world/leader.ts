@@ -5,22 +5,11 @@ import { decide } from '../../../../manager/integrations/autoscaler/decide.ts';
 import type { ExternalReader } from '../../../../manager/integrations/autoscaler/sources.ts';
 import { certificateTools } from '../../../../manager/integrations/certificates/io/tools.ts';
 import { localRoots } from '../../../../manager/nodes/ca/io/roots.ts';
-import type { LeaderLiveness } from '../../../../manager/nodes/dispatcher/leader-liveness.ts';
 import { superviseLeadership } from '../../../../manager/server/leader/leadership.ts';
 import type { LeaderPorts } from '../../../../manager/server/leader/loops.ts';
-import type { Writer } from '../../../../manager/store/types.ts';
 import { modelCopier } from './copier.ts';
+import type { Environment, Leader } from './environment.ts';
 import type { Term } from './raft.ts';
-import type { World } from './world.ts';
-
-/** The leader's components that the operator and the agents call. */
-export type Leader = Readonly<{
-  control: Control;
-  audit: AuditTrail;
-  liveness: LeaderLiveness;
-  /** Writes the reports of agents. */
-  writer: Writer;
-}>;
 
 const NO_METRICS: ExternalReader = {
   follow: () => undefined,
@@ -35,7 +24,7 @@ function noExternalSystem(): never {
 }
 
 /** Starts the loops of a new leader, which has no memory of earlier terms. */
-export function startLeader(world: World, consensus: Term): Leader {
+export function startLeader(world: Environment, consensus: Term): Leader {
   const { code, store, clock, random, log, backups } = world;
   const depsOf = (author: string) => ({
     store,

@@ -1,8 +1,7 @@
 import type { Task } from '../../../../shared/gen/shoal/v1/objects.ts';
-import type { Host } from './host.ts';
+import type { Environment, Machine } from './environment.ts';
 import { taskName } from './journal.ts';
 import { sourcesOf } from './tasks.ts';
-import type { World } from './world.ts';
 
 /** Records the writes that tasks have acknowledged. A task must only write to a copy that has all earlier ones. */
 export class Ledger {
@@ -12,15 +11,15 @@ export class Ledger {
   readonly untracked = new Set<string>();
   /** The copies, as `VOLUME/ID`, whose data was given up by a documented failover or by the operator. */
   readonly #abandoned = new Set<string>();
-  readonly #world: World;
+  readonly #world: Environment;
   #writes = 0;
 
-  constructor(world: World) {
+  constructor(world: Environment) {
     this.#world = world;
   }
 
   /** Lets a running task write to each of its volumes. */
-  write(host: Host, task: Task): void {
+  write(host: Machine, task: Task): void {
     for (const volume of sourcesOf(task, 'volume')) {
       const copy = host.disk.volumes.get(volume);
       if (copy === undefined || this.untracked.has(volume) || this.isAbandoned(volume, copy.id))

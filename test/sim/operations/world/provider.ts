@@ -2,8 +2,7 @@ import { admitted } from '../../../../manager/model/host-pool.ts';
 import type { HostProgram } from '../../../../manager/operations/host-pool/program.ts';
 import { createAction, updateAction } from '../../../../manager/store/tables.ts';
 import { sleep } from '../../../../shared/clock.ts';
-import type { Host } from './host.ts';
-import type { World } from './world.ts';
+import type { Environment, Machine } from './environment.ts';
 
 const CALL_MS = 300;
 const BOOT_MS = 2_000;
@@ -11,10 +10,10 @@ const BOOT_MS = 2_000;
 /** A model of the operator's program for the host pool, and of the cloud behind it. */
 export class Provider implements HostProgram {
   /** The machines that exist, by name. A machine has no host until it has joined. */
-  readonly machines = new Map<string, Host | undefined>();
-  readonly #world: World;
+  readonly machines = new Map<string, Machine | undefined>();
+  readonly #world: Environment;
 
-  constructor(world: World) {
+  constructor(world: Environment) {
     this.#world = world;
   }
 

@@ -5,16 +5,7 @@ import { StoreWriter } from '../../../../manager/store/writer.ts';
 import type { Timer } from '../../../../shared/clock.ts';
 import { NotLeaderError, ShoalError } from '../../../../shared/errors.ts';
 import { RaftMember } from '../../../../shared/gen/shoal/v1/peer.ts';
-import type { StoreAction } from '../../../../shared/gen/shoal/v1/store.ts';
-import type { Host } from './host.ts';
-import type { World } from './world.ts';
-
-/** What happens to a write. After `crash`, the write is lost. After `commit-and-crash`, it is applied. */
-export const WRITE_FAULTS = ['crash', 'commit-and-crash', 'reject', 'lose-answer'] as const;
-export type WriteFault = (typeof WRITE_FAULTS)[number];
-
-/** `author` is a leader loop, `control` for requests and releases, or a model. */
-export type Write = Readonly<{ author: string; actions: readonly StoreAction[] }>;
+import type { Environment, Machine, Write } from './environment.ts';
 
 /** Time for a restarted manager, and for a copy of a replicated volume, to catch up. */
 export const CATCH_UP_MS = 6_000;
@@ -29,8 +20,8 @@ type Entry = Readonly<{
 
 /** The consensus of one term, as its leader sees it. */
 export class Term implements Consensus {
-  readonly leader: Host;
-  readonly #world: World;
+  readonly leader: Machine;
+  readonly #world: Environment;
   readonly #number: number;
   readonly #ended = new AbortController();
   readonly #listeners = new Set<(status: ConsensusStatus) => void>();
@@ -39,7 +30,7 @@ export class Term implements Consensus {
   #lastCommitAtMs = 0;
   #proposing: Write | undefined;
 
-  constructor(world: World, leader: Host, number: number) {
+  constructor(world: Environment, leader: Machine, number: number) {
     this.#world = world;
     this.leader = leader;
     this.#number = number;

@@ -9,9 +9,8 @@ import { sleep } from '../../../../shared/clock.ts';
 import { type Task, Volume } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { ClaimState } from '../../../../shared/gen/shoal/v1/storage.ts';
 import { sameValue } from '../../../../shared/model/equal.ts';
-import type { Host } from './host.ts';
+import type { Environment, Machine } from './environment.ts';
 import { CATCH_UP_MS } from './raft.ts';
-import type { World } from './world.ts';
 
 export const CSI_DRIVER = 'disk';
 export const REPLICATED_ID = 'replicated';
@@ -25,11 +24,11 @@ export function storageOf(nodeId: string) {
 }
 
 export class Storage {
-  readonly #world: World;
+  readonly #world: Environment;
   /** The node of each attached volume. */
   readonly #attached = new Map<string, string>();
 
-  constructor(world: World) {
+  constructor(world: Environment) {
     this.#world = world;
   }
 
@@ -64,7 +63,7 @@ export class Storage {
   }
 
   /** Returns the calls that report the volumes that the host was asked to release and no longer uses. */
-  releasesOf({ id, tasks }: Host): (() => Promise<void>)[] {
+  releasesOf({ id, tasks }: Machine): (() => Promise<void>)[] {
     const { store, term, leader } = this.#world;
     if (term === undefined || leader === undefined) return [];
     return store.byKey('claim', 'node', id).flatMap(({ volumeId }) => {
@@ -79,7 +78,7 @@ export class Storage {
   }
 
   /** Creates a replicated volume. The second copy is outdated until its host has been up for `CATCH_UP_MS`. */
-  addReplicated(first: Host, second: Host): void {
+  addReplicated(first: Machine, second: Machine): void {
     second.changedAtMs = this.#world.nowMs;
     const replication = { copies: [first.id, second.id], current: [first.id], formatted: true };
     const volume = Volume.fromPartial({ id: REPLICATED_ID, spec: { name: 'shared' }, replication });

@@ -5,16 +5,7 @@ import type { Timer } from '../../../../shared/clock.ts';
 import { type Task, TaskState, TaskStatus } from '../../../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../../../shared/gen/shoal/v1/store.ts';
 import { isTerminal, isWanted } from '../../../../shared/model/service/task-state.ts';
-import type { Host } from './host.ts';
-import type { World } from './world.ts';
-
-/** What a task's program does. Without `end`, it runs until it is stopped. */
-export type Behavior = Readonly<{
-  pullMs: number;
-  readyMs: number;
-  stopMs: number;
-  end?: Readonly<{ state: TaskState; afterMs: number }> | undefined;
-}>;
+import type { Environment, Machine } from './environment.ts';
 
 type Runner = {
   task: Task;
@@ -26,11 +17,11 @@ type Runner = {
 };
 
 export class Tasks {
-  readonly #world: World;
-  readonly #host: Host;
+  readonly #world: Environment;
+  readonly #host: Machine;
   readonly #runners = new Map<string, Runner>();
 
-  constructor(world: World, host: Host) {
+  constructor(world: Environment, host: Machine) {
     this.#world = world;
     this.#host = host;
   }

@@ -1,6 +1,5 @@
 import { Store } from '../../../../manager/store/store.ts';
 import { createAction } from '../../../../manager/store/tables.ts';
-import type { ChangeBatch } from '../../../../manager/store/types.ts';
 import { ShoalError } from '../../../../shared/errors.ts';
 import {
   Network,
@@ -15,24 +14,30 @@ import {
 import { LivenessDigest, type NodeSession } from '../../../../shared/gen/shoal/v1/peer.ts';
 import { type StoreAction, StoreTransaction } from '../../../../shared/gen/shoal/v1/store.ts';
 import { type Log, silentLog } from '../../../../shared/log.ts';
-import type { PlanKind } from '../../../../shared/maintenance/plan.ts';
 import type { ManagerStart } from '../../../../shared/process/manager-start.ts';
 import { clusterFixture } from '../../../support/objects.ts';
 import { partialFake } from '../../../support/partial-fake.ts';
 import { SeededRandom } from '../../random.ts';
 import * as production from '../code.ts';
 import { Backups } from './backups.ts';
+import type {
+  Behavior,
+  Code,
+  Environment,
+  Leader,
+  Machine,
+  Observer,
+  Write,
+  WriteFault,
+} from './environment.ts';
 import { Host } from './host.ts';
 import { Journal } from './journal.ts';
-import { type Leader, startLeader } from './leader.ts';
+import { startLeader } from './leader.ts';
 import { Ledger } from './ledger.ts';
 import { Provider } from './provider.ts';
-import { Term, type Write, type WriteFault } from './raft.ts';
+import { Term } from './raft.ts';
 import { Storage } from './storage.ts';
-import type { Behavior } from './tasks.ts';
 import { Timeline } from './timeline.ts';
-
-export type Code = typeof production;
 
 export type WorldOptions = Readonly<{
   seed?: number;
@@ -46,19 +51,6 @@ export type WorldOptions = Readonly<{
   taskHistoryLimit?: number;
 }>;
 
-export interface Observer {
-  proposed?(write: Write): void;
-  committed?(batch: ChangeBatch, write: Write): void;
-  /** Called before a container starts. */
-  starting?(host: Host, task: Task): void;
-  /** Called before a plan restarts a host or its daemon. */
-  restarting?(host: Host, kind: PlanKind): void;
-  /** Called before the provider deletes a host of the pool. */
-  deleting?(host: Host): void;
-  /** Called after the store was replaced by a backup. */
-  restored?(): void;
-}
-
 /** A violated rule ends a wait, so that the journal ends with its cause. */
 export class Violation extends Error {}
 
@@ -66,15 +58,15 @@ const ELECTION_MS = 800;
 const CHECK_MS = 100;
 
 /** One cluster with the real store, control API and leader loops. Raft, hosts and external systems are models. */
-export class World {
+export class World implements Environment {
   readonly code: Code;
   readonly clock = new Timeline();
   readonly random: SeededRandom;
   readonly journal = new Journal(this.clock);
-  readonly ledger = new Ledger(this);
-  readonly storage = new Storage(this);
-  readonly backups = new Backups(this);
-  readonly provider = new Provider(this);
+  readonly ledger: Ledger = new Ledger(this);
+  readonly storage: Storage = new Storage(this);
+  readonly backups: Backups = new Backups(this);
+  readonly provider: Provider = new Provider(this);
   /** All hosts that have ever existed. Their names are `n0`, `n1` and so on. */
   readonly hosts: Host[] = [];
   readonly observers: Observer[] = [];
@@ -291,9 +283,9 @@ export class World {
     return this.store.index;
   }
 
-  connectionChanged(host: Host): void {
+  connectionChanged(host: Machine): void {
     this.journal.note(host.id, host.isConnected ? 'connects' : 'disconnects');
-    if (!host.isManager) return;
+    if (host.raftId === '') return;
     if (this.term?.leader.isConnected === false || !this.#hasQuorum) this.changeLeader();
     this.term?.membersChanged();
     this.#elect();
