@@ -84,8 +84,15 @@ export class StopBudget {
     return this.available - this.#census.surplus - this.#minimum;
   }
 
-  /** Returns how many slots can begin an update or a move while `busy` slots are in one. */
-  openings(cause: StopCause, busy: number): number {
+  /** Returns how many slots can begin an update or a move while `busy` slots are in one. `task` is the one that would move. */
+  openings(cause: StopCause, busy: number, task?: Task): number {
+    // A replica that keeps restarting counts as busy, so it would defeat the override.
+    if (
+      task &&
+      this.#covers(cause, task) &&
+      CAUSES[cause].isExempt(this.#view, this.#service, task)
+    )
+      return Number.POSITIVE_INFINITY;
     const { parallelism } = currentPolicyOf(this.#service);
     const { spec, moves } = this.#service;
     // As in Swarm, the tasks of a service without update settings all begin to leave a node at once.
@@ -95,13 +102,7 @@ export class StopBudget {
 
   /** Reports whether the rule can delay the stop of a task, whatever the state of the other replicas is. */
   guards(cause: StopCause, task: Task): boolean {
-    const service = this.#service;
-    const { needsData, isExempt } = CAUSES[cause];
-    const { parallelism } = currentPolicyOf(service);
-    if (isJob(service.spec) || parallelism === 0) return false;
-    if ((replicasOf(service.spec) ?? Number.POSITIVE_INFINITY) <= parallelism) return false;
-    if (needsData && !hasData(service, task.spec)) return false;
-    return !isExempt(this.#view, service, task);
+    return this.#covers(cause, task) && !CAUSES[cause].isExempt(this.#view, this.#service, task);
   }
 
   /** Returns the number of slots that have a ready task after `tasks` have stopped. */
@@ -144,6 +145,14 @@ export class StopBudget {
    */
   record(): StoreAction[] {
     return this.#isUsed ? [updateAction('service', this.#service)] : [];
+  }
+
+  #covers(cause: StopCause, task: Task): boolean {
+    const service = this.#service;
+    const { parallelism } = currentPolicyOf(service);
+    if (isJob(service.spec) || parallelism === 0) return false;
+    if ((replicasOf(service.spec) ?? Number.POSITIVE_INFINITY) <= parallelism) return false;
+    return !CAUSES[cause].needsData || hasData(service, task.spec);
   }
 
   /** Names the replica with the lowest slot that is unavailable, if there is one. */

@@ -67,7 +67,10 @@ export function moveTasks(draft: ServiceDraft, service: Service, context: Servic
         continue;
       }
       if (serving !== undefined) {
-        if (budget.openings(cause, busy) <= 0) continue;
+        if (budget.openings(cause, busy, serving.task) <= 0) {
+          draft.moveProblem ??= budget.refusal(cause, [serving.task]);
+          continue;
+        }
         if (beginHandover(draft, service, slot, serving, cause, context)) {
           busy += 1;
           continue;

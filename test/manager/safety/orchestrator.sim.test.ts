@@ -76,6 +76,21 @@ test('a drain outlasts its deadline while another member is down, until it allow
   t.is(cluster.service(id).moveProblem, undefined);
 });
 
+test('a drain that a restarting member delays shows why, and can be overridden before its deadline', async (t) => {
+  const { cluster, id, tasks, drain, breakThird, isServing } = await running(t, {
+    ...WITH_BIND,
+    update: { parallelism: 1 },
+  });
+  await breakThird();
+  const drainUntilMs = cluster.nowMs + 600_000;
+  await drain(tasks[0]?.nodeId, { drainUntilMs });
+  await cluster.run(200);
+  t.regex(cluster.service(id).moveProblem ?? '', /db.3 is unavailable/);
+  await drain(tasks[0]?.nodeId, { drainUntilMs, allowDowntime: true });
+  await cluster.run(200);
+  t.false(isServing(0));
+});
+
 test('members leave two drained nodes one at a time, and never run twice', async (t) => {
   const { cluster, id, tasks, ready, drain, isServing } = await running(t, WITH_BIND, 5);
   cluster.behaviour = () => ({ readyMs: 500, stopMs: 300 });
