@@ -1,4 +1,3 @@
-// `cluster upgrade`, `reboot` and `maintenance`. Their implementation is imported lazily, so that other commands do not load it.
 import { parseDuration } from '../../shared/docker/duration.ts';
 import {
   DEFAULT_BATCH_SIZE,
@@ -135,7 +134,7 @@ export const clusterReboot = command({
       throw new UsageError('"--window off" cannot be combined with --timeout or --lb-delay');
     if (window === undefined && TimeZone !== '')
       throw new UsageError('--time-zone requires --window');
-    const { MAINTENANCE_PATH, readStatus, runPlan } = await plans();
+    const { readStatus, runPlan } = await plans();
     const { Nodes } = await readStatus(engine);
     if (window !== undefined) {
       const Window =
@@ -156,7 +155,7 @@ export const clusterReboot = command({
     }
     const plan = { Kind: 'reboot', Nodes: rest, Force, TimeoutMs, AllowDowntime, LBDelayMs };
     if (isDryRun) {
-      const { previewPlan } = await import('../maintenance/io/preview.ts');
+      const { previewPlan } = await import('../provision/io/preview.ts');
       const json = await requiringSupport({ 'dry-run': true }, previewPlan(engine, plan));
       return printOutput(flags, { json, text: previewText(json) });
     }
@@ -189,7 +188,7 @@ export const clusterMaintenance = command({
     const AllowDowntime = flags['allow-downtime'];
     if (AllowDowntime && action !== 'resume')
       throw new UsageError('--allow-downtime requires the action resume');
-    const { MAINTENANCE_PATH, followPlan, readStatus } = await plans();
+    const { followPlan, readStatus } = await plans();
     const status = await readStatus(engine);
     if (action === undefined) return printOutput(flags, { json: status, text: statusText(status) });
     if (status.Plan === undefined) throw new Error('no upgrade or reboot is in progress');

@@ -67,7 +67,7 @@ const drain = command({
     const allowsDowntime = flags['allow-downtime'] === true;
     if (allowsDowntime) {
       // A daemon of an earlier release would ignore the field.
-      const { previewRemoval } = await import('../maintenance/io/preview.ts');
+      const { previewRemoval } = await import('../provision/io/preview.ts');
       if (!(await previewRemoval(engine, ID))) throw unsupportedFlag('--allow-downtime');
     }
     // Overriding the availability rule for a drain in progress keeps the other settings of that drain.

@@ -1,13 +1,11 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import type { MaintenanceJson } from '../../../shared/docker/api/maintenance.ts';
+import { MAINTENANCE_PATH, type MaintenanceJson } from '../../../shared/docker/api/maintenance.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import { newId } from '../../../shared/ids.ts';
 import { systemRandom } from '../../../shared/io/system.ts';
 import { type Engine, EngineError } from '../../engine/io/engine.ts';
 import { printLine, printNote, warn } from '../../output/io/output.ts';
 import { outcomeOf, progressLines } from '../text.ts';
-
-export const MAINTENANCE_PATH = '/cluster/maintenance';
 
 const POLL_MS = 300;
 const RETRY_MS = 1_000;

@@ -1,5 +1,7 @@
 // Upgrades nodes whose version cannot follow a maintenance plan, in the same order as a plan.
+
 import { randomUUID } from 'node:crypto';
+import { MAINTENANCE_PATH } from '../../../shared/docker/api/maintenance.ts';
 import type { NodeJson } from '../../../shared/docker/api/swarm.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import {
@@ -13,7 +15,7 @@ import { type Api, waitFor } from '../../provision/io/nodes.ts';
 import { callApi, report, type Server, step, upload } from '../../provision/io/server.ts';
 import { ScriptError, type Shell } from '../../provision/io/shell.ts';
 import { AWAIT_JOB_SCRIPT, jobScript, SOCKET, WORK_DIRECTORY } from '../../provision/scripts.ts';
-import { MAINTENANCE_PATH, patiently } from './follow.ts';
+import { patiently } from './follow.ts';
 import { withLongHeartbeat } from './heartbeat.ts';
 
 /** A node, and the path of the package on its server. */

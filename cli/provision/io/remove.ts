@@ -9,7 +9,6 @@ import { isAvailabilityReason } from '../../../shared/model/service/waiting.ts';
 import { requireContext, writeContext } from '../../engine/io/contexts.ts';
 import type { Engine } from '../../engine/io/engine.ts';
 import { unsupportedFlag } from '../../engine/io/unsupported-flag.ts';
-import { previewRemoval } from '../../maintenance/io/preview.ts';
 import { hostnameOf } from '../../output/hostname.ts';
 import { printLine, printNote, reasonPrinter, warn } from '../../output/io/output.ts';
 import { waitForDrain } from '../../service/io/wait-for-tasks.ts';
@@ -26,6 +25,7 @@ import {
   waitingReplacements,
 } from '../removal.ts';
 import { updateNode, waitFor, warnAboutQuorum } from './nodes.ts';
+import { previewRemoval } from './preview.ts';
 
 const DEMOTION_TIMEOUT_MS = 120_000;
 /** A replacement that has waited for this long is reported, because the wait can last until the drain's deadline. */

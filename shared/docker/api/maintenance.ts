@@ -60,3 +60,5 @@ export type InterruptionJson = Readonly<{
   /** True if the tasks restart on the node after its reboot. False if they restart on another node before it. */
   WaitsForNode: boolean;
 }>;
+
+export const MAINTENANCE_PATH = '/cluster/maintenance';

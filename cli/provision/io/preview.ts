@@ -1,6 +1,5 @@
-import type { NodePreviewJson } from '../../../shared/docker/api/maintenance.ts';
+import { MAINTENANCE_PATH, type NodePreviewJson } from '../../../shared/docker/api/maintenance.ts';
 import { type Engine, EngineError } from '../../engine/io/engine.ts';
-import { MAINTENANCE_PATH } from './follow.ts';
 
 type Api = Pick<Engine, 'post'>;
 
