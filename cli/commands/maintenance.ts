@@ -1,3 +1,4 @@
+import { MAINTENANCE_PATH } from '../../shared/docker/api/maintenance.ts';
 import { parseDuration } from '../../shared/docker/duration.ts';
 import {
   DEFAULT_BATCH_SIZE,
