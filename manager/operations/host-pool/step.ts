@@ -8,6 +8,7 @@ import type {
   PoolHost,
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { PoolHostState } from '../../../shared/model/cluster/host-pool.ts';
+import { isDrained } from '../../model/node-state.ts';
 
 /** The cluster node of a pool host. */
 export type PoolNode = Readonly<{
@@ -161,7 +162,11 @@ class Step {
     } else if (host.state === 'draining') {
       // A volume can be placed on the node between the decision to drain it and the commit of that decision.
       if (seen?.keepReason !== undefined) this.#reactivate(host, seen.keepReason);
-      else if (seen === undefined || seen.tasks === 0) this.#move(host, 'removing', host.reason);
+      else if (seen !== undefined && !isDrained(seen.node)) {
+        // The node can receive tasks again, so it has to become idle before it is drained again.
+        this.#move(host, 'joined', '');
+        this.#report('info', host, 'host kept: an operator has ended its drain');
+      } else if (seen === undefined || seen.tasks === 0) this.#move(host, 'removing', host.reason);
       else if (demand.hosts > this.#reactivated && seen.isReady) {
         this.#reactivated += 1;
         this.#reactivate(host, 'tasks are waiting for capacity');
