@@ -116,6 +116,7 @@ const ROWS: readonly Row[] = [
   ['the forced removal of a lost node is blocked', 'manager/api/control/nodes/nodes.ts', 'const isGivenUp =', 'const isGivenUp = false &&', /forced removal/, story('a node with the label is to be removed')],
   ['the pool ignores the blockers', POOL, "node && blockers.of(node, 'removal')?.reason", 'undefined', /during its reboot/, story('a host of the pool becomes idle by its reboot')],
   ['the pool removes a host with a volume', POOL, "if (this.#hasVolumes(nodeId)) return", 'if (false) return', /with the current copy/, story('a host of the pool has only the volume of a stopped service')],
+  ['the pool ignores the end of a drain', 'manager/operations/host-pool/step.ts', '!isDrained(seen.node)', 'false', /of an active node/, story('the operator ends the drain of a host of the pool')],
   ['the pool adds hosts for held tasks', POOL, "?.hold !== undefined) continue;", '?.hold === null) continue;', /for a held service/, story('held tasks wait beside a host pool')],
   ['a move stops a database under a step', 'manager/safety/grant.ts', 'if (user !== undefined) return', 'if (false) return', /under the running step/, story('a volume is to move during a migration')],
   ['a drain stops a database under a step', `${ORCHESTRATOR}/permit.ts`, 'holdsData ?', 'false ?', /under the running step/, story('a task with a bind is drained during a migration')],

@@ -5,7 +5,15 @@ import type { Observer } from '../world/environment.ts';
 import { taskName } from '../world/journal.ts';
 import type { World } from '../world/world.ts';
 import { ruleOnDecisions } from './decisions.ts';
-import { isDrained, isInPhase, isLive, isUp, locationsOf, movesEntering } from './facts.ts';
+import {
+  isDrained,
+  isInPhase,
+  isLive,
+  isUp,
+  locationsOf,
+  movesEntering,
+  updatesOf,
+} from './facts.ts';
 import { hasData, type Stop, stopsOf } from './stops.ts';
 
 /**
@@ -13,14 +21,20 @@ import { hasData, type Stop, stopsOf } from './stops.ts';
  * reachable node, its image and the first copy of its data.
  */
 export function workingCopyRule(world: World): Observer {
+  /** The monotonic time of each drain's deadline, which a step of the wall clock does not postpone. */
+  const deadlinesMs = new Map<string, number>();
   return ruleOnDecisions(world, 'last working copy', function* (write) {
-    const { store } = world;
+    const { store, clock, nowMs } = world;
+    for (const [{ id, spec }, stored] of updatesOf(store, write, 'node'))
+      if (spec?.drainUntilMs !== stored.spec?.drainUntilMs)
+        deadlinesMs.set(id, nowMs + (spec?.drainUntilMs ?? Infinity) - clock.now());
     const moves = movesEntering(store, write, MovePhase.STOPPING);
     for (const stop of stopsOf(store, write)) {
       const { task, cause } = stop;
       const name = `a ${cause} stops ${taskName(task)}`;
       if (cause !== 'move') {
         if (write.author !== 'orchestrator' || !needsReplacement(world, stop)) continue;
+        if (cause === 'drain' && (deadlinesMs.get(task.nodeId) ?? Infinity) <= nowMs) continue;
         world.journal.count('handovers');
         if (!hasReplacement(store, task)) yield `${name} before its replacement is prepared`;
         continue;

@@ -211,6 +211,18 @@ export const BLOCKER_STORIES = {
     await steps.untilPlanEnds();
     await world.until('the removal', () => world.provider.machines.size === 0);
   },
+  'the operator ends the drain of a host of the pool': async (steps) => {
+    const { world } = steps;
+    const id = await addPoolHost(steps);
+    await steps.start(serviceSpec('logs', 'logs:1', { mode: { $case: 'global', value: {} } }), 6);
+    const stateOf = () => world.store.cluster()?.hostPool?.hosts[0]?.state;
+    await steps.setPool(0);
+    await world.until('the drain', () => stateOf() === 'draining', 60_000, 20);
+    await steps.setPool(1);
+    await steps.activate(id);
+    await world.run(2_000);
+    steps.expect(stateOf() === 'joined', `the host of an active node is ${stateOf()}`);
+  },
   'a host of the pool has only the volume of a stopped service': async (steps) => {
     const id = await addPoolHost(steps);
     await steps.start(serviceSpec('db', 'db:1', { data: ['data'], task: on(id) }));
