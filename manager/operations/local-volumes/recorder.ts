@@ -1,9 +1,17 @@
-import { CopyStart, type Task, type VolumeLocation } from '../../../shared/gen/shoal/v1/objects.ts';
+import {
+  CopyStart,
+  type Service,
+  type Task,
+  type VolumeLocation,
+} from '../../../shared/gen/shoal/v1/objects.ts';
+import { isLeaving } from '../../model/locations/home.ts';
 import { locationActions, recordRunning } from '../../model/locations/records.ts';
 import { hasPlainVolumes, slotVolumes } from '../../model/locations/slot-volumes.ts';
 import {
   hasStarted,
   isActive,
+  mounters,
+  nameOf,
   recordsLocations,
   setOfTask,
 } from '../../model/locations/volume-set.ts';
@@ -78,6 +86,7 @@ class Recorder implements LoopBody {
   #changesFor(task: Task): Readonly<{ locations?: readonly VolumeLocation[]; update?: Unit }> {
     const view = this.#view;
     const service = view.get('service', task.serviceId);
+    if (task.nodeId === '') return { locations: service ? inheritedBy(view, service, task) : [] };
     const recorded = task.localVolumes?.uses.length ?? 0;
     const isMissing =
       service && isActive(task) && slotVolumes(service, task.spec, task.slot).length > recorded;
@@ -100,8 +109,24 @@ class Recorder implements LoopBody {
   }
 
   #track(task: Task): void {
-    if (task.slot > 0 && task.nodeId !== '' && hasPlainVolumes(task.spec)) this.#dirty.add(task.id);
+    const isDecided = task.nodeId !== '' || Boolean(task.status?.err);
+    if (task.slot > 0 && isDecided && hasPlainVolumes(task.spec)) this.#dirty.add(task.id);
   }
+}
+
+/**
+ * Returns the records on a drained node that a pending task takes over from a removed service, as after a renaming. An
+ * assignment would add the service to them, but the task is assigned only after they have moved, which needs a service.
+ */
+function inheritedBy(view: ReadView, service: Service, task: Task): VolumeLocation[] {
+  const own = slotVolumes(service, task.spec, task.slot);
+  const name = nameOf(service);
+  return (setOfTask(view, service, task)?.locations ?? [])
+    .filter(
+      ({ meta, volume, services }) => meta && own.includes(volume) && !services.includes(name),
+    )
+    .filter((one) => isLeaving(view.get('node', one.nodeId)) && mounters(view, one).length === 0)
+    .map((one) => ({ ...one, services: [name] }));
 }
 
 /** Returns the records that change because a task has started with their copies. */

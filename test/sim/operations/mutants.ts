@@ -124,6 +124,7 @@ const ROWS: readonly Row[] = [
   ['a backup does not wait for a reboot', 'manager/operations/backups/runner.ts', 'if (!stored()) return true;', 'return true;', /interrupts a backup|lacks the volume/, story('a backup is due during a reboot')],
   ['a move does not wait for a reboot', 'manager/operations/local-volumes/step.ts', '(isStopping ? undefined :', '(true ? undefined :', /during the maintenance/, story('a volume is to leave a node that is being rebooted')],
   ['the volume of a held service moves', 'manager/model/locations/need.ts', 'service.hold !== undefined', 'false', /of a held service/, story('the node of a held volume is drained during a recovery')],
+  ['a volume that a new service takes over stays on a drained node', 'manager/operations/local-volumes/recorder.ts', 'service ? inheritedBy(view, service, task) : []', '[]', /after a release that is failed/, story('a new service takes over a volume on a drained node')],
   ['the end of a hold starts no move', 'manager/operations/local-volumes/runner.ts', 'previous?.hold !== undefined', 'false', /waiting for the database/, story('the node of a held volume is drained during a recovery')],
   // Reboots
   ['a task without data waits for a lost node', 'manager/model/reboot.ts', 'if (isDown(node) && !hasDataOnNode(', 'if (false && !hasDataOnNode(', /waiting for web/, story('a node with a pinned task without data does not return from its reboot')],

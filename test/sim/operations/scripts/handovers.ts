@@ -47,6 +47,14 @@ export const HANDOVER_STORIES = {
     await steps.release([writer('db', 'data')]);
     await steps.refused(steps.deploy([writer('postgres', 'data')], { keeps: true }), /--prune/);
   },
+  'a new service takes over a volume on a drained node': async (steps) => {
+    await steps.release([writer('db', 'data', { task: {} }), web('web:1')]);
+    const [id = ''] = steps.nodesOf('shop_db');
+    await steps.release([web('web:1')]);
+    await steps.drain(id);
+    await steps.release([writer('postgres', 'data', { task: {} }), web('web:1')], TIMEOUT);
+    await expectStack(steps, 'postgres', 'web');
+  },
   'the node of a renamed service is cut off': async (steps) => {
     const { world } = steps;
     await steps.release([writer('db', 'data', { task: {} })]);
