@@ -114,6 +114,7 @@ export const COMMAND_RUNS: readonly (readonly [line: string, output: RegExp, out
     ['stack ps shop', /shop_app\.1/],
     ['stack history shop', /^1 .* deployed/m],
     ['stack rollback shop', /no earlier successful release/, 'is rejected'],
+    ['stack cancel shop', /no release in progress/, 'is rejected'],
     ['service run-now shop_idle', /shop_idle/],
     ['config rotate shop_site passphrase', /shop_site/],
     ['secret rotate shop_key passphrase', /shop_key/],
