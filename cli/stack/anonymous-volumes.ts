@@ -2,8 +2,8 @@
 import { absolutePath } from '../../shared/compose/paths.ts';
 import type { MountJson, ServiceSpecJson } from '../../shared/docker/api/service-spec.ts';
 import { STACK_LABEL } from '../../shared/labels/names.ts';
+import { anonymousVolumeSource } from '../../shared/model/volume/derived-volumes.ts';
 import { mountsOf } from './bind-records.ts';
-import { derivedVolumeKey } from './derived-volume.ts';
 import { hasOneTask } from './place-groups.ts';
 
 const isAnonymous = ({ Type, Source }: MountJson) => Type === 'volume' && !Source;
@@ -25,11 +25,11 @@ export function withNamedVolumes(
   const Mounts = mountsOf(spec).map((mount) => {
     if (!isAnonymous(mount)) return mount;
     const { Target = '' } = mount;
-    const key = derivedVolumeKey(
-      'anon',
-      `${Name.slice(stack.length + 1)}${absolutePath('/', Target)}`,
+    const Source = anonymousVolumeSource(
+      stack,
+      Name.slice(stack.length + 1),
+      absolutePath('/', Target),
     );
-    const Source = `${stack}_${key}-{{.Task.Slot}}`;
     const isKept = hasOneTask(spec) || deployed.some((each) => each.Source === Source);
     if (Mode.Replicated === undefined || !isKept) {
       notes.push(

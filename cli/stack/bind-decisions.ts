@@ -4,8 +4,8 @@ import { absolutePath } from '../../shared/compose/paths.ts';
 import type { NodeSourcesJson } from '../../shared/docker/api/bind-sources.ts';
 import { ShoalError } from '../../shared/errors.ts';
 import { isSystemPath, isWithin } from '../../shared/model/volume/bind-paths.ts';
+import { bindVolumeName } from '../../shared/model/volume/derived-volumes.ts';
 import type { BindRecord } from './bind-records.ts';
-import { derivedVolumeKey } from './derived-volume.ts';
 
 /** A source that at least one service of the file mounts. */
 export type BindSource = Readonly<{
@@ -40,9 +40,6 @@ export type BindFacts = Readonly<{
 }>;
 
 export const isOfProject = ({ source }: Pick<BindRecord, 'source'>) => !source.startsWith('/');
-
-export const volumeNameOf = (stack: string, source: string) =>
-  `${stack}_${derivedVolumeKey('bind', source)}`;
 
 /**
  * Returns the directories around a source, whose volumes can hold its data from an earlier deployment. Files of the
@@ -124,7 +121,7 @@ function decide(
 
 /** Reports whether a node has the volume of a source. A volume outlives its stack, and the records do not. */
 const hasVolume = ({ stack, nodes }: BindFacts, source: string) =>
-  idsWith(nodes, volumeNameOf(stack, source), 'present', 'written').length > 0;
+  idsWith(nodes, bindVolumeName(stack, source), 'present', 'written').length > 0;
 
 /** Throws unless the source can be treated as missing on all nodes. */
 function checkMissing(bind: BindSource, nodes: BindFacts['nodes']): void {

@@ -1,4 +1,5 @@
 // Replaces the binds of a stack's services according to the decisions of `bind-decisions.ts`.
+
 import { absolutePath } from '../../shared/compose/paths.ts';
 import type {
   FileReferenceJson,
@@ -8,8 +9,9 @@ import type {
 import { ShoalError } from '../../shared/errors.ts';
 import { BINDS_LABEL, STACK_LABEL } from '../../shared/labels/names.ts';
 import { below, isWithin } from '../../shared/model/volume/bind-paths.ts';
+import { bindVolumeName } from '../../shared/model/volume/derived-volumes.ts';
 import { CONTENT_PATH } from '../../shared/shipped/archive.ts';
-import { type BindDecision, isOfProject, volumeNameOf } from './bind-decisions.ts';
+import { type BindDecision, isOfProject } from './bind-decisions.ts';
 import { type BindRecord, mountsOf } from './bind-records.ts';
 
 export type BindPlan = Readonly<{
@@ -55,7 +57,7 @@ export function withBinds(spec: ServiceSpecJson, plan: BindPlan): ServiceSpecJso
     const inside = below(absolutePath(directory, decision.source), path);
     const Subpath = inside === '' ? CONTENT_PATH : `${CONTENT_PATH}/${inside}`;
     const VolumeOptions = { Subpath, Labels: { [STACK_LABEL]: stack } };
-    const Source = volumeNameOf(stack, decision.source);
+    const Source = bindVolumeName(stack, decision.source);
     return [{ Type: 'volume', Source, Target, ...(ReadOnly && { ReadOnly }), VolumeOptions }];
   };
   const mounts = mountsOf(spec).flatMap((mount) => {

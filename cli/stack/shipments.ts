@@ -1,4 +1,5 @@
 // Packs the files of the binds that are not host paths, and keeps their secrets in step with the services.
+
 import { absolutePath } from '../../shared/compose/paths.ts';
 import type { Step } from '../../shared/compose/plan.ts';
 import type { ServiceSpecJson } from '../../shared/docker/api/service-spec.ts';
@@ -6,6 +7,7 @@ import type { FileJson, ServiceJson } from '../../shared/docker/api/swarm.ts';
 import { isShoalError, messageOf } from '../../shared/errors.ts';
 import { SHIPPED_BLOB_LABEL, SHIPPED_LABEL, STACK_LABEL } from '../../shared/labels/names.ts';
 import { below } from '../../shared/model/volume/bind-paths.ts';
+import { bindVolumeName } from '../../shared/model/volume/derived-volumes.ts';
 import {
   CONTENT_PATH,
   emptyDirectory,
@@ -15,7 +17,7 @@ import {
 import { pack, type ShippedPackage } from '../../shared/shipped/io/package.ts';
 import type { Engine } from '../engine/io/engine.ts';
 import { printLine, warn } from '../output/io/output.ts';
-import { type BindDecision, type BindFacts, isOfProject, volumeNameOf } from './bind-decisions.ts';
+import { type BindDecision, type BindFacts, isOfProject } from './bind-decisions.ts';
 import { mountsOf } from './bind-records.ts';
 import { existsLocally, readLocalFiles } from './io/project-files.ts';
 
@@ -44,7 +46,7 @@ export async function shipmentOf(request: ShipmentRequest, context: Context): Pr
   if (request.decision.kind !== 'volume') return packed(request, context);
   const { source } = request.decision;
   const path = absolutePath(context.directory, source);
-  const volume = volumeNameOf(context.stack, source);
+  const volume = bindVolumeName(context.stack, source);
   const { secret, subpaths } = deployedSeed(context.live, volume);
   const hasFiles = isOfProject({ source }) && existsLocally(path);
   const kept = (notes: readonly string[]) => ({ source, secret: secret ?? '', notes });

@@ -6,6 +6,7 @@ import type { BindSourcesJson } from '../../shared/docker/api/bind-sources.ts';
 import type { ServiceSpecJson } from '../../shared/docker/api/service-spec.ts';
 import type { NodeJson } from '../../shared/docker/api/swarm.ts';
 import { isWithin } from '../../shared/model/volume/bind-paths.ts';
+import { bindVolumeName } from '../../shared/model/volume/derived-volumes.ts';
 import type { Engine } from '../engine/io/engine.ts';
 import { withNamedVolumes } from './anonymous-volumes.ts';
 import {
@@ -15,7 +16,6 @@ import {
   decideBinds,
   enclosingSources,
   isOfProject,
-  volumeNameOf,
 } from './bind-decisions.ts';
 import { volumesBelow, withBinds } from './bind-plan.ts';
 import { recordsOf } from './bind-records.ts';
@@ -88,7 +88,8 @@ export class StackBinds {
       }),
     );
     const describe = (volume: string) =>
-      bound.sources.find((source) => volumeNameOf(stack, source) === volume) ?? `volume ${volume}`;
+      bound.sources.find((source) => bindVolumeName(stack, source) === volume) ??
+      `volume ${volume}`;
     const groupInputs = { stack, services, live, joins, isHeld, describe };
     const sets = sharingOf(groupInputs);
     const canGroup = sets.length > 0 && (await this.#lookUp([])).Features.includes('volume-copies');
@@ -125,9 +126,9 @@ export class StackBinds {
     const found = await this.#lookUp([
       ...[...sources, ...records].flatMap(({ source, path }) => [
         ...(path === undefined ? [] : [path]),
-        volumeNameOf(stack, source),
+        bindVolumeName(stack, source),
       ]),
-      ...sources.flatMap(enclosingSources).map((source) => volumeNameOf(stack, source)),
+      ...sources.flatMap(enclosingSources).map((source) => bindVolumeName(stack, source)),
     ]);
     if (!found.Features.includes('stack-binds')) {
       const paths = sources.map(({ path }) => path).join(', ');
@@ -212,7 +213,7 @@ function summaryOf(bind: BindSource, decision: BindDecision, { stack, nodes }: B
   const hasFiles = isOfProject(bind) && bind.existsLocally;
   if (decision.kind === 'shipped')
     return hasFiles ? 'shipped from the project, read-only' : 'an empty read-only directory';
-  const volume = `volume ${volumeNameOf(stack, decision.source)}`;
+  const volume = `volume ${bindVolumeName(stack, decision.source)}`;
   if (decision.source !== bind.source) return `part of ${volume}, which holds ${decision.source}`;
   return hasFiles
     ? `${volume}, which starts with the project's files`

@@ -515,6 +515,13 @@ export const LABELS: Readonly<Record<LabelName, LabelInfo>> = {
     description:
       'Records for each bind source whether it is a host path, shipped files or a volume.',
   },
+  [names.IMAGE_VOLUME_LABEL]: {
+    topic: 'internal',
+    objects: ['volume'],
+    setBy: 'Shoal',
+    format: '`true`',
+    description: "Marks a volume that keeps the data of an image's `VOLUME`.",
+  },
   [names.SHIPPED_LABEL]: {
     topic: 'internal',
     objects: ['secret'],

@@ -4,13 +4,13 @@ import { mkdtempSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { derivedVolumeKey } from '../../../cli/stack/derived-volume.ts';
 import { readProject } from '../../../cli/stack/io/compose-files.ts';
 import { StackBinds } from '../../../cli/stack/stack-binds.ts';
 import type { MeaningOf } from '../../../shared/compose/meaning.ts';
 import { readStack } from '../../../shared/compose/stack.ts';
 import type { SourceState } from '../../../shared/docker/api/bind-sources.ts';
 import type { ServiceSpecJson } from '../../../shared/docker/api/service-spec.ts';
+import { derivedVolumeKey } from '../../../shared/model/volume/derived-volumes.ts';
 import { unpack } from '../../../shared/shipped/io/package.ts';
 
 type Cluster = Readonly<{

@@ -1,0 +1,33 @@
+// The names of the volumes that a deployment creates for binds, anonymous volumes and the volumes of images. These names
+// must never change, because a redeployed stack finds its data by them.
+
+/** Returns the name of the volume that replaces a bind, such as `blog_bind-data-0a1b2c3d` for `./data`. */
+export function bindVolumeName(stack: string, source: string): string {
+  return `${stack}_${derivedVolumeKey('bind', source)}`;
+}
+
+/**
+ * Returns the template for the name of an anonymous volume or an image's volume. `service` is the key in the file, and
+ * `target` is a normalized path. Both kinds share the name, so the data stays if a file starts or stops listing the path.
+ */
+export function anonymousVolumeSource(stack: string, service: string, target: string): string {
+  return `${stack}_${derivedVolumeKey('anon', `${service}${target}`)}-{{.Task.Slot}}`;
+}
+
+/** Reports whether a name has the form that `bindVolumeName` returns. */
+export function isBindVolumeName(name: string): boolean {
+  return /_bind-(.*-)?[0-9a-f]{8}$/.test(name);
+}
+
+/** Reports whether a name has the form that `anonymousVolumeSource` returns, with or without its slot filled in. */
+export function isAnonymousVolumeName(name: string): boolean {
+  return /_anon-.*-[0-9a-f]{8}-(\d+|\{\{\.Task\.Slot\}\})$/.test(name);
+}
+
+export function derivedVolumeKey(prefix: string, path: string): string {
+  // FNV-1a distinguishes paths that differ only in characters that a volume name cannot have.
+  let hash = 0x811c9dc5;
+  for (const byte of new TextEncoder().encode(path)) hash = Math.imul(hash ^ byte, 0x01000193);
+  const words = path.slice(-60).match(/[a-zA-Z0-9]+/g) ?? [];
+  return [prefix, ...words, (hash >>> 0).toString(16).padStart(8, '0')].join('-');
+}
