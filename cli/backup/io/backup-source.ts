@@ -11,11 +11,13 @@ import {
 import { backupsIn } from '../../../shared/backups/io/directory.ts';
 import type { StoredFile } from '../../../shared/backups/names.ts';
 import { checkS3Keys, s3Keys } from '../../../shared/backups/s3-keys.ts';
-import { errorText, listObjects, type S3Query } from '../../../shared/backups/s3-responses.ts';
+import { listObjects, type S3Query } from '../../../shared/backups/s3-responses.ts';
+import { download, S3ResponseError, withRetries } from '../../../shared/backups/s3-retries.ts';
 import { isWindowsPath } from '../../../shared/compose/paths.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import { BackupSchedule } from '../../../shared/gen/shoal/v1/objects.ts';
 import { readLimited, sendRequest } from '../../../shared/io/http-request.ts';
+import { systemClock } from '../../../shared/io/system.ts';
 import { redact } from '../../../shared/text/redact.ts';
 import type { Engine } from '../../engine/io/engine.ts';
 import { inputFile } from '../../files/io/input-file.ts';
@@ -98,7 +100,12 @@ function s3Source(
   keys: AwsKeys,
   ca: string | undefined,
 ): SizedBackupSource {
-  const get = async (key: string | undefined, query: S3Query) => {
+  const get = async (
+    key: string | undefined,
+    query: S3Query,
+    own: Readonly<Record<string, string>> = {},
+    expected = 200,
+  ) => {
     const { url, address, path } = s3Location(target, key);
     const request = {
       service: 's3',
@@ -106,32 +113,31 @@ function s3Source(
       host: url.host,
       path,
       query,
+      headers: own,
       bodyHash: EMPTY_HASH,
       atMs: Date.now(),
     };
     const { target: signedPath, headers } = signed(request, target.region, keys);
     const secure = url.protocol === 'https:';
     const tls = ca === undefined ? {} : { ca };
-    try {
-      const { status, body } = await sendRequest({
-        ...address,
-        secure,
-        tls,
-        agent: false,
-        path: signedPath,
-        headers,
-        timeouts: TIMEOUTS,
-      });
-      if (status === 200) return body;
-      const text = (await readLimited(body, MAX_RESPONSE_BYTES)).toString();
-      throw new Error(`the server returned status ${status} (${errorText({ status, text })})`);
-    } catch (error) {
-      const secrets = [keys.secret, keys.sessionToken].filter(Boolean);
-      throw new Error(`${url.host}: ${redact(messageOf(error), secrets)}`);
-    }
+    const { status, body } = await sendRequest({
+      ...address,
+      secure,
+      tls,
+      agent: false,
+      path: signedPath,
+      headers,
+      timeouts: TIMEOUTS,
+    });
+    if (status === expected) return body;
+    throw new S3ResponseError({ status, text: await textOf(body) });
   };
-  const page = async (query: S3Query) =>
-    (await readLimited(await get(undefined, query), MAX_RESPONSE_BYTES)).toString();
+  const describe = (error: unknown): never => {
+    const { host } = s3Location(target, undefined).url;
+    throw new Error(`${host}: ${redact(messageOf(error), [keys.secret, keys.sessionToken])}`);
+  };
+  const page = (query: S3Query) =>
+    withRetries(systemClock, async () => textOf(await get(undefined, query))).catch(describe);
   const files = async () =>
     (await listObjects(`${target.prefix}${PREFIX}`, page)).map(({ name, bytes }) => ({
       name: name.slice(target.prefix.length),
@@ -140,6 +146,15 @@ function s3Source(
   return {
     files,
     list: async () => (await files()).map(({ name }) => name),
-    read: (name) => get(`${target.prefix}${name}`, {}),
+    read: (name) =>
+      download(
+        systemClock,
+        (headers, status) => get(`${target.prefix}${name}`, {}, headers, status),
+        describe,
+      ),
   };
+}
+
+async function textOf(body: AsyncIterable<Buffer>): Promise<string> {
+  return (await readLimited(body, MAX_RESPONSE_BYTES)).toString();
 }

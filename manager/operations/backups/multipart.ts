@@ -1,17 +1,19 @@
 import { ShoalError } from '../../../shared/errors.ts';
 
 const MAX_PARTS = 10_000;
-const FIRST_PART_BYTES = 8 << 20;
-/** The total size is not known in advance, so the part size doubles after this many parts, up to 128 MiB. */
-const PARTS_PER_SIZE = 2_000;
+/**
+ * Cloudflare R2 requires that all parts except the last have the same size, and the total size is not known in advance.
+ * With this size, an upload can have more than 484 GiB.
+ */
+const PART_BYTES = 50 << 20;
 
-/** Regroups a stream into the parts of an S3 multipart upload. */
+/** Regroups a stream into the parts of an S3 multipart upload. The parts share one buffer, so each is valid only until the next is requested. */
 export async function* uploadParts(
   chunks: AsyncIterable<Uint8Array>,
-  firstBytes = FIRST_PART_BYTES,
+  partBytes = PART_BYTES,
 ): AsyncGenerator<Buffer> {
+  const part = Buffer.allocUnsafe(partBytes);
   let count = 0;
-  let part = Buffer.allocUnsafe(firstBytes);
   let filled = 0;
   for await (const chunk of chunks) {
     for (let offset = 0; offset < chunk.length; ) {
@@ -26,7 +28,7 @@ export async function* uploadParts(
       offset += piece.length;
       if (filled < part.length) continue;
       yield part;
-      part = Buffer.allocUnsafe(firstBytes * 2 ** Math.floor(++count / PARTS_PER_SIZE));
+      count++;
       filled = 0;
     }
   }

@@ -53,7 +53,9 @@ export class DnsCache {
       return address;
     } catch (error) {
       const code = error instanceof Error && 'code' in error ? String(error.code) : 'no response';
-      throw new ShoalError('unavailable', `cannot resolve host name ${host} (${code})`);
+      throw new ShoalError('unavailable', `cannot resolve host name ${host} (${code})`, {
+        cause: error,
+      });
     } finally {
       const next = this.#waiting.shift();
       if (next === undefined) this.#freeSlots += 1;

@@ -21,7 +21,14 @@ export function nodeClient(identity: IdentitySource): NodeGet {
         timeouts: TIMEOUTS,
       };
       const { status, body } = await sendRequest(request);
-      body.once('close', () => socket.destroy());
+      // The node is not silent while its data waits for the reader, as it does during the upload of a part to S3.
+      const extension = setInterval(() => {
+        if (body.readableLength > 0) socket.setTimeout(TIMEOUTS.idleMs);
+      }, TIMEOUTS.idleMs / 10).unref();
+      body.once('close', () => {
+        clearInterval(extension);
+        socket.destroy();
+      });
       return { status, chunks: body };
     } catch (error) {
       socket.destroy();

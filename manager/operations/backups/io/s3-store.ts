@@ -5,6 +5,7 @@ import { Readable } from 'node:stream';
 import { setImmediate } from 'node:timers/promises';
 import { EMPTY_HASH, signed } from '../../../../shared/aws/io/signature.ts';
 import { type BackupTarget, s3Location } from '../../../../shared/backups/backup-target.ts';
+import { CHECKSUM_BYTES } from '../../../../shared/backups/format.ts';
 import type { StoredFile } from '../../../../shared/backups/names.ts';
 import { s3Keys } from '../../../../shared/backups/s3-keys.ts';
 import {
@@ -15,14 +16,20 @@ import {
   type S3Query,
   type S3Response,
 } from '../../../../shared/backups/s3-responses.ts';
-import { type Clock, sleep } from '../../../../shared/clock.ts';
-import { ShoalError } from '../../../../shared/errors.ts';
+import {
+  download,
+  isTransientResponse,
+  S3ResponseError,
+  withRetries,
+} from '../../../../shared/backups/s3-retries.ts';
+import type { Clock } from '../../../../shared/clock.ts';
+import { messageOf, ShoalError } from '../../../../shared/errors.ts';
 import { SourceAuth } from '../../../../shared/gen/shoal/v1/autoscale.ts';
 import { readLimited, sendRequest } from '../../../../shared/io/http-request.ts';
 import { addressOf } from '../../../../shared/net/address.ts';
 import type { Credentials } from '../../../integrations/outbound/credentials.ts';
 import type { Dialer } from '../../../integrations/outbound/io/dialer.ts';
-import { httpRoute, statusError } from '../../../integrations/outbound/io/http.ts';
+import { httpRoute } from '../../../integrations/outbound/io/http.ts';
 import { alreadyStored, type BackupStore, type StoreSecrets } from '../backup-store.ts';
 import { completionXml, uploadParts } from '../multipart.ts';
 
@@ -51,6 +58,8 @@ type S3Request = Readonly<{
   headers?: Readonly<Record<string, string>>;
   /** Selects the error responses that are returned instead of thrown. */
   tolerates?(response: S3Response): boolean;
+  /** An element that the body of a successful response has. S3 can send the status 200 before it knows the result. */
+  result?: string;
 }>;
 
 const TIMEOUTS = { responseMs: 60_000, idleMs: 60_000 };
@@ -58,8 +67,8 @@ const ABORT_TIMEOUT_MS = 5_000;
 /** A larger upload waits for `100 Continue`, because MinIO resets the connection when it rejects one. */
 const SMALL_BODY_BYTES = 64 << 10;
 const CONTINUE_MS = 10_000;
-const PART_ATTEMPTS = 3;
-const PART_RETRY_MS = 500;
+/** Each file ends with the checksum of its content, so this many bytes at its end identify it. */
+const TAIL_BYTES = CHECKSUM_BYTES;
 const HASH_SLICE_BYTES = 1 << 20;
 const MAX_RESPONSE_BYTES = 4 << 20;
 
@@ -68,6 +77,8 @@ export class S3Store implements BackupStore {
   readonly #target: Extract<BackupTarget, { kind: 's3' }>;
   readonly #secrets: StoreSecrets;
   readonly #deps: S3Deps;
+  /** The credentials of the last request. */
+  #credentials: Credentials | undefined;
 
   constructor(target: Extract<BackupTarget, { kind: 's3' }>, secrets: StoreSecrets, deps: S3Deps) {
     this.#target = target;
@@ -84,12 +95,14 @@ export class S3Store implements BackupStore {
       // A bucket with Object Lock rejects uploads without a checksum header. Content-MD5 is the oldest checksum header.
       const md5 = createHash('md5');
       let length = 0;
+      let tail: Buffer = Buffer.alloc(0);
       try {
         for await (const part of parts) {
           signal.throwIfAborted();
           hash.update(part);
           md5.update(part);
           length += part.length;
+          tail = tailOf(tail, part);
           await file.writeFile(part);
         }
       } finally {
@@ -101,7 +114,7 @@ export class S3Store implements BackupStore {
         hash: hash.digest('hex'),
         md5: md5.digest('base64'),
       };
-      await this.#create(name, { method: 'PUT', body }, signal);
+      await this.#create(name, { method: 'PUT', body }, tail, signal);
       return length;
     } finally {
       await rm(path, { force: true });
@@ -121,27 +134,17 @@ export class S3Store implements BackupStore {
     try {
       const etags: string[] = [];
       let length = 0;
+      let tail: Buffer = Buffer.alloc(0);
       for await (const part of uploadParts(parts)) {
         const query = { partNumber: String(etags.length + 1), uploadId };
-        etags.push(
-          (await this.#sendPart({ method: 'PUT', key, query, body: await bodyOf(part) }, signal))
-            .etag,
-        );
+        const body = await bodyOf(part);
+        etags.push((await this.#request({ method: 'PUT', key, query, body }, signal)).etag);
         length += part.length;
+        tail = tailOf(tail, part);
       }
       const body = await bodyOf(Buffer.from(completionXml(etags)));
-      const completed = await this.#create(
-        name,
-        { method: 'POST', query: { uploadId }, body },
-        signal,
-      );
-      // S3 sends the status 200 before it knows the result, so only the body shows a failure.
-      if (!completed.text.includes('<CompleteMultipartUploadResult')) {
-        throw new ShoalError(
-          'unavailable',
-          `the S3 store did not complete the upload (${elementsOf(completed.text, 'Code')[0]?.slice(0, 50) ?? 'no reason'})`,
-        );
-      }
+      const result = 'CompleteMultipartUploadResult';
+      await this.#create(name, { method: 'POST', query: { uploadId }, body, result }, tail, signal);
       return length;
     } catch (error) {
       // The upload's own error is the one to report. The guide recommends a lifecycle rule for leftover parts.
@@ -157,7 +160,12 @@ export class S3Store implements BackupStore {
    * Sends the request that makes an object visible, unless the object exists. Some stores ignore `If-None-Match` and
    * others reject it, so the listing is checked first. Credentials that can only write skip that check.
    */
-  async #create(name: string, request: S3Request, signal: AbortSignal): Promise<S3Response> {
+  async #create(
+    name: string,
+    request: S3Request,
+    tail: Buffer,
+    signal: AbortSignal,
+  ): Promise<void> {
     const key = `${this.#target.prefix}${name}`;
     const listed = await this.#request(
       {
@@ -169,24 +177,35 @@ export class S3Store implements BackupStore {
     );
     if (listed.status === 200 && elementsOf(listed.text, 'Key').includes(key))
       throw alreadyStored(name);
-    const response = await this.#request(
-      { ...request, key, headers: { 'if-none-match': '*' }, tolerates: hasStatus(400, 412, 501) },
-      signal,
-    );
+    const tolerates = hasStatus(400, 404, 412, 501);
+    const conditional = { ...request, key, headers: { 'if-none-match': '*' }, tolerates };
+    let response = await this.#request(conditional, signal);
+    let { isRepeated } = response;
+    if (response.status === 400 || response.status === 501) {
+      response = await this.#request({ ...request, key, tolerates: hasStatus(404) }, signal);
+      isRepeated ||= response.isRepeated;
+    }
+    if (response.status < 400) return;
+    // If only the response to an earlier attempt was lost, the object exists and the multipart upload does not.
+    if (isRepeated && (await this.#endsWith(name, tail, signal))) return;
     if (response.status === 412) throw alreadyStored(name);
-    return response.status < 400 ? response : await this.#request({ ...request, key }, signal);
+    throw this.#described(new S3ResponseError(response));
   }
 
-  /** Retries a part, because one failed request among thousands would otherwise fail a large backup. */
-  async #sendPart(request: S3Request, signal: AbortSignal) {
-    for (let attempt = 1; ; attempt++) {
-      try {
-        return await this.#request(request, signal);
-      } catch (error) {
-        if (attempt === PART_ATTEMPTS) throw error;
-        await sleep(this.#deps.clock, attempt * PART_RETRY_MS, signal);
-      }
-    }
+  async #endsWith(name: string, expected: Buffer, signal: AbortSignal): Promise<boolean> {
+    const key = `${this.#target.prefix}${name}`;
+    const request = { method: 'GET', key, headers: { range: `bytes=-${TAIL_BYTES}` } };
+    const read = async () => {
+      const reply = await this.#send(request, signal);
+      if (reply.status >= 300) throw new S3ResponseError(await responseOf(reply));
+      let tail: Buffer = Buffer.alloc(0);
+      for await (const chunk of reply.body) tail = tailOf(tail, chunk);
+      return tail.equals(expected);
+    };
+    return await withRetries(this.#deps.clock, read, signal).catch((error: unknown) => {
+      const why = messageOf(this.#described(error));
+      throw new ShoalError('unknown-outcome', `cannot confirm that ${name} was stored: ${why}`);
+    });
   }
 
   async list(start: string, signal: AbortSignal): Promise<StoredFile[]> {
@@ -198,15 +217,17 @@ export class S3Store implements BackupStore {
     return objects.map(({ name, bytes }) => ({ name: name.slice(prefix.length), bytes }));
   }
 
-  read(name: string, signal: AbortSignal): Promise<AsyncIterable<Uint8Array>> {
-    return this.#send(
-      { method: 'GET', key: `${this.#target.prefix}${name}` },
-      signal,
-      async (reply) => {
-        if (reply.status !== 200) throw responseError(await responseOf(reply));
-        return reply.body;
-      },
-    );
+  async read(name: string, signal: AbortSignal): Promise<AsyncIterable<Uint8Array>> {
+    const key = `${this.#target.prefix}${name}`;
+    const get = async (headers: Readonly<Record<string, string>>, status: number) => {
+      const reply = await this.#send({ method: 'GET', key, headers }, signal);
+      if (reply.status !== status) throw new S3ResponseError(await responseOf(reply));
+      return reply.body;
+    };
+    const describe = (error: unknown): never => {
+      throw this.#described(error);
+    };
+    return await download(this.#deps.clock, get, describe, signal);
   }
 
   async remove(name: string, signal: AbortSignal): Promise<'removed' | 'locked'> {
@@ -217,65 +238,71 @@ export class S3Store implements BackupStore {
     return isLocked(response) ? 'locked' : 'removed';
   }
 
-  #request(
+  /** Sends a request with retries. `isRepeated` is set if the response is not that of the first attempt. */
+  async #request(
     request: S3Request,
     signal: AbortSignal,
-  ): Promise<S3Response & Readonly<{ etag: string }>> {
-    return this.#send(request, signal, async (reply) => {
-      const response = await responseOf(reply);
-      const isOk = response.status >= 200 && response.status <= 299;
-      if (isOk || request.tolerates?.(response)) return response;
-      throw responseError(response);
+  ): Promise<S3Response & Readonly<{ etag: string; isRepeated: boolean }>> {
+    const send = async (attempt: number) => {
+      const response = await responseOf(await this.#send(request, signal));
+      const { status, text } = response;
+      const hasResult = request.result === undefined || text.includes(`<${request.result}`);
+      const isOk = status >= 200 && status <= 299 && hasResult;
+      const isTolerated = request.tolerates?.(response) && !isTransientResponse(response);
+      if (!isOk && !isTolerated) throw new S3ResponseError(response);
+      return { ...response, isRepeated: attempt > 1 };
+    };
+    return await withRetries(this.#deps.clock, send, signal).catch((error: unknown) => {
+      throw this.#described(error);
     });
   }
 
-  /** The errors of `receive` are redacted like those of the request. */
-  async #send<T>(
+  /** Sends a request once. Its errors can contain secrets until they have passed `#described`. */
+  async #send(
     { method, key, query = {}, body, headers: own }: S3Request,
     signal: AbortSignal,
-    receive: (reply: Reply) => Promise<T>,
-  ): Promise<T> {
+  ): Promise<Reply> {
     const { dialer, clock } = this.#deps;
     const { endpoint, region } = this.#target;
     const { url, address, path } = s3Location(this.#target, key);
-    let known: Credentials | undefined;
-    try {
-      const { caSecret, credentialsSecret, credentialsProfile } = this.#secrets;
-      const keys = s3Keys(this.#secret(credentialsSecret), credentialsProfile);
-      // Register the key and token for redaction, in case the server echoes them in an error.
-      known = {
-        ...dialer.credentials(SourceAuth.fromPartial({ caSecret })),
-        password: keys.secret,
-        token: keys.sessionToken,
-      };
-      const request = {
-        service: 's3',
-        method,
-        host: url.host,
-        path,
-        query,
-        headers: { ...own, ...(body && { 'content-md5': body.md5 }) },
-        bodyHash: body?.hash ?? EMPTY_HASH,
-        atMs: clock.now(),
-      };
-      const { target, headers } = signed(request, region, keys);
-      const dial = { ...(await dialer.resolve(address)), serverName: addressOf(url).host };
-      const reply = await sendRequest({
-        ...httpRoute(endpoint.protocol === 'https:', dial, known),
-        method,
-        path: target,
-        headers: { ...headers, 'content-length': body?.length ?? 0, 'user-agent': 'shoal' },
-        body: body?.read,
-        // The parts of a multipart upload follow a request that the store has accepted.
-        continueWithinMs:
-          body && body.length > SMALL_BODY_BYTES && !query.uploadId ? CONTINUE_MS : undefined,
-        signal,
-        timeouts: TIMEOUTS,
-      });
-      return await receive(reply);
-    } catch (error) {
-      throw dialer.errorFor(error, address, known);
-    }
+    const { caSecret, credentialsSecret, credentialsProfile } = this.#secrets;
+    const keys = s3Keys(this.#secret(credentialsSecret), credentialsProfile);
+    const credentials = {
+      ...dialer.credentials(SourceAuth.fromPartial({ caSecret })),
+      password: keys.secret,
+      token: keys.sessionToken,
+    };
+    this.#credentials = credentials;
+    const request = {
+      service: 's3',
+      method,
+      host: url.host,
+      path,
+      query,
+      headers: { ...own, ...(body && { 'content-md5': body.md5 }) },
+      bodyHash: body?.hash ?? EMPTY_HASH,
+      atMs: clock.now(),
+    };
+    const { target, headers } = signed(request, region, keys);
+    const dial = { ...(await dialer.resolve(address)), serverName: addressOf(url).host };
+    return await sendRequest({
+      ...httpRoute(endpoint.protocol === 'https:', dial, credentials),
+      method,
+      path: target,
+      headers: { ...headers, 'content-length': body?.length ?? 0, 'user-agent': 'shoal' },
+      body: body?.read,
+      // The parts of a multipart upload follow a request that the store has accepted.
+      continueWithinMs:
+        body && body.length > SMALL_BODY_BYTES && !query.uploadId ? CONTINUE_MS : undefined,
+      signal,
+      timeouts: TIMEOUTS,
+    });
+  }
+
+  /** Adds the address to an error, and masks the key and the token, which the server can echo. */
+  #described(error: unknown): ShoalError {
+    const { address } = s3Location(this.#target, undefined);
+    return this.#deps.dialer.errorFor(error, address, this.#credentials);
   }
 
   #secret(name: string): Uint8Array {
@@ -294,9 +321,9 @@ function hasStatus(...statuses: number[]): (response: S3Response) => boolean {
   return ({ status }) => statuses.includes(status);
 }
 
-function responseError(response: S3Response): ShoalError {
-  const reason = errorText(response);
-  return statusError(response.status, reason === '' ? '' : ` (${reason.slice(0, 300)})`);
+/** Returns a copy of the last bytes of `before` followed by `chunk`. */
+function tailOf(before: Buffer, chunk: Uint8Array): Buffer {
+  return Buffer.concat([before, chunk.subarray(-TAIL_BYTES)]).subarray(-TAIL_BYTES);
 }
 
 /** Hashes in slices, so that a large part does not delay the manager's other work. */

@@ -4,15 +4,19 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import test, { type ExecutionContext } from 'ava';
 import { openSource } from '../../../../cli/backup/io/backup-source.ts';
 import { backupStoreOpener } from '../../../../manager/operations/backups/io/open-store.ts';
+import { uploadParts } from '../../../../manager/operations/backups/multipart.ts';
 import { EMPTY_HASH, signed } from '../../../../shared/aws/io/signature.ts';
 import { backupTarget } from '../../../../shared/backups/backup-target.ts';
+import type { Clock } from '../../../../shared/clock.ts';
 import { BackupSchedule } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { systemClock } from '../../../../shared/io/system.ts';
 import { secretFixture } from '../../../support/objects.ts';
+import { partialFake } from '../../../support/partial-fake.ts';
 import { storeFixture } from '../../../support/store.ts';
 
 const never = new AbortController().signal;
@@ -41,6 +45,12 @@ test('signed() produces the signature in the AWS example', (t) => {
   );
 });
 
+/** `reset` closes the connection before the request is executed, `lost` after that, and `cut` within the body. */
+type Fault = Readonly<{
+  operation: string;
+  result: 'reset' | 'lost' | 'cut' | readonly [status: number, code: string];
+}>;
+
 /** Starts a fake S3 server with one bucket. It lists one key per page and accepts only signed requests. */
 async function s3Server(t: ExecutionContext) {
   const objects = new Map<string, Buffer>();
@@ -50,13 +60,15 @@ async function s3Server(t: ExecutionContext) {
   const behavior = {
     conditions: 'supported' as 'supported' | 'ignored' | 'rejected',
     canList: true,
+    /** Each is applied once to the next request of its operation. */
+    faults: [] as Fault[],
   };
   const server = createServer(async (request, response) => {
     const body = await buffer(request);
     const url = new URL(request.url ?? '', 'http://s3');
     const time = String(request.headers['x-amz-date']);
     const md5 = createHash('md5').update(body).digest('base64');
-    const condition = request.headers['if-none-match'];
+    const { 'if-none-match': condition, range } = request.headers;
     const expected = signed(
       {
         service: 's3',
@@ -66,6 +78,7 @@ async function s3Server(t: ExecutionContext) {
         query: Object.fromEntries(url.searchParams),
         headers: {
           ...((request.method === 'PUT' || body.length > 0) && { 'content-md5': md5 }),
+          ...(range && { range }),
           ...(condition && { 'if-none-match': condition }),
         },
         bodyHash: createHash('sha256').update(body).digest('hex'),
@@ -86,7 +99,14 @@ async function s3Server(t: ExecutionContext) {
     const [bucket, ...rest] = [...hosted, ...decodeURIComponent(url.pathname).split('/').slice(1)];
     if (hosted.length > 0) hostedRequests.push(`${request.method} ${url.pathname}`);
     const key = rest.join('/');
-    if (bucket !== 'shoal') refuse(404, 'NoSuchBucket', 'The bucket &quot;x&quot; does not exist');
+    const operation = [request.method, ...url.searchParams.keys()].slice(0, 2).join(' ');
+    const at = behavior.faults.findIndex((one) => one.operation === operation);
+    const fault = at === -1 ? undefined : behavior.faults.splice(at, 1)[0]?.result;
+    if (fault === 'reset' || fault === 'lost') request.socket.destroy();
+    if (fault === 'reset') return;
+    if (typeof fault === 'object') refuse(...fault, '');
+    else if (bucket !== 'shoal')
+      refuse(404, 'NoSuchBucket', 'The bucket &quot;x&quot; does not exist');
     else if (condition && behavior.conditions === 'rejected') refuse(501, 'NotImplemented', '');
     else if (condition && behavior.conditions === 'supported' && objects.has(key))
       refuse(412, 'PreconditionFailed', '');
@@ -100,6 +120,7 @@ async function s3Server(t: ExecutionContext) {
         sent[Number(url.searchParams.get('partNumber')) - 1] = body;
         response.setHeader('etag', `"${sent.length}"`).end();
       } else if (request.method === 'DELETE') response.end(String(uploads.delete(key)));
+      else if (!uploads.has(key)) refuse(404, 'NoSuchUpload', '');
       else if (key === 'late-error' || !body.includes(`<ETag>"${sent.length}"</ETag>`))
         refuse(200, 'InternalError', '');
       else if (sent.slice(0, -1).some(({ length }) => length < 5 << 20))
@@ -109,13 +130,19 @@ async function s3Server(t: ExecutionContext) {
         uploads.delete(key);
         response.end('<CompleteMultipartUploadResult/>');
       }
-    } else if (request.method === 'GET' && objects.has(key)) response.end(objects.get(key));
-    else if (request.method === 'PUT') response.end(objects.set(key, body) && '');
+    } else if (request.method === 'GET' && objects.has(key)) {
+      const data = objects.get(key)?.subarray(Number.parseInt(range?.slice(6) ?? '0', 10)) ?? body;
+      response.writeHead(range ? 206 : 200, { 'content-length': data.length });
+      if (fault === 'cut') response.write(data.subarray(0, 1), () => request.socket.end());
+      else response.end(data);
+    } else if (request.method === 'PUT') response.end(objects.set(key, body) && '');
     else if (key === 'locked') refuse(403, 'AccessDenied', 'object protected by object lock');
     else if (key === 'denied') refuse(403, 'AccessDenied', 'Access Denied');
     else if (key === 'missing') refuse(404, 'NoSuchKey', 'The specified key does not exist.');
-    else if (request.method === 'DELETE') response.writeHead(objects.delete(key) ? 204 : 404).end();
-    else {
+    else if (request.method === 'DELETE') {
+      objects.delete(key);
+      response.writeHead(204).end();
+    } else {
       const prefix = url.searchParams.get('prefix') ?? '';
       const found = [...objects.keys()].filter((name) => name.startsWith(prefix)).sort();
       const page = Number(url.searchParams.get('continuation-token') ?? 0);
@@ -165,13 +192,22 @@ async function setUp(t: ExecutionContext) {
       secret('file', profile('default', 'other') + profile('work', KEYS.secret)),
     ],
   });
-  const opener = backupStoreOpener(store, systemClock, join(folder, 'partial'));
+  const delaysMs: number[] = [];
+  const clock = partialFake<Clock>({
+    now: Date.now,
+    monotonicMs: () => performance.now(),
+    after(delayMs, run) {
+      delaysMs.push(delayMs);
+      return systemClock.after(0, run);
+    },
+  });
+  const opener = backupStoreOpener(store, clock, join(folder, 'partial'));
   const open = (target: string, credentialsSecret = 'keys', more: Partial<BackupSchedule> = {}) => {
     const given = { target, credentialsSecret, endpoint: server.endpoint, region: 'eu-1', ...more };
     const schedule = BackupSchedule.fromPartial(given);
     return opener(backupTarget(schedule), schedule);
   };
-  return { ...server, folder, open };
+  return { ...server, folder, open, delaysMs };
 }
 
 test('an S3 store addresses its bucket by host name, with the keys of a profile', async (t) => {
@@ -237,9 +273,9 @@ test('an S3 store uploads, lists and removes backups, and reports the reason for
 });
 
 test('a stream is uploaded in parts, and the CLI lists and reads it', async (t) => {
-  const { open, folder, endpoint, uploads } = await setUp(t);
-  const texts = ['a'.repeat(5 << 20), 'b'.repeat(5 << 20), 'c'];
-  t.is(await open('s3://shoal/dir').putStream('shoal-v@h', parts(...texts), never), (10 << 20) + 1);
+  const { open, folder, endpoint, uploads, behavior } = await setUp(t);
+  const texts = ['a'.repeat(26 << 20), 'b'.repeat(25 << 20), 'c'];
+  t.is(await open('s3://shoal/dir').putStream('shoal-v@h', parts(...texts), never), (51 << 20) + 1);
   t.deepEqual([await readdir(folder), uploads.size], [[], 0]);
   const stored = await open('s3://shoal/dir').read('shoal-v@h', never);
   t.true((await buffer(stored)).toString() === texts.join(''));
@@ -256,6 +292,10 @@ test('a stream is uploaded in parts, and the CLI lists and reads it', async (t) 
     caFile: undefined,
   };
   const source = await openSource(options);
+  behavior.faults.push(
+    { operation: 'GET list-type', result: [503, 'SlowDown'] },
+    { operation: 'GET', result: 'cut' },
+  );
   t.deepEqual(await source.list(), ['shoal-v@h']);
   t.true((await buffer(await source.read('shoal-v@h'))).toString() === texts.join(''));
   const denied = await t.throwsAsync((await openSource({ ...options, region: 'other' })).list(), {
@@ -277,6 +317,85 @@ test('a failed multipart upload is aborted and leaves no object', async (t) => {
     message: /InternalError/,
   });
   t.deepEqual([objects.size, uploads.size], [0, 0]);
+});
+
+test('all parts of an upload except the last have the same size', async (t) => {
+  const sizesOf = (count: number) =>
+    Array.fromAsync(uploadParts(Readable.from([Buffer.alloc(count)]), 3), (part) => part.length);
+  t.deepEqual(await sizesOf(29_999), [...Array(9_999).fill(3), 2]);
+  t.is((await sizesOf(30_000)).length, 10_000);
+  await t.throwsAsync(sizesOf(30_001), { message: /exceeds the 10000 parts/ });
+  const { value } = await uploadParts(Readable.from([Buffer.alloc(64 << 20)])).next();
+  t.true(value.length * 10_000 >= 484 * 2 ** 30);
+});
+
+const OPERATIONS = [
+  'PUT',
+  'GET list-type',
+  'POST uploads',
+  'PUT partNumber',
+  'POST uploadId',
+  'GET',
+  'DELETE',
+];
+const TRANSIENT: Fault['result'][] = [
+  'reset',
+  'lost',
+  [500, 'InternalError'],
+  [502, ''],
+  [503, 'SlowDown'],
+  [429, 'TooManyRequests'],
+  [400, 'RequestTimeout'],
+  [409, 'ConditionalRequestConflict'],
+];
+for (const result of TRANSIENT) {
+  test(`an S3 store retries each operation after the failure ${result}`, async (t) => {
+    const { open, behavior, objects } = await setUp(t);
+    const files = open('s3://shoal');
+    behavior.faults = OPERATIONS.map((operation) => ({ operation, result }));
+    await files.put('one', parts('first'), never);
+    await files.putStream('two', parts('second'), never);
+    t.is((await buffer(await files.read('two', never))).toString(), 'second');
+    await files.remove('one', never);
+    t.deepEqual([[...objects.keys()], behavior.faults], [['two'], []]);
+  });
+}
+
+test('an S3 store retries a completion that fails after the status 200, and resumes a download', async (t) => {
+  const { open, behavior } = await setUp(t);
+  const files = open('s3://shoal');
+  behavior.faults = [
+    { operation: 'POST uploadId', result: [200, 'InternalError'] },
+    ...Array<Fault>(7).fill({ operation: 'GET', result: 'cut' }),
+  ];
+  await files.putStream('v', parts('0123456789'), never);
+  t.is((await buffer(await files.read('v', never))).toString(), '0123456789');
+  t.deepEqual(behavior.faults, []);
+});
+
+test('an S3 store gives up after five attempts, and does not retry a permanent failure', async (t) => {
+  const { open, behavior, delaysMs } = await setUp(t);
+  await t.throwsAsync(open('s3://shoal', 'wrong').list('', never), { message: /403/ });
+  t.deepEqual(delaysMs, []);
+  behavior.faults = Array(5).fill({ operation: 'GET list-type', result: [503, 'SlowDown'] });
+  await t.throwsAsync(open('s3://shoal').list('', never), { message: /503 \(SlowDown/ });
+  t.deepEqual(delaysMs, [500, 1_000, 2_000, 4_000]);
+});
+
+test("a repeated upload does not take another writer's object for its own", async (t) => {
+  const { open, behavior, objects } = await setUp(t);
+  objects.set('v', Buffer.from('their'));
+  Object.assign(behavior, { canList: false, faults: [{ operation: 'PUT', result: 'reset' }] });
+  await t.throwsAsync(open('s3://shoal').put('v', parts('yours'), never), {
+    code: 'already-exists',
+  });
+  behavior.faults = [
+    { operation: 'PUT', result: 'lost' },
+    { operation: 'GET', result: [403, 'AccessDenied'] },
+  ];
+  await t.throwsAsync(open('s3://shoal').put('w', parts('yours'), never), {
+    code: 'unknown-outcome',
+  });
 });
 
 for (const behavior of [
