@@ -194,12 +194,18 @@ test.serial(
     });
 
     await cluster.local('kill', '--host', builder.name);
-    const rollBack = (To: number) =>
-      until(`the rollback to ${To}`, async () => {
+    const rollBack = async (To: number) => {
+      await until(`the rollback to ${To}`, async () => {
         const { status, text } = await cluster.api(second, 'POST', '/stacks/shop/rollback', { To });
         if (status !== 200) throw new Error(text);
         return true;
       });
+      // Only a successful release displaces another successful one.
+      await until(`the end of the rollback to ${To}`, async () => {
+        const { text } = await cluster.api(second, 'GET', '/stacks/shop/releases');
+        return JSON.parse(text)[0].State === 'deployed';
+      });
+    };
     await rollBack(1);
     await until('the first spec', async () =>
       (
