@@ -9,3 +9,10 @@ import type { ReadView } from '../store/types.ts';
 export function replicaTasks(view: Pick<ReadView, 'tasksOfService'>, serviceId: string): Task[] {
   return [...view.tasksOfService(serviceId)].filter((task) => !isPreStart(task));
 }
+
+/** Identifies a slot within its service, by number (from 1) or, for a global service, by node id. */
+export type SlotId = number | string;
+
+export function slotIdOf({ slot, nodeId }: Task): SlotId {
+  return slot > 0 ? slot : nodeId;
+}

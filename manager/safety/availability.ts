@@ -15,18 +15,18 @@ import { isWanted } from '../../shared/model/service/task-state.ts';
 import { hostnameOf, isLost } from '../model/claims.ts';
 import { nameOf, setOfLocation } from '../model/locations/volume-set.ts';
 import { isDown, isDrained, meets } from '../model/node-state.ts';
-import { replicaTasks } from '../model/replica-tasks.ts';
+import { replicaTasks, type SlotId, slotIdOf } from '../model/replica-tasks.ts';
 import { currentPolicyOf } from '../model/service-policy.ts';
 import { hasData } from '../model/task-data.ts';
 import { updateAction } from '../store/tables.ts';
 import type { ReadView } from '../store/types.ts';
 import { CAUSES, type StopCause } from './causes.ts';
 
-type SlotId = number | string;
-
 type Census = Readonly<{
   /** The ready tasks whose stop has not been granted, by slot. A slot has two during a start-first replacement. */
   ready: Map<SlotId, Set<string>>;
+  /** The tasks whose node has just returned, and may not have reported their exit yet. They do not count as ready. */
+  unconfirmed: ReadonlySet<string>;
   /** The tasks that are meant to run. */
   wanted: readonly Task[];
   replicas: number;
@@ -121,8 +121,11 @@ export class StopBudget {
     if (guarded === undefined || this.#minimum === 0) return undefined;
     const left = this.availableWithout(tasks);
     const lost = this.available - left;
-    if (lost === 0 || lost <= this.spare) return undefined;
+    const unconfirmed = tasks.find(({ id }) => this.#census.unconfirmed.has(id));
+    if (unconfirmed === undefined && (lost === 0 || lost <= this.spare)) return undefined;
     const remedy = CAUSES[cause].remedy(this.#view, this.#service, guarded);
+    if (unconfirmed !== undefined)
+      return `the node of task ${slotName(unconfirmed)} has just returned, and its tasks are being checked (to override, ${remedy})`;
     const ready = Math.max(0, left - this.#census.surplus);
     return `service ${nameOf(this.#service)} would have ${ready} of ${this.replicas} replicas ready, but needs ${this.#minimum}${this.#missingText()} (to override, ${remedy})`;
   }
@@ -192,19 +195,23 @@ function censusOf(view: ReadView, service: Service, tasks: readonly Task[]): Cen
   const ready = new Map<SlotId, Set<string>>();
   const wanted = tasks.filter(({ desiredState }) => isWanted(desiredState));
   const occupied = new Set(wanted.map(slotIdOf));
+  const kept = new Set(wanted.flatMap(({ fallbackFor }) => fallbackFor ?? []));
+  const unconfirmed = new Set<string>();
   for (const task of wanted) {
     const slot = slotIdOf(task);
     // A reboot or a move records its permission before the orchestrator stops the tasks.
     const isGranted = moving.has(task.slot) || stopsAllTasks(view.get('node', task.nodeId));
     if (isGranted || !isReady(view, task)) continue;
-    ready.set(slot, (ready.get(slot) ?? new Set<string>()).add(task.id));
+    if (kept.has(task.id)) unconfirmed.add(task.id);
+    else ready.set(slot, (ready.get(slot) ?? new Set<string>()).add(task.id));
   }
   const replicas = replicasOf(service.spec);
   if (replicas !== undefined)
-    return { ready, wanted, replicas, surplus: Math.max(0, occupied.size - replicas) };
+    return { ready, unconfirmed, wanted, replicas, surplus: Math.max(0, occupied.size - replicas) };
   const nodeIds = new Set<SlotId>(globalNodes(view, service, tasks, occupied));
   return {
     ready,
+    unconfirmed,
     wanted,
     replicas: nodeIds.size,
     surplus: [...ready.keys()].filter((id) => !nodeIds.has(id)).length,
@@ -226,8 +233,4 @@ function globalNodes(
     if (isDown(node)) return hasData(service, spec);
     return occupied.has(id) || node.spec?.availability === NodeAvailability.ACTIVE;
   });
-}
-
-function slotIdOf({ slot, nodeId }: Task): SlotId {
-  return slot > 0 ? slot : nodeId;
 }

@@ -18,8 +18,12 @@ export function needOf(view: LocationView, set: VolumeSet): Need | undefined {
   const drained = nodes.find(isLeaving);
   if (drained !== undefined) return isPinned(view, set, drained.id) ? undefined : 'drain';
   if (nodes.length > 1) return 'split';
-  const isStuck = activeTasks(set).some(
-    ({ status }) => status?.state === TaskState.PENDING && status.err !== '',
+  const active = activeTasks(set);
+  const isStuck = active.some(
+    ({ status, fallbackFor }) =>
+      status?.state === TaskState.PENDING &&
+      status.err !== '' &&
+      !active.some(({ id }) => id === fallbackFor),
   );
   return isStuck ? 'capacity' : undefined;
 }

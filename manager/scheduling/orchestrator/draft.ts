@@ -16,13 +16,6 @@ export type Entry = {
   removed: boolean;
 };
 
-/** Identifies a slot within its service, by number (from 1) or, for a global service, by node id. */
-export type SlotId = number | string;
-
-export function slotIdOf({ slot, nodeId }: Task): SlotId {
-  return slot > 0 ? slot : nodeId;
-}
-
 /** All tasks with one slot number, or all tasks of a global service on one node. */
 export class Slot {
   readonly key: string;

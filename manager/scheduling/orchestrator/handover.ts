@@ -13,6 +13,7 @@ import {
   type ServiceDraft,
   type Slot,
 } from './draft.ts';
+import { fallbackOf } from './fallback.ts';
 import { awaitsHandover, isNeededForRoutes } from './order.ts';
 import { permitStop } from './permit.ts';
 import { startDueMs } from './tasks.ts';
@@ -26,7 +27,7 @@ export const READY_TIMEOUT_MS = 30_000;
  */
 export function finishSlot(draft: ServiceDraft, slot: Slot, context: ServiceContext): void {
   const { wanted } = slot;
-  if (wanted.length < 2) return;
+  if (wanted.length < 2 || fallbackOf(slot) !== undefined) return;
   const staying = wanted.filter(({ task }) => !context.leaving(task));
   const upToDate = staying.filter(({ task }) => !isDirty(context, task));
   // During a paused update, the replacement of a task that moves to another node also has the old spec.

@@ -1,12 +1,13 @@
 import type { Service, Task } from '../../../shared/gen/shoal/v1/objects.ts';
 import { cronOf } from '../../../shared/model/jobs/cron-labels.ts';
 import { runnableVersion } from '../../model/pre-start.ts';
+import type { SlotId } from '../../model/replica-tasks.ts';
 import { isUpdating } from '../../model/service-policy.ts';
 import type { ClusterContext, Outcome, ServiceContext } from './context.ts';
 import { reconcileCron } from './cron-jobs.ts';
 import { leavingCheck } from './departure.ts';
 import { DirtyCheck } from './dirty.ts';
-import { ServiceDraft, type SlotId } from './draft.ts';
+import { ServiceDraft } from './draft.ts';
 import { finishSlot } from './handover.ts';
 import { stepJob } from './jobs.ts';
 import { explainMoves, forgetVolumeMove, moveTasks } from './move.ts';

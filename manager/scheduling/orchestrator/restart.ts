@@ -6,6 +6,7 @@ import { type RestartPolicy, restartPolicyOf } from '../../model/service-policy.
 import { isDirty, nodeOf, type ServiceContext } from './context.ts';
 import { type Entry, isServing, observed, type ServiceDraft, type Slot, stateOf } from './draft.ts';
 import { type EvictionReason, evictionReasonOf } from './eviction-reason.ts';
+import { fallbackOf, isKept, removeFallback } from './fallback.ts';
 import { awaitsHandover } from './order.ts';
 import { awaitedUntilMs, isExclusive, mayStillRun } from './partition.ts';
 import { newTask, startDueMs } from './tasks.ts';
@@ -42,6 +43,7 @@ export function superviseSlot(
       moveAway(draft, service, slot, entry, evictionReason, context);
     }
   }
+  removeFallback(draft, slot, context);
 }
 
 /** Creates a replacement for a task that the scheduler preempted. It stays pending until there is capacity. */
@@ -120,6 +122,13 @@ export function moveAway(
   // A job must complete, so its restart policy applies only to failed tasks and not to tasks that lost their node.
   const isNeverRestarted =
     restartPolicyOf(task).condition === 'none' && task.jobIteration === undefined;
+  if (evictionReason === 'down' && !isNeverRestarted && isKept(service, slot, entry, context)) {
+    if (fallbackOf(slot) !== undefined) return;
+    const like = isPaused(service) ? { like: task } : {};
+    const next = newTask(cluster, service, { slot, desiredState: TaskState.READY, ...like });
+    draft.create(slot, { ...next, fallbackFor: task.id });
+    return;
+  }
   if (hasReplacement(service, slot, entry, context) || isNeverRestarted) {
     draft.setDesiredState(entry, TaskState.SHUTDOWN);
     return;

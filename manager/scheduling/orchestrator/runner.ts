@@ -22,12 +22,13 @@ import {
 } from '../../model/loop.ts';
 import { isDown } from '../../model/node-state.ts';
 import { outwardOnlyNodes } from '../../model/outward-only.ts';
+import { type SlotId, slotIdOf } from '../../model/replica-tasks.ts';
 import { closedPortsOf } from '../../model/route-readiness.ts';
 import { isUpdating } from '../../model/service-policy.ts';
 import { TaskScan } from '../../model/task-scan.ts';
 import type { Change, ChangeBatch } from '../../store/types.ts';
 import type { ClusterContext, TaskLifetime } from './context.ts';
-import { type SlotId, slotIdOf, stateOf } from './draft.ts';
+import { stateOf } from './draft.ts';
 import { EvictionLimiter } from './eviction.ts';
 import { ServiceWork } from './service-work.ts';
 

@@ -3,6 +3,7 @@ import { maxStopMs } from '../../../shared/model/http/stop-time.ts';
 import { isTerminal, isWanted } from '../../../shared/model/service/task-state.ts';
 import type { ServiceContext } from './context.ts';
 import { type Entry, observed, type ServiceDraft, type Slot } from './draft.ts';
+import { fallbackOf } from './fallback.ts';
 import { awaitsHandover } from './order.ts';
 import { awaitedUntilMs, isExclusive, mayStillRun } from './partition.ts';
 import { createdAtMs, startDueMs } from './tasks.ts';
@@ -22,7 +23,7 @@ export function startPrepared(draft: ServiceDraft, slot: Slot, context: ServiceC
   for (const entry of slot.wanted) {
     const { task, stored } = entry;
     if (stored === undefined || task.desiredState >= TaskState.RUNNING) continue;
-    if (isTerminal(observed(entry))) continue;
+    if (isTerminal(observed(entry)) || fallbackOf(slot)?.fallback === entry) continue;
     if (draft.service && awaitsHandover(draft.service, slot, context)) continue;
     const stopping = slot.entries.filter(
       (other) =>

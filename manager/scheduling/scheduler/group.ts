@@ -2,11 +2,11 @@ import type { Service, Task } from '../../../shared/gen/shoal/v1/objects.ts';
 import { isPreStart } from '../../../shared/model/service/pre-start.ts';
 import { isWanted } from '../../../shared/model/service/task-state.ts';
 import { clusterMounts } from '../../../shared/model/volume/cluster-mounts.ts';
-import { needsPlugin } from '../../model/claims.ts';
+import { hostnameOf, needsPlugin } from '../../model/claims.ts';
 import { drillObstacle, drillTask, isDrill } from '../../model/drill.ts';
-import { homeOf } from '../../model/locations/home.ts';
+import { type Home, homeOf } from '../../model/locations/home.ts';
 import { placementGroupOf } from '../../model/locations/slot-volumes.ts';
-import { setOfTask } from '../../model/locations/volume-set.ts';
+import { isActive, setOfTask, type VolumeSet } from '../../model/locations/volume-set.ts';
 import { networkNeeds } from '../../model/network-needs.ts';
 import { needsInbound } from '../../model/outward-only.ts';
 import type { ReadView } from '../../store/types.ts';
@@ -31,7 +31,7 @@ export function groupOf(
   const group = separateGroupOf(store, cluster, tasks, service);
   const set = service && setOfTask(store, service, tasks[0]);
   if (service === undefined || set === undefined) return group;
-  const home = homeOf(store, set);
+  const home = homeOfTask(store, set, tasks[0]);
   // The first task of a placement group chooses the node for all of its services.
   const isFirst = home.kind === 'anywhere' && placementGroupOf(service) !== undefined;
   const setFilters = (options: FilterOptions) => [
@@ -46,6 +46,15 @@ export function groupOf(
   const ignoresDrain = home.kind === 'node' && home.ignoresDrain;
   const homeNodeId = home.kind === 'node' ? home.nodeId : undefined;
   return { ...group, local: { set, home }, setFilters, ignoresDrain, homeNodeId };
+}
+
+/** A fallback task takes no capacity on a node that has returned, until the node reports that the kept task has exited. */
+function homeOfTask(store: ReadView, set: VolumeSet, { fallbackFor }: Task): Home {
+  const home = homeOf(store, set);
+  const kept = fallbackFor === undefined ? undefined : store.get('task', fallbackFor);
+  if (home.kind !== 'node' || kept?.nodeId !== home.nodeId || !isActive(kept)) return home;
+  const reason = `${hostnameOf(store, home.nodeId)} has returned, and may still run the previous task`;
+  return { kind: 'wait', reason };
 }
 
 /** Builds a group without the rules that follow from recorded local volumes and placement groups. */

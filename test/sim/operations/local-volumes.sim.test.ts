@@ -35,7 +35,7 @@ const addService = (client: Client, name: string, options: SpecOptions) =>
   client.create('service', serviceSpec(name, 'db:1', options));
 /** Returns why a service's task is pending. */
 const reasonOf = (client: Client, name: string) =>
-  client.tasks(name).find(isLive)?.status?.err ?? '';
+  client.tasks(name).findLast(isLive)?.status?.err ?? '';
 
 async function start() {
   const world = await startWorkers();

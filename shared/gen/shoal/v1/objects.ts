@@ -266,6 +266,10 @@ export interface Task {
   preStart?:
     | PreStartTask
     | undefined;
+  /** The id of a task that was kept when its node went down. This task starts only if that one has to be replaced. */
+  fallbackFor?:
+    | string
+    | undefined;
   /** The cluster volumes that the scheduler assigned to the task. */
   volumes?:
     | TaskVolumes
@@ -2347,6 +2351,7 @@ function createBaseTask(): Task {
     volumeNodeId: undefined,
     sequence: undefined,
     preStart: undefined,
+    fallbackFor: undefined,
     volumes: undefined,
     localVolumes: undefined,
   };
@@ -2413,6 +2418,9 @@ export const Task: MessageFns<Task> = {
     }
     if (message.preStart !== undefined) {
       PreStartTask.encode(message.preStart, writer.uint32(162).fork()).join();
+    }
+    if (message.fallbackFor !== undefined) {
+      writer.uint32(170).string(message.fallbackFor);
     }
     if (message.volumes !== undefined) {
       TaskVolumes.encode(message.volumes, writer.uint32(242).fork()).join();
@@ -2599,6 +2607,14 @@ export const Task: MessageFns<Task> = {
             message.preStart = PreStartTask.decode(reader, reader.uint32());
             continue;
           }
+          case 21: {
+            if (tag !== 170) {
+              break;
+            }
+
+            message.fallbackFor = reader.string();
+            continue;
+          }
           case 30: {
             if (tag !== 242) {
               break;
@@ -2664,6 +2680,7 @@ export const Task: MessageFns<Task> = {
     message.preStart = (object.preStart !== undefined && object.preStart !== null)
       ? PreStartTask.fromPartial(object.preStart)
       : undefined;
+    message.fallbackFor = object.fallbackFor ?? undefined;
     message.volumes = (object.volumes !== undefined && object.volumes !== null)
       ? TaskVolumes.fromPartial(object.volumes)
       : undefined;

@@ -1,5 +1,5 @@
 // Planned operations on a database with three members, of which two must stay ready.
-import { MovePhase } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { MovePhase, type Task } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { isOpen } from '../../../../shared/maintenance/plan.ts';
 import { withReplicas } from '../../../../shared/model/service/replicas.ts';
 import { isDrained, nodesEntering } from '../oracle/facts.ts';
@@ -124,4 +124,37 @@ export const MEMBER_STORIES = {
     await steps.untilPhase(a, 'moving');
     await steps.update('db', (spec) => withReplicas(spec, 4));
   }),
+  'two members are marked as down although they keep running': async (steps) => {
+    const { world } = steps;
+    const [a, b] = await steps.startMembers();
+    const idsOf = (tasks: readonly Task[]) => String(tasks.map(({ id }) => id).sort());
+    const before = idsOf(steps.tasks('db'));
+    for (const id of [a, b]) await world.cutOff(id);
+    await world.run(20_000);
+    for (const id of [a, b]) world.host(id).repair();
+    await world.run(20_000);
+    steps.expect(idsOf(steps.tasks('db')) === before, 'a member that kept running was replaced');
+  },
+  'two members return to drained nodes': async (steps) => {
+    const { world } = steps;
+    const [a, b] = await steps.startMembers();
+    for (const id of [a, b]) await world.cutOff(id);
+    for (const id of [a, b]) await steps.drain(id);
+    for (const id of [a, b]) world.host(id).repair();
+    await world.until('the drains', () => {
+      const nodes = steps.nodesOf('db');
+      return nodes.length === 3 && !nodes.includes(a) && !nodes.includes(b);
+    });
+  },
+  'a node returns during a drain, and reports the exit of its member late': withMembers(
+    async (steps, [a, , c]) => {
+      const { world } = steps;
+      world.host(c).die();
+      await world.run(10_000);
+      await steps.drain(a);
+      await world.run(10_000);
+      world.latencyOf = ({ author }) => (author === 'agent' ? 4_000 : undefined);
+      world.host(c).repair();
+    },
+  ),
 } satisfies Record<string, Story>;
