@@ -153,8 +153,10 @@ export const MEMBER_STORIES = {
       await world.run(10_000);
       await steps.drain(a);
       await world.run(10_000);
-      world.latencyOf = ({ author }) => (author === 'agent' ? 4_000 : undefined);
+      world.faultOf = ({ author }) => (author === 'agent' ? 'reject' : undefined);
       world.host(c).repair();
+      await world.run(5_000);
+      world.faultOf = () => undefined;
     },
   ),
 } satisfies Record<string, Story>;
