@@ -83,7 +83,7 @@ export type ChangeOptions = Readonly<{
   build?: (project: Project) => Promise<ReadonlyMap<string, string>>;
   resolveImage: ResolveImage;
   prune: boolean;
-  /** Gives all services the Compose meaning, including those that were deployed with the Swarm meaning. */
+  /** Gives all services the newest meaning, including those that were deployed with an older one. */
   acceptChanges: boolean;
 }>;
 

@@ -1,11 +1,17 @@
-import { ALL_COMPOSE, type MeaningOf, meaningOfSpec } from '../../shared/compose/meaning.ts';
+import {
+  ALL_COMPOSE,
+  LIFECYCLE_GATE,
+  type Meaning,
+  type MeaningOf,
+  meaningOfSpec,
+} from '../../shared/compose/meaning.ts';
 import { meaningDifference } from '../../shared/compose/meaning-difference.ts';
 import type { Stack } from '../../shared/compose/stack.ts';
 import type { ServiceSpecJson } from '../../shared/docker/api/service-spec.ts';
 import { isShoalError, messageOf, ShoalError } from '../../shared/errors.ts';
 import { FEATURES, VERSION_GATES } from '../../shared/version-gates/table.ts';
 
-/** A service that keeps the Swarm meaning, with the changes that `--accept-changes` would apply. */
+/** A service that keeps an older meaning, with the changes that `--accept-changes` would apply. */
 export type HeldChange = Readonly<{ service: string; changes: readonly string[] }>;
 
 export type Meanings = Readonly<{
@@ -23,68 +29,107 @@ type Situation = Readonly<{
   acceptChanges: boolean;
 }>;
 
-/** The release that added the service options on which the Compose meaning depends. */
-const REQUIRED_VERSION = '0.3.0';
+type Convert = (meaningOf: MeaningOf) => Promise<Stack>;
+
+/** The release that added the service options on which the meaning `compose-0.3` depends. */
+const FIRST_COMPOSE_VERSION = '0.3.0';
 
 const NOTHING_HELD: Meanings = { meaningOf: ALL_COMPOSE, held: [], notes: [] };
 
 /**
- * Chooses the meaning of each service. A service that was deployed with the Swarm meaning keeps it if its Compose
- * meaning would give a different spec. Until the cluster is upgraded, the same applies to new services. `convert`
- * converts the whole project and must not change the cluster.
+ * Chooses the meaning of each service. A deployed service keeps its meaning if a newer one would give a different spec.
+ * A new service gets the newest meaning that the cluster supports. `convert` converts the whole project and must not
+ * change the cluster.
  */
 export async function chooseMeanings(
   { stack, live, features, acceptChanges }: Situation,
-  convert: (meaningOf: MeaningOf) => Promise<Stack>,
+  convert: Convert,
 ): Promise<Meanings> {
-  const isUpgraded = FEATURES.every(
-    (feature) => VERSION_GATES[feature].since !== REQUIRED_VERSION || features.has(feature),
-  );
-  if (acceptChanges) {
-    if (isUpgraded) return NOTHING_HELD;
+  const supported = supportedMeaning(features);
+  if (acceptChanges && supported === 'swarm') {
     throw new Error(
-      `--accept-changes requires Shoal ${REQUIRED_VERSION} on all nodes: finish the upgrade first`,
+      `--accept-changes requires Shoal ${FIRST_COMPOSE_VERSION} on all nodes: finish the upgrade first`,
     );
   }
   const deployed = new Map(live.map((spec) => [spec.Name, meaningOfSpec(spec)]));
-  if (isUpgraded && ![...deployed.values()].includes('swarm')) return NOTHING_HELD;
-  const canKeep = (name: string) =>
-    (deployed.get(name) ?? (isUpgraded ? 'compose' : 'swarm')) === 'swarm';
-  const keeping =
-    (test: (name: string) => boolean): MeaningOf =>
-    (service) =>
-      test(`${stack}_${service}`) ? 'swarm' : 'compose';
-
-  // The Compose meaning needs more than the Swarm meaning, such as responses from the nodes. Its failure must not
-  // prevent a deployment that works without it.
-  const compose = await convert(ALL_COMPOSE).catch(messageOf);
-  const swarm = await convert(keeping(canKeep)).catch((error: unknown) => {
-    if (typeof compose === 'string' || !isShoalError(error, 'invalid-argument')) throw error;
+  if (supported === 'compose' && (acceptChanges || [...deployed.values()].every(isNewest)))
+    return NOTHING_HELD;
+  const current: MeaningOf = (service) => {
+    const meaning = deployed.get(`${stack}_${service}`) ?? supported;
+    return acceptChanges && !isNewest(meaning) ? supported : meaning;
+  };
+  const hasSwarm =
+    !acceptChanges && (supported === 'swarm' || [...deployed.values()].includes('swarm'));
+  // A newer meaning can need more, such as responses from the nodes. Its failure must not prevent a deployment that
+  // works without it.
+  const newest = await convert(ALL_COMPOSE).catch(messageOf);
+  const kept = await convert(current).catch((error: unknown) => {
+    if (typeof newest === 'string' || !isShoalError(error, 'invalid-argument')) throw error;
     throw new ShoalError(
       'invalid-argument',
       `${messageOf(error)}\nThe file is valid only with its Compose meaning, which these services do not have yet. Preview it with "shoal stack diff --accept-changes".`,
     );
   });
+  const meaningOf = hasSwarm ? await leavingSwarm(stack, current, kept, convert) : current;
   const changesOf = (spec: ServiceSpecJson): readonly string[] => {
-    if (typeof compose === 'string')
-      return canKeep(spec.Name) ? [`the changes cannot be determined: ${compose}`] : [];
-    const other = compose.services.find(({ Name }) => Name === spec.Name);
-    return other ? meaningDifference(spec, other, stack) : ['is no longer part of the project'];
+    if (typeof newest !== 'string') return changesTo(newest, spec, stack);
+    const isCurrent = isNewest(current(spec.Name.slice(stack.length + 1)));
+    return isCurrent ? [] : [`the changes cannot be determined: ${newest}`];
   };
-  // A service that already has the Compose meaning can differ too, if it shares a volume with one that does not.
-  const held = swarm.services
+  // A service that already has the newest meaning can differ too, if it shares a volume with one that does not.
+  const held = kept.services
     .map((spec): HeldChange => ({ service: spec.Name, changes: changesOf(spec) }))
     .filter(({ changes }) => changes.length > 0);
-  const kept = new Set(held.map(({ service }) => service).filter(canKeep));
-  if (kept.size === 0 && typeof compose !== 'string') return NOTHING_HELD;
-  const remedy = isUpgraded ? '' : `upgrade all nodes to Shoal ${REQUIRED_VERSION} and `;
-  const note = [
+  return { meaningOf, held, notes: held.length > 0 ? [heldNote(held, supported)] : [] };
+}
+
+const isNewest = (meaning: Meaning) => meaning === 'compose';
+
+function supportedMeaning(features: ReadonlySet<string>): Meaning {
+  const hasCompose = FEATURES.every(
+    (feature) => VERSION_GATES[feature].since !== FIRST_COMPOSE_VERSION || features.has(feature),
+  );
+  if (!hasCompose) return 'swarm';
+  return features.has(LIFECYCLE_GATE) ? 'compose' : 'compose-0.3';
+}
+
+/**
+ * Returns the meanings in which `compose-0.3` replaces `swarm` for the services whose specs do not change. No service
+ * reaches `compose` in this way, because that meaning always adds a label.
+ */
+async function leavingSwarm(
+  stack: string,
+  current: MeaningOf,
+  kept: Stack,
+  convert: Convert,
+): Promise<MeaningOf> {
+  const next: MeaningOf = (service) =>
+    current(service) === 'swarm' ? 'compose-0.3' : current(service);
+  const converted = await convert(next).catch(messageOf);
+  if (typeof converted === 'string') return current;
+  const changing = new Set(
+    kept.services
+      .filter((spec) => changesTo(converted, spec, stack).length > 0)
+      .map(({ Name }) => Name),
+  );
+  return (service) => (changing.has(`${stack}_${service}`) ? current : next)(service);
+}
+
+function changesTo(newer: Stack, spec: ServiceSpecJson, stack: string): readonly string[] {
+  const other = newer.services.find(({ Name }) => Name === spec.Name);
+  return other ? meaningDifference(spec, other, stack) : ['is no longer part of the project'];
+}
+
+/** Returns a warning with one line for each change, which names all services that the change applies to. */
+function heldNote(held: readonly HeldChange[], supported: Meaning): string {
+  const { since } = VERSION_GATES[LIFECYCLE_GATE];
+  const remedy = isNewest(supported) ? '' : `upgrade all nodes to Shoal ${since} and `;
+  const lines = [...new Set(held.flatMap(({ changes }) => changes))].map((change) => {
+    const services = held.filter(({ changes }) => changes.includes(change));
+    return `  ${services.map(({ service }) => service).join(', ')}: ${change}`;
+  });
+  return [
     `these services keep settings that differ from the Compose meaning of the file. To apply the following changes, ${remedy}deploy with --accept-changes:`,
-    ...held.flatMap(({ service, changes }) => changes.map((each) => `  ${service}: ${each}`)),
+    ...lines,
   ].join('\n');
-  return {
-    meaningOf: keeping((name) => kept.has(name)),
-    held,
-    notes: held.length > 0 ? [note] : [],
-  };
 }

@@ -1,6 +1,7 @@
 import { nsToMs } from '../../shared/docker/units.ts';
-import type { Service, Task } from '../../shared/gen/shoal/v1/objects.ts';
+import { type Service, type Task, TaskState } from '../../shared/gen/shoal/v1/objects.ts';
 import { type UpdateOrder, updateOrderOf } from '../../shared/model/http/update-order.ts';
+import { finishesOnSuccess } from '../../shared/model/service/lifecycle.ts';
 import { rolloutOf } from '../../shared/model/service/rollout-labels.ts';
 import { isUnderAnalysis } from './canary.ts';
 
@@ -18,13 +19,20 @@ export function restartPolicyOf(task: Task): RestartPolicy {
   const restart = task.spec?.restart;
   const condition = restart?.condition;
   // A completed job task is never restarted, regardless of the policy.
-  const otherwise = task.jobIteration === undefined ? 'any' : 'on-failure';
+  const finishes =
+    task.jobIteration !== undefined || finishesOnSuccess(task.serviceLabels, task.ports);
+  const otherwise = finishes ? 'on-failure' : 'any';
   return {
     condition: condition === 'none' || condition === 'on-failure' ? condition : otherwise,
     delayMs: restart?.delayNs === undefined ? undefined : nsToMs(restart.delayNs),
     maxAttempts: restart?.maxAttempts ?? 0,
     windowMs: nsToMs(restart?.windowNs ?? 0),
   };
+}
+
+/** Reports whether a task of a Compose service without a restart policy has exited with 0 and stays stopped. */
+export function hasFinished({ status, serviceLabels, ports }: Task): boolean {
+  return status?.state === TaskState.COMPLETE && finishesOnSuccess(serviceLabels, ports);
 }
 
 export type UpdatePolicy = Readonly<{

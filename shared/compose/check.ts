@@ -38,7 +38,7 @@ export function check(file: Node, meaningOf: MeaningOf = ALL_COMPOSE): Findings 
     if (value === null || shape.kind === 'anything') return;
     switch (shape.kind) {
       case 'by-meaning':
-        visit(node, shape[meaning], path);
+        visit(node, meaning === 'swarm' ? shape.swarm : shape.compose, path);
         return;
       case 'either': {
         const fitting = shape.of.find((each) => kindOf(each) === kindOfValue(value));

@@ -9,7 +9,7 @@ const BARE = /[^\n]*/y;
  * The escape sequences in double-quoted values. Any other backslash is kept. `\$` becomes `$$`, which is not
  * interpolated.
  */
-const ESCAPE: Readonly<Record<Meaning, RegExp>> = {
+const ESCAPE = {
   compose: /\\([abfnrtv"\\$]|0[0-3][0-7]{2})/g,
   swarm: /\\([nrt"\\$])/g,
 };
@@ -60,7 +60,7 @@ export function parseDotenv(
     let reason = 'invalid variable reference: use $$ for a literal dollar sign';
     try {
       return expanded(value, { ...earlier, ...found, ...variables }, (name, why) => {
-        if (why !== undefined && meaning === 'compose') {
+        if (why !== undefined && meaning !== 'swarm') {
           reason = `variable ${name} is not set${why === '' ? '' : `: ${why}`}`;
           throw new Error(reason);
         }
@@ -80,7 +80,11 @@ export function parseDotenv(
       const [, single, double = ''] = quoted;
       found[name] =
         single?.replaceAll("\\'", "'") ??
-        filled(double.replace(ESCAPE[meaning], (_, code) => unescaped(code)));
+        filled(
+          double.replace(ESCAPE[meaning === 'swarm' ? 'swarm' : 'compose'], (_, code) =>
+            unescaped(code),
+          ),
+        );
     } else if (sign !== '' && !/["']/.test(text[at] ?? '')) {
       found[name] = filled((next(BARE)?.[0] ?? '').replace(/ #.*/, '').trimEnd());
     } else if (name !== '') {

@@ -34,7 +34,7 @@ export function withReservedGpus(
   service: Entry,
   { meaning }: StackContext,
 ): ResourcesJson {
-  const count = meaning === 'compose' ? readDeviceRequests(service).reservedGpus : 0;
+  const count = meaning !== 'swarm' ? readDeviceRequests(service).reservedGpus : 0;
   if (count === 0) return reservations;
   const gpus = { DiscreteResourceSpec: { Kind: GPU_RESOURCE, Value: count } };
   return { ...reservations, GenericResources: [...(reservations.GenericResources ?? []), gpus] };

@@ -1,5 +1,6 @@
 import type { ServiceSpecJson } from '../docker/api/service-spec.ts';
 import { sameValue } from '../model/equal.ts';
+import { type MeaningOf, writableMeanings } from './meaning.ts';
 import { isTree } from './reader.ts';
 import { withoutDefaults } from './without-defaults.ts';
 import { writeStack } from './write-stack.ts';
@@ -9,16 +10,17 @@ const CONFIDENTIAL =
   /^(environment|command|entrypoint|healthcheck|labels(?!\.shoal\.)|logging|pre_start)\b/;
 
 /**
- * Describes how the spec of a service changes from the Swarm meaning to the Compose meaning, with one line for each
+ * Describes how the spec of a service changes from an older meaning to the newest one, with one line for each
  * Compose key. The result is empty only if the specs are equal.
  */
 export function meaningDifference(
-  swarm: ServiceSpecJson,
-  compose: ServiceSpecJson,
+  older: ServiceSpecJson,
+  newest: ServiceSpecJson,
   stack: string,
 ): string[] {
-  if (sameValue(withoutDefaults(swarm), withoutDefaults(compose))) return [];
-  const [before, after] = [keysOf(swarm, stack), keysOf(compose, stack)];
+  if (sameValue(withoutDefaults(older), withoutDefaults(newest))) return [];
+  const meaningOf = writableMeanings([older, newest], stack);
+  const [before, after] = [keysOf(older, stack, meaningOf), keysOf(newest, stack, meaningOf)];
   const lines = [...new Set([...before.keys(), ...after.keys()])].flatMap((key) => {
     const [was, is] = [before.get(key), after.get(key)];
     if (sameValue(was, is)) return [];
@@ -39,11 +41,15 @@ function hiddenChange(was: unknown, is: unknown): string {
 const shown = (value: unknown) => (value === undefined ? '(not set)' : JSON.stringify(value));
 
 /** Returns the settings of a service by their path in a Compose file, such as `deploy.restart_policy.condition`. */
-function keysOf(spec: ServiceSpecJson, stack: string): ReadonlyMap<string, unknown> {
+function keysOf(
+  spec: ServiceSpecJson,
+  stack: string,
+  meaningOf: MeaningOf,
+): ReadonlyMap<string, unknown> {
   const flat = (value: unknown, path: readonly string[]): (readonly [string, unknown])[] =>
     isTree(value)
       ? Object.entries(value).flatMap(([key, each]) => flat(each, [...path, key]))
       : [[path.join('.'), value]];
-  const { services } = writeStack([spec], stack, (id) => id);
+  const { services } = writeStack([spec], stack, (id) => id, [], meaningOf);
   return new Map(flat(isTree(services) ? Object.values(services)[0] : {}, []));
 }

@@ -10,7 +10,7 @@ export function readCommand(
 ): Pick<ContainerSpecJson, 'Command' | 'Args'> {
   const command = service.at('command');
   // A spec cannot clear the image's entrypoint, but it can replace the entrypoint with the command.
-  if (meaning === 'compose' && clearsEntrypoint(service))
+  if (meaning !== 'swarm' && clearsEntrypoint(service))
     return command.as('Command', (entry) => entry.command);
   return {
     ...service.at('entrypoint').as('Command', (entry) => entry.command),
@@ -39,7 +39,7 @@ const TASK_TEMPLATE = /\{\{[^{}]*(\.(Service|Node|Task)\b|["`]\{\{)/;
  * meant for the application are escaped.
  */
 function variableValue(value: string, meaning: Meaning): string {
-  const isLiteral = meaning === 'compose' && !TASK_TEMPLATE.test(value);
+  const isLiteral = meaning !== 'swarm' && !TASK_TEMPLATE.test(value);
   return isLiteral ? value.replaceAll('{{', '{{"{{"}}') : value;
 }
 

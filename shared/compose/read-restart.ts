@@ -1,4 +1,6 @@
 import type { TaskSpecJson } from '../docker/api/service-spec.ts';
+import { LIFECYCLE_LABEL } from '../labels/names.ts';
+import { LIFECYCLE_LABELS } from '../model/service/lifecycle.ts';
 import type { Meaning } from './meaning.ts';
 import { type Entry, invalidValue } from './reader.ts';
 
@@ -9,7 +11,15 @@ type Role = Readonly<{
   isAwaited: boolean;
 }>;
 
-/** Reads `deploy.restart_policy`, or else converts `restart`. A service without either key restarts. */
+/** Returns the labels of the Compose life cycle. A service without a restart policy is allowed to finish. */
+export function lifecycleLabels(service: Entry, isJob: boolean): Readonly<Record<string, string>> {
+  const hasPolicy = service.at('deploy').at('restart_policy').isGiven || restartOf(service) !== '';
+  return isJob || hasPolicy
+    ? { [LIFECYCLE_LABEL]: LIFECYCLE_LABELS[LIFECYCLE_LABEL] }
+    : LIFECYCLE_LABELS;
+}
+
+/** Reads `deploy.restart_policy`, or else converts `restart`. A service without either key gets no policy. */
 export function readRestart(
   service: Entry,
   { meaning, isJob, isAwaited }: Role,
@@ -29,7 +39,7 @@ export function readRestart(
   const word = restartOf(service);
   if (word === '' || word === 'no') {
     // Repeating a migration that failed halfway can do harm, so a dependency is retried only if the file asks for it.
-    const runsOnce = meaning === 'compose' && (word === 'no' || (isJob && isAwaited));
+    const runsOnce = meaning !== 'swarm' && (word === 'no' || (isJob && isAwaited));
     return runsOnce ? { RestartPolicy: { Condition: 'none' } } : {};
   }
   const [, name, attempts = '0'] =
@@ -51,7 +61,7 @@ export function readRestart(
 /** Reports whether `restart: "no"` applies to the service, so that it runs once for each deployment. */
 export function isOneShot(service: Entry, meaning: Meaning): boolean {
   const hasPolicy = service.at('deploy').at('restart_policy').isGiven;
-  return meaning === 'compose' && !hasPolicy && restartOf(service) === 'no';
+  return meaning !== 'swarm' && !hasPolicy && restartOf(service) === 'no';
 }
 
 function restartOf(service: Entry): string {

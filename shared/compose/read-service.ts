@@ -18,7 +18,7 @@ import { readPrivileges, readSwap } from './privileges.ts';
 import { readMounts } from './read-mounts.ts';
 import { readPorts } from './read-ports.ts';
 import { preStopLabels, readCommand, readEnvironment } from './read-process.ts';
-import { isOneShot, readRestart } from './read-restart.ts';
+import { isOneShot, lifecycleLabels, readRestart } from './read-restart.ts';
 import { Entry, filled, invalidValue, isFilled, PlaceError } from './reader.ts';
 import type { StackContext } from './stack-context.ts';
 import { httpLabels } from './x-http.ts';
@@ -36,7 +36,7 @@ export function readService(name: string, service: Entry, around: StackContext):
   const mode = modeOf(service, isAwaited || CRON_SCHEDULE_LABEL in own);
   const isJob = 'ReplicatedJob' in mode || 'GlobalJob' in mode;
   const limits = {
-    ...(meaning === 'compose' && cpuQuota(service)),
+    ...(meaning !== 'swarm' && cpuQuota(service)),
     ...service.at('cpus').as('NanoCPUs', nanoCpus),
     ...service.at('mem_limit').as('MemoryBytes', ({ bytes }) => bytes),
     ...service.at('pids_limit').as('Pids', ({ number }) => Math.max(number, 0)),
@@ -51,6 +51,7 @@ export function readService(name: string, service: Entry, around: StackContext):
     Name: stack === '' ? name : `${stack}_${name}`,
     Labels: {
       ...preStopLabels(service, meaning),
+      ...(meaning === 'compose' && stack !== '' && lifecycleLabels(service, isJob)),
       ...(deploy.at('labels').isGiven && deploy.at('labels').words),
       ...own,
       ...httpLabels(service, {
@@ -349,7 +350,7 @@ function update(entry: Entry): UpdateConfigJson {
  */
 function networks(name: string, entry: Entry, around: StackContext) {
   const isDefault =
-    !entry.isGiven || (around.meaning === 'compose' && !isFilled(Object(entry.value)));
+    !entry.isGiven || (around.meaning !== 'swarm' && !isFilled(Object(entry.value)));
   if (isDefault && around.stack === '') return [];
   const named: readonly (readonly [Entry, Entry | undefined])[] = isDefault
     ? [[new Entry('default', entry.path), undefined]]

@@ -212,7 +212,7 @@ function stackContext(
     hasService: (key) => file.at('services').entries.some(([name]) => name === key),
     isAwaited: (name) => awaited.has(stack === '' ? name : `${stack}_${name}`),
     extraNames: (name) =>
-      meaningOf(name) === 'compose' ? extraNames(name, file.at('services')) : [],
+      meaningOf(name) !== 'swarm' ? extraNames(name, file.at('services')) : [],
     nameOf: (kind, entry) => {
       const key = entry.text;
       if (stack === '') return key;

@@ -14,10 +14,11 @@ import { isSameImageName, withoutDigest, withTag } from '../docker/reference.ts'
 import { formatExactSize } from '../docker/size.ts';
 import { STACK_IMAGE_LABEL, STACK_LABEL, STACK_MEANING_LABEL } from '../labels/names.ts';
 import { hostAddressesOf } from '../model/network/port-address.ts';
+import { mayFinish } from '../model/service/lifecycle.ts';
 import { groupOfSource } from '../model/volume/cluster-mounts.ts';
 import { withOptionKeys } from './container-options.ts';
 import { escaped } from './interpolate.ts';
-import { ALL_COMPOSE, type MeaningOf } from './meaning.ts';
+import { type MeaningOf, withoutLifecycle, writableMeanings } from './meaning.ts';
 import { BIND_RECURSIVE, hasTmpfsOptions } from './mount-options.ts';
 import { writePreStart } from './pre-start.ts';
 import { writePrivilegesAndSwap } from './privileges.ts';
@@ -36,18 +37,17 @@ export function writeStack(
   stack: string,
   networkName: (id: string) => string,
   volumes: readonly ClusterVolumeBody[] = [],
-  meaningOf: MeaningOf = ALL_COMPOSE,
+  meaningOf: MeaningOf = writableMeanings(services, stack),
 ): Tree {
   const keyOf = (service: string) =>
     services.some(({ Name }) => Name === service) ? shortName(service, stack) : undefined;
   const parts = new Parts(stack, volumes);
   const written = services.map(withoutDefaults).map((spec) => {
     const name = shortName(spec.Name, stack);
-    const service = serviceTree(name, spec, parts, networkName);
-    return [
-      name,
-      meaningOf(name) === 'compose' ? tree(withOptionKeys(service, keyOf)) : service,
-    ] as const;
+    const meaning = meaningOf(name);
+    const write = meaning === 'compose' ? lifecycleTree : serviceTree;
+    const service = write(name, spec, parts, networkName);
+    return [name, meaning === 'swarm' ? service : tree(withOptionKeys(service, keyOf))] as const;
   });
   return escapedTree({ services: Object.fromEntries(written), ...parts.trees() }) as Tree;
 }
@@ -131,6 +131,17 @@ function deepTree(fields: Tree): Tree {
     isTree(each) ? deepTree(each) : each,
   ]);
   return tree(Object.fromEntries(entries));
+}
+
+/** Like `serviceTree`, for the meaning that derives the labels of the life cycle from the file. */
+function lifecycleTree(...[name, spec, ...others]: Parameters<typeof serviceTree>): Tree {
+  const { Labels, Mode, TaskTemplate } = spec;
+  const isJob = Mode.ReplicatedJob !== undefined || Mode.GlobalJob !== undefined;
+  const restartsAlways = !isJob && !TaskTemplate.RestartPolicy && !mayFinish(Labels);
+  return {
+    ...serviceTree(name, withoutLifecycle(spec), ...others),
+    ...(restartsAlways && { restart: 'always' }),
+  };
 }
 
 function serviceTree(

@@ -3,6 +3,7 @@ import type { ServiceJson, TaskJson } from '../docker/api/swarm.ts';
 import { CRON_SCHEDULE_LABEL } from '../labels/names.ts';
 import { routePorts, routesOf } from '../model/http/routes.ts';
 import { completions } from '../model/jobs/completions.ts';
+import { finishesOnSuccess } from '../model/service/lifecycle.ts';
 import { updateObstacle } from '../model/service/waiting.ts';
 
 /** The progress of a service in converging to its spec. */
@@ -75,6 +76,8 @@ export function serviceState(
   const wanted = Spec.Mode.Replicated?.Replicas ?? desired;
   const hasEnded = states.length > 0 && states.every((state) => ENDED.includes(state));
   const { Condition = 'any', MaxAttempts = 0 } = Spec.TaskTemplate.RestartPolicy ?? {};
+  const restartsOnSuccess =
+    Condition === 'any' && !finishesOnSuccess(Spec.Labels, Spec.EndpointSpec?.Ports);
   const completed = states.filter((state) => state === 'complete').length;
   const failed = own.filter(hasFailed).sort(newestFirst);
   // The orchestrator creates a replacement in the transaction that shuts down the failed task.
@@ -85,7 +88,7 @@ export function serviceState(
   const isDone = job
     ? job.total > 0 && job.done >= job.total
     : completed > 0 && hasEnded && !hasGivenUp;
-  const succeeded = running + (Condition === 'any' ? 0 : completed);
+  const succeeded = running + (restartsOnSuccess ? 0 : completed);
   const hasAllTasks = succeeded >= Math.min(wanted, desired) && (desired > 0 || wanted === 0);
   const hasSchedule = Spec.Labels?.[CRON_SCHEDULE_LABEL] !== undefined;
   const isStopped = STOPPED.includes(UpdateStatus?.State ?? '');
@@ -119,7 +122,7 @@ export function serviceState(
     wrongPort: notListening.find(({ Status }) => Status.ClosedPorts?.ListensElsewhere)?.Status.Err,
     isRepeating:
       !job &&
-      Condition === 'any' &&
+      restartsOnSuccess &&
       !isStopped &&
       !isBusy(UpdateStatus?.State) &&
       failed.length === 0 &&

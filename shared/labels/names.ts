@@ -4,6 +4,8 @@
 export const ALLOW_FROM_LABEL = 'shoal.allow-from';
 export const BLOCK_MAINTENANCE_LABEL = 'shoal.block-maintenance';
 export const DRAIN_DELAY_LABEL = 'shoal.drain-delay';
+export const LIFECYCLE_LABEL = 'shoal.lifecycle';
+export const MAY_FINISH_LABEL = 'shoal.may-finish';
 export const PARTITION_LABEL = 'shoal.partition';
 export const PRE_START_STEP_LABEL = 'shoal.pre-start-step';
 export const PRE_STOP_LABEL = 'shoal.pre-stop';

@@ -537,6 +537,21 @@ export const LABELS: Readonly<Record<LabelName, LabelInfo>> = {
     format: 'A SHA-256 digest',
     description: 'Names the encrypted archive on the manager nodes whose key the secret holds.',
   },
+  [names.LIFECYCLE_LABEL]: {
+    topic: 'internal',
+    objects: ['service'],
+    setBy: 'Shoal',
+    format: '`compose`',
+    description: 'Gives new tasks the [Compose life cycle](compose.md#life-cycle).',
+  },
+  [names.MAY_FINISH_LABEL]: {
+    topic: 'internal',
+    objects: ['service'],
+    setBy: 'Shoal',
+    format: '`true`',
+    description:
+      'Marks a stack service without a restart policy. Unless it has a port or a route, a task that exits with 0 is not restarted.',
+  },
   [names.STACK_MEANING_LABEL]: {
     topic: 'internal',
     objects: ['service'],

@@ -24,6 +24,8 @@ import {
   CRON_SCHEDULE_LABEL,
   EVENT_SINK_LABEL,
   HTTP_HOST_LABEL,
+  LIFECYCLE_LABEL,
+  MAY_FINISH_LABEL,
   PARTITION_LABEL,
   PLACE_GROUP_LABEL,
   PLACE_GROUP_RESERVE_LABEL,
@@ -43,6 +45,7 @@ import { isAlsoOnBridge } from '../model/network/bridged.ts';
 import { isEncrypted } from '../model/network/network-options.ts';
 import { isNodeLocal } from '../model/network/node-local.ts';
 import { hasHostAddress } from '../model/network/port-address.ts';
+import { hasComposeLifecycle, mayFinish } from '../model/service/lifecycle.ts';
 import { partitionPolicyOf } from '../model/service/partition.ts';
 import { isPreStart } from '../model/service/pre-start.ts';
 import { clusterMounts } from '../model/volume/cluster-mounts.ts';
@@ -480,6 +483,17 @@ const TABLE = {
     requiredInLog: true,
     // An older node would run the task without these options.
     restrictsTask: ({ spec }) => usesContainerOptions(spec),
+  },
+  'compose-lifecycle': {
+    title: 'the Compose life cycle',
+    usage: `A service with the label \`${LIFECYCLE_LABEL}\` or \`${MAY_FINISH_LABEL}\`. Until all nodes support it, \`shoal stack deploy\` does not set them.`,
+    since: '0.4.0',
+    detect: { service: ({ labels }) => hasComposeLifecycle(labels) || mayFinish(labels) },
+    requiredInLog: true,
+    // Otherwise the services of a new stack would silently avoid the older workers.
+    requiresAllNodes: true,
+    // An older node would stop a task that is still initializing its data.
+    restrictsTask: ({ serviceLabels }) => hasComposeLifecycle(serviceLabels),
   },
   'pre-start': {
     title: 'pre_start steps',

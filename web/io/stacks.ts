@@ -4,6 +4,12 @@ import { checkSteps, clusterFeatures } from '../../shared/compose/check-steps.ts
 import { type DifferenceLine, differenceOf } from '../../shared/compose/io/difference.ts';
 import { parseYaml, yamlText } from '../../shared/compose/io/yaml.ts';
 import { loadCompose } from '../../shared/compose/load.ts';
+import {
+  LIFECYCLE_GATE,
+  type MeaningOf,
+  withoutLifecycle,
+  writableMeanings,
+} from '../../shared/compose/meaning.ts';
 import { errorAt, type Node, nodeOf } from '../../shared/compose/node.ts';
 import { planOf, recordingMeaning, type Step } from '../../shared/compose/plan.ts';
 import { clusterVolumesIn, planVolumes, withVolumes } from '../../shared/compose/plan-volumes.ts';
@@ -33,6 +39,8 @@ export type Original = Readonly<{
   /** The existing secrets and configs, as `secret NAME` or `config NAME`. */
   files: ReadonlySet<string>;
   volumes?: readonly ClusterVolumeBody[];
+  /** The meanings with which `text` was written. */
+  meaningOf?: MeaningOf;
 }>;
 
 /** Generates the Compose file that describes the running services. */
@@ -58,6 +66,7 @@ export async function loadOriginal({ stack, service }: Subject): Promise<Origina
     networks: new Set(names.values()),
     files: new Set(files.flat()),
     volumes,
+    meaningOf: writableMeanings(specs, stack),
   };
 }
 
@@ -83,15 +92,16 @@ export function planTree(original: Original, tree: unknown): Plan {
 }
 
 function planOver(stack: string, original: Original, file: Node): Plan {
-  const before = original.text === '' ? undefined : read(parseYaml(original.text), stack).stack;
-  const after = read(file, stack);
+  const { text, meaningOf } = original;
+  const before = text === '' ? undefined : read(parseYaml(text), stack, meaningOf).stack;
+  const after = read(file, stack, meaningOf);
   const files = after.stack.files
     .filter(({ kind, name }) => !original.files.has(`${kind} ${name}`))
     .map((each) => fileStep(each, after.reading));
   const existing = original.volumes ?? [];
   const volumes = planVolumes(after.stack.volumes, existing);
   const volumeNotes = volumes.notes.map((text) => ({ place: file.place, path: 'volumes', text }));
-  // Both versions are read with the Compose meaning, so only the user's edits take effect. An existing service keeps
+  // Both versions are read with the same meaning, so only the user's edits take effect. An existing service keeps
   // its recorded meaning, which refers to the user's own Compose file.
   const steps = planOf(before, after.stack, original.networks).map((step) =>
     step.kind === 'create' && stack !== '' ? recordingMeaning(step, 'compose') : step,
@@ -109,11 +119,13 @@ type Reading = <T>(read: () => T) => T;
 function read(
   file: Node,
   name: string,
+  meaningOf: MeaningOf | undefined,
 ): { stack: Stack; notes: readonly Note[]; reading: Reading } {
   const { tree, notes, placeOf, reading } = loadCompose([file], {
     variables: {},
     profiles: [],
     files: NO_FILES,
+    ...(meaningOf && { meaningOf }),
     unset: (variable, location) => {
       throw errorAt(
         location,
@@ -132,7 +144,11 @@ function read(
         text: 'is ignored in the dashboard: use "shoal stack deploy"',
       };
     });
-  return { stack: reading(() => readStack(tree, name)), notes: [...notes, ...builds], reading };
+  return {
+    stack: reading(() => readStack(tree, name, meaningOf)),
+    notes: [...notes, ...builds],
+    reading,
+  };
 }
 
 const refuse = (path: string): never => {
@@ -177,9 +193,11 @@ export async function deploy(
   onUpdate: (step: Step) => void,
 ): Promise<boolean> {
   const features = await clusterFeatures(cluster);
-  const steps = planned.map((step) =>
-    step.kind === 'create' ? { ...step, spec: withVolumePolicy(step.spec, features) } : step,
-  );
+  const steps = planned.map((step) => {
+    if (step.kind !== 'create') return step;
+    const spec = features.has(LIFECYCLE_GATE) ? step.spec : withoutLifecycle(step.spec);
+    return { ...step, spec: withVolumePolicy(spec, features) };
+  });
   // A single step needs no dry run.
   const refusals = steps.length > 1 ? await checkSteps(cluster, steps) : [];
   if (refusals.length > 0)

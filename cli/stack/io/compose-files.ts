@@ -98,7 +98,10 @@ export async function readProject(
       },
     });
     // Secrets take their content from these variables, and services of both meanings can share a secret.
-    const shared = meaningOf === ALL_COMPOSE ? variables : { ...variables, ...swarm.variables };
+    const isMixed = Object.keys(loaded.tree.services ?? {}).some(
+      (key) => meaningOf(key) === 'swarm',
+    );
+    const shared = isMixed ? { ...variables, ...swarm.variables } : variables;
     return { ...loaded, notes: [...unset.values(), ...loaded.notes], variables: shared };
   };
   return { name, fileName, directory: own.directory, load };
@@ -111,7 +114,7 @@ function listedFiles({ COMPOSE_FILE = '', COMPOSE_PATH_SEPARATOR }: Variables): 
 /** Returns the variables of a project. The environment overrides the files, and a later file overrides an earlier one. */
 function variablesIn(directory: string, envFiles: readonly string[], meaning: Meaning): Variables {
   const { COMPOSE_ENV_FILES = '', COMPOSE_DISABLE_ENV_FILE = '' } =
-    meaning === 'compose' ? process.env : {};
+    meaning === 'swarm' ? {} : process.env;
   const named = envFiles.length > 0 ? envFiles : COMPOSE_ENV_FILES.split(',').filter(Boolean);
   // A directory named `.env` is usually a Python environment.
   const hasDefault =

@@ -54,6 +54,9 @@ function shownService(view: ReadView, service: Service): ServiceJson {
       Labels: spec?.labels ?? {},
       Mode: shownMode(service),
       TaskTemplate: { RestartPolicy },
+      EndpointSpec: {
+        Ports: (spec?.endpoint?.ports ?? []).map(({ targetPort }) => ({ TargetPort: targetPort })),
+      },
     },
     ...(updateStatus && {
       UpdateStatus: { State: updateStatus.state, Message: updateStatus.message },

@@ -8,6 +8,7 @@ import { reconcileCron } from './cron-jobs.ts';
 import { leavingCheck } from './departure.ts';
 import { DirtyCheck } from './dirty.ts';
 import { ServiceDraft } from './draft.ts';
+import { recordMayFinish } from './finish.ts';
 import { finishSlot } from './handover.ts';
 import { stepJob } from './jobs.ts';
 import { explainMoves, forgetVolumeMove, moveTasks } from './move.ts';
@@ -40,7 +41,10 @@ export function reconcileService(
   const context = contextOf(service ?? emptyService, cluster);
   for (const slot of [...draft.slots.values(), draft.steps]) orphanLost(draft, slot, context);
   const runnable = service && runnableVersion(service);
-  if (service !== undefined) recordRouteTargets(draft, service);
+  if (service !== undefined) {
+    recordRouteTargets(draft, service);
+    recordMayFinish(draft, service);
+  }
   if (service === undefined) {
     for (const slot of [...draft.slots.values(), draft.steps]) removeAll(draft, slot);
   } else if (mode === 'replicated') {

@@ -15,7 +15,12 @@ import {
   withCanaryResult,
 } from '../../model/canary.ts';
 import { listensOnNoRoute } from '../../model/route-readiness.ts';
-import { isUpdating, type UpdatePolicy, updatePolicyOf } from '../../model/service-policy.ts';
+import {
+  hasFinished,
+  isUpdating,
+  type UpdatePolicy,
+  updatePolicyOf,
+} from '../../model/service-policy.ts';
 import { type ClusterContext, isDirty, type ServiceContext } from './context.ts';
 import { diskPressureCheck } from './disk-pressure.ts';
 import { isRunning, isServing, type ServiceDraft, type Slot } from './draft.ts';
@@ -285,13 +290,13 @@ function isCreatedBy(service: Service, startedAtMs: number, task: Task): boolean
   return task.specVersion === service.specVersion && atMs >= startedAtMs;
 }
 
-/** Reports whether the task exited on its own before or during its monitor period. */
+/** Reports whether the task exited on its own before or during its monitor period, without having finished. */
 function failedEarly(
   task: Task,
   { monitorMs }: UpdatePolicy,
   { cluster }: ServiceContext,
 ): boolean {
-  if (!exitedOnItsOwn(task)) return false;
+  if (!exitedOnItsOwn(task) || hasFinished(task)) return false;
   const lifetime = cluster.lifetime(task.id);
   if (routesOfTask(task).length > 0) {
     // The monitor period of a task that never received requests has not begun.

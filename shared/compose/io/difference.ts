@@ -1,5 +1,6 @@
 import { diffLines } from 'diff/lib/diff/line.js';
 import type { ServiceSpecJson } from '../../docker/api/service-spec.ts';
+import { writableMeanings } from '../meaning.ts';
 import { isTree, type Tree } from '../reader.ts';
 import type { Stack } from '../stack.ts';
 import { writeStack } from '../write-stack.ts';
@@ -16,10 +17,11 @@ export function differenceOf(
   after: Stack,
   stack: string,
 ): readonly DifferenceLine[] {
+  const meaningOf = writableMeanings([...(before?.services ?? []), ...after.services], stack);
   const stackYaml = (side: Stack | undefined) =>
     side === undefined
       ? ''
-      : yamlText(sorted(writeStack(side.services, stack, (id) => id, side.volumes)));
+      : yamlText(sorted(writeStack(side.services, stack, (id) => id, side.volumes, meaningOf)));
   return lineDifference(stackYaml(before), stackYaml(after));
 }
 
@@ -30,9 +32,10 @@ export function specDifference(
   stack: string,
   networks: ReadonlyMap<string, string>,
 ): readonly DifferenceLine[] {
+  const meaningOf = writableMeanings([...before, ...after], stack);
   const stackYaml = (specs: readonly ServiceSpecJson[]) => {
     if (specs.length === 0) return '';
-    const file = writeStack(specs, stack, (id) => networks.get(id) ?? id, []);
+    const file = writeStack(specs, stack, (id) => networks.get(id) ?? id, [], meaningOf);
     // Show the digests, because two releases can have different images with the same tag.
     const images = new Map(specs.map((one) => [one.Name, one.TaskTemplate.ContainerSpec?.Image]));
     const services = Object.entries(isTree(file.services) ? file.services : {}).map(

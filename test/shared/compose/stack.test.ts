@@ -230,7 +230,7 @@ test('planOf() applies changed fields and preserves the rest of a live service',
 
 test('planOf() does not treat an explicit default as a change', (t) => {
   const bare = stackOf(
-    'services: {a: {image: x, volumes: ["/a:/a"], deploy: {update_config: {}}}}',
+    'services: {a: {image: x, restart: always, volumes: ["/a:/a"], deploy: {update_config: {}}}}',
   );
   const named = stackOf(`services:
   a:

@@ -27,6 +27,7 @@ import {
   parseConstraints,
 } from '../../../../shared/model/service/constraint.ts';
 import { drainDelayMs } from '../../../../shared/model/service/drain-delay.ts';
+import { lifecycleErrors } from '../../../../shared/model/service/lifecycle.ts';
 import { partitionError, partitionPolicyOf } from '../../../../shared/model/service/partition.ts';
 import { rolloutErrors } from '../../../../shared/model/service/rollout-labels.ts';
 import { unreachable } from '../../../../shared/unreachable.ts';
@@ -87,6 +88,7 @@ export function checkServiceSpec(spec: ServiceSpec): void {
     ...placementErrors(spec.labels),
     ...rebalanceErrors(spec.labels),
     ...driverLabelErrors(spec.labels),
+    ...lifecycleErrors(spec.labels),
   ];
   if (spec.labels[REBALANCE_AFTER_LABEL] !== undefined && spec.mode?.$case !== 'replicated') {
     problems.push(

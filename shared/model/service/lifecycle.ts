@@ -1,0 +1,37 @@
+// The service labels that make tasks behave like the containers of `docker compose up`. They are not part of the task
+// spec, so a change replaces no task.
+import { LIFECYCLE_LABEL, MAY_FINISH_LABEL } from '../../labels/names.ts';
+import { routesOf } from '../http/routes.ts';
+
+type Labels = Readonly<Record<string, string>>;
+
+/** The only valid value of each label. */
+export const LIFECYCLE_LABELS = {
+  [LIFECYCLE_LABEL]: 'compose',
+  [MAY_FINISH_LABEL]: 'true',
+} as const;
+
+/** Reports whether a service with these labels has the Compose life cycle instead of Swarm's. */
+export function hasComposeLifecycle(labels: Labels = {}): boolean {
+  return labels[LIFECYCLE_LABEL] === LIFECYCLE_LABELS[LIFECYCLE_LABEL];
+}
+
+/** Reports whether a service has the label that stands for a Compose file without a restart policy. */
+export function mayFinish(labels: Labels = {}): boolean {
+  return labels[MAY_FINISH_LABEL] === LIFECYCLE_LABELS[MAY_FINISH_LABEL];
+}
+
+/**
+ * Reports whether a task that exits with 0 has finished, although its restart condition is `any`. A service with a
+ * published port or a route has clients, so it never finishes.
+ */
+export function finishesOnSuccess(labels: Labels = {}, ports: readonly unknown[] = []): boolean {
+  return mayFinish(labels) && ports.length === 0 && routesOf(labels).length === 0;
+}
+
+/** Returns an error message for each of the labels that has an invalid value. */
+export function lifecycleErrors(labels: Labels): string[] {
+  return Object.entries(LIFECYCLE_LABELS)
+    .filter(([label, value]) => (labels[label] ?? value) !== value)
+    .map(([label, value]) => `the label ${label} must be "${value}": remove it to turn it off`);
+}
