@@ -10,10 +10,17 @@ export type BackupJson = Readonly<{
   Endpoint: string;
   Region: string;
   VirtualHosted?: boolean;
-  Volumes?: Readonly<{ Selected: readonly string[]; Labeled: boolean }>;
+  Volumes?: Readonly<{
+    Selected: readonly string[];
+    Labeled: boolean;
+    All?: boolean;
+    Stacks?: readonly string[];
+    Excluded?: readonly string[];
+  }>;
   KeepCount: number;
   KeepForMs: number;
   Suspended?: boolean;
+  Accepted?: readonly string[];
   VerifySchedule?: string;
   Status: Readonly<{
     Requests: number;
@@ -44,8 +51,12 @@ export type BackupJson = Readonly<{
 
 const DAY_MS = 24 * 3600_000;
 
-/** Formats the backup schedule and the result of the last backup for display. */
-export function backupText(backup: BackupJson, nowMs: number): string {
+/** Formats the backup schedule and the result of the last backup for display. `omitted` is the data that it leaves out. */
+export function backupText(
+  backup: BackupJson,
+  nowMs: number,
+  omitted: readonly string[] = [],
+): string {
   const { Schedule, TimeZone, Target, Endpoint, KeepCount, KeepForMs, Status } = backup;
   if (Target === '') return 'no backups are scheduled: see "shoal backup schedule --help"\n';
   const limits = [
@@ -67,6 +78,7 @@ export function backupText(backup: BackupJson, nowMs: number): string {
     ...(Status.Run ? [['next backup', delayText(backup) ?? 'running']] : []),
     ...(Status.Error === '' ? [] : [['FAILED', `${ago(Status.FailedAtMs)}: ${Status.Error}`]]),
     ...volumeLines(backup),
+    ...omitted.map((line) => ['LEFT OUT', line]),
     ...imageLines(backup),
     ...verificationLines(backup, ago),
     ...(Status.Shrunk ?? []).map((name) => ['SHRUNK', shrunkText(name)]),
@@ -82,8 +94,15 @@ export function delayText({ Status: { Run } }: BackupJson): string | undefined {
 
 function volumeLines({ Volumes: settings, Status: { Volumes: last } }: BackupJson): string[][] {
   if (!settings) return [];
-  const selection = [...settings.Selected, ...(settings.Labeled ? ['labeled volumes'] : [])].join(
-    ', ',
+  const { All, Stacks = [], Selected, Labeled, Excluded = [] } = settings;
+  const included = [
+    ...(All ? ['all'] : []),
+    ...Stacks.map((stack) => `stack ${stack}`),
+    ...Selected,
+    ...(Labeled ? ['labeled volumes'] : []),
+  ].join(', ');
+  const selection = printable(
+    Excluded.length === 0 ? included : `${included} except ${Excluded.join(', ')}`,
   );
   return [
     [

@@ -2,9 +2,12 @@ import { SUSPENDED_TEXT, shrunkText } from '../../shared/backups/messages.ts';
 import { parseDuration } from '../../shared/docker/duration.ts';
 import { printable } from '../../shared/text/text.ts';
 import { type BackupJson, backupText } from '../backup/backup.ts';
+import { coverageWarnings, omittedLines } from '../backup/coverage-text.ts';
+import { readCoverage } from '../backup/io/coverage.ts';
 import { runBackup } from '../backup/io/run-backup.ts';
 import { oneArgument, positiveInteger, UsageError } from '../command-line/arguments.ts';
 import { command, type Group } from '../command-line/command.ts';
+import type { Engine } from '../engine/io/engine.ts';
 import { requireSettings } from '../engine/known-settings.ts';
 import { printLine, printOutput, warn } from '../output/io/output.ts';
 import { recover } from './recover.ts';
@@ -12,10 +15,17 @@ import { ls, restore, verify } from './stored-backups.ts';
 
 const PATH = '/cluster/backup-schedule';
 const DAY_MS = 24 * 3600_000;
+/** A response has `Volumes` only if it is set. The fields on the right were added by the same versions as those on the left. */
+const IMPLIED_BY = {
+  Volumes: 'VirtualHosted',
+  'Volumes.All': 'Accepted',
+  'Volumes.Stacks': 'Accepted',
+  'Volumes.Excluded': 'Accepted',
+};
 
 const schedule = command({
   name: 'schedule',
-  about: 'Back up the cluster state and selected volumes on a cron schedule',
+  about: 'Back up the cluster state and its volumes on a cron schedule',
   takes: 'SCHEDULE',
   flags: {
     to: {
@@ -45,6 +55,19 @@ const schedule = command({
     },
     keep: { value: 'NUMBER', about: 'Maximum number of backups to keep' },
     'keep-days': { value: 'DAYS', about: 'Remove backups that are older than this number of days' },
+    'all-volumes': {
+      about: 'Also back up all volumes that hold data, including those of later deployments',
+    },
+    stack: {
+      value: 'STACK',
+      many: true,
+      about: 'Like --all-volumes, for the volumes of this stack',
+    },
+    exclude: {
+      value: 'VOLUME',
+      many: true,
+      about: 'Do not back up this volume. Give its name, or SERVICE:SOURCE from "shoal volume ls"',
+    },
     volume: {
       value: 'VOLUME[:live]',
       many: true,
@@ -64,26 +87,33 @@ const schedule = command({
     },
   },
   examples: [
-    'shoal backup schedule "0 3 * * *" --to /mnt/backups --passphrase-secret backup-key --keep 14',
-    'shoal backup schedule @hourly --to s3://backups/shoal --endpoint https://s3.example --credentials-secret s3-keys --passphrase-secret backup-key --keep-days 30',
+    'shoal backup schedule "0 3 * * *" --to /mnt/backups --passphrase-secret backup-key --keep 14 --all-volumes',
+    'shoal backup schedule @hourly --to s3://backups/shoal --endpoint https://s3.example --credentials-secret s3-keys --passphrase-secret backup-key --keep-days 30 --stack blog --exclude blog_web:./cache',
   ],
   async run({ engine, flags, rest }) {
     if (flags.to === undefined)
       throw new UsageError('--to is required: specify a directory or s3://BUCKET/PREFIX');
     const Volumes = volumeSettings(
-      flags.volume ?? [],
-      flags['labeled-volumes'] === true,
+      {
+        Selected: flags.volume ?? [],
+        Labeled: flags['labeled-volumes'] === true,
+        All: flags['all-volumes'] === true,
+        Stacks: flags.stack ?? [],
+        Excluded: flags.exclude ?? [],
+      },
       flags['max-pause'],
     );
     const Schedule = oneArgument(rest, 'a cron schedule, for example "0 3 * * *"');
     const settings = [
       ...(Volumes ? ['Volumes'] : []),
+      ...(Volumes?.All ? ['Volumes.All'] : []),
+      ...(flags.stack?.length ? ['Volumes.Stacks'] : []),
+      ...(flags.exclude?.length ? ['Volumes.Excluded'] : []),
       ...(flags.verify ? ['VerifySchedule'] : []),
       ...(flags.profile ? ['CredentialsProfile'] : []),
       ...(flags['virtual-hosted'] ? ['VirtualHosted'] : []),
     ];
-    // A response has `Volumes` only if it is set. Version 0.2.0 added it together with `VirtualHosted`.
-    await requireSettings(engine, PATH, settings, { Volumes: 'VirtualHosted' });
+    await requireSettings(engine, PATH, settings, IMPLIED_BY);
     await engine.post(PATH, {
       Volumes,
       Schedule,
@@ -106,17 +136,21 @@ const schedule = command({
         ? SUSPENDED_TEXT
         : 'backups are scheduled: to test the settings, run "shoal backup now"',
     );
+    await warnOfOmissions(engine, stored);
   },
 });
 
 function volumeSettings(
-  Selected: readonly string[],
-  Labeled: boolean,
+  selection: Required<NonNullable<BackupJson['Volumes']>>,
   maxPause: string | undefined,
 ) {
-  if (Selected.length === 0 && !Labeled) {
-    if (maxPause !== undefined)
-      throw new UsageError('--max-pause requires --volume or --labeled-volumes');
+  const { Selected, Labeled, All, Stacks, Excluded } = selection;
+  if (Selected.length + Stacks.length === 0 && !Labeled && !All) {
+    if (maxPause !== undefined || Excluded.length > 0) {
+      throw new UsageError(
+        `${maxPause === undefined ? '--exclude' : '--max-pause'} requires --volume, --labeled-volumes, --stack or --all-volumes`,
+      );
+    }
     return undefined;
   }
   const MaxPauseMs = maxPause === undefined ? 0 : Math.ceil((parseDuration(maxPause) ?? 0) / 1e6);
@@ -124,7 +158,13 @@ function volumeSettings(
     throw new UsageError(
       `invalid --max-pause "${maxPause}": expected a duration such as 30s or 5m`,
     );
-  return { Selected, Labeled, MaxPauseMs };
+  return { ...selection, MaxPauseMs };
+}
+
+async function warnOfOmissions(engine: Engine, schedule: BackupJson): Promise<void> {
+  const overview = await readCoverage(engine);
+  for (const warning of [...coverageWarnings(schedule, overview), ...overview.Warnings])
+    warn(warning);
 }
 
 const now = command({
@@ -132,12 +172,14 @@ const now = command({
   about: 'Write a backup to the scheduled destination now, and wait for it to finish',
   examples: ['shoal backup now'],
   async run({ engine }) {
-    const { Target, Status } = await runBackup(engine, PATH);
+    const result = await runBackup(engine, PATH);
+    const { Target, Status } = result;
     printLine(`wrote backup ${Status.Name} (${Status.Bytes} bytes) to ${Target}`);
     if (Status.Volumes) printLine(`volumes backed up: ${Status.Volumes.Stored}`);
     if (Status.Images) printLine(`images and shipped files backed up: ${Status.Images.Stored}`);
     for (const warning of Status.Volumes?.Warnings ?? []) warn(printable(warning));
     for (const name of Status.Shrunk ?? []) warn(shrunkText(name));
+    await warnOfOmissions(engine, result);
   },
 });
 
@@ -147,7 +189,13 @@ const status = command({
   examples: ['shoal backup status'],
   async run({ engine, flags }) {
     const found = await engine.get<BackupJson>(PATH);
-    printOutput(flags, { json: found, text: backupText(found, Date.now()) });
+    const overview = found.Target === '' ? undefined : await readCoverage(engine);
+    const LeftOut = overview ? omittedLines(overview) : [];
+    printOutput(flags, {
+      json: { ...found, LeftOut },
+      text: backupText(found, Date.now(), LeftOut),
+    });
+    for (const warning of overview?.Warnings ?? []) warn(warning);
   },
 });
 

@@ -4,12 +4,15 @@ import {
   type NamedBackup,
   newestBackups,
   parseBackupName,
+  type StoredFile,
 } from '../../shared/backups/names.ts';
 import { messageOf } from '../../shared/errors.ts';
 import { printable } from '../../shared/text/text.ts';
 import type { BackupJson } from '../backup/backup.ts';
+import { readCoverage } from '../backup/io/coverage.ts';
 import { passphrase } from '../backup/io/passphrase.ts';
 import { timeText } from '../backup/recovery/point-in-time.ts';
+import type { Retention } from '../backup/retention-text.ts';
 import { oneArgument, UsageError } from '../command-line/arguments.ts';
 import { command, type Flags } from '../command-line/command.ts';
 import type { Engine } from '../engine/io/engine.ts';
@@ -20,6 +23,7 @@ import {
   printList,
   showBytes,
   showProgress,
+  warn,
 } from '../output/io/output.ts';
 
 export const SOURCE = {
@@ -100,14 +104,18 @@ function namedBackup(name: string): NamedBackup {
 
 export const ls = command({
   name: 'ls',
-  about: 'List the backups in a directory or S3 bucket. With --from, no cluster is needed',
+  about:
+    'List the backups, and why retention keeps each. With --from, no cluster is needed and no reasons are shown',
   flags: { ...SOURCE, volume: { value: 'VOLUME', about: 'List only the backups of this volume' } },
   examples: [
     'shoal backup ls',
     'shoal backup ls --from s3://backups/shoal --endpoint https://s3.example --credentials-file keys.txt',
   ],
   async run({ engine, flags }) {
-    const names = (await (await sourceOf(engine, flags)).list()).sort();
+    const source = await sourceOf(engine, flags);
+    const names = (await source.list()).sort();
+    const retention =
+      flags.from === undefined ? await readRetention(engine, await source.files()) : undefined;
     const imageLists = new Map(
       names
         .flatMap((name) => parseImageListName(name) ?? [])
@@ -116,6 +124,12 @@ export const ls = command({
     const found = names
       .flatMap((name) => parseBackupName(name) ?? [])
       .filter(({ volume }) => flags.volume === undefined || volume === flags.volume)
+      .sort(
+        (a, b) =>
+          a.volume.localeCompare(b.volume) ||
+          a.clusterId.localeCompare(b.clusterId) ||
+          a.atMs - b.atMs,
+      )
       .map(({ name, clusterId, volume, node, atMs }) => ({
         Name: name,
         ClusterID: clusterId,
@@ -123,18 +137,35 @@ export const ls = command({
         Node: node,
         Images: imageLists.get(name) ?? '',
         Time: timeText(atMs),
+        Retention: retention?.get(name),
       }));
     printList(flags, found, {
-      headings: ['TIME', 'CONTENT', 'NODE', 'NAME'],
-      rows: found.map(({ Time, Volume, Node, Name, Images }) => [
+      headings: ['TIME', 'CONTENT', 'NODE', 'NAME', ...(retention ? ['RETENTION'] : [])],
+      rows: found.map(({ Time, Volume, Node, Name, Images, Retention }) => [
         Time,
         Volume === '' ? `cluster${Images && ' and images'}` : `volume ${Volume}`,
         Node || '-',
         Name,
+        ...(retention
+          ? [Retention ? `${Retention.Kept ? 'kept' : 'expired'}: ${Retention.Reason}` : '-']
+          : []),
       ]),
     });
   },
 });
+
+async function readRetention(
+  engine: Engine,
+  files: readonly StoredFile[],
+): Promise<Map<string, Retention>> {
+  const schedule = await scheduleOf(engine);
+  const isOfVolume = ({ name }: StoredFile) => Boolean(parseBackupName(name)?.volume);
+  const overview = files.some(isOfVolume) ? await readCoverage(engine) : undefined;
+  for (const warning of overview?.Warnings ?? []) warn(warning);
+  const known = overview?.HostPaths ? files : files.filter((file) => !isOfVolume(file));
+  const { retentionOf } = await import('../backup/retention-text.ts');
+  return retentionOf(known, schedule, overview?.Volumes ?? [], Date.now());
+}
 
 export const verify = command({
   name: 'verify',

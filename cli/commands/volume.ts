@@ -1,5 +1,6 @@
 import type { VolumeOverviewJson } from '../../shared/docker/api/volume-overview.ts';
 import { volumeTexts } from '../../shared/volumes/row-text.ts';
+import { coverageCells } from '../backup/coverage-text.ts';
 import { oneArgument, UsageError } from '../command-line/arguments.ts';
 import { command, type Group } from '../command-line/command.ts';
 import { ALLOW_DOWNTIME } from '../command-line/downtime-flag.ts';
@@ -15,11 +16,11 @@ import { use } from './volume-use.ts';
 
 const ls = command({
   name: 'ls',
-  about: 'List the volumes of all nodes with their size, usage, location and health',
+  about: 'List the volumes of all nodes with their size, location, health, service and last backup',
   flags: { cluster: { about: 'List only replicated and CSI volumes' } },
   examples: ['shoal volume ls', 'shoal volume ls --cluster --format json'],
   async run({ engine, flags }) {
-    const path = `/cluster/volumes${flags.cluster ? '?cluster=1' : ''}`;
+    const path = `/cluster/volumes?backups=1${flags.cluster ? '&cluster=1' : ''}`;
     const { Volumes, Warnings } = await engine
       .get<VolumeOverviewJson>(path)
       .catch((error: unknown) => {
@@ -29,7 +30,17 @@ const ls = command({
         );
       });
     printList(flags, Volumes, {
-      headings: ['NAME', 'DRIVER', 'SIZE', 'USED', 'NODES', 'HEALTH'],
+      headings: [
+        'NAME',
+        'DRIVER',
+        'SIZE',
+        'USED',
+        'NODES',
+        'HEALTH',
+        'SERVICE',
+        'SOURCE',
+        'LAST BACKUP',
+      ],
       rows: Volumes.map((row) => {
         const { size, used, nodes, health } = volumeTexts(row);
         return [
@@ -39,6 +50,7 @@ const ls = command({
           used,
           nodes,
           row.Message === '' ? health : `${health}: ${row.Message}`,
+          ...coverageCells(row, Date.now()),
         ];
       }),
     });

@@ -1976,6 +1976,19 @@ paths:
                       Labeled:
                         description: Whether to add the volumes with the label `shoal.backup`.
                         type: boolean
+                      All:
+                        description: Whether to add all volumes that hold data.
+                        type: boolean
+                      Stacks:
+                        description: Stacks whose volumes are added.
+                        type: array
+                        items:
+                          type: string
+                      Excluded:
+                        description: Volumes that are never backed up, each as `NAME` or `SERVICE:NAME_IN_FILE`.
+                        type: array
+                        items:
+                          type: string
                       MaxPauseMs:
                         description: Maximum time for which containers are paused. 0 means ten minutes.
                         type: integer
@@ -1983,6 +1996,11 @@ paths:
                   Suspended:
                     description: Whether a restore of the cluster has suspended the schedule.
                     type: boolean
+                  Accepted:
+                    description: The suspiciously small backups that were accepted.
+                    type: array
+                    items:
+                      type: string
                   Status:
                     type: object
                     properties:
@@ -2109,6 +2127,7 @@ paths:
                               type: string
                 required:
                   - Suspended
+                  - Accepted
                   - Status
         default:
           $ref: '#/components/responses/Error'
@@ -2183,6 +2202,19 @@ paths:
                     Labeled:
                       description: Whether to add the volumes with the label `shoal.backup`.
                       type: boolean
+                    All:
+                      description: Whether to add all volumes that hold data.
+                      type: boolean
+                    Stacks:
+                      description: Stacks whose volumes are added.
+                      type: array
+                      items:
+                        type: string
+                    Excluded:
+                      description: Volumes that are never backed up, each as `NAME` or `SERVICE:NAME_IN_FILE`.
+                      type: array
+                      items:
+                        type: string
                     MaxPauseMs:
                       description: Maximum time for which containers are paused. 0 means ten minutes.
                       type: integer
@@ -3629,6 +3661,18 @@ paths:
           required: false
           schema:
             type: boolean
+        - name: backups
+          in: query
+          description: On a manager, add `Users`, `Backup` and `HostPaths`.
+          required: false
+          schema:
+            type: boolean
+        - name: skipSizes
+          in: query
+          description: Do not measure local volumes.
+          required: false
+          schema:
+            type: boolean
       responses:
         '200':
           description: The volumes.
@@ -3690,6 +3734,73 @@ paths:
                         Message:
                           description: The reason for the health.
                           type: string
+                        External:
+                          description: Whether a device, a file server or a plugin has the files.
+                          type: boolean
+                        Block:
+                          description: Whether the volume is a block device.
+                          type: boolean
+                        Users:
+                          description: The services whose specs mount the volume.
+                          type: array
+                          items:
+                            type: object
+                            properties:
+                              Service:
+                                type: string
+                              Stack:
+                                type: string
+                              NameInFile:
+                                description: The key of a named volume, the source of a bind, or the path in the container.
+                                type: string
+                            required:
+                              - Service
+                              - Stack
+                              - NameInFile
+                        Backup:
+                          type: object
+                          properties:
+                            Omitted:
+                              description: Why the backup schedule leaves the volume out.
+                              type: string
+                            LastAtMs:
+                              description: Unix time of the last scheduled backup, in milliseconds.
+                              type: integer
+                              format: int64
+                            Series:
+                              type: object
+                              properties:
+                                NodeKey:
+                                  description: The key of the node in the names of backups.
+                                  type: string
+                                DataKey:
+                                  description: The key of the volume's record in the names of backups, if it has a record.
+                                  type: string
+                                Follows:
+                                  description: Whether other nodes' backups without a data key can belong to the volume.
+                                  type: boolean
+                                OtherNodeKeys:
+                                  description: The nodes that can have another volume with this name.
+                                  type: array
+                                  items:
+                                    type: string
+                                OtherDataKeys:
+                                  description: The other records with this name.
+                                  type: array
+                                  items:
+                                    type: string
+                                LeftNodeKeys:
+                                  description: The nodes on which a failover left data behind.
+                                  type: array
+                                  items:
+                                    type: string
+                              required:
+                                - NodeKey
+                                - DataKey
+                                - Follows
+                                - OtherNodeKeys
+                                - OtherDataKeys
+                                - LeftNodeKeys
                       required:
                         - ID
                         - Name
@@ -3698,6 +3809,23 @@ paths:
                         - Nodes
                         - Health
                         - Message
+                  HostPaths:
+                    description: The host paths that services can write. No backup has them.
+                    type: array
+                    items:
+                      type: object
+                      properties:
+                        Service:
+                          type: string
+                        Stack:
+                          type: string
+                        NameInFile:
+                          description: The key of a named volume, the source of a bind, or the path in the container.
+                          type: string
+                      required:
+                        - Service
+                        - Stack
+                        - NameInFile
                   Warnings:
                     description: The nodes and plugins that did not respond.
                     type: array

@@ -1,3 +1,5 @@
+import { shortHash } from '../text/short-hash.ts';
+
 /** A file in a backup store. `bytes` is undefined if the store does not report it. */
 export type StoredFile = Readonly<{ name: string; bytes: number | undefined }>;
 
@@ -32,54 +34,82 @@ export function timeOf(name: string, clusterId: string): number | undefined {
 }
 
 /**
- * Returns the name of the series of a volume's backups, which takes the place of the cluster id in the functions above.
- * Local volumes of different nodes can have the same name, so their series includes the node.
+ * Returns the stem of the names of a volume's backups, which takes the place of the cluster id in the functions above.
+ * Local volumes of different nodes can have the same name, so the stem includes the node, and the `dataKeyOf()` of the
+ * volume's record if it has one.
  */
-export function volumeSeries(
+export function volumeStem(
   clusterId: string,
   volume: string,
   node?: Readonly<{ ID: string; Hostname: string }>,
+  dataKey = '',
 ): string {
   const host =
-    node && `@${node.Hostname.replace(/[^\w.-]/g, '_').slice(0, 40)}.${node.ID.slice(0, 8)}`;
-  return `volume-${clusterId}-${volume}${host ?? ''}`;
+    node && `@${node.Hostname.replace(/[^\w.-]/g, '_').slice(0, 40)}.${nodeKeyOf(node.ID)}`;
+  return `volume-${clusterId}-${volume}${host ?? ''}${dataKey && `@${dataKey}`}`;
 }
 
-/** `volume` is empty for a backup of the cluster's state, and `node` is empty unless the volume is local. */
+/** Returns the name prefix of the backups of the local volumes with one name, on all nodes. */
+export function localBackupsOf(clusterId: string, volume: string): string {
+  return `shoal-${volumeStem(clusterId, volume)}@`;
+}
+
+/** Returns the part of a node's id that the names of backups contain. */
+export function nodeKeyOf(nodeId: string): string {
+  return nodeId.slice(0, 8);
+}
+
+/** Returns the key that identifies a local volume's data in the names of its backups, on whichever node it is. */
+export function dataKeyOf(record: Readonly<{ id: string }>): string {
+  return shortHash(record.id);
+}
+
+/**
+ * `volume` is empty for a backup of the cluster's state. `node` and `nodeKey` are empty unless the volume is local.
+ * `dataKey` is empty if the volume had no record, and in the backups of versions before 0.4.0.
+ */
 export type NamedBackup = Readonly<{
   name: string;
   clusterId: string;
   volume: string;
   node: string;
+  nodeKey: string;
+  dataKey: string;
   atMs: number;
 }>;
 
 /** Returns undefined if the file is not a scheduled backup. */
 export function parseBackupName(name: string): NamedBackup | undefined {
-  const series = seriesOf(name) ?? '';
-  const atMs = timeOf(name, series);
+  const stem = /^shoal-(.+)-\d{8}T\d{6}Z\.backup$/.exec(name)?.[1] ?? '';
+  const atMs = timeOf(name, stem);
   if (atMs === undefined) return undefined;
-  const [, clusterId = series, volume = '', node = ''] =
-    /^volume-([^-]+)-([^@]+)(?:@(.*)\.[^.]+)?$/.exec(series) ?? [];
-  return { name, clusterId, volume, node, atMs };
+  const [, clusterId = stem, volume = '', node = '', nodeKey = '', dataKey = ''] =
+    /^volume-([^-]+)-([^@]+)(?:@([^@]*)\.([^.@]+)(?:@(\w+))?)?$/.exec(stem) ?? [];
+  return { name, clusterId, volume, node, nodeKey, dataKey, atMs };
 }
 
-/** Reports whether `name` is `other`, or an earlier backup of the same series. */
+/** Reports whether `name` is `other`, or if their names show that it is an earlier backup of the same data. */
 export function isSameOrEarlierBackup(name: string, other: string): boolean {
-  const series = seriesOf(name);
-  return name === other || (series !== undefined && series === seriesOf(other) && name < other);
+  const [one, later] = [parseBackupName(name), parseBackupName(other)];
+  if (one === undefined || later === undefined) return name === other;
+  return (
+    name === other || (one.atMs < later.atMs && identitiesOf(later).includes(identitiesOf(one)[0]))
+  );
 }
 
-/** Returns the cluster id or the `volumeSeries()` in the name of a backup. */
-export function seriesOf(name: string): string | undefined {
-  return /^shoal-(.+)-\d{8}T\d{6}Z\.backup$/.exec(name)?.[1];
+/** Returns the identity of a backup's data, and the identity that it would have without a data key. */
+function identitiesOf({ clusterId, volume, nodeKey, dataKey }: NamedBackup): [string, string] {
+  const onNode = `${clusterId} ${volume} ${nodeKey}`;
+  return [dataKey === '' ? onNode : `${clusterId} ${volume} @${dataKey}`, onNode];
 }
 
 const MAX_ACCEPTED = 200;
 
 /** Adds a name to `BackupSchedule.accepted`, which holds one backup for each of the most recently accepted series. */
 export function withAccepted(accepted: readonly string[], name: string): string[] {
-  return [...accepted.filter((one) => seriesOf(one) !== seriesOf(name)), name].slice(-MAX_ACCEPTED);
+  return [...accepted.filter((one) => !isSameOrEarlierBackup(one, name)), name].slice(
+    -MAX_ACCEPTED,
+  );
 }
 
 /** Reports whether a backup has a future date. The backups after the correction of a clock have earlier dates. */
@@ -88,11 +118,21 @@ export function isFutureBackup({ atMs }: Pick<NamedBackup, 'atMs'>, nowMs: numbe
 }
 
 /**
- * Returns the newest backup of each series. A series with both past and future dates gets the newest of each, because
- * either can have been written last.
+ * Returns the newest backup of the state and of each volume, oldest first. Data with both past and future dates gets the
+ * newest of each, because either can have been written last.
  */
 export function newestBackups(backups: readonly NamedBackup[], nowMs: number): NamedBackup[] {
-  const oldestFirst = backups.toSorted((a, b) => a.atMs - b.atMs);
-  const keyOf = (one: NamedBackup) => `${seriesOf(one.name)} ${isFutureBackup(one, nowMs)}`;
-  return [...new Map(oldestFirst.map((one) => [keyOf(one), one])).values()];
+  const seen = new Set<string>();
+  const isNewest = (one: NamedBackup) => {
+    const [own, onNode] = identitiesOf(one);
+    const era = isFutureBackup(one, nowMs);
+    const isFirst = !seen.has(`${own} ${era}`);
+    seen.add(`${own} ${era}`).add(`${onNode} ${era}`);
+    return isFirst;
+  };
+  return backups
+    .toSorted((a, b) => a.atMs - b.atMs)
+    .reverse()
+    .filter(isNewest)
+    .reverse();
 }

@@ -413,7 +413,7 @@ export const LABELS: Readonly<Record<LabelName, LabelInfo>> = {
     ...setting('storage', 'volume'),
     format: '`pause`, `live` or `off`',
     description:
-      'Includes the volume in a backup schedule that has `--labeled-volumes`. `pause` pauses its containers during the backup.',
+      'Includes the volume in a backup schedule that has `--labeled-volumes`, and sets its mode for `--all-volumes` and `--stack`. `pause` pauses its containers during the backup, and `off` excludes it.',
   },
   [names.VOLUME_WATCHDOG_LABEL]: {
     ...setting('storage', 'volume'),

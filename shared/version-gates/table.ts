@@ -180,6 +180,18 @@ const TABLE = {
     detect: { cluster: ({ backupSchedule }) => backupSchedule?.volumes },
     requiredInLog: true,
   },
+  'backup-selection': {
+    title: 'backups of all volumes or of a stack',
+    usage: '`shoal backup schedule` with `--all-volumes`, `--stack` or `--exclude`',
+    since: '0.4.0',
+    detect: {
+      cluster: ({ backupSchedule }) => {
+        const { all = false, stacks = [], excluded = [] } = backupSchedule?.volumes ?? {};
+        return all || stacks.length + excluded.length > 0;
+      },
+    },
+    requiredInLog: true,
+  },
   'backup-guards': {
     title: 'a suspended backup schedule, or accepted backups',
     usage: 'A restored cluster until `shoal backup resume`, or `shoal backup accept`',

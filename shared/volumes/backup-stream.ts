@@ -1,5 +1,6 @@
 // The archive of a volume travels from its node to the leader in frames (see ../backups/wire.ts). The first byte of each
-// frame gives its kind. The last frame reports either success, with the warnings as JSON, or the node's error.
+// frame gives its kind. The last frame reports either success, with the warnings as JSON, or the node's error. The
+// archives of volumes that were copied in the same pause follow each other in one stream.
 import { backupFrame, backupFrames } from '../backups/wire.ts';
 import { messageOf } from '../errors.ts';
 import { texts } from '../json/codec.ts';
@@ -18,16 +19,18 @@ const FAILURE = 2;
 const frame = (kind: number, data: Uint8Array = new Uint8Array()) =>
   backupFrame(Buffer.concat([Uint8Array.of(kind), data]));
 
-/** `warnings` is read after the archive has ended. */
+/** `warnings` is read after the archive has ended. Returns false if the archive has failed. */
 export async function* framedArchive(
   archive: AsyncIterable<Uint8Array>,
   warnings: readonly string[] = [],
-): AsyncGenerator<Uint8Array> {
+): AsyncGenerator<Uint8Array, boolean> {
   try {
     for await (const chunk of archive) yield frame(DATA, chunk);
     yield frame(END, warnings.length > 0 ? Buffer.from(JSON.stringify(warnings)) : undefined);
+    return true;
   } catch (error) {
     yield frame(FAILURE, Buffer.from(messageOf(error)));
+    return false;
   }
 }
 
@@ -36,7 +39,21 @@ export async function* unframedArchive(
   chunks: AsyncIterable<Uint8Array>,
   onWarning?: (warning: string) => void,
 ): AsyncGenerator<Uint8Array> {
-  for await (const message of backupFrames(chunks)) {
+  const frames = backupFrames(chunks);
+  try {
+    yield* nextFramedArchive(frames, onWarning);
+  } finally {
+    await frames.return(undefined);
+  }
+}
+
+/** Like `unframedArchive`, for one of several archives in the result of `backupFrames`. Leaves the iterator open. */
+export async function* nextFramedArchive(
+  frames: AsyncIterator<Uint8Array>,
+  onWarning?: (warning: string) => void,
+): AsyncGenerator<Uint8Array> {
+  for (let next = await frames.next(); !next.done; next = await frames.next()) {
+    const message = next.value;
     if (message[0] === DATA) {
       yield message.subarray(1);
       continue;

@@ -24,6 +24,8 @@ export type HostVolume = {
   problem: string;
   /** Set for a copy that a move or a newer copy has replaced. */
   isOutdated?: boolean | undefined;
+  /** Set if the files are on a device, on a file server or in the storage of a plugin. */
+  isExternal?: boolean | undefined;
 };
 export type MountedVolume = {
   id: string;
@@ -32,7 +34,16 @@ export type MountedVolume = {
   usedBytes: number;
   freeBytes: number;
 };
-export type VolumeReport = { own: HostVolume[]; mounted: MountedVolume[]; warnings: string[] };
+export type VolumeReport = {
+  own: HostVolume[];
+  mounted: MountedVolume[];
+  warnings: string[];
+  /**
+   * For each container that can write to several volumes, the names of its local volumes and the ids of its cluster volumes.
+   * Undefined if the node cannot back up several volumes in one pause.
+   */
+  writtenTogether?: string[][] | undefined;
+};
 
 export const volumeReportJson = struct<VolumeReport>({
   own: [
@@ -45,6 +56,7 @@ export const volumeReportJson = struct<VolumeReport>({
         usedBytes: ['UsedBytes', maybe(int64)],
         problem: ['Problem', text],
         isOutdated: ['Outdated', maybe(flag)],
+        isExternal: ['External', maybe(flag)],
       }),
     ),
   ],
@@ -61,6 +73,7 @@ export const volumeReportJson = struct<VolumeReport>({
     ),
   ],
   warnings: ['Warnings', texts],
+  writtenTogether: ['WrittenTogether', maybe(list(texts))],
 });
 
 export type NodeResponse = Readonly<{ status: number; chunks: AsyncIterable<Uint8Array | string> }>;

@@ -83,6 +83,7 @@ function clusterRow(
     ...(usage && { UsedBytes: usage.usedBytes, FreeBytes: usage.freeBytes }),
     Health: health,
     Message: message,
+    ...(spec?.access?.block && { Block: true }),
   };
 }
 
@@ -90,17 +91,21 @@ function hostRows(
   { nodeId, hostname, report }: NodeReport,
   records: ReadonlyMap<string, readonly VolumeLocation[]>,
 ): VolumeRowJson[] {
-  return (report?.own ?? []).map(({ name, driver, labels, usedBytes, problem, isOutdated }) => ({
-    ID: '',
-    Name: name,
-    Driver: driver,
-    Labels: labels,
-    Nodes: [{ ID: nodeId, Hostname: hostname, Role: 'local' }],
-    ...copyField(copyState(nodeId, isOutdated, records.get(name) ?? [])),
-    ...(usedBytes !== undefined && { UsedBytes: usedBytes }),
-    Health: problem === '' ? 'healthy' : 'degraded',
-    Message: problem || moveMessage(records.get(name)?.find((record) => record.nodeId === nodeId)),
-  }));
+  return (report?.own ?? []).map(
+    ({ name, driver, labels, usedBytes, problem, isOutdated, isExternal }) => ({
+      ID: '',
+      Name: name,
+      Driver: driver,
+      Labels: labels,
+      Nodes: [{ ID: nodeId, Hostname: hostname, Role: 'local' }],
+      ...copyField(copyState(nodeId, isOutdated, records.get(name) ?? [])),
+      ...(usedBytes !== undefined && { UsedBytes: usedBytes }),
+      Health: problem === '' ? 'healthy' : 'degraded',
+      Message:
+        problem || moveMessage(records.get(name)?.find((record) => record.nodeId === nodeId)),
+      ...(isExternal && { External: true }),
+    }),
+  );
 }
 
 function moveMessage(record: VolumeLocation | undefined): string {

@@ -63,15 +63,12 @@ function write(): void {
 async function backUp(hasSpace: boolean) {
   space.freeBytes = hasSpace ? 2 ** 50 : 0;
   const startMs = performance.now();
-  const tar = volumeBackups.read(
-    { path, isUser: () => true },
-    {
-      maxPauseMs: HOUR_MS,
-      receiver: new BackupReceiver(systemClock, { pausedMs: HOUR_MS, copiedMs: HOUR_MS }),
-      warn: (warning) => hasSpace && console.error(warning),
-      signal: new AbortController().signal,
-    },
-  );
+  const tar = volumeBackups.read([{ path, isUser: () => true }], {
+    maxPauseMs: HOUR_MS,
+    receiver: new BackupReceiver(systemClock, { pausedMs: HOUR_MS, copiedMs: HOUR_MS }),
+    warn: (warning) => hasSpace && console.error(warning),
+    signal: new AbortController().signal,
+  });
   const header = { clusterId: '', createdAt: '', index: 0, objects: 0 };
   for await (const _part of sealBackup('passphrase', compressed(tar), header));
   return {

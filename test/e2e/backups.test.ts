@@ -32,15 +32,15 @@ test.serial('scheduled backups copy the volumes of all nodes at one point in tim
   await mkdir(target);
   await cluster.ok(manager, 'secret create volume-key', key);
   await cluster.ok(worker, 'volume create --label shoal.backup=pause ledger');
-  // The counter in `a` is never behind the one in `z`, and at most one ahead. Copying `m` takes many increments.
+  // The counter in `a` is never behind the one in the other volume, and at most one ahead. Copying `m` takes many increments.
   const writer =
-    'head -c 12000000 /dev/urandom >m; i=0; while :; do i=$((i+1)); echo $i >>a; echo $i >>z; done';
+    'head -c 12000000 /dev/urandom >m; i=0; while :; do i=$((i+1)); echo $i >>a; echo $i >>/log/z; done';
   await cluster.ok(
     worker,
-    `run -d --name writer --cpus 0.1 --pull never -v ledger:/data -w /data ${IMAGE} sh -c`,
+    `run -d --name writer --cpus 0.1 --pull never -v ledger:/data -v log:/log -w /data ${IMAGE} sh -c`,
     writer,
   );
-  await cluster.ok(worker, 'exec writer sh -c', 'until test -s z; do sleep 0.1; done');
+  await cluster.ok(worker, 'exec writer sh -c', 'until test -s /log/z; do sleep 0.1; done');
   t.regex(await cluster.shoal(manager, 'volume', 'ls'), /ledger +local +- +\S+ +h2 +healthy/);
 
   const schedule = (...more: string[]) =>
@@ -64,35 +64,38 @@ test.serial('scheduled backups copy the volumes of all nodes at one point in tim
     message: /ledger on h2: .*--max-pause/,
   });
   t.is(await state(), 'running');
-  await schedule('--volume', 'absent');
+  await schedule('--all-volumes', '--volume', 'absent');
   await t.throwsAsync(cluster.shoal(manager, 'backup', 'now'), {
     message: /volume absent: not found/,
   });
-  t.regex(await cluster.shoal(manager, 'backup', 'status'), /1 stored, 1 failed/);
+  t.regex(await cluster.shoal(manager, 'backup', 'status'), /2 stored, 1 failed/);
+  t.regex(await cluster.shoal(manager, 'volume', 'ls'), /^log .* ago$/m);
   t.is(await state(), 'running');
   await cluster.ok(worker, 'rm -f writer');
 
   const listed = await cluster.shoal(manager, 'backup', 'ls', '--volume', 'ledger');
   const name = /shoal-volume-\S+/.exec(listed)?.[0] ?? '';
-  const restore = (...more: string[]) =>
+  t.regex(listed, /kept: newest$/m);
+  const restore = (backup: string, ...more: string[]) =>
     cluster.shoal(
       manager,
       'backup',
       'restore',
-      name,
+      backup,
       '--passphrase-file',
       key,
       '--node',
       'h2',
       ...more,
     );
-  await t.throwsAsync(restore(), { message: /not empty/ });
-  await restore('--volume', 'restored');
-  const check = 'echo $(($(wc -l <a) - $(wc -l <z))) $(wc -c <m)';
+  await t.throwsAsync(restore(name), { message: /not empty/ });
+  await restore(name, '--volume', 'restored');
+  await restore(name.replace('-ledger@', '-log@'), '--volume', 'restored-log');
+  const check = 'echo $(($(wc -l <a) - $(wc -l </log/z))) $(wc -c <m)';
   t.regex(
     await cluster.ok(
       worker,
-      `run --rm --pull never -v restored:/data -w /data ${IMAGE} sh -c`,
+      `run --rm --pull never -v restored:/data -v restored-log:/log -w /data ${IMAGE} sh -c`,
       check,
     ),
     /^[01] 12000000$/,
@@ -100,15 +103,17 @@ test.serial('scheduled backups copy the volumes of all nodes at one point in tim
   const verify = () => cluster.shoal(manager, 'backup', 'verify', '--passphrase-file', key);
   t.regex(await verify(), /^ok +shoal-volume-\S+ledger/m);
   await truncate(join(target, name), (await stat(join(target, name))).size - 1);
-  await t.throwsAsync(restore('--volume', 'partial'), { message: /truncated/ });
-  await t.throwsAsync(verify(), { message: /1 of 2 backups failed/ });
-  t.is(await cluster.ok(worker, 'volume ls -q'), 'ledger\nrestored');
+  await t.throwsAsync(restore(name, '--volume', 'partial'), { message: /truncated/ });
+  await t.throwsAsync(verify(), { message: /1 of 3 backups failed/ });
+  t.is(await cluster.ok(worker, 'volume ls -q'), 'ledger\nlog\nrestored\nrestored-log');
 
-  await cluster.ok(worker, `run --rm --pull never -v ledger:/data -w /data ${IMAGE} rm a m z`);
+  await cluster.ok(worker, `run --rm --pull never -v ledger:/data -w /data ${IMAGE} rm a m`);
   await schedule();
   await cluster.shoal(manager, 'backup', 'now');
   t.true((await readdir(target)).includes(name));
-  const small = /accept (\S+)"/.exec(await cluster.shoal(manager, 'backup', 'status'))?.[1] ?? '';
+  const status = await cluster.shoal(manager, 'backup', 'status');
+  t.regex(status, /^LEFT OUT +volume log: not selected$/m);
+  const small = /accept (\S+)"/.exec(status)?.[1] ?? '';
   await cluster.shoal(manager, 'backup', 'accept', small);
   await cluster.shoal(manager, 'backup', 'now');
   t.false((await readdir(target)).includes(name));

@@ -60,7 +60,7 @@ export async function backupHost(t: ExecutionContext) {
       const receiver = new BackupReceiver(clock, { pausedMs: 10_000, copiedMs: 60_000 });
       const warn = (warning: string) => warnings.push(warning);
       return {
-        tar: deps.volumeBackups.read(from, { maxPauseMs, receiver, warn, signal }),
+        tar: deps.volumeBackups.read([from], { maxPauseMs, receiver, warn, signal }),
         warnings,
       };
     },

@@ -52,6 +52,18 @@ export function readVolumeLocations(deps: ClusterVolumeDeps, call: Call) {
   });
 }
 
+/** Returns what decides which volumes are backed up, or undefined if this host is not a manager. */
+export function readBackupFacts(deps: ClusterVolumeDeps, call: Call) {
+  return read(deps, call, async (control, signal) => {
+    const [{ objects: services }, { cluster }] = await Promise.all([
+      control.list('service', {}, signal),
+      control.getCluster(signal),
+    ]);
+    const settings = cluster?.spec?.backupSchedule?.volumes;
+    return { services, settings, lastBackups: cluster?.backupStatus?.lastOfVolumes ?? [] };
+  });
+}
+
 /** Returns a cluster volume by name or id, or undefined if there is none or this host is not a manager. */
 export function findClusterVolume(
   deps: ClusterVolumeDeps,

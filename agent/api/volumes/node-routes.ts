@@ -15,7 +15,11 @@ import { mountedClusterVolumes } from '../../containers/volume/cluster-mounts.ts
 import type { PausedUsers } from '../../containers/volume/io/paused-users.ts';
 import { requireMount } from '../../containers/volume/io/published-mount.ts';
 import type { VolumeArchives } from '../../containers/volume/io/volume-archives.ts';
-import type { BackupSource, VolumeBackups } from '../../containers/volume/io/volume-backups.ts';
+import {
+  type BackupSource,
+  NEXT_ARCHIVE,
+  type VolumeBackups,
+} from '../../containers/volume/io/volume-backups.ts';
 import type { VolumeUsage } from '../../containers/volume/io/volume-usage.ts';
 import { whileMounted } from '../../containers/volume/mounted-signal.ts';
 import { decompressed } from '../../image/io/decompress.ts';
@@ -70,39 +74,54 @@ async function report({ volumeUsage }: NodeVolumeDeps, { query }: Call): Promise
   return json(volumeReportJson.encode(await volumeUsage.report(known)));
 }
 
-/** Sends the cluster volume `id` or the local volume `name`. With `maxPauseMs`, it is read at one point in time. */
+/**
+ * Sends an archive of each cluster volume `id`, and then of each local volume `name`. With `maxPauseMs`, they are read at
+ * one point in time. A failure ends the response.
+ */
 function backup(
   deps: NodeVolumeDeps,
   leases: Map<string, BackupReceiver>,
   { query, signal: disconnected }: Call,
 ): Reply {
   const { clock, volumeBackups } = deps;
-  const [id, lease] = [query.get('id'), query.get('lease')];
+  const [ids, names, lease] = [query.getAll('id'), query.getAll('name'), query.get('lease')];
+  if (ids.length + names.length === 0) throw new HttpError(400, 'no volume is specified');
   const maxPauseMs = Math.min(Number(query.get('maxPauseMs')) || 0, LONGEST_PAUSE_MS);
   const receiver = new BackupReceiver(clock, lease ? LEADER_WITH_LEASE : LEADER_WITHOUT_LEASE);
-  const warnings: string[] = [];
-  const warn = (warning: string) => warnings.push(warning);
-  async function* tar(): AsyncGenerator<Uint8Array> {
+  const warningLists = [...ids, ...names].map((): string[] => []);
+  async function* tars(signal: AbortSignal): AsyncGenerator<Uint8Array> {
+    const sources: BackupSource[] = [];
+    for (const id of ids) sources.push(await clusterSource(deps, id, signal));
+    for (const name of names) sources.push(await volumeBackups.localSource(name));
+    const warn = (warning: string, source: BackupSource) =>
+      warningLists[sources.indexOf(source)]?.push(warning);
+    yield* volumeBackups.read(sources, { maxPauseMs, receiver, warn, signal });
+  }
+  async function* frames(): AsyncGenerator<Uint8Array> {
     const done = new AbortController();
-    const signal = AbortSignal.any([disconnected, done.signal]);
+    const chunks = tars(AbortSignal.any([disconnected, done.signal]));
     if (lease) leases.set(lease, receiver);
     try {
-      const source =
-        id === null
-          ? await volumeBackups.localSource(query.get('name') ?? '')
-          : await clusterSource(deps, id, signal);
-      yield* volumeBackups.read(source, { maxPauseMs, receiver, warn, signal });
+      for (const warnings of warningLists) {
+        const archive = withKeepAlive(clock, compressed(nextArchive(chunks)));
+        if (!(yield* framedArchive(archive, warnings))) return;
+      }
     } finally {
       if (lease) leases.delete(lease);
       done.abort();
+      await chunks.return(undefined);
     }
   }
-  return {
-    kind: 'stream',
-    status: 200,
-    contentType: BACKUP_CONTENT_TYPE,
-    chunks: framedArchive(withKeepAlive(clock, compressed(tar())), warnings),
-  };
+  return { kind: 'stream', status: 200, contentType: BACKUP_CONTENT_TYPE, chunks: frames() };
+}
+
+/** Yields the chunks up to the next separator, and leaves the iterator open. */
+async function* nextArchive(chunks: AsyncIterator<Uint8Array>): AsyncGenerator<Uint8Array> {
+  for (;;) {
+    const { done, value } = await chunks.next();
+    if (done || value === NEXT_ARCHIVE) return;
+    yield value;
+  }
 }
 
 async function clusterSource(

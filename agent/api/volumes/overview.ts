@@ -1,3 +1,4 @@
+import { withCoverage, writableHostPaths } from '../../../shared/backups/coverage.ts';
 import type { VolumeOverviewJson } from '../../../shared/docker/api/volume-overview.ts';
 import {
   collectReports,
@@ -9,10 +10,14 @@ import {
   type VolumeObjects,
   volumeOverview,
 } from '../../../shared/volumes/overview.ts';
-import { readClusterVolumes, readVolumeLocations } from '../engine/cluster-volumes.ts';
+import {
+  readBackupFacts,
+  readClusterVolumes,
+  readVolumeLocations,
+} from '../engine/cluster-volumes.ts';
 import type { EngineDeps } from '../engine/deps.ts';
 import { usesHosts } from '../engine/permissions.ts';
-import type { Call } from '../http/http.ts';
+import { type Call, isTrue } from '../http/http.ts';
 import { type TaskHosts, toRelayedCall } from '../relay/relayed-routes.ts';
 
 type Deps = Pick<EngineDeps, 'access' | 'clock' | 'membership' | 'volumes' | 'volumeUsage'> &
@@ -29,8 +34,9 @@ export async function readVolumeOverview(
   const { nodeId, localState } = deps.membership.localStatus();
   const found = await readClusterVolumes(deps, call);
   const objects = found ?? NO_OBJECTS;
-  const detail = usesHosts(call.caller) && !clusterOnly ? 'sizes' : 'mounted';
-  const others = (detail === 'sizes' ? objects.nodes : claimingNodes(objects)).filter(
+  const hasOwn = usesHosts(call.caller) && !clusterOnly;
+  const detail = hasOwn ? (isTrue(call.query.get('skipSizes')) ? 'names' : 'sizes') : 'mounted';
+  const others = (hasOwn ? objects.nodes : claimingNodes(objects)).filter(
     ({ id }) => id !== nodeId,
   );
   const get: NodeGet = async (node, path, signal) => {
@@ -44,10 +50,13 @@ export async function readVolumeOverview(
     if (reply.kind !== 'stream') throw new Error('the node returned no volumes');
     return reply;
   };
-  const [report, reports, locations] = await Promise.all([
+  const [report, reports, locations = [], backupFacts] = await Promise.all([
     deps.volumeUsage.report(detail),
     collectReports({ get, clock: deps.clock }, others, detail, call.signal),
-    found !== undefined && detail === 'sizes' ? readVolumeLocations(deps, call) : [],
+    found !== undefined && hasOwn ? readVolumeLocations(deps, call) : [],
+    found !== undefined && isTrue(call.query.get('backups'))
+      ? readBackupFacts(deps, call)
+      : undefined,
   ]);
   const own: NodeReport = { nodeId, hostname: deps.hostname, report };
   const { Volumes, Warnings } = volumeOverview(objects, [own, ...reports], locations);
@@ -55,5 +64,11 @@ export async function readVolumeOverview(
   const notes = isPartial
     ? ['only the volumes of this host are listed: use a manager to list all']
     : [];
-  return { NodeID: nodeId, Volumes, Warnings: [...notes, ...Warnings] };
+  const overview = { NodeID: nodeId, Volumes, Warnings: [...notes, ...Warnings] };
+  if (backupFacts === undefined) return overview;
+  return {
+    ...overview,
+    Volumes: withCoverage(Volumes, { ...objects, ...backupFacts, locations, reports }),
+    HostPaths: writableHostPaths(backupFacts.services),
+  };
 }

@@ -140,6 +140,11 @@ function warningsOf(plan: Plan): string[] {
     }
     if (newest.atMs < backup.atMs)
       warnings.push(`the backup of ${title} is older than that of the cluster`);
+    const rival = plan.unused.find((one) => one.volume === volume.name && one.atMs > newest.atMs);
+    if (rival !== undefined)
+      warnings.push(
+        `${title} is not restored from the newer ${rival.name}, which can be of another volume with that name`,
+      );
     const larger = earlier.find(({ bytes = 0 }) => isMuchSmaller(newest.bytes ?? bytes, bytes));
     if (larger !== undefined) {
       warnings.push(
@@ -151,6 +156,7 @@ function warningsOf(plan: Plan): string[] {
     warnings.push(`the services of image ${shortImage(image)} stay held: ${reason}`);
   for (const service of state.services) {
     const name = serviceName(service);
+    warnings.push(...mixedTimes(name, volumes));
     for (const path of hostPathsOf(service))
       warnings.push(
         `no backup has the host path ${path}. Service ${name} stays held until a node has it`,
@@ -161,4 +167,26 @@ function warningsOf(plan: Plan): string[] {
   if (state.cluster?.spec?.autolockManagers)
     warnings.push('autolock stays on, with the unlock key from the time of the backup');
   return warnings;
+}
+
+/** A database whose data and log are from different times can be corrupt. */
+function mixedTimes(service: string, volumes: readonly PlannedVolume[]): string[] {
+  const own = volumes.filter(
+    ({ kind, services, backups }) =>
+      kind !== 'kept' && services.includes(service) && backups.length > 0,
+  );
+  // Local volumes on different nodes belong to different tasks.
+  const nodeIds = new Set(own.map(({ nodeId }) => nodeId).filter(Boolean));
+  const warnings = (nodeIds.size === 0 ? [''] : [...nodeIds]).flatMap((id) => {
+    const ofTask = own.filter(({ nodeId }) => nodeId === id || nodeId === '');
+    if (new Set(ofTask.map(({ backups }) => backups[0]?.atMs)).size < 2) return [];
+    const common = ofTask[0]?.backups.find(({ atMs }) =>
+      ofTask.every(({ backups }) => backups.some((one) => one.atMs === atMs)),
+    );
+    const remedy = common
+      ? `. To use backups of the same time, add --at ${timeText(common.atMs)}`
+      : '';
+    return [`the volumes of service ${service} are restored from different times${remedy}`];
+  });
+  return [...new Set(warnings)];
 }

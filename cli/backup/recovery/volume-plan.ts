@@ -1,6 +1,8 @@
 // Decides which stored backup each volume of a lost cluster is restored from, and which services wait for it.
 
-import { type NamedBackup, seriesOf } from '../../../shared/backups/names.ts';
+import { dataKeyOf, type NamedBackup, nodeKeyOf } from '../../../shared/backups/names.ts';
+import { localSeries } from '../../../shared/backups/series.ts';
+import type { VolumeSeriesJson } from '../../../shared/docker/api/volume-overview.ts';
 import {
   type Mount,
   type Service,
@@ -56,22 +58,33 @@ export function planVolumes(
   { stateAtMs, recreated }: VolumePlanOptions,
 ): VolumePlan {
   const sorted = backups.toSorted((a, b) => b.atMs - a.atMs);
-  const unclaimed = new Set(Map.groupBy(sorted, ({ name }) => seriesOf(name)).values());
-  const claim = (matches: (newest: StoredBackup) => boolean): StoredBackup[] => {
-    const found = [...unclaimed].find(([newest]) => newest && matches(newest)) ?? [];
-    unclaimed.delete(found);
+  const unclaimed = new Set(sorted);
+  const claim = (matches: (one: StoredBackup) => boolean): StoredBackup[] => {
+    const found = [...unclaimed].filter(matches);
+    for (const one of found) unclaimed.delete(one);
     return found;
   };
   const lostNodeOf = (backup: StoredBackup | undefined) =>
-    state.nodes.find(({ id }) => backup && isFromNode(backup, id))?.id ?? '';
+    state.nodes.find(({ id }) => nodeKeyOf(id) === backup?.nodeKey)?.id ?? '';
 
   const copies = localCopies(state);
-  const local = copies.map(({ name, nodeId, services }): PlannedVolume => {
-    const isLocal = (one: StoredBackup) => one.volume === name && one.node !== '';
-    let found = claim((one) => isLocal(one) && isFromNode(one, nodeId));
-    // The only copy of a volume can have moved since its last backup.
-    if (found.length === 0 && copies.filter((other) => other.name === name).length === 1)
-      found = claim(isLocal);
+  const local = copies.map((copy): PlannedVolume => {
+    const { name, nodeId, services } = copy;
+    const stored = sorted.filter(({ volume, nodeKey }) => volume === name && nodeKey !== '');
+    const siblings = copies.filter((other) => other !== copy && other.name === name);
+    const series = describeLostSeries(
+      state,
+      copy,
+      siblings,
+      stored.filter(({ atMs }) => atMs === stateAtMs),
+    );
+    const [newest] = stored;
+    const claimSeries = (of: VolumeSeriesJson) =>
+      claim(localSeries(newest?.clusterId ?? '', name, of, stored).has);
+    let found = claimSeries(series);
+    // The state does not show where the only copy of a volume was when it was last backed up.
+    if (found.length === 0 && siblings.length === 0 && newest !== undefined)
+      found = claimSeries({ ...series, NodeKey: newest.nodeKey, DataKey: newest.dataKey });
     return {
       name,
       kind: 'local',
@@ -83,11 +96,11 @@ export function planVolumes(
   });
   const ofCluster = clusterVolumes(state, recreated).map((volume) => ({
     ...volume,
-    backups: claim((one) => one.volume === volume.name && one.node === ''),
+    backups: claim((one) => one.volume === volume.name && one.nodeKey === ''),
   }));
   const others: PlannedVolume[] = [];
   const unused: StoredBackup[] = [];
-  for (const series of unclaimed) {
+  for (const series of Map.groupBy(unclaimed, (one) => `${one.volume} ${one.nodeKey}`).values()) {
     const [newest] = series;
     if (newest === undefined) continue;
     const { volume: name, atMs } = newest;
@@ -133,11 +146,26 @@ export function volumeTitle({ nodes }: LostCluster, { name, nodeId }: PlannedVol
   return node === undefined ? name : `${name} of ${nodeName(node)}`;
 }
 
-/** The name of a local volume's backup has the first characters of its node's id. */
-function isFromNode({ name, node }: StoredBackup, nodeId: string): boolean {
-  return (
-    node !== '' && nodeId !== '' && seriesOf(name)?.endsWith(`.${nodeId.slice(0, 8)}`) === true
-  );
+/**
+ * `siblings` are the other copies with the same name that services use. `withState` are the backups of that name from the
+ * same run as the state. They show the copies that no service uses.
+ */
+function describeLostSeries(
+  { locations }: LostCluster,
+  { name, nodeId }: Copy,
+  siblings: readonly Copy[],
+  withState: readonly StoredBackup[],
+): VolumeSeriesJson {
+  const records = locations.filter(({ volume }) => volume === name);
+  const own = records.find((record) => record.nodeId === nodeId);
+  return {
+    NodeKey: nodeKeyOf(nodeId),
+    DataKey: own ? dataKeyOf(own) : '',
+    Follows: siblings.length === 0 && nodeId !== '',
+    OtherNodeKeys: withState.filter(({ dataKey }) => dataKey === '').map(({ nodeKey }) => nodeKey),
+    OtherDataKeys: records.filter((record) => record !== own).map(dataKeyOf),
+    LeftNodeKeys: [],
+  };
 }
 
 function clusterVolumes(

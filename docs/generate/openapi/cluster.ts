@@ -41,6 +41,9 @@ const SCHEDULE = fromCodec(scheduleJson, {
   Volumes: 'The volumes to back up. If absent, only the cluster state is backed up.',
   Selected: 'Entries of the form `NAME`, `NAME:pause` or `NAME:live`.',
   Labeled: 'Whether to add the volumes with the label `shoal.backup`.',
+  All: 'Whether to add all volumes that hold data.',
+  Stacks: 'Stacks whose volumes are added.',
+  Excluded: 'Volumes that are never backed up, each as `NAME` or `SERVICE:NAME_IN_FILE`.',
   MaxPauseMs: 'Maximum time for which containers are paused. 0 means ten minutes.',
   KeepCount: 'Maximum number of backups to keep. 0 disables this limit.',
   KeepForMs: 'Maximum age of a backup in milliseconds. 0 disables this limit.',
@@ -369,6 +372,7 @@ export const CLUSTER: Section = {
         'The schedule.',
         withFields(SCHEDULE, {
           Suspended: boolean('Whether a restore of the cluster has suspended the schedule.'),
+          Accepted: array(string(), 'The suspiciously small backups that were accepted.'),
           Status: STATUS,
         }),
       ),

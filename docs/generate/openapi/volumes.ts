@@ -8,6 +8,22 @@ const RESTORED = returns(
   object({ Warnings: array(string(), 'Metadata that the file system has rejected.') }),
 );
 
+const USER = object({
+  Service: string(),
+  Stack: string(),
+  NameInFile: string(
+    'The key of a named volume, the source of a bind, or the path in the container.',
+  ),
+});
+const SERIES = object({
+  NodeKey: string('The key of the node in the names of backups.'),
+  DataKey: string("The key of the volume's record in the names of backups, if it has a record."),
+  Follows: boolean("Whether other nodes' backups without a data key can belong to the volume."),
+  OtherNodeKeys: array(string(), 'The nodes that can have another volume with this name.'),
+  OtherDataKeys: array(string(), 'The other records with this name.'),
+  LeftNodeKeys: array(string(), 'The nodes on which a failover left data behind.'),
+});
+
 const REMOVE: Operation = {
   id: 'VolumeDelete',
   summary: 'Remove a volume',
@@ -113,7 +129,11 @@ export const VOLUMES: Section = {
         'Local and plugin volumes require the hosts permission. A host that is not a manager lists only its own volumes.',
       role: 'viewer',
       isScoped: true,
-      query: { 'cluster?': boolean('List only cluster volumes.') },
+      query: {
+        'cluster?': boolean('List only cluster volumes.'),
+        'backups?': boolean('On a manager, add `Users`, `Backup` and `HostPaths`.'),
+        'skipSizes?': boolean('Do not measure local volumes.'),
+      },
       responses: returns(
         'The volumes.',
         object({
@@ -139,8 +159,17 @@ export const VOLUMES: Section = {
               'FreeBytes?': integer(),
               Health: string('`healthy`, `degraded`, `waiting`, `creating` or `removing`.'),
               Message: string('The reason for the health.'),
+              'External?': boolean('Whether a device, a file server or a plugin has the files.'),
+              'Block?': boolean('Whether the volume is a block device.'),
+              'Users?': array(USER, 'The services whose specs mount the volume.'),
+              'Backup?': object({
+                'Omitted?': string('Why the backup schedule leaves the volume out.'),
+                'LastAtMs?': integer('Unix time of the last scheduled backup, in milliseconds.'),
+                'Series?': SERIES,
+              }),
             }),
           ),
+          'HostPaths?': array(USER, 'The host paths that services can write. No backup has them.'),
           Warnings: array(string(), 'The nodes and plugins that did not respond.'),
         }),
       ),

@@ -1,4 +1,4 @@
-import { backupName, MAX_SKEW_MS, timeOf } from '../../../shared/backups/names.ts';
+import { backupName, MAX_SKEW_MS, type NamedBackup } from '../../../shared/backups/names.ts';
 import type { BackupAttempt } from '../../../shared/gen/shoal/v1/objects.ts';
 
 /** `continues` is set if an earlier attempt for the same scheduled time can have stored some of the backups. */
@@ -27,14 +27,13 @@ export function nextAttempt(
   return { forMs, nameMs, continues };
 }
 
-/** Returns the time of the backup of a series that an earlier attempt has stored for the same scheduled time. */
+/** Returns the backup that an earlier attempt has stored last for the same scheduled time. */
 export function storedByEarlierAttempt(
   { forMs, nameMs, continues }: Attempt,
-  series: string,
-  stored: readonly string[],
-): number | undefined {
+  stored: readonly NamedBackup[],
+): NamedBackup | undefined {
   if (!continues) return undefined;
   return stored
-    .flatMap((name) => timeOf(name, series) ?? [])
-    .find((atMs) => atMs > forMs - NAME_STEP_MS && atMs <= nameMs);
+    .toSorted((a, b) => b.atMs - a.atMs)
+    .find(({ atMs }) => atMs > forMs - NAME_STEP_MS && atMs <= nameMs);
 }

@@ -115,6 +115,10 @@ export async function updateStatus(
         verification: schedule?.verifySchedule ? status.verification : undefined,
         images: schedule?.target && storesGuards(deps) ? status.images : undefined,
         shrunk: schedule?.target && storesGuards(deps) ? status.shrunk : [],
+        lastOfVolumes:
+          schedule?.target && !blockingNode(store.all('node'), 'backup-selection')
+            ? status.lastOfVolumes
+            : [],
       };
       await writer.write([updateAction('cluster', { ...cluster, backupStatus })], signal);
     },

@@ -5,6 +5,7 @@ import { BackupMessage } from '../../../shared/gen/shoal/v1/control.ts';
 import type { BackupSchedule, Cluster } from '../../../shared/gen/shoal/v1/objects.ts';
 import { phaseOf } from '../../../shared/maintenance/plan.ts';
 import { type BackupDeps, backup } from '../../api/control/backups/backup.ts';
+import { isSameTarget } from '../../api/control/backups/backup-schedule.ts';
 import { isLost } from '../../model/claims.ts';
 import { displayName } from '../../model/find.ts';
 import type { LeaderDeps } from '../../model/loop.ts';
@@ -16,7 +17,7 @@ import { type Due, nextBackup } from './due.ts';
 import { needsOf } from './images/needs.ts';
 import type { BackUpImages } from './images/types.ts';
 import { type Outcome, passphraseOf, runWhenDue, storesGuards, updateStatus } from './loop.ts';
-import { addBackup, readSeries, type Series } from './series.ts';
+import { addBackup, readSeries, type StoredSeries } from './series.ts';
 import { backUpVolumes, type VolumeBackupDeps } from './volumes.ts';
 
 export type BackupsDeps = LeaderDeps &
@@ -138,6 +139,11 @@ async function createBackup(
       volumes,
       images,
       shrunk,
+      // The schedule can have changed during the run.
+      ...(ofVolumes &&
+        isSameTarget(schedule, store.cluster()?.spec?.backupSchedule) && {
+          lastOfVolumes: ofVolumes.last,
+        }),
     };
     try {
       await prune();
@@ -173,7 +179,7 @@ async function createBackup(
  */
 async function startAttempt(
   deps: BackupsDeps,
-  series: Series,
+  series: StoredSeries,
   due: Readonly<{ forMs: number; isScheduled: boolean }>,
   signal: AbortSignal,
 ): Promise<Attempt> {

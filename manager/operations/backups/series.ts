@@ -1,13 +1,30 @@
-import { backupName, backupsOf, type StoredFile } from '../../../shared/backups/names.ts';
+import {
+  expiryOf,
+  RETENTION_REASONS,
+  type RetentionPolicy,
+} from '../../../shared/backups/expiry.ts';
+import {
+  backupName,
+  backupsOf,
+  localBackupsOf,
+  type NamedBackup,
+  parseBackupName,
+  type StoredFile,
+  volumeStem,
+} from '../../../shared/backups/names.ts';
+import { clusterSeries, localSeries, type Series } from '../../../shared/backups/series.ts';
+import type { VolumeRowJson } from '../../../shared/docker/api/volume-overview.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import type { Log } from '../../../shared/log.ts';
 import { type Attempt, storedByEarlierAttempt } from './attempt.ts';
 import type { BackupStore } from './backup-store.ts';
-import { expiryOf, type RetentionPolicy } from './expiry.ts';
 import { removeExpired } from './retention.ts';
 
-/** The stored backups of the cluster's state or of one volume. `error` is set if they cannot be listed. */
-export type Series = Readonly<{ id: string; files: readonly StoredFile[]; error?: unknown }>;
+/** `error` is set if the files cannot be listed. */
+type Listing = Readonly<{ files: readonly StoredFile[]; error?: unknown }>;
+
+/** A series with the files that can belong to it. `id` is the stem of the names of its new backups. */
+export type StoredSeries = Series & Listing & Readonly<{ id: string }>;
 
 export type SeriesRun = Readonly<{
   files: BackupStore;
@@ -26,37 +43,59 @@ export type AddedBackup = Readonly<{
   prune(): Promise<void>;
 }>;
 
-/** Never throws, because credentials that can only write must still be able to store a backup. */
-export function readSeries(store: BackupStore, id: string, signal: AbortSignal): Promise<Series> {
-  return store.list(backupsOf(id), signal).then(
-    (files) => ({ id, files }),
-    (error: unknown) => ({ id, files: [], error }),
-  );
+/** Lists the backups of the cluster's state. */
+export async function readSeries(
+  store: BackupStore,
+  clusterId: string,
+  signal: AbortSignal,
+): Promise<StoredSeries> {
+  const listing = await list(store, backupsOf(clusterId), signal);
+  return { ...clusterSeries(clusterId), ...listing, id: clusterId };
+}
+
+/** Lists the backups of a volume, including those from the nodes that it was on before. */
+export async function readVolumeSeries(
+  store: BackupStore,
+  clusterId: string,
+  { Name, Nodes, Backup }: VolumeRowJson,
+  signal: AbortSignal,
+): Promise<StoredSeries> {
+  const local = Backup?.Series;
+  if (local === undefined) {
+    const id = volumeStem(clusterId, Name);
+    return { ...clusterSeries(clusterId, Name), ...(await list(store, backupsOf(id), signal)), id };
+  }
+  const id = volumeStem(clusterId, Name, Nodes[0], local.DataKey);
+  const listing = await list(store, localBackupsOf(clusterId, Name), signal);
+  return { ...localSeries(clusterId, Name, local, backupsIn(listing)), ...listing, id };
+}
+
+/** Returns the backup of a series that an earlier attempt has stored for the same scheduled time. */
+export function earlierBackup(attempt: Attempt, series: StoredSeries): NamedBackup | undefined {
+  return storedByEarlierAttempt(attempt, backupsIn(series).filter(series.has));
 }
 
 /** Stores the attempt's backup of a series with `write`, unless an earlier attempt has stored it. */
 export async function addBackup(
   { files, attempt, schedule, damaged }: SeriesRun,
-  series: Series,
+  series: StoredSeries,
   write: (name: string) => Promise<Readonly<{ bytes: number; isEmpty: boolean }>>,
   log: Log,
   signal: AbortSignal,
 ): Promise<AddedBackup> {
-  const storedMs = storedByEarlierAttempt(
-    attempt,
-    series.id,
-    series.files.map(({ name }) => name),
-  );
+  const earlier = earlierBackup(attempt, series);
+  const storedMs = earlier?.atMs;
   const atMs = storedMs ?? attempt.nameMs;
-  const name = backupName(series.id, atMs);
+  const name = earlier?.name ?? backupName(series.id, atMs);
   const { bytes, isEmpty } =
     storedMs === undefined
       ? await write(name)
       : { bytes: series.files.find((file) => file.name === name)?.bytes, isEmpty: false };
   log.info(storedMs === undefined ? 'backup created' : 'backup already stored', { name, bytes });
-  const { expired, hasShrunk } = expiryOf(
+  const { verdicts, hasShrunk } = expiryOf(
+    series,
     series.files,
-    { series: series.id, atMs, bytes, isEmpty },
+    { name, bytes, isEmpty },
     schedule,
     damaged,
   );
@@ -66,7 +105,14 @@ export async function addBackup(
     if (storedMs !== undefined || (schedule.keepCount === 0 && schedule.keepForMs === 0)) return;
     try {
       if ('error' in series) throw series.error;
-      const { length: count } = await removeExpired(files, expired, signal);
+      const expired = verdicts.filter(({ isKept }) => !isKept);
+      for (const { name, reason } of expired)
+        log.info('backup has expired', { name, reason: RETENTION_REASONS[reason] });
+      const { length: count } = await removeExpired(
+        files,
+        expired.map((one) => one.name),
+        signal,
+      );
       if (count > 0)
         log.info('cannot remove expired backups yet: the backup store has locked them', { count });
     } catch (error) {
@@ -76,4 +122,16 @@ export async function addBackup(
     }
   };
   return { name, atMs, bytes: bytes ?? 0, hasShrunk, prune };
+}
+
+/** Never throws, because credentials that can only write must still be able to store a backup. */
+function list(store: BackupStore, start: string, signal: AbortSignal): Promise<Listing> {
+  return store.list(start, signal).then(
+    (files) => ({ files }),
+    (error: unknown) => ({ files: [], error }),
+  );
+}
+
+function backupsIn({ files }: Listing): NamedBackup[] {
+  return files.flatMap(({ name }) => parseBackupName(name) ?? []);
 }

@@ -9,6 +9,35 @@ export type VolumeHealth = (typeof VOLUME_HEALTHS)[number];
  */
 export type CopyState = 'current' | 'outdated' | 'left behind' | 'not current';
 
+/** A service that mounts a volume. `NameInFile` is the key of a named volume, the source of a bind, or the path in the container. */
+export type VolumeUserJson = Readonly<{ Service: string; Stack: string; NameInFile: string }>;
+
+/** Why the backup schedule leaves a volume out. */
+export type Omission =
+  | 'not selected'
+  | 'excluded'
+  | 'anonymous'
+  | 'external storage'
+  | 'block device'
+  | 'not mounted'
+  | 'unwritten'
+  | 'outdated'
+  | 'left behind';
+
+/** Identifies the backups of a local volume by the keys in their names (see `shared/backups/series.ts`). */
+export type VolumeSeriesJson = Readonly<{
+  NodeKey: string;
+  /** Empty if the volume has no record. */
+  DataKey: string;
+  /** True if the backups of other nodes that have no data key can be from before a move of this volume. */
+  Follows: boolean;
+  /** The nodes that have, or can have, another volume with this name. */
+  OtherNodeKeys: readonly string[];
+  OtherDataKeys: readonly string[];
+  /** The nodes on which a failover left data of this volume behind. */
+  LeftNodeKeys: readonly string[];
+}>;
+
 /** A volume in the response of `GET /cluster/volumes`. Figures that are unknown are omitted. */
 export type VolumeRowJson = Readonly<{
   /** Empty for a volume that belongs to one host. */
@@ -25,12 +54,22 @@ export type VolumeRowJson = Readonly<{
   FreeBytes?: number;
   Health: VolumeHealth;
   Message: string;
+  /** Set if a device, a file server or a plugin has the files of a host's volume. */
+  External?: true;
+  /** Set if no task has stored data in the volume. */
+  Unwritten?: true;
+  Block?: true;
+  /** `Users` and `Backup` are present if a manager responds to a request with `backups`. */
+  Users?: readonly VolumeUserJson[];
+  Backup?: Readonly<{ Omitted?: Omission; LastAtMs?: number; Series?: VolumeSeriesJson }>;
 }>;
 
 export type VolumeOverviewJson = Readonly<{
   /** The node that responded. */
   NodeID: string;
   Volumes: readonly VolumeRowJson[];
+  /** The host paths that services can write, as `NameInFile`. Present together with `Users`. */
+  HostPaths?: readonly VolumeUserJson[];
   /** Why the list can be incomplete, such as a node that did not respond. */
   Warnings: readonly string[];
 }>;

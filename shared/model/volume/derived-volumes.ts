@@ -1,5 +1,6 @@
 // The names of the volumes that a deployment creates for binds, anonymous volumes and the volumes of images. These names
 // must never change, because a redeployed stack finds its data by them.
+import { shortHash } from '../../text/short-hash.ts';
 
 /** Returns the name of the volume that replaces a bind, such as `blog_bind-data-0a1b2c3d` for `./data`. */
 export function bindVolumeName(stack: string, source: string): string {
@@ -25,9 +26,7 @@ export function isAnonymousVolumeName(name: string): boolean {
 }
 
 export function derivedVolumeKey(prefix: string, path: string): string {
-  // FNV-1a distinguishes paths that differ only in characters that a volume name cannot have.
-  let hash = 0x811c9dc5;
-  for (const byte of new TextEncoder().encode(path)) hash = Math.imul(hash ^ byte, 0x01000193);
   const words = path.slice(-60).match(/[a-zA-Z0-9]+/g) ?? [];
-  return [prefix, ...words, (hash >>> 0).toString(16).padStart(8, '0')].join('-');
+  // The hash distinguishes paths that differ only in characters that a volume name cannot have.
+  return [prefix, ...words, shortHash(path)].join('-');
 }

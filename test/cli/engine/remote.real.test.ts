@@ -46,7 +46,7 @@ test.before(async () => {
     received.push(path);
     if (path === '/endless') response.write('first line\n');
     else if (path === '/cluster/backup-schedule')
-      response.end(JSON.stringify({ Target: '/run/test-server' }));
+      response.end(JSON.stringify({ Target: '/run/test-server', Status: { Name: '' } }));
     else if (path === '/reject') response.writeHead(403).end('{"message":"not allowed"}');
     else if (path !== '/silent') response.setHeader('swarm', 'active/worker').end(`"${path}"`);
   });

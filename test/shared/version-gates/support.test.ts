@@ -17,6 +17,7 @@ test('every name that was ever announced is still announced', (t) => {
   const later = [
     's3-options',
     'volume-backups',
+    'backup-selection',
     'backup-guards',
     'drills',
     'backup-verification',
@@ -61,6 +62,7 @@ test('supports() accepts commit b03e9246 for the features that it has, and faa16
       'provider-accounts',
       's3-options',
       'volume-backups',
+      'backup-selection',
       'backup-guards',
       'drills',
       'backup-verification',

@@ -65,13 +65,16 @@ export const scheduleJson = struct<Omit<BackupSchedule, 'requests' | 'suspended'
       struct<VolumeBackupSettings>({
         selected: ['Selected', texts],
         labeled: ['Labeled', flag],
+        all: ['All', flag],
+        stacks: ['Stacks', texts],
+        excluded: ['Excluded', texts],
         maxPauseMs: ['MaxPauseMs', int64],
       }),
     ),
   ],
 });
 
-export const statusJson = struct<Omit<BackupStatus, 'attempt'>>({
+export const statusJson = struct<Omit<BackupStatus, 'attempt' | 'lastOfVolumes'>>({
   doneUntilMs: ['DoneUntilMs', int64],
   requests: ['Requests', uint32],
   madeAtMs: ['MadeAtMs', int64],
@@ -203,6 +206,7 @@ async function backupSchedule(deps: Deps, call: Call): Promise<Reply> {
   return json({
     ...(scheduleJson.encode(schedule) as object),
     Suspended: schedule.suspended,
+    Accepted: schedule.accepted,
     Status: statusJson.encode(status),
   });
 }

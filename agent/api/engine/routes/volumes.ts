@@ -143,7 +143,7 @@ async function pack(deps: Deps, { params, query, signal }: Call): Promise<Reply>
     .filter((one) => source.isUser(one) && one.state.status === 'running')
     .map(({ config }) => config.name || config.id.slice(0, 12));
   const warnings: string[] = [];
-  const tar = volumeBackups.read(source, {
+  const tar = volumeBackups.read([source], {
     maxPauseMs: isTrue(query.get('pause')) ? LONGEST_PAUSE_MS : 0,
     receiver: new BackupReceiver(clock, CLIENT_LIMITS),
     warn(warning) {

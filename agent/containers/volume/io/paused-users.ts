@@ -51,6 +51,7 @@ export class PausedUsers {
   /**
    * Yields what `read` yields. The containers resume when it ends, when the signal aborts or after `limitMs`, even if
    * the consumer has stopped reading. Throws at the end if any user of the volume could have written meanwhile.
+   * `read` can call `confirm` to run that check earlier.
    */
   async *whilePaused(
     isUser: (container: Container) => boolean,
@@ -59,6 +60,7 @@ export class PausedUsers {
     read: (
       signal: AbortSignal,
       hasPaused: boolean,
+      confirm: () => Promise<void>,
     ) => AsyncIterable<Uint8Array> | Promise<Iterable<Uint8Array>>,
   ): AsyncGenerator<Uint8Array> {
     const done = new AbortController();
@@ -69,10 +71,13 @@ export class PausedUsers {
       .catch(paused.reject);
     try {
       const { activity: before, hasPaused } = await paused.promise;
-      yield* await read(within, hasPaused);
-      const after = await this.#activity(isUser);
-      within.throwIfAborted();
-      if (after !== before) throw new Error(USER_STARTED);
+      const confirm = async () => {
+        const after = await this.#activity(isUser);
+        within.throwIfAborted();
+        if (after !== before) throw new Error(USER_STARTED);
+      };
+      yield* await read(within, hasPaused, confirm);
+      await confirm();
     } catch (error) {
       throw within.aborted ? within.reason : error;
     } finally {

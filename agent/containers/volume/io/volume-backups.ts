@@ -5,7 +5,6 @@ import { newHexId } from '../../../../shared/ids.ts';
 import { ifNotFound } from '../../../../shared/io/if-not-found.ts';
 import type { Log } from '../../../../shared/log.ts';
 import type { Random } from '../../../../shared/random.ts';
-import type { OnWarning } from '../../../host/file-tool/io/file-tool.ts';
 import type { Container } from '../../runtime/types.ts';
 import type { BackupReceiver } from '../backup-receiver.ts';
 import { failIfStalled } from '../stalled.ts';
@@ -38,9 +37,16 @@ export type BackupRequest = Readonly<{
   /** With 0, the volume is read while its containers run. */
   maxPauseMs: number;
   receiver: BackupReceiver;
-  warn: OnWarning;
+  warn(warning: string, source: BackupSource): void;
   signal: AbortSignal;
 }>;
+
+/** Separates the archives of several volumes. Compare it by identity. */
+export const NEXT_ARCHIVE: Uint8Array = new Uint8Array();
+
+/** A volume, which is read from `copy` if it has one. */
+type Part = Readonly<{ source: BackupSource; copy?: TemporaryCopy }>;
+type Copied = Required<Part> & Readonly<{ name: string }>;
 
 const COPY_PREFIX = '.backup-';
 /** A temporary copy leaves the rest of the usable space to the containers, which keep writing. */
@@ -62,26 +68,35 @@ export class VolumeBackups {
     return { path, isUser: (container) => mountsLocalVolume(container, name) };
   }
 
-  /** Yields a volume as a tar archive. With a pause, its point in time is fixed before the first chunk. */
-  async *read(source: BackupSource, asked: BackupRequest): AsyncGenerator<Uint8Array> {
+  /**
+   * Yields a tar archive of each volume, with `NEXT_ARCHIVE` between them. With a pause, all archives have the same point
+   * in time, which is fixed before the first chunk.
+   */
+  async *read(sources: readonly BackupSource[], asked: BackupRequest): AsyncGenerator<Uint8Array> {
     const { pausedUsers, containers } = this.#deps;
     const { maxPauseMs, receiver, warn } = asked;
     const request = { ...asked, signal: AbortSignal.any([asked.signal, receiver.gone]) };
-    const usable = AbortSignal.any([request.signal, ...(source.signal ? [source.signal] : [])]);
-    if (maxPauseMs === 0) yield* this.#pack(source.path, usable, warn);
+    const usable = AbortSignal.any([request.signal, ...sources.flatMap((one) => one.signal ?? [])]);
+    const confirm = async () => {
+      for (const source of sources) await source.confirm?.();
+      usable.throwIfAborted();
+    };
+    const parts = sources.map((source) => ({ source }));
+    if (maxPauseMs === 0) yield* this.#pack(parts, usable, warn, confirm);
     else {
-      if ((await containers()).some((one) => source.isUser(one) && isRunning(one))) {
-        const problem = yield* this.#readFromCopy(source, request, usable);
+      const isUser = isUserOf(sources);
+      if ((await containers()).some((one) => isUser(one) && isRunning(one))) {
+        const problem = yield* this.#readFromCopies(sources, request, usable);
         if (problem === undefined) return;
-        warn(`the containers were paused for the whole transfer, because ${problem}`);
+        for (const source of sources)
+          warn(`the containers were paused for the whole transfer, because ${problem}`, source);
       }
-      yield* pausedUsers.whilePaused(source.isUser, maxPauseMs, usable, (within, hasPaused) => {
-        const tar = this.#pack(source.path, within, warn);
+      yield* pausedUsers.whilePaused(isUser, maxPauseMs, usable, (within, hasPaused, isIntact) => {
+        const tar = this.#pack(parts, within, warn, () => isIntact().then(confirm));
         return hasPaused ? receiver.watch(tar, 'pausedMs') : tar;
       });
     }
-    await source.confirm?.();
-    usable.throwIfAborted();
+    await confirm();
   }
 
   /** Removes the temporary copies that an exit of the daemon or a failed removal left behind. */
@@ -93,9 +108,9 @@ export class VolumeBackups {
     }
   }
 
-  /** Yields the archive of a temporary copy. If there can be no copy, it yields nothing and returns the reason. */
-  async *#readFromCopy(
-    source: BackupSource,
+  /** Yields the archives of temporary copies. If there can be no copies, it yields nothing and returns the reason. */
+  async *#readFromCopies(
+    sources: readonly BackupSource[],
     request: BackupRequest,
     usable: AbortSignal,
   ): AsyncGenerator<Uint8Array, string | undefined> {
@@ -104,47 +119,63 @@ export class VolumeBackups {
     const onRemovalError = (error: unknown) =>
       log.warn('cannot remove the temporary copy of a volume', { error: messageOf(error) });
     await this.sweep().catch(onRemovalError);
-    if (!(await this.#fits(source.path, usable)))
+    if (!(await this.#fit(sources, usable)))
       return "the node's disk has no space for a temporary copy";
-    const name = `${COPY_PREFIX}${newHexId(random).slice(0, 16)}`;
-    const copy = new TemporaryCopy(this.#deps, source.path, join(directory, name));
-    const remove = () => copy.remove().catch(onRemovalError);
-    this.#active.add(name);
+    const copies = sources.map((source): Copied => {
+      const name = `${COPY_PREFIX}${newHexId(random).slice(0, 16)}`;
+      return {
+        source,
+        name,
+        copy: new TemporaryCopy(this.#deps, source.path, join(directory, name)),
+      };
+    });
+    const remove = () => Promise.all(copies.map(({ copy }) => copy.remove().catch(onRemovalError)));
+    for (const { name } of copies) this.#active.add(name);
     try {
-      const problem = await this.#fill(copy, source, request, usable);
+      const problem = await this.#fill(copies, request, usable);
       if (problem !== undefined) return `the temporary copy failed: ${problem}`;
       // A receiver that is gone does not resume this generator.
       signal.addEventListener('abort', remove);
-      yield* receiver.watch(this.#pack(copy.path, signal, warn), 'copiedMs');
+      yield* receiver.watch(this.#pack(copies, signal, warn), 'copiedMs');
       return undefined;
     } finally {
       signal.removeEventListener('abort', remove);
       await remove();
-      this.#active.delete(name);
+      for (const { name } of copies) this.#active.delete(name);
     }
   }
 
-  async #fits(path: string, signal: AbortSignal): Promise<boolean> {
+  async #fit(sources: readonly BackupSource[], signal: AbortSignal): Promise<boolean> {
     const { tool, clock, space } = this.#deps;
-    let usage = '';
-    const { output } = tool.start(['usage', path], signal);
-    for await (const chunk of failIfStalled(clock, output, signal)) usage += Buffer.from(chunk);
+    let usedBytes = 0;
+    for (const { path } of sources) {
+      let usage = '';
+      const { output } = tool.start(['usage', path], signal);
+      for await (const chunk of failIfStalled(clock, output, signal)) usage += Buffer.from(chunk);
+      usedBytes += Number(usage);
+    }
     const { freeBytes, keptBytes } = space();
-    return Number(usage) < (freeBytes - keptBytes) * MAX_SPACE_RATIO;
+    return usedBytes < (freeBytes - keptBytes) * MAX_SPACE_RATIO;
   }
 
-  /** Runs both passes. Returns the error message of a failure that reading the volume directly can avoid. */
+  /** Runs both passes. Returns the error message of a failure that reading the volumes directly can avoid. */
   async #fill(
-    copy: TemporaryCopy,
-    source: BackupSource,
+    copies: readonly Copied[],
     { maxPauseMs, warn }: BackupRequest,
     usable: AbortSignal,
   ): Promise<string | undefined> {
-    const warnings: string[] = [];
+    const sources = copies.map(({ source }) => source);
+    const warnings: Parameters<BackupRequest['warn']>[] = [];
     try {
-      await copy.create(usable, (warning) => warnings.push(warning));
-      await this.#deps.pausedUsers.runPaused(source.isUser, maxPauseMs, usable, (within) =>
-        copy.finish(within),
+      for (const { source, copy } of copies)
+        await copy.create(usable, (warning) => warnings.push([warning, source]));
+      await this.#deps.pausedUsers.runPaused(
+        isUserOf(sources),
+        maxPauseMs,
+        usable,
+        async (within) => {
+          for (const { copy } of copies) await copy.finish(within);
+        },
       );
     } catch (error) {
       usable.throwIfAborted();
@@ -155,12 +186,30 @@ export class VolumeBackups {
       if (isOfCopy) return messageOf(error);
       throw error;
     }
-    await source.confirm?.();
-    for (const warning of warnings) warn(warning);
+    for (const source of sources) await source.confirm?.();
+    for (const warning of warnings) warn(...warning);
     return undefined;
   }
 
-  #pack(path: string, signal: AbortSignal, warn: OnWarning): AsyncGenerator<Uint8Array> {
-    return failIfStalled(this.#deps.clock, this.#deps.archives.pack(path, signal, warn), signal);
+  /** The receiver stores an archive when the next one begins, so `confirm` runs before each separator. */
+  async *#pack(
+    parts: readonly Part[],
+    signal: AbortSignal,
+    warn: BackupRequest['warn'],
+    confirm?: () => Promise<void>,
+  ): AsyncGenerator<Uint8Array> {
+    const { clock, archives } = this.#deps;
+    for (const [index, { source, copy }] of parts.entries()) {
+      if (index > 0) {
+        await confirm?.();
+        yield NEXT_ARCHIVE;
+      }
+      const tar = archives.pack((copy ?? source).path, signal, (warning) => warn(warning, source));
+      yield* failIfStalled(clock, tar, signal);
+    }
   }
+}
+
+function isUserOf(sources: readonly BackupSource[]): (container: Container) => boolean {
+  return (container) => sources.some((source) => source.isUser(container));
 }

@@ -6,7 +6,7 @@ import type {
   VolumeReport,
 } from '../../../../shared/volumes/node-report.ts';
 import { allocatedBytes } from '../../../host/disk/io/directory-size.ts';
-import type { Runtime } from '../../runtime/types.ts';
+import type { Container, Runtime } from '../../runtime/types.ts';
 import { mountedClusterVolumes, type VolumeSpace } from '../cluster-mounts.ts';
 import { isOutdated } from '../copy-choice.ts';
 import { Measurements } from '../measurements.ts';
@@ -39,12 +39,14 @@ export class VolumeUsage {
   }
 
   async report(detail: ReportDetail): Promise<VolumeReport> {
-    const [mounted, own] = await Promise.all([this.#mounted(), this.#own(detail)]);
-    return { mounted, own, warnings: detail === 'mounted' ? [] : [...this.#deps.volumes.warnings] };
+    const containers = await this.#deps.runtime.list();
+    const [mounted, own] = await Promise.all([this.#mounted(containers), this.#own(detail)]);
+    const warnings = detail === 'mounted' ? [] : [...this.#deps.volumes.warnings];
+    return { mounted, own, warnings, writtenTogether: writtenTogether(containers) };
   }
 
-  async #mounted(): Promise<MountedVolume[]> {
-    const mounts = [...mountedClusterVolumes(await this.#deps.runtime.list()).values()];
+  async #mounted(containers: readonly Container[]): Promise<MountedVolume[]> {
+    const mounts = [...mountedClusterVolumes(containers).values()];
     const spaces = await this.#fileSystems.of(mounts.map(({ path }) => path));
     return mounts.flatMap(({ id, name, path }) => {
       const space = spaces.get(path);
@@ -83,6 +85,20 @@ export class VolumeUsage {
       usedBytes: sizes?.get(mountpoint),
       problem: damage ?? driverProblem ?? '',
       ...(isOutdated(marks) && { isOutdated: true }),
+      ...(!isPlainDirectory({ driver, options: marks.options }) && { isExternal: true }),
     }));
   }
+}
+
+/** Stopped containers count too, so that the volumes of a task that is restarting stay together. */
+function writtenTogether(containers: readonly Container[]): string[][] {
+  const lists = containers.map(({ config }) => {
+    const keys = config.mounts.flatMap((mount) =>
+      mount.type === 'volume' && !mount.readOnly ? [mount.clusterVolume?.id ?? mount.name] : [],
+    );
+    return [...new Set(keys)];
+  });
+  return [
+    ...new Map(lists.filter(({ length }) => length > 1).map((one) => [`${one}`, one])).values(),
+  ];
 }

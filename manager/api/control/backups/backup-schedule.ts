@@ -2,6 +2,7 @@ import { backupPassphrase, backupTarget } from '../../../../shared/backups/backu
 import { SUSPENDED_TEXT } from '../../../../shared/backups/messages.ts';
 import { checkS3Keys } from '../../../../shared/backups/s3-keys.ts';
 import {
+  checkExclusion,
   LONGEST_PAUSE_MS,
   MAX_SELECTED_VOLUMES,
   selectedVolumes,
@@ -20,6 +21,8 @@ import { isTimeZone } from '../../../../shared/model/jobs/time-zone.ts';
 import { invalid, notFound, precondition } from '../../../model/errors.ts';
 import { secretData } from '../../../model/secret-data.ts';
 import type { ReadView } from '../../../store/types.ts';
+
+const STACK_NAME = /^[\w.-]{1,100}$/;
 
 /**
  * Returns the cluster's backup status after a spec update. A changed schedule is validated, including the secrets that
@@ -68,9 +71,17 @@ export function backupStatusOf(
       backupSchedule.verifySchedule === ''
         ? undefined
         : BackupVerification.fromPartial({ ...backupStatus?.verification, doneUntilMs: nowMs }),
+    lastOfVolumes: isSameTarget(backupSchedule, before?.backupSchedule)
+      ? (backupStatus?.lastOfVolumes ?? [])
+      : [],
     volumes: backupSchedule.volumes && backupStatus?.volumes,
     images: backupSchedule.target === '' ? undefined : backupStatus?.images,
   };
+}
+
+/** Reports whether two schedules store their backups in the same place. */
+export function isSameTarget(one: BackupSchedule, other: BackupSchedule | undefined): boolean {
+  return one.target === other?.target && one.endpoint === other.endpoint;
 }
 
 /** Retention could delete the backups that a held service still needs. */
@@ -126,15 +137,25 @@ function check(schedule: BackupSchedule, store: Pick<ReadView, 'byName'>): void 
 }
 
 function checkVolumes(
-  { selected, labeled, maxPauseMs }: VolumeBackupSettings,
+  { selected, labeled, all, stacks, excluded, maxPauseMs }: VolumeBackupSettings,
   target: string,
 ): void {
   if (target === '') throw invalid('backups: volumes require a backup target');
-  if (selected.length === 0 && !labeled) throw invalid('backups: no volumes are selected');
-  if (selected.length > MAX_SELECTED_VOLUMES) {
-    throw invalid(`backups: at most ${MAX_SELECTED_VOLUMES} volumes can be listed: use labels`);
+  if (selected.length + stacks.length === 0 && !labeled && !all)
+    throw invalid('backups: no volumes are selected');
+  if (selected.length + stacks.length + excluded.length > MAX_SELECTED_VOLUMES) {
+    throw invalid(
+      `backups: at most ${MAX_SELECTED_VOLUMES} volumes and stacks can be listed: use labels`,
+    );
   }
   if (maxPauseMs < 0 || maxPauseMs > LONGEST_PAUSE_MS)
     throw invalid('backups: the maximum pause must be between 0 and 24 hours');
-  selectedVolumes(selected);
+  const named = selectedVolumes(selected);
+  for (const entry of excluded) {
+    checkExclusion(entry);
+    if (named.has(entry)) throw invalid(`backups: volume ${entry} is both selected and excluded`);
+  }
+  const malformed = stacks.find((stack) => !STACK_NAME.test(stack));
+  if (malformed !== undefined)
+    throw invalid(`backups: ${JSON.stringify(malformed.slice(0, 100))} is not the name of a stack`);
 }

@@ -49,8 +49,9 @@ export class DirectoryStore implements BackupStore {
       if (!found.isDirectory) throw new Error('not a directory');
       // Remove temporary files left by an earlier attempt that crashed.
       for (const { name: left } of await this.#files(TEMPORARY, signal)) {
-        if (isSameOrEarlierBackup(left.slice(0, name.length), name))
-          await this.#remove(left, signal);
+        // The name of an earlier backup has another length if its volume has moved since.
+        const intended = /^.+\.backup(?=\.)/.exec(left)?.[0] ?? left.slice(0, name.length);
+        if (isSameOrEarlierBackup(intended, name)) await this.#remove(left, signal);
       }
       const path = join(this.#path, name);
       const temporary = temporaryPath(path);

@@ -1376,6 +1376,12 @@ export interface VolumeBackupSettings {
   labeled: boolean;
   /** A backup fails if it would pause containers for longer than this. 0 selects the default. */
   maxPauseMs: number;
+  /** Backs up all volumes that hold data, including those that are created later. */
+  all: boolean;
+  /** Like `all`, for the volumes of these stacks. */
+  stacks: string[];
+  /** Volumes that are never backed up, each as its name or as `SERVICE:NAME_IN_FILE`. */
+  excluded: string[];
 }
 
 /** The volume backups of the last run. */
@@ -1426,7 +1432,11 @@ export interface BackupStatus {
     | ImageBackupStatus
     | undefined;
   /** Set from the moment a backup is due until it has ended. No reboot or upgrade of a node begins meanwhile. */
-  run?: BackupRun | undefined;
+  run?:
+    | BackupRun
+    | undefined;
+  /** The name of each volume's last backup in the current target. Empty until all managers support it. */
+  lastOfVolumes: string[];
 }
 
 export interface BackupRun {
@@ -13104,7 +13114,7 @@ export const BackupSchedule: MessageFns<BackupSchedule> = {
 };
 
 function createBaseVolumeBackupSettings(): VolumeBackupSettings {
-  return { selected: [], labeled: false, maxPauseMs: 0 };
+  return { selected: [], labeled: false, maxPauseMs: 0, all: false, stacks: [], excluded: [] };
 }
 
 export const VolumeBackupSettings: MessageFns<VolumeBackupSettings> = {
@@ -13117,6 +13127,15 @@ export const VolumeBackupSettings: MessageFns<VolumeBackupSettings> = {
     }
     if (message.maxPauseMs !== 0) {
       writer.uint32(24).int64(message.maxPauseMs);
+    }
+    if (message.all !== false) {
+      writer.uint32(32).bool(message.all);
+    }
+    for (const v of message.stacks) {
+      writer.uint32(42).string(v!);
+    }
+    for (const v of message.excluded) {
+      writer.uint32(50).string(v!);
     }
     return writer;
   },
@@ -13158,6 +13177,30 @@ export const VolumeBackupSettings: MessageFns<VolumeBackupSettings> = {
             message.maxPauseMs = longToNumber(reader.int64());
             continue;
           }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.all = reader.bool();
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.stacks.push(reader.string());
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.excluded.push(reader.string());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -13178,6 +13221,9 @@ export const VolumeBackupSettings: MessageFns<VolumeBackupSettings> = {
     message.selected = object.selected?.map((e) => e) || [];
     message.labeled = object.labeled ?? false;
     message.maxPauseMs = object.maxPauseMs ?? 0;
+    message.all = object.all ?? false;
+    message.stacks = object.stacks?.map((e) => e) || [];
+    message.excluded = object.excluded?.map((e) => e) || [];
     return message;
   },
 };
@@ -13367,6 +13413,7 @@ function createBaseBackupStatus(): BackupStatus {
     verification: undefined,
     images: undefined,
     run: undefined,
+    lastOfVolumes: [],
   };
 }
 
@@ -13410,6 +13457,9 @@ export const BackupStatus: MessageFns<BackupStatus> = {
     }
     if (message.run !== undefined) {
       BackupRun.encode(message.run, writer.uint32(130).fork()).join();
+    }
+    for (const v of message.lastOfVolumes) {
+      writer.uint32(162).string(v!);
     }
     return writer;
   },
@@ -13531,6 +13581,14 @@ export const BackupStatus: MessageFns<BackupStatus> = {
             message.run = BackupRun.decode(reader, reader.uint32());
             continue;
           }
+          case 20: {
+            if (tag !== 162) {
+              break;
+            }
+
+            message.lastOfVolumes.push(reader.string());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -13569,6 +13627,7 @@ export const BackupStatus: MessageFns<BackupStatus> = {
       ? ImageBackupStatus.fromPartial(object.images)
       : undefined;
     message.run = (object.run !== undefined && object.run !== null) ? BackupRun.fromPartial(object.run) : undefined;
+    message.lastOfVolumes = object.lastOfVolumes?.map((e) => e) || [];
     return message;
   },
 };

@@ -8,9 +8,13 @@ import test, { type ExecutionContext } from 'ava';
 import type { Call } from '../../../../agent/api/http/http.ts';
 import { withKeepAlive } from '../../../../agent/api/volumes/keep-alive.ts';
 import { nodeVolumeRoutes } from '../../../../agent/api/volumes/node-routes.ts';
+import { BackupReceiver } from '../../../../agent/containers/volume/backup-receiver.ts';
+import { NEXT_ARCHIVE } from '../../../../agent/containers/volume/io/volume-backups.ts';
+import { backupFrames } from '../../../../shared/backups/wire.ts';
 import {
   BACKUP_LEASE_MS,
   BACKUP_LEASE_PATH,
+  nextFramedArchive,
   unframedArchive,
   VOLUME_BACKUP_PATH,
 } from '../../../../shared/volumes/backup-stream.ts';
@@ -162,6 +166,62 @@ for (const isLost of [false, true]) {
     await t.throwsAsync(call(`POST ${BACKUP_LEASE_PATH}`), { message: /no backup has this lease/ });
   });
 }
+
+/** Requests the volumes `data` and `log` together, and returns a function that reads the next archive. */
+async function requestBoth(host: Awaited<ReturnType<typeof hostWithTable>>) {
+  const routes = new Map(
+    nodeVolumeRoutes({ ...host, runtime: partialFake({}), volumeUsage: partialFake({}) }),
+  );
+  const query = new URLSearchParams(`name=data&name=log&maxPauseMs=${HOUR_MS}`);
+  const reply = await routes.get(`GET ${VOLUME_BACKUP_PATH}`)?.(
+    partialFake<Call>({ query, signal: never }),
+  );
+  if (reply?.kind !== 'stream') throw new Error('the reply is not a stream');
+  const frames = backupFrames(reply.chunks as AsyncIterable<Uint8Array>);
+  return async () => {
+    const warnings: string[] = [];
+    const gzip = await buffer(nextFramedArchive(frames, (text) => warnings.push(text)));
+    return { last: lastFileOf(gunzipSync(gzip)), warnings: warnings.length };
+  };
+}
+
+for (const hasSpace of [false, true]) {
+  test(`two volumes are copied in one pause, ${hasSpace ? 'with' : 'without'} space`, async (t) => {
+    const host = await hostWithTable(t, hasSpace);
+    const { mountpoint } = await host.volumes.ensure('log');
+    host.user.onPause = () => {
+      host.write(`data${host.user.pauses}`);
+      fs.writeFileSync(join(mountpoint, 'z'), `<log${host.user.pauses}>`);
+    };
+    const next = await requestBoth(host);
+    const warnings = hasSpace ? 0 : 1;
+    t.deepEqual(await next(), { last: 'data0', warnings });
+    t.deepEqual(await next(), { last: 'log0', warnings });
+    t.like(host.user, { status: 'running', pauses: 1 });
+    t.deepEqual(await host.leftovers(), []);
+  });
+}
+
+test('the first of two archives fails if a container is resumed while it is read', async (t) => {
+  const host = await hostWithTable(t, false);
+  const { volumeBackups, volumes, source, user, clock } = host;
+  await volumes.ensure('log');
+  const receiver = new BackupReceiver(clock, { pausedMs: HOUR_MS, copiedMs: HOUR_MS });
+  const request = { maxPauseMs: HOUR_MS, receiver, warn: () => undefined, signal: never };
+  const chunks = volumeBackups.read([source, await volumeBackups.localSource('log')], request);
+  await chunks.next();
+  user.status = 'running';
+  await t.throwsAsync(
+    Readable.from(chunks).some((chunk) => chunk === NEXT_ARCHIVE),
+    { message: /started or resumed/ },
+  );
+});
+
+test('no archive follows one that has failed', async (t) => {
+  const next = await requestBoth(await hostWithTable(t, true));
+  await t.throwsAsync(next(), { message: /log/ });
+  await t.throwsAsync(next(), { message: /closed the connection/ });
+});
 
 test('withKeepAlive() yields empty chunks while its source is silent', async (t) => {
   const clock = new ManualClock();

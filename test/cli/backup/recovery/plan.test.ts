@@ -14,9 +14,9 @@ import {
 import type { LostCluster } from '../../../../cli/backup/recovery/state.ts';
 import { collisionsOf } from '../../../../cli/backup/recovery/volume-placement.ts';
 import { hostPathsOf, planVolumes } from '../../../../cli/backup/recovery/volume-plan.ts';
-import { backupName, volumeSeries } from '../../../../shared/backups/names.ts';
+import { backupName, dataKeyOf, volumeStem } from '../../../../shared/backups/names.ts';
 import {
-  type Mount,
+  Mount,
   TaskState,
   Volume,
   VolumeLocation,
@@ -30,7 +30,7 @@ const idOf = (name: string) => name.padEnd(25, '0');
 /** Returns the file of the state, of a cluster volume or of a local volume. */
 function file(day: number, volume = '', node = '', bytes = 1000) {
   const host = node === '' ? undefined : { ID: idOf(node), Hostname: node };
-  return { name: backupName(volume ? volumeSeries('c', volume, host) : 'c', day * DAY_MS), bytes };
+  return { name: backupName(volume ? volumeStem('c', volume, host) : 'c', day * DAY_MS), bytes };
 }
 
 /** Returns a service with a running task on each of the nodes. */
@@ -74,7 +74,52 @@ function summary(...args: Parameters<typeof planOf>): string[] {
 }
 
 const record = (volume: string, node: string, user: string) =>
-  VolumeLocation.fromPartial({ volume, nodeId: idOf(node), services: [user] });
+  VolumeLocation.fromPartial({
+    id: `${volume}/${user}`,
+    volume,
+    nodeId: idOf(node),
+    services: [user],
+  });
+
+/** Returns a backup of the volume `data` whose name identifies the record of a service. */
+function keyed(day: number, node: string, user: string) {
+  const stem = volumeStem(
+    'c',
+    'data',
+    { ID: idOf(node), Hostname: node },
+    dataKeyOf(record('data', node, user)),
+  );
+  return { name: backupName(stem, day * DAY_MS), bytes: 1000 };
+}
+
+test('a volume that has moved is restored from its newest backup on any node', (t) => {
+  const users = [service('db', { source: 'data' }, 'h1')];
+  const state = stateOf(users, { locations: [record('data', 'h1', 'db')] });
+  const expected = ['local data@h1 [db] h2/2 h1/1'];
+  const ofEarlierVersions = [file(1, 'data', 'h1'), file(2, 'data', 'h2')];
+  t.deepEqual(summary(state, [keyed(1, 'h1', 'db'), keyed(2, 'h2', 'db')]), expected);
+  t.deepEqual(summary(state, [file(1, 'data', 'h1'), keyed(2, 'h2', 'db')]), expected);
+  t.deepEqual(summary(state, ofEarlierVersions), expected);
+  t.deepEqual(summary(stateOf(users), ofEarlierVersions), expected, 'version 0.2.0 has no records');
+  t.deepEqual(
+    summary(state, [...ofEarlierVersions, file(1, 'data', 'h2')]),
+    ['local data@h1 [db] h1/1'],
+    'both nodes had a volume with that name',
+  );
+});
+
+test('two volumes with one name keep their backups when they swap nodes', (t) => {
+  const state = stateOf(
+    [service('a', { source: 'data' }, 'h2'), service('b', { source: 'data' }, 'h1')],
+    {
+      locations: [record('data', 'h2', 'a'), record('data', 'h1', 'b')],
+    },
+  );
+  t.deepEqual(summary(state, [keyed(2, 'h1', 'a'), keyed(2, 'h2', 'b'), keyed(3, 'h1', 'b')]), [
+    'local data@h2 [a] h1/2',
+    'local data@h1 [b] h1/3 h2/2',
+  ]);
+});
 
 test('a volume is restored from its current copy, even if another copy has a newer backup', (t) => {
   const locations = [record('data', 'h2', 'db')];
@@ -171,6 +216,27 @@ test('the plan warns about everything that is not restored as it was', (t) => {
   t.regex(text, /had 2 managers, and will have 1/);
   t.regex(text, /data of h1 is older/);
   t.regex(text, /much smaller .* --at 1970-01-02T00:00:00Z/);
+});
+
+test('the plan warns if the backups of one task have different times, or a newer one is unused', (t) => {
+  const db = service('db', { source: 'data' }, 'h1');
+  db.own.spec?.task?.container?.mounts.push(Mount.fromPartial({ type: 'volume', source: 'wal' }));
+  const state = stateOf([db], { locations: [record('data', 'h1', 'db')] });
+  const [backup] = usableBackups([file(3)], undefined, 0);
+  if (backup === undefined) return t.fail();
+  const textOf = (...more: ReturnType<typeof file>[]) =>
+    planText({
+      ...planOf(state, [file(2, 'data', 'h1'), file(2, 'wal', 'h1'), ...more]),
+      ...{ backup, state, lost: LOST, nodes: 3, pairs: [], skipped: [], isDrill: false },
+      images: { clusterId: 'c', entries: [], bytes: 0, warnings: [] },
+      missingImages: new Map(),
+    });
+  t.notRegex(textOf(), /different times|the newer/);
+  t.regex(
+    textOf(file(3, 'data', 'h1')),
+    /service db are restored from different times.* --at 1970-01-03T00:00:00Z/,
+  );
+  t.regex(textOf(file(3, 'data', 'h2')), /data of h1 is not restored from the newer \S+@h2/);
 });
 
 test('a node that replaces several gets one volume of each name', (t) => {

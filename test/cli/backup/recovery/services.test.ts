@@ -6,7 +6,16 @@ import { lostCluster } from '../../../../cli/backup/recovery/state.ts';
 import type { Engine } from '../../../../cli/engine/io/engine.ts';
 import { serviceFixture } from '../../../support/objects.ts';
 
-const BACKUP = { name: 'b', clusterId: 'c', atMs: 1, volume: 'data', node: 'h1', bytes: 1 };
+const BACKUP = {
+  name: 'b',
+  clusterId: 'c',
+  atMs: 1,
+  volume: 'data',
+  node: 'h1',
+  nodeKey: 'h1',
+  dataKey: '',
+  bytes: 1,
+};
 const LOST = { id: 'h1', name: 'h1', wasManager: true, wasReady: true };
 const VOLUME = { kind: 'local', nodeId: 'h1', services: ['db'], needsRecord: false } as const;
 

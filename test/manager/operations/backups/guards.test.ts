@@ -6,7 +6,11 @@ import test from 'ava';
 import { backupShrunk } from '../../../../manager/integrations/events/alert-rules.ts';
 import { EmptyArchiveCheck } from '../../../../manager/operations/backups/empty-archive.ts';
 import { parseBackupName } from '../../../../shared/backups/names.ts';
-import { NodeRole, NodeState } from '../../../../shared/gen/shoal/v1/objects.ts';
+import {
+  NodeRole,
+  NodeState,
+  VolumeBackupSettings,
+} from '../../../../shared/gen/shoal/v1/objects.ts';
 import { FEATURES } from '../../../../shared/version-gates/table.ts';
 import { framedArchive, VOLUME_BACKUP_PATH } from '../../../../shared/volumes/backup-stream.ts';
 import type { NodeGet } from '../../../../shared/volumes/node-report.ts';
@@ -28,7 +32,7 @@ async function withVolume(features: readonly string[] = FEATURES) {
     description: { hostname: 'h1', features: [...features] },
     status: { state: NodeState.READY },
   });
-  const volumes = { selected: ['data'], labeled: false, maxPauseMs: 0 };
+  const volumes = VolumeBackupSettings.fromPartial({ selected: ['data'] });
   const the = await scheduledCluster({ keepCount: 2, volumes }, { node: [node] });
   const volume = { archive: withFile(Buffer.from('precious')) };
   const getFromNode: NodeGet = async (_node, path) => ({

@@ -1,8 +1,9 @@
 import test from 'ava';
-import { expiryOf } from '../../../../manager/operations/backups/expiry.ts';
 import { removeExpired } from '../../../../manager/operations/backups/retention.ts';
+import { expiryOf } from '../../../../shared/backups/expiry.ts';
 import { backupName } from '../../../../shared/backups/names.ts';
 import { listObjects, type S3Query } from '../../../../shared/backups/s3-responses.ts';
+import { clusterSeries } from '../../../../shared/backups/series.ts';
 import { BackupSchedule } from '../../../../shared/gen/shoal/v1/objects.ts';
 import fc from '../../../support/properties.ts';
 
@@ -19,11 +20,13 @@ function expiry(
   isEmpty = false,
 ) {
   const [[age, bytes] = [0, 0]] = backups;
-  const { expired, hasShrunk } = expiryOf(
+  const { verdicts, hasShrunk } = expiryOf(
+    clusterSeries('c1'),
     backups.map(([hours, bytes]) => ({ name: aged(hours), bytes })),
-    { series: 'c1', atMs: NOW_MS - age * HOUR_MS, bytes, isEmpty },
+    { name: aged(age), bytes, isEmpty },
     BackupSchedule.fromPartial({ schedule: '@hourly', ...settings }),
   );
+  const expired = verdicts.filter(({ isKept }) => !isKept).map(({ name }) => name);
   return {
     kept: backups.map(([hours]) => hours).filter((hours) => !expired.includes(aged(hours))),
     hasShrunk,
@@ -87,6 +90,30 @@ const ROWS: readonly [string, Parameters<typeof expiry>, number[], boolean][] = 
 for (const [what, input, kept, hasShrunk] of ROWS) {
   test(`retention with ${what}`, (t) => t.deepEqual(expiry(...input), { kept, hasShrunk }));
 }
+
+test('retention returns the reason for each backup', (t) => {
+  const reasons = (
+    backups: readonly (readonly [number, number])[],
+    settings: Partial<BackupSchedule>,
+    damaged: string[] = [],
+  ) =>
+    expiryOf(
+      clusterSeries('c1'),
+      backups.map(([hours, bytes]) => ({ name: aged(hours), bytes })),
+      { name: aged(0), bytes: backups[0]?.[1], isEmpty: false },
+      BackupSchedule.fromPartial({ schedule: '@hourly', ...settings }),
+      damaged,
+    )
+      .verdicts.map(({ isKept, reason }) => `${isKept ? '+' : '-'}${reason}`)
+      .join(' ');
+  t.is(reasons(dated(0, 1, -5), {}), '+unlimited +newest +future');
+  t.is(
+    reasons(dated(0, 1, 2, 3), { keepCount: 3, keepForMs: 2 * HOUR_MS }),
+    '-count -age +recent +newest',
+  );
+  t.is(reasons(dated(0, 1, 2, 3), { keepCount: 2 }, [aged(1)]), '-count +recent +damaged +newest');
+  t.is(reasons(sized(500, 500, 9000, 9000), { keepCount: 1 }), '+protected +recent -count +small');
+});
 
 test('any run of small backups leaves the good ones that the limit allows', (t) => {
   const runs = fc.array(fc.boolean(), { maxLength: 30 });
@@ -165,11 +192,13 @@ test('retention keeps the newest backups regardless of the listing', async (t) =
         t.regex(error.message, /repeats a page/);
         return [];
       });
-      const { expired: removed } = expiryOf(
+      const { verdicts } = expiryOf(
+        clusterSeries('c1'),
         listed.map(({ name, bytes }) => ({ name: name.slice(2), bytes })),
-        { series: 'c1', atMs: NOW_MS, bytes: 1, isEmpty: false },
+        { name: aged(0), bytes: 1, isEmpty: false },
         BackupSchedule.fromPartial({ keepCount, keepForMs: keepHours * HOUR_MS }),
       );
+      const removed = verdicts.filter(({ isKept }) => !isKept).map(({ name }) => name);
       removals += removed.length;
       return removed.every((name) => removable.includes(name));
     }),

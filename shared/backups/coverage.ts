@@ -1,0 +1,124 @@
+// Decides which volumes a schedule backs up. The leader acts on the result, and `shoal volume ls` shows it.
+import type { Omission, VolumeRowJson, VolumeUserJson } from '../docker/api/volume-overview.ts';
+import type { Service, VolumeBackupSettings, VolumeLocation } from '../gen/shoal/v1/objects.ts';
+import { STACK_LABEL, VOLUME_BACKUP_LABEL } from '../labels/names.ts';
+import { isDataPath, isSystemPath } from '../model/volume/bind-paths.ts';
+import { clusterMounts, sourceOfGroup } from '../model/volume/cluster-mounts.ts';
+import { usesOfVolume } from '../model/volume/service-volumes.ts';
+import type { NodeReport } from '../volumes/node-report.ts';
+import type { VolumeObjects } from '../volumes/overview.ts';
+import { parseBackupName } from './names.ts';
+import { clusterSeries, describeSeries, localSeries } from './series.ts';
+import { exclusionsOf, selectedVolumes, stacksOf } from './volume-selection.ts';
+
+export type CoverageFacts = VolumeObjects &
+  Readonly<{
+    services: readonly Service[];
+    locations: readonly VolumeLocation[];
+    reports: readonly NodeReport[];
+    settings: VolumeBackupSettings | undefined;
+    /** `BackupStatus.lastOfVolumes`. */
+    lastBackups: readonly string[];
+  }>;
+
+/** A volume without a name gets a random one. */
+const GENERATED_NAME = /^[0-9a-f]{64}$/;
+
+/** Returns the rows with their `Users` and `Backup`. */
+export function withCoverage(
+  rows: readonly VolumeRowJson[],
+  facts: CoverageFacts,
+): VolumeRowJson[] {
+  const named = selectedVolumes(facts.settings?.selected ?? []);
+  const copies = Map.groupBy(rows, ({ Name }) => Name);
+  const records = Map.groupBy(facts.locations, ({ volume }) => volume);
+  const parsed = facts.lastBackups.flatMap((name) => parseBackupName(name) ?? []);
+  const lastBackups = Map.groupBy(parsed, ({ volume }) => volume);
+  const silent = facts.reports.filter(({ report }) => !report).map(({ nodeId }) => nodeId);
+  return rows.map((row) => {
+    const { ID, Name } = row;
+    const ownRecords = records.get(Name) ?? [];
+    const Users = usersOf(row, { ...facts, locations: ownRecords });
+    const Omitted = omissionOf({ ...row, Users }, facts.settings, named.has(Name));
+    if (Omitted === 'outdated' || Omitted === 'left behind')
+      return { ...row, Users, Backup: { Omitted } };
+    const Series =
+      ID === '' ? describeSeries(row, copies.get(Name) ?? [], ownRecords, silent) : undefined;
+    const stored = lastBackups.get(Name) ?? [];
+    const clusterId = stored[0]?.clusterId ?? '';
+    const { has } = Series
+      ? localSeries(clusterId, Name, Series, stored)
+      : clusterSeries(clusterId, Name);
+    const last = stored.findLast(has);
+    const Backup = {
+      ...(Omitted && { Omitted }),
+      ...(last && { LastAtMs: last.atMs }),
+      ...(Series && { Series }),
+    };
+    return { ...row, Users, Backup };
+  });
+}
+
+/** Returns the host paths in which services can store data. */
+export function writableHostPaths(services: readonly Service[]): VolumeUserJson[] {
+  return services.flatMap(({ spec }) =>
+    (spec?.task?.container?.mounts ?? [])
+      .filter(({ type, readOnly }) => type === 'bind' && !readOnly)
+      .filter(({ source }) => isDataPath(source) && !isSystemPath(source))
+      .map(({ source }) => ({
+        Service: spec?.name ?? '',
+        Stack: spec?.labels[STACK_LABEL] ?? '',
+        NameInFile: source,
+      })),
+  );
+}
+
+function usersOf({ ID, Name, Nodes, Copy }: VolumeRowJson, facts: CoverageFacts): VolumeUserJson[] {
+  if (ID === '') {
+    // An old copy is listed with the services that use the current one.
+    const isOld = Copy === 'outdated' || Copy === 'left behind';
+    const node = isOld ? undefined : facts.nodes.find(({ id }) => id === Nodes[0]?.ID);
+    return usesOfVolume(facts, Name, node).map(({ service, stack, nameInFile }) => ({
+      Service: service,
+      Stack: stack,
+      NameInFile: nameInFile,
+    }));
+  }
+  const sources = [
+    Name,
+    sourceOfGroup(facts.volumes.find(({ id }) => id === ID)?.spec?.group ?? ''),
+  ];
+  return facts.services.flatMap(({ spec }) => {
+    if (!spec || !clusterMounts(spec.task).some(({ source }) => sources.includes(source)))
+      return [];
+    const Stack = spec.labels[STACK_LABEL] ?? '';
+    const isPrefixed = Stack !== '' && Name.startsWith(`${Stack}_`);
+    return [
+      { Service: spec.name, Stack, NameInFile: isPrefixed ? Name.slice(Stack.length + 1) : Name },
+    ];
+  });
+}
+
+/**
+ * A volume that is selected by its name or its label is attempted even if it cannot be backed up, so that the run fails.
+ * The backup of an old copy would be the newest of its name, and a restore could take it for the current data.
+ */
+function omissionOf(
+  row: VolumeRowJson,
+  settings: VolumeBackupSettings | undefined,
+  isNamed: boolean,
+): Omission | undefined {
+  const { Copy, ID, Labels, Name, Users = [] } = row;
+  const { all = false, labeled = false, stacks = [], excluded = [] } = settings ?? {};
+  if (Copy === 'outdated' || Copy === 'left behind') return Copy;
+  if (exclusionsOf(row).some((entry) => excluded.includes(entry))) return 'excluded';
+  const label = Labels[VOLUME_BACKUP_LABEL];
+  if (isNamed || (labeled && label !== undefined && label !== 'off')) return undefined;
+  if (label === 'off') return 'excluded';
+  if (row.Unwritten) return 'unwritten';
+  if (GENERATED_NAME.test(Name) && Users.length === 0) return 'anonymous';
+  if (!all && !stacksOf(row).some((stack) => stacks.includes(stack))) return 'not selected';
+  if (row.Block) return 'block device';
+  if (row.External || (ID === '' && row.Driver !== 'local')) return 'external storage';
+  return ID !== '' && Users.length === 0 ? 'not mounted' : undefined;
+}

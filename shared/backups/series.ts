@@ -1,0 +1,82 @@
+// Decides which stored backups belong to the same data. Retention, `shoal backup ls` and recovery all use this rule.
+import type { VolumeRowJson, VolumeSeriesJson } from '../docker/api/volume-overview.ts';
+import type { VolumeLocation } from '../gen/shoal/v1/objects.ts';
+import { dataKeyOf, type NamedBackup, nodeKeyOf } from './names.ts';
+
+/** The backups of the cluster's state or of one volume. */
+export type Series = Readonly<{
+  has(backup: NamedBackup): boolean;
+  /** Reports whether a backup has data that a failover left behind. */
+  isLeftBehind(backup: NamedBackup): boolean;
+}>;
+
+/** Returns the series of a cluster volume, or without `volume`, that of the cluster's state. */
+export function clusterSeries(clusterId: string, volume = ''): Series {
+  return {
+    has: (one) => one.clusterId === clusterId && one.volume === volume && one.nodeKey === '',
+    isLeftBehind: () => false,
+  };
+}
+
+/**
+ * Returns the series of a local volume. A backup with a data key belongs to the record with that key. A backup without one
+ * belongs to the volume on its node, or else to the volume that can have moved from there. Two backups with the same time
+ * never have the same data. `stored` must include all backups of the volume's name.
+ */
+export function localSeries(
+  clusterId: string,
+  volume: string,
+  { NodeKey, DataKey, Follows, OtherNodeKeys, OtherDataKeys, LeftNodeKeys }: VolumeSeriesJson,
+  stored: readonly NamedBackup[],
+): Series {
+  const isCandidate = (one: NamedBackup) => {
+    if (one.clusterId !== clusterId || one.volume !== volume || one.nodeKey === '') return false;
+    if (one.dataKey === '')
+      return one.nodeKey === NodeKey || (Follows && !OtherNodeKeys.includes(one.nodeKey));
+    if (DataKey !== '') return one.dataKey === DataKey;
+    // The volume has lost its record.
+    return one.nodeKey === NodeKey && !OtherDataKeys.includes(one.dataKey);
+  };
+  const runs = [...Map.groupBy(stored.filter(isCandidate), ({ atMs }) => atMs).values()];
+  const concurrent = runs.filter(({ length }) => length > 1).flat();
+  const separateNodes = new Set(
+    concurrent.filter(({ dataKey }) => !dataKey).map(({ nodeKey }) => nodeKey),
+  );
+  const keyedTimes = new Set(concurrent.filter(({ dataKey }) => dataKey).map(({ atMs }) => atMs));
+  const isSeparate = ({ nodeKey, atMs }: NamedBackup) =>
+    nodeKey === NodeKey ? keyedTimes.has(atMs) : separateNodes.has(nodeKey);
+  return {
+    has: (one) => isCandidate(one) && (one.dataKey !== '' || !isSeparate(one)),
+    isLeftBehind: ({ nodeKey }) => LeftNodeKeys.includes(nodeKey),
+  };
+}
+
+/**
+ * Describes the series of a local volume. `copies` and `records` are all volumes and records with its name.
+ * `silentNodeIds` are the nodes that have not reported their volumes, and can therefore have another one with that name.
+ */
+export function describeSeries(
+  row: VolumeRowJson,
+  copies: readonly VolumeRowJson[],
+  records: readonly VolumeLocation[],
+  silentNodeIds: readonly string[],
+): VolumeSeriesJson {
+  const nodeOf = ({ Nodes }: VolumeRowJson) => Nodes[0]?.ID ?? '';
+  const own =
+    row.Copy === 'current' ? records.find(({ nodeId }) => nodeId === nodeOf(row)) : undefined;
+  const others = copies.filter((one) => one !== row && one.ID === '');
+  const separate = others.filter(({ Copy }) => Copy !== 'outdated');
+  // Only the outdated source shows that a volume without a record has moved.
+  const hasMoved = records.length === 0 && others.length > 0 && separate.length === 0;
+  const left = own?.left.map(({ nodeId }) => nodeId) ?? [];
+  return {
+    NodeKey: nodeKeyOf(nodeOf(row)),
+    DataKey: own ? dataKeyOf(own) : '',
+    Follows: own ? records.length === 1 : hasMoved,
+    OtherNodeKeys: [...separate.map(nodeOf), ...silentNodeIds]
+      .filter((id) => !left.includes(id))
+      .map(nodeKeyOf),
+    OtherDataKeys: records.filter((one) => one !== own).map(dataKeyOf),
+    LeftNodeKeys: left.map(nodeKeyOf),
+  };
+}
