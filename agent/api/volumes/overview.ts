@@ -1,5 +1,5 @@
-import { withCoverage, writableHostPaths } from '../../../shared/backups/coverage.ts';
 import type { VolumeOverviewJson } from '../../../shared/docker/api/volume-overview.ts';
+import { withCoverage, writableHostPaths } from '../../../shared/volumes/backup-coverage.ts';
 import {
   collectReports,
   type NodeGet,

@@ -1,4 +1,3 @@
-import { withCoverage } from '../../../shared/backups/coverage.ts';
 import {
   labeledConsistency,
   selectedVolumes,
@@ -8,6 +7,7 @@ import type { VolumeRowJson } from '../../../shared/docker/api/volume-overview.t
 import { messageOf } from '../../../shared/errors.ts';
 import type { VolumeBackupSettings } from '../../../shared/gen/shoal/v1/objects.ts';
 import { isVolumeName } from '../../../shared/model/volume/volume-name.ts';
+import { withCoverage } from '../../../shared/volumes/backup-coverage.ts';
 import { collectReports } from '../../../shared/volumes/node-report.ts';
 import { claimingNodes, volumeOverview } from '../../../shared/volumes/overview.ts';
 import { volumeObjects } from '../../model/volume-objects.ts';

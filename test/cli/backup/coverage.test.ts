@@ -2,7 +2,6 @@ import test from 'ava';
 import type { BackupJson } from '../../../cli/backup/backup.ts';
 import { coverageCells, coverageWarnings } from '../../../cli/backup/coverage-text.ts';
 import { retentionOf } from '../../../cli/backup/retention-text.ts';
-import { withCoverage, writableHostPaths } from '../../../shared/backups/coverage.ts';
 import {
   backupName,
   dataKeyOf,
@@ -17,6 +16,7 @@ import {
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import { BINDS_LABEL, STACK_LABEL } from '../../../shared/labels/names.ts';
 import { bindVolumeName } from '../../../shared/model/volume/derived-volumes.ts';
+import { withCoverage, writableHostPaths } from '../../../shared/volumes/backup-coverage.ts';
 import { volumeOverview } from '../../../shared/volumes/overview.ts';
 import { nodeFixture, serviceFixture } from '../../support/objects.ts';
 import { partialFake } from '../../support/partial-fake.ts';

@@ -1,15 +1,16 @@
 // Decides which volumes a schedule backs up. The leader acts on the result, and `shoal volume ls` shows it.
+
+import { parseBackupName } from '../backups/names.ts';
+import { clusterSeries, describeSeries, localSeries } from '../backups/series.ts';
+import { exclusionsOf, selectedVolumes, stacksOf } from '../backups/volume-selection.ts';
 import type { Omission, VolumeRowJson, VolumeUserJson } from '../docker/api/volume-overview.ts';
 import type { Service, VolumeBackupSettings, VolumeLocation } from '../gen/shoal/v1/objects.ts';
 import { STACK_LABEL, VOLUME_BACKUP_LABEL } from '../labels/names.ts';
 import { isDataPath, isSystemPath } from '../model/volume/bind-paths.ts';
 import { clusterMounts, sourceOfGroup } from '../model/volume/cluster-mounts.ts';
 import { usesOfVolume } from '../model/volume/service-volumes.ts';
-import type { NodeReport } from '../volumes/node-report.ts';
-import type { VolumeObjects } from '../volumes/overview.ts';
-import { parseBackupName } from './names.ts';
-import { clusterSeries, describeSeries, localSeries } from './series.ts';
-import { exclusionsOf, selectedVolumes, stacksOf } from './volume-selection.ts';
+import type { NodeReport } from './node-report.ts';
+import type { VolumeObjects } from './overview.ts';
 
 export type CoverageFacts = VolumeObjects &
   Readonly<{
