@@ -16,6 +16,7 @@ import { serviceRows, taskRows } from '../output/rows.ts';
 import { failuresText, serviceFailures } from '../service/failures.ts';
 import { converge, followUpdate } from '../service/io/converge.ts';
 import { plansOfDocker } from '../service/io/docker-plan.ts';
+import { incompleteDataWarnings } from '../service/io/initializing-tasks.ts';
 import { serviceLogs } from '../service/io/service-logs.ts';
 import { waitForMove } from '../service/io/wait-for-tasks.ts';
 import { explainPlacement, placementText, plansOutput } from '../service/placement.ts';
@@ -190,11 +191,12 @@ const update = command({
       flags.image ?? (await build(imageRepository(Spec), buildOptions(flags.build ?? '', flags)));
     // Fetch the service again, because it may have changed during the build.
     const { Spec: current, Version } = await engine.getForUpdate<ServiceJson>(`/services/${ID}`);
+    const stopped = await incompleteDataWarnings(engine, { service: [ID] });
     const { Warnings } = await engine.post<{ Warnings: string[] | null }>(
       `/services/${ID}/update?version=${Version.Index}`,
       withImage(current, image),
     );
-    Warnings?.forEach(warn);
+    [...(Warnings ?? []), ...stopped].forEach(warn);
     printLine(`${name} updated to ${image}`);
     if (!flags.detach) await followUpdate(engine, ID);
   },
@@ -326,7 +328,9 @@ const rm = command({
   examples: ['shoal service rm web'],
   async run({ engine, rest }) {
     for (const name of requireArguments(rest, 'a service')) {
+      const warnings = await incompleteDataWarnings(engine, { service: [name] });
       await engine.remove(`/services/${encodeURIComponent(name)}`);
+      warnings.forEach(warn);
       printLine(name);
     }
   },

@@ -15,6 +15,7 @@ import type { Engine } from '../engine/io/engine.ts';
 import { registryLogins } from '../image/io/registry-logins.ts';
 import { printLine, printList, printOutput, warn } from '../output/io/output.ts';
 import { serviceRows, taskRows } from '../output/rows.ts';
+import { incompleteDataWarnings } from '../service/io/initializing-tasks.ts';
 import { interruptible } from '../service/io/service-watch.ts';
 import { builtImages } from '../stack/compose-build.ts';
 import { followRelease } from '../stack/follow-release.ts';
@@ -354,6 +355,7 @@ const rm = command({
   examples: ['shoal stack rm shop'],
   async run({ engine, rest }) {
     for (const stack of requireArguments(rest, 'a stack name')) {
+      const warnings = await incompleteDataWarnings(engine, { label: [`${STACK_LABEL}=${stack}`] });
       const found = await removeStack(
         engine,
         stack,
@@ -361,6 +363,7 @@ const rm = command({
         (reason) => warn(`${reason}, so it was kept`),
       );
       if (!found) throw new Error(`stack "${stack}" not found: see "shoal stack ls"`);
+      warnings.forEach(warn);
     }
   },
 });

@@ -20,6 +20,7 @@ import { isAttachment } from '../../shared/model/network/attachment.ts';
 import { withoutPrefix } from '../../shared/model/network/cidr.ts';
 import { MESH_OVERHEAD_BYTES, meshAddress } from '../../shared/model/network/mesh.ts';
 import { hasHostAddress } from '../../shared/model/network/port-address.ts';
+import { hasComposeLifecycle } from '../../shared/model/service/lifecycle.ts';
 import { isPreStart } from '../../shared/model/service/pre-start.ts';
 import { taskName } from '../../shared/model/service/task-name.ts';
 import { isTerminal, isWanted } from '../../shared/model/service/task-state.ts';
@@ -110,7 +111,7 @@ export function endpointOf(task: Task, networkId: string, onlineNode: boolean) {
     address,
     name: isAttachment(task) ? (attachment?.aliases[0] ?? task.id) : taskName(task),
     ready: canServe && isHealthy,
-    hostNames: hostNamesOf(task, isAttachment(task) ? (attachment?.aliases ?? []) : []),
+    hostNames: hostNamesOf(task, isAttachment(task) ? (attachment?.aliases ?? []) : [], onlineNode),
     ...(canServe && !isHealthy && { starting: true }),
     ...(address6 && { address6 }),
   };
@@ -118,11 +119,15 @@ export function endpointOf(task: Task, networkId: string, onlineNode: boolean) {
 }
 
 /** Returns the DNS names that Docker registers for a container, in addition to those of its service. */
-function hostNamesOf({ status }: Task, aliases: readonly string[]): string[] {
-  const { containerId = '', hostname = '' } = status?.container ?? {};
-  return [...new Set([hostname, containerId.slice(0, SHORT_ID), ...aliases])].filter(
-    (name) => name !== '',
-  );
+function hostNamesOf(task: Task, aliases: readonly string[], onlineNode: boolean): string[] {
+  const { containerId = '', hostname = '' } = task.status?.container ?? {};
+  // The tasks of a Compose service's slot share their hostname, which must lead to the current task.
+  const isCurrent =
+    !hasComposeLifecycle(task.serviceLabels) ||
+    (onlineNode && task.desiredState === TaskState.RUNNING);
+  return [
+    ...new Set([isCurrent ? hostname : '', containerId.slice(0, SHORT_ID), ...aliases]),
+  ].filter((name) => name !== '');
 }
 
 /** Returns a service's virtual IP on a network, or undefined if it has none there. */

@@ -1,4 +1,3 @@
-import { driverServiceOf } from '../../../shared/csi/driver-labels.ts';
 import { nsToMs } from '../../../shared/docker/units.ts';
 import { ShoalError } from '../../../shared/errors.ts';
 import {
@@ -31,6 +30,8 @@ import {
   hostAddressesOf,
   portNameFor,
 } from '../../../shared/model/network/port-address.ts';
+import { hasComposeLifecycle } from '../../../shared/model/service/lifecycle.ts';
+import { isPreStart } from '../../../shared/model/service/pre-start.ts';
 import { taskName } from '../../../shared/model/service/task-name.ts';
 import { clusterMounts, isClusterMount } from '../../../shared/model/volume/cluster-mounts.ts';
 import type { VolumeOptions } from '../../../shared/model/volume/volume-options.ts';
@@ -52,6 +53,7 @@ import type {
 import type { Image } from '../../image/types.ts';
 import type { LocalTask, TaskNetworking } from '../../network/model/types.ts';
 import type { ClusterMount } from '../volumes/backend.ts';
+import { hostnameOf } from './hostname.ts';
 import { interfaceNames, interfaceSysctls } from './interfaces.ts';
 import { resourceEnv } from './resource-env.ts';
 import { securityOf } from './security.ts';
@@ -72,6 +74,7 @@ export function localTask(task: Task, host: HostFacts, containerId: string): Loc
     taskId: task.id,
     serviceId: task.serviceId,
     hostname: hostnameOf(task, host, containerId),
+    ...(hasComposeLifecycle(task.serviceLabels) && !isPreStart(task) && { resolvesToItself: true }),
     nameservers: ownNameservers(task),
     attachments: task.networks.flatMap(({ networkId, addresses }) => {
       const [address, address6] = addresses;
@@ -258,14 +261,6 @@ export function containerSpec(task: Task): ContainerSpec {
   if (spec === undefined)
     throw new ShoalError('invalid-argument', 'the task has no container spec');
   return spec;
-}
-
-function hostnameOf(task: Task, host: HostFacts, containerId: string): string {
-  const requested = containerSpec(task).hostname;
-  if (requested !== '') return expand(requested, templateData(task, host));
-  // CSI drivers use the hostname as their node id and topology, which must not change with each task.
-  const isDriver = driverServiceOf(task.serviceLabels) !== undefined;
-  return usesHostNetwork(task.spec) || isDriver ? host.hostname : containerId.slice(0, 12);
 }
 
 function swarmLabels(task: Task, nodeId: string): Record<string, string> {

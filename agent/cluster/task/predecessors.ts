@@ -2,7 +2,7 @@
 // cannot while the node is down, and they learn of an exit before its ports are released.
 import type { Task } from '../../../shared/gen/shoal/v1/objects.ts';
 import { portKey } from '../../../shared/model/network/port-key.ts';
-import { isDataPath } from '../../../shared/model/volume/bind-paths.ts';
+import { writtenMounts } from '../../../shared/model/volume/incomplete-data.ts';
 
 /** A task that is being stopped or has just exited. `released` resolves when it has exited and its networks are detached. */
 export type StoppingTask = Readonly<{ task: Task; isRemoved: boolean; released: Promise<void> }>;
@@ -29,12 +29,7 @@ export function formerListeners(task: Task, stopping: readonly StoppingTask[]): 
 }
 
 export function writtenSources({ spec }: Task): string[] {
-  return (spec?.container?.mounts ?? [])
-    .filter(
-      ({ type, source, readOnly }) =>
-        !readOnly && source !== '' && (type !== 'bind' || isDataPath(source)),
-    )
-    .map(({ source }) => source);
+  return writtenMounts(spec?.container?.mounts).map(({ source }) => source);
 }
 
 export function fixedHostPorts({ ports }: Task): string[] {

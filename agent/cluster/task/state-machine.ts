@@ -4,8 +4,13 @@ import { unreachable } from '../../../shared/unreachable.ts';
 import type { Outcome } from '../../containers/common/stop-container.ts';
 import type { Container } from '../../containers/runtime/types.ts';
 
-/** The output of the failed health check, if that is why the task is being stopped. */
-type StopCause = Readonly<{ unhealthyOutput?: string }>;
+/** The circumstances of a stop, which the task's last status describes. */
+type StopCause = Readonly<{
+  /** The output of the failed health check, if that is why the task is being stopped. */
+  unhealthyOutput?: string;
+  /** The warning for a task that is stopped while it may be initializing its data. */
+  incompleteData?: string;
+}>;
 
 /**
  * The progress of a task on this node. Each phase has one operation, which `TaskRunner` performs. A task moves down
@@ -51,7 +56,7 @@ export type Result = Readonly<
     }
   | { kind: 'done' }
   | { kind: 'started'; pid: number }
-  | { kind: 'stop-requested' }
+  | { kind: 'stop-requested'; incompleteData?: string }
   | { kind: 'unhealthy'; output: string }
   /** `isRestart` is set if a user stopped the container with `docker restart`. */
   | { kind: 'exited'; outcome: Outcome; isRestart?: boolean }
@@ -65,6 +70,8 @@ export type Result = Readonly<
 export type Progress = Readonly<
   | { kind: 'preparation-slow'; steps: string }
   | { kind: 'not-listening'; ports: readonly string[] }
+  /** The health check has failed, but the task keeps running because it has data and has not been healthy yet. */
+  | { kind: 'initializing'; output: string }
   | { kind: 'healthy' }
   | { kind: 'drain-slow'; nodes: string }
 >;
@@ -147,7 +154,12 @@ export function step(state: RunnerState, event: RunnerEvent, isStopRequested: bo
         return transitionTo(reported, { ...RUNNING, pid, healthy: true });
       if (event.kind === 'not-listening')
         return transitionTo(reported, notListening(pid, event.ports));
-      if (event.kind === 'stop-requested') return transitionTo({ phase: 'draining', pid });
+      if (event.kind === 'initializing')
+        return transitionTo(state, initializing(pid, event.output));
+      if (event.kind === 'stop-requested') {
+        const { kind: _, ...cause } = event;
+        return transitionTo({ phase: 'draining', pid, ...cause });
+      }
       if (event.kind === 'unhealthy') {
         const unhealthyOutput = event.output;
         if (!state.isReported) return stopUnhealthy(pid, unhealthyOutput, isStopRequested);
@@ -227,12 +239,19 @@ function stopUnhealthy(pid: number, unhealthyOutput: string, isStopRequested: bo
 }
 
 function isProgress({ kind }: RunnerEvent): boolean {
-  return ['preparation-slow', 'not-listening', 'healthy', 'drain-slow'].includes(kind);
+  return ['preparation-slow', 'not-listening', 'initializing', 'healthy', 'drain-slow'].includes(
+    kind,
+  );
 }
 
 function notListening(pid: number, ports: readonly string[]): Report {
   const message = `started: waiting for the container to listen on ${ports.join(', ') || 'a port'}`;
   return { ...RUNNING, pid, message };
+}
+
+function initializing(pid: number, output: string): Report {
+  const err = `its health check fails, but it keeps running because it may be initializing its data: ${summary(output) || 'no output'}`;
+  return { ...STARTING, pid, err };
 }
 
 function drainSlow(pid: number, nodes: string): Report {
@@ -256,8 +275,9 @@ function exitReport(
 }
 
 /** Returns the status of a process that exited during a stop. */
-function stopReport({ unhealthyOutput }: StopCause, { exitCode }: Outcome): Report {
-  if (unhealthyOutput === undefined) return { ...SHUTDOWN, exitCode };
+function stopReport({ unhealthyOutput, incompleteData }: StopCause, { exitCode }: Outcome): Report {
+  if (unhealthyOutput === undefined)
+    return { ...SHUTDOWN, exitCode, ...(incompleteData && { err: incompleteData }) };
   const err = `task: unhealthy container: ${summary(unhealthyOutput)}`;
   return { ...FAILED, message: 'unhealthy', err, exitCode };
 }

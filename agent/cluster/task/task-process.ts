@@ -2,9 +2,11 @@ import { aborted } from '../../../shared/async/abort.ts';
 import { within } from '../../../shared/async/within.ts';
 import { type Clock, sleep } from '../../../shared/clock.ts';
 import { isShoalError } from '../../../shared/errors.ts';
-import type { Task } from '../../../shared/gen/shoal/v1/objects.ts';
+import { type Task, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { Log } from '../../../shared/log.ts';
 import { remainingGraceMs } from '../../../shared/model/http/stop-time.ts';
+import { hasComposeLifecycle } from '../../../shared/model/service/lifecycle.ts';
+import { incompleteDataText } from '../../../shared/model/volume/incomplete-data.ts';
 import { monitorHealth } from '../../containers/common/health.ts';
 import type { HealthStore } from '../../containers/common/health-store.ts';
 import { type Outcome, stopContainer } from '../../containers/common/stop-container.ts';
@@ -60,6 +62,9 @@ export class TaskProcess {
   readonly #exited = new AbortController();
   readonly #exit: Promise<Outcome>;
   #isSilent = false;
+  #hasBeenHealthy = false;
+  /** Called when the task has changed. */
+  #onTaskChanged: () => void = () => undefined;
   #routePorts: RoutePorts | undefined;
 
   constructor(deps: TaskProcessDeps, options: TaskProcessOptions) {
@@ -84,6 +89,19 @@ export class TaskProcess {
 
   taskChanged(): void {
     this.#routePorts?.taskChanged();
+    this.#onTaskChanged();
+  }
+
+  /**
+   * Returns the warning for stopping a Compose service's task that has data and has not been healthy yet. Such a task
+   * may be importing, migrating or recovering its data, so a failing health check does not stop it. After a restart of
+   * the agent, only the status from the managers shows that the task has been healthy.
+   */
+  #incompleteData(): string | undefined {
+    const { serviceLabels, status, spec } = this.#options.task();
+    const hasBeenHealthy = this.#hasBeenHealthy || (status?.state ?? 0) >= TaskState.RUNNING;
+    if (hasBeenHealthy || !hasComposeLifecycle(serviceLabels)) return undefined;
+    return incompleteDataText(spec?.container?.mounts);
   }
 
   /**
@@ -107,6 +125,7 @@ export class TaskProcess {
     this.#routePorts = routePorts;
     const expected = expectedPorts(task(), image?.exposedPorts ?? []);
     const firstVerdict = new AbortController();
+    const failed = new AbortController();
     const waiting = {
       clock,
       signal: AbortSignal.any([signal, firstVerdict.signal]),
@@ -130,24 +149,42 @@ export class TaskProcess {
         if (expected)
           await untilReady(readPorts, expected, { ...waiting, notYet, isPatient: true });
       },
+      goesOn: true,
       book: this.#deps.health,
-      signal,
+      signal: AbortSignal.any([signal, failed.signal]),
     });
-    const untilUnhealthy = async (): Promise<Result> => {
-      for await (const { healthy, output } of verdicts) {
-        firstVerdict.abort();
-        if (!healthy) return { kind: 'unhealthy', output };
-        await routePorts.check();
-        onProgress({ kind: 'healthy' });
-      }
-      // No further health check result will arrive, so only an exit or a stop can end the race.
-      return new Promise<never>(() => undefined);
-    };
-    const unhealthy = untilUnhealthy();
+    const unhealthy = new Promise<Result>((resolve, reject) => {
+      const fail = (output: string) => {
+        failed.abort();
+        resolve({ kind: 'unhealthy', output });
+      };
+      const follow = async () => {
+        for await (const { healthy, output } of verdicts) {
+          firstVerdict.abort();
+          this.#onTaskChanged = () => undefined;
+          if (healthy) {
+            this.#hasBeenHealthy = true;
+            await routePorts.check();
+            onProgress({ kind: 'healthy' });
+          } else if (this.#incompleteData() === undefined) {
+            return fail(output);
+          } else {
+            onProgress({ kind: 'initializing', output });
+            // The saved assignments of a restarted agent can predate the task's first successful check.
+            this.#onTaskChanged = () => this.#incompleteData() ?? fail(output);
+          }
+        }
+      };
+      follow().catch(reject);
+    });
     // List the exit first in the race, so that a process that has already exited is not drained or signalled.
     return Promise.race<Result>([
       this.#exit.then((outcome) => ({ kind: 'exited', outcome })),
-      aborted(stop).then(() => ({ kind: 'stop-requested' })),
+      aborted(stop).then(() => {
+        const hasCheck = this.#deps.health.get(containerId) !== undefined;
+        const incompleteData = hasCheck ? this.#incompleteData() : undefined;
+        return { kind: 'stop-requested', ...(incompleteData && { incompleteData }) };
+      }),
       unhealthy,
       this.#untilNetworkOwnerStops(signal),
     ]);

@@ -89,7 +89,7 @@ export class Directory implements NameSource {
     const lookupOthers = () => this.#lookupOtherNetworks(client.task, question);
     if (reverse !== undefined)
       return lookupReverse(zones, reverse, question.type) ?? lookupOthers();
-    const found = find(zones, name);
+    const found = find(zones, name, client);
     if (found === undefined) return lookupOthers();
     const addresses = found.addresses.filter((address) => isOfType(address, question.type));
     if (addresses.length === 0) return { kind: 'no-data' };
@@ -130,15 +130,15 @@ function isOfType(address: string, type: string): boolean {
 }
 
 /** Finds a name either as it is or qualified with the network's name, such as `web` or `web.front`. */
-function find(zones: readonly Zone[], name: string): Records | undefined {
+function find(zones: readonly Zone[], name: string, client: AttachedTask): Records | undefined {
   for (const zone of zones) {
-    const found = zone.find(name);
+    const found = zone.find(name, client);
     if (found !== undefined) return found;
   }
   for (const zone of zones) {
     const tail = `.${zone.network.spec?.name.toLowerCase() ?? ''}`;
     if (tail === '.' || !name.endsWith(tail)) continue;
-    const found = zone.find(name.slice(0, -tail.length));
+    const found = zone.find(name.slice(0, -tail.length), client);
     if (found !== undefined) return found;
   }
   return undefined;

@@ -61,9 +61,11 @@ export class Zone {
   }
 
   /** Resolves a lower-case name. Service names and aliases take precedence over the names of individual tasks. */
-  find(name: string): Records | undefined {
+  find(name: string, client?: AttachedTask): Records | undefined {
     if (name === '') return undefined;
-    const found = [...this.#vipsByName.get(name)].map((vip) => this.#serviceRecords(vip));
+    const found = [...this.#vipsByName.get(name)].map(
+      (vip) => this.#ownRecords(vip, client) ?? this.#serviceRecords(vip),
+    );
     if (name.startsWith(TASKS_PREFIX)) {
       for (const vip of this.#vipsByName.get(name.slice(TASKS_PREFIX.length))) {
         found.push(this.#taskRecords(vip));
@@ -88,6 +90,18 @@ export class Zone {
     // If an address has several owners, every host returns the same one.
     const name = tasks.sort()[0] ?? services.sort()[0];
     return name === undefined ? undefined : `${name}.${this.#network.spec?.name ?? ''}`;
+  }
+
+  /**
+   * Returns the records of a service for one of its own tasks, which can bind to that name and reach itself before it is
+   * ready. The task's address replaces the VIP. Without a VIP, it is added to the other tasks' addresses.
+   */
+  #ownRecords(vip: ServiceVip, client: AttachedTask | undefined): Records | undefined {
+    if (!client?.task.resolvesToItself || client.task.serviceId !== vip.serviceId) return undefined;
+    const own = client.addresses.find(({ networkId }) => networkId === this.#network.id);
+    if (own === undefined) return undefined;
+    const others = addressesOf(vip).length === 0 ? this.#taskRecords(vip).addresses : [];
+    return { addresses: unique([...addressesOf(own), ...others]), ttlSeconds: TASK_TTL_SECONDS };
   }
 
   #serviceRecords(vip: ServiceVip): Records {

@@ -11,6 +11,8 @@ export type LocalTask = Readonly<{
   serviceId: string;
   /** The container's hostname, which the container itself can resolve. */
   hostname: string;
+  /** Whether the names of the task's service resolve to the task's own address, in the task's own queries. */
+  resolvesToItself?: boolean;
   /** Upstream DNS servers for external names. Defaults to the host's DNS servers. */
   nameservers?: readonly string[] | undefined;
   attachments: readonly Readonly<{

@@ -91,7 +91,10 @@ export function alertOf(
   };
 }
 
-/** Detects long-pending tasks. A service gets one alert, with the reason of its oldest pending task. */
+/**
+ * Detects long-pending tasks, including those that keep running although they have never passed their health check. A
+ * service gets one alert, with the reason of its oldest such task.
+ */
 export function pendingTasks(
   tasks: readonly Task[],
   nowMs: number,
@@ -100,7 +103,9 @@ export function pendingTasks(
 ): Finding {
   const waiting = tasks
     .filter(({ desiredState, status }) => {
-      return isWanted(desiredState) && (status?.state ?? TaskState.NEW) < TaskState.ASSIGNED;
+      const { state = TaskState.NEW, err = '' } = status ?? {};
+      const isUnhealthy = state === TaskState.STARTING && err !== '';
+      return isWanted(desiredState) && (state < TaskState.ASSIGNED || isUnhealthy);
     })
     .map((task) => ({ task, dueMs: adjust(task.meta?.createdAtMs ?? 0) + pendingMs }))
     .sort((a, b) => a.dueMs - b.dueMs || (a.task.id < b.task.id ? -1 : 1));

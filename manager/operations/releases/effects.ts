@@ -14,6 +14,7 @@ import { createAction, updateAction } from '../../store/tables.ts';
 import type { ReadView } from '../../store/types.ts';
 import { applyChange, callerOfAuthor, draftOf } from './changes.ts';
 import { declaredSpec, specOf, storedReleases } from './history.ts';
+import { incompleteDataWarnings } from './initializing.ts';
 import { mergedSpec } from './merge.ts';
 import { keepsSteps } from './pending-steps.ts';
 import { Recorder, releaseId } from './record.ts';
@@ -57,7 +58,11 @@ export async function applyEntry(
   const services = release.services.map((one) =>
     one.name === entry.name ? { ...one, ...removed, serviceId, applied } : one,
   );
-  const progress = updateAction('release', { ...release, services });
+  const warnings = [
+    ...release.warnings,
+    ...incompleteDataWarnings(store, before, draft.store.get('service', serviceId)),
+  ];
+  const progress = updateAction('release', { ...release, services, warnings });
   const subject = { action: entry.action, kind: 'service', name: entry.name, id: serviceId };
   await audit.follow(
     caller,
@@ -100,6 +105,7 @@ export async function stopEntry(
     warnings: [
       ...release.warnings,
       `${name} is removed and created again, so that ${to} can take over ${data}`,
+      ...incompleteDataWarnings(store, before, undefined),
     ],
   });
   await audit.follow(

@@ -1,7 +1,6 @@
 // The service labels that make tasks behave like the containers of `docker compose up`. They are not part of the task
 // spec, so a change replaces no task.
-import { LIFECYCLE_LABEL, MAY_FINISH_LABEL } from '../../labels/names.ts';
-import { routesOf } from '../http/routes.ts';
+import { HTTP_PREFIX, LIFECYCLE_LABEL, MAY_FINISH_LABEL } from '../../labels/names.ts';
 
 type Labels = Readonly<Record<string, string>>;
 
@@ -26,7 +25,8 @@ export function mayFinish(labels: Labels = {}): boolean {
  * published port or a route has clients, so it never finishes.
  */
 export function finishesOnSuccess(labels: Labels = {}, ports: readonly unknown[] = []): boolean {
-  return mayFinish(labels) && ports.length === 0 && routesOf(labels).length === 0;
+  if (!mayFinish(labels) || ports.length > 0) return false;
+  return !Object.keys(labels).some((label) => label.startsWith(HTTP_PREFIX));
 }
 
 /** Returns an error message for each of the labels that has an invalid value. */

@@ -71,3 +71,15 @@ test('a loopback port is not among the ports that older agents publish on all ad
   );
   t.deepEqual(numbers, [[80], [5432]]);
 });
+
+test('the hostname that the tasks of a Compose slot share leads only to the current task', (t) => {
+  const namesOf = (desiredState: TaskState, isOnline: boolean) => {
+    const status = { state: TaskState.RUNNING, container: { hostname: 'shop-db-1' } };
+    const serviceLabels = { 'shoal.lifecycle': 'compose' };
+    const own = taskFixture({ ...task, status, serviceLabels, desiredState });
+    return endpointOf(own, network.id, isOnline)?.hostNames;
+  };
+  t.deepEqual(namesOf(TaskState.RUNNING, true), ['shop-db-1']);
+  t.deepEqual(namesOf(TaskState.RUNNING, false), []);
+  t.deepEqual(namesOf(TaskState.SHUTDOWN, true), []);
+});

@@ -120,3 +120,18 @@ volumes: {v: {name: "$P-v"}, w: {name: "$P-w"}}`;
   const { tree } = loadFiles({ 'a.yaml': text }, { meaningOf, swarm, variables: { P: 'now' } });
   t.deepEqual(tree.volumes, { v: { name: 'before-v' }, w: { name: 'now-w' } });
 });
+
+test('only a service without a restart policy is allowed to finish, also after an export', (t) => {
+  const { services } = stackOf(`services:
+  plain: {image: a}
+  always: {image: a, restart: always}
+  policy: {image: a, deploy: {restart_policy: {delay: 1s}}}
+  job: {image: a, deploy: {mode: replicated-job}}`);
+  const exported = stackOf(writeStack(services, 'shop', (id) => id)).services;
+  for (const specs of [services, exported]) {
+    const having = (label: string) =>
+      specs.flatMap(({ Name, Labels }) => (Labels?.[label] ? Name : []));
+    t.deepEqual(having('shoal.may-finish'), ['shop_plain']);
+    t.is(having('shoal.lifecycle').length, 4);
+  }
+});

@@ -164,3 +164,23 @@ test('a service is not ready while it has outstanding steps, even if its tasks a
     failedTask: { ID: 'step' },
   });
 });
+
+test('a service without a restart key is ready when some tasks have finished, unless it has a port', (t) => {
+  const Spec = {
+    Name: 'web',
+    Mode: REPLICATED,
+    TaskTemplate: {},
+    Labels: { 'shoal.may-finish': 'true' },
+  };
+  const ServiceStatus = { RunningTasks: 1, DesiredTasks: 2, CompletedTasks: 1 };
+  const states = ['complete', 'running'];
+  t.like(stateOf(REPLICATED, states, { Spec, ServiceStatus }), {
+    reached: { healthy: true },
+    isRepeating: false,
+  });
+  const published = { ...Spec, EndpointSpec: { Ports: [{ TargetPort: 80 }] } };
+  t.like(stateOf(REPLICATED, states, { Spec: published, ServiceStatus }), {
+    reached: { healthy: false },
+    isRepeating: true,
+  });
+});

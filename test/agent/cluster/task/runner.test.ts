@@ -557,6 +557,81 @@ test('early probes do not change when a task becomes unhealthy', async (t) => {
   t.is(states().at(-1), 'failed');
 });
 
+const COMPOSE = { 'shoal.lifecycle': 'compose' };
+const DATA = { type: 'volume', source: 'data', target: '/data' };
+
+/** Returns a task that becomes unhealthy after one failed check. */
+const database = (serviceLabels: Record<string, string> = COMPOSE, mount: object = DATA) =>
+  wanted({
+    serviceLabels,
+    spec: {
+      container: {
+        image: 'web:1',
+        mounts: [mount],
+        healthcheck: { test: ['CMD', 'check'], intervalNs: 1e9, retries: 1 },
+      },
+    },
+  });
+
+test('a Compose task with data survives failing health checks until it has been healthy', async (t) => {
+  const { deps, runtime, clock, reports } = setUp();
+  runtime.execs = [1, 1, 1, 1, 0, 1];
+  new TaskRunner(deps, database(), undefined);
+  await clock.advance(4_500);
+  t.is(reports.at(-1)?.state, TaskState.STARTING);
+  t.regex(reports.at(-1)?.err ?? '', /health check fails.*initializing its data: exit 1$/);
+  t.is(runtime.log.at(-1), 'start');
+  await clock.advance(1_000);
+  t.like(reports.at(-1), { state: TaskState.RUNNING, healthy: true, err: '' });
+  await clock.advance(1_000);
+  t.like(reports.at(-1), { state: TaskState.FAILED, message: 'unhealthy' });
+});
+
+for (const [subject, task] of [
+  ['a Swarm task with data', database({})],
+  ['a Compose task with a read-only volume', database(COMPOSE, { ...DATA, readOnly: true })],
+  ['a Compose task with a tmpfs', database(COMPOSE, { type: 'tmpfs', target: '/data' })],
+] as const) {
+  test(`a failing health check stops ${subject} that has not been healthy`, async (t) => {
+    const { deps, runtime, clock, reports } = setUp();
+    runtime.execs = [1];
+    new TaskRunner(deps, task, undefined);
+    await clock.advance(1_500);
+    t.like(reports.at(-1), { state: TaskState.FAILED, message: 'unhealthy' });
+  });
+}
+
+test('the stop of a task with data warns only if the task has not been healthy', async (t) => {
+  const warning = 'stopped before it was healthy, so its volume at /data may be incomplete';
+  for (const [code, err] of [
+    [1, warning],
+    [0, ''],
+  ] as const) {
+    const { deps, runtime, clock, reports } = setUp();
+    runtime.execs = [code];
+    const runner = new TaskRunner(deps, database(), undefined);
+    await clock.advance(1_500);
+    runner.update(stopped(database()));
+    await clock.advance(5_000);
+    t.like(reports.at(-1), { state: TaskState.SHUTDOWN, err });
+  }
+});
+
+test('a restarted agent keeps an unhealthy task until it learns that the task has been healthy', async (t) => {
+  const { deps, runtime, clock, reports } = setUp();
+  const inState = (state: TaskState) => taskFixture({ ...database(), status: { state } });
+  runtime.execs = new Array(10).fill(1);
+  runtime.put(existing('running'));
+  const runner = new TaskRunner(deps, inState(TaskState.ASSIGNED), existing('running'));
+  await clock.advance(2_500);
+  runner.update(inState(TaskState.STARTING));
+  await clock.advance(2_000);
+  t.deepEqual(runtime.log, []);
+  runner.update(inState(TaskState.RUNNING));
+  await settle();
+  t.like(reports.at(-1), { state: TaskState.FAILED, message: 'unhealthy' });
+});
+
 test('a check with a start interval is not probed early', async (t) => {
   const { deps, clock, states } = setUp();
   new TaskRunner(deps, withCheck({ startPeriodNs: 60e9, startIntervalNs: 8e9 }), undefined);

@@ -204,3 +204,18 @@ test('tasks with the same address on different networks see their own names', (t
   t.is(twins.lookup('a', { name: 'db', type: 'A' }).kind, 'forward');
   t.is(twins.lookup('b', { name: 'db', type: 'A' }).kind, 'addresses');
 });
+
+test('a Compose task resolves the names of its own service to itself', (t) => {
+  const own = (serviceId: string, address: string) => {
+    const { task, addresses } = attached(serviceId, 'box', ['front', address]);
+    return { task: { ...task, serviceId, resolvesToItself: true }, addresses };
+  };
+  const names = new Directory();
+  names.update(indexView(plain(), 'n1'), [own('web', '10.0.1.14'), own('rr', '10.0.1.23')]);
+  const lookup = (client: string, name: string) => names.lookup(client, { name, type: 'A' });
+  for (const name of ['web', 'www', 'web.front'])
+    t.deepEqual(lookup('web', name), addresses(['10.0.1.14'], 3));
+  t.deepEqual(lookup('web', 'tasks.web'), addresses(['10.0.1.11', '10.0.1.12'], 3));
+  t.deepEqual(lookup('rr', 'web'), addresses([WEB], 30));
+  t.deepEqual(lookup('rr', 'rr'), addresses(['10.0.1.23', '10.0.1.21', '10.0.1.22'], 3));
+});

@@ -200,6 +200,10 @@ test('pendingTasks() returns when the oldest task is due, and ignores placed and
   const placed = task(0, { status: { state: TaskState.RUNNING } });
   const stopped = task(0, { desiredState: TaskState.SHUTDOWN });
   t.deepEqual(pendingTasks([placed, stopped], 60_000, 10_000, unchanged), {});
+  const unhealthy = task(0, {
+    status: { state: TaskState.STARTING, err: 'its health check fails' },
+  });
+  t.regex(pendingTasks([unhealthy], 60_000, 10_000, unchanged).message ?? '', /health check fails/);
 });
 
 test('quorumAtRisk() counts voters', (t) => {

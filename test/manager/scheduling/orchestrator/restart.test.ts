@@ -111,3 +111,22 @@ test('restartDelayMs() returns the delay in the spec regardless of the failure c
   const { last: none } = history({ delayNs: 0 }, [FAILED]);
   t.is(restartDelayMs(none, restartPolicyOf(none), 30_000), 0);
 });
+
+const MAY_FINISH = { 'shoal.may-finish': 'true' };
+const ROUTE = { 'shoal.http.host': 'shop.test', 'shoal.http.port': '80' };
+for (const [subject, fields, expected] of [
+  ['that exits with 0', { status: { state: COMPLETE } }, false],
+  ['that fails', { status: { state: FAILED } }, true],
+  ['whose host was shut down', { status: { state: SHUTDOWN } }, true],
+  ['with a port', { status: { state: COMPLETE }, ports: [{ targetPort: 80 }] }, true],
+  [
+    'with a route',
+    { status: { state: COMPLETE }, serviceLabels: { ...MAY_FINISH, ...ROUTE } },
+    true,
+  ],
+] satisfies [string, Parameters<typeof taskOf>[1], boolean][]) {
+  test(`shouldRestart() returns ${expected} for a task without a restart key ${subject}`, (t) => {
+    const task = taskOf(serviceFixture(), { serviceLabels: MAY_FINISH, ...fields });
+    t.is(shouldRestart(task, new Slot('1', 1, '')), expected);
+  });
+}

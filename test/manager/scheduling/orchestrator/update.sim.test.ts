@@ -563,3 +563,32 @@ test('a failed canary triggers the failure action of the update', async (t) => {
   await cluster.until(() => stateOf() === 'rollback_completed');
   t.is(cluster.serving(id).filter((task) => imageOf(task) === 'web:1').length, 4);
 });
+
+const MAY_FINISH = { labels: { 'shoal.may-finish': 'true' } };
+const endsIn = (state: TaskState) => () => ({ end: { state, afterMs: 100 } });
+
+test('a task that is allowed to finish completes an update, and runs again if the label is removed', async (t) => {
+  const { cluster, id, stateOf } = await running(t, 2, {}, MAY_FINISH);
+  cluster.behaviour = endsIn(TaskState.COMPLETE);
+  await cluster.update(id, withImage('web:2'));
+  await cluster.until(() => stateOf() === 'completed');
+  await cluster.run(5_000);
+  const updated = cluster.tasks(id).filter((task) => imageOf(task) === 'web:2');
+  t.deepEqual(
+    updated.map(({ status }) => status?.state),
+    [TaskState.COMPLETE, TaskState.COMPLETE],
+  );
+
+  cluster.behaviour = () => ({});
+  await cluster.update(id, (spec) => ({ ...spec, labels: {} }));
+  await cluster.until(() => cluster.serving(id).length === 2);
+});
+
+test('a task that is allowed to finish still pauses an update and restarts if it fails', async (t) => {
+  const { cluster, id, stateOf } = await running(t, 1, {}, MAY_FINISH);
+  cluster.behaviour = endsIn(TaskState.FAILED);
+  await cluster.update(id, withImage('web:2'));
+  await cluster.until(() => stateOf() === 'paused');
+  await cluster.run(3_000);
+  t.true(cluster.tasks(id).filter((task) => imageOf(task) === 'web:2').length > 1);
+});

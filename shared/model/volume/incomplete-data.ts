@@ -1,0 +1,19 @@
+import { isDataPath } from './bind-paths.ts';
+
+type Mount = Readonly<{ type: string; source: string; target: string; readOnly: boolean }>;
+
+/** Returns the mounts whose data a task can change, and which outlive the task. */
+export function writtenMounts<T extends Mount>(mounts: readonly T[] = []): T[] {
+  return mounts.filter(
+    ({ type, source, readOnly }) =>
+      !readOnly && source !== '' && (type !== 'bind' || isDataPath(source)),
+  );
+}
+
+/** Describes the effect of stopping a task before it has been healthy. Returns undefined if the task has no data. */
+export function incompleteDataText(mounts: readonly Mount[] | undefined): string | undefined {
+  const targets = writtenMounts(mounts).map(({ target }) => target);
+  if (targets.length === 0) return undefined;
+  const volumes = `${targets.length === 1 ? 'volume' : 'volumes'} at ${targets.join(', ')}`;
+  return `stopped before it was healthy, so its ${volumes} may be incomplete`;
+}
