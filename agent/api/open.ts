@@ -23,6 +23,7 @@ import {
   RUNTIME,
   type RuntimeStart,
   STANDALONE,
+  UNWRITTEN_VOLUMES,
   USAGE,
   VOLUME_ARCHIVES,
   VOLUME_BACKUPS,
@@ -338,7 +339,13 @@ async function engineDeps(
     clock,
   };
   const volumes = resolve(VOLUMES);
-  const volumeUsage = new VolumeUsage({ volumes, runtime, driverUsage: node.volumeUsage, clock });
+  const volumeUsage = new VolumeUsage({
+    volumes,
+    runtime,
+    driverUsage: node.volumeUsage,
+    unwritten: resolve(UNWRITTEN_VOLUMES),
+    clock,
+  });
   const hosts = new RemoteTaskHosts(node.identity);
   const overview = {
     access,

@@ -62,6 +62,7 @@ import { UsageRecorder } from './usage/recorder.ts';
 import { isPlainDirectory, LocalVolumes } from './volume/io/local-volumes.ts';
 import { kernelMounter } from './volume/io/mounter.ts';
 import { PausedUsers } from './volume/io/paused-users.ts';
+import { UnwrittenVolumes } from './volume/io/unwritten-volumes.ts';
 import { VolumeArchives } from './volume/io/volume-archives.ts';
 import { VolumeBackups } from './volume/io/volume-backups.ts';
 import { VolumeCopies } from './volume/io/volume-copies.ts';
@@ -84,6 +85,7 @@ export const VOLUME_BACKUPS = token<VolumeBackups>('VolumeBackups');
 export const PAUSED_USERS = token<PausedUsers>('PausedUsers');
 export const VOLUME_CLAIMS = token<VolumeClaims>('VolumeClaims');
 export const VOLUME_COPIES = token<VolumeCopies>('VolumeCopies');
+export const UNWRITTEN_VOLUMES = token<UnwrittenVolumes>('UnwrittenVolumes');
 const CONNECTIONS = token<HostConnections>('Connections');
 export const LOG_FORWARDERS = token<LogForwarders>('LogForwarders');
 const MOUNTED_VOLUMES = token<MountedVolumes>('MountedVolumes');
@@ -462,6 +464,16 @@ function registerStorage({ flags, paths, log }: Context): void {
       }),
   );
   provide(
+    UNWRITTEN_VOLUMES,
+    () =>
+      new UnwrittenVolumes({
+        volumes: resolve(VOLUMES),
+        containers: () => resolve(RUNTIME).list(),
+        clock,
+        log,
+      }),
+  );
+  provide(
     VOLUME_COPIES,
     () =>
       new VolumeCopies({
@@ -469,6 +481,8 @@ function registerStorage({ flags, paths, log }: Context): void {
         volumes: resolve(VOLUMES),
         tool: resolve(FILE_TOOL),
         containers: () => resolve(RUNTIME).list(),
+        isUnwritten: (volume) => resolve(UNWRITTEN_VOLUMES).isUnwritten(volume),
+        isClaimed: (name) => resolve(VOLUME_CLAIMS).usersOf(name).length > 0,
         space() {
           const disk = diskUsage(existsSync(paths.volumes) ? paths.volumes : paths.stateDir);
           return { freeBytes: disk.freeBytes, ...keptFree(disk, flags.diskPressure ?? {}) };

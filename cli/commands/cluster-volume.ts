@@ -124,7 +124,11 @@ export const rm = command({
     for (const name of requireArguments(rest, 'a volume')) {
       const { Driver, Labels, ClusterVolume } = await read(engine, name);
       const id = ClusterVolume?.ID;
-      await engine.remove(`${volumePath(id ?? name)}${flags.force ? '?force=1' : ''}`);
+      const query = new URLSearchParams({
+        ...(id === undefined && { unused: '1' }),
+        ...(flags.force && { force: '1' }),
+      });
+      await engine.remove(`${volumePath(id ?? name)}${query.size > 0 ? `?${query}` : ''}`);
       if (id !== undefined) {
         await wait(id, {
           subject: `the removal of volume ${name}`,

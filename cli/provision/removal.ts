@@ -72,11 +72,12 @@ export function stayingVolumes(
 ): string[] {
   const prefixes = [hostnameOf(node), node.ID].map((name) => `node ${name}: `);
   const unknown = Warnings.filter((text) => prefixes.some((prefix) => text.startsWith(prefix)));
-  const staying = Volumes.flatMap(({ Name, Nodes, Copy }) => {
+  const staying = Volumes.flatMap(({ Name, Nodes, Copy, Unwritten }) => {
     const role = Nodes.find(({ ID }) => ID === node.ID)?.Role;
     if (role === undefined || role === 'attached' || Copy === 'outdated') return [];
     if (role !== 'local') return [`replicated volume ${Name} has one of its copies there`];
     const record = locations.find(({ Volume, NodeID }) => Volume === Name && NodeID === node.ID);
+    if (Unwritten && !record?.Services.length) return [];
     if (record === undefined) return [unmovedVolumeLine(Name, containers)];
     if (record.Services.length === 0) return [`volume ${Name} is not used by any service`];
     if (['follow', 'prefer'].includes(record.Policy)) return [];

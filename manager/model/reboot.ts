@@ -1,7 +1,7 @@
 import type { Node, Service, Task } from '../../shared/gen/shoal/v1/objects.ts';
 import { isCordoned } from '../../shared/maintenance/plan.ts';
 import { isDown } from './node-state.ts';
-import { hasDataOnNode } from './task-data.ts';
+import { hasDataOnNode, hasWrittenData } from './task-data.ts';
 
 /**
  * Returns what the reboot of its node means for a task of a replicated service. The task either moves to another node, or
@@ -16,19 +16,20 @@ export function rebootEffect(
   // Only data is a reason to wait for a node that has not returned.
   if (isDown(node) && !hasDataOnNode(service, task.spec)) return undefined;
   const pinnedIds = node.maintenance?.pinnedServiceIds ?? [];
-  return restartsInPlace(service, task, pinnedIds) ? 'restart' : 'move';
+  return restartsInPlace(service, task, node, pinnedIds) ? 'restart' : 'move';
 }
 
 /** Reports whether a task stays on its node during a reboot. `pinnedIds` are the services that no other node can run. */
 export function restartsInPlace(
   service: Service,
   task: Task,
+  node: Node,
   pinnedIds: readonly string[],
 ): boolean {
   return (
     !isReplicatedService(service) ||
     pinnedIds.includes(service.id) ||
-    hasDataOnNode(service, task.spec)
+    hasWrittenData(service, task, node)
   );
 }
 

@@ -1,16 +1,20 @@
 import { isShoalError } from '../../shared/errors.ts';
 import type { HttpRoute, ServiceRoutes } from '../../shared/gen/shoal/v1/ingress.ts';
 import type { ClusterSpec, Node, Service } from '../../shared/gen/shoal/v1/objects.ts';
+import { MovePhase, type Task } from '../../shared/gen/shoal/v1/objects.ts';
 import { estimatedLoadMs, parseHtpasswd } from '../../shared/model/http/htpasswd.ts';
 import { ingressSettingsOf } from '../../shared/model/http/ingress-settings.ts';
 import { ROUTE_GATES, type RouteGate } from '../../shared/model/http/route-options.ts';
 import { routesOfSpec } from '../../shared/model/http/service-routes.ts';
 import { meetsConstraints, parseConstraints } from '../../shared/model/service/constraint.ts';
+import { newestFirst } from '../../shared/model/service/task-order.ts';
 import { supports } from '../../shared/version-gates/support.ts';
 import { gateKey } from '../store/route-keys.ts';
 import type { ReadView } from '../store/types.ts';
 import { canarySplitOf } from './canary.ts';
-import { awaitsFirstListener, notListeningIds } from './route-readiness.ts';
+import { wasStoppedForMove } from './locations/home.ts';
+import { isActive, nameOf } from './locations/volume-set.ts';
+import { awaitsFirstListener, notListeningIds, servesRoutes } from './route-readiness.ts';
 import { previousTargetsOf } from './route-targets.ts';
 import { holdsConnections } from './scaling.ts';
 
@@ -52,16 +56,30 @@ export function serviceRoutesOf(view: ReadView, service: Service): ServiceRoutes
     serviceId: service.id,
     serviceName: service.spec?.name ?? '',
     routes: routes.map((route) => withHashes(view, route)),
-    // An update that stops a task before it starts the new one can leave the service without a backend.
+    // An update or a move that stops a task before it starts the new one can leave the service without a backend.
     hold:
       holdsConnections(service) ||
       state === 'updating' ||
       state === 'rollback_started' ||
-      awaitsFirstListener(tasks),
+      awaitsFirstListener(tasks) ||
+      movesWithVolume(view, service, tasks),
     ...(canary && { canary }),
     previousTargets: previousTargetsOf(service, tasks),
     ...(taskIds.length > 0 && { notListening: { taskIds } }),
   };
+}
+
+/** Reports whether a volume of the service is being copied, or the task that follows it does not serve yet. */
+function movesWithVolume(view: ReadView, service: Service, tasks: readonly Task[]): boolean {
+  const locations = view.byKey('location', 'service', nameOf(service));
+  if (locations.length === 0) return false;
+  if (locations.some(({ move }) => move !== undefined && move.phase !== MovePhase.WAITING))
+    return true;
+  return [...Map.groupBy(tasks, ({ slot }) => slot).values()].some((ofSlot) => {
+    const [next, previous] = ofSlot.sort(newestFirst);
+    const isStarting = next !== undefined && isActive(next) && !servesRoutes(next);
+    return isStarting && previous !== undefined && wasStoppedForMove(previous);
+  });
 }
 
 /** Returns the time in which a proxy loads the users of these routes. Routes with the same users share one list. */

@@ -1,15 +1,18 @@
 // The table of everything that delays the reboot, upgrade or removal of a node. docs/reference/blockers.md is generated
 // from it.
+
 import {
   MovePhase,
   type Node,
   NodeState,
   type Service,
   type Task,
+  type VolumeLocation,
 } from '../../shared/gen/shoal/v1/objects.ts';
 import { BLOCK_MAINTENANCE_LABEL, STACK_LABEL } from '../../shared/labels/names.ts';
 import { runsToCompletion } from '../../shared/model/jobs/jobs.ts';
-import { isActive, nameOf } from '../model/locations/volume-set.ts';
+import { leavesForReboot } from '../model/locations/home.ts';
+import { isActive, nameOf, setOfLocation } from '../model/locations/volume-set.ts';
 import { disruptionOf } from '../model/node-state.ts';
 import { isUpdating, restartPolicyOf } from '../model/service-policy.ts';
 import type { MemberStatus } from '../raft/client/consensus.ts';
@@ -149,16 +152,11 @@ export const BLOCKERS: readonly Blocker[] = [
     delays: ALL,
     isTemporary: true,
     until: 'stop-tasks',
-    reason: ({ view, node: { id } }) => {
+    reason: ({ view, node }) => {
+      const { id } = node;
       const byLeader = view
         .byKey('location', 'node', id)
-        .find(
-          ({ nodeId, move }) =>
-            move !== undefined &&
-            move.phase !== MovePhase.WAITING &&
-            move.problem === '' &&
-            (nodeId === id || move.toNodeId === id),
-        );
+        .find((one) => isCopied(one, id) && !emptiesNode(view, one, node));
       const byClient = [...view.all('service')].find(
         ({ volumeMove: move }) => move?.fromNodeId === id || move?.toNodeId === id,
       );
@@ -166,6 +164,20 @@ export const BLOCKERS: readonly Blocker[] = [
       return (
         volume && `volume ${volume} is being moved (to override, cancel the move or the drain)`
       );
+    },
+  },
+  {
+    name: 'Unwritten volume',
+    condition: 'The reboot itself is moving a task together with its unwritten volumes.',
+    remedy: 'None is needed.',
+    delays: ['reboot'],
+    isTemporary: false,
+    until: 'stop-tasks',
+    reason: ({ view, node }) => {
+      const moving = view
+        .byKey('location', 'node', node.id)
+        .find((one) => isCopied(one, node.id) && emptiesNode(view, one, node));
+      return moving && `volume ${moving.volume} is moving to another node`;
     },
   },
   {
@@ -250,6 +262,17 @@ export const BLOCKERS: readonly Blocker[] = [
     },
   },
 ];
+
+function isCopied({ nodeId, move }: VolumeLocation, id: string): boolean {
+  if (move === undefined || move.phase === MovePhase.WAITING || move.problem !== '') return false;
+  return nodeId === id || move.toNodeId === id;
+}
+
+/** Reports whether a record's move is part of the node's reboot, which must then wait for the move and not yield to it. */
+function emptiesNode(view: ReadView, location: VolumeLocation, node: Node): boolean {
+  if (location.nodeId !== node.id || location.move?.isRequested) return false;
+  return leavesForReboot(setOfLocation(view, location), node);
+}
 
 /** Evaluates the table for one state of the store. `members` is the leader's view of the Raft group. */
 export class Blockers {

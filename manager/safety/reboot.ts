@@ -61,11 +61,12 @@ function stopsOf(view: ReadView, node: Node, pinnedIds: readonly string[]): Stop
   return [...Map.groupBy(ready, ({ serviceId }) => serviceId)].flatMap(([id, tasks]): Stop[] => {
     const service = view.get('service', id);
     if (service === undefined) return [];
-    const staying = tasks.filter((task) => restartsInPlace(service, task, pinnedIds));
+    const staying = tasks.filter((task) => restartsInPlace(service, task, node, pinnedIds));
     if (staying.length > 0) return [{ service, tasks: staying, waitsForNode: true }];
     const { order, parallelism } = currentPolicyOf(service);
     const startsFirst = (task: Task) =>
       task.volumes === undefined &&
+      task.localVolumes === undefined &&
       (order === 'start-first' || (order === 'automatic' && toleratesOverlap(task)));
     const moving = tasks.filter((task) => !startsFirst(task));
     const budget = new StopBudget(view, service);

@@ -1,5 +1,5 @@
 // The calls with which the leader moves a local volume between nodes. See agent/containers/volume/README.md.
-import { flag, int64, list, struct, text } from '../json/codec.ts';
+import { flag, int64, list, maybe, struct, text } from '../json/codec.ts';
 
 /** The routes that nodes serve to managers. Their arguments are query parameters. */
 export const COPY_PATHS = {
@@ -10,6 +10,7 @@ export const COPY_PATHS = {
   activate: '/volume-copy/activate',
   retire: '/volume-copy/retire',
   discard: '/volume-copy/discard',
+  collect: '/volume-copy/collect',
 } as const;
 
 /** The ALPN protocol with which a node reads a volume from another node. It shares a port with image transfers. */
@@ -25,6 +26,8 @@ export type VolumeFacts = Readonly<{
   /** If the volume is a retired copy, the name of the node that received its data. Otherwise it is empty. */
   movedTo: string;
   isEmpty: boolean;
+  /** Set for a bind that has only its shipped files, and for an empty volume of an image. */
+  isUnwritten?: boolean | undefined;
   usedBytes: number;
   /** The space that the node can give to a new copy. It is also set if the volume is missing. */
   freeBytes: number;
@@ -40,6 +43,7 @@ export const volumeFactsJson = struct<
   copyId: ['CopyID', text],
   movedTo: ['MovedTo', text],
   isEmpty: ['Empty', flag],
+  isUnwritten: ['Unwritten', maybe(flag)],
   usedBytes: ['UsedBytes', int64],
   freeBytes: ['FreeBytes', int64],
   runningContainers: [

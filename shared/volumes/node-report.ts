@@ -26,6 +26,8 @@ export type HostVolume = {
   isOutdated?: boolean | undefined;
   /** Set if the files are on a device, on a file server or in the storage of a plugin. */
   isExternal?: boolean | undefined;
+  /** Set for a bind that has only its shipped files, and for an empty volume of an image. */
+  isUnwritten?: boolean | undefined;
 };
 export type MountedVolume = {
   id: string;
@@ -57,6 +59,7 @@ export const volumeReportJson = struct<VolumeReport>({
         problem: ['Problem', text],
         isOutdated: ['Outdated', maybe(flag)],
         isExternal: ['External', maybe(flag)],
+        isUnwritten: ['Unwritten', maybe(flag)],
       }),
     ),
   ],

@@ -92,13 +92,14 @@ function hostRows(
   records: ReadonlyMap<string, readonly VolumeLocation[]>,
 ): VolumeRowJson[] {
   return (report?.own ?? []).map(
-    ({ name, driver, labels, usedBytes, problem, isOutdated, isExternal }) => ({
+    ({ name, driver, labels, usedBytes, problem, isOutdated, isExternal, isUnwritten }) => ({
       ID: '',
       Name: name,
       Driver: driver,
       Labels: labels,
       Nodes: [{ ID: nodeId, Hostname: hostname, Role: 'local' }],
       ...copyField(copyState(nodeId, isOutdated, records.get(name) ?? [])),
+      ...(isUnwritten && { Unwritten: true }),
       ...(usedBytes !== undefined && { UsedBytes: usedBytes }),
       Health: problem === '' ? 'healthy' : 'degraded',
       Message:

@@ -119,6 +119,7 @@ import { silentLog } from '../../shared/log.ts';
 import { processMetrics } from '../../shared/metrics/io/process-metrics.ts';
 import { NO_PROXIES } from '../../shared/model/network/http-proxy.ts';
 import { isTerminal, isWanted } from '../../shared/model/service/task-state.ts';
+import { usesOfVolume } from '../../shared/model/volume/service-volumes.ts';
 import { FEATURES } from '../../shared/version-gates/table.ts';
 import { containerConfig } from './container-config.ts';
 import { HEALTHY_DISK } from './disk.ts';
@@ -617,6 +618,10 @@ export class EngineHost {
         this.volumeNameLookups += 1;
         return names.filter((name) => this.store.byName('volume', name));
       },
+      servicesOfVolume: async (name) =>
+        usesOfVolume({ services: this.store.all('service'), locations: [] }, name).map(
+          ({ service }) => service,
+        ),
       findImage: async (name) => this.elsewhere.get(name),
       backup: async function* () {
         yield Uint8Array.of(1, 2, 3);

@@ -1,4 +1,5 @@
 // Two nodes in one process that copy volumes with the real routes, file tool and leader's client, over mutual TLS.
+
 import { execFile } from 'node:child_process';
 import { mkdtemp } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -12,6 +13,7 @@ import { VolumeSender } from '../../agent/api/volumes/io/volume-sender.ts';
 import type { Container, ContainerState } from '../../agent/containers/runtime/types.ts';
 import { LocalVolumes } from '../../agent/containers/volume/io/local-volumes.ts';
 import { kernelMounter } from '../../agent/containers/volume/io/mounter.ts';
+import { UnwrittenVolumes } from '../../agent/containers/volume/io/unwritten-volumes.ts';
 import { VolumeCopies } from '../../agent/containers/volume/io/volume-copies.ts';
 import { FileTool } from '../../agent/host/file-tool/io/file-tool.ts';
 import { PeerServer } from '../../agent/image/peers/io/peer-server.ts';
@@ -59,6 +61,12 @@ export async function volumeNode(t: ExecutionContext, options: Options = {}, par
   const tool = new FileTool(await toolPath);
   const containers: Container[] = [];
   const space = { freeBytes: 1_000, keptBytes: 0, keptInodes: 0 };
+  const unwritten = new UnwrittenVolumes({
+    ...shared,
+    volumes,
+    containers: async () => containers,
+  });
+  const claimed = new Set<string>();
   const copies = new VolumeCopies({
     ...shared,
     directory,
@@ -66,9 +74,11 @@ export async function volumeNode(t: ExecutionContext, options: Options = {}, par
     tool,
     containers: async () => structuredClone(containers),
     space: () => space,
+    isUnwritten: (volume) => unwritten.isUnwritten(volume),
+    isClaimed: (name) => claimed.has(name),
   });
   const sender = new VolumeSender({ ...shared, volumes, copies, tool, settleMs });
-  return { directory, volumes, tool, containers, space, copies, sender, clock };
+  return { directory, volumes, tool, containers, space, copies, sender, clock, unwritten, claimed };
 }
 
 /** Returns nodes `a` and `b`, and a function that runs one pass of the volume `data` from `a` to `b`. */

@@ -539,3 +539,19 @@ test.serial('the volumes page shows local and cluster volumes with their health'
   await page.getByRole('button', { name: 'Remove', exact: true }).click();
   await row(page, 'volumes', 'cache').waitFor({ state: 'detached' });
 });
+
+test.serial('the volumes page names the service that prevents a removal', async (t) => {
+  const { engine, page, server } = t.context;
+  const Mounts = [{ Type: 'volume', Source: 'rows', Target: '/data' }];
+  await engine.post('/volumes/create', { Name: 'rows' });
+  await engine.post('/services/create', {
+    Name: 'asleep',
+    Mode: { Replicated: { Replicas: 0 } },
+    TaskTemplate: { ContainerSpec: { Image: 'web:1', Mounts } },
+  });
+  await page.goto(server.url);
+  await page.getByRole('link', { name: 'Volumes' }).click();
+  await row(page, 'volumes', 'rows').getByRole('button').click();
+  await page.getByRole('button', { name: 'Remove', exact: true }).click();
+  t.regex(await page.locator('dialog.confirm .problem').innerText(), /in use by service asleep/);
+});

@@ -97,10 +97,10 @@ export function removeVolume({ ID, Name, Nodes }: VolumeRowJson, nodeId: string)
   return {
     title: node === undefined ? `Remove ${Name}` : `Remove ${Name} from ${node.Hostname}`,
     effect: () =>
-      'It can only be removed if it is not in use. Its data will be permanently deleted.',
+      'It can only be removed if no container or service uses it. Its data will be permanently deleted.',
     button: 'Remove',
     isDanger: true,
-    run: () => remove(`${host}volumes/${ID || `${encodeURIComponent(Name)}?local=1`}`),
+    run: () => remove(`${host}volumes/${ID || `${encodeURIComponent(Name)}?local=1&unused=1`}`),
   };
 }
 

@@ -170,6 +170,8 @@ export interface Membership {
   clusterVolumePresence(): ClusterVolumePresence;
   /** Returns those of the names that belong to cluster volumes. Works on workers too. Throws if no manager responds. */
   clusterVolumeNames(names: readonly string[]): Promise<readonly string[]>;
+  /** Returns the services whose specs use this host's copy of a local volume. Throws if no manager responds. */
+  servicesOfVolume(name: string): Promise<readonly string[]>;
   /**
    * Streams a backup of the cluster as encoded BackupMessages. Throws ShoalError `unavailable` if this host is not a
    * manager.

@@ -48,6 +48,7 @@ export function volumeCopyRoutes(deps: VolumeCopyDeps): Route[] {
       (call) => copies.retire(keyOf(call), parameter(call, 'movedTo')).then(() => empty()),
     ],
     [`POST ${COPY_PATHS.discard}`, (call) => copies.discard(keyOf(call)).then(() => empty())],
+    [`POST ${COPY_PATHS.collect}`, (call) => copies.collect(keyOf(call).name).then(() => empty())],
   ];
 }
 

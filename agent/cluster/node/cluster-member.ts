@@ -84,6 +84,7 @@ export type ClusterMemberDeps = Readonly<{
   >;
   maintenance: Pick<MaintenanceFollower, 'update' | 'close'>;
   clusterVolumeNames: Member['clusterVolumeNames'];
+  servicesOfVolume: Member['servicesOfVolume'];
   publishLogs(change: LogSubscriptionChange): void;
   /** Reports changes of this host's volume drivers, routes, disk pressure and listening ports to the managers, until the signal aborts. */
   followHost(signal: AbortSignal): Promise<void>;
@@ -336,6 +337,10 @@ export class ClusterMember implements Member {
 
   clusterVolumeNames(names: readonly string[]) {
     return this.#deps.clusterVolumeNames(names);
+  }
+
+  servicesOfVolume(name: string) {
+    return this.#deps.servicesOfVolume(name);
   }
 
   findImage(name: string, signal: AbortSignal) {

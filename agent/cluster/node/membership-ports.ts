@@ -55,6 +55,8 @@ export interface Member {
   clusterVolumePresence(): ClusterVolumePresence;
   /** Returns those of the names that belong to cluster volumes. */
   clusterVolumeNames(names: readonly string[]): Promise<readonly string[]>;
+  /** Returns the services whose specs use this node's copy of a local volume. */
+  servicesOfVolume(name: string): Promise<readonly string[]>;
   /** Returns the usage that the driver of a mounted cluster volume reports, if any. */
   volumeUsage(volumeId: string): Promise<VolumeSpace | undefined>;
   /** Searches all nodes for an image with this name. This works only on a manager. */

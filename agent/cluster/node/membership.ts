@@ -314,6 +314,10 @@ export class NodeMembership implements Membership {
     return this.#member?.clusterVolumePresence() ?? 'none';
   }
 
+  async servicesOfVolume(name: string): Promise<readonly string[]> {
+    return (await this.#member?.servicesOfVolume(name)) ?? [];
+  }
+
   async clusterVolumeNames(names: readonly string[]): Promise<readonly string[]> {
     return (await this.#member?.clusterVolumeNames(names)) ?? [];
   }

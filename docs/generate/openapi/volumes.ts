@@ -30,6 +30,7 @@ const REMOVE: Operation = {
   extendsDocker: true,
   query: {
     'force?': boolean("As in Docker's API."),
+    'unused?': boolean('Fail if the spec of a service uses this copy of a local volume.'),
     'moved?': boolean(
       'The volume has moved to another node, so finished tasks do not block its removal.',
     ),
@@ -153,6 +154,9 @@ export const VOLUMES: Section = {
               ),
               'Copy?': string(
                 'For a local volume with a record: `current`, `outdated`, `left behind` or `not current`.',
+              ),
+              'Unwritten?': boolean(
+                'Set for a bind that has only its shipped files, and for an empty volume of an image.',
               ),
               'SizeBytes?': integer(),
               'UsedBytes?': integer(),

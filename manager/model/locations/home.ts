@@ -9,12 +9,17 @@ import {
   TaskState,
   type VolumeLocation,
 } from '../../../shared/gen/shoal/v1/objects.ts';
-import { isCordoned } from '../../../shared/maintenance/plan.ts';
+import { isCordoned, phaseOf } from '../../../shared/maintenance/plan.ts';
+import { hasComposeLifecycle } from '../../../shared/model/service/lifecycle.ts';
+import { usesOfVolume } from '../../../shared/model/volume/service-volumes.ts';
+import { mountsDerivedVolume, unwrittenOn } from '../../../shared/model/volume/unwritten.ts';
 import { hostnameOf, isLost } from '../claims.ts';
+import { restartsInPlace } from '../reboot.ts';
 import {
   activeTasks,
   isPinned,
   type LocationView,
+  policyOf,
   setOfTask,
   type VolumeSet,
 } from './volume-set.ts';
@@ -28,6 +33,8 @@ export type Home =
 
 /** How the local volumes of a task affect whether it stays on its node. */
 export type Tie = Readonly<{ kind: 'stay' } | { kind: 'leave'; reason: string }>;
+
+const MOVES = 'moves to another node';
 
 /** Returns where the next task of a set can start. */
 export function homeOf(view: LocationView, set: VolumeSet): Home {
@@ -57,7 +64,7 @@ export function tieOf(view: LocationView, service: Service, task: Task): Tie | u
   const placed = placedLocations(set);
   const moving = placed.find(({ move }) => move?.phase === MovePhase.STOPPING);
   if (moving !== undefined && moving.move?.toNodeId !== task.nodeId) {
-    return { kind: 'leave', reason: `its volume ${moving.volume} moves to another node` };
+    return { kind: 'leave', reason: `its volume ${moving.volume} ${MOVES}` };
   }
   const uses = task.localVolumes?.uses ?? [];
   const replaced = set.locations.find(
@@ -73,6 +80,7 @@ export function tieOf(view: LocationView, service: Service, task: Task): Tie | u
   if (home?.kind === 'node' && home.nodeId !== task.nodeId) {
     return { kind: 'leave', reason: `its group runs on ${hostnameOf(view, home.nodeId)}` };
   }
+  if (leavesForReboot(set, node)) return { kind: 'stay' };
   const hasVolumes = placed.length > 0 || !isWithoutVolumes;
   const moves = hasVolumes && set.policy !== 'require' && isLeaving(node);
   return moves && !isPinned(view, set, node.id) ? { kind: 'stay' } : undefined;
@@ -83,6 +91,25 @@ export function isLeaving(node: Node | undefined): boolean {
   return node?.spec?.availability === NodeAvailability.DRAIN && !node.spec.keepVolumes;
 }
 
+/**
+ * Reports whether a set moves off a node that is being emptied for a reboot, as a task without data does. Its unwritten
+ * volumes are copied, because the task can still write to them, for example when it stops.
+ */
+export function leavesForReboot(set: VolumeSet, node: Node | undefined): boolean {
+  if (node === undefined || phaseOf(node.maintenance) !== 'moving') return false;
+  const [member, other] = set.members;
+  if (member === undefined || other !== undefined) return false;
+  if (!mountsDerivedVolume(member.service.spec?.task)) return false;
+  if (set.locations.some(({ move }) => move?.phase === MovePhase.STOPPING)) return true;
+  const pinnedIds = node.maintenance?.pinnedServiceIds ?? [];
+  return activeTasks(set).some((task) => !restartsInPlace(member.service, task, node, pinnedIds));
+}
+
+/** Reports whether a task was stopped for the final pass of a move. */
+export function wasStoppedForMove({ stopReason }: Task): boolean {
+  return stopReason?.endsWith(MOVES) === true;
+}
+
 /** Returns the records of a set that bind it to a node. */
 export function placedLocations(set: VolumeSet): VolumeLocation[] {
   return set.locations.filter((location) => location.nodeId !== '' && !isVoid(set, location));
@@ -90,12 +117,13 @@ export function placedLocations(set: VolumeSet): VolumeLocation[] {
 
 /** Returns why a set waits for a node that is down or was removed, and the operator's choices. */
 export function lossReason(view: LocationView, set: VolumeSet): string | undefined {
-  const awaited = placedLocations(set).find(({ nodeId, move, isArriving }) => {
+  const awaited = placedLocations(set).find((location) => {
+    const { nodeId, move, isArriving } = location;
     const node = view.get('node', nodeId);
     if (!isLost(node)) return false;
     const isExpected =
       move !== undefined || isArriving || node?.spec?.keepVolumes === true || isCordoned(node);
-    return set.policy !== 'prefer' || (node !== undefined && isExpected);
+    return !failsOver(view, set, location) || (node !== undefined && isExpected);
   });
   if (awaited === undefined) return undefined;
   const { volume, nodeId, nodeName } = awaited;
@@ -103,6 +131,29 @@ export function lossReason(view: LocationView, set: VolumeSet): string | undefin
     ? ['is down', 'wait for the node, ']
     : ['was removed', ''];
   return `volume ${volume} is on ${nodeName}, which ${state}: ${wait}restore a backup on another node with "shoal volume restore", or start without the data with "shoal volume use ${volume} --empty"`;
+}
+
+/**
+ * Reports whether tasks continue without a volume when its node is lost. A deployment sets the policy `follow` for the
+ * volumes and binds in the file, so that policy covers neither an unwritten bind nor the image's volumes beside them.
+ */
+function failsOver(view: LocationView, set: VolumeSet, location: VolumeLocation): boolean {
+  const { volume, nodeId, copyId } = location;
+  if (set.policy !== 'follow') return set.policy === 'prefer';
+  const isUnwritten = unwrittenOn(view.get('node', nodeId), volume, copyId) !== undefined;
+  if (isUnwritten && set.members.every(({ service }) => hasComposeLifecycle(service.spec?.labels)))
+    return true;
+  const users = set.members.filter(({ volumes }) => volumes.includes(volume));
+  return (
+    users.length > 0 &&
+    users.every(({ service, volumes }) => {
+      const kindOf = (name: string) =>
+        usesOfVolume({ services: [service], locations: [] }, name)[0]?.kind;
+      const isChosenByUser =
+        policyOf(service) === 'follow' && volumes.every((name) => kindOf(name) === 'image');
+      return kindOf(volume) === 'image' && !isChosenByUser;
+    })
+  );
 }
 
 /** Describes the state of a record's move. */

@@ -1,7 +1,7 @@
 import { TaskState, type VolumeLocation } from '../../../shared/gen/shoal/v1/objects.ts';
 import { supports, unsupportedMessage } from '../../../shared/version-gates/support.ts';
 import { isLost } from '../claims.ts';
-import { isLeaving, placedLocations } from './home.ts';
+import { isLeaving, leavesForReboot, placedLocations } from './home.ts';
 import { activeTasks, isPinned, type LocationView, type VolumeSet } from './volume-set.ts';
 
 /** Why a set has to leave its node. `capacity` means only that one of its tasks cannot be scheduled. */
@@ -17,6 +17,7 @@ export function needOf(view: LocationView, set: VolumeSet): Need | undefined {
   if (nodes.length === 0 || nodes.some((node) => node?.spec?.keepVolumes)) return undefined;
   const drained = nodes.find(isLeaving);
   if (drained !== undefined) return isPinned(view, set, drained.id) ? undefined : 'drain';
+  if (nodes.some((node) => leavesForReboot(set, node))) return 'drain';
   if (nodes.length > 1) return 'split';
   const active = activeTasks(set);
   const isStuck = active.some(

@@ -5,6 +5,7 @@ import {
   type VolumeLocation,
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../../shared/gen/shoal/v1/store.ts';
+import { unwrittenOn } from '../../../shared/model/volume/unwritten.ts';
 import { createAction, requireAction, updateAction } from '../../store/tables.ts';
 import { hostnameOf, isLost } from '../claims.ts';
 import { placedLocations } from './home.ts';
@@ -40,7 +41,7 @@ export function recordAssignment(
     const isLeft = placed.includes(location) && isLost(view.get('node', location.nodeId));
     const start = isLeft ? CopyStart.REUSE : location.start;
     const moved = relocated(view, location, { nodeId, copyId: task.id, start });
-    return isLeft ? withLeft(moved, location) : moved;
+    return isLeft ? failedOver(view, moved, location) : moved;
   });
   return withUses(view, set, { ...task, nodeId }, locations, CopyStart.REUSE);
 }
@@ -75,7 +76,7 @@ export function relocated(
     isArriving: false,
     left: ended.left.filter(({ nodeId }) => nodeId !== to.nodeId),
     cleanups: ended.cleanups.filter(
-      ({ kind, nodeId }) => kind !== 'retire' || nodeId !== to.nodeId,
+      ({ kind, nodeId }) => !['retire', 'check'].includes(kind) || nodeId !== to.nodeId,
     ),
   };
 }
@@ -121,7 +122,24 @@ export function avoidedNodes(view: LocationView, set: VolumeSet): Map<string, st
   return avoided;
 }
 
-function withLeft(
+/**
+ * Lists the copy on a lost node as left, unless it was an unwritten file. A directory can have received files since the
+ * node's last report. Either way, an unwritten copy is checked when the node returns.
+ */
+function failedOver(
+  view: LocationView,
+  moved: VolumeLocation,
+  lost: VolumeLocation,
+): VolumeLocation {
+  const { volume, nodeId, copyId } = lost;
+  const unwritten = unwrittenOn(view.get('node', nodeId), volume, copyId);
+  if (unwritten === undefined) return withLeft(moved, lost);
+  const check = { kind: 'check', nodeId, copyId, movedTo: '' };
+  const checked = { ...moved, cleanups: [...moved.cleanups, check] };
+  return unwritten.isDirectory ? withLeft(checked, lost) : checked;
+}
+
+export function withLeft(
   location: VolumeLocation,
   { nodeId, nodeName }: Pick<VolumeLocation, 'nodeId' | 'nodeName'>,
 ): VolumeLocation {

@@ -250,7 +250,7 @@ function canRunOn(view: LocationView, { spec }: Service, nodeId: string): boolea
   return node === undefined || meetsConstraints(parseConstraints(constraints), node);
 }
 
-function policyOf({ spec }: Service): string {
+export function policyOf({ spec }: Service): string {
   return placementOf(spec?.labels ?? {})?.volume ?? 'prefer';
 }
 

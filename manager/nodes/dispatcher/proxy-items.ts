@@ -71,6 +71,12 @@ export class ProxyItems {
       // The canary split depends on the service's tasks.
       const { serviceId } = change.object;
       if (this.#routedServices.has(serviceId)) services.add(serviceId);
+    } else if (change.table === 'location') {
+      // The proxies hold requests while a volume moves.
+      for (const name of change.object.services) {
+        const id = this.#view.byName('service', name)?.id ?? '';
+        if (this.#routedServices.has(id)) services.add(id);
+      }
     } else if (change.table === 'secret') {
       const name = change.object.spec?.name ?? '';
       for (const { id } of this.#view.byKey('service', 'routeSecret', name)) services.add(id);

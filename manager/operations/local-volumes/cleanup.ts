@@ -1,11 +1,18 @@
 import type { CopyCleanup, VolumeLocation } from '../../../shared/gen/shoal/v1/objects.ts';
+import type { StoreAction } from '../../../shared/gen/shoal/v1/store.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
+import { isAnonymousVolumeName } from '../../../shared/model/volume/derived-volumes.ts';
 import { supports } from '../../../shared/version-gates/support.ts';
-import { isLost } from '../../model/claims.ts';
-import { locationActions } from '../../model/locations/records.ts';
-import { mounters } from '../../model/locations/volume-set.ts';
-import { removeAction } from '../../store/tables.ts';
+import { hostnameOf, isLost } from '../../model/claims.ts';
+import { locationActions, withLeft } from '../../model/locations/records.ts';
+import { activeTasks, isActive, mounters } from '../../model/locations/volume-set.ts';
+import { removeAction, updateAction } from '../../store/tables.ts';
+import type { ReadView } from '../../store/types.ts';
+import type { VolumeFacts } from './copier.ts';
 import type { MoverDeps } from './mover.ts';
+
+/** Whether a copy that was reported as unwritten before a failover has received data since. */
+type Verdict = 'written' | 'unwritten';
 
 /** Sends a record's pending calls to the nodes that are up. The call to a removed node is dropped. */
 export async function cleanUp(deps: MoverDeps, id: string, signal: AbortSignal): Promise<void> {
@@ -14,17 +21,26 @@ export async function cleanUp(deps: MoverDeps, id: string, signal: AbortSignal):
     const node = store.get('node', cleanup.nodeId);
     const location = store.get('location', id);
     if (location === undefined || (node !== undefined && isLost(node))) continue;
+    let verdict: Verdict | undefined;
     if (supports(node?.description?.features, 'volume-copies')) {
-      await perform(deps, location, cleanup, signal);
+      if (cleanup.kind === 'check') verdict = await check(deps, location, cleanup, signal);
+      else await perform(deps, location, cleanup, signal);
     }
     const now = store.get('location', id);
     if (now === undefined) return;
     const cleanups = now.cleanups.filter((other) => !sameValue(other, cleanup));
-    await writer.write(locationActions([{ ...now, cleanups }]), signal);
+    const actions =
+      verdict !== undefined && cleanups.length < now.cleanups.length
+        ? verdictActions(store, { ...now, cleanups }, cleanup.nodeId, verdict)
+        : locationActions([{ ...now, cleanups }]);
+    await writer.write(actions, signal);
   }
 }
 
-/** Removes the record of a volume that no service uses, once the user has removed the volume from its node. */
+/**
+ * Removes the record of a volume that no service uses, once the volume is gone from its node. It removes an
+ * anonymous volume or an image's volume itself if that is empty.
+ */
 export async function forgetIfRemoved(
   { store, writer, copier }: MoverDeps,
   location: VolumeLocation,
@@ -35,7 +51,12 @@ export async function forgetIfRemoved(
   if (nodeId !== '') {
     const node = store.get('node', nodeId);
     if (isLost(node) || !supports(node?.description?.features, 'volume-copies')) return;
-    if ((await copier.inspect(nodeId, volume, signal)).isPresent) return;
+    let facts = await copier.inspect(nodeId, volume, signal);
+    if (facts.isPresent && facts.isEmpty && isAnonymousVolumeName(volume)) {
+      await copier.collect(nodeId, volume, signal);
+      facts = await copier.inspect(nodeId, volume, signal);
+    }
+    if (facts.isPresent) return;
   }
   await writer.write([removeAction('location', id, meta?.version)], signal);
 }
@@ -60,4 +81,51 @@ async function perform(
       signal,
     );
   }
+}
+
+/** Inspects the copy of a node that has returned, and marks it as outdated if it is still unwritten. */
+async function check(
+  { store, copier }: MoverDeps,
+  { volume, nodeName }: VolumeLocation,
+  { nodeId, copyId }: CopyCleanup,
+  signal: AbortSignal,
+): Promise<Verdict | undefined> {
+  const facts = await copier.inspect(nodeId, volume, signal);
+  if (!facts.isPresent || facts.copyId !== copyId) return undefined;
+  if (!facts.isUnwritten) return 'written';
+  // The replaced task can still write, also while it stops.
+  const isStopping = ({ taskId }: VolumeFacts['runningContainers'][number]) => {
+    const task = store.get('task', taskId);
+    return taskId !== '' && (task === undefined || !isActive(task));
+  };
+  if (facts.runningContainers.some(isStopping))
+    throw new Error(`a task still uses volume ${volume} on ${hostnameOf(store, nodeId)}`);
+  const isCurrent = store.byKey('location', 'volume', volume).some((one) => one.nodeId === nodeId);
+  if (!isCurrent && facts.runningContainers.length === 0)
+    await copier.retire({ nodeId, volume, copyId, movedTo: nodeName }, signal);
+  return 'unwritten';
+}
+
+/** Stores a record with a node's copy listed as left or not, and updates the notice of the tasks that use the record. */
+function verdictActions(
+  view: ReadView,
+  location: VolumeLocation,
+  nodeId: string,
+  verdict: Verdict,
+): StoreAction[] {
+  const others = location.left.filter((one) => one.nodeId !== nodeId);
+  const isListed = others.length < location.left.length;
+  if (isListed === (verdict === 'written')) return locationActions([location]);
+  const next = isListed
+    ? { ...location, left: others }
+    : withLeft(location, { nodeId, nodeName: hostnameOf(view, nodeId) });
+  const leftOn = next.left.at(-1)?.nodeName ?? '';
+  const tasks = activeTasks({ members: mounters(view, location) }).flatMap((task) => {
+    if (task.localVolumes === undefined || task.nodeId !== location.nodeId) return [];
+    const uses = task.localVolumes.uses.map((use) =>
+      use.name === location.volume ? { ...use, leftOn } : use,
+    );
+    return updateAction('task', { ...task, localVolumes: { uses } });
+  });
+  return [...locationActions([next]), ...tasks];
 }

@@ -30,4 +30,6 @@ export interface VolumeCopier {
   retire(copy: CopyReference & Readonly<{ movedTo: string }>, signal: AbortSignal): Promise<void>;
   /** Removes a staged copy. It never removes a volume that is in place. */
   discard(copy: CopyReference, signal: AbortSignal): Promise<void>;
+  /** Removes an anonymous volume of a stack, or the volume of an image, if it is empty and no container mounts it. */
+  collect(nodeId: string, volume: string, signal: AbortSignal): Promise<void>;
 }

@@ -2,7 +2,9 @@ import { doubledMs } from '../../../shared/async/backoff.ts';
 import { KeyedWorkers, type Urgency, type Worker } from '../../../shared/async/keyed-workers.ts';
 import { sleepOrAbort } from '../../../shared/clock.ts';
 import { messageOf } from '../../../shared/errors.ts';
-import { TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
+import { type Node, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
+import { isCordoned } from '../../../shared/maintenance/plan.ts';
+import { sameValue } from '../../../shared/model/equal.ts';
 import { isLeaving } from '../../model/locations/home.ts';
 import { nameOf, peersOf, setOfLocation } from '../../model/locations/volume-set.ts';
 import { disruptionOf } from '../../model/node-state.ts';
@@ -116,9 +118,16 @@ function isRelevant({ object, previous, action }: Extract<Change, { table: 'node
     action !== 'update' ||
     object.spec !== previous?.spec ||
     disruptionOf(object) !== disruptionOf(previous) ||
+    (isCordoned(object) && !sameValue(rebootInputs(object), rebootInputs(previous))) ||
     object.status?.state !== previous?.status?.state ||
     object.description?.features.length !== previous?.description?.features.length
   );
+}
+
+/** Returns the fields that decide which volumes leave a node before its reboot. */
+function rebootInputs(node: Node | undefined) {
+  const { maintenance, description } = node ?? {};
+  return [maintenance?.phase, maintenance?.pinnedServiceIds, description?.unwritten];
 }
 
 /** The volumes of a service that a recovery holds do not move, so the end of the hold can start a move. */

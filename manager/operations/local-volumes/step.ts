@@ -7,7 +7,7 @@ import {
   type VolumeLocation,
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import { hostnameOf, isLost } from '../../model/claims.ts';
-import { placedLocations } from '../../model/locations/home.ts';
+import { leavesForReboot, placedLocations } from '../../model/locations/home.ts';
 import { needOf, sourceObstacle } from '../../model/locations/need.ts';
 import { withoutMove } from '../../model/locations/records.ts';
 import {
@@ -38,7 +38,11 @@ export function nextStep(view: LocationView, set: VolumeSet): Step {
   const isStopping = move?.phase === MovePhase.STOPPING;
   const disrupted = (nodeId: string) => (isStopping ? undefined : disruptionText(view, nodeId));
   const obstacle =
-    sourceObstacle(view, placed) ?? placed.map(({ nodeId }) => disrupted(nodeId)).find(Boolean);
+    sourceObstacle(view, placed) ??
+    placed
+      .filter(({ nodeId }) => !leavesForReboot(set, view.get('node', nodeId)))
+      .map(({ nodeId }) => disrupted(nodeId))
+      .find(Boolean);
   if (move === undefined) {
     if (need === undefined || placed.some(({ nodeId }) => isLost(view.get('node', nodeId)))) {
       return { kind: 'idle' };

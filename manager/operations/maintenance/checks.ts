@@ -38,7 +38,10 @@ export type Checks = Readonly<{
   unready(record: NodeMaintenance): string | undefined;
   /** Checks that only tasks that restart in place are left on the node. */
   unmoved(node: Node): string | undefined;
-  /** Returns the services with a bind mount whose replacement another node has rejected, for example for a missing path. */
+  /**
+   * Returns the services with a bind mount whose replacement another node has rejected, for example for a missing path, and
+   * those with an unwritten volume that cannot move.
+   */
   immovable(node: Node): string[];
   /** Checks that no task is left on the node, and that it has released its cluster volumes. */
   unstopped(node: Node): string | undefined;
@@ -97,7 +100,8 @@ export function checksOf(view: ReadView, members: readonly MemberStatus[], nowMs
     },
     immovable(node) {
       const stuck = moving(node).filter(
-        ({ task }) => hasBind(task) && isRejectedElsewhere(view, task),
+        ({ task }) =>
+          (hasBind(task) && isRejectedElsewhere(view, task)) || hasStuckVolume(view, task),
       );
       return [...new Set(stuck.map(({ service }) => service.id))];
     },
@@ -126,6 +130,13 @@ export function checksOf(view: ReadView, members: readonly MemberStatus[], nowMs
 function readyCount(view: ReadView, serviceId: string): number {
   const ready = replicaTasks(view, serviceId).filter((task) => isReady(view, task));
   return new Set(ready.map(({ slot, nodeId }) => slot || nodeId)).size;
+}
+
+/** Reports whether a task has an unwritten volume whose move does not advance. */
+function hasStuckVolume(view: ReadView, { localVolumes, nodeId }: Task): boolean {
+  return (localVolumes?.uses ?? [])
+    .flatMap(({ name }) => view.byKey('location', 'volume', name))
+    .some(({ nodeId: from, move }) => from === nodeId && (!move?.toNodeId || move.problem !== ''));
 }
 
 function hasBind({ spec }: Task): boolean {

@@ -8,6 +8,7 @@ import { isDown, takesNewTasks } from '../../model/node-state.ts';
 import { placementOf } from '../../model/placement-labels.ts';
 import type { RebalancePolicy } from '../../model/rebalance-labels.ts';
 import { replicaTasks } from '../../model/replica-tasks.ts';
+import { hasWrittenData } from '../../model/task-data.ts';
 import { volumesOfSource } from '../../model/volumes.ts';
 import type { ReadView } from '../../store/types.ts';
 import { nextTask } from '../orchestrator/next-task.ts';
@@ -32,11 +33,27 @@ export type RebalanceDecision =
   /** An empty list means that the service is as balanced as node capacity allows. */
   | Readonly<{ kind: 'moves'; moves: readonly Move[] }>;
 
+/** Reports whether the replicas have written to none of their volumes, and no record ties one of them to its node. */
+function hasOnlyShippedFiles(store: ReadView, service: Service): boolean {
+  const placed = replicaTasks(store, service.id).filter(
+    ({ desiredState, nodeId }) => isWanted(desiredState) && nodeId !== '',
+  );
+  const isFree = (task: Task) =>
+    task.localVolumes === undefined &&
+    !hasWrittenData(service, task, store.get('node', task.nodeId));
+  return placed.length > 0 && placed.every(isFree);
+}
+
 /** Returns why the service's tasks cannot be moved even on request, or undefined if they can. */
-export function immovableReason(store: ReadView, { spec }: Service): string | undefined {
+export function immovableReason(store: ReadView, service: Service): string | undefined {
+  const { spec } = service;
   if (spec?.mode?.$case !== 'replicated') return 'only tasks of replicated services can be moved';
   const rules = placementOf(spec.labels);
-  if ((rules?.volume ?? 'prefer') !== 'ignore' && hasLocalVolume(spec.task)) {
+  if (
+    (rules?.volume ?? 'prefer') !== 'ignore' &&
+    hasLocalVolume(spec.task) &&
+    !hasOnlyShippedFiles(store, service)
+  ) {
     return 'tasks are pinned to their local volumes: set the label shoal.place-volume to ignore to move tasks without their data';
   }
   if (rules?.group)

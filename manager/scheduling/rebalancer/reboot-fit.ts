@@ -36,7 +36,7 @@ export function fitCheck(view: ReadView, nowMs: number): (node: Node) => Fit {
 function fitOf(view: ReadView, mirror: Mirror, node: Node, tasks: readonly Task[]): Fit {
   const moving = tasks.filter((task) => {
     const service = view.get('service', task.serviceId);
-    return service && !restartsInPlace(service, task, []);
+    return service && !restartsInPlace(service, task, node, []);
   });
   const groups = [...Map.groupBy(moving, groupKey).values()].flatMap((members) =>
     replacementGroup(view, mirror, members),

@@ -42,6 +42,7 @@ export const ACCESS: Readonly<Record<MethodPath, readonly CallerKind[]>> = {
   '/shoal.v1.Dispatcher/AttachNetwork': NODES, // Only for the node's own containers.
   '/shoal.v1.Dispatcher/DetachNetwork': NODES,
   '/shoal.v1.Dispatcher/MatchVolumeNames': NODES,
+  '/shoal.v1.Dispatcher/ListVolumeUsers': NODES, // Only for the node's own copies.
   '/shoal.v1.Dispatcher/LocateImage': NODES,
   '/shoal.v1.Dispatcher/ListStandbyImages': NODES, // Only for the node's own copies.
   '/shoal.v1.Dispatcher/CheckInbound': NODES, // Only reports whether the caller itself is reachable.

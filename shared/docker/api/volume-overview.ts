@@ -49,6 +49,8 @@ export type VolumeRowJson = Readonly<{
   Nodes: readonly Readonly<{ ID: string; Hostname: string; Role: string }>[];
   /** Omitted for a volume that has no record. */
   Copy?: CopyState;
+  /** Set for a bind that has only its shipped files, and for an empty volume of an image. Neither holds data. */
+  Unwritten?: true;
   SizeBytes?: number;
   UsedBytes?: number;
   FreeBytes?: number;
@@ -56,8 +58,6 @@ export type VolumeRowJson = Readonly<{
   Message: string;
   /** Set if a device, a file server or a plugin has the files of a host's volume. */
   External?: true;
-  /** Set if no task has stored data in the volume. */
-  Unwritten?: true;
   Block?: true;
   /** `Users` and `Backup` are present if a manager responds to a request with `backups`. */
   Users?: readonly VolumeUserJson[];

@@ -161,7 +161,7 @@ const ROWS: readonly Row[] = [
   ['the source of a move is not marked', CLEANUP, "kind === 'retire' ||", '', /is not marked/, KILLS],
   ['an abandoned copy is not marked', CLEANUP, '|| facts.copyId === copyId', '', /is not marked/, KILLS, 119],
   ['a placement group is ignored', 'manager/model/locations/volume-set.ts', 'if (group === undefined)', 'if (1)', /group is split|has lost writes/, KILLS],
-  ['follow does not wait for its node', HOME, "set.policy !== 'prefer' ||", '', LOST, MOVES],
+  ['follow does not wait for its node', HOME, "!failsOver(view, set, location) ||", '', LOST, MOVES],
   ['all moves have one copy id', MOVER, 'newId(this.#deps.random)', "'same'", /to settle|has lost writes/, MOVES, 5],
   // The steps of a plan
   ['the leader is upgraded first', `${PLAN}/step.ts`, 'id !== leaderId', 'id === leaderId', /precedes a follower/, plan('upgrade')],

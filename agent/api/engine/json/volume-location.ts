@@ -32,6 +32,8 @@ export function volumeLocationJson(status: LocationStatus): VolumeLocationJson {
       },
     }),
     MoveError: location.moveError,
-    PendingCleanups: location.cleanups.map(({ nodeId }) => nodeId),
+    PendingCleanups: location.cleanups
+      .filter(({ kind }) => kind !== 'check')
+      .map(({ nodeId }) => nodeId),
   };
 }

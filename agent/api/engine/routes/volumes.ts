@@ -256,6 +256,20 @@ async function isClusterDriver(deps: Deps, call: Call, driver: string): Promise<
  * Removes a volume. `?moved=1` means that the volume and its tasks have moved to another host, so finished tasks do not
  * block the removal. `?local=1` excludes cluster volumes.
  */
+/** Throws if the spec of a service uses this host's copy of a volume, which can be so without any container. */
+async function checkNoService({ membership }: Deps, name: string): Promise<void> {
+  const services = await membership.servicesOfVolume(name).catch((error: unknown) => {
+    const message = `cannot check whether a service uses volume ${name}: ${messageOf(error)}. To remove it without this check, run "docker volume rm ${name}" on its node`;
+    throw new HttpError(503, message);
+  });
+  if (services.length === 0) return;
+  const subject = services.length === 1 ? 'service' : 'services';
+  throw new HttpError(
+    409,
+    `volume ${name} is in use by ${subject} ${services.join(', ')}: remove the ${subject} or the mount first`,
+  );
+}
+
 async function remove(deps: Deps, call: Call): Promise<Reply> {
   const name = call.params.name ?? '';
   const force = isTrue(call.query.get('force'));
@@ -268,10 +282,9 @@ async function remove(deps: Deps, call: Call): Promise<Reply> {
   }
   checkHostUse(call.caller);
   // The removal itself reports a volume that is missing or cannot be read.
-  const isRetired = await deps.volumes.get(name).then(
-    ({ movedTo }) => movedTo !== undefined,
-    () => false,
-  );
+  const found = await deps.volumes.get(name).catch(() => undefined);
+  const isRetired = found?.movedTo !== undefined;
+  if (found !== undefined && isTrue(call.query.get('unused'))) await checkNoService(deps, name);
   const users = (isMoved || isRetired ? futureUsers : volumeUsers)(
     await deps.runtime.list(),
     deps,

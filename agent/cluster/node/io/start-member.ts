@@ -10,6 +10,7 @@ import { silentLog } from '../../../../shared/log.ts';
 import { sameValue } from '../../../../shared/model/equal.ts';
 import { joinHostPort, splitHostPort } from '../../../../shared/model/network/host-port.ts';
 import { checkMeshPort } from '../../../../shared/model/network/mesh.ts';
+import { mountsDerivedVolume } from '../../../../shared/model/volume/unwritten.ts';
 import { IdentityHolder, type TlsIdentity } from '../../../../shared/pki/identity.ts';
 import { tlsFacts } from '../../../../shared/pki/io/trust.ts';
 import { createIdentity, isIssuedByAny, parseCertificate } from '../../../../shared/pki/io/x509.ts';
@@ -50,7 +51,6 @@ import type { NodeRecord } from '../record.ts';
 import { CertificateRenewer } from '../renewal.ts';
 import { ServiceImageKeeper } from '../service-images.ts';
 import { checkInbound, checkOverlay } from './check-inbound.ts';
-import { clusterVolumeNames } from './cluster-volume-names.ts';
 import { blobFetcher } from './fetch-blob.ts';
 import { secretFetcher } from './fetch-secret.ts';
 import { requireFreePorts } from './free-ports.ts';
@@ -61,6 +61,7 @@ import { localManager } from './local-manager.ts';
 import type { NodeStore } from './node-store.ts';
 import { renewCertificate } from './renew.ts';
 import { createTaskRuntime, describeNode, type HostParts } from './task-runtime.ts';
+import { clusterVolumeNames, servicesOfVolume } from './volume-queries.ts';
 
 /** Interval at which volume plugins, routes and the reboot marker are checked for changes. */
 const DRIVERS_MS = 10_000;
@@ -253,6 +254,7 @@ export async function startMember(
     clock,
   });
   const clusterVolumes = new ClusterVolumes([replication.loader, csi.loader], log);
+  let unwritten: NodeDescription['unwritten'];
   const description = () =>
     NodeDescription.fromPartial({
       ...host,
@@ -270,6 +272,7 @@ export async function startMember(
       tls: tlsFacts(identity.current()),
       imagePort: sharing.port,
       images: serviceImages.report,
+      unwritten,
       diskPressure: parts.disk.pressure,
       maintenance: maintenance.report,
       ...(host.networkFeatures.includes('encrypted') && {
@@ -340,6 +343,11 @@ export async function startMember(
       },
       signal,
     );
+  const followVolumes = (signal: AbortSignal) =>
+    parts.unwrittenVolumes.follow((volumes) => {
+      unwritten = volumes.length > 0 ? { volumes } : undefined;
+      session.describe(description());
+    }, signal);
   const saved = async (fresh: TlsIdentity) => {
     await store.saveIdentity(fresh);
     return fresh;
@@ -352,7 +360,10 @@ export async function startMember(
     record,
     host,
     log,
-    (taskId, status) => session.report({ taskId, status }),
+    (taskId, status) => {
+      session.report({ taskId, status });
+      if (mountsDerivedVolume(tasks.task(taskId)?.spec)) parts.unwrittenVolumes.wake();
+    },
     {
       neighboursOf: (taskId) => sharing.neighboursOf(taskId),
       readBlob: blobFetcher(blobs, identity, () => directory.targets()),
@@ -431,6 +442,7 @@ export async function startMember(
         followCsiPlugins(signal),
         followDisk(signal),
         followListeners(signal),
+        followVolumes(signal),
         csi.follow(() => session.describe(description()), signal),
         replication.follow(() => session.describe(description()), signal),
       ]);
@@ -438,6 +450,7 @@ export async function startMember(
     inbound,
     meshPeers: () => dataPlane.mesh?.peers(),
     clusterVolumeNames: (names) => clusterVolumeNames(directory.targets(), identity, names),
+    servicesOfVolume: (name) => servicesOfVolume(directory.targets(), identity, name),
     publishLogs: (change) => publisher.handle(change),
     loadReporter,
     renew,

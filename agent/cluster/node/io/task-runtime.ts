@@ -20,6 +20,7 @@ import {
   type ShippedMountsDeps,
 } from '../../../containers/shipped/io/shipped-mounts.ts';
 import type { LocalVolumes } from '../../../containers/volume/io/local-volumes.ts';
+import type { UnwrittenVolumes } from '../../../containers/volume/io/unwritten-volumes.ts';
 import type { VolumeCopies } from '../../../containers/volume/io/volume-copies.ts';
 import type { ContainerdImages } from '../../../image/images.ts';
 import type { ImagePeers } from '../../../image/peers/types.ts';
@@ -78,6 +79,7 @@ export type HostParts = Readonly<{
   volumes: LocalVolumes;
   volumeClaims: VolumeClaims;
   volumeCopies: VolumeCopies;
+  unwrittenVolumes: UnwrittenVolumes;
   events: EventBus;
   disk: DiskMonitor;
   health: HealthStore;

@@ -21,6 +21,7 @@ import { syncDirectory } from '../../../../shared/io/disk-sync.ts';
 import { ifNotFound } from '../../../../shared/io/if-not-found.ts';
 import { parseJson } from '../../../../shared/json/fields.ts';
 import { arrayOf, isString, objectWith } from '../../../../shared/json/shape.ts';
+import { isWithin } from '../../../../shared/model/volume/bind-paths.ts';
 import {
   CONTENT_PATH,
   MAX_SHIPPED_BYTES,
@@ -28,6 +29,7 @@ import {
 } from '../../../../shared/shipped/archive.ts';
 import { digestOf } from '../../../../shared/shipped/io/package.ts';
 import { syncFileSystem, syncTree } from '../../../host/disk/io/tree-sync.ts';
+import type { KnownFiles } from '../known-files.ts';
 import { writeEntries } from './write-entries.ts';
 
 const RECORD_FILE = 'shipped.json';
@@ -93,8 +95,45 @@ export async function isWritten(root: string): Promise<boolean> {
   return differsFrom(await readRecord(root), root);
 }
 
+/** What a volume that has received shipped files holds now. */
+export type SeededState = Readonly<{
+  version: string;
+  isWritten: boolean;
+  isDirectory: boolean;
+  /** Reports whether a path in the volume was shipped with content, which is a link or a file that is not empty. */
+  hasContent: (path: string) => boolean;
+}>;
+
+/**
+ * Returns undefined if the volume has no shipped files, or if they are being replaced. `known` saves later calls from
+ * reading the files that have not changed.
+ */
+export async function seededState(
+  root: string,
+  known: KnownFiles,
+): Promise<SeededState | undefined> {
+  const record = await readRecord(root);
+  if (record === undefined || record.version === '') return undefined;
+  const { version, entries } = record;
+  const isRemoved = (await statOf(join(root, CONTENT_PATH))) === undefined;
+  const isWritten = isRemoved || (await differsFrom(record, root, known));
+  if (isWritten && (await readRecord(root))?.version !== version) return undefined;
+  const empty = fingerprint('', 'file', new Uint8Array());
+  const filled = entries.filter((one) => !one.startsWith('directory ') && !one.startsWith(empty));
+  return {
+    version,
+    isWritten,
+    isDirectory: entries.includes(fingerprint(CONTENT_PATH, 'directory')),
+    hasContent: (path) => filled.some((entry) => isWithin(path, pathOf(entry))),
+  };
+}
+
 /** Ignores owners and modes, which many images set at startup, and new empty directories, which can be mount points. */
-async function differsFrom(record: ShippedRecord | undefined, root: string): Promise<boolean> {
+async function differsFrom(
+  record: ShippedRecord | undefined,
+  root: string,
+  files?: KnownFiles,
+): Promise<boolean> {
   if ((await statOf(join(root, CONTENT_PATH))) === undefined) return false;
   if (record === undefined) return true;
   const known = new Set(record.entries);
@@ -112,10 +151,15 @@ async function differsFrom(record: ShippedRecord | undefined, root: string): Pro
       });
     }
     if (stats === undefined || !paths.has(path)) return false;
-    const isLink = stats.isSymbolicLink();
-    const data = isLink ? await readlink(file, 'buffer') : await readPlain(file, MAX_SHIPPED_BYTES);
-    if (data === undefined) return false;
-    const found = fingerprint(path, isLink ? 'link' : 'file', data);
+    const read = async () => {
+      const isLink = stats.isSymbolicLink();
+      const data = isLink
+        ? await readlink(file, 'buffer')
+        : await readPlain(file, MAX_SHIPPED_BYTES);
+      return data && fingerprint(path, isLink ? 'link' : 'file', data);
+    };
+    const found = await (files?.fingerprintOf(path, stats, read) ?? read());
+    if (found === undefined) return false;
     unseen.delete(found);
     return known.has(found);
   };

@@ -1,5 +1,4 @@
 import { existsSync } from 'node:fs';
-import { opendir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Limiter } from '../../../../shared/async/limiter.ts';
 import { type Clock, sleepOrAbort } from '../../../../shared/clock.ts';
@@ -9,6 +8,7 @@ import type { LocalVolumeUse } from '../../../../shared/gen/shoal/v1/objects.ts'
 import { createDirectory, removeDurably } from '../../../../shared/io/disk-sync.ts';
 import { TASK_ID_LABEL } from '../../../../shared/labels/names.ts';
 import type { Log } from '../../../../shared/log.ts';
+import { isAnonymousVolumeName } from '../../../../shared/model/volume/derived-volumes.ts';
 import type { VolumeFacts } from '../../../../shared/volumes/copy-protocol.ts';
 import type { FileTool } from '../../../host/file-tool/io/file-tool.ts';
 import type { Container } from '../../runtime/types.ts';
@@ -16,6 +16,7 @@ import { chooseCopy, type FoundCopies, isOutdated, setAsideName } from '../copy-
 import type { Volume, Volumes } from '../types.ts';
 import { isPlainDirectory, type LocalVolumes, writeMetadata } from './local-volumes.ts';
 import { type CopyKey, StagedCopies } from './staged-copies.ts';
+import { isEmptyDirectory } from './unwritten-volumes.ts';
 
 /** The free space of the volumes' disk, and the amounts that a copy must leave free. */
 export type CopySpace = Readonly<{ freeBytes: number; keptBytes: number; keptInodes: number }>;
@@ -27,6 +28,10 @@ export type VolumeCopiesDeps = Readonly<{
   tool: FileTool;
   containers(): Promise<readonly Container[]>;
   space(): CopySpace;
+  /** Reports whether a volume holds no data that a task has written. If omitted, all volumes hold data. */
+  isUnwritten?(volume: Volume): Promise<boolean>;
+  /** Reports whether a container that is being created is about to mount a volume. */
+  isClaimed?(name: string): boolean;
   clock: Clock;
   log: Log;
 }>;
@@ -135,6 +140,13 @@ export class VolumeCopies {
     });
   }
 
+  /** Removes an anonymous volume of a stack, or the volume of an image, if it is empty and no container mounts it. */
+  collect(name: string): Promise<void> {
+    return this.#removeIf(name, async (volume) => {
+      return (await this.usersOf(name)).length === 0 && (await isEmptyAnonymous(volume));
+    });
+  }
+
   /** Removes abandoned staged copies periodically, until the signal aborts. */
   async run(signal: AbortSignal): Promise<void> {
     const { clock, log } = this.#deps;
@@ -146,8 +158,16 @@ export class VolumeCopies {
     }
   }
 
-  /** Removes the unfinished copies that no pass has touched for a day. A finished one can be the only current data. */
+  /**
+   * Removes the outdated copies that hold no data, and the unfinished copies that no pass has touched for a day. A finished
+   * one can be the only current data.
+   */
   async sweep(): Promise<void> {
+    const { volumes, isUnwritten } = this.#deps;
+    const isObsolete = async (volume: Volume) =>
+      isOutdated(volume) && ((await isUnwritten?.(volume)) || (await isEmptyAnonymous(volume)));
+    for (const { name } of (await volumes.listRecorded()).filter(isOutdated))
+      await this.#removeIf(name, isObsolete);
     const staged = this.#staged;
     for (const key of await staged.list()) {
       if (this.#writers.has(staged.pathOf(key))) continue;
@@ -174,6 +194,7 @@ export class VolumeCopies {
       copyId: volume?.copyId ?? '',
       movedTo: volume?.movedTo ?? '',
       isEmpty: isPlain && isEmpty,
+      ...(volume && (await this.#deps.isUnwritten?.(volume)) && { isUnwritten: true }),
       usedBytes,
       freeBytes: Math.max(0, freeBytes - keptBytes),
       runningContainers: (await this.usersOf(name)).filter(isRunning).map(({ config }) => ({
@@ -190,6 +211,20 @@ export class VolumeCopies {
   /** Returns the containers that mount a volume, whatever their state. */
   async usersOf(name: string): Promise<Container[]> {
     return (await this.#deps.containers()).filter((one) => mountsLocalVolume(one, name));
+  }
+
+  /** Removes a volume that meets a condition, unless a container uses it or can be started with it. */
+  #removeIf(name: string, condition: (volume: Volume) => Promise<boolean>): Promise<void> {
+    const { volumes, isClaimed, log } = this.#deps;
+    const isFinishedTask = ({ config, state }: Container) =>
+      config.standalone === undefined && ['exited', 'dead'].includes(state.status);
+    return this.#withLock(name, async () => {
+      const volume = await volumes.recorded(name);
+      if (volume === undefined || !isPlainDirectory(volume) || isClaimed?.(name)) return;
+      if (!(await this.usersOf(name)).every(isFinishedTask) || !(await condition(volume))) return;
+      await volumes.remove(name, { force: true, users: [] });
+      log.info('removed an unused volume that holds no data', { volume: name });
+    });
   }
 
   async #find(key: CopyKey): Promise<FoundCopies> {
@@ -263,19 +298,12 @@ export class VolumeCopies {
   }
 }
 
-export function isRunning({ state }: Container): boolean {
-  return state.status === 'running' || state.status === 'paused';
+async function isEmptyAnonymous({ name, setAsideFrom = name, mountpoint }: Volume) {
+  return isAnonymousVolumeName(setAsideFrom) && (await isEmptyDirectory(mountpoint));
 }
 
-async function isEmptyDirectory(path: string): Promise<boolean> {
-  const directory = await opendir(path).catch((error: NodeJS.ErrnoException) => {
-    if (error.code !== 'ENOENT') throw error;
-  });
-  try {
-    return !(await directory?.read());
-  } finally {
-    await directory?.close();
-  }
+export function isRunning({ state }: Container): boolean {
+  return state.status === 'running' || state.status === 'paused';
 }
 
 export function mountsLocalVolume({ config }: Container, name: string): boolean {

@@ -13,12 +13,14 @@ import { Measurements } from '../measurements.ts';
 import type { Volumes } from '../types.ts';
 import { isPlainDirectory } from './local-volumes.ts';
 import { requireMount } from './published-mount.ts';
+import type { UnwrittenVolumes } from './unwritten-volumes.ts';
 
 type Deps = Readonly<{
   volumes: Pick<Volumes, 'list' | 'warnings'>;
   runtime: Pick<Runtime, 'list'>;
   /** Returns the usage that a cluster volume's driver reports, or undefined if the driver does not report any. */
   driverUsage?(volumeId: string): Promise<VolumeSpace | undefined>;
+  unwritten?: Pick<UnwrittenVolumes, 'isUnwritten'>;
   clock: Clock;
 }>;
 
@@ -78,6 +80,9 @@ export class VolumeUsage {
       .filter((one) => !one.damage && isPlainDirectory(one))
       .map((one) => one.mountpoint);
     const sizes = detail === 'sizes' ? await this.#directories.of(paths) : undefined;
+    const unwritten = new Set<string>();
+    for (const volume of volumes)
+      if (await this.#deps.unwritten?.isUnwritten(volume)) unwritten.add(volume.name);
     return volumes.map(({ name, driver, labels, mountpoint, damage, driverProblem, ...marks }) => ({
       name,
       driver,
@@ -86,6 +91,7 @@ export class VolumeUsage {
       problem: damage ?? driverProblem ?? '',
       ...(isOutdated(marks) && { isOutdated: true }),
       ...(!isPlainDirectory({ driver, options: marks.options }) && { isExternal: true }),
+      ...(unwritten.has(name) && { isUnwritten: true }),
     }));
   }
 }

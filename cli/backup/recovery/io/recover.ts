@@ -11,6 +11,7 @@ import { collisionText, expectedPairs, type Plan, pairsText, planText } from '..
 import { requireKnownOrder, timeText, usableBackups } from '../point-in-time.ts';
 import { checkChoices, chooseReplacements, type Pair, parseChoices } from '../replacements.ts';
 import { serviceName } from '../state.ts';
+import { withoutUnwritten } from '../unwritten.ts';
 import { collisionsOf } from '../volume-placement.ts';
 import { planVolumes, type StoredBackup, volumeTitle } from '../volume-plan.ts';
 import { loadImages, missingImagesOf, storedImages } from './images.ts';
@@ -116,18 +117,19 @@ async function planOf(
   const nodes = Math.max(1, hosts.length, options.nodes || hosts.length || expected);
   // A volume that an earlier run has created again is empty, even if this run does not name it.
   const earlier = markedVolumes(begun, 'recreated');
-  const volumes = planVolumes(
+  const planned = planVolumes(
     state,
     backups.filter(({ volume }) => volume !== ''),
     { stateAtMs: backup.atMs, recreated: [...options.recreated, ...earlier] },
   );
+  const volumes = withoutUnwritten(planned, state, backup.atMs);
   for (const { name, services } of volumes.volumes) {
     const released = services.find((user) => begun?.Held.every(({ Name }) => Name !== user));
     if (released !== undefined && options.recreated.includes(name) && !earlier.includes(name))
       throw new UsageError(`cannot create volume ${name} again: service ${released} was released`);
   }
   const unplanned = options.skipped.find(
-    (one) => !volumes.volumes.some(({ name }) => name === one),
+    (one) => !planned.volumes.some(({ name }) => name === one),
   );
   if (unplanned !== undefined)
     throw new UsageError(`invalid --skip-volume: the plan has no volume ${unplanned}`);

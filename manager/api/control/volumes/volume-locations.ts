@@ -155,7 +155,9 @@ function used(
     // A copy that is in use keeps its id. Otherwise, the node adopts whichever volume it has.
     const isKept = one.nodeId === nodeId && (one.id !== location.id || active.some(isRunning));
     const to = { nodeId, copyId, start: CopyStart.ADOPT };
-    return { ...(isKept ? one : relocated(view, one, to)), left: [] };
+    const next = isKept ? one : relocated(view, one, to);
+    // The operator has chosen, so no later check reports another copy as left.
+    return { ...next, left: [], cleanups: next.cleanups.filter(({ kind }) => kind !== 'check') };
   });
   for (const task of active) {
     const uses = task.localVolumes?.uses ?? [];

@@ -77,6 +77,10 @@ export function openVolumeCopier({ store, getFromNode }: VolumeCopierDeps): Volu
       await bodyOf(await call(nodeId, COPY_PATHS.retire, { volume, copyId, movedTo }, signal));
     },
 
+    async collect(nodeId, volume, signal) {
+      await bodyOf(await call(nodeId, COPY_PATHS.collect, { volume }, signal));
+    },
+
     async discard({ nodeId, volume, copyId }, signal) {
       await bodyOf(await call(nodeId, COPY_PATHS.discard, { volume, copyId }, signal));
     },

@@ -1,5 +1,6 @@
 import type { Clock } from '../../../../shared/clock.ts';
 import { DispatcherService } from '../../../../shared/gen/shoal/v1/dispatcher.ts';
+import { usesOfVolume } from '../../../../shared/model/volume/service-volumes.ts';
 import type { IdentitySource } from '../../../../shared/pki/identity.ts';
 import { signImageTicket } from '../../../../shared/pki/io/image-ticket.ts';
 import { DATA_PATH_PORT } from '../../../../shared/process/manager-start.ts';
@@ -34,6 +35,7 @@ export const DISPATCHER_ON_SERVER = {
   attachNetwork: DispatcherService.attachNetwork,
   detachNetwork: DispatcherService.detachNetwork,
   matchVolumeNames: DispatcherService.matchVolumeNames,
+  listVolumeUsers: DispatcherService.listVolumeUsers,
   locateImage: DispatcherService.locateImage,
   listStandbyImages: DispatcherService.listStandbyImages,
   getDriverSecret: DispatcherService.getDriverSecret,
@@ -86,6 +88,16 @@ export function dispatcherHandlers(methods: Methods, deps: DispatcherHandlerDeps
       methods.here(DispatcherService.matchVolumeNames.path, ({ names }) => ({
         names: names.filter((name) => store.byName('volume', name) !== undefined),
       })),
+    ),
+    listVolumeUsers: handleUnary(
+      methods.here(DispatcherService.listVolumeUsers.path, ({ volume }, _signal, { nodeId }) => {
+        const facts = {
+          services: store.all('service'),
+          locations: store.byKey('location', 'volume', volume),
+        };
+        const uses = usesOfVolume(facts, volume, store.get('node', nodeId));
+        return { services: uses.map(({ service }) => service) };
+      }),
     ),
     locateImage: handleUnary(
       methods.here(locateImage.path, (request, _signal, { nodeId }) => {

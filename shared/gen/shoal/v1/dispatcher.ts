@@ -90,6 +90,14 @@ export interface VolumeNames {
   names: string[];
 }
 
+export interface VolumeUsersRequest {
+  volume: string;
+}
+
+export interface VolumeUsers {
+  services: string[];
+}
+
 export interface InboundCheck {
   /** The node's advertised IP address, and the port where it serves images. */
   address: string;
@@ -1170,6 +1178,116 @@ export const VolumeNames: MessageFns<VolumeNames> = {
   fromPartial(object: DeepPartial<VolumeNames>): VolumeNames {
     const message = createBaseVolumeNames();
     message.names = object.names?.map((e) => e) || [];
+    return message;
+  },
+};
+
+function createBaseVolumeUsersRequest(): VolumeUsersRequest {
+  return { volume: "" };
+}
+
+export const VolumeUsersRequest: MessageFns<VolumeUsersRequest> = {
+  encode(message: VolumeUsersRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.volume !== "") {
+      writer.uint32(10).string(message.volume);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): VolumeUsersRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseVolumeUsersRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.volume = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<VolumeUsersRequest>): VolumeUsersRequest {
+    return VolumeUsersRequest.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<VolumeUsersRequest>): VolumeUsersRequest {
+    const message = createBaseVolumeUsersRequest();
+    message.volume = object.volume ?? "";
+    return message;
+  },
+};
+
+function createBaseVolumeUsers(): VolumeUsers {
+  return { services: [] };
+}
+
+export const VolumeUsers: MessageFns<VolumeUsers> = {
+  encode(message: VolumeUsers, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.services) {
+      writer.uint32(10).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): VolumeUsers {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseVolumeUsers();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.services.push(reader.string());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<VolumeUsers>): VolumeUsers {
+    return VolumeUsers.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<VolumeUsers>): VolumeUsers {
+    const message = createBaseVolumeUsers();
+    message.services = object.services?.map((e) => e) || [];
     return message;
   },
 };
@@ -5618,6 +5736,16 @@ export const DispatcherService = {
     responseSerialize: (value: VolumeNames): Buffer => Buffer.from(VolumeNames.encode(value).finish()),
     responseDeserialize: (value: Buffer): VolumeNames => VolumeNames.decode(value),
   },
+  /** Returns the services whose specs use the calling node's copy of a local volume. */
+  listVolumeUsers: {
+    path: "/shoal.v1.Dispatcher/ListVolumeUsers" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: VolumeUsersRequest): Buffer => Buffer.from(VolumeUsersRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): VolumeUsersRequest => VolumeUsersRequest.decode(value),
+    responseSerialize: (value: VolumeUsers): Buffer => Buffer.from(VolumeUsers.encode(value).finish()),
+    responseDeserialize: (value: Buffer): VolumeUsers => VolumeUsers.decode(value),
+  },
   /** Returns the peers from which the calling node can fetch the image of one of its tasks, or an image that it must copy. */
   locateImage: {
     path: "/shoal.v1.Dispatcher/LocateImage" as const,
@@ -5709,6 +5837,8 @@ export interface DispatcherServer extends UntypedServiceImplementation {
   detachNetwork: handleUnaryCall<DetachNetworkRequest, DetachNetworkResponse>;
   /** Returns those of the names that belong to cluster volumes, so that the node creates no local volume that hides one. */
   matchVolumeNames: handleUnaryCall<VolumeNames, VolumeNames>;
+  /** Returns the services whose specs use the calling node's copy of a local volume. */
+  listVolumeUsers: handleUnaryCall<VolumeUsersRequest, VolumeUsers>;
   /** Returns the peers from which the calling node can fetch the image of one of its tasks, or an image that it must copy. */
   locateImage: handleUnaryCall<LocateImageRequest, ImageSources>;
   /** Returns the images of the tasks that would fail over to the calling node, which has a copy of their volume. */
@@ -5801,6 +5931,22 @@ export interface DispatcherClient extends Client {
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: VolumeNames) => void,
+  ): ClientUnaryCall;
+  /** Returns the services whose specs use the calling node's copy of a local volume. */
+  listVolumeUsers(
+    request: VolumeUsersRequest,
+    callback: (error: ServiceError | null, response: VolumeUsers) => void,
+  ): ClientUnaryCall;
+  listVolumeUsers(
+    request: VolumeUsersRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: VolumeUsers) => void,
+  ): ClientUnaryCall;
+  listVolumeUsers(
+    request: VolumeUsersRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: VolumeUsers) => void,
   ): ClientUnaryCall;
   /** Returns the peers from which the calling node can fetch the image of one of its tasks, or an image that it must copy. */
   locateImage(

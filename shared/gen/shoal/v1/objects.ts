@@ -865,6 +865,10 @@ export interface NodeDescription {
   images?:
     | NodeImages
     | undefined;
+  /** Absent if the node has no such volume, has not checked yet, or runs a version before 0.4.0. */
+  unwritten?:
+    | UnwrittenVolumes
+    | undefined;
   /** Features that this node's version supports and earlier versions do not, such as `users` in the replicated state. */
   features: string[];
   /** Optional overlay network features that the node supports, such as ipv6, encrypted and allow-from. */
@@ -960,6 +964,20 @@ export interface HostInventory {
   devices: string[];
   /** Qualified names of the devices in the node's CDI files, such as nvidia.com/gpu=0. */
   cdiDevices: string[];
+}
+
+/** The volumes of a node that hold no data: binds that have only their shipped files, and empty volumes of images. */
+export interface UnwrittenVolumes {
+  /** At most 512 entries. */
+  volumes: UnwrittenVolume[];
+}
+
+export interface UnwrittenVolume {
+  name: string;
+  /** Empty if the volume has no record. */
+  copyId: string;
+  /** False if the volume replaces the bind of a single file. */
+  isDirectory: boolean;
 }
 
 export interface NodeStorage {
@@ -1182,7 +1200,7 @@ export interface LocationMove {
 }
 
 export interface CopyCleanup {
-  /** activate, retire or discard. */
+  /** activate, retire, discard or check. `check` finds out whether a copy that was reported as unwritten before a failover still is. */
   kind: string;
   nodeId: string;
   copyId: string;
@@ -8569,6 +8587,7 @@ function createBaseNodeDescription(): NodeDescription {
     shoalVersion: undefined,
     imagePort: undefined,
     images: undefined,
+    unwritten: undefined,
     features: [],
     networkFeatures: [],
     wireguardKey: undefined,
@@ -8624,6 +8643,9 @@ export const NodeDescription: MessageFns<NodeDescription> = {
     }
     if (message.images !== undefined) {
       NodeImages.encode(message.images, writer.uint32(362).fork()).join();
+    }
+    if (message.unwritten !== undefined) {
+      UnwrittenVolumes.encode(message.unwritten, writer.uint32(370).fork()).join();
     }
     for (const v of message.features) {
       writer.uint32(98).string(v!);
@@ -8783,6 +8805,14 @@ export const NodeDescription: MessageFns<NodeDescription> = {
             }
 
             message.images = NodeImages.decode(reader, reader.uint32());
+            continue;
+          }
+          case 46: {
+            if (tag !== 370) {
+              break;
+            }
+
+            message.unwritten = UnwrittenVolumes.decode(reader, reader.uint32());
             continue;
           }
           case 12: {
@@ -8947,6 +8977,9 @@ export const NodeDescription: MessageFns<NodeDescription> = {
     message.imagePort = object.imagePort ?? undefined;
     message.images = (object.images !== undefined && object.images !== null)
       ? NodeImages.fromPartial(object.images)
+      : undefined;
+    message.unwritten = (object.unwritten !== undefined && object.unwritten !== null)
+      ? UnwrittenVolumes.fromPartial(object.unwritten)
       : undefined;
     message.features = object.features?.map((e) => e) || [];
     message.networkFeatures = object.networkFeatures?.map((e) => e) || [];
@@ -9365,6 +9398,140 @@ export const HostInventory: MessageFns<HostInventory> = {
     message.addresses = object.addresses?.map((e) => e) || [];
     message.devices = object.devices?.map((e) => e) || [];
     message.cdiDevices = object.cdiDevices?.map((e) => e) || [];
+    return message;
+  },
+};
+
+function createBaseUnwrittenVolumes(): UnwrittenVolumes {
+  return { volumes: [] };
+}
+
+export const UnwrittenVolumes: MessageFns<UnwrittenVolumes> = {
+  encode(message: UnwrittenVolumes, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.volumes) {
+      UnwrittenVolume.encode(v!, writer.uint32(10).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): UnwrittenVolumes {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseUnwrittenVolumes();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.volumes.push(UnwrittenVolume.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<UnwrittenVolumes>): UnwrittenVolumes {
+    return UnwrittenVolumes.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<UnwrittenVolumes>): UnwrittenVolumes {
+    const message = createBaseUnwrittenVolumes();
+    message.volumes = object.volumes?.map((e) => UnwrittenVolume.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBaseUnwrittenVolume(): UnwrittenVolume {
+  return { name: "", copyId: "", isDirectory: false };
+}
+
+export const UnwrittenVolume: MessageFns<UnwrittenVolume> = {
+  encode(message: UnwrittenVolume, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.name !== "") {
+      writer.uint32(10).string(message.name);
+    }
+    if (message.copyId !== "") {
+      writer.uint32(18).string(message.copyId);
+    }
+    if (message.isDirectory !== false) {
+      writer.uint32(24).bool(message.isDirectory);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): UnwrittenVolume {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseUnwrittenVolume();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.name = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.copyId = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.isDirectory = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<UnwrittenVolume>): UnwrittenVolume {
+    return UnwrittenVolume.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<UnwrittenVolume>): UnwrittenVolume {
+    const message = createBaseUnwrittenVolume();
+    message.name = object.name ?? "";
+    message.copyId = object.copyId ?? "";
+    message.isDirectory = object.isDirectory ?? false;
     return message;
   },
 };

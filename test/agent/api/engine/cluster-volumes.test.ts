@@ -214,3 +214,17 @@ test('a node that has lost its session warns about a new local volume', async (t
   const warnings = await checkLocalVolumes(deps, [{ name: 'data' }]);
   t.regex(warnings.join(), /whether data is a cluster volume.*no contact with a cluster leader/);
 });
+
+test("a removal with `unused` names the service that mounts the volume, and Docker's does not check", async (t) => {
+  const { host } = t.context;
+  const Mounts = [{ Type: 'volume', Source: 'rows', Target: '/data' }];
+  const TaskTemplate = { ContainerSpec: { Image: 'web:1', Mounts } };
+  const Mode = { Replicated: { Replicas: 0 } };
+  await send(host, 'POST /services/create', { Name: 'db', Mode, TaskTemplate });
+  for (const Name of ['rows', 'other']) await send(host, 'POST /volumes/create', { Name });
+  const refused = await send(host, 'DELETE /volumes/rows?unused=1');
+  t.is(refused.status, 409);
+  t.regex(refused.text, /volume rows is in use by service db/);
+  t.is((await send(host, 'DELETE /volumes/other?unused=1')).status, 204);
+  t.is((await send(host, 'DELETE /volumes/rows')).status, 204);
+});

@@ -31,6 +31,7 @@ const EXPECTED: Readonly<Record<string, string>> = {
   'Dispatcher/Session': '                             no  yes yes yes',
   'Dispatcher/PublishLogs': '                         no  yes yes yes',
   'Dispatcher/AttachNetwork': '                       no  yes yes yes',
+  'Dispatcher/ListVolumeUsers': '                     no  yes yes yes',
   'Dispatcher/MatchVolumeNames': '                    no  yes yes yes',
   'Dispatcher/DetachNetwork': '                       no  yes yes yes',
   'Dispatcher/LocateImage': '                         no  yes yes yes',

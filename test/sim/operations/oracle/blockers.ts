@@ -148,7 +148,7 @@ function* blockersOf({ store, backups }: World, nodeId: string, action: Action):
 function* disturbancesOf(view: ReadView, write: Write): Generator<string> {
   for (const { volume, nodeId, move } of movesEntering(view, write, MovePhase.STOPPING))
     for (const id of [nodeId, move?.toNodeId ?? ''])
-      if (isMaintained(view.get('node', id)))
+      if (isMaintained(view.get('node', id)) && !(id === nodeId && isUnwritten(view, id, volume)))
         yield `${volume} moves during the maintenance of ${id}`;
   for (const { task, cause } of stopsOf(view, write)) {
     const step =
@@ -170,6 +170,11 @@ function* disturbancesOf(view: ReadView, write: Write): Generator<string> {
   for (const [next, stored] of updatesOf(view, write, 'node'))
     if (next.spec?.drainUntilMs && !stored.spec?.drainUntilMs && isRebooting(stored))
       yield `the pool drains ${next.id} during its reboot`;
+}
+
+function isUnwritten(view: ReadView, nodeId: string, volume: string): boolean {
+  const reported = view.get('node', nodeId)?.description?.unwritten?.volumes ?? [];
+  return reported.some(({ name }) => name === volume);
 }
 
 function isMaintained(node: Node | undefined): boolean {

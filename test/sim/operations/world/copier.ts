@@ -70,6 +70,11 @@ export function modelCopier(world: Environment): VolumeCopier {
         const copy = reach(nodeId).disk.volumes.get(volume);
         if (copy && [copyId, ''].includes(copy.id)) copy.movedTo = movedTo;
       }),
+    collect: (nodeId, volume, signal) =>
+      call('collect', signal, () => {
+        const { volumes } = reach(nodeId).disk;
+        if (!volumes.get(volume)?.lastWrite) volumes.delete(volume);
+      }),
     discard: ({ nodeId, volume, copyId }, signal) =>
       call('discard', signal, () => void reach(nodeId).disk.staged.delete(`${volume}/${copyId}`)),
   };
@@ -83,6 +88,7 @@ function factsOf({ disk, tasks }: Machine, volume: string): VolumeFacts {
     copyId: copy?.id ?? '',
     movedTo: copy?.movedTo ?? '',
     isEmpty: !copy?.lastWrite,
+    isUnwritten: disk.unwritten.has(volume),
     usedBytes: copy === undefined ? 0 : VOLUME_BYTES,
     freeBytes: disk.freeBytes,
     runningContainers: tasks.usersOf(volume).map(({ id }) => ({ name: id, taskId: id })),

@@ -9,6 +9,8 @@ export class Disk {
   /** By `NAME/ID`. */
   readonly staged = new Map<string, { lastWrite: number; isFinished: boolean }>();
   readonly setAside: Copy[] = [];
+  /** The names of the volumes that have only shipped files. */
+  readonly unwritten = new Set<string>();
   readonly images = new Set<string>();
   /** Every other path exists. */
   readonly missingPaths = new Set<string>();

@@ -48,6 +48,7 @@ async function start(t: ExecutionContext) {
     proposeReplication: handleUnary(() => ({ accepted: false, reason: '' })),
     reportVolume: handleUnary(() => ({})),
     renewVolumeLeases: handleUnary(() => ({ leases: [] })),
+    listVolumeUsers: handleUnary(() => ({ services: [] })),
     matchVolumeNames: handleUnary(() => ({ names: [] })),
   });
   const path = join(folder, 'manager.sock');

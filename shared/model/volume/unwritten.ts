@@ -1,0 +1,24 @@
+// A volume that a deployment has derived from a bind or from an image's `VOLUME` is data only once a task has written to it.
+import type { Node, TaskSpec, UnwrittenVolume } from '../../gen/shoal/v1/objects.ts';
+import { volumeKindOf } from './service-volumes.ts';
+
+/**
+ * Returns the entry of a volume in a node's last report, if that report lists it as unwritten. With `copyId`, a report about
+ * another copy does not count.
+ */
+export function unwrittenOn(
+  node: Node | undefined,
+  volume: string,
+  copyId?: string,
+): UnwrittenVolume | undefined {
+  return node?.description?.unwritten?.volumes.find(
+    (one) => one.name === volume && (copyId === undefined || one.copyId === copyId),
+  );
+}
+
+/** Reports whether a task mounts a volume that can be unwritten. */
+export function mountsDerivedVolume(spec: TaskSpec | undefined): boolean {
+  return (spec?.container?.mounts ?? []).some(
+    (mount) => mount.type === 'volume' && ['bind', 'image'].includes(volumeKindOf(mount)),
+  );
+}
