@@ -176,6 +176,10 @@ export class ContainerdImages implements Images {
     return this.#registries.resolve(...args);
   }
 
+  declaredVolumes(...args: Parameters<Registries['declaredVolumes']>) {
+    return this.#registries.declaredVolumes(...args);
+  }
+
   load(...args: Parameters<ImageArchives['load']>) {
     return this.#archives.load(...args);
   }

@@ -82,9 +82,10 @@ export class LocalImages {
     const content = found && contents.get(found.targetDigest);
     if (content === undefined) return undefined;
     const { digest, mediaType, size: sizeBytes } = content.target;
-    const { architecture, os, createdAt } = content.document.image;
+    const { architecture, os, createdAt, config } = content.document.image;
     const isPulled = found?.pulled === true;
-    return { digest, mediaType, sizeBytes, architecture, os, createdAt, isPulled };
+    const { volumes } = config;
+    return { digest, mediaType, sizeBytes, architecture, os, createdAt, isPulled, volumes };
   }
 
   async index(nameOrId: string): Promise<ImageIndex | undefined> {

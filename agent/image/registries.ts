@@ -1,12 +1,12 @@
 import type { Clock } from '../../shared/clock.ts';
 import { parseReference, type Reference } from '../../shared/docker/reference.ts';
-import { isShoalError } from '../../shared/errors.ts';
+import { isShoalError, ShoalError } from '../../shared/errors.ts';
 import type { ImageNames } from './image-names.ts';
 import type { ImageStore } from './io/image-store.ts';
 import { login, Repository } from './io/registry.ts';
 import { type RegistryOptions, withoutHostCredentials } from './io/registry-host.ts';
 import { searchRegistry } from './io/search.ts';
-import { isIndexDocument, parseConfig, parseManifest } from './manifest.ts';
+import { isIndexDocument, type Platform, parseConfig, parseManifest } from './manifest.ts';
 import { loginDomain } from './registry-names.ts';
 import type { ImageSource } from './source.ts';
 import type { FoundRepository, ImageProgress, Images, RegistryAuth } from './types.ts';
@@ -16,6 +16,7 @@ type RegistriesDeps = Readonly<{
   names: ImageNames;
   clock: Clock;
   options: RegistryOptions;
+  platform: Platform;
 }>;
 
 /**
@@ -27,12 +28,14 @@ export class Registries {
   readonly #names: ImageNames;
   readonly #clock: Clock;
   readonly #options: RegistryOptions;
+  readonly #architecture: string;
 
   constructor(deps: RegistriesDeps) {
     this.#store = deps.store;
     this.#names = deps.names;
     this.#clock = deps.clock;
     this.#options = deps.options;
+    this.#architecture = deps.platform.architecture;
   }
 
   /** Opens a repository for callers that fetch individual manifests and layers. */
@@ -83,6 +86,26 @@ export class Registries {
         );
     const { mediaType, digest, size } = descriptor;
     return { mediaType, digest, sizeBytes: size, platforms };
+  }
+
+  /** For an index, it reads the image for this host's platform, or else the first one for Linux. */
+  async declaredVolumes(
+    reference: string,
+    auth: RegistryAuth | undefined,
+    signal: AbortSignal,
+  ): Promise<readonly string[]> {
+    const repository = await this.repository(parseReference(reference), auth);
+    let document = parseManifest((await repository.top(signal)).bytes);
+    if (isIndexDocument(document)) {
+      const linux = document.manifests.filter(({ platform }) => platform?.os === 'linux');
+      const own = linux.find(({ platform }) => platform?.architecture === this.#architecture);
+      const { digest } = own ?? linux[0] ?? {};
+      if (digest) document = parseManifest((await repository.manifest(digest, signal)).bytes);
+    }
+    if (isIndexDocument(document))
+      throw new ShoalError('not-found', `${reference} has no image for Linux`);
+    const { image } = parseConfig(await repository.document(document.config.digest, signal));
+    return image.config.volumes;
   }
 
   /**

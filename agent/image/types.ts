@@ -253,6 +253,12 @@ export interface Images {
   ): Promise<readonly string[]>;
   /** Reports whether the registry at `address`, as given to `docker login`, accepts these credentials. */
   login(address: string, auth: RegistryAuth, signal: AbortSignal): Promise<boolean>;
+  /** Returns the paths that an image in a registry declares with `VOLUME`. It downloads no layers. */
+  declaredVolumes(
+    reference: string,
+    auth: RegistryAuth | undefined,
+    signal: AbortSignal,
+  ): Promise<readonly string[]>;
   /** Returns the manifest digest and platforms of a reference in its registry, for `GET /distribution/{name}/json`. */
   resolve(
     reference: string,

@@ -37,6 +37,7 @@ import {
   matchingVersion,
   obsoleteVersions,
 } from './file-versions.ts';
+import { ImageVolumes } from './image-volumes.ts';
 import { bytesIn, type Project, type ProjectFiles } from './io/compose-files.ts';
 import { publishedServices, withoutBuilds } from './published-images.ts';
 import { rerunSteps } from './rerun-steps.ts';
@@ -106,12 +107,29 @@ export async function stackChange(
   );
   const load = (meaningOf: MeaningOf) => withoutBuilds(source.load(meaningOf, stack), published);
   const binds = new StackBinds(engine, stack, source.directory);
+  const imageVolumes = new ImageVolumes(engine, stack, resolveImage === 'always');
   /** Converts the project without changing the cluster. Every step that depends on a meaning belongs here. */
   const convert = async (meaningOf: MeaningOf, images?: ReadonlyMap<string, string>) => {
     const project = load(meaningOf);
-    const tree = withImages(project.tree, images ?? currentImages(project, stack, specs));
+    const unbuilt = images ? new Map<string, string>() : currentImages(project, stack, specs);
+    const tree = withImages(project.tree, images ?? unbuilt);
     const read = project.reading(() => withCheckedLabels(readStack(tree, stack, meaningOf), stack));
-    return binds.resolve(read, project, meaningOf, specs);
+    const { services, summary, notes } = await imageVolumes.resolve(read.services, {
+      meaningOf,
+      unbuilt,
+      live: specs,
+    });
+    const { storage, ...bound } = await binds.resolve(
+      { ...read, services },
+      project,
+      meaningOf,
+      specs,
+    );
+    const lines = {
+      summary: [...storage.summary, ...summary],
+      notes: [...storage.notes, ...notes],
+    };
+    return { ...bound, storage: { ...storage, ...lines } };
   };
   const features = await clusterFeatures(engine);
   const situation = { stack, live: specs, features, acceptChanges };

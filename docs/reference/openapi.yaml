@@ -3294,6 +3294,40 @@ paths:
                   - Missing
         default:
           $ref: '#/components/responses/Error'
+  /distribution/{name}/volumes:
+    get:
+      operationId: ImageVolumes
+      tags:
+        - Images
+      summary: List the paths that an image declares with VOLUME
+      description: The name is resolved as for a service. No layer is downloaded.
+      x-shoal-permission:
+        role: operator
+        scoped: false
+        hosts: false
+      parameters:
+        - name: name
+          in: path
+          description: Name of the image. It can contain slashes.
+          required: true
+          schema:
+            type: string
+      responses:
+        '200':
+          description: The paths.
+          content:
+            application/json:
+              schema:
+                type: object
+                properties:
+                  Volumes:
+                    type: array
+                    items:
+                      type: string
+                required:
+                  - Volumes
+        default:
+          $ref: '#/components/responses/Error'
   /service-images/missing:
     post:
       operationId: ServiceImageMissing
@@ -3719,6 +3753,9 @@ paths:
                         Copy:
                           description: 'For a local volume with a record: `current`, `outdated`, `left behind` or `not current`.'
                           type: string
+                        Unwritten:
+                          description: Set for a bind that has only its shipped files, and for an empty volume of an image.
+                          type: boolean
                         SizeBytes:
                           type: integer
                           format: int64
@@ -4096,6 +4133,12 @@ paths:
           required: false
           schema:
             type: boolean
+        - name: unused
+          in: query
+          description: Fail if the spec of a service uses this copy of a local volume.
+          required: false
+          schema:
+            type: boolean
         - name: moved
           in: query
           description: The volume has moved to another node, so finished tasks do not block its removal.
@@ -4353,6 +4396,12 @@ paths:
         - name: force
           in: query
           description: As in Docker's API.
+          required: false
+          schema:
+            type: boolean
+        - name: unused
+          in: query
+          description: Fail if the spec of a service uses this copy of a local volume.
           required: false
           schema:
             type: boolean

@@ -1,12 +1,12 @@
 import type { MountJson, ServiceSpecJson } from '../docker/api/service-spec.ts';
-import { PLACE_VOLUME_LABEL } from '../labels/names.ts';
+import { IMAGE_VOLUME_LABEL, PLACE_VOLUME_LABEL } from '../labels/names.ts';
 
 /** The dashboard cannot import the table of version gates, which depends on Node's types. */
 const GATE = 'volume-copies';
 
 /**
- * Returns the spec of a new service with the policy `follow`, if it mounts a named local volume and sets no policy.
- * `features` are the cluster's open version gates.
+ * Returns the spec of a new service with the policy `follow`, if it mounts a named local volume and sets no policy. The
+ * volume of an image does not count, because the user has not asked for it. `features` are the cluster's open version gates.
  */
 export function withVolumePolicy(
   spec: ServiceSpecJson,
@@ -34,5 +34,6 @@ export function keepingVolumePolicy(
 function isLocalVolume({ Type = 'volume', Source, VolumeOptions }: MountJson): boolean {
   const { Name, Options } = VolumeOptions?.DriverConfig ?? {};
   const isPlain = (!Name || Name === 'local') && Object.keys(Options ?? {}).length === 0;
-  return Type === 'volume' && Boolean(Source) && isPlain;
+  const isOfImage = VolumeOptions?.Labels?.[IMAGE_VOLUME_LABEL] !== undefined;
+  return Type === 'volume' && Boolean(Source) && isPlain && !isOfImage;
 }

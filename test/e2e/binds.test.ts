@@ -1,4 +1,5 @@
 // Deploys Compose projects whose directory exists only for the client, or only on one host.
+
 import { execFile } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { chmodSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
@@ -7,6 +8,7 @@ import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import test from 'ava';
+import type { VolumeRowJson } from '../../shared/docker/api/volume-overview.ts';
 import { digestOf } from '../../shared/shipped/io/package.ts';
 import { IMAGE, TestCluster, until } from './support/cluster.ts';
 
@@ -140,6 +142,35 @@ test.serial('a task starts at once on the only node that has its source', async 
   t.regex(await stack('deploy', 'local'), /^bind \.\/media: host path .*\/media on h2$/m);
   t.is(await shell('local_player', 'cat /media/list'), 'film');
   t.is((await cluster.tasks(cluster.host(1), 'local_player', [])).length, 1);
+});
+
+test.serial("an image's volume keeps its data, and an unwritten bind is no data", async (t) => {
+  const manager = cluster.host(1);
+  await cluster.ok(manager, 'create --name base', IMAGE);
+  await cluster.ok(manager, 'commit --change', 'VOLUME /data', 'base', 'declaring:1');
+  write('kept', { 'app.conf': 'shipped' });
+  compose('kept', { db: { image: 'declaring:1', volumes: ['./app.conf:/app.conf'] } });
+  const unwritten = async () => {
+    const listed = await cluster.shoal(manager, 'volume', 'ls', '--format', 'json');
+    const Volumes = JSON.parse(listed) as VolumeRowJson[];
+    const own = Volumes.filter(({ Name, Copy }) => Name.startsWith('kept_') && Copy === 'current');
+    return own.map(({ Name, Unwritten }) => [Name, Unwritten ?? false] as const);
+  };
+  t.regex(await stack('deploy', 'kept'), /^VOLUME \/data of the image of kept_db: volume /m);
+  t.is(await shell('kept_db', 'echo row >/data/rows'), '');
+  const [[image = '', isImageUnwritten] = [], [, isBindUnwritten] = []] = await unwritten();
+  t.deepEqual([isImageUnwritten, isBindUnwritten], [false, true]);
+  t.regex(await stack('diff', 'kept'), /^No changes\.$/m);
+
+  const [first] = await cluster.running(manager, 'kept_db', 1);
+  const managerId = await cluster.ok(manager, 'info --format {{.Swarm.NodeID}}');
+  const other = cluster.host(first?.NodeID === managerId ? 3 : 1);
+  await cluster.shoal(manager, 'volume', 'move', image, '--to', other.name);
+  t.is(await shell('kept_db', 'cat /data/rows /app.conf'), 'row\nshipped');
+  await cluster.ok(manager, 'service scale kept_db=0');
+  await t.throwsAsync(cluster.shoal(other, 'volume', 'rm', image), {
+    message: /is in use by service kept_db/,
+  });
 });
 
 test.serial('a bind source on a hung file system affects only its own containers', async (t) => {

@@ -363,7 +363,8 @@ export class FakeImages implements Images {
     const { architecture, os, createdAt, targetDigest: digest, sizeBytes } = image;
     const mediaType = 'application/vnd.oci.image.manifest.v1+json';
     const isPulled = image.repoDigests.length > 0;
-    return { digest, mediaType, sizeBytes, architecture, os, createdAt, isPulled };
+    const { volumes } = image.config;
+    return { digest, mediaType, sizeBytes, architecture, os, createdAt, isPulled, volumes };
   }
 
   submitted(): void {
@@ -490,6 +491,10 @@ export class FakeImages implements Images {
   /** Succeeds only for the password `right`. */
   async login(_address: string, auth: Parameters<Images['login']>[1]): Promise<boolean> {
     return auth.password === 'right';
+  }
+
+  async declaredVolumes(reference: string): Promise<readonly string[]> {
+    throw new ShoalError('unavailable', `registry of ${reference} cannot be reached`);
   }
 
   async resolve(reference: string): Promise<Awaited<ReturnType<Images['resolve']>>> {

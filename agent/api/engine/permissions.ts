@@ -116,6 +116,7 @@ export const UNRESTRICTED_ROUTES: ReadonlySet<string> = new Set([
 /** Routes of this host that users with the operator role need to deploy a service. */
 export const OPERATOR_ROUTES: ReadonlySet<string> = new Set([
   'GET /distribution/{name*}/json',
+  'GET /distribution/{name*}/volumes',
   'POST /auth',
   // The handlers confine a caller without the hosts permission to the images of its scope.
   'POST /service-images/missing',

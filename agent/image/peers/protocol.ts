@@ -50,7 +50,8 @@ export function reachedIn(body: string): number {
 }
 
 export function foundImageIn(body: string): FoundImage | undefined {
-  const { digest, mediaType, sizeBytes, architecture, os, createdAt, isPulled } = parseBody(body);
+  const { digest, mediaType, sizeBytes, architecture, os, createdAt, isPulled, volumes } =
+    parseBody(body);
   if (!/^sha256:[0-9a-f]{64}$/.test(asString(digest)) || !Number.isSafeInteger(sizeBytes)) {
     return undefined;
   }
@@ -62,6 +63,7 @@ export function foundImageIn(body: string): FoundImage | undefined {
     os: asString(os),
     createdAt: asString(createdAt),
     isPulled: isPulled === true,
+    ...(Array.isArray(volumes) && { volumes: volumes.map((each) => asString(each)) }),
   };
 }
 

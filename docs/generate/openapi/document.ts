@@ -66,6 +66,7 @@ const PATH_PARAMETERS: Readonly<Record<string, string>> = {
   'configs/{id}': 'ID or name of the config.',
   'containers/{id}': 'ID or name of the container.',
   'exec/{id}': 'ID of the exec instance.',
+  'distribution/{name*}': 'Name of the image. It can contain slashes.',
   'images/{name*}': 'Name or ID of the image. The name can contain slashes.',
   'networks/{id}': 'ID or name of the network.',
   'nodes/{id}': 'ID or name of the node.',

@@ -28,6 +28,13 @@ export const IMAGES: Section = {
     }),
   },
   operations: {
+    'GET /distribution/{name*}/volumes': {
+      id: 'ImageVolumes',
+      summary: 'List the paths that an image declares with VOLUME',
+      description: 'The name is resolved as for a service. No layer is downloaded.',
+      role: 'operator',
+      responses: returns('The paths.', object({ Volumes: array(string()) })),
+    },
     'POST /service-images/missing': {
       id: 'ServiceImageMissing',
       summary: 'Find the layers and context chunks that must be uploaded',

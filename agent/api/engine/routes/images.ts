@@ -24,7 +24,7 @@ import { filterFound, SEARCH_FILTERS, searchLimit } from '../images/image-search
 import { registryAuth } from '../images/registry-auth.ts';
 import { historyJson, imageJson, imageSummaryJson, manifestsJson } from '../json/image.ts';
 import { parseFilters } from '../query/filters.ts';
-import { resolveImage } from '../services/cluster-image.ts';
+import { resolveImage, volumesOfImage } from '../services/cluster-image.ts';
 import { primed } from '../streams/primed.ts';
 import { withDeadline } from './common.ts';
 import { line, progress, progressLines, QUEUED_LINES } from './progress.ts';
@@ -58,6 +58,7 @@ export function imageRoutes(deps: Deps): Route[] {
     ['POST /images/{name*}/push', (call) => push(deps, call)],
     ['DELETE /images/{name*}', (call) => remove(deps, call)],
     ['GET /distribution/{name*}/json', (call) => distribution(deps, call)],
+    ['GET /distribution/{name*}/volumes', (call) => declaredVolumes(deps, call)],
   ];
 }
 
@@ -336,6 +337,15 @@ async function distribution(deps: Deps, call: Call): Promise<Reply> {
     Descriptor: { mediaType: found.mediaType, digest: found.digest, size: found.sizeBytes },
     Platforms: found.platforms.map(({ architecture, os }) => ({ architecture, os })),
   });
+}
+
+async function declaredVolumes(deps: Deps, call: Call): Promise<Reply> {
+  const Volumes = await volumesOfImage(deps, call.params.name ?? '', call).catch(
+    (error: unknown) => {
+      throw pullError(error);
+    },
+  );
+  return json({ Volumes });
 }
 
 async function search(deps: Deps, call: Call): Promise<Reply> {

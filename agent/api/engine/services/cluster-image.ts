@@ -24,7 +24,7 @@ type Deps = Pick<EngineDeps, 'images' | 'membership' | 'clock' | 'log'>;
 type Resolved = Awaited<ReturnType<EngineDeps['images']['resolve']>>;
 /** A failed image lookup. `copy` is an image with that name that a node pulled earlier, which may be outdated. */
 type Failure = Readonly<{ error: unknown; copy: FoundImage | undefined }>;
-type Lookup = Readonly<{ image: Resolved; isLocal?: boolean }> | Failure;
+type Lookup = Readonly<{ image: Resolved; local?: FoundImage }> | Failure;
 type Request = Pick<Call, 'caller' | 'headers' | 'signal'>;
 export type PinnedSpec = Readonly<{ spec: ServiceSpec; warnings: readonly string[] }>;
 
@@ -48,7 +48,7 @@ export async function resolveImage(deps: Deps, name: string, call: Request): Pro
     call.signal,
   );
   if ('image' in lookup) {
-    if (!lookup.isLocal || !comparesImages(call) || name.includes('@')) return lookup.image;
+    if (!lookup.local || !comparesImages(call) || name.includes('@')) return lookup.image;
     // Fail as dockerd does for a local image. The client then sends the tag without a digest, and later reads the same
     // tag back.
     throw new ShoalError(
@@ -60,6 +60,32 @@ export async function resolveImage(deps: Deps, name: string, call: Request): Pro
   if (lookup.copy !== undefined && digestOfName(name) !== undefined)
     return toResolvedImage(lookup.copy);
   throw lookup.error;
+}
+
+/** Returns the paths that the image which a service would get for this name declares with `VOLUME`. */
+export async function volumesOfImage(
+  deps: Deps,
+  name: string,
+  { headers, signal }: Request,
+): Promise<readonly string[]> {
+  const { images, clock } = deps;
+  if (await isImageId(deps, name)) return (await images.get(name)).config.volumes;
+  const exact = digestOfName(name) === undefined ? undefined : await images.named(name);
+  if (exact?.volumes !== undefined) return exact.volumes;
+  const auth = registryAuth(headers['x-registry-auth']);
+  const lookup = await lookUp(deps, name, auth, signal);
+  if (!('image' in lookup)) {
+    if (lookup.copy?.volumes === undefined) throw lookup.error;
+    return lookup.copy.volumes;
+  }
+  const pinned = `${withoutDigest(name)}@${lookup.image.digest}`;
+  const copy = lookup.local ?? (await images.named(pinned));
+  if (copy === undefined)
+    return withDeadline(clock, REGISTRY_MS, signal, (limited) =>
+      images.declaredVolumes(pinned, auth, limited),
+    );
+  if (copy.volumes !== undefined) return copy.volumes;
+  throw new ShoalError('failed-precondition', 'the node that has the image is not upgraded');
 }
 
 /**
@@ -135,7 +161,7 @@ async function lookUp(
   signal: AbortSignal,
 ): Promise<Lookup> {
   const here = await images.named(name);
-  if (here?.isPulled === false) return { image: toResolvedImage(here), isLocal: true };
+  if (here?.isPulled === false) return { image: toResolvedImage(here), local: here };
   const done = new AbortController();
   const running = AbortSignal.any([signal, done.signal]);
   try {
@@ -148,7 +174,7 @@ async function lookUp(
     const early = await Promise.race([registry, sleep(clock, REGISTRY_BEFORE_LOCAL_MS, running)]);
     if (early !== undefined && 'image' in early) return early;
     const copy = here ?? (await membership.findImage(name, signal));
-    if (copy?.isPulled === false) return { image: toResolvedImage(copy), isLocal: true };
+    if (copy?.isPulled === false) return { image: toResolvedImage(copy), local: copy };
     const result = await registry;
     signal.throwIfAborted();
     return { ...result, copy };

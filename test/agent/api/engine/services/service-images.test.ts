@@ -250,3 +250,16 @@ test('a client that compares images reads back the tag that it sent', async (t) 
   t.is((await http(host.socketPath, 'GET', '/distribution/web:1/json', { headers })).status, 404);
   t.like(await deploy({ userAgent, image: 'web:1' }), { image: `web:1@${HERE}`, shown: 'web:1' });
 });
+
+test("an image's volumes are read where a service would get the image", async (t) => {
+  const host = await EngineHost.start();
+  t.teardown(() => host.close());
+  const volumesOf = (name: string) =>
+    httpJson(host.socketPath, 'GET', `/distribution/${name}/volumes`);
+  host.elsewhere.set('missing/app:1', { ...onNode(digestOf('7')), volumes: ['/data'] });
+  host.elsewhere.set('missing/old:1', onNode(digestOf('8')));
+  t.deepEqual((await volumesOf('web:1')).json, { Volumes: [] });
+  t.deepEqual((await volumesOf('missing/app:1')).json, { Volumes: ['/data'] });
+  t.regex((await volumesOf('missing/old:1')).body, /is not upgraded/);
+  t.is((await volumesOf('missing/app:2')).status, 500);
+});

@@ -1,0 +1,89 @@
+import test from 'ava';
+import { EngineError } from '../../../cli/engine/io/engine.ts';
+import { mountsOf } from '../../../cli/stack/bind-records.ts';
+import { ImageVolumes } from '../../../cli/stack/image-volumes.ts';
+import { ALL_COMPOSE, type MeaningOf } from '../../../shared/compose/meaning.ts';
+import { readStack } from '../../../shared/compose/stack.ts';
+import { withVolumePolicy } from '../../../shared/compose/volume-policy.ts';
+import { writeStack } from '../../../shared/compose/write-stack.ts';
+import type { ServiceSpecJson } from '../../../shared/docker/api/service-spec.ts';
+import { anonymousVolumeSource } from '../../../shared/model/volume/derived-volumes.ts';
+
+type Options = Readonly<{
+  live?: ServiceSpecJson | undefined;
+  meaningOf?: MeaningOf;
+  isUnbuilt?: boolean;
+}>;
+
+const IMAGES: Readonly<Record<string, string[]>> = {
+  'db:1': ['/var/lib/db/data/'],
+  'db:2': [],
+};
+const TARGET = '/var/lib/db/data';
+const SOURCE = anonymousVolumeSource('app', 'db', TARGET);
+
+async function resolve(
+  service: object,
+  { live, meaningOf = ALL_COMPOSE, isUnbuilt }: Options = {},
+) {
+  const asked: string[] = [];
+  const get = async (path: string) => {
+    const image = path.split('/')[2] ?? '';
+    asked.push(image);
+    if (IMAGES[image] === undefined) throw new EngineError(500, 'the registry is unreachable');
+    return { Volumes: IMAGES[image] };
+  };
+  const file = { services: { db: { image: 'db:1', ...service } }, volumes: { rows: {} } };
+  const { services, notes } = await new ImageVolumes({ get: get as never }, 'app', true).resolve(
+    readStack(file, 'app', meaningOf).services,
+    { meaningOf, live: live ? [live] : [], unbuilt: new Set(isUnbuilt ? ['db'] : []) },
+  );
+  const spec = services[0] as ServiceSpecJson;
+  return { spec, asked, notes: notes.join('\n'), sources: mountsOf(spec).map((one) => one.Source) };
+}
+
+test("an image's VOLUME gets a volume, also below a named one, unless the file mounts its path", async (t) => {
+  t.like(await resolve({}), { sources: [SOURCE], notes: '' });
+  t.deepEqual((await resolve({ volumes: ['rows:/var/lib/db'] })).sources, ['app_rows', SOURCE]);
+  t.deepEqual((await resolve({ volumes: [`rows:${TARGET}`] })).sources, ['app_rows']);
+  t.deepEqual((await resolve({ tmpfs: TARGET })).sources, [undefined]);
+});
+
+test("a service with an image's volume equals its Compose file, and keeps the policy prefer", async (t) => {
+  const { spec } = await resolve({ tmpfs: '/run:exec' });
+  const read = readStack(writeStack([spec], 'app', String), 'app', ALL_COMPOSE).services;
+  t.deepEqual(read.map(mountsOf), [mountsOf(spec)]);
+  t.is(withVolumePolicy(spec, new Set(['volume-copies'])), spec);
+  t.like(await resolve({ tmpfs: '/run:exec' }, { live: spec }), { spec, notes: '' });
+});
+
+test('services with several tasks get a warning, unless they already have the volume', async (t) => {
+  for (const deploy of [{ replicas: 2 }, { mode: 'global' }, { mode: 'replicated-job' }]) {
+    const { sources, notes } = await resolve({ deploy });
+    t.deepEqual(sources, []);
+    t.regex(notes, /VOLUME \/var\/lib\/db\/data of its image starts empty in every new task/);
+  }
+  const live = (await resolve({})).spec;
+  t.like(await resolve({ deploy: { replicas: 2 } }, { live }), { sources: [SOURCE], notes: '' });
+});
+
+test('an existing service gets the volume only with the current meaning, and with a warning', async (t) => {
+  const held = await resolve({}, { meaningOf: () => 'compose-0.3' });
+  t.deepEqual([held.sources, held.asked, held.notes], [[], [], '']);
+  t.regex((await resolve({}, { live: held.spec })).notes, /is deleted with its task/);
+});
+
+test('a service keeps its volumes if its image cannot be read, and a new one gets a warning', async (t) => {
+  const live = (await resolve({})).spec;
+  t.like(await resolve({ image: 'db:3' }, { live }), { sources: [SOURCE], notes: '' });
+  t.regex((await resolve({ image: 'db:3' })).notes, /cannot read its image.*is unreachable/);
+  const unbuilt = await resolve({ image: 'db:3' }, { isUnbuilt: true });
+  t.deepEqual([unbuilt.asked, unbuilt.notes], [[], '']);
+});
+
+test('a deployment reports a volume that is no longer mounted', async (t) => {
+  const live = (await resolve({})).spec;
+  for (const service of [{ image: 'db:2' }, { volumes: [`rows:${TARGET}`] }])
+    t.regex((await resolve(service, { live })).notes, /is no longer mounted.*keeps its data/);
+  t.is((await resolve({ volumes: [TARGET] }, { live })).notes, '');
+});
