@@ -10,7 +10,7 @@ import { type Engine, EngineError } from '../engine/io/engine.ts';
 import { mountsOf } from './bind-records.ts';
 import { hasOneTask } from './place-groups.ts';
 
-/** The paths that an image declares, or why they are unknown. The problem is empty for an image that is not built yet. */
+/** The paths that an image declares, or why they are unknown. An empty problem causes no warning. */
 type Declared = Readonly<{ paths: readonly string[] } | { problem: string }>;
 
 type Situation = Readonly<{
@@ -72,7 +72,10 @@ export class ImageVolumes {
       current !== '' &&
       [current, withoutDigest(current)].some((one) => isSameImageName(one, wanted));
     const found = await this.#lookUp(isSame && !this.#updatesImages ? current : wanted);
-    return isSame && 'problem' in found ? await this.#lookUp(current) : found;
+    if (!isSame || 'paths' in found) return found;
+    const running = await this.#lookUp(current);
+    // The deployment that introduced the image has already reported the problem.
+    return 'paths' in running ? running : { problem: '' };
   }
 
   #lookUp(image: string): Promise<Declared> {

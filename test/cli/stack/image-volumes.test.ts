@@ -77,6 +77,8 @@ test('a service keeps its volumes if its image cannot be read, and a new one get
   const live = (await resolve({})).spec;
   t.like(await resolve({ image: 'db:3' }, { live }), { sources: [SOURCE], notes: '' });
   t.regex((await resolve({ image: 'db:3' })).notes, /cannot read its image.*is unreachable/);
+  const unreadable = (await resolve({ image: 'db:3' })).spec;
+  t.is((await resolve({ image: 'db:3' }, { live: unreadable })).notes, '');
   const unbuilt = await resolve({ image: 'db:3' }, { isUnbuilt: true });
   t.deepEqual([unbuilt.asked, unbuilt.notes], [[], '']);
 });
