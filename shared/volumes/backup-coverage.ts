@@ -40,9 +40,10 @@ export function withCoverage(
     const { ID, Name } = row;
     const ownRecords = records.get(Name) ?? [];
     const Users = usersOf(row, { ...facts, locations: ownRecords });
-    const Omitted = omissionOf({ ...row, Users }, facts.settings, named.has(Name));
-    if (Omitted === 'outdated' || Omitted === 'left behind')
-      return { ...row, Users, Backup: { Omitted } };
+    const { Copy } = row;
+    // The backup of an old copy would be the newest of its name, and a restore could take it for the current data.
+    if (Copy === 'outdated' || Copy === 'left behind')
+      return { ...row, Users, Backup: { Omitted: Copy } };
     const Series =
       ID === '' ? describeSeries(row, copies.get(Name) ?? [], ownRecords, silent) : undefined;
     const stored = lastBackups.get(Name) ?? [];
@@ -51,6 +52,12 @@ export function withCoverage(
       ? localSeries(clusterId, Name, Series, stored)
       : clusterSeries(clusterId, Name);
     const last = stored.findLast(has);
+    // A volume that has lost its data is still backed up, so that the check for small backups reports the loss.
+    const isUnwritten = row.Unwritten === true && last === undefined;
+    const Omitted = omissionOf({ ...row, Users }, facts.settings, {
+      isNamed: named.has(Name),
+      isUnwritten,
+    });
     const Backup = {
       ...(Omitted && { Omitted }),
       ...(last && { LastAtMs: last.atMs }),
@@ -100,23 +107,19 @@ function usersOf({ ID, Name, Nodes, Copy }: VolumeRowJson, facts: CoverageFacts)
   });
 }
 
-/**
- * A volume that is selected by its name or its label is attempted even if it cannot be backed up, so that the run fails.
- * The backup of an old copy would be the newest of its name, and a restore could take it for the current data.
- */
+/** A volume that is selected by its name or its label is attempted even if it cannot be backed up, so that the run fails. */
 function omissionOf(
   row: VolumeRowJson,
   settings: VolumeBackupSettings | undefined,
-  isNamed: boolean,
+  { isNamed, isUnwritten }: Readonly<{ isNamed: boolean; isUnwritten: boolean }>,
 ): Omission | undefined {
-  const { Copy, ID, Labels, Name, Users = [] } = row;
+  const { ID, Labels, Name, Users = [] } = row;
   const { all = false, labeled = false, stacks = [], excluded = [] } = settings ?? {};
-  if (Copy === 'outdated' || Copy === 'left behind') return Copy;
   if (exclusionsOf(row).some((entry) => excluded.includes(entry))) return 'excluded';
   const label = Labels[VOLUME_BACKUP_LABEL];
   if (isNamed || (labeled && label !== undefined && label !== 'off')) return undefined;
   if (label === 'off') return 'excluded';
-  if (row.Unwritten) return 'unwritten';
+  if (isUnwritten) return 'unwritten';
   if (GENERATED_NAME.test(Name) && Users.length === 0) return 'anonymous';
   if (!all && !stacksOf(row).some((stack) => stacks.includes(stack))) return 'not selected';
   if (row.Block) return 'block device';

@@ -51,7 +51,7 @@ export async function surveyVolumes(
     locations,
     reports,
     settings,
-    lastBackups: [],
+    lastBackups: store.cluster()?.backupStatus?.lastOfVolumes ?? [],
   });
   // A local volume is `waiting` if its node did not respond, which is already a failure.
   const reachable = rows.filter(({ ID, Health }) => ID !== '' || Health !== 'waiting');

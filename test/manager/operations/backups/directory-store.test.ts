@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import test, { type ExecutionContext } from 'ava';
 import { DirectoryStore } from '../../../../manager/operations/backups/io/directory-store.ts';
-import { backupName } from '../../../../shared/backups/names.ts';
+import { backupName, volumeStem } from '../../../../shared/backups/names.ts';
 
 const never = new AbortController().signal;
 const NAME = backupName('c1', 5_000);
@@ -33,6 +33,15 @@ test('a write removes only the temporary files of earlier attempts of its series
     await writeFile(join(path, name), '');
   await store.put(NAME, ReadableStream.from([Buffer.from('state')]), never);
   t.deepEqual((await readdir(path)).sort(), [NAME, ...kept]);
+});
+
+test('a write removes the temporary file that its volume left on another node', async (t) => {
+  const { path, store } = await setUp(t);
+  const nameOn = (ID: string, atMs: number) =>
+    backupName(volumeStem('c1', 'data', { ID, Hostname: ID }, 'key'), atMs);
+  await writeFile(join(path, `${nameOn('former', 4_000)}.1.tmp`), '');
+  await store.put(nameOn('h2', 5_000), ReadableStream.from([Buffer.from('rows')]), never);
+  t.deepEqual(await readdir(path), [nameOn('h2', 5_000)]);
 });
 
 test('a stored file is private, reads back whole, and a failed source leaves nothing', async (t) => {

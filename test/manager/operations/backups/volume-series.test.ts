@@ -226,6 +226,14 @@ test('all volumes or those of a stack are selected, with exclusions and modes', 
   });
 });
 
+test('an unwritten volume is skipped, unless it had data at its last backup', async (t) => {
+  const { backUp } = target();
+  const unwritten = { volumes: { h1: [{ Name: 'data', Unwritten: true }] }, bytes: 100 };
+  t.deepEqual((await backUp(unwritten)).requests, []);
+  await backUp({ volumes: { h1: ['data'] } });
+  t.is(summary((await backUp(unwritten)).shrunk), 'h1/3');
+});
+
 test('the volumes that containers write together are requested together', async (t) => {
   const volumes = { h1: ['a', 'b', 'c', 'd', 'e'] };
   const together = [
