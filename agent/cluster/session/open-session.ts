@@ -54,8 +54,6 @@ const MAX_WELCOME_SPREADS = 16;
 const SILENT_PERIODS = 2;
 /** Minimum silence timeout, so that a busy manager does not look dead when the heartbeat period is very short. */
 const MIN_SILENT_MS = 1_500;
-/** An answer to a heartbeat that takes longer than this suggests that the manager's link is congested. */
-const LATE_ANSWER_MS = 500;
 /**
  * Number of TCP retransmissions that the agent waits for on a slow link. After more packet losses, opening a new
  * connection is faster.
@@ -148,7 +146,6 @@ export class OpenSession {
     });
     try {
       for await (const { message } of this.#stream.messages) {
-        if (message?.$case === 'ack') this.#checkRelay(message.value.leaderSilentMs ?? 0);
         this.#onMessage();
         if (message !== undefined) this.#handleMessage(message);
       }
@@ -256,21 +253,6 @@ export class OpenSession {
   applied(): void {
     if (!this.#usesTopics) this.beatSoon();
     else if (!this.#isOver && this.#reportedRevision < this.#awaitedRevision) this.#sendHeartbeat();
-  }
-
-  /**
-   * Leaves a manager that answers late and whose reports do not reach the leader, which would soon mark this node as down.
-   * A manager that answers promptly is waiting for a busy leader or an election, so no other manager would do better.
-   */
-  #checkRelay(leaderSilentMs: number): void {
-    const { managers } = this.#deps;
-    if (managers.hasLocal || managers.all().length < 2 || managers.reconnectSpreadMs > 0) return;
-    const nowMs = this.#ownTime.monotonicMs();
-    const isLate = nowMs - (this.#unansweredSinceMs ?? nowMs) > LATE_ANSWER_MS + this.#slowLinkMs();
-    if (isLate && leaderSilentMs > Math.max(MIN_SILENT_MS, this.#periodMs) + this.#slowLinkMs())
-      this.#fail(
-        `the manager answers late, and has not reached the leader for ${leaderSilentMs} ms`,
-      );
   }
 
   /** Handles an acknowledgement, which confirms at least the oldest outstanding heartbeat. */

@@ -167,25 +167,6 @@ test('a session tracks its last contact with the leader, also through a partitio
   }
 });
 
-for (const [manager, delayMs, leaderSilentMs, local, isLeft] of [
-  ['answers late and does not reach the leader', 600, 2_000, undefined, true],
-  ['answers late but reaches the leader', 600, 700, undefined, false],
-  ['waits for a busy leader', 10, 2_000, undefined, false],
-  ['runs on the same host', 600, 2_000, 'unix:///run/manager.sock', false],
-] as const) {
-  test(`a session ${isLeft ? 'leaves' : 'keeps'} a manager that ${manager}`, async (t) => {
-    const { last, clock } = setUp(undefined, local);
-    await settle();
-    const first = last();
-    first.welcome();
-    await settle();
-    await clock.advance(1_000 + delayMs);
-    first.say({ $case: 'ack', value: { sequence: 0, leaderSilentMs } });
-    await clock.advance(100);
-    t.is(last().target !== first.target, isLeft);
-  });
-}
-
 test('a session tries the local manager first, and exclusively for a while after startup', async (t) => {
   const { streams, last, clock } = setUp(['m1:2377', 'm2:2377'], 'unix:///run/manager.sock');
   await settle();
