@@ -3372,9 +3372,13 @@ paths:
                     type: array
                     items:
                       type: string
+                  BuildInputs:
+                    description: Whether builds accept `Secrets`, `Contexts` and `NoCacheStages`.
+                    type: boolean
                 required:
                   - Layers
                   - Chunks
+                  - BuildInputs
         default:
           $ref: '#/components/responses/Error'
   /service-images/chunks:
@@ -3441,6 +3445,36 @@ paths:
                     type: string
                 Data:
                   description: Chunks that form the contents of the files, in the order of the index.
+                  type: array
+                  items:
+                    type: string
+                Secrets:
+                  description: The content of each build secret in base64, by ID. Secrets are not stored.
+                  type: object
+                  additionalProperties:
+                    type: string
+                Contexts:
+                  description: The additional contexts by name. Each has either chunks or a URL.
+                  type: object
+                  additionalProperties:
+                    type: object
+                    properties:
+                      Index:
+                        description: Chunks that form one JSON array `[name, type, mode, mtime, size, linkname]` per line.
+                        type: array
+                        items:
+                          type: string
+                      Data:
+                        description: Chunks that form the contents of the files, in the order of the index.
+                        type: array
+                        items:
+                          type: string
+                      URL:
+                        description: The URL of a Git repository or an archive, or `docker-image://IMAGE`.
+                        type: string
+                    additionalProperties: false
+                NoCacheStages:
+                  description: The stages that do not use the build cache.
                   type: array
                   items:
                     type: string

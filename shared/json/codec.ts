@@ -127,6 +127,7 @@ export const textMap = mapOf(text);
 
 /** Bytes as standard base64. */
 export const base64: Codec<Buffer> = {
+  shape: 'string',
   decode(json, path) {
     const encoded = text.decode(json, path);
     if (!/^[A-Za-z0-9+/\r\n]*(?:={1,2}[\r\n]*)?$/.test(encoded)) {

@@ -35,7 +35,7 @@ export function namedContext(
   { namedContexts }: BuildRequest,
 ): ExternalSource | undefined {
   if (namedContexts.size === 0 || name === 'context' || name === 'scratch') return undefined;
-  const familiar = familiarOf(name);
+  const familiar = contextKey(name);
   const keys = [`${familiar}::${platformName(platform)}`, familiar, name.toLowerCase()];
   const key = keys.find((each) => namedContexts.has(each));
   const context = key === undefined ? undefined : namedContexts.get(key);
@@ -54,8 +54,8 @@ function checkedReference(name: string): string {
   }
 }
 
-/** Returns the short form that clients send, such as `alpine` for `docker.io/library/alpine:latest`. */
-function familiarOf(name: string): string {
+/** Returns the key of a named context. It is the short form of an image name, such as `alpine` for `alpine:latest`. */
+export function contextKey(name: string): string {
   let reference: Reference;
   try {
     reference = parseReference(name.toLowerCase());

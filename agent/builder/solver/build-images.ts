@@ -3,6 +3,7 @@ import {
   familiarRepository,
   normalizedName,
   parseReference,
+  withoutDigest,
 } from '../../../shared/docker/reference.ts';
 import { isShoalError, messageOf, ShoalError } from '../../../shared/errors.ts';
 import type { ContainerdImages } from '../../image/images.ts';
@@ -11,6 +12,7 @@ import { sha256 } from '../../image/io/digest.ts';
 import type { ImageContent } from '../../image/io/image-store.ts';
 import { documentFrom } from '../../image/io/loose-layers.ts';
 import { isIndexDocument, parseJson, parseManifest } from '../../image/manifest.ts';
+import { isOwnedBy } from '../../image/owner.ts';
 import type { FetchedManifest, ImageSource } from '../../image/source.ts';
 import type { ImageGate } from '../../image/trust/types.ts';
 import type { Image, ImageProgress } from '../../image/types.ts';
@@ -192,8 +194,18 @@ export class BuildImages {
 
   async #find(name: ImageName, signal: AbortSignal): Promise<Image> {
     const { owner } = this.#request;
-    if (owner !== undefined) return this.#pullFor(owner, name, signal);
-    const here = this.#request.pull ? undefined : await this.#findLocal(name);
+    const tagged = withoutDigest(name.reference);
+    if (owner !== undefined) {
+      // The result of the owner's earlier build is in no registry.
+      const own =
+        isOwnedBy(owner, tagged) && (await this.#findLocal({ ...name, reference: tagged }));
+      if (!own) return this.#pullFor(owner, name, signal);
+      await this.#deps.gate.admit({ image: own, name: tagged, omitsHostCredentials: true }, signal);
+      return own;
+    }
+    // A reference with a digest has no newer version, and it can be an image that this host has built.
+    const mustPull = this.#request.pull && tagged === name.reference;
+    const here = mustPull ? undefined : await this.#findLocal(name);
     const image = here ?? (await this.#pull(name, signal));
     await this.#deps.gate.admit({ image, name: name.reference }, signal);
     return image;

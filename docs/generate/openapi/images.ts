@@ -1,8 +1,8 @@
-import { chunkedContext, contentList } from '../../../agent/api/engine/routes/service-images.ts';
+import { buildBody, contentList } from '../../../agent/api/engine/routes/service-images.ts';
 import { signatureRequest, verifyRequest } from '../../../agent/api/engine/routes/signatures.ts';
 import { CHUNKS_FULL_STATUS } from '../../../shared/docker/api/service-images.ts';
 import { returns, type Section } from './operation.ts';
-import { array, fromCodec, object, openObject, ref, string } from './schema.ts';
+import { array, boolean, fromCodec, object, openObject, ref, string } from './schema.ts';
 import { REGISTRY_AUTH } from './services.ts';
 
 const DIGEST = string('The digest that signatures refer to.');
@@ -47,7 +47,11 @@ export const IMAGES: Section = {
       },
       responses: returns(
         'The digests that this host lacks.',
-        object({ Layers: array(string()), Chunks: array(string()) }),
+        object({
+          Layers: array(string()),
+          Chunks: array(string()),
+          BuildInputs: boolean('Whether builds accept `Secrets`, `Contexts` and `NoCacheStages`.'),
+        }),
       ),
     },
     'POST /service-images/chunks': {
@@ -73,10 +77,14 @@ export const IMAGES: Section = {
       ...IN_SCOPE,
       query: NAME,
       body: {
-        schema: fromCodec(chunkedContext, {
+        schema: fromCodec(buildBody, {
           Index:
             'Chunks that form one JSON array `[name, type, mode, mtime, size, linkname]` per line.',
           Data: 'Chunks that form the contents of the files, in the order of the index.',
+          Secrets: 'The content of each build secret in base64, by ID. Secrets are not stored.',
+          Contexts: 'The additional contexts by name. Each has either chunks or a URL.',
+          URL: 'The URL of a Git repository or an archive, or `docker-image://IMAGE`.',
+          NoCacheStages: 'The stages that do not use the build cache.',
         }),
       },
       responses: returns(

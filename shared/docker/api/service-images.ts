@@ -13,11 +13,23 @@ export type ServiceImageQuery = Readonly<{ repo: string; disposable?: '1' }>;
 /** The diff IDs of layers and the digests of context chunks that a client asks for, or that the host lacks. */
 export type ContentListJson = Readonly<{ Layers: readonly string[]; Chunks: readonly string[] }>;
 
+/** The response of `MISSING_PATH`. `BuildInputs` is set if the host accepts `BuildInputsJson`. */
+export type MissingContentJson = ContentListJson & Readonly<{ BuildInputs?: true }>;
+
 /**
  * A build context that consists of stored chunks. The chunks of `Index` form one `ContextEntry` per line. The chunks of
  * `Data` form the contents of the files in the same order.
  */
 export type ChunkedContextJson = Readonly<{ Index: readonly string[]; Data: readonly string[] }>;
+
+/** The optional fields that accompany the `ChunkedContextJson` of a build. */
+export type BuildInputsJson = Readonly<{
+  /** The content of each secret in base64, by ID. */
+  Secrets: Readonly<Record<string, string>>;
+  /** The additional contexts by name. `URL` can also be `docker-image://IMAGE`. */
+  Contexts: Readonly<Record<string, ChunkedContextJson | Readonly<{ URL: string }>>>;
+  NoCacheStages: readonly string[];
+}>;
 
 /** The tar header of a file in a build context. `mtime` is in seconds. */
 export type ContextEntry = readonly [

@@ -2,12 +2,14 @@ import { messageOf, ShoalError } from '../../../../shared/errors.ts';
 import { StatusResponse } from '../../../../shared/gen/buildkit/control.ts';
 import type { FetchedContext } from '../../../builder/context/types.ts';
 import { BuildError } from '../../../builder/errors.ts';
+import { contextKey } from '../../../builder/language/external-sources.ts';
 import { parseErrorAt } from '../../../builder/language/source.ts';
 import type {
   BuildEvent,
   Builder,
   BuildRequest,
   ClientSecrets,
+  NamedContext,
   PruneRequest,
 } from '../../../builder/types.ts';
 import { publishBuilt } from '../../../containers/events/image-events.ts';
@@ -37,11 +39,24 @@ export type BuildDeps = Pick<
   | 'log'
 >;
 
+/** The inputs of a service's build for which `POST /build` has no parameters. */
+export type ExtraInputs = Readonly<{
+  secrets: ReadonlyMap<string, Uint8Array>;
+  contexts: ReadonlyMap<string, ExtraContext>;
+  noCacheStages: readonly string[];
+}>;
+
+export type ExtraContext =
+  | Readonly<{ kind: 'archive'; open: Call['body'] }>
+  | Readonly<{ kind: 'url'; url: string }>
+  | Readonly<{ kind: 'image'; reference: string }>;
+
 /** One call of `POST /build`. */
 type Job = Readonly<{
   builder: Builder;
   query: BuildQuery;
   call: Pick<Call, 'body' | 'headers'>;
+  extra?: ExtraInputs | undefined;
   signal: AbortSignal;
   /** See `BuildRequest.owner`. */
   owner?: string | undefined;
@@ -186,7 +201,7 @@ function throwWithLine(error: unknown): never {
 
 async function inputsOf(deps: BuildDeps, job: Job, onEvent: OnEvent): Promise<Inputs> {
   const { contexts, sessions, sessionInputs } = deps;
-  const { query, call, signal } = job;
+  const { query, call, extra, signal } = job;
   const { remote, dockerfile } = query;
   if (remote === 'client-session') {
     // Clients open the session concurrently with the build request.
@@ -205,25 +220,41 @@ async function inputsOf(deps: BuildDeps, job: Job, onEvent: OnEvent): Promise<In
   }
   const client =
     query.session === ''
-      ? { secrets: secretsOf(call), close: async () => undefined }
+      ? { secrets: secretsOf(job), close: async () => undefined }
       : sessionInputs.client(await sessions.wait(query.session, signal));
   const close: (() => Promise<void>)[] = [client.close];
   const closeAll = async () => {
     for (const each of close) await each();
   };
-  try {
+  const opened = (files: FetchedContext): FetchedContext => {
+    close.push(() => files.close());
+    return files;
+  };
+  const mainRequest = async (): Promise<BuildRequest> => {
     if (remote === '') {
-      const context = await contexts.archive(call.body(), signal);
-      close.push(() => context.close());
-      return { request: await requestOf(query, context, client.secrets), close: closeAll };
+      return requestOf(query, opened(await contexts.archive(call.body(), signal)), client.secrets);
     }
-    const fetched = await contexts.remote(remote, signal);
-    if (fetched.kind === 'dockerfile') {
-      const remoteDockerfile = { name: 'Dockerfile', content: fetched.content };
-      return { request: requestWith(query, remoteDockerfile, client.secrets), close: closeAll };
-    }
-    close.push(() => fetched.files.close());
-    return { request: await requestOf(query, fetched.files, client.secrets), close: closeAll };
+    const fetched = await contexts.remote(remote, signal, client.secrets);
+    return fetched.kind === 'dockerfile'
+      ? requestWith(query, { name: 'Dockerfile', content: fetched.content }, client.secrets)
+      : requestOf(query, opened(fetched.files), client.secrets);
+  };
+  const namedContext = async (name: string, context: ExtraContext): Promise<NamedContext> => {
+    if (context.kind === 'image') return context;
+    if (context.kind === 'archive')
+      return { kind: 'files', files: opened(await contexts.archive(context.open(), signal)) };
+    const fetched = await contexts.remote(context.url, signal, client.secrets);
+    if (fetched.kind === 'files') return { kind: 'files', files: opened(fetched.files) };
+    throw new HttpError(400, `build context ${name} is neither a repository nor an archive`);
+  };
+  try {
+    const request = await mainRequest();
+    const namedContexts = new Map<string, NamedContext>();
+    for (const [name, context] of extra?.contexts ?? [])
+      namedContexts.set(contextKey(name), await namedContext(name, context));
+    const stages = extra?.noCacheStages ?? [];
+    const noCache = request.noCache || (stages.length > 0 && stages);
+    return { request: { ...request, namedContexts, noCache }, close: closeAll };
   } catch (error) {
     await closeAll();
     throw error;
@@ -275,11 +306,11 @@ async function dockerfileIn(
   throw new HttpError(400, `Cannot locate specified Dockerfile: ${named || 'Dockerfile'}`);
 }
 
-/** Returns the registry credentials from the request's headers. Secrets and SSH agents require a session. */
-function secretsOf({ headers }: Job['call']): ClientSecrets {
-  const auths = registryAuths(headers['x-registry-config']);
+/** Returns the registry credentials and the secrets of a request without a session, which has no SSH agents. */
+function secretsOf({ call, extra }: Job): ClientSecrets {
+  const auths = registryAuths(call.headers['x-registry-config']);
   return {
-    secret: async () => undefined,
+    secret: async (id) => extra?.secrets.get(id),
     sshSocket: async () => undefined,
     credentials: async (registry) => auths.get(registry),
   };

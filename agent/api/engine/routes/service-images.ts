@@ -4,13 +4,13 @@ import {
   BUILD_PATH,
   CHUNKS_FULL_STATUS,
   CHUNKS_PATH,
-  type ContentListJson,
   LOAD_PATH,
   MISSING_PATH,
+  type MissingContentJson,
   type ServiceImageJson,
 } from '../../../../shared/docker/api/service-images.ts';
 import { isShoalError, ShoalError } from '../../../../shared/errors.ts';
-import { exact, texts } from '../../../../shared/json/codec.ts';
+import { base64, exact, mapOf, text, texts } from '../../../../shared/json/codec.ts';
 import { denied } from '../../../builder/confinement.ts';
 import { contextArchive, framedChunks } from '../../../builder/context/io/chunked-context.ts';
 import { decompressed } from '../../../image/io/decompress.ts';
@@ -21,7 +21,7 @@ import type { Route } from '../../http/router.ts';
 import { parseBuildQuery } from '../build/query.ts';
 import type { EngineDeps } from '../deps.ts';
 import { primed } from '../streams/primed.ts';
-import { type BuildDeps, classicOutput } from './build.ts';
+import { type BuildDeps, classicOutput, type ExtraContext, type ExtraInputs } from './build.ts';
 import { publishImageEvent } from './images.ts';
 import { progress } from './progress.ts';
 
@@ -35,9 +35,21 @@ export const contentList = exact<{ layers: string[]; chunks: string[] }>({
   chunks: ['Chunks', texts],
 });
 
-export const chunkedContext = exact<{ index: string[]; data: string[] }>({
-  index: ['Index', texts],
-  data: ['Data', texts],
+type Chunks = { index: string[]; data: string[] };
+
+const CHUNKS = { index: ['Index', texts], data: ['Data', texts] } as const;
+
+export const buildBody = exact<
+  Chunks & {
+    secrets: Record<string, Buffer>;
+    contexts: Record<string, Chunks & { url: string }>;
+    noCacheStages: string[];
+  }
+>({
+  ...CHUNKS,
+  secrets: ['Secrets', mapOf(base64)],
+  contexts: ['Contexts', mapOf(exact<Chunks & { url: string }>({ ...CHUNKS, url: ['URL', text] }))],
+  noCacheStages: ['NoCacheStages', texts],
 });
 
 export function serviceImageRoutes(deps: Deps): Route[] {
@@ -55,7 +67,8 @@ async function missing({ images, contextChunks }: Deps, call: Call): Promise<Rep
   return json({
     Layers: await images.missingLayers(layers, owner),
     Chunks: await contextChunks.missing(chunks, owner),
-  } satisfies ContentListJson);
+    BuildInputs: true,
+  } satisfies MissingContentJson);
 }
 
 async function storeChunks({ contextChunks }: Deps, call: Call): Promise<Reply> {
@@ -85,17 +98,44 @@ async function build(deps: Deps, call: Call): Promise<Reply> {
     publishImageEvent(deps, 'tag', await images.get(name), name);
     return imageJson(deps, { id, name });
   };
-  const body = await archiveOf(deps, call);
-  const job = { builder, query, call: { headers, body }, signal, owner, serviceName, onBuilt };
+  const { body, extra } = await inputsOf(deps, call);
+  const job = {
+    builder,
+    query,
+    call: { headers, body },
+    extra,
+    signal,
+    owner,
+    serviceName,
+    onBuilt,
+  };
   return progress(await primed(classicOutput(deps, job)), deps.disk);
 }
 
-/** Returns the build context. The request's body is either a list of stored chunks or the archive itself. */
-async function archiveOf({ contextChunks }: Deps, call: Call): Promise<Call['body']> {
-  if (!call.headers['content-type']?.startsWith('application/json')) return call.body;
-  const { index, data } = chunkedContext.decode(await call.json(), '');
+/** Reads the request's body, which is either a `buildBody` or the archive of the context. */
+async function inputsOf(
+  { contextChunks }: Deps,
+  call: Call,
+): Promise<Readonly<{ body: Call['body']; extra?: ExtraInputs }>> {
+  if (!call.headers['content-type']?.startsWith('application/json')) return { body: call.body };
+  const { secrets, contexts, noCacheStages, ...main } = buildBody.decode(await call.json(), '');
   const owner = ownerOf(call.caller);
-  return () => contextArchive(contextChunks.read(index, owner), contextChunks.read(data, owner));
+  const archiveOf =
+    ({ index, data }: Chunks) =>
+    () =>
+      contextArchive(contextChunks.read(index, owner), contextChunks.read(data, owner));
+  const named = Object.entries(contexts).map(([name, context]): [string, ExtraContext] => {
+    const { url } = context;
+    const [, reference] = /^docker-image:\/\/(.*)$/s.exec(url) ?? [];
+    if (reference !== undefined) return [name, { kind: 'image', reference }];
+    if (url === '') return [name, { kind: 'archive', open: archiveOf(context) }];
+    if (owner !== undefined) throw denied('building from a URL');
+    return [name, { kind: 'url', url }];
+  });
+  return {
+    body: archiveOf(main),
+    extra: { secrets: new Map(Object.entries(secrets)), contexts: new Map(named), noCacheStages },
+  };
 }
 
 async function load(deps: Deps, call: Call): Promise<Reply> {

@@ -143,7 +143,7 @@ async function secret(
     if (isRequired)
       throw new ShoalError(
         'invalid-argument',
-        `secret ${id}: not found: build with buildx and --secret id=${id},src=FILE`,
+        `secret ${id}: not found: build with buildx and --secret id=${id},src=FILE, or list it under build.secrets in the Compose file`,
       );
     return;
   }
