@@ -9,6 +9,7 @@ import {
   TaskState,
   type VolumeLocation,
 } from '../../../shared/gen/shoal/v1/objects.ts';
+import { PLACE_GROUP_LABEL } from '../../../shared/labels/names.ts';
 import { isCordoned, phaseOf } from '../../../shared/maintenance/plan.ts';
 import { hasComposeLifecycle } from '../../../shared/model/service/lifecycle.ts';
 import { usesOfVolume } from '../../../shared/model/volume/service-volumes.ts';
@@ -177,15 +178,21 @@ function heldReason(
   return held && `volume ${held.volume} is being moved to ${hostnameOf(view, held.toNodeId)}`;
 }
 
-/** A group without data runs where one of its tasks already runs. */
+/**
+ * A group without data runs where one of its tasks already runs. Tasks that are older than the group can be on several
+ * nodes, so they count only until a task has been placed as a member.
+ */
 function homeOfGroup(view: LocationView, set: VolumeSet): Home {
+  const isMember = ({ serviceId, serviceLabels }: Task) =>
+    serviceLabels[PLACE_GROUP_LABEL] ===
+    view.get('service', serviceId)?.spec?.labels[PLACE_GROUP_LABEL];
   const [other] = activeTasks(set)
     .filter((task) => {
       const node = view.get('node', task.nodeId);
       const isUsable = node !== undefined && node.status?.state !== NodeState.DOWN;
       return isUsable && node.spec?.availability !== NodeAvailability.DRAIN;
     })
-    .sort((a, b) => (a.id < b.id ? -1 : 1));
+    .sort((a, b) => Number(isMember(b)) - Number(isMember(a)) || (a.id < b.id ? -1 : 1));
   if (other === undefined || set.members.length === 1) return { kind: 'anywhere' };
   const reason = `its group runs on ${hostnameOf(view, other.nodeId)}`;
   return { kind: 'node', nodeId: other.nodeId, reason, note: '', ignoresDrain: false };

@@ -276,6 +276,26 @@ test('services on two nodes that become a group move their volumes together', as
   t.deepEqual([client.nodesOf('a'), world.firstPasses.length], [client.nodesOf('b'), 1]);
 });
 
+test('tasks that are replaced as their services become a group gather on one node', async (t) => {
+  const { world, client } = await start();
+  const names = ['a', 'b', 'c', 'd', 'e', 'f'];
+  for (const name of names) await addService(client, name, {});
+  await world.run(2_000);
+  const nodes = () => new Set(names.flatMap((name) => client.nodesOf(name)));
+  t.is(nodes().size, NODES.length);
+  // The old tasks keep running until their replacements are placed, at different times.
+  const labels = { 'shoal.place-group': 'g' };
+  for (const name of names) await client.update(name, (spec) => ({ ...spec, labels }));
+  for (const name of names) {
+    await client.update(name, (spec) => ({
+      ...spec,
+      task: spec.task && { ...spec.task, forceUpdate: 1 },
+    }));
+    await world.run(2_000);
+  }
+  t.is(nodes().size, 1);
+});
+
 test('separate volumes with one name stay separate, and never share a node', async (t) => {
   const { world, client } = await start();
   world.ledger.untracked.add('data');
