@@ -39,6 +39,26 @@ export function passBuildArgs(
   };
 }
 
+/** Returns the flags and the additional variables that pass secrets to `docker build`. No flag contains a secret. */
+export function passSecrets(
+  secrets: BuildOptions['secrets'],
+): Readonly<{ flags: readonly string[]; env: Variables }> {
+  const variable = (index: number) => `SHOAL_BUILD_SECRET_${index}`;
+  // The value of the flag is a CSV record.
+  const field = (text: string) => (/[",]/.test(text) ? `"${text.replaceAll('"', '""')}"` : text);
+  return {
+    flags: secrets.flatMap((secret, index) => {
+      const source = 'file' in secret ? `src=${secret.file}` : `env=${variable(index)}`;
+      return ['--secret', [`id=${secret.id}`, source].map(field).join()];
+    }),
+    env: Object.fromEntries(
+      secrets.flatMap((secret, index) =>
+        'value' in secret ? [[variable(index), secret.value]] : [],
+      ),
+    ),
+  };
+}
+
 /** The URL of a proxy can contain a password. Such a URL is hidden, although `docker` then uses that proxy too. */
 function configuresClient(name: string, value: string): boolean {
   return CLIENT_SETTING.test(name) || (PROXY_SETTING.test(name) && !value.includes('@'));

@@ -1,7 +1,12 @@
 import type { ServiceJson, TaskJson } from '../../shared/docker/api/swarm.ts';
 import { CRON_SCHEDULE_LABEL } from '../../shared/labels/names.ts';
 import { serviceExplain } from '../autoscale/autoscale.ts';
-import { BUILD_FLAGS, BUILD_ON_FLAG, buildOptions } from '../build/build-options.ts';
+import {
+  BUILD_FLAGS,
+  BUILD_ON_FLAG,
+  buildOptions,
+  parseBuildPlace,
+} from '../build/build-options.ts';
 import { serviceBuilder } from '../build/io/service-builder.ts';
 import { oneArgument, requireArguments, UsageError } from '../command-line/arguments.ts';
 import { command, type Flags, type Group, STALE } from '../command-line/command.ts';
@@ -184,7 +189,7 @@ const update = command({
     if ((flags.image === undefined) === (flags.build === undefined)) {
       throw new UsageError('"service update" requires exactly one of --image and --build');
     }
-    const build = serviceBuilder(engine, flags['build-on']);
+    const build = serviceBuilder(engine, parseBuildPlace(flags['build-on']));
     const path = `/services/${encodeURIComponent(name)}`;
     const { ID, Spec } = await engine.get<ServiceJson>(path);
     const image =

@@ -6,8 +6,8 @@ import type { ServiceJson, TaskJson } from '../../shared/docker/api/swarm.ts';
 import { parseDuration } from '../../shared/docker/duration.ts';
 import { STACK_LABEL } from '../../shared/labels/names.ts';
 import { completions } from '../../shared/model/jobs/completions.ts';
-import { BUILD_ON_FLAG } from '../build/build-options.ts';
-import { type ServiceBuilder, serviceBuilder } from '../build/io/service-builder.ts';
+import { BUILD_ON_FLAG, parseBuildPlace } from '../build/build-options.ts';
+import { serviceBuilder } from '../build/io/service-builder.ts';
 import { oneArgument, requireArguments, UsageError } from '../command-line/arguments.ts';
 import { command, type Flags, type Group, type Values } from '../command-line/command.ts';
 import { parseTimeoutMs, TIMEOUT_FLAG } from '../command-line/timeout-flag.ts';
@@ -17,7 +17,7 @@ import { printLine, printList, printOutput, warn } from '../output/io/output.ts'
 import { serviceRows, taskRows } from '../output/rows.ts';
 import { incompleteDataWarnings } from '../service/io/initializing-tasks.ts';
 import { interruptible } from '../service/io/service-watch.ts';
-import { builtImages } from '../stack/compose-build.ts';
+import { buildRefusals, builtImages } from '../stack/compose-build.ts';
 import { followRelease } from '../stack/follow-release.ts';
 import { readProject } from '../stack/io/compose-files.ts';
 import { type ChangeOptions, type StackChange, stackChange } from '../stack/stack-change.ts';
@@ -66,7 +66,7 @@ async function changeOf(
   engine: Engine,
   flags: Values<typeof FILES>,
   rest: readonly string[],
-  builder?: ServiceBuilder,
+  build?: ChangeOptions['build'],
 ): Promise<StackChange> {
   if (flags['with-registry-auth']) engine.useLogins(await registryLogins());
   const project = await readProject(
@@ -88,7 +88,7 @@ async function changeOf(
     resolveImage: resolve,
     prune: flags.prune ?? false,
     acceptChanges: flags['accept-changes'] ?? false,
-    ...(builder && { build: (loaded) => builtImages(builder, loaded, stack) }),
+    ...(build && { build }),
   });
 }
 
@@ -163,8 +163,9 @@ const deploy = command({
       expiresInMs: parseExpiryMs(flags.expires),
     };
     await interruptible(async (signal) => {
-      const build = serviceBuilder(engine, flags['build-on'], { isDisposable: true });
-      const change = await changeOf(engine, flags, rest, build);
+      const place = parseBuildPlace(flags['build-on']);
+      const builder = serviceBuilder(engine, place, { isDisposable: true });
+      const change = await changeOf(engine, flags, rest, (all) => builtImages(builder, all, place));
       for (const note of change.notes) warn(note);
       await deployChange(engine, change, { ...options, signal });
     });
@@ -173,10 +174,12 @@ const deploy = command({
 
 const diff = command({
   name: 'diff',
-  about: 'Show what "stack deploy" would change, without applying it',
+  about:
+    'Show what "stack deploy" would change, without applying it. Exits with 1 if the deployment would be rejected',
   takes: '[STACK]',
   flags: {
     ...FILES,
+    ...BUILD_ON_FLAG,
     release: {
       value: 'NUMBER',
       about: 'Show what a rollback to this release would change, instead of reading Compose files',
@@ -197,9 +200,13 @@ const diff = command({
       printOutput(flags, output);
       return;
     }
+    const place = parseBuildPlace(flags['build-on']);
     const change = await changeOf(engine, flags, rest);
     for (const note of change.notes) warn(note);
-    const refusals = await refusalsOf(engine, change);
+    const refusals = [
+      ...(await buildRefusals(change.builds, place)),
+      ...(await refusalsOf(engine, change)),
+    ];
     for (const refusal of refusals) warn(`the deployment would fail: ${refusal}`);
     const steps = change.steps.map(({ kind, name }) => ({ kind, name }));
     const traefik = await traefikRoutes(engine, change.specs);
@@ -214,6 +221,7 @@ const diff = command({
       traefik,
     };
     printOutput(flags, { json, text: changeText(change) + traefikText(traefik) });
+    if (refusals.length > 0) process.exitCode = 1;
   },
 });
 

@@ -1,10 +1,10 @@
+import { hasOneTask } from '../../shared/compose/one-task.ts';
 import { absolutePath } from '../../shared/compose/paths.ts';
 import { Entry, type Tree } from '../../shared/compose/reader.ts';
 import type { MountJson, ServiceSpecJson } from '../../shared/docker/api/service-spec.ts';
 import { isOnEveryNode, isWithin, relativeSource } from '../../shared/model/volume/bind-paths.ts';
 import type { BindSource } from './bind-decisions.ts';
 import { mountsOf } from './bind-records.ts';
-import { hasOneTask } from './place-groups.ts';
 
 export type SourceInputs = Readonly<{
   stack: string;

@@ -1,11 +1,15 @@
 import { ALL_COMPOSE } from '../../shared/compose/meaning.ts';
+import { messageOf } from '../../shared/errors.ts';
 import type { Output } from '../autoscale/autoscale.ts';
+import type { BuildPlace } from '../build/build-options.ts';
+import { checkBuild } from '../build/io/build-files.ts';
 import type { ServiceBuilder } from '../build/io/service-builder.ts';
 import { yamlText } from '../files/io/yaml-file.ts';
-import { buildsOfCompose } from './compose-file.ts';
-import { type Project, readProject } from './io/compose-files.ts';
+import { usersOfBuilds, withBuiltImages } from './built-images.ts';
+import { buildsOfCompose, type ComposeBuild } from './compose-file.ts';
+import { readProject } from './io/compose-files.ts';
 
-/** Builds each service that has `build:`, one at a time. Returns a Compose file that lists the resulting images. */
+/** Builds each service that has `build:`. Returns a Compose file that lists the services that run the resulting images. */
 export async function composeBuild(
   build: ServiceBuilder,
   file: string,
@@ -13,22 +17,53 @@ export async function composeBuild(
 ): Promise<Output> {
   const files = await readProject([file], ['*']);
   const name = projectName ?? files.name;
-  const images = await builtImages(build, files.load(ALL_COMPOSE, name), name);
-  if (images.size === 0) throw new Error(`${file}: no service has a build section`);
-  const services = Object.fromEntries([...images].map(([name, image]) => [name, { image }]));
+  const { tree, reading, variables } = files.load(ALL_COMPOSE, name);
+  const builds = reading(() => buildsOfCompose(tree, name, variables));
+  if (builds.length === 0) throw new Error(`${file}: no service has a build section`);
+  const images = await builtImages(build, builds, 'cluster');
+  const users = usersOfBuilds(withBuiltImages(tree, builds, images, ALL_COMPOSE), images);
+  const services = Object.fromEntries([...users].map(([service, image]) => [service, { image }]));
   return { json: { services }, text: await yamlText({ services }) };
 }
 
-/** Builds the services of a Compose project and returns the image references by service name. */
+/** Runs the builds one at a time, and returns the image references by service name. */
 export async function builtImages(
   build: ServiceBuilder,
-  { tree, reading, variables }: Project,
-  name: string,
+  builds: readonly ComposeBuild[],
+  place: BuildPlace,
 ): Promise<ReadonlyMap<string, string>> {
-  const prefix = name.toLowerCase().replace(/[^a-z0-9_-]/g, '');
+  const refusals = await buildRefusals(builds, place);
+  if (refusals.length > 0) throw new Error(refusals.join('\n'));
   const images = new Map<string, string>();
-  for (const each of reading(() => buildsOfCompose(tree, prefix, variables))) {
-    images.set(each.service, await build(each.repository, each.options));
+  // Services that share a `build` section and an image name get the same image, even with `no_cache`.
+  const finished = new Map<string, string>();
+  for (const { service, repository, bases, options } of builds) {
+    const built = Object.entries(bases).map(([name, base]) => [
+      name,
+      `docker-image://${images.get(base)}`,
+    ]);
+    const resolved = {
+      ...options,
+      contexts: { ...options.contexts, ...Object.fromEntries(built) },
+    };
+    const key = JSON.stringify([repository, resolved]);
+    const image = finished.get(key) ?? (await build(repository, resolved));
+    finished.set(key, image);
+    images.set(service, image);
   }
   return images;
+}
+
+/** Returns a message for each build that cannot start. */
+export async function buildRefusals(
+  builds: readonly ComposeBuild[],
+  place: BuildPlace,
+): Promise<string[]> {
+  const refusals = builds.map(({ service, options }) =>
+    checkBuild(options, place).then(
+      () => [],
+      (error: unknown) => [`cannot build service ${service}: ${messageOf(error)}`],
+    ),
+  );
+  return (await Promise.all(refusals)).flat();
 }

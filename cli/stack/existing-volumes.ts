@@ -1,4 +1,6 @@
 // Finds the volumes that exist before a stack first mounts them, such as those that `docker compose up` created.
+
+import { hasOneTask } from '../../shared/compose/one-task.ts';
 import type { BindSourcesJson } from '../../shared/docker/api/bind-sources.ts';
 import type { VolumeJson } from '../../shared/docker/api/engine.ts';
 import type { MountJson, ServiceSpecJson } from '../../shared/docker/api/service-spec.ts';
@@ -7,7 +9,6 @@ import { PLACE_GROUP_LABEL, PLACE_VOLUME_LABEL, STACK_LABEL } from '../../shared
 import type { Engine } from '../engine/io/engine.ts';
 import { readLocations } from '../volume/io/locations.ts';
 import { mountsOf } from './bind-records.ts';
-import { hasOneTask } from './place-groups.ts';
 
 /** A local volume whose node the deployment records, so that its tasks start there. */
 export type Adoption = Readonly<{ volume: string; nodeId: string }>;

@@ -1,6 +1,7 @@
 // Gives each `VOLUME` of a service's image a named volume, because Compose keeps its data when it recreates a container.
 import type { MeaningOf } from '../../shared/compose/meaning.ts';
 import { hasTmpfsOptions } from '../../shared/compose/mount-options.ts';
+import { hasOneTask } from '../../shared/compose/one-task.ts';
 import { absolutePath } from '../../shared/compose/paths.ts';
 import type { MountJson, ServiceSpecJson } from '../../shared/docker/api/service-spec.ts';
 import { isSameImageName, withoutDigest } from '../../shared/docker/reference.ts';
@@ -8,7 +9,6 @@ import { IMAGE_VOLUME_LABEL, STACK_LABEL } from '../../shared/labels/names.ts';
 import { anonymousVolumeSource } from '../../shared/model/volume/derived-volumes.ts';
 import { type Engine, EngineError } from '../engine/io/engine.ts';
 import { mountsOf } from './bind-records.ts';
-import { hasOneTask } from './place-groups.ts';
 
 /** The paths that an image declares, or why they are unknown. An empty problem causes no warning. */
 type Declared = Readonly<{ paths: readonly string[] } | { problem: string }>;

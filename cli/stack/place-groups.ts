@@ -1,4 +1,7 @@
 // Finds the services of a stack that must run on one node, and labels them for the scheduler.
+import { hasOneTask } from '../../shared/compose/one-task.ts';
+import { PlaceError } from '../../shared/compose/reader.ts';
+import { ANY_NODE, SINGLE_NODE_KEY, singleNodeOf } from '../../shared/compose/single-node.ts';
 import type { MountJson, ServiceSpecJson } from '../../shared/docker/api/service-spec.ts';
 import type { NodeJson } from '../../shared/docker/api/swarm.ts';
 import { NANO_CPUS_PER_CPU } from '../../shared/docker/units.ts';
@@ -24,18 +27,12 @@ export type GroupInputs = Readonly<{
 /** Services that are connected by the things that they share. */
 export type Sharing = Readonly<{ members: readonly ServiceSpecJson[]; shared: readonly string[] }>;
 
-/** Reports whether a service never has more than one task. */
-export function hasOneTask({ Mode, Labels }: ServiceSpecJson): boolean {
-  if (Mode?.Global || Mode?.GlobalJob) return false;
-  if (Object.keys(Labels ?? {}).some((key) => /^(swarm\.)?autoscale/.test(key))) return false;
-  return (Mode?.Replicated?.Replicas ?? Mode?.ReplicatedJob?.TotalCompletions ?? 1) <= 1;
-}
-
 /**
  * Returns the sets of services that share storage or a network namespace, directly or through other services. A set has
  * a single member only if the tasks of that service share storage with each other.
  */
 export function sharingOf({ services, joins, describe }: GroupInputs): Sharing[] {
+  if (isSingleGroup(services)) return [{ members: services, shared: [] }];
   const sharedBy = (a: ServiceSpecJson, b: ServiceSpecJson): string[] => [
     ...mountsOf(a).flatMap((one) => mountsOf(b).flatMap((other) => storage(one, other, describe))),
     ...(joins.get(a.Name) === b.Name || joins.get(b.Name) === a.Name
@@ -62,6 +59,32 @@ export function sharingOf({ services, joins, describe }: GroupInputs): Sharing[]
       result.push({ members: services.filter((each) => members.has(each)), shared: [...shared] });
   }
   return result;
+}
+
+const isSingleGroup = (services: readonly ServiceSpecJson[]): boolean =>
+  services.every((spec) => singleNodeOf(spec) === ANY_NODE);
+
+/** Returns the host name that `x-single-node` specifies, if any. */
+export function namedNodeOf(services: readonly ServiceSpecJson[]): string | undefined {
+  return services.map(singleNodeOf).find((node) => node !== undefined && node !== ANY_NODE);
+}
+
+/** Throws PlaceError if a service cannot run on the node that `x-single-node` names. Its tasks would stop, and not start again. */
+export function checkNamedNode(
+  services: readonly ServiceSpecJson[],
+  nodes: readonly NodeJson[],
+): void {
+  const name = namedNodeOf(services);
+  if (name === undefined) return;
+  const named = eligible([`node.hostname==${name}`], nodes);
+  if (named.length !== 1) {
+    const text = `expected true or the host name of exactly one node, not "${name}": see "shoal node ls"`;
+    throw new PlaceError(SINGLE_NODE_KEY, text);
+  }
+  const unfit = services.find((spec) => eligible(constraintsOf(spec), named).length === 0);
+  if (unfit === undefined) return;
+  const text = `${name} does not satisfy the constraints or lacks the bind sources of ${unfit.Name}`;
+  throw new PlaceError(SINGLE_NODE_KEY, text);
 }
 
 function storage(a: MountJson, b: MountJson, describe: GroupInputs['describe']): string[] {
@@ -94,6 +117,7 @@ export function withGroups(
     const who = members.map(({ Name }) => Name).join(', ');
     const obstacle = obstacleTo(members, inputs, nodes);
     if (obstacle !== undefined) {
+      if (isSingleGroup(members)) throw new PlaceError(SINGLE_NODE_KEY, obstacle);
       if (isOnOneNode(members, nodes ?? [])) continue;
       notes.push(`${who}: each node has its own copy of ${shared.join(', ')}, because ${obstacle}`);
       continue;
@@ -109,7 +133,10 @@ export function withGroups(
       };
       grouped.set(spec.Name, withConstraints({ ...spec, Labels }, members.flatMap(constraintsOf)));
     }
-    summary.push(`services ${who} run on one node, because they share ${shared.join(', ')}`);
+    const reason = isSingleGroup(members)
+      ? `the file sets ${SINGLE_NODE_KEY}`
+      : `they share ${shared.join(', ')}`;
+    summary.push(`services ${who} run on one node, because ${reason}`);
   }
   return {
     services: inputs.services.map((spec) => grouped.get(spec.Name) ?? spec),
@@ -126,7 +153,8 @@ function obstacleTo(
   const spread = members.find((spec) => !hasOneTask(spec));
   if (spread !== undefined) return `${spread.Name} can have tasks on several nodes`;
   const held = members.find(({ Name }) => isHeld(Name));
-  if (held !== undefined) return `${held.Name} keeps its placement until you use --accept-changes`;
+  if (held !== undefined && !isSingleGroup(members))
+    return `${held.Name} keeps its placement until you use --accept-changes`;
   if (nodes === undefined) return 'not all managers are upgraded';
   if (new Set(members.flatMap(({ Labels }) => Labels?.[PLACE_GROUP_LABEL] ?? [])).size > 1)
     return `they have different values of ${PLACE_GROUP_LABEL}`;

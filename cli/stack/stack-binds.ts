@@ -23,7 +23,7 @@ import { bindSourcesOf, sourcePathOf } from './bind-sources.ts';
 import { type Adoption, findExistingVolumes, withGroupVolumes } from './existing-volumes.ts';
 import type { Project } from './io/compose-files.ts';
 import { existsLocally } from './io/project-files.ts';
-import { sharingOf, withGroups } from './place-groups.ts';
+import { checkNamedNode, namedNodeOf, sharingOf, withGroups } from './place-groups.ts';
 import { type Shipment, type ShipmentRequest, shipmentOf } from './shipments.ts';
 import { lookUpSources } from './source-lookup.ts';
 
@@ -93,8 +93,10 @@ export class StackBinds {
     const groupInputs = { stack, services, live, joins, isHeld, describe };
     const sets = sharingOf(groupInputs);
     const canGroup = sets.length > 0 && (await this.#lookUp([])).Features.includes('volume-copies');
-    const nodes = canGroup ? await this.#engine.get<NodeJson[]>('/nodes') : undefined;
-    const groups = withGroups(groupInputs, sets, nodes);
+    const needsNodes = canGroup || namedNodeOf(services) !== undefined;
+    const nodes = needsNodes ? await this.#engine.get<NodeJson[]>('/nodes') : [];
+    checkNamedNode(services, nodes);
+    const groups = withGroups(groupInputs, sets, canGroup ? nodes : undefined);
     const storage = {
       shipments: bound.shipments,
       adoptions: await withGroupVolumes(this.#engine, existing.adoptions, groups.services, live),

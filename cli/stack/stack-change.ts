@@ -7,8 +7,8 @@ import { ALL_COMPOSE, deployedMeanings, type MeaningOf } from '../../shared/comp
 import { nodeOf } from '../../shared/compose/node.ts';
 import { planOf, recordingMeaning, type Step } from '../../shared/compose/plan.ts';
 import { clusterVolumesIn, planVolumes, withVolumes } from '../../shared/compose/plan-volumes.ts';
-import { isTree, PlaceError, type Tree } from '../../shared/compose/reader.ts';
-import { type Need, readStack, type Stack, type StackFile } from '../../shared/compose/stack.ts';
+import { PlaceError } from '../../shared/compose/reader.ts';
+import { type Need, readStack, type Stack } from '../../shared/compose/stack.ts';
 import { keepingVolumePolicy, withVolumePolicy } from '../../shared/compose/volume-policy.ts';
 import { writeStack } from '../../shared/compose/write-stack.ts';
 import type { ClusterVolumeBody } from '../../shared/docker/api/cluster-volume.ts';
@@ -22,7 +22,6 @@ import { parseAutoscaleLabels } from '../../shared/model/autoscale/labels.ts';
 import {
   routeAddresses,
   routeErrors,
-  routeSecrets,
   routesOf,
   withRouteSecrets,
 } from '../../shared/model/http/routes.ts';
@@ -30,7 +29,9 @@ import { parseCronLabels } from '../../shared/model/jobs/cron-labels.ts';
 import { rolloutErrors } from '../../shared/model/service/rollout-labels.ts';
 import { labelWarnings } from '../../shared/model/service/service-labels.ts';
 import { type Engine, EngineError } from '../engine/io/engine.ts';
-import { buildsOfCompose } from './compose-file.ts';
+import { staleImageNotes, usersOfBuilds, withBuiltImages } from './built-images.ts';
+import { buildsOfCompose, type ComposeBuild, defaultImageName } from './compose-file.ts';
+import { desiredFiles, namesOfFiles } from './desired-files.ts';
 import {
   type DesiredFile,
   fileVersion,
@@ -38,10 +39,11 @@ import {
   obsoleteVersions,
 } from './file-versions.ts';
 import { ImageVolumes } from './image-volumes.ts';
-import { bytesIn, type Project, type ProjectFiles } from './io/compose-files.ts';
+import type { Project, ProjectFiles } from './io/compose-files.ts';
 import { publishedServices, withoutBuilds } from './published-images.ts';
 import { rerunSteps } from './rerun-steps.ts';
 import { shipmentSteps } from './shipments.ts';
+import { socketNotes } from './socket-notes.ts';
 import { StackBinds, type StorageChange } from './stack-binds.ts';
 import { chooseMeanings, type HeldChange } from './stack-meanings.ts';
 
@@ -63,6 +65,7 @@ export type StackChange = Readonly<{
   others: readonly string[];
   /** Names of the cluster volumes that the file declares as its own, although another stack has created them. */
   foreignVolumes: readonly string[];
+  builds: readonly ComposeBuild[];
   held: readonly HeldChange[];
   storage: StorageChange;
   /** Outdated versions of the stack's secrets and configs. */
@@ -81,7 +84,7 @@ export type ChangeOptions = Readonly<{
   /**
    * Builds the images of services with `build:` and returns them by service. If absent, those images stay unchanged.
    */
-  build?: (project: Project) => Promise<ReadonlyMap<string, string>>;
+  build?: (builds: readonly ComposeBuild[]) => Promise<ReadonlyMap<string, string>>;
   resolveImage: ResolveImage;
   prune: boolean;
   /** Gives all services the newest meaning, including those that were deployed with an older one. */
@@ -111,8 +114,10 @@ export async function stackChange(
   /** Converts the project without changing the cluster. Every step that depends on a meaning belongs here. */
   const convert = async (meaningOf: MeaningOf, images?: ReadonlyMap<string, string>) => {
     const project = load(meaningOf);
-    const unbuilt = images ? new Map<string, string>() : currentImages(project, stack, specs);
-    const tree = withImages(project.tree, images ?? unbuilt);
+    const builds = buildsOf(project, stack, source.name);
+    const built = images ?? currentImages(builds, stack, specs);
+    const tree = withBuiltImages(project.tree, builds, built, meaningOf);
+    const unbuilt = images ? new Map() : usersOfBuilds(tree, built);
     const read = project.reading(() => withCheckedLabels(readStack(tree, stack, meaningOf), stack));
     const { services, summary, notes } = await imageVolumes.resolve(read.services, {
       meaningOf,
@@ -135,24 +140,21 @@ export async function stackChange(
   const situation = { stack, live: specs, features, acceptChanges };
   const { meaningOf, held, notes: heldNotes } = await chooseMeanings(situation, convert);
   const project = load(meaningOf);
-  const { reading } = project;
   // Builds are slow, so validate the file first.
   let wanted = await convert(meaningOf);
-  const images = await build?.(project);
+  const builds = buildsOf(project, stack, source.name);
+  const images = await build?.(builds);
   if (images !== undefined && images.size > 0) {
     specs = await liveSpecs();
     wanted = await convert(meaningOf, images);
   }
-  const built = images ?? currentImages(project, stack, specs);
   const networks = await engine.get<NetworkJson[]>('/networks');
   const networkNames = new Map(networks.map(({ Id, Name }) => [Id, Name]));
   const before = withLiveImages(stackOf(specs, stack, networkNames), specs);
   const files = await fileChange(
     engine,
-    wanted.files,
+    desiredFiles(wanted, project),
     specs,
-    reading,
-    project.variables,
     images !== undefined,
   );
   const { storage } = wanted;
@@ -190,11 +192,13 @@ export async function stackChange(
     notes: [
       ...project.notes.map(noteText),
       ...heldNotes,
+      ...staleImageNotes(project.tree, builds, meaningOf),
       ...[...published].map(
         (name) => `${name} uses its image and is not built: to build it, set pull_policy: build`,
       ),
       ...files.notes,
       ...storage.notes,
+      ...socketNotes(wanted.services),
       ...volumes.notes,
       ...warnings,
       ...wanted.services.flatMap(({ Name, Labels, TaskTemplate }) =>
@@ -202,9 +206,9 @@ export async function stackChange(
           (warning) => `${Name}: ${warning}`,
         ),
       ),
-      ...(images === undefined && built.size > 0
+      ...(images === undefined && builds.length > 0
         ? [
-            `these services are built during deployment, so their images may change: ${[...built.keys()].join(', ')}`,
+            `these services are built during deployment, so their images may change: ${builds.map(({ service }) => service).join(', ')}`,
           ]
         : []),
     ],
@@ -215,6 +219,7 @@ export async function stackChange(
       .filter(({ Name }) => after.volumes.some((volume) => volume.Name === Name))
       .filter(({ Labels }) => (Labels[STACK_LABEL] ?? stack) !== stack)
       .map(({ Name }) => Name),
+    builds,
     held,
     storage,
     outdated: [...files.outdated, { kind: 'secret', objects: shipped.outdated }],
@@ -276,28 +281,32 @@ function withCheckedLabels(read: Stack, stack: string): Stack {
   return read;
 }
 
+/** Returns the builds of a project. The file can name a build after the project, even if the stack has another name. */
+function buildsOf(
+  { tree, reading, variables }: Project,
+  stack: string,
+  projectName: string,
+): readonly ComposeBuild[] {
+  return reading(() => buildsOfCompose(tree, stack, variables)).map((build) =>
+    build.names[0] === defaultImageName(stack, build.service)
+      ? { ...build, names: [...build.names, defaultImageName(projectName, build.service)] }
+      : build,
+  );
+}
+
 /** Returns the current image of each service with `build:`, or its repository name if it is not deployed yet. */
 function currentImages(
-  { tree, reading, variables }: Project,
+  builds: readonly ComposeBuild[],
   stack: string,
   specs: readonly ServiceSpecJson[],
 ): ReadonlyMap<string, string> {
   const images = new Map(specs.map(({ Name, Labels }) => [Name, Labels?.[STACK_IMAGE_LABEL]]));
   return new Map(
-    reading(() => buildsOfCompose(tree, stack, variables)).map(({ service, repository }) => [
+    builds.map(({ service, repository }) => [
       service,
       images.get(`${stack}_${service}`) ?? repository,
     ]),
   );
-}
-
-function withImages(file: Tree, images: ReadonlyMap<string, string>): Tree {
-  if (!isTree(file.services)) return file;
-  const services = Object.entries(file.services).map(([name, service]) => {
-    const image = images.get(name);
-    return [name, image !== undefined && isTree(service) ? { ...service, image } : service];
-  });
-  return { ...file, services: Object.fromEntries(services) };
 }
 
 /**
@@ -431,10 +440,8 @@ type FileChange = Readonly<{
 
 async function fileChange(
   engine: Engine,
-  files: readonly StackFile[],
+  files: readonly DesiredFile[],
   specs: readonly ServiceSpecJson[],
-  reading: Project['reading'],
-  variables: Project['variables'],
   canWrite: boolean,
 ): Promise<FileChange> {
   const steps: Step[] = [];
@@ -447,8 +454,7 @@ async function fileChange(
     if (own.length === 0) continue;
     const objects = await engine.get<FileJson[]>(`/${kind}s`);
     for (const file of own) {
-      const wanted: DesiredFile = { ...file, data: reading(() => contentOf(file, variables)) };
-      const version = await fileVersion(wanted, objects);
+      const version = await fileVersion(file, objects);
       const first = objects.find(({ Spec }) => Spec.Name === file.name);
       const isUsed = ({ Spec }: FileJson) => used.has(`${kind} ${Spec.Name}`);
       const isOpen = !canWrite && version.found.length === 0 && version.isUnknown;
@@ -473,23 +479,6 @@ async function fileChange(
     }
   }
   return { steps, names, notes, outdated };
-}
-
-function contentOf({ source }: StackFile, variables: Project['variables']): Uint8Array {
-  if (source.kind === 'file') return bytesIn(source.text);
-  if (source.kind === 'content') return Buffer.from(source.text);
-  const value = variables[source.text];
-  if (value === undefined) throw new PlaceError(source.path, `variable ${source.text} is not set`);
-  return Buffer.from(value);
-}
-
-function namesOfFiles({ Labels, TaskTemplate }: ServiceSpecJson): readonly string[] {
-  const { Secrets = [], Configs = [] } = TaskTemplate.ContainerSpec ?? {};
-  return [
-    ...(Secrets ?? []).map(({ SecretName }) => `secret ${SecretName}`),
-    ...routeSecrets(routesOf(Labels ?? {})).map((name) => `secret ${name}`),
-    ...(Configs ?? []).map(({ ConfigName }) => `config ${ConfigName}`),
-  ];
 }
 
 /** Returns a spec that refers to the current versions of its secrets and configs. */

@@ -1,3 +1,4 @@
+import type { Meaning } from './meaning.ts';
 import { errorAt, isList, isMapping, type Node, type Place, withEntries } from './node.ts';
 
 export type Variables = Readonly<Record<string, string | undefined>>;
@@ -10,9 +11,15 @@ const NAME = /[a-z_]\w*/iy;
 /**
  * Expands `$NAME`, `${NAME}`, `${NAME:-other}`, `${NAME:+other}` and `${NAME:?why}` as Compose does. Without the colon,
  * an empty value counts as set. `other` can itself contain variables. `$$`, or a `$` that is not followed by a name, is
- * a literal dollar sign. Throws an Error for unclosed or malformed braces.
+ * a literal dollar sign. With `nestsBraces`, `other` can also contain pairs of plain braces, as JSON does. Throws an Error
+ * for unclosed or malformed braces.
  */
-export function expanded(text: string, variables: Variables, unset: Unset): string {
+export function expanded(
+  text: string,
+  variables: Variables,
+  unset: Unset,
+  nestsBraces = false,
+): string {
   let result = '';
   let at = 0;
   for (let dollar = text.indexOf('$'); dollar >= 0; dollar = text.indexOf('$', at)) {
@@ -22,8 +29,8 @@ export function expanded(text: string, variables: Variables, unset: Unset): stri
       result += '$';
       at = dollar + 2;
     } else if (next === '{') {
-      const end = endOfBraces(text, dollar + 2);
-      result += braces(text.slice(dollar + 2, end), variables, unset);
+      const end = endOfBraces(text, dollar + 2, nestsBraces ? ['{', '${'] : ['${']);
+      result += braces(text.slice(dollar + 2, end), variables, unset, nestsBraces);
       at = end + 1;
     } else {
       const name = nameAt(text, dollar + 1);
@@ -34,18 +41,21 @@ export function expanded(text: string, variables: Variables, unset: Unset): stri
   return result + text.slice(at);
 }
 
-function endOfBraces(text: string, from: number): number {
-  let depth = 1;
-  for (let at = from; at < text.length; at++) {
-    if (text.startsWith('${', at)) depth++;
-    else if (text[at] === '}' && --depth === 0) return at;
+/** Returns the position of the closing brace, with the first of `openings` for which the braces are balanced. */
+function endOfBraces(text: string, from: number, openings: readonly string[]): number {
+  for (const opening of openings) {
+    let depth = 1;
+    for (let at = from; at < text.length; at++) {
+      if (text.startsWith(opening, at)) depth++;
+      else if (text[at] === '}' && --depth === 0) return at;
+    }
   }
   throw new Error(
     `"${text.slice(from - 2)}" has no closing brace: use $$ for a literal dollar sign`,
   );
 }
 
-function braces(inside: string, variables: Variables, unset: Unset): string {
+function braces(inside: string, variables: Variables, unset: Unset, nestsBraces: boolean): string {
   const name = nameAt(inside, 0);
   const [, mark = '', rest = ''] = /^(:?[-+?])?(.*)$/s.exec(inside.slice(name.length)) ?? [];
   if (name === '' || (mark === '' && rest !== '')) {
@@ -55,7 +65,7 @@ function braces(inside: string, variables: Variables, unset: Unset): string {
   }
   const value = valueIn(variables, name);
   const isSet = value !== undefined && !(mark.startsWith(':') && value === '');
-  const other = () => expanded(rest, variables, unset);
+  const other = () => expanded(rest, variables, unset, nestsBraces);
   if (mark.endsWith('+')) return isSet ? other() : '';
   if (isSet) return value;
   if (mark.endsWith('-')) return other();
@@ -75,14 +85,15 @@ export function interpolated(
   node: Node,
   variables: Variables,
   unset: (name: string, place: Place) => string,
+  meaning: Meaning = 'compose',
 ): Node {
   const { value, place } = node;
   if (isList(value)) {
-    return { ...node, value: value.map((each) => interpolated(each, variables, unset)) };
+    return { ...node, value: value.map((each) => interpolated(each, variables, unset, meaning)) };
   }
   if (isMapping(value)) {
     const inside = [...value].map(
-      ([key, each]) => [key, interpolated(each, variables, unset)] as const,
+      ([key, each]) => [key, interpolated(each, variables, unset, meaning)] as const,
     );
     return withEntries(node, inside);
   }
@@ -90,10 +101,15 @@ export function interpolated(
   try {
     return {
       ...node,
-      value: expanded(value, variables, (name, why) => {
-        if (why === undefined) return unset(name, place);
-        throw new Error(`variable ${name} is not set${why === '' ? '' : `: ${why}`}`);
-      }),
+      value: expanded(
+        value,
+        variables,
+        (name, why) => {
+          if (why === undefined) return unset(name, place);
+          throw new Error(`variable ${name} is not set${why === '' ? '' : `: ${why}`}`);
+        },
+        meaning === 'compose',
+      ),
     };
   } catch (error) {
     throw error instanceof Error && error.name === 'Error' ? errorAt(place, error.message) : error;

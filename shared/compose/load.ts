@@ -1,29 +1,35 @@
+import { isRemoteContext } from '../docker/build-context.ts';
 import { isShoalError, messageOf, ShoalError } from '../errors.ts';
 import { parseJson } from '../json/fields.ts';
+import { canonicalService } from './canonical.ts';
 import { check, type Note, noteText } from './check.ts';
 import { parseDotenv } from './dotenv.ts';
 import { atFile, withEnvironment } from './environment.ts';
 import { interpolated, type Variables } from './interpolate.ts';
 import { limitNotes } from './limit-notes.ts';
 import { ALL_COMPOSE, type Meaning, type MeaningOf } from './meaning.ts';
-import { mergedFiles, mergedServices } from './merge-files.ts';
-import { withSwarmServices } from './mixed-meanings.ts';
+import { mergedFiles, mergedServices, pairsAsMapping, withIncluded } from './merge-files.ts';
+import { withOlderServices } from './mixed-meanings.ts';
 import {
+  type Change,
   childOf,
+  eachOf,
   entriesOf,
   errorAt,
+  inside,
   isList,
   isMapping,
   type Node,
   type Place,
   placesOf,
-  plain,
   plainTree,
+  withChild,
   withEntries,
 } from './node.ts';
 import { absolutePath, directoryOf, homeOf, mountPathOf } from './paths.ts';
 import { seccompFile } from './privileges.ts';
 import { isTree, PlaceError, type Tree } from './reader.ts';
+import { withValidServiceKeys } from './service-keys.ts';
 import { withVolumesFrom } from './volumes-from.ts';
 import { withPosixBindSources } from './windows-binds.ts';
 
@@ -54,6 +60,8 @@ export type Loaded = Readonly<{
   notes: readonly Note[];
   /** The absolute paths of the bind sources that the files give as relative paths. */
   relativeSources: ReadonlySet<string>;
+  /** The keys of the secrets that builds use, including the builds of services in inactive profiles. */
+  buildSecrets: ReadonlySet<string>;
   placeOf(path: string): Place;
   /** Calls a function that reads `tree`, and adds the source file and line to any PlaceError that it throws. */
   reading<T>(read: () => T): T;
@@ -66,23 +74,25 @@ export type Loaded = Readonly<{
 export function loadCompose(roots: readonly Node[], options: LoadOptions): Loaded {
   const notes: Note[] = [];
   const { meaningOf = ALL_COMPOSE, swarm } = options;
-  const compose = new Loader(options, 'compose').merged(roots, options.variables);
-  const merged = swarm
-    ? withSwarmServices(
-        compose,
-        new Loader(options, 'swarm').merged(swarm.roots, swarm.variables),
-        meaningOf,
-      )
-    : compose;
-  const file = withPart(
-    withProfiles(withoutEmptyNames(merged), options),
+  const own = { roots, variables: options.variables };
+  const read = (meaning: Meaning, from = own) =>
+    new Loader(options, meaning).merged(from.roots, from.variables);
+  let merged = read('compose');
+  const meanings = new Set(entriesOf(childOf(merged, 'services')).map(([key]) => meaningOf(key)));
+  if (meanings.has('compose-0.3'))
+    merged = withOlderServices(merged, read('compose-0.3'), 'compose-0.3', meaningOf);
+  if (swarm || meanings.has('swarm'))
+    merged = withOlderServices(merged, read('swarm', swarm), 'swarm', meaningOf);
+  const canonical = withPart(
+    withValidServiceKeys(withoutEmptyNames(merged), notes),
     'services',
-    (name, service) => {
-      const meaning = meaningOf(name);
-      const { variables } = (meaning === 'swarm' && swarm) || options;
-      return withEnvironment(service, { ...options, variables, meaning, notes });
-    },
+    (name, service) => canonicalService(name, service, meaningOf(name), notes),
   );
+  const file = withPart(withProfiles(canonical, options), 'services', (name, service) => {
+    const meaning = meaningOf(name);
+    const { variables } = (meaning === 'swarm' && swarm) || options;
+    return withEnvironment(service, { ...options, variables, meaning, notes });
+  });
   const { faults, idle } = check(file, meaningOf);
   if (faults.length > 0) {
     const more = faults.length - MAX_REPORTED_ERRORS;
@@ -113,7 +123,22 @@ export function loadCompose(roots: readonly Node[], options: LoadOptions): Loade
     ...note,
     place: placeOf(note.path),
   }));
-  return { tree, notes: [...notes, ...idle, ...limits], relativeSources, placeOf, reading };
+  return {
+    tree,
+    notes: [...notes, ...idle, ...limits],
+    relativeSources,
+    buildSecrets: buildSecretsOf(canonical),
+    placeOf,
+    reading,
+  };
+}
+
+function buildSecretsOf(file: Node): ReadonlySet<string> {
+  const keys = entriesOf(childOf(file, 'services')).flatMap(([, service]) => {
+    const secrets = childOf(childOf(service, 'build'), 'secrets')?.value ?? null;
+    return isList(secrets) ? secrets.map((each) => (childOf(each, 'source') ?? each).value) : [];
+  });
+  return new Set(keys.map(String));
 }
 
 /** Maximum number of errors that are listed. The rest are only counted. */
@@ -148,7 +173,15 @@ class Loader {
     const files = roots.map((root) => this.#file(root, variables, depth));
     const [first, ...others] = files;
     if (first === undefined) throw new ShoalError('invalid-argument', 'expected a compose file');
-    return others.reduce(mergedFiles, first);
+    const { place } = first;
+    const withContext = (build: Node) =>
+      isMapping(build.value) && childOf(build, 'context') === undefined
+        ? withChild(build, 'context', { value: '.', place })
+        : build;
+    return inside(
+      'services',
+      eachOf(inside('build', withContext)),
+    )(others.reduce(mergedFiles, first));
   }
 
   #file(root: Node, variables: Variables, depth: number): Node {
@@ -158,21 +191,14 @@ class Loader {
     if (!isMapping(root.value)) {
       throw errorAt(place, 'a compose file must have a "services" key with at least one service');
     }
-    const file = interpolated(root, variables, this.#options.unset);
-    const services = entriesOf(childOf(file, 'services')).map(
-      ([name, service]) => [name, this.#extended(service, file, variables, [])] as const,
-    );
+    const file = interpolated(root, variables, this.#options.unset, this.#meaning);
     const entries = entriesOf(file).filter(([key]) => key !== 'include');
-    const own = withEntries(
-      file,
-      entries.map(([key, node]) => [
-        key,
-        key === 'services' && node.value !== null ? withEntries(node, services) : node,
-      ]),
-    );
+    const own = inside('services', eachOf(withPosixBindSources))(withEntries(file, entries));
     const include = childOf(file, 'include');
     const included = include && isList(include.value) ? include.value : [];
-    return included.reduce((all, each) => this.#included(all, each, variables, depth), own);
+    const whole = included.reduce((all, each) => this.#included(all, each, variables, depth), own);
+    const extended = (service: Node) => this.#extended(service, whole, variables, []);
+    return inside('services', eachOf(extended))(whole);
   }
 
   /** Loads an `include` entry as a separate project with its own directory and `.env`, and adds it to `file`. */
@@ -196,33 +222,7 @@ class Loader {
     });
     const roots = paths.map((path) => this.#parse(path, project, entry.place));
     const other = this.merged(roots, Object.assign({}, ...own, variables), depth + 1);
-    return this.#joined(file, other, entry.place);
-  }
-
-  /** Adds the definitions of an included file to `file`. Throws if both define the same name differently. */
-  #joined(file: Node, other: Node, place: Place): Node {
-    const result = new Map(entriesOf(file));
-    for (const [part, node] of entriesOf(other)) {
-      if (part === 'name' || part === 'version') continue;
-      const before = result.get(part);
-      if (before === undefined || before.value === null || !isMapping(before.value)) {
-        result.set(part, node);
-        continue;
-      }
-      const all = new Map(before.value);
-      for (const [name, each] of entriesOf(node)) {
-        const same = all.get(name);
-        if (same !== undefined && JSON.stringify(plain(same)) !== JSON.stringify(plain(each))) {
-          throw errorAt(
-            same.place,
-            `${part}.${name} is also defined in the file included at line ${place.line}: to override it, pass a separate file with another -c`,
-          );
-        }
-        all.set(name, each);
-      }
-      result.set(part, withEntries(before, all));
-    }
-    return withEntries(file, result);
+    return withIncluded(file, other);
   }
 
   #extended(given: Node, file: Node, variables: Variables, seen: readonly string[]): Node {
@@ -241,7 +241,12 @@ class Loader {
     const baseFile =
       other === undefined
         ? file
-        : interpolated(this.#parse(path, directoryOf(path), place), variables, this.#options.unset);
+        : interpolated(
+            this.#parse(path, directoryOf(path), place),
+            variables,
+            this.#options.unset,
+            this.#meaning,
+          );
     const found = childOf(childOf(baseFile, 'services'), name);
     if (found === undefined)
       throw errorAt(place, `extends: service "${name}" not found in ${path || 'this file'}`);
@@ -361,10 +366,6 @@ function withPaths(file: Node, home: string, relativeSources: Set<string>): Node
       : mountPathOf(absolutePath(directory, path, home));
   const absolute = resolving((directory, path) => absolutePath(directory, path, home));
   const mounted = resolving(mountPath);
-  const inside = (node: Node, key: string, change: (each: Node) => Node): Node => {
-    const each = childOf(node, key);
-    return each === undefined ? node : withEntries(node, [...entriesOf(node), [key, change(each)]]);
-  };
   const volume = (node: Node): Node => {
     const { value, place } = node;
     const isBind = childOf(node, 'type')?.value === 'bind';
@@ -381,34 +382,31 @@ function withPaths(file: Node, home: string, relativeSources: Set<string>): Node
         ? node
         : { ...node, value: mountPath(place.directory, source) + rest };
     }
-    return isBind ? inside(node, 'source', mounted) : node;
+    return isBind ? inside('source', mounted)(node) : node;
   };
   const context = (node: Node): Node =>
-    isMapping(node.value)
-      ? inside(node, 'context', context)
-      : isRemote(String(node.value))
-        ? node
-        : absolute(node);
+    isRemoteContext(String(node.value)) ? node : absolute(node);
+  const eachValue = (change: Change) => (node: Node) => eachOf(change)(pairsAsMapping(node));
+  const namedContext = (node: Node) =>
+    String(node.value).startsWith('service:') ? node : context(node);
+  const build = (node: Node) =>
+    [
+      inside('context', context),
+      inside('additional_contexts', eachValue(namedContext)),
+      inside('ssh', eachValue(absolute)),
+    ].reduce((all, change) => change(all), context(node));
   const services = withPart(file, 'services', (_, service) =>
-    inside(
-      inside(service, 'volumes', (all) =>
-        isList(all.value) ? { ...all, value: all.value.map(volume) } : all,
-      ),
-      'build',
-      context,
-    ),
+    inside('build', build)(inside('volumes', eachOf(volume))(service)),
   );
   const bindDevice = (options: Node): Node =>
-    childOf(options, 'o')?.value === 'bind' ? inside(options, 'device', mounted) : options;
+    childOf(options, 'o')?.value === 'bind' ? inside('device', mounted)(options) : options;
   const volumes = withPart(services, 'volumes', (_, each) =>
     (childOf(each, 'driver')?.value ?? 'local') === 'local'
-      ? inside(each, 'driver_opts', bindDevice)
+      ? inside('driver_opts', bindDevice)(each)
       : each,
   );
   return ['secrets', 'configs'].reduce(
-    (all, part) => withPart(all, part, (_, each) => inside(each, 'file', absolute)),
+    (all, part) => withPart(all, part, (_, each) => inside('file', absolute)(each)),
     volumes,
   );
 }
-
-const isRemote = (context: string) => /^[\w+]+:\/\/|^git@|^github\.com\//.test(context);

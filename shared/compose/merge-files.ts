@@ -1,5 +1,7 @@
+import { sameValue } from '../model/equal.ts';
 import {
   childOf,
+  entriesOf,
   errorAt,
   isList,
   isMapping,
@@ -28,6 +30,25 @@ const IDENTITIES: Readonly<Record<string, (entry: Node) => string>> = {
 /** Merges an override file into a base file according to the Compose Specification. */
 export function mergedFiles(base: Node, over: Node): Node {
   return merged(base, over, []);
+}
+
+/** Adds the definitions of an included project to a file. If both define a name, the file's settings override the others. */
+export function withIncluded(file: Node, included: Node): Node {
+  const result = new Map(entriesOf(file));
+  for (const [part, node] of entriesOf(included)) {
+    if (part === 'name' || part === 'version') continue;
+    const own = childOf(file, part);
+    if (own === undefined) result.set(part, node);
+    if (own === undefined || !isMapping(own.value)) continue;
+    const all = new Map(own.value);
+    for (const [name, each] of entriesOf(node)) {
+      const over = all.get(name);
+      const isSame = over === undefined || sameValue(plain(over), plain(each));
+      all.set(name, isSame ? each : merged(each, over, [part, name]));
+    }
+    result.set(part, withEntries(own, all));
+  }
+  return withEntries(file, result);
 }
 
 /** Merges two definitions of a service, for `extends`. */

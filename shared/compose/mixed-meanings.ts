@@ -1,21 +1,26 @@
-import type { MeaningOf } from './meaning.ts';
+import type { Meaning, MeaningOf } from './meaning.ts';
 import { childOf, entriesOf, isList, isMapping, type Node, withEntries } from './node.ts';
 import { partsOf } from './volumes-from.ts';
 
 const PARTS = ['networks', 'volumes', 'secrets', 'configs'];
 
 /**
- * Combines two readings of a project that used different variables or files. The services with the Swarm meaning come
- * from `swarm`, together with the networks, volumes, secrets and configs that they use. Everything else comes from
- * `compose`.
+ * Combines two readings of a project that used different variables, files or rules. The services that have `meaning`
+ * come from `older`, together with the networks, volumes, secrets and configs that they use. Everything else comes
+ * from `compose`.
  */
-export function withSwarmServices(compose: Node, swarm: Node, meaningOf: MeaningOf): Node {
-  const services = entriesOf(childOf(swarm, 'services')).filter(
-    ([name]) => meaningOf(name) === 'swarm',
+export function withOlderServices(
+  compose: Node,
+  older: Node,
+  meaning: Meaning,
+  meaningOf: MeaningOf,
+): Node {
+  const services = entriesOf(childOf(older, 'services')).filter(
+    ([name]) => meaningOf(name) === meaning,
   );
   const overlaid = (part: string, entries: readonly (readonly [string, Node])[]) => {
     const base = childOf(compose, part);
-    const node = base ?? childOf(swarm, part);
+    const node = base ?? childOf(older, part);
     if (node === undefined || entries.length === 0) return [];
     return [[part, withEntries(node, [...entriesOf(base), ...entries])] as const];
   };
@@ -23,7 +28,7 @@ export function withSwarmServices(compose: Node, swarm: Node, meaningOf: Meaning
     const used = new Set(services.flatMap(([, service]) => keysUsedBy(service, part)));
     return overlaid(
       part,
-      entriesOf(childOf(swarm, part)).filter(([key]) => used.has(key)),
+      entriesOf(childOf(older, part)).filter(([key]) => used.has(key)),
     );
   });
   return withEntries(compose, [

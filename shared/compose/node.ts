@@ -38,6 +38,32 @@ export function withEntries(node: Node, entries: Iterable<readonly [string, Node
   return { ...node, value: new Map(entries) };
 }
 
+export function withChild(node: Node, key: string, child: Node): Node {
+  return withEntries(node, [...entriesOf(node), [key, child]]);
+}
+
+export type Change = (node: Node) => Node;
+
+/** Applies a change to the child with the given key, if the node has one. */
+export function inside(key: string, change: Change): Change {
+  return (node) => {
+    const child = childOf(node, key);
+    return child === undefined ? node : withChild(node, key, change(child));
+  };
+}
+
+/** Applies a change to the entries of a list or to the values of a mapping. */
+export function eachOf(change: Change): Change {
+  return (node) => {
+    if (isList(node.value)) return { ...node, value: node.value.map(change) };
+    if (!isMapping(node.value)) return node;
+    return withEntries(
+      node,
+      entriesOf(node).map(([key, child]) => [key, change(child)]),
+    );
+  };
+}
+
 /** Converts a plain value to a node tree in which every node has the same location. */
 export function nodeOf(value: unknown, place: Place): Node {
   if (Array.isArray(value)) return { value: value.map((each) => nodeOf(each, place)), place };

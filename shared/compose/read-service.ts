@@ -221,16 +221,16 @@ function container(
       ...at('stdin_open').as('OpenStdin', ({ flag }) => flag),
       ...at('read_only').as('ReadOnly', ({ flag }) => flag),
       ...at('init').as('Init', ({ flag }) => flag),
-      ...at('extra_hosts').as('Hosts', hosts),
+      ...at('extra_hosts').as('Hosts', (entry) =>
+        hostsOf(entry).map(([name, address]) => `${address} ${name}`),
+      ),
       ...(Object.keys(dns).length > 0 && { DNSConfig: dns }),
       ...at('sysctls').as('Sysctls', (entry) => entry.words),
       ...capabilities(
         at('cap_add').isGiven ? at('cap_add').texts : [],
         at('cap_drop').isGiven ? at('cap_drop').texts : [],
       ),
-      ...at('ulimits').as('Ulimits', ({ entries }) =>
-        entries.map(ulimit).sort((a, b) => compare(a.Name, b.Name)),
-      ),
+      ...at('ulimits').as('Ulimits', ulimitsOf),
       ...at('oom_score_adj').as('OomScoreAdj', ({ number }) => number),
       ...(around.stack !== '' && { Privileges: { NoNewPrivileges: false } }),
       ...at('security_opt').as('Privileges', ({ texts }) => readPrivileges(texts)),
@@ -257,8 +257,8 @@ function container(
 /** Sorts unordered lists as docker does, so that both clients produce the same spec. */
 const compare = (a = '', b = '') => (a < b ? -1 : a > b ? 1 : 0);
 
-/** Converts `extra_hosts` entries from `name:address` to the API's `address name`. */
-function hosts(entry: Entry): readonly string[] {
+/** Returns the names and addresses of `extra_hosts`. An entry can have several addresses, separated by commas. */
+export function hostsOf(entry: Entry): readonly (readonly [name: string, address: string])[] {
   const lines: readonly (readonly [string, string])[] = Array.isArray(entry.value)
     ? entry.texts.map((text) => {
         const at = text.search(/[:=]/);
@@ -268,7 +268,13 @@ function hosts(entry: Entry): readonly string[] {
     : entry.entries
         .flatMap(([name, each]) => each.texts.map((address) => [name, address] as const))
         .sort(([a], [b]) => compare(a, b));
-  return lines.map(([name, address]) => `${address.replace(/^\[(.*)\]$/, '$1')} ${name}`);
+  return lines.flatMap(([name, addresses]) =>
+    addresses.split(',').map((address) => [name, address.replace(/^\[(.*)\]$/, '$1')] as const),
+  );
+}
+
+export function ulimitsOf({ entries }: Entry): ReturnType<typeof ulimit>[] {
+  return entries.map(ulimit).sort((a, b) => compare(a.Name, b.Name));
 }
 
 function ulimit([name, entry]: readonly [string, Entry]) {

@@ -77,9 +77,14 @@ export class Entry {
     return Number.parseInt(digits, 8);
   }
 
-  /** The value as a duration such as `1m30s`. A number means seconds. */
+  /** The value as a duration such as `1m30s` or `2d`. A number means seconds. */
   get durationNs(): number {
-    const ms = typeof this.value === 'number' ? this.value * 1000 : parseDuration(this.text);
+    const inHours = (_: string, count: string, unit: string) =>
+      `${Number(count) * (unit === 'w' ? 168 : 24)}h`;
+    const ms =
+      typeof this.value === 'number'
+        ? this.value * 1000
+        : parseDuration(this.text.replaceAll(/([\d.]+)([dw])/g, inHours));
     if (ms !== undefined) return msToNs(ms);
     throw invalidValue(this.path, 'a duration, for example 30s', this.value);
   }

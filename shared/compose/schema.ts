@@ -22,6 +22,7 @@ import {
   text,
   texts,
 } from './shape.ts';
+import { SINGLE_NODE_KEY } from './single-node.ts';
 import { CLUSTER_SPEC, CLUSTER_SPEC_KEY } from './x-cluster-spec.ts';
 
 const RESOURCES = 'set deploy.resources';
@@ -110,6 +111,11 @@ const files = list(
   either(text, keys({ source: text, target: text, uid: text, gid: text, mode: fileMode })),
 );
 
+const extraHosts = either(list(text), map(texts));
+const ulimits = map(either(number, keys({ soft: number, hard: number })));
+
+const ATTESTATIONS = 'for attestations, build and push the image with "docker compose build"';
+
 const build = keys({
   context: text,
   dockerfile: text,
@@ -124,17 +130,17 @@ const build = keys({
   no_cache_filter: texts,
   additional_contexts: pairs,
   network: text,
-  provenance: text,
-  sbom: text,
+  provenance: ignored(ATTESTATIONS),
+  sbom: ignored(ATTESTATIONS),
   pull: flag,
   target: text,
   shm_size: bytes,
-  extra_hosts: pairs,
-  isolation: text,
+  extra_hosts: extraHosts,
+  isolation: ignored('the option applies only to Windows'),
   privileged: flag,
   secrets: files,
   tags: list(text),
-  ulimits: anything,
+  ulimits,
   platforms: list(text),
 });
 
@@ -189,7 +195,7 @@ const service = keys({
   expose: list(text),
   extends: either(text, keys({ service: text, file: text })),
   external_links: ignored('attach both services to one network'),
-  extra_hosts: either(list(text), map(texts)),
+  extra_hosts: extraHosts,
   gpus: hostAccess(either(choice('all'), deviceRequests)),
   group_add: list(text),
   healthcheck: health,
@@ -306,7 +312,7 @@ const service = keys({
   sysctls: pairs,
   tmpfs: texts,
   tty: flag,
-  ulimits: map(either(number, keys({ soft: number, hard: number }))),
+  ulimits,
   use_api_socket: ignored('bind-mount /var/run/docker.sock with volumes'),
   user: text,
   userns_mode: ignored(),
@@ -358,6 +364,7 @@ export const COMPOSE: Shape = keys({
   name: text,
   include: list(either(text, keys({ path: texts, env_file: texts, project_directory: text }))),
   services: map(service),
+  [SINGLE_NODE_KEY]: text,
   models: ignored(),
   networks: map(
     keys({

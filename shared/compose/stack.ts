@@ -4,11 +4,13 @@ import type { MountJson, ServiceSpecJson } from '../docker/api/service-spec.ts';
 import { STACK_LABEL } from '../labels/names.ts';
 import { REPLICATED_DRIVER, sourceOfGroup } from '../model/volume/cluster-mounts.ts';
 import { extraNames } from './aliases.ts';
+import { unusedPools } from './limit-notes.ts';
 import { ALL_COMPOSE, type MeaningOf } from './meaning.ts';
 import { portsWithSeveralAddresses } from './read-ports.ts';
 import { isOneShot } from './read-restart.ts';
 import { readService } from './read-service.ts';
 import { Entry, invalidValue, isTree, type Tree } from './reader.ts';
+import { onSingleNode } from './single-node.ts';
 import type { StackContext } from './stack-context.ts';
 import { clusterKindOf, readClusterSpec } from './x-cluster-spec.ts';
 
@@ -37,6 +39,8 @@ export type NetworkBody = Readonly<{
 /** A secret or config that the stack creates, as opposed to an external one. */
 export type StackFile = Readonly<{
   kind: 'secret' | 'config';
+  /** The key in the Compose file. */
+  key: string;
   name: string;
   labels: StringMap;
   /** The template driver. With `golang`, placeholders in the content are expanded for each task. */
@@ -103,7 +107,10 @@ export function readStack(tree: Tree, stack: string, meaningOf: MeaningOf = ALL_
   const around = stackContext(file, stack, used, needs, meaningOf);
   const specs = services.map(([name, service]) => {
     if (/^[a-zA-Z0-9]([a-zA-Z0-9_.-]*[a-zA-Z0-9])?$/.test(name))
-      return readService(name, service, { ...around, meaning: meaningOf(name) });
+      return onSingleNode(
+        readService(name, service, { ...around, meaning: meaningOf(name) }),
+        file,
+      );
     throw invalidValue(service.path, 'a name of letters, digits, "-", "_" and "."');
   });
   return {
@@ -302,6 +309,7 @@ function ownNetwork(file: Entry, key: string, stack: string): NetworkBody | unde
   const at = (name: string) => options.at(name);
   const driver = at('driver').isGiven ? at('driver').text : 'overlay';
   const pools = at('ipam').at('config');
+  const unused = unusedPools(options).map(({ path }) => path);
   return {
     Name: nameOf(options, key, stack),
     Driver: driver === 'bridge' ? 'overlay' : driver,
@@ -314,7 +322,9 @@ function ownNetwork(file: Entry, key: string, stack: string): NetworkBody | unde
     ...at('ipam').as('IPAM', (ipam) => ({
       ...ipam.at('driver').as('Driver', ({ text }) => text),
       ...ipam.at('options').as('Options', ({ words }) => words),
-      Config: pools.isGiven ? pools.list.map(pool) : [],
+      Config: pools.isGiven
+        ? pools.list.filter(({ path }) => !unused.includes(path)).map(pool)
+        : [],
     })),
   };
 }
@@ -349,6 +359,7 @@ function filesOf(file: Entry, kind: StackFile['kind'], stack: string): readonly 
       const template = options.at('template_driver');
       return {
         kind,
+        key,
         name: nameOf(options, key, stack),
         labels: labelsOf(options, stack),
         template: template.isGiven ? template.text : '',

@@ -552,6 +552,13 @@ export const LABELS: Readonly<Record<LabelName, LabelInfo>> = {
     description:
       'Marks a stack service without a restart policy. Unless it has a port or a route, a task that exits with 0 is not restarted.',
   },
+  [names.SINGLE_NODE_LABEL]: {
+    topic: 'internal',
+    objects: ['container'],
+    setBy: 'stack deploy',
+    format: '`true` or a host name',
+    description: 'Records the value of `x-single-node` in the Compose file.',
+  },
   [names.STACK_MEANING_LABEL]: {
     topic: 'internal',
     objects: ['service'],

@@ -104,13 +104,17 @@ test.serial('all invalid services are reported before the first change', async (
   good: {image: a, ports: ["8080:80"], secrets: [key]}
   twin: {image: a, ports: ["8080:80"]}
   lost: {image: a, networks: [outside]}
+  built: {image: a, build: .}
   wrong: {image: a, deploy: {placement: {constraints: [nonsense]}}}
 networks: {outside: {external: true}}
 secrets: {key: {content: text}}
 `,
   );
-  const { stderr } = await stack('diff', 'early');
-  t.is(stderr.match(/the deployment would fail/g)?.length, 3);
+  const failure = await t.throwsAsync(stack('diff', 'early'), { code: 1 });
+  t.is(failure.message.match(/the deployment would fail/g)?.length, 4);
+  t.regex(failure.message, /cannot build service built: cannot read .*Dockerfile/);
+  await write('compose.override.yaml', 'services: {built: {build: !reset null}}');
+  t.teardown(() => rm(join(cwd, 'compose.override.yaml')));
   await t.throwsAsync(stack('deploy', 'early'), {
     message:
       /early_twin: port '8080' is already in use.*\n.*early_lost: network outside not found\n.*early_wrong: .*\nNothing was changed/,

@@ -1,6 +1,6 @@
 // Deploys a stack file with commonly used settings on one host, including device-backed volumes, log drivers and
 // host-gateway.
-import { mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
+import { mkdir, mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
@@ -112,20 +112,40 @@ test.serial(
 const ORDERED = `
 services:
   web:
-    build: .
-    secrets: [{source: key, mode: 0400}]
+    image: order-app
+    platform: linux/${process.arch === 'x64' ? 'amd64' : process.arch}
+    build:
+      secrets: [token]
+      additional_contexts: {base: "service:base"}
+      pull: true
+    secrets: [{source: key, mode: 0400}, empty]
+    volumes: ["steps:/steps"]
+    pre_start: [{image: order-app, command: cp /made /steps/made}]
     depends_on:
       db: {condition: service_healthy}
       prepare: {condition: service_completed_successfully}
+  base:
+    scale: 0
+    build:
+      additional_contexts: {extra: ./extra}
+      extra_hosts: {mirror: 192.0.2.7}
+      dockerfile_inline: |
+        FROM ${IMAGE}
+        COPY --from=extra file /extra
+        RUN grep mirror /etc/hosts
   prepare:
-    image: ${IMAGE}
-    command: ["sh", "-c", "echo prepared"]
+    image: order-app
+    command: cat /made
   db:
     image: ${IMAGE}
     command: ["sh", "-c", "sleep 1; touch /up; exec sleep 1001"]
     healthcheck: {test: test -e /up, interval: 200ms, retries: 500}
 secrets:
   key: {file: ./key}
+  token: {file: ./token}
+  empty: {file: /dev/null}
+volumes:
+  steps:
 `;
 
 test.serial(
@@ -133,22 +153,35 @@ test.serial(
   async (t) => {
     const host = cluster.host(1);
     await writeFile(join(folder, 'compose.yaml'), ORDERED);
-    await writeFile(join(folder, 'Dockerfile'), `FROM ${IMAGE}\nRUN echo built >/made\n`);
+    const step = 'RUN --mount=type=secret,id=token cat /extra /run/secrets/token >/made';
+    await writeFile(join(folder, 'Dockerfile'), `FROM base\n${step}\n`);
+    await mkdir(join(folder, 'extra'));
+    await writeFile(join(folder, 'extra/file'), 'old ');
+    await writeFile(join(folder, 'token'), 'build\n');
     await writeFile(join(folder, 'key'), 'first');
     const deploy = () =>
       cluster.shoal(host, 'stack', 'deploy', '-c', join(folder, 'compose.yaml'), 'order');
     await deploy();
     const read = async () => {
       const [task] = await cluster.running(host, 'order_web', 1);
-      return task && (await cluster.execIn(task, 'cat /made /run/secrets/key')).stdout;
+      return (
+        task &&
+        (await cluster.execIn(task, 'cat /made /steps/made /run/secrets/empty /run/secrets/key'))
+          .stdout
+      );
     };
-    t.is(await read(), 'built\nfirst');
+    t.is(await read(), 'old build\nold build\nfirst');
     const jobs = await cluster.ok(host, 'service ps --format {{.CurrentState}} order_prepare');
     t.regex(jobs, /^Complete/);
     await writeFile(join(folder, 'key'), 'second');
+    await writeFile(join(folder, 'extra/file'), 'new ');
     await deploy();
-    t.is(await read(), 'built\nsecond');
-    t.is((await cluster.ok(host, 'secret ls -q')).split('\n').length, 1);
+    t.is(await read(), 'new build\nnew build\nsecond');
+    t.regex(await cluster.ok(host, 'service logs --raw order_prepare'), /^new build$/m);
+    t.regex(
+      await cluster.ok(host, 'secret ls --format {{.Name}}'),
+      /^order_empty\norder_key\.\w+$/,
+    );
     await cluster.shoal(host, 'stack', 'rm', 'order');
     t.is(await cluster.ok(host, 'service ls -q'), '');
   },

@@ -1,13 +1,18 @@
 import { execFile, spawn } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
+import { writeFile } from 'node:fs/promises';
 import { isAbsolute, join } from 'node:path';
 import { promisify } from 'node:util';
+import { isRemoteContext } from '../../../shared/docker/build-context.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import { warn } from '../../output/io/output.ts';
-import { passBuildArgs } from '../build-arg-passing.ts';
-import { type BuildOptions, isRemoteContext } from '../build-options.ts';
+import { passBuildArgs, passSecrets } from '../build-arg-passing.ts';
+import type { BuildOptions } from '../build-options.ts';
 import { readSavedImage, type SavedImage } from './saved-image.ts';
+
+/** Returns the name under which Docker keeps the last build of a repository, which retains its cache. */
+export const localName = (repository: string): string => `${repository}:shoal`;
 
 /** The Docker daemon of the client's machine, used through the `docker` command. */
 export class LocalDocker {
@@ -35,7 +40,7 @@ export class LocalDocker {
     return isCluster(address) ? new LocalDocker({ ...others, DOCKER_CONTEXT: 'default' }) : current;
   }
 
-  /** Builds an image and saves it in `directory`. Docker keeps the image as `REPOSITORY:shoal`, which retains its cache. */
+  /** Builds an image and saves it in `directory`. */
   async build(
     repository: string,
     options: BuildOptions,
@@ -44,10 +49,16 @@ export class LocalDocker {
   ): Promise<SavedImage> {
     // Another deployment can move the lasting tag before this image is saved.
     const tag = `${repository}:shoal-${randomUUID()}`;
-    const tags = ['--tag', `${repository}:shoal`, '--tag', tag];
+    const tags = ['--tag', localName(repository), '--tag', tag];
     const { flags, env } = passBuildArgs(options.args, this.#env);
-    const args = ['build', '--platform', platform, ...tags, ...flags, ...buildArguments(options)];
-    await succeeded(spawn('docker', args, { env, stdio: ['ignore', 2, 2] }), 'build');
+    const secrets = passSecrets(options.secrets);
+    const files = buildArguments(await withDockerfileIn(directory, options));
+    const args = ['build', '--platform', platform, ...tags, ...flags, ...secrets.flags, ...files];
+    const build = spawn('docker', args, {
+      env: { ...env, ...secrets.env },
+      stdio: ['ignore', 2, 2],
+    });
+    await succeeded(build, 'build');
     try {
       const save = spawn('docker', ['save', tag], {
         env: this.#env,
@@ -73,12 +84,34 @@ export class LocalDocker {
   }
 }
 
+/** Writes an inline Dockerfile to `directory`. */
+async function withDockerfileIn(directory: string, options: BuildOptions): Promise<BuildOptions> {
+  if (options.inlineDockerfile === '') return options;
+  const dockerfile = join(directory, 'Dockerfile');
+  await writeFile(dockerfile, options.inlineDockerfile);
+  return { ...options, dockerfile };
+}
+
 function buildArguments(options: BuildOptions): string[] {
-  const { directory, dockerfile, labels, target, noCache, pull } = options;
+  const { directory, dockerfile, labels, target, noCache, pull, network, shmSizeBytes } = options;
+  const each = (flag: string, values: readonly string[]) => values.flatMap((one) => [flag, one]);
+  const pairs = (map: Readonly<Record<string, string>>) =>
+    Object.entries(map).map(([key, value]) => `${key}=${value}`);
   const isRelative = !isRemoteContext(directory) && !isAbsolute(dockerfile);
   return [
     ...['--file', isRelative ? join(directory, dockerfile) : dockerfile],
-    ...Object.entries(labels).flatMap(([key, value]) => ['--label', `${key}=${value}`]),
+    ...each('--label', pairs(labels)),
+    ...each('--build-context', pairs(options.contexts)),
+    ...each('--no-cache-filter', options.noCacheStages),
+    ...each('--add-host', options.extraHosts),
+    ...each(
+      '--ulimit',
+      options.ulimits.map(({ Name, Soft, Hard }) => `${Name}=${Soft}:${Hard}`),
+    ),
+    ...each('--ssh', options.ssh),
+    ...each('--allow', options.entitlements),
+    ...(network === '' ? [] : ['--network', network]),
+    ...(shmSizeBytes === 0 ? [] : ['--shm-size', String(shmSizeBytes)]),
     ...(target === '' ? [] : ['--target', target]),
     ...(noCache ? ['--no-cache'] : []),
     ...(pull ? ['--pull'] : []),

@@ -1,16 +1,19 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { MISSING_PATH, type ServiceImageQuery } from '../../../shared/docker/api/service-images.ts';
+import {
+  MISSING_PATH,
+  type MissingContentJson,
+  type ServiceImageQuery,
+} from '../../../shared/docker/api/service-images.ts';
 import type { NodeJson } from '../../../shared/docker/api/swarm.ts';
-import { UsageError } from '../../command-line/arguments.ts';
 import { type Engine, EngineError } from '../../engine/io/engine.ts';
 import { warn } from '../../output/io/output.ts';
-import type { BuildOptions } from '../build-options.ts';
+import type { BuildOptions, BuildPlace } from '../build-options.ts';
 import { nodePlatforms } from '../node-platform.ts';
-import { buildAndPin, buildOnCluster } from './build.ts';
+import { buildAndPin, buildOnCluster, hasInputs } from './build.ts';
 import { uploadImage } from './image-upload.ts';
-import { LocalDocker } from './local-docker.ts';
+import { LocalDocker, localName } from './local-docker.ts';
 
 /**
  * Builds the image of a service and stores it on the daemon. The tag is a prefix of the image's ID, so services restart
@@ -18,34 +21,69 @@ import { LocalDocker } from './local-docker.ts';
  */
 export type ServiceBuilder = (repository: string, options: BuildOptions) => Promise<string>;
 
+/** What a daemon supports: only Docker's routes, uploads (0.3.0), or also `BuildInputsJson` (0.4.0). */
+type Support = 'docker' | 'uploads' | 'inputs';
+
 /**
  * Returns the builder for the value of `--build-on`. The cluster removes a disposable image when no service or release
  * needs it.
  */
 export function serviceBuilder(
   engine: Engine,
-  place = 'cluster',
+  place: BuildPlace = 'cluster',
   { isDisposable = false } = {},
 ): ServiceBuilder {
   const nameOf = (repo: string): ServiceImageQuery => ({
     repo,
     ...(isDisposable && { disposable: '1' }),
   });
-  if (place !== 'cluster' && place !== 'local') {
-    throw new UsageError(`invalid --build-on "${place}": expected cluster or local`);
-  }
-  let canUpload: Promise<boolean> | undefined;
-  return async (repository, options) => {
-    canUpload ??= acceptsUploads(engine);
-    if (await canUpload)
-      return (place === 'local' ? buildLocally : buildOnCluster)(
-        engine,
-        nameOf(repository),
-        options,
-      );
-    if (place === 'cluster') return buildAndPin(engine, repository, options);
-    throw new Error('--build-on local requires Shoal 0.3.0 on the manager: upgrade the cluster');
+  let support: Promise<Support> | undefined;
+  /** Maps the images of earlier local builds, as contexts, to their names in the local Docker. */
+  const localContexts = new Map<string, string>();
+  return async (repository, given) => {
+    support ??= supportOf(engine);
+    const supported = await support;
+    const options = {
+      ...given,
+      platforms: await preferredPlatforms(engine, given.platforms, place),
+    };
+    if (place === 'cluster') {
+      if (hasInputs(options) && supported !== 'inputs') {
+        throw new Error(
+          'build secrets, additional contexts and no_cache_filter require Shoal 0.4.0 on the manager: upgrade the cluster, or use --build-on local',
+        );
+      }
+      return supported === 'docker'
+        ? buildAndPin(engine, repository, options)
+        : buildOnCluster(engine, nameOf(repository), options);
+    }
+    if (supported === 'docker')
+      throw new Error('--build-on local requires Shoal 0.3.0 on the manager: upgrade the cluster');
+    const contexts = Object.fromEntries(
+      Object.entries(options.contexts).map(([name, url]) => [name, localContexts.get(url) ?? url]),
+    );
+    const image = await buildLocally(engine, nameOf(repository), { ...options, contexts });
+    localContexts.set(`docker-image://${image}`, `docker-image://${localName(repository)}`);
+    return image;
   };
+}
+
+/**
+ * Orders platforms by the number of nodes that have them. Returns none if the cluster builds for one of them by default,
+ * because a build with an explicit platform can have another image ID.
+ */
+async function preferredPlatforms(
+  engine: Engine,
+  platforms: readonly string[],
+  place: BuildPlace,
+): Promise<readonly string[]> {
+  if (platforms.length === 0) return platforms;
+  const ofNodes = nodePlatforms(await engine.get<NodeJson[]>('/nodes'));
+  const matching = ofNodes.flatMap((each) =>
+    platforms.filter((platform) => `${platform}/`.startsWith(`${each}/`)),
+  );
+  const isDefault = place === 'cluster' && ofNodes.length === 1 && matching.length > 0;
+  return isDefault ? [] : [...new Set([...matching, ...platforms])];
 }
 
 async function buildLocally(
@@ -54,7 +92,7 @@ async function buildLocally(
   options: BuildOptions,
 ): Promise<string> {
   const repository = name.repo;
-  const platform = options.platform ?? (await clusterPlatform(engine, repository));
+  const platform = options.platforms[0] ?? (await clusterPlatform(engine, repository));
   const docker = await LocalDocker.open(
     (address) => address === engine.url || /^(ssh|https):/.test(address),
   );
@@ -78,12 +116,12 @@ async function clusterPlatform(engine: Engine, repository: string): Promise<stri
   return first;
 }
 
-async function acceptsUploads(engine: Engine): Promise<boolean> {
+async function supportOf(engine: Engine): Promise<Support> {
   try {
-    await engine.post(MISSING_PATH, {});
-    return true;
+    const { BuildInputs } = await engine.post<MissingContentJson>(MISSING_PATH, {});
+    return BuildInputs ? 'inputs' : 'uploads';
   } catch (error) {
-    if (error instanceof EngineError && error.status === 404) return false;
+    if (error instanceof EngineError && error.status === 404) return 'docker';
     throw error;
   }
 }

@@ -53,14 +53,15 @@ export async function readProject(
     );
   }
   // Imported lazily, because most commands do not read YAML.
-  const { parseYaml } = await import('../../../shared/compose/io/yaml.ts');
+  const { parseYaml, parseYamlDocuments } = await import('../../../shared/compose/io/yaml.ts');
   const parsed = async (all: readonly string[]) => {
     const [first = '-'] = all;
     const directory = first === '-' ? process.cwd() : dirname(resolve(first));
     const roots: Node[] = [];
     for (const path of all) {
       const { text } = await inputFile(path);
-      roots.push(parseYaml(text, path === '-' ? 'standard input' : path, directory));
+      // As in Compose, each document of a file overrides the previous one.
+      roots.push(...parseYamlDocuments(text, path === '-' ? 'standard input' : path, directory));
     }
     return { roots, directory };
   };

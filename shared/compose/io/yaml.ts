@@ -24,6 +24,16 @@ const MAX_NODES = 1_000_000;
  * ShoalError `invalid-argument` that names the line.
  */
 export function parseYaml(given: string, file = '', directory = ''): Node {
+  const [first, second] = parseYamlDocuments(given, file, directory);
+  if (second === undefined) return first;
+  throw errorAt(
+    second.place,
+    'this file must contain a single YAML document: remove the "---" separator',
+  );
+}
+
+/** Like `parseYaml`, but returns all documents that are not empty. */
+export function parseYamlDocuments(given: string, file = '', directory = ''): [Node, ...Node[]] {
   const { text, events } = parsed(given, file, directory);
   const starts = [0];
   for (let at = text.indexOf('\n'); at >= 0; at = text.indexOf('\n', at + 1)) starts.push(at + 1);
@@ -31,7 +41,10 @@ export function parseYaml(given: string, file = '', directory = ''): Node {
     const after = starts.findLastIndex((start) => start <= position);
     return { file, line: Math.max(after, 0) + 1, directory };
   };
-  return withHeadersAsWritten(new Builder(text, events, placeAt).document());
+  const [first = { value: null, place: placeAt(0) }, ...others] = new Builder(text, events, placeAt)
+    .documents()
+    .map(withHeadersAsWritten);
+  return [first, ...others];
 }
 
 function parsed(input: string, file: string, directory: string): YamlEvents {
@@ -72,22 +85,15 @@ class Builder {
     this.#placeAt = placeAt;
   }
 
-  document(): Node {
-    const empty: Node = { value: null, place: this.#placeAt(0) };
+  documents(): Node[] {
     const documents: Node[] = [];
     while (this.#next < this.#events.length) {
       this.#next++; // Skip the document start event.
-      if (this.#events[this.#next]?.type !== EVENT_ID.POP) documents.push(this.#node(empty.place));
+      if (this.#events[this.#next]?.type !== EVENT_ID.POP)
+        documents.push(this.#node(this.#placeAt(0)));
       this.#next++;
     }
-    const [first = empty, second] = documents.filter(({ value }) => value !== null);
-    if (second !== undefined) {
-      throw errorAt(
-        second.place,
-        'a compose file must contain a single YAML document: remove the "---" separator',
-      );
-    }
-    return first;
+    return documents.filter(({ value }) => value !== null);
   }
 
   #node(near: Place): Node {

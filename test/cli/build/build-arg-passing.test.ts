@@ -1,5 +1,5 @@
 import test from 'ava';
-import { passBuildArgs } from '../../../cli/build/build-arg-passing.ts';
+import { passBuildArgs, passSecrets } from '../../../cli/build/build-arg-passing.ts';
 
 const INHERITED = { PATH: '/bin' };
 
@@ -28,5 +28,16 @@ test('passBuildArgs() omits unset arguments, and replaces inherited variables in
   t.deepEqual(passBuildArgs({ UNSET: null, version: '2' }, { VERSION: '1' }), {
     flags: ['--build-arg', 'version'],
     env: { version: '2' },
+  });
+});
+
+test('passSecrets() passes a value in the environment, and quotes a path with a comma', (t) => {
+  const secrets = [
+    { id: 'npm', file: '/srv/a,b' },
+    { id: 'token', value: 'hunter2' },
+  ];
+  t.deepEqual(passSecrets(secrets), {
+    flags: ['--secret', 'id=npm,"src=/srv/a,b"', '--secret', 'id=token,env=SHOAL_BUILD_SECRET_1'],
+    env: { SHOAL_BUILD_SECRET_1: 'hunter2' },
   });
 });

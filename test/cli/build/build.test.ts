@@ -3,6 +3,7 @@ import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
+import { buildOptions } from '../../../cli/build/build-options.ts';
 import { contextTar } from '../../../cli/build/io/context-tar.ts';
 import { buildsOfCompose } from '../../../cli/stack/compose-file.ts';
 import { parseIgnore } from '../../../shared/docker/dockerignore.ts';
@@ -57,7 +58,7 @@ test('the build context excludes ignored files but always includes the Dockerfil
   writeFileSync(join(directory, 'deep/empty'), '');
   symlinkSync('er/yes', join(directory, 'deep/link'));
   const chunks: Buffer[] = [];
-  for await (const chunk of await contextTar(directory, 'docker/prod'))
+  for await (const chunk of await contextTar(directory, { name: 'docker/prod' }))
     chunks.push(chunk as Buffer);
   const list = execFileSync('tar', ['-tvf', '-'], {
     input: Buffer.concat(chunks),
@@ -82,22 +83,19 @@ const variable = (text: string) => `\${${text}}`;
 
 test('buildsOfCompose() reads the build settings of each service', (t) => {
   const variables = { TAG: '7', EMPTY: '' };
+  const secrets = {
+    npm: { file: 'npmrc' },
+    tag: { environment: 'TAG' },
+    stored: { external: true },
+  };
   const read = (services: object) => {
     const { tree, reading } = loadFiles(
-      { 'compose.yaml': JSON.stringify({ services }) },
+      { 'compose.yaml': JSON.stringify({ services, secrets }) },
       { variables },
     );
     return reading(() => buildsOfCompose(tree, 'shop', variables));
   };
-  const plain = {
-    dockerfile: 'Dockerfile',
-    tags: [],
-    args: {},
-    labels: {},
-    target: '',
-    noCache: false,
-    pull: false,
-  };
+  const plain = buildOptions('', {});
   t.deepEqual(
     read({
       db: { image: 'postgres' },
@@ -117,11 +115,15 @@ test('buildsOfCompose() reads the build settings of each service', (t) => {
       {
         service: 'web',
         repository: 'shop-web',
+        names: ['shop-web'],
+        bases: {},
         options: { ...plain, directory: '/srv/web' },
       },
       {
         service: 'api',
         repository: 'reg.example:5000/api',
+        names: ['reg.example:5000/api:7'],
+        bases: {},
         options: {
           ...plain,
           directory: '/srv/api',
@@ -133,9 +135,39 @@ test('buildsOfCompose() reads the build settings of each service', (t) => {
       },
     ],
   );
-  t.throws(() => read({ web: { build: { ssh: ['default'] } } }), {
-    message: /^compose.yaml:1: services.web.build.ssh: .*"docker compose build"/,
-  });
+  const build = {
+    secrets: ['npm', { source: 'tag', target: 'version' }],
+    additional_contexts: ['lib=../lib', 'base=service:Base', 'tool=service:db'],
+    extra_hosts: { mirror: ['192.0.2.7', '[fd00::7]'] },
+    tags: ['web:stable'],
+    ssh: ['default', 'deploy=key'],
+    privileged: true,
+  };
+  t.like(read({ web: { build }, Base: { build: '.' }, db: { image: 'postgres' } }), [
+    { repository: 'shop-base' },
+    {
+      names: ['shop-web', 'web:stable'],
+      bases: { base: 'Base' },
+      options: {
+        directory: '/srv',
+        secrets: [
+          { id: 'npm', file: '/srv/npmrc' },
+          { id: 'version', value: '7' },
+        ],
+        contexts: { lib: '/lib', tool: 'docker-image://postgres' },
+        extraHosts: ['mirror:192.0.2.7', 'mirror:fd00::7'],
+        ssh: ['default', 'deploy=/srv/key'],
+        entitlements: ['security.insecure'],
+      },
+    },
+  ]);
+  for (const [invalid, message] of [
+    [{ secrets: ['stored'] }, /build.secrets\[0\]: expected a secret .* with file or environment/],
+    [{ additional_contexts: { base: 'service:web' } }, /in a cycle/],
+    [{ additional_contexts: { base: 'service:none' } }, /"none" is not one/],
+    [{ dockerfile: 'a', dockerfile_inline: 'FROM a' }, /cannot be combined with dockerfile/],
+  ] as const)
+    t.throws(() => read({ web: { build: invalid } }), { message });
   t.throws(() => read({ web: { build: variable('NONE:?name a folder') } }), {
     message: /NONE is not set: name a/,
   });

@@ -5,6 +5,7 @@ import {
   appendFileSync,
   mkdirSync,
   readdirSync,
+  readFileSync,
   statfsSync,
   symlinkSync,
   truncateSync,
@@ -16,6 +17,7 @@ import test from 'ava';
 import { buildOptions } from '../../../cli/build/build-options.ts';
 import { serviceBuilder } from '../../../cli/build/io/service-builder.ts';
 import { Engine, EngineError } from '../../../cli/engine/io/engine.ts';
+import { parseIgnore } from '../../../shared/docker/dockerignore.ts';
 import { EngineHost } from '../../support/engine-host.ts';
 import { BUILT_ID } from '../../support/fake-builder.ts';
 import { imageFixture } from '../../support/fake-host.ts';
@@ -90,6 +92,56 @@ test('a context that does not fit in the cache is sent as an archive', async (t)
   await serviceBuilder(new Engine(`unix://${host.socketPath}`))('web', buildOptions(directory, {}));
   t.is(received, describe(directory));
   t.deepEqual(readdirSync(chunks), ['sparse']);
+});
+
+test('the builder receives secrets, additional contexts and a Dockerfile from outside the context', async (t) => {
+  const host = await EngineHost.start();
+  t.teardown(() => host.close());
+  host.images.images.set(BUILT_ID, imageFixture({ id: BUILT_ID, tags: ['web:abababababab'] }));
+  const project = join(host.folder, 'project');
+  const script = `mkdir -p project/app project/lib; cd project; echo FROM scratch >Dockerfile; echo hunter2 >token
+    touch app/kept app/skipped lib/kept lib/skipped; echo skipped | tee Dockerfile.dockerignore >lib/.dockerignore`;
+  execFileSync('sh', ['-c', script], { cwd: host.folder });
+  host.builder.work = async (request, _, signal) => {
+    const { client, context, namedContexts, dockerfile, ignore } = request;
+    const filesOf = async (files: typeof context) =>
+      readdirSync((await files?.directory(['.'], signal)) ?? '');
+    const lib = namedContexts.get('lib');
+    t.deepEqual(await filesOf(lib?.kind === 'files' ? lib.files : undefined), [
+      '.dockerignore',
+      'kept',
+    ]);
+    const rules = parseIgnore(ignore, 'cli');
+    t.deepEqual(
+      (await filesOf(context)).filter((name) => !rules.isIgnored(name)),
+      ['kept'],
+    );
+    t.deepEqual(namedContexts.get('base'), { kind: 'image', reference: 'alpine:3' });
+    t.is(String(dockerfile.content), 'FROM scratch\n');
+    t.is(String(await client.secret('token', signal)), 'hunter2\n');
+    t.is(String(await client.secret('empty', signal)), '');
+    t.like(request, { noCache: ['test'], network: 'none', platform: 'linux/riscv64' });
+  };
+  await serviceBuilder(new Engine(`unix://${host.socketPath}`))('web', {
+    ...buildOptions(join(project, 'app'), { file: '../Dockerfile' }),
+    secrets: [
+      { id: 'token', file: join(project, 'token') },
+      { id: 'empty', value: '' },
+    ],
+    contexts: { Lib: join(project, 'lib'), 'base:latest': 'docker-image://alpine:3' },
+    ...{ noCacheStages: ['test'], network: 'none', platforms: ['linux/riscv64'] },
+  });
+  const chunks = join(host.folder, 'chunks');
+  const stored = readdirSync(chunks).map((name) => readFileSync(join(chunks, name), 'utf8'));
+  t.notRegex(stored.join(), /hunter2/);
+});
+
+test('a daemon that would ignore build secrets does not receive the build', async (t) => {
+  const post = async () => ({ Layers: [], Chunks: [] }) as never;
+  const options = { ...buildOptions('.', {}), secrets: [{ id: 'token', value: 'hunter2' }] };
+  await t.throwsAsync(serviceBuilder(partialFake<Engine>({ post }))('web', options), {
+    message: /require Shoal 0.4.0 on the manager/,
+  });
 });
 
 test('a builder checks once whether the daemon accepts uploads', async (t) => {

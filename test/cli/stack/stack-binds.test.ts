@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { readProject } from '../../../cli/stack/io/compose-files.ts';
+import { socketNotes } from '../../../cli/stack/socket-notes.ts';
 import { StackBinds } from '../../../cli/stack/stack-binds.ts';
 import type { MeaningOf } from '../../../shared/compose/meaning.ts';
 import { readStack } from '../../../shared/compose/stack.ts';
@@ -20,6 +21,7 @@ type Cluster = Readonly<{
   usesHosts?: boolean;
   features?: readonly string[];
   meaningOf?: MeaningOf;
+  singleNode?: true | string;
 }>;
 
 const NODES = ['n1', 'n2', 'n3'];
@@ -37,6 +39,7 @@ function project(t: ExecutionContext, script = '') {
     const all = Object.entries(services).map(([name, own]) => [name, { image: 'web', ...own }]);
     const nfs = { driver_opts: { type: 'nfs', device: ':/x', o: 'addr=nas' } };
     const file = {
+      'x-single-node': cluster.singleNode,
       services: Object.fromEntries(all),
       volumes: { one: {}, two: {}, nfs, ext: { external: true }, shared: { external: true } },
     };
@@ -407,3 +410,45 @@ for (const [deploy, reason] of [
     );
   });
 }
+
+const proxy = { volumes: ['/var/run/docker.sock:/var/run/docker.sock:ro'] };
+const sources = { '/var/run/docker.sock': ['present', 'present', 'present'] } as const;
+const constrained = (constraint: string) => ({
+  deploy: { placement: { constraints: [constraint] } },
+});
+
+test("a service with Docker's socket gets a warning, unless it sees the whole stack", async (t) => {
+  const { resolve } = project(t);
+  const services = { proxy, web: {}, logs: { ...proxy, deploy: { mode: 'global' } } };
+  const [note = '', ...others] = socketNotes((await resolve(services, { sources })).live);
+  t.regex(note, /^app_proxy mounts Docker's socket, .* one node: .*x-single-node/);
+  t.deepEqual(others, []);
+  t.deepEqual(socketNotes((await resolve(services, { sources, singleNode: 'n1' })).live), []);
+});
+
+test('x-single-node makes the stack one group with the constraints of all services', async (t) => {
+  const { resolve } = project(t);
+  const services = { proxy, web: constrained('node.hostname!=n1'), db: { volumes: ['one:/1'] } };
+  const { groups, constraints } = await resolve(services, { sources, singleNode: true });
+  t.deepEqual(groups, Array(3).fill('single-node'));
+  t.deepEqual(constraints, Array(3).fill(['node.hostname!=n1']));
+  const apart = { ...services, db: constrained('node.hostname==n1') };
+  await t.throwsAsync(resolve(apart, { sources, singleNode: true }), {
+    message: /^x-single-node: no node satisfies the constraints/,
+  });
+});
+
+test('x-single-node must name a suitable node for services with several tasks', async (t) => {
+  const { resolve } = project(t);
+  const services = { web: { scale: 2 }, db: constrained('node.hostname!=n1') };
+  t.deepEqual((await resolve(services, { singleNode: 'n2' })).constraints, [
+    ['node.hostname==n2'],
+    ['node.hostname!=n1', 'node.hostname==n2'],
+  ]);
+  for (const [singleNode, message] of [
+    [true, /app_web can have several tasks.*host name of a node/],
+    ['n1', /n1 does not satisfy the constraints .* of app_db/],
+    ['n4', /exactly one node, not "n4"/],
+  ] as const)
+    await t.throwsAsync(resolve(services, { singleNode }), { message });
+});

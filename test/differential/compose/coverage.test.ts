@@ -11,6 +11,7 @@ import { matches } from '../support/differences.ts';
 /** The keys that Shoal does not ignore but that cannot be compared, by reason. They are only in not-compared.yaml. */
 const NOT_COMPARED = {
   'Compose does not have the feature': [
+    'x-single-node',
     'services.*.x-*',
     'services.*.deploy.x-*',
     'services.*.deploy.resources.reservations.generic_resources',
@@ -29,10 +30,10 @@ const NOT_COMPARED = {
   ],
   'the oldest supported Compose predates the key': ['services.*.pre_start*'],
   'a build cache needs a registry': ['services.*.build.cache_*'],
-  'Shoal rejects the build option': [
-    ...['additional_contexts', 'dockerfile_inline', 'entitlements', 'extra_hosts', 'isolation'],
-    ...['network', 'no_cache_filter', 'platforms', 'privileged', 'provenance', 'sbom', 'secrets'],
-    ...['shm_size', 'ssh', 'tags', 'ulimits'],
+  'the stand-in image cannot show the effect of the build option': [
+    ...['additional_contexts', 'dockerfile_inline', 'entitlements', 'extra_hosts', 'network'],
+    ...['no_cache_filter', 'platforms', 'privileged', 'secrets', 'shm_size', 'ssh', 'tags'],
+    'ulimits',
   ].map((key) => `services.*.build.${key}`),
 };
 

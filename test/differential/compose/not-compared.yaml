@@ -1,4 +1,6 @@
 # The keys that the projects do not use. This file is validated, but never deployed.
+x-single-node: true
+
 services:
   # Shoal warns that these keys have no effect in a cluster.
   ignored:
@@ -99,7 +101,7 @@ services:
       shm_size: 8m
       ssh: [default]
       tags: ["example.test/built:1"]
-      ulimits: {nofile: 1024}
+      ulimits: {nofile: {soft: 1024, hard: 2048}}
 
 models:
   assistant: {model: example.test/model:1}

@@ -6,8 +6,9 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import test from 'ava';
 import { readProject } from '../../../cli/stack/io/compose-files.ts';
+import { noteText } from '../../../shared/compose/check.ts';
 import { readStack } from '../../../shared/compose/stack.ts';
-import { stackOf } from '../../support/compose.ts';
+import { loadFiles, stackOf } from '../../support/compose.ts';
 import { TEST_CACHE } from '../../support/docker-clients.ts';
 
 const COMPOSE = `${TEST_CACHE}/docker-clients/current/plugins/docker-compose`;
@@ -71,6 +72,114 @@ test('a Compose file and its docker compose config output produce the same stack
     Configs: [{ File: { Mode: 0o440 } }],
   });
   t.deepEqual(own.needs, [{ service: 'shop_web', on: 'shop_db', until: 'started' }]);
+});
+
+/** Forms that Compose rewrites. The file also has YAML that only lenient parsers accept. */
+const LENIENT_FILES = {
+  '.env': 'JSON=set\n',
+  'db.yaml': `
+services:
+  db: {image: "db:1", environment: {TZ: CET, LANG: C}, ports: ["5432"], user: db}
+volumes: {data: {labels: {a: included}}}
+`,
+  'compose.yaml': `
+include: [db.yaml]
+services:
+  db: {environment: {TZ: UTC}, ports: !override ["5433"], user: !reset null}
+  replica: {extends: db}
+  web:
+    image: "web:1"# a comment
+    entrypoint: [wget, -O, -,
+    "it\\'s"]
+    command: a "b\\nc" 'd\\e' "f\\g" h\\ i $$(j k) "" 2>/dev/null && rest
+    working_dir: "/two
+    lines"
+    environment: {GONE: !reset null, SET: '\${JSON:-{"a":1}}', UNSET: '\${NONE:-{"a":1}}'}
+    extra_hosts: ["a=192.0.2.1,192.0.2.2"]
+    healthcheck: {test: check, interval: 1w2d3h}
+    ports: ["::1:8080:80", "8081:81/"]
+    volumes: ["/old:/data", "data:/data"]
+volumes: {data: {labels: {b: own}}}
+---
+services: {web: {user: web}}
+`,
+};
+
+test('the forms that docker compose config rewrites produce the same stack as its output', async (t) => {
+  const cwd = await mkdtemp(join(tmpdir(), 'shoal-compose-'));
+  t.teardown(() => rm(cwd, { recursive: true }));
+  for (const [name, text] of Object.entries(LENIENT_FILES)) await writeFile(join(cwd, name), text);
+  await promisify(execFile)(COMPOSE, '-p shop config -o normalized.yaml'.split(' '), { cwd });
+  const load = async (name: string) => (await readProject([join(cwd, name)], [])).load();
+  const [own, normalized] = [await load('compose.yaml'), await load('normalized.yaml')];
+  t.deepEqual(readStack(own.tree, 'shop').services, readStack(normalized.tree, 'shop').services);
+  t.regex(own.notes.map(noteText).join(), /services.web.command ends at the first ">"/);
+});
+
+test('a service of Shoal 0.3 keeps its command and its variables', (t) => {
+  const file = `services: {web: {image: web, command: 'a "b\\c"; d', user: '\${SET:-{x}}'}}`;
+  const options = { variables: { SET: 'set' }, meaningOf: () => 'compose-0.3' as const };
+  const [web] = readStack(loadFiles({ 'compose.yaml': file }, options).tree, 'shop').services;
+  t.like(web?.TaskTemplate.ContainerSpec, { Args: ['a', 'b\\c;', 'd'], User: 'set}' });
+});
+
+for (const [given, same] of [
+  ['restart: none', 'restart: "no"'],
+  [
+    'deploy: {restart_policy: {condition: unless-stopped}}',
+    'deploy: {restart_policy: {condition: any}}',
+  ],
+  ['deploy: {mode: "", resources: {limits: {pids: -1}}}, mem_swappiness: -1', ''],
+  ['dns: "", tmpfs: "", cap_add: [""], environment: [""]', ''],
+  ['ports: [{target: 53, protocol: UDP, mode: ""}]', 'ports: [53/udp]'],
+  [
+    'volumes: [{type: volume, source: "", target: /a, bind: {create_host_path: true}}]',
+    'volumes: [/a]',
+  ],
+  ['env_file: [{path: none, required: "no"}], gpus: [{count: ALL}]', 'gpus: all'],
+] as const) {
+  test(`a service can have ${given}`, (t) => {
+    const read = (keys: string) => {
+      const file = `services: {web: {image: web, ${keys}}}`;
+      return readStack(loadFiles({ 'compose.yaml': file }).tree, 'shop');
+    };
+    t.deepEqual(read(given), read(same));
+  });
+}
+
+test('an IPv6 subnet is ignored without enable_ipv6', (t) => {
+  const read = (enabled: boolean) => {
+    const ipam = '{config: [{subnet: 172.29.7.0/24}, {subnet: "fd00:7::/64"}]}';
+    const file = `services: {web: {image: web}}\nnetworks: {default: {enable_ipv6: ${enabled}, ipam: ${ipam}}}`;
+    const { tree, notes } = loadFiles({ 'compose.yaml': file });
+    return [readStack(tree, 'shop').networks[0]?.IPAM?.Config.length, ...notes.map(noteText)];
+  };
+  t.deepEqual(read(true), [2]);
+  t.deepEqual(read(false), [
+    1,
+    'compose.yaml:2: networks.default.ipam.config[1] has no effect, because enable_ipv6 is not true',
+  ]);
+});
+
+test('a service whose name is no DNS label is renamed, and keeps its name as an alias', (t) => {
+  const { services, needs } = stackOf(`services:
+  laravel.test: {image: app}
+  _vpn: {image: vpn, networks: [back], depends_on: [laravel.test]}
+  client: {image: client, network_mode: "service:_vpn"}
+networks: {back: }`);
+  t.deepEqual(
+    services.map(({ Name, TaskTemplate }) => [Name, TaskTemplate.Networks?.[0]?.Aliases]),
+    [
+      ['shop_laravel-test', ['laravel.test', 'laravel-test']],
+      ['shop_vpn', ['_vpn', 'vpn']],
+      ['shop_client', undefined],
+    ],
+  );
+  t.deepEqual(
+    needs.map(({ on }) => on),
+    ['shop_laravel-test', 'shop_vpn'],
+  );
+  t.throws(() => stackOf('services: {a.b: {image: a}, a-b: {image: a}}'), { message: /is taken/ });
 });
 
 test('cyclic links impose no order, and a mode must be octal', (t) => {

@@ -35,7 +35,8 @@ for (const [text, message] of [
   ['```yaml\na: 1\n```', /^a.yaml:1: this line is a Markdown code fence/],
   ['a:\n  b:\u00a0x:1\n  c:\n    d: 1', /^a.yaml:3: not valid YAML: .*Line 2 has a no-break space/],
   ['a: *x', 'a.yaml:1: *x has no anchor &x above it'],
-  ['a: 1\n---\nb: 1', /^a.yaml:3: a compose file must contain a single YAML document/],
+  ['a: 1\n---\nb: 1', /^a.yaml:3: this file must contain a single YAML document/],
+  ['a: "1\nb: 2\nc: 3', /^a.yaml:2: not valid YAML: /],
   ['a: [1', /^a.yaml:1: not valid YAML: /],
   [
     Array.from({ length: 9 }, (_, i) => `a${i}: &a${i} [${`*a${i - 1},`.repeat(i && 9)}1]`).join(
@@ -131,7 +132,7 @@ volumes: {old: , new: }`;
   t.deepEqual(services({ 'a.yaml': base, 'b.yaml': over }, { roots: ['a.yaml', 'b.yaml'] }), {
     web: {
       image: 'web:1',
-      command: 'c',
+      command: ['c'],
       environment: { A: '1', B: 3 },
       ports: ['8080:80', '9000:90', '70:7'],
       volumes: ['new:/data:ro', '/x:/x'],
