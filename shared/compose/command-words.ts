@@ -1,5 +1,5 @@
 /** The words of a command, and the shell operator at which it ends, if any. */
-export type SplitCommand = Readonly<{ words: readonly string[]; operator?: string }>;
+type SplitCommand = Readonly<{ words: readonly string[]; operator?: string }>;
 
 const ESCAPES: Readonly<Record<string, string>> = { n: '\n', t: '\t' };
 
