@@ -12,6 +12,7 @@ import type { NodeJson, ServiceJson, TaskJson } from '../shared/docker/api/swarm
 import { withoutDigest } from '../shared/docker/reference.ts';
 import { STACK_LABEL } from '../shared/labels/names.ts';
 import { hostAddressesOf } from '../shared/model/network/port-address.ts';
+import { finishesOnSuccess } from '../shared/model/service/lifecycle.ts';
 import { updateObstacle } from '../shared/model/service/waiting.ts';
 
 export type ServiceRow = Readonly<{
@@ -122,11 +123,15 @@ function serviceRow(service: ServiceJson, problem: string): ServiceRow {
     : running < wanted
       ? service.AllocationError || problem
       : '';
-  const isOff = wanted === 0 && running === 0;
+  const hasFinished =
+    (ServiceStatus?.CompletedTasks ?? 0) >= wanted &&
+    finishesOnSuccess(Spec.Labels, Spec.EndpointSpec?.Ports);
+  const isOff = running === 0 && (wanted === 0 || hasFinished);
   const updateProblem = updateObstacle(service) ?? '';
   const moveProblem = service.MoveProblem ?? '';
   const isWaiting = updateProblem !== '' || moveProblem !== '';
-  const isMoving = running !== wanted || UpdateStatus?.State === 'updating' || isWaiting;
+  const isMoving =
+    (running !== wanted && !isOff) || UpdateStatus?.State === 'updating' || isWaiting;
   return {
     id: service.ID,
     name: Spec.Name,

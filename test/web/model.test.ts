@@ -47,6 +47,10 @@ test('clusterOf() lists unhealthy services first, with the reason', (t) => {
     service('new', 0, 1),
     service('held', 2, 2, { UpdateStatus: { State: 'paused', Message: 'a task failed' } }),
     service('off', 0, 0),
+    service('seed', 0, 1, {
+      Spec: { ...service('seed', 0, 1).Spec, Labels: { 'shoal.may-finish': 'true' } },
+      ServiceStatus: { RunningTasks: 0, DesiredTasks: 1, CompletedTasks: 1 },
+    }),
   ];
   const tasks = [
     task('late', 'pending', { Err: 'no room', Timestamp: '1' }),
@@ -64,6 +68,7 @@ test('clusterOf() lists unhealthy services first, with the reason', (t) => {
       ['late', 'bad', '2 pending: no room'],
       ['new', 'busy', ''],
       ['off', 'off', ''],
+      ['seed', 'off', ''],
       ['web9', 'ok', ''],
       ['web10', 'ok', ''],
     ],
