@@ -11,12 +11,16 @@ import { clientEnvironment } from '../../support/docker-clients.ts';
 import { differences, matches, show } from '../support/differences.ts';
 import { readKnownDifferences } from '../support/known-differences.ts';
 import { CHECKOUT, DOCKERD } from '../support/reference.ts';
+import { LifeCycleRun } from './life-cycle.ts';
 import { composePlatform, type Platform, shoalPlatform } from './platform.ts';
 import { exclusiveResources, type Project, readProject } from './project.ts';
 import { ProjectRun } from './run.ts';
 import { adaptToMachine, buildStandIn } from './stand-in.ts';
 
 const here = (path: string) => fileURLToPath(new URL(path, import.meta.url));
+
+/** The directory of the project that `compareLifeCycle` needs. */
+export const LIFE_CYCLE = here('life-cycle');
 
 /** Names and ports reach the other nodes shortly after a task starts, so a differing result is observed up to this many times. */
 const NETWORK_OBSERVATIONS = 3;
@@ -118,6 +122,19 @@ export class Comparison {
     const result = Promise.allSettled(conflicts).then(() => compareProject(project, running));
     this.#active.set(result, needed);
     return result;
+  }
+
+  /** Compares the events of `life-cycle.ts`. It restarts hosts, so no other comparison can be in progress. */
+  async compareLifeCycle(): Promise<Pick<Result, 'differences' | 'reference'>> {
+    const running = this.#running;
+    const project = running?.projects.find(({ name }) => name === basename(LIFE_CYCLE));
+    if (running === undefined || project === undefined) throw new Error(`no project ${LIFE_CYCLE}`);
+    const docker = new LifeCycleRun(project, running.docker);
+    const shoal = new LifeCycleRun(project, running.shoal);
+    await Promise.all([docker.run(), shoal.run()]);
+    await this.#shoal.ready(this.#shoal.host(1), this.#shoal.hosts.length);
+    const differences = differencesOf(project, docker.views, shoal.views);
+    return { differences, reference: docker.views };
   }
 
   async stop(): Promise<void> {

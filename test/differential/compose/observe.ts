@@ -46,6 +46,22 @@ export function observeWriters(project: Project, container: Container): Promise<
   );
 }
 
+/** Creates or removes an empty file. */
+export async function setFile(container: Container, path: string, exists: boolean): Promise<void> {
+  await run(container, [call(exists ? 'touch' : 'rm', path)]);
+}
+
+/** Returns a container's hostname and user, and the files in a directory. */
+export function observeIdentity(container: Container, directory: string): Promise<View> {
+  return run(container, [call('identity', directory)]);
+}
+
+/** Returns whether a container can bind to its service's name, and the service that responds under that name. */
+export function observeOwnName(project: Project, container: Container): Promise<View> {
+  const { service } = container;
+  return run(container, [call('own_name', service, ownPort(project, service))]);
+}
+
 export async function exit(container: Container, code: number): Promise<void> {
   // dockerd can leave the stream of an exec open if the container exits during it.
   await run(container, [call('probe ask', `exit ${code}`)], { Detach: true });

@@ -100,7 +100,8 @@ export class ProjectRun {
       for (const code of policy?.startsWith('on-failure') ? [1, 0] : [0]) {
         if (container === undefined) break;
         container = await this.#restart(container, code);
-        const key = policy === undefined ? 'withoutPolicy' : `afterExit${code}`;
+        const withoutPolicy = service.ports?.length ? 'withPortWithoutPolicy' : 'withoutPolicy';
+        const key = policy === undefined ? withoutPolicy : `afterExit${code}`;
         this.#record(first, { runs: { [key]: container ? 'restarts' : 'stays stopped' } });
         if (container === undefined || policy === undefined) continue;
         const { writers = {} } = await observeWriters(this.#project, container);
@@ -184,8 +185,12 @@ export class ProjectRun {
         ofHost.includes(id) ? 'host' : 'container',
       ]),
     );
+    const isOfSlot = (name: string) =>
+      name.startsWith(`${this.#project.name}-`.replace(/_/g, '-')) && /-\d+$/.test(name);
     const generic = (value = '') =>
-      value.replace(/^[0-9a-f]{12}$/, '<id>').replace(/^h\d$/, '<host>');
+      isOfSlot(value) || /^[0-9a-f]{12}$/.test(value)
+        ? '<generated>'
+        : value.replace(/^h\d$/, '<host>');
     const { process = {}, environment = {} } = view;
     return {
       ...view,

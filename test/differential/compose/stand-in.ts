@@ -31,6 +31,10 @@ const CONFIG = {
   Healthcheck: { StartPeriod: 60e9, StartInterval: 0.5e9 },
 };
 
+/** The directory that an image named `official` declares as a `VOLUME`. */
+export const OFFICIAL_VOLUME = '/var/lib/official';
+const isOfficial = (tag: string) => /\/official:/.test(tag);
+
 /** Builds the image in `directory`. Returns the paths of its archive, and of the probe for use outside of containers. */
 export function buildStandIn(projects: readonly Project[], directory: string) {
   const root = join(directory, 'root');
@@ -61,7 +65,7 @@ export function buildStandIn(projects: readonly Project[], directory: string) {
     place('/seeded/directory/file'),
     'A new volume at /seeded starts with this file.\n',
   );
-  chmodSync(dirname(place('/tmp/file')), 0o1777);
+  for (const path of ['/tmp', OFFICIAL_VOLUME]) chmodSync(dirname(place(`${path}/file`)), 0o1777);
 
   const tar = (...args: string[]) =>
     execFileSync('tar', ['--owner=0', '--group=0', ...args], { cwd: directory });
@@ -71,13 +75,18 @@ export function buildStandIn(projects: readonly Project[], directory: string) {
   const architecture = process.arch === 'x64' ? 'amd64' : process.arch;
   const checked = new Set(projects.flatMap(imagesWithHealthCheck));
   const tags = [...new Set(services.flatMap(imagesOf).map(tagOf))];
-  const manifest = [false, true].map((isChecked) => {
-    const Test = isChecked ? ['CMD', '/bin/sh', 'check-of-image'] : undefined;
-    const config = { ...CONFIG, Healthcheck: { ...CONFIG.Healthcheck, Test } };
-    const Config = isChecked ? 'checked.json' : 'plain.json';
-    const image = { architecture, os: 'linux', config, rootfs };
+  const variants = {
+    plain: {},
+    checked: { Healthcheck: { ...CONFIG.Healthcheck, Test: ['CMD', '/bin/sh', 'check-of-image'] } },
+    official: { User: '999', Volumes: { [OFFICIAL_VOLUME]: {} } },
+  };
+  const variantOf = (tag: string) =>
+    isOfficial(tag) ? 'official' : checked.has(tag) ? 'checked' : 'plain';
+  const manifest = Object.entries(variants).map(([variant, settings]) => {
+    const Config = `${variant}.json`;
+    const image = { architecture, os: 'linux', config: { ...CONFIG, ...settings }, rootfs };
     writeFileSync(join(directory, Config), JSON.stringify(image));
-    const RepoTags = tags.filter((tag) => checked.has(tag) === isChecked);
+    const RepoTags = tags.filter((tag) => variantOf(tag) === variant);
     return { Config, RepoTags, Layers: ['layer.tar'] };
   });
   writeFileSync(join(directory, 'manifest.json'), JSON.stringify(manifest));
@@ -138,7 +147,7 @@ function imagesWithHealthCheck({ services }: Project): string[] {
     .flatMap((service) => (service.healthcheck?.test ? [] : imagesOf(service).map(tagOf)));
 }
 
-/** Returns the paths of the programs that a service executes. */
+/** Returns the paths of the programs that a service executes, except the tools below `/.probe`. */
 function programsOf(service: Service): string[] {
   const { entrypoint, command, healthcheck, post_start = [], pre_stop = [] } = service;
   const programs = [
@@ -147,7 +156,7 @@ function programsOf(service: Service): string[] {
     ...[...post_start, ...pre_stop].map((hook) => hook.command[0]),
   ];
   return programs.flatMap((program) =>
-    program
+    program && !program.startsWith('/.probe/')
       ? [resolve(program.includes('/') ? (service.working_dir ?? '/') : '/bin', program)]
       : [],
   );

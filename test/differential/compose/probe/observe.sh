@@ -69,3 +69,12 @@ address() { field addresses "$1" "$(ip addr | grep -qF " $1/" && echo assigned |
 interface() { field interfaces "$1" "$(ip link show "$1" >/dev/null 2>&1 && echo present || echo absent)"; }
 default_route() { field network defaultRoute "$(ip route | grep -q ^default && echo yes || echo no)"; }
 commands() { field process otherCommands "$(probe ask commands | sort)"; }
+
+# identity DIRECTORY
+identity() { field identity hostname "$(hostname)"; field identity user "$(id -u)"; field identity files "$(ls "$1")"; }
+# own_name NAME PORT
+own_name() {
+  field ownName responds "$(timeout 20 nc -w 3 "$1" "$2" 2>&1 </dev/null)"
+  own=$(nslookup -type=a "$1." | awk '/^Name/ {getline; print $2}')
+  field ownName binds "$(httpd -p "${own:-unresolved}:7899" -h /tmp >/dev/null 2>&1 </dev/null && echo yes || echo no)"
+}

@@ -60,6 +60,10 @@ services:
         preferences: [{spread: node.labels.zone}]
         max_replicas_per_node: 1
 
+  published:
+    image: example.test/app:1
+    ports: ["8099:80"]
+
   scaled:
     image: example.test/app:1
     scale: 2

@@ -1,0 +1,4 @@
+# The change of the second deployment.
+services:
+  database:
+    environment: {VERSION: "2"}
