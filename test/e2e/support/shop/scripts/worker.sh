@@ -1,7 +1,7 @@
 # Writes unique values to both databases, and lists the acknowledged ones in the directory that the web server serves.
 export PGHOST=db PGUSER=postgres PGCONNECT_TIMEOUT=2
 trap exit TERM
-acknowledge() { echo "$value" >>"/acknowledged/$1" && fsync "/acknowledged/$1"; }
+acknowledge() { echo "$value" >>"/acknowledged/$1" && sync "/acknowledged/$1"; }
 while sleep 0.5; do
   value=$(cat /proc/sys/kernel/random/uuid)
   timeout 3 psql -q -v ON_ERROR_STOP=1 -c 'create table if not exists writes (value text)' \
