@@ -1,6 +1,9 @@
 // Upgrades three managers of an earlier version host by host, under requests, and then downgrades one of them.
-import { existsSync } from 'node:fs';
+import { execFile } from 'node:child_process';
+import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { fileURLToPath } from 'node:url';
+import { promisify } from 'node:util';
 import test, { type ExecutionContext } from 'ava';
 import { askHosts } from './support/ask-hosts.ts';
 import { type Host, IMAGE, PAGE, TestCluster, until } from './support/cluster.ts';
@@ -18,6 +21,7 @@ type Release = Readonly<{
   hasSchedules: boolean;
   hasDatabase: boolean;
   hasDowngrade: boolean;
+  hasStack?: true;
 }>;
 
 const RELEASES: readonly Release[] = [
@@ -25,7 +29,7 @@ const RELEASES: readonly Release[] = [
   { commit: 'b03e9246', hasSchedules: true, hasDatabase: false, hasDowngrade: true },
   // The upgraded managers record the database's volume, and this release cannot read that record.
   { commit: '2ad154a9', hasSchedules: true, hasDatabase: true, hasDowngrade: false },
-  { commit: '16ae15a1', hasSchedules: true, hasDatabase: true, hasDowngrade: true },
+  { commit: '16ae15a1', hasSchedules: true, hasDatabase: true, hasDowngrade: true, hasStack: true },
 ];
 
 /** Writes a random value to an empty volume, so that a task that starts without its data has another value. */
@@ -51,7 +55,7 @@ async function upgrade(
   t: ExecutionContext,
   cluster: TestCluster,
   released: string,
-  { hasSchedules, hasDatabase, hasDowngrade }: Release,
+  { hasSchedules, hasDatabase, hasDowngrade, hasStack }: Release,
 ) {
   await cluster.up(3, 3, '--root', released);
   const [h1, h2, h3] = [cluster.host(1), cluster.host(2), cluster.host(3)];
@@ -78,6 +82,7 @@ async function upgrade(
   const overlayResults = async () => (await cluster.ok(h2, `logs ${client}`)).split('\n');
   await until('a request over the overlay', async () => (await overlayResults()).includes('ok'));
   const database = hasDatabase ? await createDatabase(cluster) : undefined;
+  const redeployStack = hasStack && (await deployStack(t, cluster, released));
 
   const restart = async (host: Host, root: string) => {
     const startedMs = Date.now();
@@ -148,6 +153,7 @@ async function upgrade(
     t.regex(await cluster.shoal(h1, 'volume', 'move', 'db', '--to', 'h3'), /resumes on h3/);
     await until('db to resume', async () => (await readDatabase(cluster)).data === database.data);
   }
+  await redeployStack?.();
   if (!hasDowngrade) return;
 
   // The earlier version can read this version's state as long as no new feature is in use.
@@ -156,6 +162,29 @@ async function upgrade(
   await until('h1 to have the config', async () =>
     (await cluster.ok(h1, 'config ls')).includes('by-the-released'),
   );
+}
+
+/** Deploys a stack with the release's client. Returns a function that checks that the current client replaces no task. */
+async function deployStack(t: ExecutionContext, cluster: TestCluster, released: string) {
+  const h1 = cluster.host(1);
+  const directory = mkdtempSync(`${tmpdir()}/shoal-upgrade-`);
+  t.teardown(() => rmSync(directory, { recursive: true }));
+  const deploy = { placement: { constraints: ['node.hostname==h1'] } };
+  const services = {
+    app: { build: '.', image: 'shop-app', volumes: ['./app.conf:/etc/app.conf'], deploy },
+    worker: { image: IMAGE, command: 'sh -c "exec sleep 900"', restart: 'always', deploy },
+  };
+  writeFileSync(`${directory}/compose.yaml`, JSON.stringify({ services }));
+  writeFileSync(`${directory}/Dockerfile`, `FROM ${IMAGE}\nVOLUME /data`);
+  writeFileSync(`${directory}/app.conf`, 'debug = no');
+  const args = ['stack', 'deploy', '-c', `${directory}/compose.yaml`, 'shop'];
+  await promisify(execFile)(`${released}/deploy/shoal`, ['-H', `unix://${h1.socket}`, ...args]);
+  const taskIds = async () => (await cluster.ok(h1, 'stack ps -q shop')).split('\n').sort();
+  const before = await taskIds();
+  return async () => {
+    await cluster.shoal(h1, ...args);
+    t.deepEqual(await taskIds(), before, 'a stack is redeployed without replacing a task');
+  };
 }
 
 /** Creates the service `db`, which has one replica and a local volume. Its task starts on h2, but has no constraint. */
