@@ -59,6 +59,7 @@ const SYNCHRONOUS = [
   'manager/api/audit/io/audit-file.ts',
   'manager/raft/io/directory-disk.ts',
   'manager/server/startup/io/forced-recovery.ts',
+  'shared/backups/io/restic-process.ts',
   'shared/io/{directory-lock,file-systems,replace-file}.ts',
   'shared/process/io/thread-times.ts',
   'shared/scan/io/{osv-file,zip-files}.ts',
@@ -86,6 +87,7 @@ const WITHOUT_DEADLINE = [
   'agent/image/io/decompress.ts',
   'agent/network/kernel/io/{rule-watch,shells}.ts',
   'agent/network/proxy/io/launcher.ts',
+  'shared/backups/io/restic-process.ts',
   'shared/io/{run-on-path,run-program}.ts',
 ];
 

@@ -31,7 +31,7 @@ const schedule = command({
     to: {
       value: 'TARGET',
       about:
-        'Backup destination: a directory that exists on every manager, or s3://BUCKET/PREFIX (required)',
+        'Backup destination: a directory that exists on every manager, s3://BUCKET/PREFIX or restic:REPOSITORY (required)',
     },
     'passphrase-secret': {
       value: 'SECRET',
@@ -41,13 +41,14 @@ const schedule = command({
     region: { value: 'REGION', about: 'S3 region (default: us-east-1)' },
     'credentials-secret': {
       value: 'SECRET',
-      about: 'Secret that contains the S3 credentials, as ID:KEY or as an AWS credentials file',
+      about:
+        'Secret that contains ID:KEY, an AWS credentials file, or the credentials of a restic repository',
     },
     profile: { value: 'NAME', about: 'Profile to use in the credentials file (default: default)' },
     'virtual-hosted': { about: 'Address the bucket as BUCKET.ENDPOINT instead of ENDPOINT/BUCKET' },
     'ca-secret': {
       value: 'SECRET',
-      about: 'Secret that contains the CA certificates of the S3 endpoint, in PEM format',
+      about: 'Secret that contains the CA certificates of the S3 or REST server, in PEM format',
     },
     'time-zone': {
       value: 'ZONE',
@@ -89,10 +90,13 @@ const schedule = command({
   examples: [
     'shoal backup schedule "0 3 * * *" --to /mnt/backups --passphrase-secret backup-key --keep 14 --all-volumes',
     'shoal backup schedule @hourly --to s3://backups/shoal --endpoint https://s3.example --credentials-secret s3-keys --passphrase-secret backup-key --keep-days 30 --stack blog --exclude blog_web:./cache',
+    'shoal backup schedule @daily --to restic:sftp:backup@nas.example:shoal --credentials-secret sftp-key --passphrase-secret backup-key --keep 30 --all-volumes',
   ],
   async run({ engine, flags, rest }) {
     if (flags.to === undefined)
-      throw new UsageError('--to is required: specify a directory or s3://BUCKET/PREFIX');
+      throw new UsageError(
+        '--to is required: specify a directory, s3://BUCKET/PREFIX or restic:REPOSITORY',
+      );
     const Volumes = volumeSettings(
       {
         Selected: flags.volume ?? [],
@@ -131,6 +135,8 @@ const schedule = command({
       KeepForMs: positiveInteger('--keep-days', flags['keep-days']) * DAY_MS,
     });
     const stored = await engine.get<BackupJson>(PATH);
+    if (flags.to.startsWith('restic:'))
+      printLine('make sure that restic is installed on every manager');
     printLine(
       stored.Suspended
         ? SUSPENDED_TEXT

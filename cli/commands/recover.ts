@@ -1,10 +1,9 @@
-import { passphrase } from '../backup/io/passphrase.ts';
 import { positiveInteger, UsageError } from '../command-line/arguments.ts';
 import { command } from '../command-line/command.ts';
 import { inputFile } from '../files/io/input-file.ts';
 import { printLine } from '../output/io/output.ts';
 import { confirm } from '../terminal/io/confirm.ts';
-import { DRILL, PASSPHRASE, SOURCE, sourceOf } from './stored-backups.ts';
+import { DRILL, SOURCE, sourceOf } from './stored-backups.ts';
 
 export const recover = command({
   name: 'recover',
@@ -14,9 +13,8 @@ export const recover = command({
     ...SOURCE,
     from: {
       value: 'TARGET',
-      about: 'An absolute path on this machine, or s3://BUCKET/PREFIX (required)',
+      about: 'An absolute path on this machine, s3://BUCKET/PREFIX or restic:REPOSITORY (required)',
     },
-    ...PASSPHRASE,
     plan: { about: 'Show the plan and change nothing' },
     yes: { short: 'y', about: 'Do not prompt for confirmation' },
     ...DRILL,
@@ -78,15 +76,20 @@ export const recover = command({
     if (rest.length > 0)
       throw new UsageError('"backup recover" takes no arguments: select a backup with --at');
     if (flags.from === undefined)
-      throw new UsageError('--from is required: specify a directory or s3://BUCKET/PREFIX');
+      throw new UsageError(
+        '--from is required: specify a directory, s3://BUCKET/PREFIX or restic:REPOSITORY',
+      );
     const { parseUntilMs } = await import('../backup/recovery/point-in-time.ts');
     const { recoverCluster } = await import('../backup/recovery/io/recover.ts');
     const caKey = flags['ca-key'];
+    const untilMs = parseUntilMs(flags.at);
+    const nodes = positiveInteger('--nodes', flags.nodes);
+    const source = await sourceOf(engine, flags);
     await recoverCluster(engine, {
-      untilMs: parseUntilMs(flags.at),
-      nodes: positiveInteger('--nodes', flags.nodes),
-      source: await sourceOf(engine, flags),
-      passphrase: () => passphrase(flags['passphrase-file'], false),
+      untilMs,
+      nodes,
+      source,
+      passphrase: source.passphrase,
       async proceeds() {
         const question = 'Recover the cluster?';
         const agreed = !flags.plan && (flags.yes === true || (await confirm(question, '--yes')));

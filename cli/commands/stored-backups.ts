@@ -26,30 +26,31 @@ import {
   warn,
 } from '../output/io/output.ts';
 
-export const SOURCE = {
-  from: {
-    value: 'TARGET',
-    about:
-      'An absolute path on this machine, or s3://BUCKET/PREFIX (default: the target of the schedule)',
-  },
-  endpoint: { value: 'URL', about: 'URL of the S3 endpoint' },
-  region: { value: 'REGION', about: 'S3 region (default: us-east-1)' },
-  'credentials-file': {
-    value: 'FILE',
-    about:
-      'File with ID:KEY, or an AWS credentials file (default: $AWS_ACCESS_KEY_ID and $AWS_SECRET_ACCESS_KEY)',
-  },
-  profile: { value: 'NAME', about: 'Profile to use in the credentials file (default: default)' },
-  'virtual-hosted': { about: 'Address the bucket as BUCKET.ENDPOINT instead of ENDPOINT/BUCKET' },
-  'ca-file': { value: 'FILE', about: 'CA certificates of the S3 endpoint, in PEM format' },
-} as const satisfies Flags;
-
 export const PASSPHRASE = {
   'passphrase-file': {
     value: 'FILE',
     about:
       'Read the passphrase from the first line of a file (default: $SHOAL_PASSPHRASE, or prompt)',
   },
+} as const satisfies Flags;
+
+export const SOURCE = {
+  from: {
+    value: 'TARGET',
+    about:
+      'An absolute path on this machine, s3://BUCKET/PREFIX or restic:REPOSITORY (default: the target of the schedule)',
+  },
+  endpoint: { value: 'URL', about: 'URL of the S3 endpoint' },
+  region: { value: 'REGION', about: 'S3 region (default: us-east-1)' },
+  'credentials-file': {
+    value: 'FILE',
+    about:
+      'File with ID:KEY, an AWS credentials file, or the credentials of a restic repository (default for S3: $AWS_ACCESS_KEY_ID and $AWS_SECRET_ACCESS_KEY)',
+  },
+  profile: { value: 'NAME', about: 'Profile to use in the credentials file (default: default)' },
+  'virtual-hosted': { about: 'Address the bucket as BUCKET.ENDPOINT instead of ENDPOINT/BUCKET' },
+  'ca-file': { value: 'FILE', about: 'CA certificates of the S3 or REST server, in PEM format' },
+  ...PASSPHRASE,
 } as const satisfies Flags;
 
 export const DRILL = {
@@ -62,13 +63,19 @@ type SourceFlags = Readonly<
   }
 >;
 
+/** Opens the target that the flags or the schedule name. Its `passphrase` prompts at most once. */
 export async function sourceOf(engine: Engine, flags: SourceFlags) {
   const schedule = flags.from === undefined ? await scheduleOf(engine) : undefined;
   // Imported lazily, like the backup format, to keep the startup of other commands fast.
   const { openSource } = await import('../backup/io/backup-source.ts');
   // The directory of the schedule is on the managers.
   const server = schedule !== undefined && engine.isRemote ? engine : undefined;
-  return openSource(
+  let given: ReturnType<typeof passphrase> | undefined;
+  const passphraseOnce = () => {
+    given ??= passphrase(flags['passphrase-file'], false);
+    return given;
+  };
+  const source = await openSource(
     {
       target: flags.from ?? schedule?.Target ?? '',
       endpoint: flags.endpoint ?? schedule?.Endpoint ?? '',
@@ -77,9 +84,11 @@ export async function sourceOf(engine: Engine, flags: SourceFlags) {
       credentialsProfile: flags.profile ?? '',
       credentialsFile: flags['credentials-file'],
       caFile: flags['ca-file'],
+      passphrase: async () => (await passphraseOnce()).value,
     },
     server,
   );
+  return { ...source, passphrase: passphraseOnce };
 }
 
 async function scheduleOf(engine: Engine): Promise<BackupJson> {
@@ -172,7 +181,7 @@ export const verify = command({
   about:
     'Read and check stored backups. By default, checks the newest backup of the cluster with its images, and of each volume',
   takes: '[BACKUP...]',
-  flags: { ...SOURCE, ...PASSPHRASE, all: { about: 'Check all backups in the target' } },
+  flags: { ...SOURCE, all: { about: 'Check all backups in the target' } },
   examples: ['shoal backup verify', 'shoal backup verify --all --from /mnt/backups'],
   async run({ engine, flags, rest }) {
     if (flags.all && rest.length > 0)
@@ -186,14 +195,14 @@ export const verify = command({
       backups = flags.all ? stored : newestBackups(stored, Date.now());
     }
     if (backups.length === 0) throw new Error('the target contains no backups');
-    const { value } = await passphrase(flags['passphrase-file'], false);
+    const { value } = await source.passphrase();
     const { verifyBackup } = await import('../../shared/backups/io/verify-backup.ts');
     const { verifyImages } = await import('../../shared/backups/io/verify-images.ts');
     const checks = new Map<string, () => Promise<void>>();
     const intact = new Set<string>();
     for (const backup of backups) {
       checks.set(backup.name, async () =>
-        verifyBackup(backup, await source.read(backup.name), value),
+        verifyBackup(backup, await source.read(backup.name), value, source.holdsTar),
       );
       const images = backup.volume === '' ? imageListFor(names, backup) : undefined;
       if (images) checks.set(images.name, () => verifyImages(images, source.read, value, intact));
@@ -215,11 +224,10 @@ export const verify = command({
 export const restore = command({
   name: 'restore',
   about:
-    'Restore a cluster with its images, or a volume, from a directory or S3 bucket. Existing data is never overwritten',
+    'Restore a cluster with its images, or a volume, from a stored backup. Existing data is never overwritten',
   takes: 'BACKUP',
   flags: {
     ...SOURCE,
-    ...PASSPHRASE,
     volume: {
       value: 'VOLUME',
       about: 'New or empty volume to restore into (default: the original name)',
@@ -261,7 +269,7 @@ export const restore = command({
       );
     }
     const source = await sourceOf(engine, flags);
-    const given = await passphrase(flags['passphrase-file'], false);
+    const given = await source.passphrase();
     const secret = async () => given;
     const { restoreVolumeBackup, withDownload } = await import('../backup/io/restore.ts');
     if (backup.volume === '') {

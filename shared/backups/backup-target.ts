@@ -3,10 +3,20 @@ import type { BackupSchedule } from '../gen/shoal/v1/objects.ts';
 import { type Address, addressOf, parseHttpUrl } from '../net/address.ts';
 import { decodeText } from '../text/text.ts';
 import { usesS3Options } from '../version-gates/table.ts';
+import { RESTIC_PREFIX, type ResticLocation, resticLocation } from './restic-location.ts';
+
+/** `region` and `virtualHosted` apply only to a repository on S3. */
+export type ResticTarget = Readonly<{
+  kind: 'restic';
+  location: ResticLocation;
+  region: string;
+  virtualHosted: boolean;
+}>;
 
 /** The destination of scheduled backups. */
 export type BackupTarget =
   | Readonly<{ kind: 'directory'; path: string }>
+  | ResticTarget
   | Readonly<{
       kind: 's3';
       endpoint: URL;
@@ -25,11 +35,12 @@ const BUCKET = /^[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]$/;
 /** Parses the target of a backup schedule. Throws ShoalError `invalid-argument`. */
 export function backupTarget(schedule: BackupSchedule): BackupTarget {
   const { target, endpoint, region, virtualHosted } = schedule;
+  if (target.startsWith(RESTIC_PREFIX)) return resticTarget(schedule);
   const [, bucket, path = ''] = /^s3:\/\/([^/]*)(?:\/(.*))?$/.exec(target) ?? [];
   if (bucket === undefined) {
     if (!target.startsWith('/') || target.split('/').includes('..') || target.includes('\0')) {
       throw invalidTarget(
-        `"${target}" is not a valid backup target: use an absolute path or s3://BUCKET/PREFIX`,
+        `"${target}" is not a valid backup target: use an absolute path, s3://BUCKET/PREFIX or restic:REPOSITORY`,
       );
     }
     if (endpoint !== '' || region !== '')
@@ -68,6 +79,20 @@ export function backupTarget(schedule: BackupSchedule): BackupTarget {
     prefix,
     virtualHosted,
   };
+}
+
+function resticTarget(schedule: BackupSchedule): ResticTarget {
+  const { target, endpoint, region, virtualHosted } = schedule;
+  const location = resticLocation(target);
+  if (endpoint !== '')
+    throw invalidTarget(
+      'the location of a restic repository includes its endpoint, as in restic:s3:https://HOST/BUCKET',
+    );
+  if (location.backend !== 's3' && (region !== '' || usesS3Options(schedule)))
+    throw invalidTarget(
+      'a region, a credentials profile and virtual-hosted addressing apply only to S3 targets',
+    );
+  return { kind: 'restic', location, region, virtualHosted };
 }
 
 /**

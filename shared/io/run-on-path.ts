@@ -16,6 +16,7 @@ import {
   runProgram,
   startProcess,
 } from './run-program.ts';
+import { settleWithin } from './settle-within.ts';
 import { systemClock } from './system.ts';
 
 export type PathOptions = Pick<ProgramOptions, 'timeoutMs' | 'signal' | 'killsGroup'>;
@@ -203,14 +204,5 @@ function withDeadline<T>(
   timeoutMs: number,
   signal: AbortSignal | undefined,
 ): Promise<T> {
-  const { promise, resolve, reject } = Promise.withResolvers<T>();
-  const onAbort = () => reject(signal?.reason);
-  const timer = setTimeout(() => reject(new UnresponsivePathError(path, timeoutMs)), timeoutMs);
-  if (signal?.aborted) onAbort();
-  signal?.addEventListener('abort', onAbort, { once: true });
-  work.then(resolve, reject);
-  return promise.finally(() => {
-    clearTimeout(timer);
-    signal?.removeEventListener('abort', onAbort);
-  });
+  return settleWithin(work, timeoutMs, () => new UnresponsivePathError(path, timeoutMs), signal);
 }

@@ -241,6 +241,13 @@ const TABLE = {
     detect: {},
     requiredInLog: false,
   },
+  'restic-targets': {
+    title: 'backups to a restic repository',
+    usage: '`shoal backup schedule` with `--to restic:REPOSITORY`',
+    since: '0.4.0',
+    detect: { cluster: ({ backupSchedule }) => backupSchedule?.target.startsWith('restic:') },
+    requiredInLog: true,
+  },
   'secret-drivers': {
     title: 'secret drivers',
     usage: '`docker secret create --driver`',

@@ -5,10 +5,14 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
 import { digestOf } from '../../shared/shipped/io/package.ts';
+import { createRepository, RESTIC_PASSPHRASE, resticDirectory } from '../support/restic.ts';
 import { type Host, IMAGE, TestCluster, until } from './support/cluster.ts';
 
 /** A schedule that is not due during a test, so that only `backup now` writes files. */
 const RARELY = '0 3 29 2 *';
+
+// The hosts and the CLI inherit the path.
+process.env.PATH = `${resticDirectory('bookworm')}:${process.env.PATH}`;
 
 const cluster = new TestCluster('e2e-back');
 let folder = '';
@@ -17,6 +21,7 @@ let drillHost: Host | undefined;
 
 test.before(async () => {
   folder = await mkdtemp(join(tmpdir(), 'shoal-backups-'));
+  process.env.RESTIC_CACHE_DIR = join(folder, 'restic-cache');
   await cluster.up(2, 1);
 });
 test.after.always(async () => {
@@ -262,6 +267,42 @@ test.serial('a drill serves its ports, and its tasks reach nothing outside', asy
       await cluster.ok(drill, 'service ps --no-trunc on-host'),
     ),
   );
+  await cluster.ok(drill, 'swarm leave --force');
+});
+
+test.serial('a drill recovers a service with its volume and its image from restic', async (t) => {
+  const original = restoredHost ?? cluster.host(1);
+  const drill = drillHost ?? (await cluster.add('h4'));
+  drillHost = drill;
+  const [key, repository] = [join(folder, 'restic-key.txt'), join(folder, 'restic')];
+  await writeFile(key, `${RESTIC_PASSPHRASE}\n`);
+  await createRepository(repository);
+  await cluster.ok(original, 'secret create restic-key', key);
+  await cluster.docker(original, 'service rm web site');
+  await cluster.ok(
+    original,
+    `service create -d --name notes --stop-grace-period 0s --no-resolve-image --mount src=notes,dst=/data ${IMAGE} sleep 1d`,
+  );
+  const inTask = async (host: Host, script: string) => {
+    const list = 'ps -q -f status=running -f label=com.docker.swarm.service.name=notes';
+    const id = await until('the task', async () => (await cluster.ok(host, list)) || undefined);
+    return await cluster.ok(host, `exec ${id} sh -c`, script);
+  };
+  await inTask(original, 'echo kept >/data/note');
+  const target = `restic:${repository}`;
+  const settings = ['--to', target, '--passphrase-secret', 'restic-key', '--volume', 'notes'];
+  await cluster.shoal(original, 'backup', 'schedule', RARELY, ...settings);
+  t.regex(await cluster.shoal(original, 'backup', 'now'), /volumes backed up: 1\nimages.*: [1-9]/);
+  const verified = await cluster.shoal(original, 'backup', 'verify', '--passphrase-file', key);
+  t.is(verified.match(/^ok /gm)?.length, 3, verified);
+
+  const files = () => readdir(repository, { recursive: true });
+  const before = await files();
+  const source = ['--from', target, '--passphrase-file', key];
+  const flags = ['--drill', '--nodes', '1', '--advertise-addr', drill.address, '--yes'];
+  t.log(await cluster.shoal(drill, 'backup', 'recover', ...source, ...flags));
+  t.is(await inTask(drill, 'cat /data/note'), 'kept');
+  t.deepEqual(await files(), before);
   await cluster.ok(drill, 'swarm leave --force');
 });
 

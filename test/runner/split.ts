@@ -12,6 +12,7 @@ export const LONG = [
   'test/sim/{autoscale/routed,cluster,operations,replication,volumes}/*.sim.test.ts',
   'test/manager/{scheduling/orchestrator/chaos,nodes/dispatcher/overload}.sim.test.ts',
   'test/manager/raft/io/crash.test.ts',
+  'test/manager/operations/backups/restic-debian-*.real.test.ts',
   'test/cli/backup/backup.test.ts',
   'test/cli/stack-{command,releases}.test.ts',
   'test/cli/engine/remote.real.test.ts',

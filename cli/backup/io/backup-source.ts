@@ -21,9 +21,12 @@ import { systemClock } from '../../../shared/io/system.ts';
 import { redact } from '../../../shared/text/redact.ts';
 import type { Engine } from '../../engine/io/engine.ts';
 import { inputFile } from '../../files/io/input-file.ts';
+import { resticSource } from './restic-source.ts';
 
 /** Read access to a backup store. It needs neither a daemon nor a cluster. */
 export type BackupSource = Readonly<{
+  /** Set if the store holds volumes in the format of `shared/backups/io/volume-tar.ts`. */
+  holdsTar?: boolean;
   list(): Promise<string[]>;
   read(name: string): Promise<AsyncIterable<Uint8Array>>;
 }>;
@@ -39,6 +42,8 @@ export type SourceOptions = Readonly<{
   credentialsProfile: string;
   credentialsFile: string | undefined;
   caFile: string | undefined;
+  /** Called only for a restic repository, which cannot be listed without it. */
+  passphrase(): Promise<string>;
 }>;
 
 const PREFIX = 'shoal-';
@@ -50,7 +55,7 @@ export async function openSource(
   options: SourceOptions,
   server?: Engine,
 ): Promise<SizedBackupSource> {
-  const { credentialsFile, caFile, ...settings } = options;
+  const { credentialsFile, caFile, passphrase, ...settings } = options;
   const target = sourceTarget(BackupSchedule.fromPartial(settings), process.platform === 'win32');
   if (target.kind === 'directory') {
     if (server !== undefined) return serverSource(server, target.path);
@@ -59,6 +64,22 @@ export async function openSource(
       files: () => backupsIn(target.path),
       read: async (name) => createReadStream(join(target.path, name)),
     };
+  }
+  if (target.kind === 'restic') {
+    const { backend, repository } = target.location;
+    if (server !== undefined && backend === 'local')
+      throw new Error(
+        `the restic repository ${repository} is on the managers: run the command on one of them, or use --from`,
+      );
+    const { credentialsProfile } = settings;
+    const bytesOf = async (file: string | undefined) =>
+      file === undefined ? undefined : (await inputFile(file)).bytes;
+    const credentials =
+      backend === 's3'
+        ? awsCredentials(await keysOf(credentialsFile, credentialsProfile))
+        : await bytesOf(credentialsFile);
+    const secrets = { credentials, credentialsProfile: '', ca: await bytesOf(caFile) };
+    return await resticSource(target, { ...secrets, passphrase: await passphrase() });
   }
   const ca = caFile === undefined ? undefined : (await inputFile(caFile)).text;
   return s3Source(target, await keysOf(credentialsFile, settings.credentialsProfile), ca);
@@ -92,6 +113,12 @@ async function keysOf(file: string | undefined, profile: string): Promise<AwsKey
   if (id && secret && profile === '') return { id, secret, sessionToken: AWS_SESSION_TOKEN ?? '' };
   throw new Error(
     'S3 credentials are required: use --credentials-file, or set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY and omit --profile',
+  );
+}
+
+function awsCredentials({ id, secret, sessionToken }: AwsKeys): Uint8Array {
+  return Buffer.from(
+    `[default]\naws_access_key_id=${id}\naws_secret_access_key=${secret}\naws_session_token=${sessionToken}\n`,
   );
 }
 

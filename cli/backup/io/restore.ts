@@ -1,6 +1,9 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { Readable } from 'node:stream';
+import { createGzip } from 'node:zlib';
+import { openVolumeTar } from '../../../shared/backups/io/volume-tar.ts';
 import type { VolumeJson } from '../../../shared/docker/api/engine.ts';
 import { writeStreamToFile } from '../../../shared/io/write-stream.ts';
 import { type Engine, EngineError } from '../../engine/io/engine.ts';
@@ -30,7 +33,9 @@ export async function restoreVolumeBackup(
 ): Promise<string> {
   const chunks = (await from.source.read(from.name))[Symbol.asyncIterator]();
   try {
-    const { header, labels, archive } = await openVolumeBackup(chunks, from.passphrase);
+    const { header, labels, archive } = from.source.holdsTar
+      ? await openVolumeTar(chunks)
+      : await openVolumeBackup(chunks, from.passphrase);
     if (header.volume?.name !== from.volume) {
       throw new Error(`${from.name} was renamed: it contains the volume ${header.volume?.name}`);
     }
@@ -42,7 +47,10 @@ export async function restoreVolumeBackup(
     const origin = `as of ${header.createdAt} (${kind})`;
     if ('file' in to) {
       await createFileAtomically(to.file, async (file) => {
-        for await (const chunk of counted) await file.writeFile(chunk);
+        const compressed = from.source.holdsTar
+          ? Readable.from(counted).compose(createGzip())
+          : counted;
+        for await (const chunk of compressed) await file.writeFile(chunk);
       });
       return `wrote volume ${from.volume} ${origin} to ${to.file}`;
     }

@@ -1,4 +1,5 @@
 import type { BackupTarget } from '../../../shared/backups/backup-target.ts';
+import type { FileHeader } from '../../../shared/backups/format.ts';
 import type { StoredFile } from '../../../shared/backups/names.ts';
 import { ShoalError } from '../../../shared/errors.ts';
 
@@ -14,12 +15,23 @@ export interface BackupStore {
   read(name: string, signal: AbortSignal): Promise<AsyncIterable<Uint8Array>>;
   /** Deletes a file. Resolves with `locked` if the store's retention lock still protects it. */
   remove(name: string, signal: AbortSignal): Promise<'removed' | 'locked'>;
+  /** Set if the store defers removals to the end of a run. Resolves with `locked` if a later run has to repeat them. */
+  finish?(signal: AbortSignal): Promise<'removed' | 'locked'>;
+  /**
+   * Set if the store encrypts and deduplicates files itself. It then holds a volume as a plain tar archive (see
+   * `shared/backups/io/volume-tar.ts`), into which this function converts the messages of the backup.
+   */
+  encodeVolume?(
+    header: Omit<FileHeader, 'kdf'>,
+    messages: AsyncGenerator<Uint8Array>,
+  ): AsyncIterable<Uint8Array>;
 }
 
 /** Names of cluster secrets, which are looked up on each use. */
 export type StoreSecrets = Readonly<{
+  passphraseSecret: string;
   credentialsSecret: string;
-  credentialsProfile?: string;
+  credentialsProfile: string;
   caSecret: string;
 }>;
 

@@ -1,3 +1,5 @@
+import { messageOf } from '../../../shared/errors.ts';
+import type { Log } from '../../../shared/log.ts';
 import type { BackupStore } from './backup-store.ts';
 
 /** Deleting expired backups stops after this many failures, which bounds the time spent on an unreachable store. */
@@ -24,4 +26,21 @@ export async function removeExpired(
   }
   if (errors.length > 0) throw errors[0];
   return locked;
+}
+
+/** Completes the removals of a store that defers them. `name` is the backup that the run has created. */
+export async function finishRemovals(
+  store: BackupStore,
+  name: string,
+  log: Log,
+  signal: AbortSignal,
+): Promise<void> {
+  try {
+    if ((await store.finish?.(signal)) === 'locked')
+      log.warn('cannot remove expired backups yet: another process has locked the backup store');
+  } catch (error) {
+    throw new Error(
+      `backup ${name} was created, but older backups cannot be removed: ${messageOf(error)}`,
+    );
+  }
 }

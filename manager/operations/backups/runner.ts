@@ -17,6 +17,7 @@ import { type Due, nextBackup } from './due.ts';
 import { needsOf } from './images/needs.ts';
 import type { BackUpImages } from './images/types.ts';
 import { type Outcome, passphraseOf, runWhenDue, storesGuards, updateStatus } from './loop.ts';
+import { finishRemovals } from './retention.ts';
 import { addBackup, readSeries, type StoredSeries } from './series.ts';
 import { backUpVolumes, type VolumeBackupDeps } from './volumes.ts';
 
@@ -146,8 +147,12 @@ async function createBackup(
         }),
     };
     try {
-      await prune();
-      await ofImages.prune();
+      try {
+        await prune();
+        await ofImages.prune();
+      } finally {
+        await finishRemovals(files, name, log, signal);
+      }
       // Users with a scope receive these messages in an event, so they name no volume.
       if (volumes !== undefined && volumes.failed > 0)
         throw new Error(

@@ -18,7 +18,12 @@ export type VerificationDeps = LeaderDeps &
   Readonly<{
     openStore: OpenBackupStore;
     /** Throws unless the file is intact (see `shared/backups/io/verify-backup.ts`). */
-    verify(backup: NamedBackup, file: AsyncIterable<Uint8Array>, passphrase: string): Promise<void>;
+    verify(
+      backup: NamedBackup,
+      file: AsyncIterable<Uint8Array>,
+      passphrase: string,
+      holdsTar: boolean,
+    ): Promise<void>;
     /** Throws unless the images of the list can be restored (see `shared/backups/io/verify-images.ts`). */
     verifyImages(
       list: NamedImageList,
@@ -90,10 +95,11 @@ async function verifyNewest(
     hasMadeOne && states.length === 0 ? ["the target has no backup of the cluster's state"] : [];
   const stored = new Set([...states, ...volumes].map(({ name }) => name));
   const damaged = new Set(knownDamaged.filter((name) => stored.has(name)));
+  const holdsTar = files.encodeVolume !== undefined;
   let passed = 0;
   for (const backup of newestBackups([...states, ...volumes], nowMs).filter(isCurrent)) {
     try {
-      await deps.verify(backup, await files.read(backup.name, signal), passphrase);
+      await deps.verify(backup, await files.read(backup.name, signal), passphrase, holdsTar);
       damaged.delete(backup.name);
       passed++;
     } catch (error) {

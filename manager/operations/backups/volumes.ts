@@ -155,7 +155,8 @@ async function storeArchive(
       objects: 0,
       volume: { name: row.Name, consistency },
     };
-    for await (const { bytes } of seal(passphrase, messages(), header)) yield bytes;
+    if (files.encodeVolume) yield* files.encodeVolume(header, messages());
+    else for await (const { bytes } of seal(passphrase, messages(), header)) yield bytes;
   }
   return { bytes: await files.putStream(name, file(), signal), isEmpty: await check.isEmpty() };
 }

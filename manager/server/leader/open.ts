@@ -1,4 +1,3 @@
-import { join } from 'node:path';
 import { sealBackup } from '../../../shared/backups/io/sealed-backup.ts';
 import { verifyBackup } from '../../../shared/backups/io/verify-backup.ts';
 import { verifyImages } from '../../../shared/backups/io/verify-images.ts';
@@ -46,7 +45,7 @@ export function openLeader({ start, log }: ManagerContext) {
         ? undefined
         : operatorProgram('host provisioning program', start.hostProgram, log),
     openSink: sinkOpener(store, clock),
-    openStore: backupStoreOpener(store, clock, join(start.stateDir, 'backup.partial')),
+    openStore: backupStoreOpener(store, clock, start.stateDir),
     backUpImages: imageBackups({ store, nodes: nodeImages(identity, clock), log }),
     seal: sealBackup,
     verify: verifyBackup,

@@ -1,27 +1,38 @@
 import { pipeline } from 'node:stream/promises';
 import { createGunzip } from 'node:zlib';
 import { BackupMessage } from '../../gen/shoal/v1/control.ts';
-import { BackupFileError, damaged } from '../format.ts';
+import { BackupFileError, damaged, type FileHeader } from '../format.ts';
 import { TarStructureCheck } from '../tar-structure.ts';
 import { openSealedBackup } from './open-sealed-backup.ts';
+import { openVolumeTar } from './volume-tar.ts';
 
 /**
  * Reads a whole backup, and throws unless it can be decrypted, is complete and is what its name states. The archive of
- * a volume is also decompressed and parsed. Nothing is written to disk.
+ * a volume is also decompressed and parsed. Nothing is written to disk. `holdsTar` is set for a store that holds volumes
+ * in the format of `volume-tar.ts`.
  */
 export async function verifyBackup(
   { clusterId, volume }: Readonly<{ clusterId: string; volume: string }>,
   file: AsyncIterable<Uint8Array>,
   passphrase: string,
+  holdsTar = false,
 ): Promise<void> {
   const chunks = file[Symbol.asyncIterator]();
-  try {
-    const { header, messages } = await openSealedBackup(chunks, passphrase);
-    const first = await messages.next();
+  const checkName = (header: Omit<FileHeader, 'kdf'>) => {
     if (header.clusterId !== clusterId || (header.volume?.name ?? '') !== volume)
       throw new BackupFileError(
         'the file was renamed: it is the backup of another cluster or volume',
       );
+  };
+  try {
+    if (holdsTar && volume !== '') {
+      const { header, archive } = await openVolumeTar(chunks);
+      checkName(header);
+      return await checkTar(archive);
+    }
+    const { header, messages } = await openSealedBackup(chunks, passphrase);
+    const first = await messages.next();
+    checkName(header);
     if (volume === '') await checkState(first.value, messages);
     else await checkArchive(messages);
   } finally {
@@ -39,13 +50,14 @@ async function checkState(first: Uint8Array, rest: AsyncIterable<Uint8Array>): P
   if (kindOf(first) !== 'header' || chunks === 0) throw damaged('it contains no cluster state');
 }
 
+async function checkTar(tar: AsyncIterable<Uint8Array>): Promise<void> {
+  const check = new TarStructureCheck();
+  for await (const chunk of tar) check.add(chunk);
+  check.end();
+}
+
 async function checkArchive(archive: AsyncIterable<Uint8Array>): Promise<void> {
-  const parse = async (tar: AsyncIterable<Uint8Array>) => {
-    const check = new TarStructureCheck();
-    for await (const chunk of tar) check.add(chunk);
-    check.end();
-  };
-  await pipeline(archive, createGunzip({ chunkSize: 256 << 10 }), parse).catch(
+  await pipeline(archive, createGunzip({ chunkSize: 256 << 10 }), checkTar).catch(
     (error: NodeJS.ErrnoException) => {
       throw error.code?.startsWith('Z_')
         ? damaged('the archive cannot be decompressed', error)

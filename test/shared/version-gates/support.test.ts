@@ -48,6 +48,7 @@ test('every name that was ever announced is still announced', (t) => {
     'existing-volumes',
     'maintenance',
     'move-images',
+    'restic-targets',
     'token-api',
     'mesh',
   ];
@@ -69,6 +70,7 @@ test('supports() accepts commit b03e9246 for the features that it has, and faa16
       'recovery',
       'maintenance',
       'move-images',
+      'restic-targets',
       'extended-specs',
       'route-certificates',
       'acme-profiles',

@@ -67,7 +67,7 @@ test('the leader backs up on schedule, reports failures and removes old backups'
       ...fixture,
       backUpImages: noImages,
       log: silentLog,
-      openStore: backupStoreOpener(store, clock, join(folder, 'partial')),
+      openStore: backupStoreOpener(store, clock, folder),
       seal: sealBackup,
       getFromNode: () => Promise.reject(new Error('no volumes are selected')),
     },

@@ -201,7 +201,7 @@ async function setUp(t: ExecutionContext) {
       return systemClock.after(0, run);
     },
   });
-  const opener = backupStoreOpener(store, clock, join(folder, 'partial'));
+  const opener = backupStoreOpener(store, clock, folder);
   const open = (target: string, credentialsSecret = 'keys', more: Partial<BackupSchedule> = {}) => {
     const given = { target, credentialsSecret, endpoint: server.endpoint, region: 'eu-1', ...more };
     const schedule = BackupSchedule.fromPartial(given);
@@ -290,6 +290,7 @@ test('a stream is uploaded in parts, and the CLI lists and reads it', async (t) 
     credentialsProfile: '',
     credentialsFile,
     caFile: undefined,
+    passphrase: async () => '',
   };
   const source = await openSource(options);
   behavior.faults.push(

@@ -98,6 +98,7 @@ function target(selection: Partial<VolumeBackupSettings> = { all: true }, keepCo
       return { status: 200, chunks: archives() };
     };
     const files = partialFake<BackupStore>({
+      encodeVolume: undefined,
       list: async (start) =>
         [...sizes].flatMap(([name, bytes]) => (name.startsWith(start) ? [{ name, bytes }] : [])),
       async putStream(name, parts) {

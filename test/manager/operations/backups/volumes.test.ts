@@ -58,7 +58,7 @@ async function clusterOf(nodeIds: readonly string[], location: VolumeLocation[] 
   const backUp = async (getFromNode: NodeGet) => {
     const { status } = await backUpVolumes(
       { store, clock, log: silentLog, seal, getFromNode },
-      { ...run, files: partialFake({ list: async () => [], putStream }) },
+      { ...run, files: partialFake({ list: async () => [], putStream, encodeVolume: undefined }) },
       new AbortController().signal,
     );
     return status;

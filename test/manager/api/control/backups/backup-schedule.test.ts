@@ -1,7 +1,8 @@
 import test from 'ava';
-import type { VolumeBackupSettings } from '../../../../../shared/gen/shoal/v1/objects.ts';
+import { NodeRole, type VolumeBackupSettings } from '../../../../../shared/gen/shoal/v1/objects.ts';
+import { FEATURES } from '../../../../../shared/version-gates/table.ts';
 import { controlFixture } from '../../../../support/control.ts';
-import { clusterFixture, secretFixture } from '../../../../support/objects.ts';
+import { clusterFixture, nodeFixture, secretFixture } from '../../../../support/objects.ts';
 
 test('the secrets of the backup schedule cannot be removed until it is disabled', async (t) => {
   const names = ['key', 'keys', 'roots'];
@@ -48,4 +49,22 @@ test('the selection of volumes is validated, and the last backups belong to thei
   t.deepEqual(the.store.cluster()?.backupStatus?.lastOfVolumes, ['last']);
   await set({ all: true }, '/elsewhere');
   t.deepEqual(the.store.cluster()?.backupStatus?.lastOfVolumes, []);
+});
+
+test('a restic target needs fitting credentials, and managers that support it', async (t) => {
+  const features = FEATURES.filter((name) => name !== 'restic-targets');
+  const the = await controlFixture({
+    node: [
+      nodeFixture({ spec: { role: NodeRole.MANAGER }, description: { hostname: 'old', features } }),
+    ],
+    secret: [secretFixture({ spec: { name: 'key', data: Buffer.from('passphrase') } })],
+  });
+  const schedule = (target: string, credentialsSecret = '') => {
+    const { meta, spec } = the.store.cluster() ?? {};
+    const backupSchedule = { target, credentialsSecret, passphraseSecret: 'key' };
+    return the.updateCluster({ version: meta?.version ?? 0, spec: { ...spec, backupSchedule } });
+  };
+  await t.throwsAsync(schedule('restic:sftp:nas:shoal', 'key'), { message: /private SSH key/ });
+  await t.throwsAsync(schedule('restic:s3:s3.example/bucket'), { message: /S3 credentials/ });
+  await t.throwsAsync(schedule('restic:/backups'), { message: /restic repository: manager old / });
 });

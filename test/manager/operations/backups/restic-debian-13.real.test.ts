@@ -1,0 +1,3 @@
+import { resticSuite } from './restic-suite.ts';
+
+resticSuite('trixie');
