@@ -278,7 +278,7 @@ test('services on two nodes that become a group move their volumes together', as
 
 test('tasks that are replaced as their services become a group gather on one node', async (t) => {
   const { world, client } = await start();
-  const names = ['a', 'b', 'c', 'd', 'e', 'f'];
+  const names = [...'abcdefghijkl'];
   for (const name of names) await addService(client, name, {});
   await world.run(2_000);
   const nodes = () => new Set(names.flatMap((name) => client.nodesOf(name)));
@@ -286,7 +286,9 @@ test('tasks that are replaced as their services become a group gather on one nod
   // The old tasks keep running until their replacements are placed, at different times.
   const labels = { 'shoal.place-group': 'g' };
   for (const name of names) await client.update(name, (spec) => ({ ...spec, labels }));
-  for (const name of names) {
+  // Replacing the lowest ID first changes which old task decides the group's node.
+  const byId = [...world.store.all('task')].sort((a, b) => (a.id < b.id ? -1 : 1));
+  for (const { serviceName: name } of byId) {
     await client.update(name, (spec) => ({
       ...spec,
       task: spec.task && { ...spec.task, forceUpdate: 1 },
