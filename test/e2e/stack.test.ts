@@ -1,10 +1,13 @@
 // Deploys a stack file with commonly used settings on one host, including device-backed volumes, log drivers and
 // host-gateway.
+import { execFile } from 'node:child_process';
 import { mkdir, mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { promisify } from 'node:util';
 import test from 'ava';
-import { IMAGE, PAGE, TestCluster, until } from './support/cluster.ts';
+import { CLI } from '../support/cli.ts';
+import { IMAGE, PAGE, type TaskView, TestCluster, until } from './support/cluster.ts';
 
 const cluster = new TestCluster('e2e-stck');
 let folder: string;
@@ -252,3 +255,49 @@ test.serial('pre_start steps run once, and a failure leaves the old version runn
   t.is(await news(), 'version 3\nmigrate 3 secret\nseed 3\n');
   await cluster.shoal(host, 'stack', 'rm', 'steps');
 });
+
+const importing = (version: number) => `
+services:
+  db:
+    image: ${IMAGE}
+    command: [sleep, "100${version}"]
+    stop_grace_period: 0s
+    volumes: ["data:/data"]
+    healthcheck: {test: "echo importing; false", interval: 200ms, retries: 1}
+volumes:
+  data:
+`;
+
+test.serial(
+  'whatever stops a task that is still initializing its data warns about it',
+  async (t) => {
+    const host = cluster.host(1);
+    const file = join(folder, 'importing.yaml');
+    const stack = async (...args: string[]) => {
+      const command = [CLI, '-H', `unix://${host.socket}`, 'stack', ...args, 'slow'];
+      return (await promisify(execFile)(process.execPath, command)).stderr;
+    };
+    const deploy = async (version: number) => {
+      await writeFile(file, importing(version));
+      const warnings = await stack('deploy', '--detach', '--resolve-image', 'never', '-c', file);
+      await until(`the failing health check of version ${version}`, async () => {
+        const tasks = await cluster.tasks(host, 'slow_db', []);
+        const isReported = ({ Status }: TaskView) =>
+          /initializing.*: importing$/.test(Status.Err ?? '');
+        return (
+          tasks.length === version &&
+          tasks.some((task) => task.DesiredState === 'running' && isReported(task))
+        );
+      });
+      return warnings;
+    };
+    const incomplete = /stopped before it was healthy, so its volume at \/data may be incomplete/;
+    t.notRegex(await deploy(1), incomplete);
+    t.regex(await deploy(2), incomplete);
+    t.regex(
+      await cluster.ok(host, 'service ps --no-trunc --format {{.Error}} slow_db'),
+      incomplete,
+    );
+    t.regex(await stack('rm'), incomplete);
+  },
+);
