@@ -58,7 +58,8 @@ test('fromCodec() rejects notes that do not match the codec', (t) => {
   const { On: _, ...fewer } = NOTES;
   t.throws(() => fromCodec(outer, fewer), { message: /Items\.On has no description/ });
   t.throws(() => fromCodec(outer, { ...NOTES, Gone: 'g' }), { message: /is named Gone/ });
-  t.throws(() => fromCodec(struct({ data: ['Data', base64] } as const), { Data: 'h' }), {
+  const shapeless = { ...base64, shape: undefined };
+  t.throws(() => fromCodec(struct({ data: ['Data', shapeless] } as const), { Data: 'h' }), {
     message: /Data has no shape/,
   });
 });
