@@ -3,6 +3,7 @@ import { POOL_HOST_LABEL } from '../../../shared/labels/names.ts';
 import { stopsAllTasks } from '../../../shared/maintenance/plan.ts';
 import { isJob } from '../../../shared/model/jobs/jobs.ts';
 import { replicasOf } from '../../../shared/model/service/replicas.ts';
+import { isAnonymousVolumeName } from '../../../shared/model/volume/derived-volumes.ts';
 import { isDown, isDrained, meets, takesNewTasks } from '../../model/node-state.ts';
 import { type ClusterContext, isDirty, type ServiceContext } from './context.ts';
 import { isRunning, type ServiceDraft, type Slot, stateOf } from './draft.ts';
@@ -40,7 +41,9 @@ export function scaleReplicated(
   const replicas = replicasOf(service.spec) ?? 1;
   const occupied = [...draft.slots.values()].filter(isOccupied);
   const surplus = occupied.length - replicas;
-  const victims = new Set(surplus > 0 ? inRemovalOrder(occupied, cluster).slice(0, surplus) : []);
+  const victims = new Set(
+    surplus > 0 ? inRemovalOrder(occupied, service, cluster).slice(0, surplus) : [],
+  );
   const kept = new Set(occupied.filter((slot) => !victims.has(slot)));
   // This also removes the task history of slots that were scaled down earlier.
   for (const slot of draft.slots.values()) {
@@ -65,9 +68,16 @@ export function scaleReplicated(
 /**
  * Sorts slots in scale-down order. Slots without a running task come first, then those on the nodes with the most tasks
  * of the service, which keeps the spread even. Ties prefer autoscaled nodes, so that those nodes can become idle and be
- * removed, and then high slot numbers.
+ * removed, and then high slot numbers. A stack service with anonymous volumes always loses its highest slots, as in
+ * Compose, because slot 1 has the data from before the service was scaled up.
  */
-function inRemovalOrder(slots: readonly Slot[], cluster: ClusterContext): Slot[] {
+function inRemovalOrder(
+  slots: readonly Slot[],
+  { spec }: Service,
+  cluster: ClusterContext,
+): Slot[] {
+  if (spec?.task?.container?.mounts.some(({ source }) => isAnonymousVolumeName(source)))
+    return slots.toSorted((a, b) => b.number - a.number);
   const isPooled = (nodeId: string) =>
     Number(cluster.node(nodeId)?.spec?.labels[POOL_HOST_LABEL] !== undefined);
   const onNode = new Map<string, number>();

@@ -3,6 +3,7 @@
 
 import test from 'ava';
 import { NodeAvailability, TaskState } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { anonymousVolumeSource } from '../../../../shared/model/volume/derived-volumes.ts';
 import { SimulatedCluster } from '../../../support/leader.ts';
 import { serviceFixture } from '../../../support/objects.ts';
 
@@ -53,6 +54,21 @@ test('scaling down removes tasks from the fullest nodes, and scaling up reuses f
     cluster.tasks(id).map((task) => task.slot),
     [1, 2, 3, 4, 5],
   );
+  await cluster.stopLeading();
+});
+
+test('scaling down keeps the first slot of a service with an anonymous volume, even if it is not running', async (t) => {
+  const cluster = await SimulatedCluster.start();
+  const source = anonymousVolumeSource('app', 'db', '/data');
+  const task = {
+    container: { image: 'db:1', mounts: [{ type: 'volume', source, target: '/data' }] },
+  };
+  cluster.behaviour = ({ slot }) => (slot === 1 ? { startMs: 600_000 } : {});
+  const id = await cluster.create(serviceFixture({ spec: { ...replicas(2), task } }));
+  await cluster.until(() => cluster.serving(id).length === 1);
+  await cluster.update(id, (spec) => ({ ...spec, ...replicas(1) }));
+  await cluster.until(() => cluster.tasks(id).length === 1);
+  t.is(cluster.tasks(id)[0]?.slot, 1);
   await cluster.stopLeading();
 });
 
