@@ -1,3 +1,4 @@
+import { nodeKeyOf } from '../../../shared/backups/names.ts';
 import { isMuchSmaller } from '../../../shared/backups/shrinkage.ts';
 import { humanSize } from '../../../shared/docker/size.ts';
 import { printable } from '../../../shared/text/text.ts';
@@ -145,6 +146,12 @@ function warningsOf(plan: Plan): string[] {
       warnings.push(
         `${title} is not restored from the newer ${rival.name}, which can be of another volume with that name`,
       );
+    const left = leftBehind(state, volume);
+    if (left !== undefined && left.nodeKey !== newest.nodeKey) {
+      warnings.push(
+        `the backup of ${title} lacks the data that a failover left on ${left.node}. To restore that data instead, add --at ${timeText(left.atMs)}`,
+      );
+    }
     const larger = earlier.find(({ bytes = 0 }) => isMuchSmaller(newest.bytes ?? bytes, bytes));
     if (larger !== undefined) {
       warnings.push(
@@ -167,6 +174,16 @@ function warningsOf(plan: Plan): string[] {
   if (state.cluster?.spec?.autolockManagers)
     warnings.push('autolock stays on, with the unlock key from the time of the backup');
   return warnings;
+}
+
+/** Returns the newest backup from a node on which a failover has left the volume's data. */
+function leftBehind(
+  { locations }: LostCluster,
+  { name, nodeId, backups }: PlannedVolume,
+): StoredBackup | undefined {
+  const record = locations.find((one) => one.volume === name && one.nodeId === nodeId);
+  const nodeKeys = record?.left.map((one) => nodeKeyOf(one.nodeId)) ?? [];
+  return backups.find(({ nodeKey }) => nodeKeys.includes(nodeKey));
 }
 
 /** A database whose data and log are from different times can be corrupt. */

@@ -239,6 +239,23 @@ test('the plan warns if the backups of one task have different times, or a newer
   t.regex(textOf(file(3, 'data', 'h2')), /data of h1 is not restored from the newer \S+@h2/);
 });
 
+test('the plan names the backup with the data that a failover left behind', (t) => {
+  const left = [{ nodeId: idOf('h1'), nodeName: 'h1' }];
+  const locations = [VolumeLocation.fromPartial({ ...record('data', 'h2', 'db'), left })];
+  const state = stateOf([service('db', { source: 'data' }, 'h2')], { locations });
+  const [backup] = usableBackups([file(3)], undefined, 0);
+  if (backup === undefined) return t.fail();
+  const textOf = (...more: ReturnType<typeof file>[]) =>
+    planText({
+      ...planOf(state, [keyed(1, 'h1', 'db'), keyed(2, 'h1', 'db'), ...more]),
+      ...{ backup, state, lost: LOST, nodes: 3, pairs: [], skipped: [], isDrill: false },
+      images: { clusterId: 'c', entries: [], bytes: 0, warnings: [] },
+      missingImages: new Map(),
+    });
+  t.notRegex(textOf(), /failover/);
+  t.regex(textOf(keyed(3, 'h2', 'db')), /a failover left on h1.* --at 1970-01-03T00:00:00Z/);
+});
+
 test('a node that replaces several gets one volume of each name', (t) => {
   const collisions = (state: LostCluster, hosts: string[], ...backedUp: string[]) => {
     const { volumes } = planOf(
