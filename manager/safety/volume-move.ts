@@ -1,7 +1,10 @@
 // When the tasks of a volume set can stop for the final pass of its move.
+import { TaskState } from '../../shared/gen/shoal/v1/objects.ts';
+import { hasComposeLifecycle } from '../../shared/model/service/lifecycle.ts';
 import { isPreStart } from '../../shared/model/service/pre-start.ts';
-import { activeTasks, nameOf, type VolumeSet } from '../model/locations/volume-set.ts';
+import { activeTasks, type Member, nameOf, type VolumeSet } from '../model/locations/volume-set.ts';
 import { isUpdating } from '../model/service-policy.ts';
+import { hasWrittenData } from '../model/task-data.ts';
 import type { ReadView } from '../store/types.ts';
 import { isReady } from './availability.ts';
 import { CAUSES } from './causes.ts';
@@ -9,6 +12,13 @@ import { type Grant, grantStop } from './grant.ts';
 
 /** Returns the permission to stop the tasks of a set. */
 export function grantMove(view: ReadView, set: VolumeSet): Grant {
+  const initializing = set.members.find((member) => isInitializing(view, member));
+  if (initializing !== undefined) {
+    const name = nameOf(initializing.service);
+    return {
+      refusal: `service ${name} has not been healthy yet, and may be initializing its data (to override, run "shoal service scale ${name}=0")`,
+    };
+  }
   const grant = grantStop(view, 'volume-move', activeTasks(set));
   // The replacement of an outdated task would get the new version, whose image the destination has not fetched.
   const updated = set.members.find(
@@ -27,6 +37,16 @@ export function grantMove(view: ReadView, set: VolumeSet): Grant {
   return {
     refusal: `service ${name} is being updated (to override, run "shoal service pause ${name}")`,
   };
+}
+
+/** Reports whether a stop could interrupt an import, which official database images do not repeat at their next start. */
+function isInitializing(view: ReadView, member: Member): boolean {
+  return activeTasks({ members: [member] }).some(
+    (task) =>
+      task.status?.state === TaskState.STARTING &&
+      hasComposeLifecycle(task.serviceLabels) &&
+      hasWrittenData(member.service, task, view.get('node', task.nodeId)),
+  );
 }
 
 /** Returns the images that the destination needs before the ready tasks of a set can stop. */

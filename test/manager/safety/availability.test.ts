@@ -3,6 +3,7 @@ import { StopBudget } from '../../../manager/safety/availability.ts';
 import type { StopCause } from '../../../manager/safety/causes.ts';
 import { grantStop } from '../../../manager/safety/grant.ts';
 import { rebootInterruptions, rebootRefusal } from '../../../manager/safety/reboot.ts';
+import { grantMove } from '../../../manager/safety/volume-move.ts';
 import { taskDesiredStateAction } from '../../../manager/store/desired-state.ts';
 import {
   MovePhase,
@@ -14,7 +15,7 @@ import {
   TaskState,
   VolumeLocation,
 } from '../../../shared/gen/shoal/v1/objects.ts';
-import { STACK_LABEL } from '../../../shared/labels/names.ts';
+import { LIFECYCLE_LABEL, STACK_LABEL } from '../../../shared/labels/names.ts';
 import { clusterFixture, taskOf } from '../../support/objects.ts';
 import { applyDirect } from '../../support/store.ts';
 import {
@@ -257,6 +258,22 @@ test('of two permissions that were decided on the same state, only the first com
     [TaskState.SHUTDOWN, TaskState.RUNNING, TaskState.RUNNING],
   );
   t.truthy(grantStop(store, 'volume-move', task.slice(1, 2)).refusal);
+});
+
+test('a volume move does not stop a Compose task that may be initializing its data', (t) => {
+  const refusal = (labels: Record<string, string>, status: { state: TaskState }) => {
+    const service = database({ ...replicas(1), labels });
+    const tasks = [taskOf(service, { slot: 1, nodeId: 'h1', serviceLabels: labels, status })];
+    return grantMove(storeOf({ service: [service], task: tasks }), {
+      members: [{ service, slot: 1, tasks, volumes: ['data-1'] }],
+      locations: [],
+      policy: 'follow',
+    }).refusal;
+  };
+  const [compose, starting] = [{ [LIFECYCLE_LABEL]: 'compose' }, { state: TaskState.STARTING }];
+  t.regex(refusal(compose, starting) ?? '', /service db has not been healthy yet/);
+  t.is(refusal(compose, READY), undefined);
+  t.is(refusal({}, starting), undefined);
 });
 
 test('the preview of a reboot lists the services that lose replicas', (t) => {
