@@ -28,6 +28,11 @@ const targetOf = ({ Target = '' }: MountJson) => absolutePath('/', Target);
 const isOfImage = ({ VolumeOptions }: MountJson) =>
   VolumeOptions?.Labels?.[IMAGE_VOLUME_LABEL] !== undefined;
 
+/** Returns the paths at which a service mounts the volumes of its image. */
+export function imageVolumePaths(spec: ServiceSpecJson): string[] {
+  return mountsOf(spec).filter(isOfImage).map(targetOf);
+}
+
 /** Adds the volumes of images to a stack. A deployment converts its file several times, so each image is read once. */
 export class ImageVolumes {
   readonly #engine: Pick<Engine, 'get'>;
@@ -161,5 +166,24 @@ function withImageVolumes(
     ...own.filter(hasTmpfsOptions),
   ];
   const ContainerSpec = { ...TaskTemplate.ContainerSpec, Mounts };
-  return { spec: { ...spec, TaskTemplate: { ...TaskTemplate, ContainerSpec } }, summary, notes };
+  const configs = stopFirstConfigs(spec);
+  if (Object.keys(configs).length > 0) {
+    notes.push(
+      `${Name}: uses stop-first instead of start-first, because two tasks would write to the VOLUME ${added.map(targetOf).join(', ')} of its image. If that path has no data, mount a tmpfs there`,
+    );
+  }
+  return {
+    spec: { ...spec, ...configs, TaskTemplate: { ...TaskTemplate, ContainerSpec } },
+    summary,
+    notes,
+  };
+}
+
+/** Returns the update and rollback configs that have the order start-first, with stop-first instead. */
+function stopFirstConfigs(spec: ServiceSpecJson): Partial<ServiceSpecJson> {
+  return Object.fromEntries(
+    (['UpdateConfig', 'RollbackConfig'] as const)
+      .filter((key) => spec[key]?.Order === 'start-first')
+      .map((key) => [key, { ...spec[key], Order: 'stop-first' }]),
+  );
 }

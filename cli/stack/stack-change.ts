@@ -9,7 +9,7 @@ import { planOf, recordingMeaning, type Step } from '../../shared/compose/plan.t
 import { clusterVolumesIn, planVolumes, withVolumes } from '../../shared/compose/plan-volumes.ts';
 import { PlaceError } from '../../shared/compose/reader.ts';
 import { type Need, readStack, type Stack } from '../../shared/compose/stack.ts';
-import { keepingVolumePolicy, withVolumePolicy } from '../../shared/compose/volume-policy.ts';
+import { updatingVolumePolicy, withVolumePolicy } from '../../shared/compose/volume-policy.ts';
 import { writeStack } from '../../shared/compose/write-stack.ts';
 import type { ClusterVolumeBody } from '../../shared/docker/api/cluster-volume.ts';
 import type { NetworkJson, VolumeJson } from '../../shared/docker/api/engine.ts';
@@ -378,7 +378,7 @@ function withVolumePolicies(
 ): Stack {
   const services = after.services.map((spec) => {
     const live = specs.find(({ Name }) => Name === spec.Name);
-    return live ? keepingVolumePolicy(spec, live) : withVolumePolicy(spec, features);
+    return live ? updatingVolumePolicy(spec, live, features) : withVolumePolicy(spec, features);
   });
   return { ...after, services };
 }

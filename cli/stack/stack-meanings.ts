@@ -10,6 +10,7 @@ import type { Stack } from '../../shared/compose/stack.ts';
 import type { ServiceSpecJson } from '../../shared/docker/api/service-spec.ts';
 import { isShoalError, messageOf, ShoalError } from '../../shared/errors.ts';
 import { FEATURES, VERSION_GATES } from '../../shared/version-gates/table.ts';
+import { imageVolumePaths } from './image-volumes.ts';
 
 /** A service that keeps an older meaning, with the changes that `--accept-changes` would apply. */
 export type HeldChange = Readonly<{ service: string; changes: readonly string[] }>;
@@ -117,7 +118,14 @@ async function leavingSwarm(
 
 function changesTo(newer: Stack, spec: ServiceSpecJson, stack: string): readonly string[] {
   const other = newer.services.find(({ Name }) => Name === spec.Name);
-  return other ? meaningDifference(spec, other, stack) : ['is no longer part of the project'];
+  if (other === undefined) return ['is no longer part of the project'];
+  const losses = imageVolumePaths(other)
+    .filter((path) => !imageVolumePaths(spec).includes(path))
+    .map(
+      (path) =>
+        `the current data in the VOLUME ${path} is deleted with its task: save it first with "shoal cp"`,
+    );
+  return [...meaningDifference(spec, other, stack), ...losses];
 }
 
 /** Returns a warning with one line for each change, which names all services that the change applies to. */

@@ -1,5 +1,6 @@
 import type { MountJson, ServiceSpecJson } from '../docker/api/service-spec.ts';
 import { IMAGE_VOLUME_LABEL, PLACE_VOLUME_LABEL } from '../labels/names.ts';
+import { hasComposeLifecycle } from '../model/service/lifecycle.ts';
 
 /** The dashboard cannot import the table of version gates, which depends on Node's types. */
 const GATE = 'volume-copies';
@@ -29,6 +30,17 @@ export function keepingVolumePolicy(
 ): ServiceSpecJson {
   if (live.Labels?.[PLACE_VOLUME_LABEL] !== 'follow') return wanted;
   return { ...wanted, Labels: { [PLACE_VOLUME_LABEL]: 'follow', ...wanted.Labels } };
+}
+
+/** Returns the wanted spec of an existing stack service. Its first local volume gives it the policy of a new service. */
+export function updatingVolumePolicy(
+  wanted: ServiceSpecJson,
+  live: ServiceSpecJson,
+  features: ReadonlySet<string>,
+): ServiceSpecJson {
+  const kept = keepingVolumePolicy(wanted, live);
+  const hadData = live.TaskTemplate.ContainerSpec?.Mounts?.some(isLocalVolume) ?? false;
+  return hadData || !hasComposeLifecycle(live.Labels) ? kept : withVolumePolicy(kept, features);
 }
 
 function isLocalVolume({ Type = 'volume', Source, VolumeOptions }: MountJson): boolean {

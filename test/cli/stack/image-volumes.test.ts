@@ -2,12 +2,14 @@ import test from 'ava';
 import { EngineError } from '../../../cli/engine/io/engine.ts';
 import { mountsOf } from '../../../cli/stack/bind-records.ts';
 import { ImageVolumes } from '../../../cli/stack/image-volumes.ts';
-import { ALL_COMPOSE, type MeaningOf } from '../../../shared/compose/meaning.ts';
+import { chooseMeanings } from '../../../cli/stack/stack-meanings.ts';
+import { ALL_COMPOSE, type MeaningOf, withMeaning } from '../../../shared/compose/meaning.ts';
 import { readStack } from '../../../shared/compose/stack.ts';
-import { withVolumePolicy } from '../../../shared/compose/volume-policy.ts';
+import { updatingVolumePolicy, withVolumePolicy } from '../../../shared/compose/volume-policy.ts';
 import { writeStack } from '../../../shared/compose/write-stack.ts';
 import type { ServiceSpecJson } from '../../../shared/docker/api/service-spec.ts';
 import { anonymousVolumeSource } from '../../../shared/model/volume/derived-volumes.ts';
+import { FEATURES } from '../../../shared/version-gates/table.ts';
 
 type Options = Readonly<{
   live?: ServiceSpecJson | undefined;
@@ -57,6 +59,16 @@ test("a service with an image's volume equals its Compose file, and keeps the po
   t.like(await resolve({ tmpfs: '/run:exec' }, { live: spec }), { spec, notes: '' });
 });
 
+test('a deployed service gets the policy follow with its first named volume', async (t) => {
+  const named = (await resolve({ volumes: [`rows:${TARGET}`] })).spec;
+  const policyAfter = (live: ServiceSpecJson) =>
+    updatingVolumePolicy(named, live, new Set(['volume-copies'])).Labels?.['shoal.place-volume'];
+  const { spec } = await resolve({});
+  t.is(policyAfter(spec), 'follow');
+  t.is(policyAfter(named), undefined, 'it already had a volume');
+  t.is(policyAfter({ ...spec, Labels: {} }), undefined, 'it has an older meaning');
+});
+
 test('services with several tasks get a warning, unless they already have the volume', async (t) => {
   for (const deploy of [{ replicas: 2 }, { mode: 'global' }, { mode: 'replicated-job' }]) {
     const { sources, notes } = await resolve({ deploy });
@@ -71,6 +83,21 @@ test('an existing service gets the volume only with the current meaning, and wit
   const held = await resolve({}, { meaningOf: () => 'compose-0.3' });
   t.deepEqual([held.sources, held.asked, held.notes], [[], [], '']);
   t.regex((await resolve({}, { live: held.spec })).notes, /is deleted with its task/);
+});
+
+test('the held changes say that accepting them deletes the current data', async (t) => {
+  const live = withMeaning(
+    (await resolve({}, { meaningOf: () => 'compose-0.3' })).spec,
+    'compose-0.3',
+  );
+  const { notes } = await chooseMeanings(
+    { stack: 'app', live: [live], features: new Set(FEATURES), acceptChanges: false },
+    async (meaningOf) => ({
+      ...readStack({ services: { db: { image: 'db:1' } } }, 'app', meaningOf),
+      services: [(await resolve({}, { live, meaningOf })).spec],
+    }),
+  );
+  t.regex(notes.join(), /app_db: the current data in the VOLUME \/var\/lib\/db\/data is deleted/);
 });
 
 test('a service keeps its volumes if its image cannot be read, and a new one gets a warning', async (t) => {
@@ -88,4 +115,14 @@ test('a deployment reports a volume that is no longer mounted', async (t) => {
   for (const service of [{ image: 'db:2' }, { volumes: [`rows:${TARGET}`] }])
     t.regex((await resolve(service, { live })).notes, /is no longer mounted.*keeps its data/);
   t.is((await resolve({ volumes: [TARGET] }, { live })).notes, '');
+});
+
+test("two tasks never share an image's volume in an update or a rollback", async (t) => {
+  const config = { order: 'start-first', parallelism: 2 };
+  const deploy = { update_config: config, rollback_config: config };
+  const { spec, notes } = await resolve({ deploy });
+  const expected = { Order: 'stop-first', Parallelism: 2 };
+  t.like(spec, { UpdateConfig: expected, RollbackConfig: expected });
+  t.regex(notes, /uses stop-first instead of start-first/);
+  t.is((await resolve({ deploy, tmpfs: TARGET })).spec.UpdateConfig?.Order, 'start-first');
 });
