@@ -62,7 +62,8 @@ export function serviceState(
   const started = own.filter(
     ({ Status, DesiredState }) => Status.State === 'running' && DesiredState === 'running',
   );
-  const running = started.length;
+  // A task on a down node keeps its last state, but the managers do not count it.
+  const running = Math.min(started.length, ServiceStatus?.RunningTasks ?? started.length);
   const ports = routePorts(routesOf(Spec.Labels ?? {}));
   const notListening = started.filter(({ Status }) =>
     Status.ClosedPorts?.Ports.some((port) => ports.includes(port)),

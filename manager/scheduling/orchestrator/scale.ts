@@ -7,6 +7,7 @@ import { isAnonymousVolumeName } from '../../../shared/model/volume/derived-volu
 import { isDown, isDrained, meets, takesNewTasks } from '../../model/node-state.ts';
 import { type ClusterContext, isDirty, type ServiceContext } from './context.ts';
 import { isRunning, type ServiceDraft, type Slot, stateOf } from './draft.ts';
+import { fallbackOf } from './fallback.ts';
 import { awaitedUntilMs } from './partition.ts';
 import { exitedOnItsOwn, mustStopFirst, shouldRestart } from './restart.ts';
 import { newTask } from './tasks.ts';
@@ -85,7 +86,8 @@ function inRemovalOrder(
     .sort((a, b) => a.number - b.number)
     .map((slot) => {
       const nodeId = slot.wanted.find(isRunning)?.task.nodeId;
-      if (nodeId === undefined) return { slot, rank: Number.POSITIVE_INFINITY, pooled: 0 };
+      if (nodeId === undefined || fallbackOf(slot) !== undefined)
+        return { slot, rank: Number.POSITIVE_INFINITY, pooled: 0 };
       const rank = (onNode.get(nodeId) ?? 0) + 1;
       onNode.set(nodeId, rank);
       return { slot, rank, pooled: isPooled(nodeId) };

@@ -12,13 +12,14 @@ function stateOf(
   more: Partial<ServiceJson> = {},
 ) {
   const DesiredTasks = states.filter((state) => !['complete', 'failed'].includes(state)).length;
+  const RunningTasks = states.filter((state) => state === 'running').length;
   const CompletedTasks = states.filter((state) => state === 'complete').length;
   const TaskTemplate = { ContainerSpec: { Image: 'web' } };
   const service = {
     ID: 's',
     Version: { Index: 1 },
     Spec: { Name: 'web', Mode, TaskTemplate },
-    ServiceStatus: { RunningTasks: 0, DesiredTasks, CompletedTasks },
+    ServiceStatus: { RunningTasks, DesiredTasks, CompletedTasks },
     ...more,
   };
   const tasks = states.map(
@@ -96,9 +97,17 @@ test('a rollback reports the result of the canary, or else the error of a task',
   t.is(reason('completed', 'update completed: canary passed'), undefined);
 });
 
+test('a task that is kept on a down node does not count as running', (t) => {
+  const ServiceStatus = { RunningTasks: 1, DesiredTasks: 2, CompletedTasks: 0 };
+  t.like(stateOf(REPLICATED, ['running', 'running', 'pending'], { ServiceStatus }), {
+    text: '1/2 tasks running',
+    reached: { healthy: false },
+  });
+});
+
 const withPolicy = (Condition: string): Partial<ServiceJson> => ({
   Spec: { Name: 'web', Mode: REPLICATED, TaskTemplate: { RestartPolicy: { Condition } } },
-  ServiceStatus: { RunningTasks: 0, DesiredTasks: 2, CompletedTasks: 0 },
+  ServiceStatus: { RunningTasks: 1, DesiredTasks: 2, CompletedTasks: 0 },
 });
 
 test('a service that is not restarted is ready after status 0, and fails after any other', (t) => {

@@ -135,6 +135,15 @@ export const MEMBER_STORIES = {
     await world.run(20_000);
     steps.expect(idsOf(steps.tasks('db')) === before, 'a member that kept running was replaced');
   },
+  'the database is scaled down while a member is down': async (steps) => {
+    const { world } = steps;
+    const [a] = await steps.startMembers();
+    await world.cutOff(a);
+    await world.run(1_000);
+    await steps.update('db', (spec) => withReplicas(spec, 2));
+    await world.run(5_000);
+    steps.expect(steps.ready('db').length === 2, 'a member that was ready was removed');
+  },
   'two members return to drained nodes': async (steps) => {
     const { world } = steps;
     const [a, b] = await steps.startMembers();
