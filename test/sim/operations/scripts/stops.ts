@@ -107,7 +107,7 @@ export const STOP_STORIES = {
     const id = await steps.startOne(serviceSpec('db', 'db:1', { data: ['data'], labels: FOLLOW }));
     await steps.world.cutOff(id);
     await steps.world.run(5_000);
-    await steps.update('db', withContainer({ image: 'db:2' }));
+    await steps.update('db', restarted);
     await steps.world.run(1_000);
     steps.world.host(id).repair();
     await untilGone(steps, 'db', 1);
