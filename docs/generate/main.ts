@@ -12,6 +12,7 @@ import { renderLabels } from './labels.ts';
 import { renderMetrics } from './metrics.ts';
 import { renderOpenApi } from './openapi/document.ts';
 import type { Page } from './page.ts';
+import { renderProblems } from './problems.ts';
 import { renderSettings } from './settings.ts';
 import { renderVersions } from './versions.ts';
 
@@ -23,6 +24,7 @@ const PAGES: readonly Page[] = [
   { path: 'docs/reference/labels.md', render: renderLabels },
   { path: 'docs/reference/metrics.md', render: renderMetrics },
   { path: 'docs/reference/openapi.yaml', render: renderOpenApi },
+  { path: 'docs/reference/problems.md', render: renderProblems },
   { path: 'docs/reference/settings.md', render: renderSettings },
   { path: 'docs/reference/versions.md', render: renderVersions },
 ];

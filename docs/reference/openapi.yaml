@@ -36,7 +36,7 @@ tags:
   - name: Autoscaling
     description: Settings and decisions of the service autoscaler. See docs/guides/scaling.md.
   - name: Diagnostics
-    description: Failures and resource recommendations of services. See docs/guides/resources.md.
+    description: Problems of the cluster, and failures and resource recommendations of services. See docs/reference/problems.md and docs/guides/resources.md.
   - name: HTTP routes
     description: The state and traffic of HTTP routes. See docs/guides/http.md.
   - name: Cluster
@@ -942,6 +942,26 @@ paths:
                       - type: 'null'
                 required:
                   - Warnings
+        default:
+          $ref: '#/components/responses/Error'
+  /problems:
+    get:
+      operationId: ProblemList
+      tags:
+        - Diagnostics
+      summary: List the cluster's problems
+      description: Also responds without a quorum.
+      x-shoal-permission:
+        role: viewer
+        scoped: true
+        hosts: false
+      responses:
+        '200':
+          description: The problems.
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/Problems'
         default:
           $ref: '#/components/responses/Error'
   /services/{id}/failures:
@@ -6756,6 +6776,87 @@ components:
         - Counted
         - Missing
         - NotReady
+    Problems:
+      type: object
+      properties:
+        Now:
+          description: The manager's time.
+          type: string
+          format: date-time
+        Current:
+          description: False if the manager cannot reach a leader, and returns what it last knew.
+          type: boolean
+        KnownAt:
+          description: The last contact with a leader, if the list is not current.
+          type: string
+          format: date-time
+        Problems:
+          description: The most severe problems come first.
+          type: array
+          items:
+            $ref: '#/components/schemas/Problem'
+      required:
+        - Now
+        - Current
+        - Problems
+    Problem:
+      type: object
+      properties:
+        ID:
+          description: The same for as long as the problem lasts.
+          type: string
+        Kind:
+          type: string
+        Severity:
+          type: string
+          enum:
+            - critical
+            - warning
+            - info
+        Object:
+          type: object
+          properties:
+            Type:
+              type: string
+              enum:
+                - service
+                - stack
+                - node
+                - volume
+                - certificate
+                - sink
+                - cluster
+            ID:
+              type: string
+            Name:
+              type: string
+            Stack:
+              type: string
+          required:
+            - Type
+            - ID
+            - Name
+        Since:
+          type: string
+          format: date-time
+        Cause:
+          type: string
+        Remedy:
+          type: string
+        Unobserved:
+          description: The object cannot be observed, and `Cause` is its last known state.
+          type: boolean
+        Preview:
+          description: The object belongs to a stack that expires.
+          type: boolean
+      required:
+        - ID
+        - Kind
+        - Severity
+        - Object
+        - Since
+        - Cause
+        - Remedy
     Failures:
       type: object
       properties:

@@ -241,6 +241,13 @@ const TABLE = {
     detect: {},
     requiredInLog: false,
   },
+  problems: {
+    title: 'the list of problems',
+    usage: 'Automatic. While an older manager leads, the list has the problem `health-unknown`',
+    since: '0.4.0',
+    detect: {},
+    requiredInLog: false,
+  },
   'restic-targets': {
     title: 'backups to a restic repository',
     usage: '`shoal backup schedule` with `--to restic:REPOSITORY`',

@@ -77,6 +77,7 @@ import { Control } from '../../manager/api/control/control.ts';
 import { accessLogSources } from '../../manager/api/control/ingress/access-log-sources.ts';
 import { usageNodes } from '../../manager/api/control/nodes/usage-nodes.ts';
 import { readableService } from '../../manager/api/control/permissions/readable-service.ts';
+import { readProblems } from '../../manager/api/control/reads/problems.ts';
 import { findTaskContainer } from '../../manager/api/control/reads/task-container.ts';
 import { serviceFailures } from '../../manager/api/control/services/service-failures.ts';
 import { findVolumeHost } from '../../manager/api/control/volumes/volume-host.ts';
@@ -688,6 +689,8 @@ export class EngineHost {
       updateCluster: (request) => control.updateCluster(request),
       metrics: async () => this.managerMetrics(),
       explainService: (service) => this.control.explainService({ service }),
+      problems: (signal) =>
+        readProblems({ store, consensus, clock: systemClock }, SOCKET_CALLER, signal),
       serviceFailures: async (service) =>
         serviceFailures(
           this.store,

@@ -148,6 +148,7 @@ function withRpcErrors(client: ControlClient, by: Reads | undefined): ControlCli
     changeRecovery: (request, signal) => client.changeRecovery(request, signal).catch(raise),
     changeVolumeLocation: (request, signal) =>
       client.changeVolumeLocation(request, signal).catch(raise),
+    problems: (signal) => client.problems(signal).catch(raise),
     listRoutes: (signal) => client.listRoutes(signal).catch(raise),
     taskSummary: (signal) => client.taskSummary(signal).catch(raise),
     taskPage: (request, signal) => client.taskPage(request, signal).catch(raise),

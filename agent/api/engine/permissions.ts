@@ -62,6 +62,7 @@ export const UNRESTRICTED_ROUTES: ReadonlySet<string> = new Set([
   'GET /services/{id}/explain',
   'GET /services/{id}/failures',
   'GET /recommendations',
+  'GET /problems',
   'POST /services/check',
   'POST /services/plan',
   'POST /services/{id}/plan',

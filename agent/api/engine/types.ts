@@ -21,6 +21,7 @@ import type {
   GetTaskPageRequest,
   GetTaskPageResponse,
   GetTaskSummaryResponse,
+  ListProblemsResponse,
   ListRequest,
   Metric,
   PlanServiceRequest,
@@ -264,6 +265,8 @@ export interface ControlClient {
   /** Explains the placement of a service's tasks, and why any are pending. */
   explainService(service: string, signal?: AbortSignal): Promise<ExplainServiceResponse>;
   /** Returns the recent failures of a service's tasks. */
+  /** Returns the cluster's problems. Without a leader, it returns those that the local manager last knew. */
+  problems(signal?: AbortSignal): Promise<ListProblemsResponse>;
   serviceFailures(service: string, signal?: AbortSignal): Promise<GetServiceFailuresResponse>;
   /** Returns the nodes with an access log, and the services that the caller is allowed to read. */
   findAccessLogs(signal?: AbortSignal): Promise<FindAccessLogsResponse>;

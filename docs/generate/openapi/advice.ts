@@ -1,4 +1,5 @@
 import { MAX_RECOMMENDED_SERVICES } from '../../../shared/docker/api/advice.ts';
+import { SEVERITIES, SUBJECT_TYPES } from '../../../shared/problems/kinds.ts';
 import { returns, type Section } from './operation.ts';
 import { array, boolean, integer, number, object, oneOf, ref, string, time } from './schema.ts';
 import { READS } from './services.ts';
@@ -7,8 +8,33 @@ const AMOUNTS = object({ 'NanoCPUs?': integer(), 'MemoryBytes?': integer() });
 
 export const ADVICE: Section = {
   name: 'Diagnostics',
-  description: 'Failures and resource recommendations of services. See docs/guides/resources.md.',
+  description:
+    'Problems of the cluster, and failures and resource recommendations of services. See docs/reference/problems.md and docs/guides/resources.md.',
   schemas: {
+    Problems: object({
+      Now: time("The manager's time."),
+      Current: boolean(
+        'False if the manager cannot reach a leader, and returns what it last knew.',
+      ),
+      'KnownAt?': time('The last contact with a leader, if the list is not current.'),
+      Problems: array(ref('Problem'), 'The most severe problems come first.'),
+    }),
+    Problem: object({
+      ID: string('The same for as long as the problem lasts.'),
+      Kind: string(),
+      Severity: oneOf([...SEVERITIES]),
+      Object: object({
+        Type: oneOf([...SUBJECT_TYPES]),
+        ID: string(),
+        Name: string(),
+        'Stack?': string(),
+      }),
+      Since: time(),
+      Cause: string(),
+      Remedy: string(),
+      'Unobserved?': boolean('The object cannot be observed, and `Cause` is its last known state.'),
+      'Preview?': boolean('The object belongs to a stack that expires.'),
+    }),
     Failures: object({
       ServiceID: string(),
       ServiceName: string(),
@@ -84,6 +110,13 @@ export const ADVICE: Section = {
     Percentiles: object({ P50: number(), P90: number(), P99: number(), Peak: number() }),
   },
   operations: {
+    'GET /problems': {
+      id: 'ProblemList',
+      summary: "List the cluster's problems",
+      description: 'Also responds without a quorum.',
+      ...READS,
+      responses: returns('The problems.', ref('Problems')),
+    },
     'GET /services/{id}/failures': {
       id: 'ServiceFailures',
       summary: "Get the recent failures of a service's tasks",

@@ -60,6 +60,7 @@ export const ACCESS: Readonly<Record<MethodPath, readonly CallerKind[]>> = {
   '/shoal.v1.Control/UpdateCluster': ADMINISTRATORS,
   '/shoal.v1.Control/Watch': ADMINISTRATORS,
   '/shoal.v1.Control/GetAutoscaling': ADMINISTRATORS,
+  '/shoal.v1.Control/ListProblems': ADMINISTRATORS,
   '/shoal.v1.Control/ListRoutes': ADMINISTRATORS,
   '/shoal.v1.Control/ServiceLogs': ADMINISTRATORS,
   '/shoal.v1.Control/ExplainService': ADMINISTRATORS,

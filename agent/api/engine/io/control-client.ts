@@ -175,6 +175,7 @@ function controlClient(
       link.unary(ControlService.changeRecovery, request, write(signal)),
     changeVolumeLocation: (request, signal) =>
       link.unary(ControlService.changeVolumeLocation, request, write(signal)),
+    problems: (signal) => link.unary(ControlService.listProblems, {}, read(signal)),
     listRoutes: (signal) => link.unary(ControlService.listRoutes, {}, read(signal)),
     taskSummary: (signal) => link.unary(ControlService.getTaskSummary, {}, read(signal)),
     taskPage: (request, signal) => link.unary(ControlService.getTaskPage, request, read(signal)),

@@ -31,6 +31,7 @@ import { networkRoutes } from './networks.ts';
 import { nodeRoutes } from './nodes.ts';
 import { pluginRoutes } from './plugins.ts';
 import { portRoutes } from './ports.ts';
+import { problemRoutes } from './problems.ts';
 import { pruneRoutes } from './prune.ts';
 import { releaseRoutes } from './releases.ts';
 import { serviceImageRoutes } from './service-images.ts';
@@ -64,6 +65,7 @@ export function engineRoutes(deps: EngineDeps): Route[] {
     ...checkChangeRoutes(deps),
     ...releaseRoutes(deps),
     ...failureRoutes(deps),
+    ...problemRoutes(deps),
     ...autoscaleRoutes(deps),
     ...httpRouteRoutes(deps),
     ...taskRoutes(deps),

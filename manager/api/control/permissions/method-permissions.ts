@@ -36,6 +36,7 @@ export const METHOD_PERMISSIONS: Readonly<Record<AuthorizedPath, Rule>> = {
   '/shoal.v1.Control/UpdateCluster': 'by-object',
   '/shoal.v1.Control/Watch': 'by-object',
   '/shoal.v1.Control/GetAutoscaling': 'by-object',
+  '/shoal.v1.Control/ListProblems': 'by-object',
   '/shoal.v1.Control/ListRoutes': 'by-object',
   '/shoal.v1.Control/FindAccessLogs': { action: 'read', kind: 'node' },
   '/shoal.v1.Control/ServiceLogs': 'by-object',

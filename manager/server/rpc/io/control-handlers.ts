@@ -14,6 +14,7 @@ import { accessLogSources } from '../../../api/control/ingress/access-log-source
 import { usageNodes } from '../../../api/control/nodes/usage-nodes.ts';
 import { readableService } from '../../../api/control/permissions/readable-service.ts';
 import { autoscaleMetrics, managerMetrics } from '../../../api/control/reads/metrics.ts';
+import { readProblems } from '../../../api/control/reads/problems.ts';
 import { findTaskContainer } from '../../../api/control/reads/task-container.ts';
 import { serviceFailures } from '../../../api/control/services/service-failures.ts';
 import { findVolumeHost } from '../../../api/control/volumes/volume-host.ts';
@@ -205,6 +206,11 @@ export function controlHandlers(methods: Methods, deps: ControlHandlerDeps) {
         await deps.consensus.readBarrier(signal);
         return controlFor(caller).routes(listRoutes(deps.store, deps.traffic));
       }),
+    ),
+    listProblems: handleUnary(
+      methods.here(ControlService.listProblems.path, (_request, signal, caller) =>
+        readProblems(deps, caller.user, signal),
+      ),
     ),
     explainService: handleUnary(
       methods.here(ControlService.explainService.path, (request, signal, caller) =>

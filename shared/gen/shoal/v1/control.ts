@@ -42,7 +42,7 @@ import {
 } from "./locations.ts";
 import { LogMessage, LogSubscription } from "./logs.ts";
 import { ChangeMaintenanceRequest, ChangeMaintenanceResponse } from "./maintenance.ts";
-import { Cluster, ClusterSpec, NodeRole, StoreObject, Task, TaskState, VolumeMove } from "./objects.ts";
+import { Alert, Cluster, ClusterSpec, NodeRole, StoreObject, Task, TaskState, VolumeMove } from "./objects.ts";
 import { ChangeRecoveryRequest, ChangeRecoveryResponse } from "./recovery.ts";
 import {
   CancelReleaseRequest,
@@ -516,6 +516,17 @@ export interface UpdateClusterRequest {
   /** The certificate and key of a root to rotate to. If empty, a requested rotation generates a new root. */
   rootCertificatePem: string;
   rootKeyPem: string;
+}
+
+export interface ListProblemsRequest {
+}
+
+export interface ListProblemsResponse {
+  problems: Alert[];
+  /** False if no leader has confirmed that this manager's replica is up to date. */
+  isCurrent: boolean;
+  /** When this manager last had contact with a leader. 0 if the list is current, or if the time is unknown. */
+  knownAtMs: number;
 }
 
 export interface ListAlertSinksRequest {
@@ -5085,6 +5096,128 @@ export const UpdateClusterRequest: MessageFns<UpdateClusterRequest> = {
   },
 };
 
+function createBaseListProblemsRequest(): ListProblemsRequest {
+  return {};
+}
+
+export const ListProblemsRequest: MessageFns<ListProblemsRequest> = {
+  encode(_: ListProblemsRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ListProblemsRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseListProblemsRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<ListProblemsRequest>): ListProblemsRequest {
+    return ListProblemsRequest.fromPartial(base ?? {});
+  },
+  fromPartial(_: DeepPartial<ListProblemsRequest>): ListProblemsRequest {
+    const message = createBaseListProblemsRequest();
+    return message;
+  },
+};
+
+function createBaseListProblemsResponse(): ListProblemsResponse {
+  return { problems: [], isCurrent: false, knownAtMs: 0 };
+}
+
+export const ListProblemsResponse: MessageFns<ListProblemsResponse> = {
+  encode(message: ListProblemsResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.problems) {
+      Alert.encode(v!, writer.uint32(10).fork()).join();
+    }
+    if (message.isCurrent !== false) {
+      writer.uint32(16).bool(message.isCurrent);
+    }
+    if (message.knownAtMs !== 0) {
+      writer.uint32(24).int64(message.knownAtMs);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ListProblemsResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseListProblemsResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.problems.push(Alert.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.isCurrent = reader.bool();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.knownAtMs = longToNumber(reader.int64());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<ListProblemsResponse>): ListProblemsResponse {
+    return ListProblemsResponse.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<ListProblemsResponse>): ListProblemsResponse {
+    const message = createBaseListProblemsResponse();
+    message.problems = object.problems?.map((e) => Alert.fromPartial(e)) || [];
+    message.isCurrent = object.isCurrent ?? false;
+    message.knownAtMs = object.knownAtMs ?? 0;
+    return message;
+  },
+};
+
 function createBaseListAlertSinksRequest(): ListAlertSinksRequest {
   return {};
 }
@@ -6011,6 +6144,17 @@ export const ControlService = {
     responseSerialize: (value: AcmeDirectory): Buffer => Buffer.from(AcmeDirectory.encode(value).finish()),
     responseDeserialize: (value: Buffer): AcmeDirectory => AcmeDirectory.decode(value),
   },
+  /** Returns the cluster's problems. It also works without a leader. */
+  listProblems: {
+    path: "/shoal.v1.Control/ListProblems" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: ListProblemsRequest): Buffer => Buffer.from(ListProblemsRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): ListProblemsRequest => ListProblemsRequest.decode(value),
+    responseSerialize: (value: ListProblemsResponse): Buffer =>
+      Buffer.from(ListProblemsResponse.encode(value).finish()),
+    responseDeserialize: (value: Buffer): ListProblemsResponse => ListProblemsResponse.decode(value),
+  },
   /** Returns the alert sinks, with the leader's last error for each. */
   listAlertSinks: {
     path: "/shoal.v1.Control/ListAlertSinks" as const,
@@ -6267,6 +6411,8 @@ export interface ControlServer extends UntypedServiceImplementation {
   renewCertificate: handleUnaryCall<RenewCertificateRequest, RenewCertificateResponse>;
   /** Reads an ACME directory from the leader's host. Changes nothing. */
   readAcmeDirectory: handleUnaryCall<AcmeSettings, AcmeDirectory>;
+  /** Returns the cluster's problems. It also works without a leader. */
+  listProblems: handleUnaryCall<ListProblemsRequest, ListProblemsResponse>;
   /** Returns the alert sinks, with the leader's last error for each. */
   listAlertSinks: handleUnaryCall<ListAlertSinksRequest, ListAlertSinksResponse>;
   /** Sends a test message from the leader to an alert sink. */
@@ -6617,6 +6763,22 @@ export interface ControlClient extends Client {
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: AcmeDirectory) => void,
+  ): ClientUnaryCall;
+  /** Returns the cluster's problems. It also works without a leader. */
+  listProblems(
+    request: ListProblemsRequest,
+    callback: (error: ServiceError | null, response: ListProblemsResponse) => void,
+  ): ClientUnaryCall;
+  listProblems(
+    request: ListProblemsRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: ListProblemsResponse) => void,
+  ): ClientUnaryCall;
+  listProblems(
+    request: ListProblemsRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: ListProblemsResponse) => void,
   ): ClientUnaryCall;
   /** Returns the alert sinks, with the leader's last error for each. */
   listAlertSinks(

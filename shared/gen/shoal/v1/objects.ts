@@ -1613,6 +1613,8 @@ export interface EventSink {
     | undefined;
   /** The sink has acknowledged all events up to this Raft index. */
   acknowledgedIndex: number;
+  /** Why deliveries fail. It is cleared by the next successful one, and never contains a credential. */
+  failure?: string | undefined;
 }
 
 /** An active problem in the cluster. It is deleted when the problem is resolved. Its id is `kind/subject_id`. */
@@ -1621,15 +1623,28 @@ export interface Alert {
   meta:
     | Meta
     | undefined;
-  /**
-   * task-pending, crash-loop, node-down, disk-pressure, quorum-at-risk, metric-unreadable, certificate-failed or
-   * certificate-expiring.
-   */
+  /** A key of shared/problems/kinds.ts. */
   kind: string;
-  /** Id of the affected service, node or cluster, or the host name of a certificate. */
+  /** Id of the affected object, the name of a stack, or the host name of a certificate. */
   subjectId: string;
   subjectName: string;
+  /** The cause. */
   message: string;
+  /** Absent if a version before 0.4.0 has written the record. */
+  details?: ProblemDetails | undefined;
+}
+
+/** See `Problem` in shared/problems/problem.ts. */
+export interface ProblemDetails {
+  severity: string;
+  subjectType: string;
+  /** Empty for the default remedy of the kind. */
+  remedy: string;
+  /** When the condition was first observed. The record is created after the delay of its kind. */
+  sinceMs: number;
+  stack: string;
+  isPreview: boolean;
+  isUnobserved: boolean;
 }
 
 /** One deployment or rollback of a stack. The leader executes the newest release of each stack. */
@@ -15045,7 +15060,7 @@ export const Cluster: MessageFns<Cluster> = {
 };
 
 function createBaseEventSink(): EventSink {
-  return { id: "", meta: undefined, acknowledgedIndex: 0 };
+  return { id: "", meta: undefined, acknowledgedIndex: 0, failure: undefined };
 }
 
 export const EventSink: MessageFns<EventSink> = {
@@ -15058,6 +15073,9 @@ export const EventSink: MessageFns<EventSink> = {
     }
     if (message.acknowledgedIndex !== 0) {
       writer.uint32(24).int64(message.acknowledgedIndex);
+    }
+    if (message.failure !== undefined) {
+      writer.uint32(34).string(message.failure);
     }
     return writer;
   },
@@ -15099,6 +15117,14 @@ export const EventSink: MessageFns<EventSink> = {
             message.acknowledgedIndex = longToNumber(reader.int64());
             continue;
           }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.failure = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -15119,12 +15145,13 @@ export const EventSink: MessageFns<EventSink> = {
     message.id = object.id ?? "";
     message.meta = (object.meta !== undefined && object.meta !== null) ? Meta.fromPartial(object.meta) : undefined;
     message.acknowledgedIndex = object.acknowledgedIndex ?? 0;
+    message.failure = object.failure ?? undefined;
     return message;
   },
 };
 
 function createBaseAlert(): Alert {
-  return { id: "", meta: undefined, kind: "", subjectId: "", subjectName: "", message: "" };
+  return { id: "", meta: undefined, kind: "", subjectId: "", subjectName: "", message: "", details: undefined };
 }
 
 export const Alert: MessageFns<Alert> = {
@@ -15146,6 +15173,9 @@ export const Alert: MessageFns<Alert> = {
     }
     if (message.message !== "") {
       writer.uint32(50).string(message.message);
+    }
+    if (message.details !== undefined) {
+      ProblemDetails.encode(message.details, writer.uint32(58).fork()).join();
     }
     return writer;
   },
@@ -15211,6 +15241,14 @@ export const Alert: MessageFns<Alert> = {
             message.message = reader.string();
             continue;
           }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.details = ProblemDetails.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -15234,6 +15272,136 @@ export const Alert: MessageFns<Alert> = {
     message.subjectId = object.subjectId ?? "";
     message.subjectName = object.subjectName ?? "";
     message.message = object.message ?? "";
+    message.details = (object.details !== undefined && object.details !== null)
+      ? ProblemDetails.fromPartial(object.details)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseProblemDetails(): ProblemDetails {
+  return { severity: "", subjectType: "", remedy: "", sinceMs: 0, stack: "", isPreview: false, isUnobserved: false };
+}
+
+export const ProblemDetails: MessageFns<ProblemDetails> = {
+  encode(message: ProblemDetails, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.severity !== "") {
+      writer.uint32(10).string(message.severity);
+    }
+    if (message.subjectType !== "") {
+      writer.uint32(18).string(message.subjectType);
+    }
+    if (message.remedy !== "") {
+      writer.uint32(26).string(message.remedy);
+    }
+    if (message.sinceMs !== 0) {
+      writer.uint32(32).int64(message.sinceMs);
+    }
+    if (message.stack !== "") {
+      writer.uint32(42).string(message.stack);
+    }
+    if (message.isPreview !== false) {
+      writer.uint32(48).bool(message.isPreview);
+    }
+    if (message.isUnobserved !== false) {
+      writer.uint32(56).bool(message.isUnobserved);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ProblemDetails {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseProblemDetails();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.severity = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.subjectType = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.remedy = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.sinceMs = longToNumber(reader.int64());
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.stack = reader.string();
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.isPreview = reader.bool();
+            continue;
+          }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.isUnobserved = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<ProblemDetails>): ProblemDetails {
+    return ProblemDetails.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<ProblemDetails>): ProblemDetails {
+    const message = createBaseProblemDetails();
+    message.severity = object.severity ?? "";
+    message.subjectType = object.subjectType ?? "";
+    message.remedy = object.remedy ?? "";
+    message.sinceMs = object.sinceMs ?? 0;
+    message.stack = object.stack ?? "";
+    message.isPreview = object.isPreview ?? false;
+    message.isUnobserved = object.isUnobserved ?? false;
     return message;
   },
 };

@@ -49,6 +49,7 @@ const EXPECTED: Readonly<Record<string, string>> = {
   'Control/GetCluster': '                             no  no  yes yes',
   'Control/UpdateCluster': '                          no  no  yes yes',
   'Control/Watch': '                                  no  no  yes yes',
+  'Control/ListProblems': '                           no  no  yes yes',
   'Control/ListRoutes': '                             no  no  yes yes',
   'Control/GetAutoscaling': '                         no  no  yes yes',
   'Control/ServiceLogs': '                            no  no  yes yes',

@@ -1,0 +1,396 @@
+// The table of problem kinds. `docs/reference/problems.md` is generated from it.
+
+/** In descending order. `info` is advice about a cluster that works. */
+export const SEVERITIES = ['critical', 'warning', 'info'] as const;
+export type Severity = (typeof SEVERITIES)[number];
+
+export const SUBJECT_TYPES = [
+  'service',
+  'stack',
+  'node',
+  'volume',
+  'certificate',
+  'sink',
+  'cluster',
+] as const;
+export type SubjectType = (typeof SUBJECT_TYPES)[number];
+
+export type KindDefinition = Readonly<{
+  subject: SubjectType;
+  /** The usual severity. A rule can choose another one, as `condition` then describes. */
+  severity: Severity;
+  /** When the problem exists, in Markdown. */
+  condition: string;
+  /** How long the leader must observe the condition before the problem starts. */
+  delayMs: number;
+  /** The default remedy. `NAME` stands for the name of the object. */
+  remedy: string;
+}>;
+
+const SECOND = 1_000;
+const MINUTE = 60 * SECOND;
+const HOUR = 60 * MINUTE;
+
+const EXPLAIN = 'run "shoal service explain NAME"';
+const BACKUP_STATUS = 'run "shoal backup status"';
+const RESUME_PLAN = 'run "shoal cluster maintenance", and then resume or cancel the plan';
+
+/** The keys are the names of the alerts, so they must never change. */
+const TABLE = {
+  'crash-loop': {
+    subject: 'service',
+    severity: 'warning',
+    condition:
+      'A task failed within a minute of its start, a replica failed three times in five minutes, or the restart policy has given up. It ends when the replacements have run for twice as long as the failed tasks, and for one to five minutes. It is critical if every replica fails repeatedly or has given up.',
+    delayMs: 0,
+    remedy: `${EXPLAIN} for the last log lines, fix the cause and deploy again`,
+  },
+  'task-pending': {
+    subject: 'service',
+    severity: 'warning',
+    condition:
+      'A task has had no node, or has not passed its first health check, for 60 s or the `pendingSeconds` of an event sink. It is critical if no task runs.',
+    delayMs: 0,
+    remedy: `${EXPLAIN} for the reason on each node`,
+  },
+  'service-incomplete': {
+    subject: 'service',
+    severity: 'warning',
+    condition:
+      'Fewer tasks run than the service has replicas, and no other problem explains it. Updates, moves and first starts get another five minutes. It is critical if no task runs.',
+    delayMs: 30 * SECOND,
+    remedy: EXPLAIN,
+  },
+  'job-failed': {
+    subject: 'service',
+    severity: 'warning',
+    condition:
+      'A task of a job, or of the last run of a scheduled job, has failed. It ends when a retry or a later run has completed.',
+    delayMs: 0,
+    remedy:
+      'read "shoal service logs NAME", fix the cause, and run the job again with "docker service update --force NAME"',
+  },
+  'update-stalled': {
+    subject: 'service',
+    severity: 'warning',
+    condition:
+      'A failure has paused an update or a rollback, or an update has waited for an operator for an hour.',
+    delayMs: 5 * SECOND,
+    remedy: `${EXPLAIN}, and then deploy a fix or run "docker service rollback NAME"`,
+  },
+  'route-failing': {
+    subject: 'service',
+    severity: 'warning',
+    condition:
+      "A task does not listen on its route's port, or the route's `forward-auth` target is missing. It is critical if the route has no backend.",
+    delayMs: 10 * SECOND,
+    remedy: 'correct the route or the program, and check "shoal route ls"',
+  },
+  'route-errors': {
+    subject: 'service',
+    severity: 'warning',
+    condition:
+      'More than 5% of the requests to a route fail, measured every 30 s. It ends when a measurement with requests is below that.',
+    delayMs: 5 * MINUTE,
+    remedy: 'read "shoal service logs NAME", and check "shoal route ls"',
+  },
+  'port-conflict': {
+    subject: 'service',
+    severity: 'warning',
+    condition: "The service publishes a port on which a host's own program listens.",
+    delayMs: 0,
+    remedy: "publish another port, or stop the host's program",
+  },
+  'metric-unreadable': {
+    subject: 'service',
+    severity: 'warning',
+    condition: "The autoscaler's last decision could not read a metric.",
+    delayMs: 0,
+    remedy: "check the metric's source and its credentials",
+  },
+  'data-unavailable': {
+    subject: 'service',
+    severity: 'critical',
+    condition: 'A task waits for the lost node that has its local volume.',
+    delayMs: 0,
+    remedy: 'start the node again, or restore the volume from a backup',
+  },
+  'data-left-behind': {
+    subject: 'service',
+    severity: 'critical',
+    condition:
+      'The service has continued without the data of a local volume. It ends when you choose a copy.',
+    delayMs: 0,
+    remedy: 'choose a copy with "shoal volume use"',
+  },
+  'backup-missing': {
+    subject: 'service',
+    severity: 'info',
+    condition:
+      'The service has a volume that the backup schedule neither selects nor excludes. It becomes a warning when the volume is a day old. Previews are exempt.',
+    delayMs: 0,
+    remedy:
+      'run "shoal backup schedule" with --all-volumes, or with --exclude for data that you can lose',
+  },
+  'release-failed': {
+    subject: 'stack',
+    severity: 'warning',
+    condition:
+      'The last release has failed. It ends when a deployment or a manual rollback succeeds.',
+    delayMs: 0,
+    remedy: 'run "shoal stack history NAME", and then deploy a fix or roll back',
+  },
+  'release-stalled': {
+    subject: 'stack',
+    severity: 'warning',
+    condition: 'A release is paused or still in progress.',
+    delayMs: HOUR,
+    remedy: 'run "shoal stack history NAME", and then continue or cancel the release',
+  },
+  'node-down': {
+    subject: 'node',
+    severity: 'critical',
+    condition:
+      'The node is [down](liveness.md), unless a plan is rebooting it. It is a warning if the node is drained or has left the cluster.',
+    delayMs: 0,
+    remedy:
+      'check the host, its network and "systemctl status shoald". If the host is gone for good, run "docker node rm --force NAME"',
+  },
+  'manager-unreachable': {
+    subject: 'node',
+    severity: 'warning',
+    condition: "The node is not down, but its manager does not answer the leader's Raft messages.",
+    delayMs: 30 * SECOND,
+    remedy: 'run "shoal doctor" on NAME, and read the log of its shoald',
+  },
+  'node-unreachable': {
+    subject: 'node',
+    severity: 'warning',
+    condition: 'The managers cannot connect to the node, or overlay traffic does not reach it.',
+    delayMs: 30 * SECOND,
+    remedy: 'open the cluster\'s ports in the firewall of NAME, and run "shoal doctor" there',
+  },
+  'disk-nearly-full': {
+    subject: 'node',
+    severity: 'warning',
+    condition:
+      'A state disk has less than three times the free space or inodes at which disk pressure starts. By default, that is 15% and at most 6 GiB.',
+    delayMs: 0,
+    remedy: 'run "docker system prune" on NAME, or enlarge the disk',
+  },
+  'disk-pressure': {
+    subject: 'node',
+    severity: 'critical',
+    condition: 'A state disk is [almost full or read-only](disk-failures.md).',
+    delayMs: 0,
+    remedy: 'run "shoal doctor" on NAME, and then free space or repair the disk',
+  },
+  'proxy-failing': {
+    subject: 'node',
+    severity: 'critical',
+    condition: 'The node should serve HTTP routes, but its proxy fails, is silent or is too old.',
+    delayMs: 30 * SECOND,
+    remedy: 'run "shoal doctor" on NAME',
+  },
+  'mesh-path-failing': {
+    subject: 'node',
+    severity: 'warning',
+    condition:
+      'The node cannot use the encrypted mesh, or has neither a direct nor a relayed path to another node.',
+    delayMs: MINUTE,
+    remedy: 'run "shoal doctor" on NAME, and allow the mesh\'s UDP port between the hosts',
+  },
+  'reboot-overdue': {
+    subject: 'node',
+    severity: 'warning',
+    condition: 'The host has needed a reboot for 14 days.',
+    delayMs: 0,
+    remedy: 'run "shoal cluster reboot NAME", or set a reboot window',
+  },
+  'drain-stalled': {
+    subject: 'node',
+    severity: 'warning',
+    condition: 'A drained node still runs replicas, and no volume is being copied from it.',
+    delayMs: 15 * MINUTE,
+    remedy: 'run "shoal service explain" for the services that "docker node ps NAME" lists',
+  },
+  'volume-waiting': {
+    subject: 'volume',
+    severity: 'critical',
+    condition: 'Tasks cannot use a cluster volume.',
+    delayMs: 30 * SECOND,
+    remedy: 'run "shoal volume inspect NAME"',
+  },
+  'volume-degraded': {
+    subject: 'volume',
+    severity: 'warning',
+    condition: 'A cluster volume lacks a copy, or a node cannot release it.',
+    delayMs: 30 * SECOND,
+    remedy: 'run "shoal volume inspect NAME"',
+  },
+  'volume-nearly-full': {
+    subject: 'volume',
+    severity: 'warning',
+    condition: 'A cluster volume is 90% full, measured every 30 s. It ends below 85%.',
+    delayMs: 30 * SECOND,
+    remedy: 'delete files, or run "shoal volume expand NAME SIZE"',
+  },
+  'move-stalled': {
+    subject: 'volume',
+    severity: 'warning',
+    condition: 'The move of a local volume reports an obstacle.',
+    delayMs: 15 * MINUTE,
+    remedy: 'remove the obstacle, and Shoal continues the move',
+  },
+  'certificate-failed': {
+    subject: 'certificate',
+    severity: 'warning',
+    condition:
+      'An ACME order has failed or cannot be placed, or a certificate secret cannot be used.',
+    delayMs: 0,
+    remedy: 'run "shoal ingress certificate ls"',
+  },
+  'certificate-expiring': {
+    subject: 'certificate',
+    severity: 'critical',
+    condition: 'The certificate [expires soon](certificates.md) and has not been renewed.',
+    delayMs: 0,
+    remedy: 'run "shoal ingress certificate ls"',
+  },
+  'sink-failing': {
+    subject: 'sink',
+    severity: 'warning',
+    condition: 'The leader cannot deliver to an alert sink or an event sink.',
+    delayMs: 0,
+    remedy: 'check the address and credentials of the sink, and run "shoal alert-sink test NAME"',
+  },
+  'no-quorum': {
+    subject: 'cluster',
+    severity: 'critical',
+    condition:
+      'The manager that you asked cannot reach a leader. No alert can be sent for this problem.',
+    delayMs: 0,
+    remedy: 'start or reconnect the other managers, so that more than half of them are online',
+  },
+  'health-unknown': {
+    subject: 'cluster',
+    severity: 'warning',
+    condition:
+      'The leader runs a version before 0.4.0, so the list is incomplete. No alert is sent for this problem.',
+    delayMs: 0,
+    remedy: 'finish the upgrade with "shoal cluster upgrade"',
+  },
+  'quorum-at-risk': {
+    subject: 'cluster',
+    severity: 'warning',
+    condition:
+      'The loss of one more manager would end the quorum. A cluster with one manager is exempt.',
+    delayMs: 10 * SECOND,
+    remedy: 'restore the unreachable managers, or promote another node with "docker node promote"',
+  },
+  'proxy-missing': {
+    subject: 'cluster',
+    severity: 'critical',
+    condition: 'Services have HTTP routes, but no node qualifies to run a proxy.',
+    delayMs: 30 * SECOND,
+    remedy: 'check the constraints of the proxies, and "shoal route ls"',
+  },
+  'backup-failed': {
+    subject: 'cluster',
+    severity: 'critical',
+    condition: 'The last backup has failed, and `volume-backup-failed` does not apply.',
+    delayMs: 0,
+    remedy: `${BACKUP_STATUS}, fix the cause, and run "shoal backup now"`,
+  },
+  'volume-backup-failed': {
+    subject: 'cluster',
+    severity: 'critical',
+    condition: 'The last backup has not stored all selected volumes.',
+    delayMs: 0,
+    remedy: `${BACKUP_STATUS}, fix the cause, and run "shoal backup now"`,
+  },
+  'backup-overdue': {
+    subject: 'cluster',
+    severity: 'warning',
+    condition: 'A scheduled backup has not ended six hours after its time.',
+    delayMs: 0,
+    remedy: BACKUP_STATUS,
+  },
+  'backup-suspended': {
+    subject: 'cluster',
+    severity: 'warning',
+    condition: 'A restore has suspended the backup schedule.',
+    delayMs: 0,
+    remedy: BACKUP_STATUS,
+  },
+  'backup-shrunk': {
+    subject: 'cluster',
+    severity: 'warning',
+    condition: 'A backup is empty or much smaller than the earlier ones.',
+    delayMs: 0,
+    remedy: `check the data, and ${BACKUP_STATUS}`,
+  },
+  'backup-unreadable': {
+    subject: 'cluster',
+    severity: 'critical',
+    condition: 'A stored backup has failed its verification.',
+    delayMs: 0,
+    remedy: `${BACKUP_STATUS}, check the target, and run "shoal backup now"`,
+  },
+  'upgrade-stopped': {
+    subject: 'cluster',
+    severity: 'warning',
+    condition: 'A failure has stopped an upgrade.',
+    delayMs: 0,
+    remedy: RESUME_PLAN,
+  },
+  'reboot-stopped': {
+    subject: 'cluster',
+    severity: 'warning',
+    condition: 'A failure has stopped a series of reboots.',
+    delayMs: 0,
+    remedy: RESUME_PLAN,
+  },
+  'maintenance-stalled': {
+    subject: 'cluster',
+    severity: 'warning',
+    condition: 'An upgrade or a series of reboots is paused, or its cancellation does not finish.',
+    delayMs: HOUR,
+    remedy: RESUME_PLAN,
+  },
+  'heartbeat-extended': {
+    subject: 'cluster',
+    severity: 'warning',
+    condition: 'An upgrade over SSH has not restored the heartbeat period.',
+    delayMs: 30 * MINUTE,
+    remedy: 'run "shoal cluster upgrade" again',
+  },
+  'recovery-unfinished': {
+    subject: 'cluster',
+    severity: 'warning',
+    condition: 'A disaster recovery has not finished.',
+    delayMs: HOUR,
+    remedy: 'run "shoal backup recover" again',
+  },
+  'rotation-stalled': {
+    subject: 'cluster',
+    severity: 'warning',
+    condition: 'A rotation of the root certificate has not finished.',
+    delayMs: HOUR,
+    remedy: 'start or remove the nodes that are down',
+  },
+  'host-pool-failing': {
+    subject: 'cluster',
+    severity: 'warning',
+    condition: 'The program of node autoscaling cannot add or remove a host.',
+    delayMs: MINUTE,
+    remedy: "check the program and the provider's account",
+  },
+} satisfies Record<string, KindDefinition>;
+
+export type ProblemKind = keyof typeof TABLE;
+export const PROBLEM_KINDS: Readonly<Record<ProblemKind, KindDefinition>> = TABLE;
+
+export function isProblemKind(name: string): name is ProblemKind {
+  return Object.hasOwn(TABLE, name);
+}
