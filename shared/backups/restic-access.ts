@@ -12,11 +12,18 @@ export type ResticSecrets = Readonly<{
   ca: Uint8Array | undefined;
 }>;
 
+/** Each function returns the path of a temporary file. */
+export type ResticFiles = Readonly<{
+  fileWith(content: string): string;
+  /** The content is added to the message of a failure. Returns undefined if the host cannot provide such a file. */
+  log(): string | undefined;
+}>;
+
 /** The settings with which restic opens a repository. Secrets are only in `env` and in the content of files. */
 export type ResticAccess = Readonly<{
   env: Readonly<Record<string, string>>;
-  /** Returns restic's global options. `fileWith` provides content as a file, and returns its path. */
-  options(fileWith: (content: string) => string): string[];
+  /** Returns restic's global options. */
+  options(files: ResticFiles): string[];
   /** The strings to mask in restic's messages. */
   secrets: readonly string[];
 }>;
@@ -61,9 +68,9 @@ export function resticAccess(target: ResticTarget, secrets: ResticSecrets): Rest
   const { ca } = secrets;
   return {
     env,
-    options: (fileWith) => [
-      ...backend.options(fileWith),
-      ...(ca ? ['--cacert', fileWith(decodeText(ca).text)] : []),
+    options: (files) => [
+      ...backend.options(files),
+      ...(ca ? ['--cacert', files.fileWith(decodeText(ca).text)] : []),
     ],
     secrets: [password, ...backend.secrets],
   };
@@ -108,7 +115,9 @@ function backendAccess(
     case 'sftp': {
       const { user, host, port } = location;
       const identity = credentials && sshIdentity(credentials);
-      const options = (fileWith: (content: string) => string) => {
+      const options = ({ fileWith, log }: ResticFiles) => {
+        // restic can exit before it has passed on the stderr of ssh, which has the cause of a failure.
+        const logPath = log();
         const own = identity && [
           `-F none -i ${fileWith(identity.key)} -o IdentitiesOnly=yes -o IdentityAgent=none`,
           `-o UserKnownHostsFile=${fileWith(identity.knownHosts)} -o GlobalKnownHostsFile=none`,
@@ -116,6 +125,7 @@ function backendAccess(
         ];
         const words = [
           ...SSH_OPTIONS.map((option) => `-o ${option}`),
+          ...(logPath === undefined ? [] : [`-E ${logPath}`]),
           ...(own ?? []),
           ...(port === '' ? [] : [`-p ${port}`]),
           ...(user === '' ? [] : [`-l ${user}`]),

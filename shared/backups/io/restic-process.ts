@@ -1,6 +1,15 @@
 import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
-import { closeSync, openSync, realpathSync, statfsSync, unlinkSync, writeFileSync } from 'node:fs';
+import {
+  closeSync,
+  existsSync,
+  openSync,
+  readFileSync,
+  realpathSync,
+  statfsSync,
+  unlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { hostname } from 'node:os';
 import { within } from '../../async/within.ts';
 import { ShoalError } from '../../errors.ts';
@@ -40,7 +49,11 @@ export async function* runRestic(call: ResticCall): AsyncGenerator<Uint8Array, v
   const descriptors: number[] = [];
   let stop = async (): Promise<void> => undefined;
   try {
-    const options = access.options((content) => memoryFile(content, descriptors));
+    let logPath: string | undefined;
+    const options = access.options({
+      fileWith: (content) => memoryFile(content, descriptors),
+      log: () => (logPath ??= hasMemoryFiles() ? memoryFile('', descriptors) : undefined),
+    });
     const env = { ...call.env, ...access.env };
     const child = startProcess('restic', [...options, ...call.args], { env });
     const guard = call.writes && child.pid !== undefined ? startGuard(child) : undefined;
@@ -55,8 +68,11 @@ export async function* runRestic(call: ResticCall): AsyncGenerator<Uint8Array, v
     child.stderr.setEncoding('utf8').on('data', (text: string) => {
       stderr = (stderr + text).slice(-MAX_STDERR_CHARS);
     });
-    const stalled = () =>
-      new ResticError(stderr, access.secrets, `no progress for ${stallMs / 1000} s`);
+    const failure = (summary: string) => {
+      const log = logPath === undefined ? '' : readFileSync(logPath, 'utf8');
+      return new ResticError(`${log.slice(-MAX_STDERR_CHARS)}\n${stderr}`, access.secrets, summary);
+    };
+    const stalled = () => failure(`no progress for ${stallMs / 1000} s`);
     const step = <T>(work: Promise<T>) => settleWithin(work, stallMs, stalled, signal);
     // Listen before restic can exit, because Node then discards the output that has no reader.
     const output = child.stdout.on('readable', () => undefined)[Symbol.asyncIterator]();
@@ -78,7 +94,7 @@ export async function* runRestic(call: ResticCall): AsyncGenerator<Uint8Array, v
         : stderr
           ? ''
           : `exit code ${exitCode}`;
-      throw new ResticError(stderr, access.secrets, summary);
+      throw failure(summary);
     }
     if (broken) throw broken;
     call.onStderr?.(stderr);
@@ -117,12 +133,20 @@ async function interrupt(child: ChildProcess, closed: Promise<void>): Promise<vo
   if (!(await within(systemClock, EXIT_GRACE_MS, closed))) abandon(child);
 }
 
+function hasMemoryFiles(): boolean {
+  return (
+    existsSync(MEMORY_DIRECTORY) &&
+    statfsSync(MEMORY_DIRECTORY).type === TMPFS_MAGIC &&
+    process.platform === 'linux'
+  );
+}
+
 /**
  * Returns the path of a file that is only in memory, and only while its descriptor is open. ssh reads a key only from a
  * file, and closes the descriptors that it inherits.
  */
 function memoryFile(content: string, descriptors: number[]): string {
-  if (process.platform !== 'linux' || statfsSync(MEMORY_DIRECTORY).type !== TMPFS_MAGIC) {
+  if (!hasMemoryFiles()) {
     throw new ShoalError(
       'failed-precondition',
       `passing an SSH key or certificates to restic requires Linux with a tmpfs on ${MEMORY_DIRECTORY}: add them to the configuration of this machine instead`,

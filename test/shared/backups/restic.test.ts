@@ -27,7 +27,7 @@ function accessOf(repository: string, credentials?: string, more: Partial<Backup
     ca: undefined,
   };
   const { env, options } = resticAccess(target, secrets);
-  return { env, options: options(() => 'FILE').join(' ') };
+  return { env, options: options({ fileWith: () => 'FILE', log: () => undefined }).join(' ') };
 }
 
 test('each backend receives its credentials in the environment or in a file', (t) => {
