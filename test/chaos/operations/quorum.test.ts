@@ -48,8 +48,18 @@ test('a fault after the start of a planned stop is reported separately', (t) => 
 test('a stop is safe while the managers cannot know of a partition', (t) => {
   const partial = { faults: [fault('partition', 'h2', 0, 6)], quorumTimesMs: [0, 7_000] };
   t.deepEqual(causes(observe(['++ssss++', '++++++++', '++++++++'], partial)), [
-    'fault during a planned stop',
+    'stop before a fault was visible',
   ]);
+});
+
+test('a stop is not safe once a silent or restarted host could have been noticed', (t) => {
+  const members = ['++++++ssss++', '++++++++++++', '++++++++++++'];
+  const withFault = (one: Observations['faults'][number]) =>
+    causes(observe(members, { faults: [one], quorumTimesMs: [5_000, 11_000] }));
+  t.deepEqual(withFault(fault('partition', 'h2', 1, 10)), ['planned stop']);
+  t.deepEqual(withFault(fault('power loss', 'h2', 1, 3)), ['planned stop']);
+  t.deepEqual(withFault(fault('partition', 'h2', 1, 3)), ['stop before a fault was visible']);
+  t.deepEqual(withFault(fault('loss', 'h2', 1, 10)), ['stop before a fault was visible']);
 });
 
 test('only faults on the hosts of two members count as faults alone', (t) => {

@@ -20,6 +20,15 @@ const HARMLESS: readonly FaultKind[] = [
   'kill shoald',
 ];
 
+/** The faults that end a host's heartbeats, and the time that the managers have to notice. A deaf host sends a few more. */
+const NOTICE_MS: Partial<Record<FaultKind, number>> = {
+  'power loss': 3_000,
+  'freeze host': 3_000,
+  partition: 3_000,
+  mute: 3_000,
+  deaf: 6_000,
+};
+
 export type Span = Readonly<{ fromMs: number; toMs: number }>;
 
 /** The state of a slot in the managers' store. `taskId` is its running task, or else its newest task. */
@@ -50,7 +59,7 @@ export type Absence = Span &
   Readonly<{
     slot: number;
     cause: 'planned' | 'fault' | 'unknown';
-    /** For a planned stop, another slot that the managers already had as unavailable. This breaks the availability rule. */
+    /** For a planned stop, another slot that was already unavailable. This breaks the availability rule. */
     despiteSlot?: number | undefined;
   }>;
 
@@ -58,6 +67,7 @@ export type Absence = Span &
 export const LOSS_CAUSES = {
   'faults alone': false,
   'fault during a planned stop': false,
+  'stop before a fault was visible': false,
   'election with two members up': false,
   'starved machine': false,
   'planned stop': true,
@@ -78,13 +88,15 @@ export function stopsOf(observations: Observations): Absence[] {
     });
     return stopped.map(({ at, cause }): Absence => {
       // A member that fails between the two samples may have failed after the stop was granted, so it does not count.
+      const isKnownAbsent = (member: Member, otherAt: number) =>
+        !member.isReady &&
+        (stayedUnavailable(otherAt, before, after) ||
+          (!after.members[at]?.isReady &&
+            stopped.some((stop) => stop.at === otherAt && stop.cause === 'planned')));
       const other = after.members.findIndex(
         (member, otherAt) =>
           otherAt !== at &&
-          !member.isReady &&
-          (stayedUnavailable(otherAt, before, after) ||
-            (!after.members[at]?.isReady &&
-              stopped.some((stop) => stop.at === otherAt && stop.cause === 'planned'))),
+          (isKnownAbsent(member, otherAt) || wasLost(member, before, after, observations)),
       );
       const back = samples.find(({ members }, later) => later >= index && members[at]?.isReady);
       const despiteSlot = cause === 'planned' && other >= 0 ? other + 1 : undefined;
@@ -109,6 +121,24 @@ function stayedUnavailable(at: number, before: Sample, after: Sample): boolean {
   const [was, is] = [before.members[at], after.members[at]];
   if (was === undefined || is === undefined || was.isReady || is.isReady) return false;
   return after.toMs - before.fromMs <= MAX_SAMPLE_GAP_MS || was.taskId === is.taskId;
+}
+
+/** Reports whether a fault had taken a member away long enough before two samples for the managers to notice. */
+function wasLost(
+  { taskId, host }: Member,
+  before: Span,
+  after: Span,
+  { faults, samples }: Observations,
+): boolean {
+  return faults.some(({ kind, host: hit, fromMs, toMs }) => {
+    if (hit !== host || before.fromMs < fromMs + (NOTICE_MS[kind] ?? Infinity)) return false;
+    if (after.toMs <= toMs) return true;
+    const last = samples.findLast((sample) => sample.toMs <= fromMs);
+    return (
+      kind === 'power loss' &&
+      (last?.members ?? []).some((member) => member.isReady && member.taskId === taskId)
+    );
+  });
 }
 
 function causeOfStop(
@@ -154,14 +184,21 @@ function causeOfLoss(
   absent: readonly Absence[],
   stalls: readonly Span[],
 ): Loss['cause'] {
+  const pairs = (first: Absence['cause'], second?: Absence['cause']) =>
+    absent
+      .filter((a) => a.cause === first)
+      .flatMap((a) =>
+        absent
+          .filter((b) => b.cause === (second ?? b.cause) && a.slot !== b.slot && overlap(a, b))
+          .map((b) => [a, b] as const),
+      );
   const coincide = (first: Absence['cause'], second?: Absence['cause']) =>
-    absent.some(
-      (a) =>
-        a.cause === first &&
-        absent.some((b) => b.cause === (second ?? b.cause) && a.slot !== b.slot && overlap(a, b)),
-    );
+    pairs(first, second).length > 0;
   if (absent.some(({ despiteSlot }) => despiteSlot !== undefined)) return 'planned stop';
-  if (coincide('fault', 'planned')) return 'fault during a planned stop';
+  const mixed = pairs('fault', 'planned');
+  if (mixed.some(([fault, stop]) => fault.fromMs < stop.fromMs))
+    return 'stop before a fault was visible';
+  if (mixed.length > 0) return 'fault during a planned stop';
   if (coincide('fault', 'fault')) return 'faults alone';
   if (stalls.some((stall) => overlap(extended(stall, RECOVERY_MS), loss))) return 'starved machine';
   if (coincide('unknown') || loss.toMs - loss.fromMs > ELECTION_MS) return 'unexplained';
