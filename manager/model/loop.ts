@@ -6,6 +6,7 @@ import type { Log } from '../../shared/log.ts';
 import type { Random } from '../../shared/random.ts';
 import type { ChangeBatch, WatchableStore, Writer } from '../store/types.ts';
 import { sizeOfAction } from '../store/writer.ts';
+import type { Presence } from './presence.ts';
 
 /** The dependencies of every reconciliation loop that runs on the Raft leader. */
 export type LeaderDeps = Readonly<{
@@ -14,6 +15,8 @@ export type LeaderDeps = Readonly<{
   clock: Clock;
   random: Random;
   log: Log;
+  /** If undefined, the stored status of every task counts as current. */
+  liveness?: Presence;
 }>;
 
 /** A group of actions that must be applied atomically. It is never split across transactions. */

@@ -15,6 +15,7 @@ import { isWanted } from '../../shared/model/service/task-state.ts';
 import { hostnameOf, isLost } from '../model/claims.ts';
 import { nameOf, setOfLocation } from '../model/locations/volume-set.ts';
 import { isDown, isDrained, meets } from '../model/node-state.ts';
+import type { Presence } from '../model/presence.ts';
 import { replicaTasks, type SlotId, slotIdOf } from '../model/replica-tasks.ts';
 import { currentPolicyOf } from '../model/service-policy.ts';
 import { hasData } from '../model/task-data.ts';
@@ -25,7 +26,7 @@ import { CAUSES, type StopCause } from './causes.ts';
 type Census = Readonly<{
   /** The ready tasks whose stop has not been granted, by slot. A slot has two during a start-first replacement. */
   ready: Map<SlotId, Set<string>>;
-  /** The tasks whose node has just returned, and may not have reported their exit yet. They do not count as ready. */
+  /** The tasks whose node is late or has just returned, and may not have reported their exit. They do not count as ready. */
   unconfirmed: ReadonlySet<string>;
   /** The tasks that are meant to run. */
   wanted: readonly Task[];
@@ -33,6 +34,8 @@ type Census = Readonly<{
   /** Number of slots that a scale-down is about to remove. Any of them can be ready. */
   surplus: number;
 }>;
+
+const IN_DOUBT = 'has missed a heartbeat, or has only just reached the leader';
 
 /** Reports whether a task is meant to run, has passed its readiness check, and is on a node that is not down. */
 export function isReady(
@@ -48,24 +51,30 @@ export function isReady(
 }
 
 /**
- * Decides which tasks of one service can stop. The budget follows from the store alone, so it covers every cause and
+ * Decides which tasks of one service can stop. Every permission is in the store, so the budget covers every cause and
  * survives an election. An instance is valid for one decision, whose transaction must include `record()`.
  */
 export class StopBudget {
   readonly #view: ReadView;
   readonly #service: Service;
+  readonly #presence: Presence | undefined;
   readonly #tasks: () => Iterable<Task>;
   #known: Census | undefined;
   #isUsed = false;
 
-  /** `tasks` returns the service's replica tasks. A caller with uncommitted changes passes its own versions. */
+  /**
+   * Only a preview can omit `presence`. `tasks` returns the service's replica tasks. A caller with uncommitted changes
+   * passes its own versions.
+   */
   constructor(
     view: ReadView,
     service: Service,
+    presence?: Presence,
     tasks: () => Iterable<Task> = () => replicaTasks(view, service.id),
   ) {
     this.#view = view;
     this.#service = service;
+    this.#presence = presence;
     this.#tasks = tasks;
   }
 
@@ -76,6 +85,11 @@ export class StopBudget {
 
   get replicas(): number {
     return this.#census.replicas;
+  }
+
+  /** True if the budget can grow without a change of the store. */
+  get hasUnconfirmed(): boolean {
+    return this.#census.unconfirmed.size > 0;
   }
 
   /** Number of ready slots that can stop now. It is negative if the service already has too few. */
@@ -125,7 +139,7 @@ export class StopBudget {
     if (unconfirmed === undefined && (lost === 0 || lost <= this.spare)) return undefined;
     const remedy = CAUSES[cause].remedy(this.#view, this.#service, guarded);
     if (unconfirmed !== undefined)
-      return `the node of task ${slotName(unconfirmed)} has just returned, and its tasks are being checked (to override, ${remedy})`;
+      return `the node of task ${slotName(unconfirmed)} ${IN_DOUBT} (to override, ${remedy})`;
     const ready = Math.max(0, left - this.#census.surplus);
     return `service ${nameOf(this.#service)} would have ${ready} of ${this.replicas} replicas ready, but needs ${this.#minimum}${this.#missingText()} (to override, ${remedy})`;
   }
@@ -160,14 +174,16 @@ export class StopBudget {
 
   /** Names the replica with the lowest slot that is unavailable, if there is one. */
   #missingText(): string {
-    const { ready, wanted } = this.#census;
+    const { ready, unconfirmed, wanted } = this.#census;
     const [first] = wanted
       .filter((task) => !ready.has(slotIdOf(task)))
       .sort((a, b) => a.slot - b.slot);
     if (first === undefined) return '';
     const name =
       first.slot > 0 ? slotName(first) : `the task on ${hostnameOf(this.#view, first.nodeId)}`;
-    return `, and ${name} is unavailable`;
+    return unconfirmed.has(first.id)
+      ? `, and the node of ${name} ${IN_DOUBT}`
+      : `, and ${name} is unavailable`;
   }
 
   get #minimum(): number {
@@ -176,7 +192,7 @@ export class StopBudget {
   }
 
   get #census(): Census {
-    this.#known ??= censusOf(this.#view, this.#service, [...this.#tasks()]);
+    this.#known ??= censusOf(this.#view, this.#service, [...this.#tasks()], this.#presence);
     return this.#known;
   }
 }
@@ -190,7 +206,12 @@ export function slotsOfStoppingMoves(view: ReadView, service: Service): Set<numb
   return new Set(members.filter((one) => one.service.id === service.id).map(({ slot }) => slot));
 }
 
-function censusOf(view: ReadView, service: Service, tasks: readonly Task[]): Census {
+function censusOf(
+  view: ReadView,
+  service: Service,
+  tasks: readonly Task[],
+  presence: Presence | undefined,
+): Census {
   const moving = slotsOfStoppingMoves(view, service);
   const ready = new Map<SlotId, Set<string>>();
   const wanted = tasks.filter(({ desiredState }) => isWanted(desiredState));
@@ -202,7 +223,7 @@ function censusOf(view: ReadView, service: Service, tasks: readonly Task[]): Cen
     // A reboot or a move records its permission before the orchestrator stops the tasks.
     const isGranted = moving.has(task.slot) || stopsAllTasks(view.get('node', task.nodeId));
     if (isGranted || !isReady(view, task)) continue;
-    if (kept.has(task.id)) unconfirmed.add(task.id);
+    if (kept.has(task.id) || presence?.isConfirmed(task) === false) unconfirmed.add(task.id);
     else ready.set(slot, (ready.get(slot) ?? new Set<string>()).add(task.id));
   }
   const replicas = replicasOf(service.spec);

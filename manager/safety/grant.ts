@@ -2,6 +2,7 @@
 import type { Task } from '../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../shared/gen/shoal/v1/store.ts';
 import { isPreStart } from '../../shared/model/service/pre-start.ts';
+import type { Presence } from '../model/presence.ts';
 import { updateAction } from '../store/tables.ts';
 import type { ReadView } from '../store/types.ts';
 import { isReady, StopBudget } from './availability.ts';
@@ -14,7 +15,12 @@ export type Grant = Readonly<
 >;
 
 /** Returns the permission to stop all of the tasks, or the first reason against it. */
-export function grantStop(view: ReadView, cause: StopCause, tasks: readonly Task[]): Grant {
+export function grantStop(
+  view: ReadView,
+  cause: StopCause,
+  tasks: readonly Task[],
+  presence?: Presence,
+): Grant {
   const ready = tasks.filter((task) => !isPreStart(task) && isReady(view, task));
   const steps = outstandingSteps(view);
   const running = steps.filter(({ isRunning }) => isRunning);
@@ -26,7 +32,7 @@ export function grantStop(view: ReadView, cause: StopCause, tasks: readonly Task
     if (service === undefined) continue;
     const user = running.find((step) => mayUse(step.service, service));
     if (user !== undefined) return { refusal: stepText(user) };
-    const budget = new StopBudget(view, service);
+    const budget = new StopBudget(view, service, presence);
     const refusal = budget.refusal(cause, ofService);
     if (refusal !== undefined) return { refusal };
     if (budget.take(cause, ofService)) budgets.set(id, budget);

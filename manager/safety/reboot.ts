@@ -4,6 +4,7 @@ import type { Node, Service, Task } from '../../shared/gen/shoal/v1/objects.ts';
 import { toleratesOverlap } from '../../shared/model/http/update-order.ts';
 import { runsToCompletion } from '../../shared/model/jobs/jobs.ts';
 import { nameOf } from '../model/locations/volume-set.ts';
+import type { Presence } from '../model/presence.ts';
 import { restartsInPlace } from '../model/reboot.ts';
 import { currentPolicyOf } from '../model/service-policy.ts';
 import type { ReadView } from '../store/types.ts';
@@ -14,12 +15,18 @@ import { type Grant, grantStop } from './grant.ts';
 type Stop = Readonly<{ service: Service; tasks: readonly Task[]; waitsForNode: boolean }>;
 
 /** Returns the permission to stop the tasks that restart on the node. `pinnedIds` are the services that cannot move. */
-export function grantReboot(view: ReadView, node: Node, pinnedIds: readonly string[]): Grant {
+export function grantReboot(
+  view: ReadView,
+  node: Node,
+  pinnedIds: readonly string[],
+  presence?: Presence,
+): Grant {
   const stops = stopsOf(view, node, pinnedIds).filter(({ waitsForNode }) => waitsForNode);
   return grantStop(
     view,
     'reboot',
     stops.flatMap(({ tasks }) => tasks),
+    presence,
   );
 }
 

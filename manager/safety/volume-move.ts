@@ -3,6 +3,7 @@ import { TaskState } from '../../shared/gen/shoal/v1/objects.ts';
 import { hasComposeLifecycle } from '../../shared/model/service/lifecycle.ts';
 import { isPreStart } from '../../shared/model/service/pre-start.ts';
 import { activeTasks, type Member, nameOf, type VolumeSet } from '../model/locations/volume-set.ts';
+import type { Presence } from '../model/presence.ts';
 import { isUpdating } from '../model/service-policy.ts';
 import { hasWrittenData } from '../model/task-data.ts';
 import type { ReadView } from '../store/types.ts';
@@ -11,7 +12,7 @@ import { CAUSES } from './causes.ts';
 import { type Grant, grantStop } from './grant.ts';
 
 /** Returns the permission to stop the tasks of a set. */
-export function grantMove(view: ReadView, set: VolumeSet): Grant {
+export function grantMove(view: ReadView, set: VolumeSet, presence?: Presence): Grant {
   const initializing = set.members.find((member) => isInitializing(view, member));
   if (initializing !== undefined) {
     const name = nameOf(initializing.service);
@@ -19,7 +20,7 @@ export function grantMove(view: ReadView, set: VolumeSet): Grant {
       refusal: `service ${name} has not been healthy yet, and may be initializing its data (to override, run "shoal service scale ${name}=0")`,
     };
   }
-  const grant = grantStop(view, 'volume-move', activeTasks(set));
+  const grant = grantStop(view, 'volume-move', activeTasks(set), presence);
   // The replacement of an outdated task would get the new version, whose image the destination has not fetched.
   const updated = set.members.find(
     ({ service, tasks }) =>

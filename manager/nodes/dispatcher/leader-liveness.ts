@@ -2,7 +2,7 @@ import { aborted } from '../../../shared/async/abort.ts';
 import type { Clock, Timer } from '../../../shared/clock.ts';
 import { messageOf, NotLeaderError } from '../../../shared/errors.ts';
 import type { NodeLoad } from '../../../shared/gen/shoal/v1/dispatcher.ts';
-import { type Node, NodeState } from '../../../shared/gen/shoal/v1/objects.ts';
+import { type Node, NodeState, type Task } from '../../../shared/gen/shoal/v1/objects.ts';
 import type {
   AwaitAppliedResponse,
   LivenessDigest,
@@ -13,6 +13,7 @@ import { sameValue } from '../../../shared/model/equal.ts';
 import { stallAwareClock } from '../../../shared/stall-aware-clock.ts';
 import { raftManagers } from '../../model/agent-cluster-info.ts';
 import { type SessionTiming, sessionTiming } from '../../model/heartbeat.ts';
+import type { Presence } from '../../model/presence.ts';
 import { WakeSignal } from '../../model/wake-signal.ts';
 import type { Consensus } from '../../raft/client/consensus.ts';
 import { updateAction } from '../../store/tables.ts';
@@ -45,7 +46,7 @@ const MAX_WAIT_MS = 10_000;
  * Runs on the leader and receives the liveness digests, in which each manager lists its connected agents. Keeps each
  * node's status and description current in the store. Accepts digests only while `run` is active.
  */
-export class LeaderLiveness {
+export class LeaderLiveness implements Presence {
   readonly #deps: LeaderLivenessDeps;
   readonly #stallAwareClock: Clock;
   readonly #wakeup = new WakeSignal();
@@ -118,6 +119,10 @@ export class LeaderLiveness {
   /** Returns the store index that the node has applied to its kernel, or undefined if it is unknown. */
   appliedRevision(nodeId: string): number | undefined {
     return this.#liveness?.appliedRevision(nodeId);
+  }
+
+  isConfirmed(task: Task): boolean {
+    return this.#liveness?.confirms(task, this.#stallAwareClock.monotonicMs()) ?? false;
   }
 
   #progressOf(nodeId: string): NodeProgress {

@@ -5,6 +5,7 @@ import {
   type NodeDescription,
   NodeState,
   type NodeStatus,
+  type Task,
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { LivenessDigest, NodeSession } from '../../../shared/gen/shoal/v1/peer.ts';
 import { allowedSilenceMs } from '../../../shared/maintenance/plan.ts';
@@ -15,6 +16,7 @@ import {
   type SessionTiming,
 } from '../../model/heartbeat.ts';
 import type { ReadView } from '../../store/types.ts';
+import { type Contact, confirms, heardAt } from './contact.ts';
 import { SeriesReader } from './digest-series.ts';
 import {
   type ClusterConditions,
@@ -45,6 +47,8 @@ type Heard = SessionReport & Readonly<{ session: NodeSession; appliedRevision: n
 
 type Seen = NodeEvidence & {
   heard: Heard | undefined;
+  /** Unlike `heard`, it ignores a manager's report for its own node's agent. */
+  contact: Contact | undefined;
   /** When the node's agent announced its shutdown with a goodbye message. Earlier heartbeats no longer count. */
   departedAtMs: number | undefined;
   description: NodeDescription | undefined;
@@ -110,7 +114,7 @@ export class Liveness {
       for (const nodeId of series.sessions.keys()) this.#known(nodeId);
     let hasChanged = false;
     for (const session of digest.sessions) {
-      if (!this.#named(session, manager, view.get('node', session.nodeId), nowMs)) continue;
+      if (!this.#named(session, manager, view, nowMs)) continue;
       this.#changed.add(session.nodeId);
       hasChanged = true;
     }
@@ -229,6 +233,11 @@ export class Liveness {
     return this.#known(nodeId)?.heard?.appliedRevision;
   }
 
+  /** Reports whether the stored status of a task is current, as far as the heartbeats of its node show. */
+  confirms(task: Task, nowMs: number): boolean {
+    return confirms(this.#known(task.nodeId)?.contact, task, nowMs, this.#periodMs);
+  }
+
   /** Returns the node's last data plane error, or an empty string if none is known. */
   networkFault(nodeId: string): string {
     return this.#known(nodeId)?.heard?.session.networkFault ?? '';
@@ -244,7 +253,8 @@ export class Liveness {
     return loads;
   }
 
-  #named(session: NodeSession, manager: Reporter, node: Node | undefined, nowMs: number): boolean {
+  #named(session: NodeSession, manager: Reporter, view: ReadView, nowMs: number): boolean {
+    const node = view.get('node', session.nodeId);
     const atMs = nowMs - Math.max(0, session.silentMs);
     const seen = this.#seen(session.nodeId, nowMs);
     const known = seen.heard;
@@ -259,6 +269,8 @@ export class Liveness {
       return false;
     seen.departedAtMs = undefined;
     forgetStallsBefore(seen, atMs);
+    const moment = { nowMs, periodMs: this.#periodMs, index: view.index };
+    if (!session.vouched) seen.contact = heardAt(seen.contact, atMs, moment);
     seen.heard = {
       atMs: Math.max(atMs, known?.atMs ?? atMs),
       manager,
@@ -346,6 +358,7 @@ export class Liveness {
       const { listed: session, isCurrent } = listing;
       const { appliedRevision } = isCurrent ? series.summary : session;
       seen.heard = { atMs, manager, session, reportedAtMs, appliedRevision, isSteady: true };
+      seen.contact &&= { ...seen.contact, atMs };
       seen.rhythm.punctualUntil(atMs, this.#periodMs);
       forgetStallsBefore(seen, atMs);
     }
@@ -358,6 +371,7 @@ export class Liveness {
     const created: Seen = {
       restartedAtMs: nowMs,
       heard: undefined,
+      contact: undefined,
       departedAtMs: undefined,
       description: undefined,
       rhythm: new AdaptiveTimeout(),

@@ -158,9 +158,9 @@ export class Mover {
       await this.#copies.run(() => this.#copy(attempt, location, false), signal);
     }
     await this.#checkBeforeStop(attempt);
-    const { store } = this.#deps;
+    const { store, liveness } = this.#deps;
     await this.#change(attempt, (now) => {
-      const { actions } = grantMove(store, now);
+      const { actions } = grantMove(store, now, liveness);
       const hasImages = servingImages(store, now).every(({ image }) => fetched.has(image));
       if (actions === undefined || !hasImages) return { locations: [] };
       const stopping = { phase: MovePhase.STOPPING, copiedBytes: 0, problem: '' };
@@ -193,11 +193,11 @@ export class Mover {
 
   /** Stores why the tasks cannot stop for as long as that is so. */
   async #awaitPermission(attempt: Attempt): Promise<void> {
-    const { store, clock } = this.#deps;
+    const { store, clock, liveness } = this.#deps;
     for (;;) {
       const { set, move } = this.#required(attempt);
       if (move.phase !== MovePhase.COPYING) return;
-      const problem = grantMove(store, set).refusal ?? '';
+      const problem = grantMove(store, set, liveness).refusal ?? '';
       if (problem !== move.problem) await this.#changeMove(attempt, () => ({ problem }));
       if (problem === '') return;
       await sleep(clock, CHECK_MS, attempt.signal);

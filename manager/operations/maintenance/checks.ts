@@ -12,6 +12,7 @@ import { newestFirst } from '../../../shared/model/service/task-order.ts';
 import { isTrusted } from '../../../shared/replication/record.ts';
 import { displayName } from '../../model/find.ts';
 import { meets, takesNewTasks } from '../../model/node-state.ts';
+import type { Presence } from '../../model/presence.ts';
 import { isReplicatedService, rebootEffect } from '../../model/reboot.ts';
 import { replicaTasks } from '../../model/replica-tasks.ts';
 import type { MemberStatus } from '../../raft/client/consensus.ts';
@@ -50,7 +51,12 @@ export type Checks = Readonly<{
 }>;
 
 /** Returns the checks for the current state of the store. `members` is the leader's view of the Raft group. */
-export function checksOf(view: ReadView, members: readonly MemberStatus[], nowMs: number): Checks {
+export function checksOf(
+  view: ReadView,
+  members: readonly MemberStatus[],
+  nowMs: number,
+  presence?: Presence,
+): Checks {
   const tasksOn = ({ id }: Node) => [...view.tasksOfNode(id)].filter(isOnNode);
   const [blockers, fitOf] = [new Blockers(view, members), fitCheck(view, nowMs)];
   const moving = (node: Node) =>
@@ -60,7 +66,7 @@ export function checksOf(view: ReadView, members: readonly MemberStatus[], nowMs
     });
   return {
     blocker: (node, kind, moment) => blockers.of(node, kind, moment),
-    grant: (node) => grantReboot(view, node, node.maintenance?.pinnedServiceIds ?? []),
+    grant: (node) => grantReboot(view, node, node.maintenance?.pinnedServiceIds ?? [], presence),
     isUnreachable: ({ id }) =>
       members.some(({ member, active }) => member.nodeId === id && !active),
     fit(node) {

@@ -70,7 +70,7 @@ class MaintenanceLoop implements LoopBody {
     const all = [...store.all('node')].sort(byHostname);
     const earlier = this.#waits;
     this.#waits = new Map();
-    const checks = checksOf(store, members, nowMs);
+    const checks = checksOf(store, members, nowMs, this.#deps.liveness);
     const { plan, nodes } = step(before, {
       nodes: all,
       leaderId: members.find(({ member }) => member.raftId === raftId)?.member.nodeId ?? '',

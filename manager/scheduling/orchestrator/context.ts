@@ -3,6 +3,7 @@ import type { LogDriver, Node, Task } from '../../../shared/gen/shoal/v1/objects
 import type { StorageView } from '../../model/claims.ts';
 import type { LocationView } from '../../model/locations/volume-set.ts';
 import type { Unit } from '../../model/loop.ts';
+import type { Presence } from '../../model/presence.ts';
 import type { StopCause } from '../../safety/causes.ts';
 import type { ReadView } from '../../store/types.ts';
 import type { DirtyCheck } from './dirty.ts';
@@ -16,6 +17,7 @@ export type TaskLifetime = Readonly<{ runningSinceMs?: number; endedAtMs?: numbe
 export interface ClusterContext {
   /** The store, for the rules of `manager/safety`. The tasks of the service that is being reconciled come from its draft. */
   readonly view: ReadView;
+  readonly presence?: Presence | undefined;
   readonly nowMs: number;
   /** Converts a stored time to the clock of `nowMs`. The other times of this interface are already converted. */
   readonly adjust: AdjustTime;

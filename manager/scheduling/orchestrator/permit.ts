@@ -20,7 +20,7 @@ export function budgetOf(
   service: Service,
   { cluster }: ServiceContext,
 ): StopBudget {
-  draft.budget ??= new StopBudget(cluster.view, service, () =>
+  draft.budget ??= new StopBudget(cluster.view, service, cluster.presence, () =>
     [...draft.slots.values()].flatMap(({ entries }) =>
       entries.filter(({ removed }) => !removed).map(({ task }) => task),
     ),

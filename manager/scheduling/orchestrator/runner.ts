@@ -175,6 +175,7 @@ export class Orchestrator implements LoopBody {
     const spec = store.cluster()?.spec;
     return {
       view: store,
+      presence: this.#deps.liveness,
       nowMs,
       adjust: this.#steps.adjust,
       leadingSinceMs: this.#steps.createdAtMs,

@@ -1,6 +1,7 @@
 import type { Task } from '../../../shared/gen/shoal/v1/objects.ts';
 import { isJob } from '../../../shared/model/jobs/jobs.ts';
 import type { Unit } from '../../model/loop.ts';
+import type { Presence } from '../../model/presence.ts';
 import { updatePolicyOf } from '../../model/service-policy.ts';
 import { StopBudget } from '../../safety/availability.ts';
 import { taskStopAction } from '../../store/desired-state.ts';
@@ -12,13 +13,19 @@ import type { Occupancy, Victim } from './preempt.ts';
 export class StoreOccupancy implements Occupancy {
   readonly #priorities: Pick<Mirror, 'priorityOf' | 'leastPriority'>;
   readonly #store: ReadView;
+  readonly #presence: Presence | undefined;
   readonly #budgets = new Map<string, StopBudget>();
   /** The number of tasks that can still stop, by service id. A task that is not ready counts too. */
   readonly #spare = new Map<string, number>();
   readonly #stopped = new Set<string>();
 
-  constructor(store: ReadView, priorities: Pick<Mirror, 'priorityOf' | 'leastPriority'>) {
+  constructor(
+    store: ReadView,
+    priorities: Pick<Mirror, 'priorityOf' | 'leastPriority'>,
+    presence?: Presence,
+  ) {
     this.#store = store;
+    this.#presence = presence;
     this.#priorities = priorities;
   }
 
@@ -28,6 +35,11 @@ export class StoreOccupancy implements Occupancy {
 
   get leastPriority(): number {
     return this.#priorities.leastPriority;
+  }
+
+  /** True if more tasks may be able to stop later, without a change of the store. */
+  get hasUnconfirmed(): boolean {
+    return this.#budgets.values().some((budget) => budget.hasUnconfirmed);
   }
 
   *on(nodeId: string): Iterable<Task> {
@@ -41,7 +53,7 @@ export class StoreOccupancy implements Occupancy {
     if (known !== undefined) return known;
     const service = this.#store.get('service', serviceId);
     if (service === undefined) return 0;
-    const budget = new StopBudget(this.#store, service);
+    const budget = new StopBudget(this.#store, service, this.#presence);
     this.#budgets.set(serviceId, budget);
     // A service that starts replacements first never accepts fewer tasks.
     const isFixed = !isJob(service.spec) && updatePolicyOf(service, false).order === 'start-first';

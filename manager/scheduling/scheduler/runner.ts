@@ -36,6 +36,7 @@ const MAX_EVALUATIONS = 100_000;
 const RETRY_MS = 50;
 /** Minimum interval between changes of a task's pending reason. */
 const STATUS_REFRESH_MS = 1000;
+const RECHECK_PRESENCE_MS = 1_000;
 const FORGET_FAILURES_MS = 60_000;
 
 /** Runs the scheduler on the leader until `signal` aborts. */
@@ -54,8 +55,8 @@ class Scheduler implements LoopBody {
   #capacityMayHaveGrown = false;
   #retriedAtMs = Number.NEGATIVE_INFINITY;
   #prunedAtMs = 0;
-  /** Time at which to retry the updates of pending reasons that were rate-limited. */
-  #statusRefreshAtMs: number | undefined;
+  /** Time at which to retry the rate-limited updates of pending reasons, and the preemptions that wait for a late node. */
+  #refreshAtMs: number | undefined;
   /** Nodes that have fewer resources than their tasks reserve. */
   readonly #overbooked = new Set<string>();
   /** Pending tasks that wait for other tasks to terminate, by task id. */
@@ -147,9 +148,7 @@ class Scheduler implements LoopBody {
     const allExplained = this.#explain(refused, assigned, units, nowMs);
     if (more || !allExplained) return { units, wakeInMs: 0 };
     const refreshInMs =
-      this.#statusRefreshAtMs === undefined
-        ? Infinity
-        : this.#statusRefreshAtMs - clock.monotonicMs();
+      this.#refreshAtMs === undefined ? Infinity : this.#refreshAtMs - clock.monotonicMs();
     const wakeInMs = Math.min(retryInMs ?? Infinity, refreshInMs);
     return { units, wakeInMs: wakeInMs === Infinity ? undefined : wakeInMs };
   }
@@ -166,9 +165,19 @@ class Scheduler implements LoopBody {
 
   /** Stops tasks on overcommitted nodes, and preempts tasks for those of higher priority. */
   #preempt(waiting: ReadonlyMap<Group, readonly Task[]>): Unit[] {
+    const { store, liveness, clock } = this.#deps;
+    const occupancy = new StoreOccupancy(store, this.#mirror, liveness);
+    const victims = this.#victims(waiting, occupancy);
+    if (occupancy.hasUnconfirmed) this.#refreshAtMs ??= clock.monotonicMs() + RECHECK_PRESENCE_MS;
+    return occupancy.stopUnits(victims);
+  }
+
+  #victims(
+    waiting: ReadonlyMap<Group, readonly Task[]>,
+    occupancy: StoreOccupancy,
+  ): readonly Victim[] {
     const { store } = this.#deps;
     const evicted: Victim[] = [];
-    const occupancy = new StoreOccupancy(store, this.#mirror);
     for (const nodeId of this.#overbooked) {
       const node = store.get('node', nodeId);
       if (node === undefined || !isOverbooked(node, this.#mirror.usage(nodeId))) {
@@ -181,14 +190,13 @@ class Scheduler implements LoopBody {
       }
     }
     // If tasks were stopped above, wait for that write so that preemption sees the freed capacity.
-    if (evicted.length > 0 || waiting.size === 0 || !this.#mirror.hasPriorities)
-      return occupancy.stopUnits(evicted);
+    if (evicted.length > 0 || waiting.size === 0 || !this.#mirror.hasPriorities) return evicted;
     const groups = [...waiting].map(([group, tasks]) => ({ ...group, tasks }));
     const { victims, expected } = preempt(this.#mirror, occupancy, groups, MAX_EVALUATIONS);
     for (const { id } of groups.flatMap(({ tasks }) => tasks)) this.#expected.delete(id);
     for (const one of expected) this.#expected.set(one.task.id, one);
     for (const { victim } of victims) occupancy.stopped(victim);
-    return occupancy.stopUnits(victims);
+    return victims;
   }
 
   /** Records and returns whether the node is overcommitted. */
@@ -206,8 +214,8 @@ class Scheduler implements LoopBody {
    * Requeues unschedulable groups if they may now fit. If the retry is rate-limited, returns the delay until it is due.
    */
   #retryRefused(monotonicMs: number): number | undefined {
-    if (this.#statusRefreshAtMs !== undefined && monotonicMs >= this.#statusRefreshAtMs) {
-      this.#statusRefreshAtMs = undefined;
+    if (this.#refreshAtMs !== undefined && monotonicMs >= this.#refreshAtMs) {
+      this.#refreshAtMs = undefined;
       this.#capacityMayHaveGrown = true;
     }
     if (this.#queue.size === 0) this.#capacityMayHaveGrown = false;
@@ -292,7 +300,7 @@ class Scheduler implements LoopBody {
         if (status.err === err && status.message === message) continue;
         if (status.err !== '') {
           if (!canRefreshStatus) {
-            this.#statusRefreshAtMs ??= group.wordedAtMs + STATUS_REFRESH_MS;
+            this.#refreshAtMs ??= group.wordedAtMs + STATUS_REFRESH_MS;
             continue;
           }
           group.wordedAtMs = monotonicMs;

@@ -2,12 +2,20 @@ import type { ReadView } from '../../../../manager/store/types.ts';
 import type { Service, Task } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { meetsConstraints, parseConstraints } from '../../../../shared/model/service/constraint.ts';
 import type { Observer, Write } from '../world/environment.ts';
+import type { Host } from '../world/host.ts';
 import { taskName } from '../world/journal.ts';
 import type { World } from '../world/world.ts';
 import { isDrained, isLive, isReady, isStopGranted, isUp } from './facts.ts';
 import { hasData, type Stop, stopsOf } from './stops.ts';
 
-type Decision = Readonly<{ stop: Stop; available: readonly Task[]; needed: number }>;
+type Decision = Readonly<{
+  stop: Stop;
+  available: readonly Task[] /** The hosts whose silence the leader could have noticed. */;
+  lost: ReadonlySet<string>;
+  needed: number;
+}>;
+
+const SILENT_MS = 2_100;
 
 /**
  * Checks that no planned action leaves a service with fewer ready replicas than its replica count minus its update
@@ -29,6 +37,7 @@ export function availabilityRule(world: World): Observer {
         guarded.map((stop) => ({
           stop,
           available: availableTasks(store, stop.service),
+          lost: new Set(world.hosts.filter((host) => isSilent(world, host)).map(({ id }) => id)),
           needed: neededReplicas(store, stop.service),
         })),
       );
@@ -36,12 +45,13 @@ export function availabilityRule(world: World): Observer {
     committed({ index }, write) {
       const mine = decisions.get(write) ?? [];
       for (const { stop } of mine) stoppedAt.set(stop.task.id, index);
-      for (const { stop, available, needed } of mine) {
+      for (const { stop, available, lost, needed } of mine) {
         const { task, service, cause } = stop;
         const kept = available.filter(
           ({ id }) => (stoppedAt.get(id) ?? 0) <= (decidedAt.get(write) ?? 0),
         );
-        const slots = new Set([...kept, ...availableTasks(world.store, service)].map(slotOf));
+        const left = [...kept, ...availableTasks(world.store, service)];
+        const slots = new Set(left.filter(({ nodeId }) => !lost.has(nodeId)).map(slotOf));
         world.journal.count('guarded stops');
         if (slots.size >= needed || slots.has(slotOf(task))) continue;
         world.fail(
@@ -51,6 +61,10 @@ export function availabilityRule(world: World): Observer {
       }
     },
   };
+}
+
+function isSilent({ nowMs }: World, { isConnected, changedAtMs }: Host): boolean {
+  return !isConnected && nowMs - changedAtMs > SILENT_MS;
 }
 
 function isExempt(view: ReadView, { task, service, cause, isOverridden }: Stop): boolean {

@@ -1,5 +1,6 @@
 // Planned operations on a database with three members, of which two must stay ready.
 import { MovePhase, type Task } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { LivenessDigest } from '../../../../shared/gen/shoal/v1/peer.ts';
 import { isOpen } from '../../../../shared/maintenance/plan.ts';
 import { withReplicas } from '../../../../shared/model/service/replicas.ts';
 import { isDrained, nodesEntering } from '../oracle/facts.ts';
@@ -104,8 +105,12 @@ export const MEMBER_STORIES = {
     async (steps, [a, , c]) => {
       const { world } = steps;
       world.faultOf = ({ author }) => (author === 'orchestrator' ? 'reject' : undefined);
-      await world.cutOff(c);
       await steps.drain(a);
+      world.host(c).partition();
+      // After a goodbye, the node is down although its last heartbeat is recent.
+      world
+        .requireLeader()
+        .liveness.report(LivenessDigest.fromPartial({ managerId: c, departed: [c] }));
       await world.run(5_000);
       world.faultOf = () => undefined;
       world.host(c).repair();
@@ -155,6 +160,30 @@ export const MEMBER_STORIES = {
       return nodes.length === 3 && !nodes.includes(a) && !nodes.includes(b);
     });
   },
+  'an election delays marking a member as down': withMembers(async (steps, [, , c]) => {
+    const { world } = steps;
+    world.host(c).die();
+    await world.run(1_500);
+    world.changeLeader();
+    await world.run(1_500);
+    await updateImage(steps);
+    await world.run(10_000);
+    world.host(c).repair();
+  }),
+  'a host restarts before it is marked as down, and reports the exit of its member late':
+    withMembers(async (steps, [, , c]) => {
+      const { world } = steps;
+      world.host(c).die();
+      await world.run(1_500);
+      world.changeLeader();
+      await world.run(1_500);
+      world.faultOf = ({ author }) => (author === 'agent' ? 'reject' : undefined);
+      world.host(c).repair();
+      await world.run(1_000);
+      await updateImage(steps);
+      await world.run(5_000);
+      world.faultOf = () => undefined;
+    }),
   'a node returns during a drain, and reports the exit of its member late': withMembers(
     async (steps, [a, , c]) => {
       const { world } = steps;
