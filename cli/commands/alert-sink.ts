@@ -5,6 +5,7 @@ import {
   type AlertSinkType,
   isAlertSinkType,
 } from '../../shared/model/cluster/alert-sink.ts';
+import { SEVERITIES, type Severity } from '../../shared/problems/kinds.ts';
 import { oneArgument, requireArguments, UsageError } from '../command-line/arguments.ts';
 import { command, type Flags, type Group, type Values } from '../command-line/command.ts';
 import { type Engine, EngineError } from '../engine/io/engine.ts';
@@ -18,6 +19,8 @@ type Sink = Readonly<{
   Type: string;
   Secrets: readonly string[];
   Error: string;
+  MinSeverity?: Severity;
+  Previews?: boolean;
 }>;
 
 const PATH = '/cluster/alert-sinks';
@@ -28,7 +31,7 @@ const ADD_FLAGS = {
   'url-file': {
     value: 'FILE',
     about:
-      'Read the URL of the webhook or topic from a file (default: a prompt, or standard input)',
+      'Read the URL of the webhook, topic or monitor from a file (default: a prompt, or standard input)',
   },
   'token-file': { value: 'FILE', about: 'ntfy: read an access token from a file' },
   smtp: {
@@ -46,14 +49,21 @@ const ADD_FLAGS = {
     value: 'FILE',
     about: "Root certificate of a private server (default: the system's roots)",
   },
+  'min-severity': {
+    value: 'SEVERITY',
+    about: 'Send only alerts of at least this severity: critical, warning (default) or info',
+  },
+  previews: { about: 'Also send the alerts of temporary stacks' },
 } as const satisfies Flags;
 type AddFlags = Values<typeof ADD_FLAGS>;
 
+const MESSAGE_FLAGS = ['ca-root', 'min-severity', 'previews'];
 const FLAGS_OF_TYPE: Readonly<Record<AlertSinkType, readonly string[]>> = {
-  slack: ['url-file', 'ca-root'],
-  discord: ['url-file', 'ca-root'],
-  ntfy: ['url-file', 'token-file', 'username', 'password-file', 'ca-root'],
-  email: ['smtp', 'from', 'to', 'username', 'password-file', 'ca-root'],
+  slack: ['url-file', ...MESSAGE_FLAGS],
+  discord: ['url-file', ...MESSAGE_FLAGS],
+  ntfy: ['url-file', 'token-file', 'username', 'password-file', ...MESSAGE_FLAGS],
+  email: ['smtp', 'from', 'to', 'username', 'password-file', ...MESSAGE_FLAGS],
+  heartbeat: ['url-file', 'ca-root'],
 };
 
 const add = command({
@@ -64,8 +74,9 @@ const add = command({
   examples: [
     'shoal alert-sink add slack',
     'shoal alert-sink add discord production --url-file webhook.txt',
-    'shoal alert-sink add ntfy --url-file topic.txt --token-file token.txt',
+    'shoal alert-sink add ntfy --url-file topic.txt --token-file token.txt --min-severity critical',
     'shoal alert-sink add email --smtp smtp://mail.example.com:587 --username shoal --from shoal@example.com --to ops@example.com',
+    'shoal alert-sink add heartbeat --url-file ping-url.txt',
   ],
   async run({ engine, flags, rest }) {
     const [type, name = type ?? '', ...more] = rest;
@@ -88,12 +99,15 @@ const add = command({
       from: flags.from,
       to: flags.to,
       username: flags.username,
+      'min-severity': flags['min-severity'],
+      previews: flags.previews || undefined,
       ...Object.fromEntries(
         [...secrets.keys()].map((key) => [`${key}-secret`, secretName(name, key)]),
       ),
     };
     await addSink(engine, name, settings, secrets);
-    printLine(`Added the alert sink ${name} and sent a test message.`);
+    const sent = type === 'heartbeat' ? 'the first heartbeat' : 'a test message';
+    printLine(`Added the alert sink ${name} and sent ${sent}.`);
   },
 });
 
@@ -104,8 +118,8 @@ const ls = command({
   async run({ engine, flags }) {
     const sinks = await listSinks(engine);
     printList(flags, sinks, {
-      headings: ['NAME', 'TYPE', 'ERROR'],
-      rows: sinks.map((sink) => [sink.Name, sink.Type, sink.Error]),
+      headings: ['NAME', 'TYPE', 'RECEIVES', 'ERROR'],
+      rows: sinks.map((sink) => [sink.Name, sink.Type, filterText(sink), sink.Error]),
     });
   },
 });
@@ -144,17 +158,30 @@ const rm = command({
 
 export const alertSink: Group = {
   name: 'alert-sink',
-  about: 'Send alerts to Slack, Discord, ntfy or email (managers only)',
+  about:
+    'Send alerts to Slack, Discord, ntfy or email, and heartbeats to a monitor (managers only)',
   commands: [add, ls, test, rm],
 };
 
+function filterText({ Type, MinSeverity, Previews }: Sink): string {
+  if (Type === 'heartbeat') return 'heartbeats';
+  // A leader before version 0.4.0 has no filters.
+  if (MinSeverity === undefined) return 'all alerts';
+  const count = SEVERITIES.indexOf(MinSeverity) + 1;
+  return [...SEVERITIES.slice(0, count), ...(Previews ? ['previews'] : [])].join(',');
+}
+
 function checkFlags(type: AlertSinkType, flags: AddFlags): void {
   for (const [flag, value] of Object.entries(flags)) {
-    if (flag in ADD_FLAGS && value.length > 0 && !FLAGS_OF_TYPE[type].includes(flag))
+    const isSet = typeof value === 'boolean' ? value : value.length > 0;
+    if (flag in ADD_FLAGS && isSet && !FLAGS_OF_TYPE[type].includes(flag))
       throw new UsageError(`--${flag} does not apply to ${type}`);
-    if (flag in ADD_FLAGS && flag.endsWith('-file') && value.includes('://'))
+    if (flag in ADD_FLAGS && flag.endsWith('-file') && String(value).includes('://'))
       throw new UsageError(`--${flag} takes the name of a file, not a URL`);
   }
+  const { 'min-severity': minSeverity = 'warning' } = flags;
+  if (!SEVERITIES.some((severity) => severity === minSeverity))
+    throw new UsageError(`--min-severity must be one of ${SEVERITIES.join(', ')}`);
   if (type === 'email' && !(flags.smtp && flags.from && flags.to?.length))
     throw new UsageError('email requires --smtp, --from and --to');
   if (flags['password-file'] !== undefined && !flags.username)

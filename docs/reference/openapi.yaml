@@ -44,7 +44,7 @@ tags:
   - name: Certificates
     description: The TLS certificates of HTTP routes.
   - name: Alert sinks
-    description: The sinks for Slack, Discord, ntfy and email. A sink is a config with the label `shoal.event-sink`.
+    description: The sinks for Slack, Discord, ntfy and email, and the heartbeat URLs. A sink is a config with the label `shoal.event-sink`.
   - name: Users
     description: Users, API tokens and the audit log. See docs/guides/access.md.
   - name: Images
@@ -2781,14 +2781,25 @@ paths:
                         - discord
                         - ntfy
                         - email
+                        - heartbeat
                     Secrets:
                       type: array
                       items:
                         description: The name of a secret that the sink uses.
                         type: string
                     Error:
-                      description: The error of the current leader's last attempt to send a message, or empty.
+                      description: The error of the last attempt to send a message, or empty.
                       type: string
+                    MinSeverity:
+                      description: The least severe alerts that the sink receives. Absent for a heartbeat URL.
+                      type: string
+                      enum:
+                        - critical
+                        - warning
+                        - info
+                    Previews:
+                      description: Whether the sink receives the alerts of temporary stacks.
+                      type: boolean
                   required:
                     - ID
                     - Name

@@ -33,7 +33,7 @@ import {
 } from '../labels/names.ts';
 import { needsRoute } from '../model/autoscale/autoscale.ts';
 import { specInLabels } from '../model/autoscale/labels.ts';
-import { isAlertSink } from '../model/cluster/alert-sink.ts';
+import { hasAlertFilter, isAlertSink, isHeartbeat } from '../model/cluster/alert-sink.ts';
 import { usesContainerOptions } from '../model/container/container-options.ts';
 import { GPU_RESOURCE } from '../model/container/devices.ts';
 import { hasCustomIngressSettings } from '../model/http/ingress-settings.ts';
@@ -546,6 +546,14 @@ const TABLE = {
     since: '0.3.0',
     // An older leader would send no messages, and would let operators use the sink's secrets.
     detect: { config: isAlertSink },
+    requiredInLog: true,
+  },
+  'sink-options': {
+    title: 'heartbeat URLs and alert filters',
+    usage: 'A sink of the type `heartbeat`, or a sink with `min-severity` or `previews`',
+    since: '0.4.0',
+    // An older leader would reject the config and send nothing to the sink.
+    detect: { config: (spec) => isHeartbeat(spec) || hasAlertFilter(spec) },
     requiredInLog: true,
   },
   'existing-volumes': {

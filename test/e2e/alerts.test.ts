@@ -66,6 +66,9 @@ test.serial('a sink that cannot be used is not added, and the error omits its UR
       1,
       /test message failed: 127.0.0.1:9: .*ECONNREFUSED.*\nThe sink was not added/,
     ],
+    ['add heartbeat', `${serverUrl()}/${TOPIC}/none`, 1, /test message failed: .* status 404/],
+    ['add heartbeat --previews', '', 2, /--previews does not apply to heartbeat/],
+    ['add ntfy --min-severity high', '', 2, /--min-severity must be one of critical/],
     ['add discord', TOPIC, 1, /invalid URL/],
     [`add slack https://127.0.0.1:9/${TOPIC}`, '', 2, /do not pass the URL as an argument/],
     [
@@ -87,7 +90,7 @@ test.serial('one command adds a sink and sends a test message', async (t) => {
   t.like(await alertSink('add ntfy ops', `${serverUrl()}/${TOPIC}\n`), { code: 0, stderr: '' });
   t.like(await messages(), [{ title: 'Test message' }]);
   t.regex((await alertSink('add ntfy ops')).stderr, /already exists/);
-  t.regex((await alertSink('ls')).stdout, /^ops +ntfy *$/m);
+  t.regex((await alertSink('ls')).stdout, /^ops +ntfy +critical,warning *$/m);
 });
 
 test.serial(
@@ -116,6 +119,17 @@ test.serial(
     await cluster.ok(h2, 'config rm later');
   },
 );
+
+test.serial('the leader requests a heartbeat URL', async (t) => {
+  // ntfy publishes a message for each GET request of this URL.
+  const topic = `${serverUrl()}/${TOPIC}-beat`;
+  t.like(await alertSink('add heartbeat', `${topic}/trigger`), { code: 0, stderr: '' });
+  await until('a heartbeat arrives in addition to the test', async () => {
+    const text = await cluster.fetchFrom(cluster.host(3), `${topic}/json?poll=1`);
+    return (text ?? '').split('\n').length >= 2;
+  });
+  t.like(await alertSink('rm heartbeat'), { code: 0 });
+});
 
 test.serial('the URL is in no log or output, and rm removes its secret', async (t) => {
   const h2 = cluster.host(2);

@@ -718,7 +718,15 @@ export class EngineHost {
       changeVolumeLocation: (request) => control.changeVolumeLocation(request),
       renewCertificate: (host) => control.renewCertificate(host),
       alertSinks: async () => [
-        { id: 'c', name: 'ops', type: 'slack', secrets: ['url'], error: '' },
+        {
+          id: 'c',
+          name: 'ops',
+          type: 'slack',
+          secrets: ['url'],
+          error: '',
+          minSeverity: 'warning',
+          previews: false,
+        },
       ],
       testAlertSink: async () => undefined,
       readAcmeDirectory: async ({ directory }) => ({

@@ -1,11 +1,12 @@
 import { ALERT_SINK_TYPES } from '../../../shared/model/cluster/alert-sink.ts';
+import { SEVERITIES } from '../../../shared/problems/kinds.ts';
 import { DONE, returns, type Section } from './operation.ts';
-import { array, object, oneOf, string } from './schema.ts';
+import { array, boolean, object, oneOf, string } from './schema.ts';
 
 export const ALERT_SINKS: Section = {
   name: 'Alert sinks',
   description:
-    'The sinks for Slack, Discord, ntfy and email. A sink is a config with the label `shoal.event-sink`.',
+    'The sinks for Slack, Discord, ntfy and email, and the heartbeat URLs. A sink is a config with the label `shoal.event-sink`.',
   schemas: {},
   operations: {
     'GET /cluster/alert-sinks': {
@@ -20,9 +21,12 @@ export const ALERT_SINKS: Section = {
             Name: string(),
             Type: oneOf([...ALERT_SINK_TYPES]),
             Secrets: array(string('The name of a secret that the sink uses.')),
-            Error: string(
-              "The error of the current leader's last attempt to send a message, or empty.",
+            Error: string('The error of the last attempt to send a message, or empty.'),
+            'MinSeverity?': oneOf(
+              [...SEVERITIES],
+              'The least severe alerts that the sink receives. Absent for a heartbeat URL.',
             ),
+            'Previews?': boolean('Whether the sink receives the alerts of temporary stacks.'),
           }),
         ),
       ),

@@ -1,26 +1,26 @@
 import { ShoalError } from '../../../shared/errors.ts';
 import type { AlertSinkStatus } from '../../../shared/gen/shoal/v1/control.ts';
 import type { Config } from '../../../shared/gen/shoal/v1/objects.ts';
-import { isAlertSink } from '../../../shared/model/cluster/alert-sink.ts';
+import { isAlertSink, isHeartbeat } from '../../../shared/model/cluster/alert-sink.ts';
 import { invalid, precondition } from '../../model/errors.ts';
-import { AlertDelivery, type AlertDeliveryDeps } from './alert-delivery.ts';
-import { testMessage } from './messages/message.ts';
+import { AlertDelivery } from './alert-delivery.ts';
+import { Heartbeat, type HeartbeatDeps } from './heartbeat.ts';
 import { parseAlertSink, secretsOf } from './settings.ts';
 
 /** Runs the leader's deliveries to alert sinks, and serves the API calls that list and test them. */
 export class AlertSinks {
-  readonly #deps: AlertDeliveryDeps;
+  readonly #deps: HeartbeatDeps;
   /** The running deliveries, by the id of their config. */
-  readonly #deliveries = new Map<string, AlertDelivery>();
+  readonly #deliveries = new Map<string, AlertDelivery | Heartbeat>();
 
-  constructor(deps: AlertDeliveryDeps) {
+  constructor(deps: HeartbeatDeps) {
     this.#deps = deps;
   }
 
-  /** Delivers alerts to one sink until the signal aborts. */
+  /** Delivers alerts or heartbeats to one sink until the signal aborts. */
   async deliver(config: Config, signal: AbortSignal): Promise<void> {
     const log = this.#deps.log.with({ sink: config.spec?.name ?? config.id });
-    const delivery = new AlertDelivery({ ...this.#deps, log }, config);
+    const delivery = deliveryOf({ ...this.#deps, log }, config);
     this.#deliveries.set(config.id, delivery);
     try {
       await delivery.run(signal);
@@ -41,6 +41,7 @@ export class AlertSinks {
           type: settings.target.kind,
           secrets: secretsOf(settings),
           error,
+          ...(isHeartbeat(spec) ? { minSeverity: '', previews: false } : settings.filter),
         };
       })
       .sort((a, b) => (a.name < b.name ? -1 : 1));
@@ -52,12 +53,16 @@ export class AlertSinks {
     if (config === undefined) throw new ShoalError('not-found', `alert sink ${name} not found`);
     if (!isAlertSink(config.spec)) throw invalid(`config ${name} is not an alert sink`);
     // The delivery of a new sink may not have started yet.
-    const delivery = this.#deliveries.get(config.id) ?? new AlertDelivery(this.#deps, config);
-    const { kind, error, waitMs = 0 } = await delivery.test(testMessage(delivery.origin), signal);
+    const delivery = this.#deliveries.get(config.id) ?? deliveryOf(this.#deps, config);
+    const { kind, error, waitMs = 0 } = await delivery.test(signal);
     if (error === '') return;
     const result = kind === 'sent' ? 'reached only some recipients' : 'failed';
     const advice = waitMs > 0 ? ` (try again in ${Math.ceil(waitMs / 1000)} s)` : '';
     // The code must not be `unavailable`, because a forwarding manager would then repeat the call.
     throw precondition(`the test message ${result}: ${error}${advice}`);
   }
+}
+
+function deliveryOf(deps: HeartbeatDeps, config: Config): AlertDelivery | Heartbeat {
+  return isHeartbeat(config.spec) ? new Heartbeat(deps, config) : new AlertDelivery(deps, config);
 }

@@ -1,7 +1,17 @@
+import type { Alert } from '../../../shared/gen/shoal/v1/objects.ts';
 import { type SwarmEvent, swarmEvents } from '../../../shared/model/cluster/swarm-events.ts';
+import { problemOf } from '../../../shared/problems/problem.ts';
 import { hasNewRecord } from '../../store/scale-log.ts';
 import { toStoreObject } from '../../store/tables.ts';
 import type { Change, ChangeBatch } from '../../store/types.ts';
+import {
+  type AlertChange,
+  type AlertFilter,
+  alertChangeOf,
+  DEFAULT_FILTER,
+  matches,
+} from './alert-changes.ts';
+import type { SinkSettings } from './settings.ts';
 
 /** A CloudEvents 1.0 event in JSON format. `data` is the event as `docker events` prints it. */
 export type CloudEvent = Readonly<{
@@ -29,17 +39,33 @@ export function eventsOf(
   { index, changes, atMs, positions }: ChangeBatch,
   source: string,
   types: readonly string[],
+  filter: AlertFilter = DEFAULT_FILTER,
 ): CloudEvent[] {
   return changes.flatMap((change, at) => {
     const position = positions?.[at] ?? at;
-    const events = change.table === 'alert' ? alertEvents(change) : changeEvents(change);
+    const events = change.table === 'alert' ? alertEvents(change, filter) : changeEvents(change);
     const when = atMs ?? change.object.meta?.updatedAtMs ?? 0;
     return events.flatMap((event, part) => {
-      if (types.length > 0 && !types.includes(event.type)) return [];
+      if (!isSelected(event.type, types)) return [];
       const id = part === 0 ? `${index}-${position}` : `${index}-${position}-${part}`;
       return [cloudEvent(event, id, source, when)];
     });
   });
+}
+
+/** Returns the `begin` events of alerts that began before a sink was added. */
+export function earlierAlertEvents(
+  alerts: readonly Alert[],
+  source: string,
+  { events, filter }: Pick<SinkSettings, 'events' | 'filter'>,
+): CloudEvent[] {
+  if (!isSelected('alert', events)) return [];
+  return alerts
+    .filter((alert) => matches(alert, filter))
+    .map((alert) => {
+      const atMs = alert.meta?.createdAtMs ?? 0;
+      return cloudEvent(alertEvent('begin', alert), `active-${atMs}-${alert.id}`, source, atMs);
+    });
 }
 
 /** Returns an event that reports the loss of the events after index `after`, up to and including `through`. */
@@ -50,6 +76,10 @@ export function gapEvent(
   const attributes = { after: String(after), through: String(through) };
   const event = { type: 'events', action: 'gap', actorId: source, attributes };
   return cloudEvent(event, `gap-${after}-${through}`, source, atMs);
+}
+
+function isSelected(type: string, types: readonly string[]): boolean {
+  return types.length === 0 || types.includes(type);
 }
 
 function changeEvents(change: Change): readonly SwarmEvent[] {
@@ -63,17 +93,19 @@ function changeEvents(change: Change): readonly SwarmEvent[] {
   });
 }
 
-function alertEvents({ action, object }: Extract<Change, { table: 'alert' }>): SwarmEvent[] {
-  if (action === 'update') return [];
-  const { kind, subjectId, subjectName, message } = object;
-  return [
-    {
-      type: 'alert',
-      action: action === 'create' ? 'begin' : 'end',
-      actorId: subjectId,
-      attributes: { alert: kind, name: subjectName, message },
-    },
-  ];
+function alertEvents(
+  change: Extract<Change, { table: 'alert' }>,
+  filter: AlertFilter,
+): SwarmEvent[] {
+  const action = alertChangeOf(change, filter);
+  return action === undefined ? [] : [alertEvent(action, change.object)];
+}
+
+function alertEvent(action: AlertChange, alert: Alert): SwarmEvent {
+  const { kind, subjectId, subjectName, message } = alert;
+  const { severity, remedy } = problemOf(alert);
+  const attributes = { alert: kind, name: subjectName, message, severity, remedy };
+  return { type: 'alert', action, actorId: subjectId, attributes };
 }
 
 function cloudEvent(event: SwarmEvent, id: string, source: string, atMs: number): CloudEvent {

@@ -10,12 +10,22 @@ import { createAction, updateAction } from '../../store/tables.ts';
  */
 const STORE_INTERVAL_MS = 2_000;
 
-/** The index up to which a sink has acknowledged events. It is stored so that the next leader can resume from it. */
+/** A sink counts as failing after this time, so that a restart of its server is not a problem. */
+const FAILING_AFTER_MS = 60_000;
+
+/**
+ * The stored record of a sink, from which the next leader resumes. It has the index up to which the sink has acknowledged
+ * events, and the error of a sink that keeps failing.
+ */
 export class Position {
   readonly #deps: LeaderDeps;
   readonly #id: string;
   readonly #wakeup = new WakeSignal();
   #index: number;
+  #repeatedAtMs: number;
+  #failure: string | undefined;
+  /** The monotonic time of the first failed attempt since the last success. */
+  #failedAtMs: number | undefined;
   #saving = Promise.resolve(true);
 
   /** `firstIndex` is the starting position if none is stored. */
@@ -24,11 +34,46 @@ export class Position {
     this.#id = id;
     const stored = deps.store.get('sink', id);
     this.#index = stored?.acknowledgedIndex ?? firstIndex;
+    this.#repeatedAtMs = stored?.repeatedAtMs ?? 0;
+    this.#failure = stored?.failure;
     if (stored === undefined) this.#wakeup.notify();
   }
 
   get index(): number {
     return this.#index;
+  }
+
+  /** When the sink last received the daily repetition of the critical alerts, or 0. */
+  get repeatedAtMs(): number {
+    return this.#repeatedAtMs;
+  }
+
+  /** The error of a sink that keeps failing. It becomes the cause of the problem `sink-failing`. */
+  get failure(): string | undefined {
+    return this.#failure;
+  }
+
+  /** Whether the last attempt failed. */
+  get hasFailed(): boolean {
+    return this.#failure !== undefined || this.#failedAtMs !== undefined;
+  }
+
+  recordRepetition(): void {
+    this.#repeatedAtMs = this.#deps.clock.now();
+    this.#wakeup.notify();
+  }
+
+  recordSuccess(): void {
+    this.#failedAtMs = undefined;
+    this.#setFailure(undefined);
+  }
+
+  /** Records a failed attempt. `waitMs` is the pause that the sink's server requires before the next one. */
+  recordFailure(error: string, waitMs = 0): void {
+    const nowMs = this.#deps.clock.monotonicMs();
+    this.#failedAtMs ??= nowMs;
+    const isLasting = nowMs + waitMs - this.#failedAtMs >= FAILING_AFTER_MS;
+    if (isLasting || this.#failure !== undefined) this.#setFailure(error);
   }
 
   /**
@@ -56,12 +101,23 @@ export class Position {
     return this.#saving;
   }
 
+  #setFailure(failure: string | undefined): void {
+    if (failure !== this.#failure) this.#wakeup.notify();
+    this.#failure = failure;
+  }
+
   async #write(signal: AbortSignal): Promise<boolean> {
     const { store, writer, log } = this.#deps;
     if (signal.aborted) return false;
     this.#wakeup.clear();
     const stored = store.get('sink', this.#id);
-    const sink = { id: this.#id, meta: stored?.meta, acknowledgedIndex: this.#index };
+    const sink = {
+      id: this.#id,
+      meta: stored?.meta,
+      acknowledgedIndex: this.#index,
+      failure: this.#failure,
+      repeatedAtMs: this.#repeatedAtMs,
+    };
     const action = stored === undefined ? createAction('sink', sink) : updateAction('sink', sink);
     try {
       await writer.write([action], signal);

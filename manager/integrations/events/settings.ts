@@ -5,7 +5,9 @@ import { isObject } from '../../../shared/json/fields.ts';
 import { EVENT_SINK_LABEL } from '../../../shared/labels/names.ts';
 import { isAlertSinkType } from '../../../shared/model/cluster/alert-sink.ts';
 import { parseHttpUrl, parseNatsUrls, parseRedisAddresses } from '../../../shared/net/address.ts';
+import { SEVERITIES } from '../../../shared/problems/kinds.ts';
 import { decodeJsonText } from '../../../shared/text/text.ts';
+import { type AlertFilter, DEFAULT_FILTER } from './alert-changes.ts';
 import { isMailAddress, parseMailServer } from './messages/mail.ts';
 import type { HttpService } from './messages/services.ts';
 
@@ -25,6 +27,7 @@ export type SinkSettings = Readonly<{
   auth: SourceAuth;
   /** The event types to send. An empty list selects all types. */
   events: readonly string[];
+  filter: AlertFilter;
   /** How long a task can be pending before it raises an alert. */
   pendingSeconds: number;
 }>;
@@ -36,8 +39,9 @@ const DEFAULT_MAX_LENGTH = 100_000;
 /** An SMTP server must accept this many recipients (RFC 5321). */
 const MAX_RECIPIENTS = 100;
 const EVENT_TYPES = ['service', 'node', 'network', 'secret', 'config', 'cluster', 'host', 'alert'];
-const COMMON = ['type', 'url', 'events', 'pending-seconds', 'ca-secret', 'certificate-secret'];
-const ALERTS = ['type', 'pending-seconds', 'ca-secret'];
+const FILTER = ['min-severity', 'previews', 'pending-seconds'];
+const COMMON = ['type', 'url', 'events', ...FILTER, 'ca-secret', 'certificate-secret'];
+const ALERTS = ['type', ...FILTER, 'ca-secret'];
 const LOGIN = ['username', 'password-secret', 'token-secret'];
 const KEYS: Readonly<Record<SinkTarget['kind'], readonly string[]>> = {
   webhook: [...COMMON, ...LOGIN, 'signature-secret'],
@@ -47,6 +51,7 @@ const KEYS: Readonly<Record<SinkTarget['kind'], readonly string[]>> = {
   discord: [...ALERTS, 'url-secret'],
   ntfy: [...ALERTS, 'url-secret', ...LOGIN],
   email: [...ALERTS, 'url', 'from', 'to', 'username', 'password-secret'],
+  heartbeat: ['type', 'ca-secret', 'url-secret'],
 };
 
 export function isSink(config: Config | undefined): boolean {
@@ -60,7 +65,7 @@ export function parseSink(data: Uint8Array): SinkSettings {
   if (kind !== 'webhook' && kind !== 'nats' && kind !== 'redis' && !isAlertSinkType(kind)) {
     throw invalidSetting(
       'type',
-      'use "webhook", "nats", "redis", "slack", "discord", "ntfy" or "email"',
+      'use "webhook", "nats", "redis", "slack", "discord", "ntfy", "email" or "heartbeat"',
     );
   }
   const unknown = Object.keys(values).find((key) => !KEYS[kind].includes(key));
@@ -95,6 +100,7 @@ export function parseSink(data: Uint8Array): SinkSettings {
       certificateSecret: text('certificate-secret'),
     },
     events: eventTypes(values.events),
+    filter: filterOf(values),
     pendingSeconds: count('pending-seconds', DEFAULT_PENDING_SECONDS),
   };
 }
@@ -186,6 +192,18 @@ function alertTargetOf(
       `must be a list of 1 to ${MAX_RECIPIENTS} addresses such as ops@example.com`,
     );
   return { kind, url, from, to };
+}
+
+function filterOf(values: Readonly<Record<string, unknown>>): AlertFilter {
+  const {
+    'min-severity': wanted = DEFAULT_FILTER.minSeverity,
+    previews = DEFAULT_FILTER.previews,
+  } = values;
+  const minSeverity = SEVERITIES.find((severity) => severity === wanted);
+  if (minSeverity === undefined)
+    throw invalidSetting('min-severity', `must be one of ${SEVERITIES.join(', ')}`);
+  if (typeof previews !== 'boolean') throw invalidSetting('previews', 'must be true or false');
+  return { minSeverity, previews };
 }
 
 function eventTypes(value: unknown): string[] {

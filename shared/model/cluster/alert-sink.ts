@@ -1,11 +1,16 @@
 import { isShoalError } from '../../errors.ts';
 import type { ConfigSpec } from '../../gen/shoal/v1/objects.ts';
-import { jsonFields } from '../../json/fields.ts';
+import { type JsonFields, jsonFields } from '../../json/fields.ts';
 import { EVENT_SINK_LABEL } from '../../labels/names.ts';
 import { decodeJsonText } from '../../text/text.ts';
 
-/** The types of event sinks that receive alerts as readable messages, instead of CloudEvents. */
-export const ALERT_SINK_TYPES = ['slack', 'discord', 'ntfy', 'email'] as const;
+type Spec = Pick<ConfigSpec, 'labels' | 'data'> | undefined;
+
+/**
+ * The types of event sinks that `shoal alert-sink` manages. They receive alerts as readable messages instead of
+ * CloudEvents, except for `heartbeat`, which receives a periodic request.
+ */
+export const ALERT_SINK_TYPES = ['slack', 'discord', 'ntfy', 'email', 'heartbeat'] as const;
 export type AlertSinkType = (typeof ALERT_SINK_TYPES)[number];
 
 export function isAlertSinkType(type: unknown): type is AlertSinkType {
@@ -13,12 +18,26 @@ export function isAlertSinkType(type: unknown): type is AlertSinkType {
 }
 
 /** Reports whether a config declares an alert sink. The other settings are not validated. */
-export function isAlertSink(spec: Pick<ConfigSpec, 'labels' | 'data'> | undefined): boolean {
-  if (spec?.labels[EVENT_SINK_LABEL] === undefined) return false;
+export function isAlertSink(spec: Spec): boolean {
+  return isAlertSinkType(settingsOf(spec).type);
+}
+
+export function isHeartbeat(spec: Spec): boolean {
+  return settingsOf(spec).type === 'heartbeat';
+}
+
+/** Reports whether a config declares a sink that selects its alerts. */
+export function hasAlertFilter(spec: Spec): boolean {
+  const settings = settingsOf(spec);
+  return 'min-severity' in settings || 'previews' in settings;
+}
+
+function settingsOf(spec: Spec): JsonFields {
+  if (spec?.labels[EVENT_SINK_LABEL] === undefined) return {};
   try {
-    return isAlertSinkType(jsonFields(decodeJsonText(spec.data)).type);
+    return jsonFields(decodeJsonText(spec.data));
   } catch (error) {
-    if (isShoalError(error, 'invalid-argument')) return false; // The data is not text.
+    if (isShoalError(error, 'invalid-argument')) return {}; // The data is not text.
     throw error;
   }
 }

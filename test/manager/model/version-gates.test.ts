@@ -165,3 +165,18 @@ test('an alert sink requires managers that announce it, also if an update adds t
   await current.create(config(SINK));
   t.is(unsupportedFeatureInUse(current.store, B03E9246_FEATURES), 'alert-sinks');
 });
+
+test('a heartbeat URL and an alert filter require managers that announce them', async (t) => {
+  const older = await setUp([...B03E9246_FEATURES, 'alert-sinks']);
+  for (const settings of [
+    { type: 'heartbeat', 'url-secret': 'url' },
+    { type: 'slack', 'url-secret': 'url', 'min-severity': 'critical' },
+    { type: 'webhook', url: 'http://hook/', previews: true },
+  ]) {
+    const spec = { name: 'ops', labels: SINK, data: Buffer.from(JSON.stringify(settings)) };
+    const config = StoreObject.fromPartial({ kind: { $case: 'config', value: { spec } } });
+    await t.throwsAsync(older.create(config), {
+      message: /^cannot use heartbeat URLs .* requires 0\.4\.0/,
+    });
+  }
+});

@@ -10,12 +10,13 @@ export function alertSinkRoutes({ access }: Pick<EngineDeps, 'access'>): Route[]
       async ({ caller, signal }) => {
         const sinks = await access.control(caller).alertSinks(signal);
         return json(
-          sinks.map(({ id, name, type, secrets, error }) => ({
+          sinks.map(({ id, name, type, secrets, error, minSeverity, previews }) => ({
             ID: id,
             Name: name,
             Type: type,
             Secrets: secrets,
             Error: error,
+            ...(minSeverity !== '' && { MinSeverity: minSeverity, Previews: previews }),
           })),
         );
       },

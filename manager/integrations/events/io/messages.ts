@@ -57,7 +57,7 @@ export function messageSender(
     const { password } = dialer.credentials({ ...auth, passwordSecret: target.urlSecret });
     const url = parseServiceUrl(target.kind, password);
     return attempt(addressOf(url), secretPartsOf(url), (dial) =>
-      post({ service: target.kind, url, dial, credentials, clock }, message, signal),
+      request({ service: target.kind, url, dial, credentials, clock }, message, signal),
     );
   };
 }
@@ -70,25 +70,24 @@ type Endpoint = Readonly<{
   clock: Clock;
 }>;
 
-async function post(
+async function request(
   { service, url, dial, credentials, clock }: Endpoint,
   message: Message,
   signal: AbortSignal,
 ): Promise<Outcome> {
   const { path, json } = requestOf(service, url, message);
-  const body = Buffer.from(JSON.stringify(json));
+  const body = json === undefined ? undefined : Buffer.from(JSON.stringify(json));
   const response = await sendRequest({
     ...httpRoute(url.protocol === 'https:', dial, credentials),
-    method: 'POST',
+    method: body ? 'POST' : 'GET',
     path,
     headers: {
       host: url.host,
-      'content-type': 'application/json',
-      'content-length': body.length,
+      ...(body && { 'content-type': 'application/json', 'content-length': body.length }),
       'user-agent': 'shoal',
       ...authorizationHeader(credentials),
     },
-    body,
+    ...(body && { body }),
     signal,
   });
   const text = (await readLimited(response.body, MAX_RESPONSE_BYTES)).toString();

@@ -1,7 +1,16 @@
 import type { Alert } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { problemOf } from '../../../../shared/problems/problem.ts';
+import { type AlertChange, rankOf } from '../alert-changes.ts';
 
-/** A change of an alert. `active` reports an alert whose beginning the sink may have missed. */
-export type Notice = Readonly<{ change: 'begin' | 'end' | 'active'; alert: Alert; atMs: number }>;
+/**
+ * A change of an alert. `active` reports an alert whose beginning the sink may have missed, and `repeat` is the daily
+ * repetition of a critical alert.
+ */
+export type Notice = Readonly<{
+  change: AlertChange | 'active' | 'repeat';
+  alert: Alert;
+  atMs: number;
+}>;
 
 /** The notices for one message, in order. `hasGap` is set if other notices were lost. */
 export type Report = Readonly<{ notices: readonly Notice[]; hasGap: boolean }>;
@@ -24,6 +33,12 @@ const MAX_NAME_BYTES = 255;
 const MIN_GROUP_BYTES = 120;
 /** The space that is reserved for a text such as " and 1234 more". */
 const MORE_BYTES = 24;
+const MUTED_TEXT = 'The problem continues, but this sink no longer receives its alerts.';
+const TITLE_PREFIXES: Partial<Record<Notice['change'], string>> = {
+  end: 'Resolved: ',
+  mute: 'Muted: ',
+  repeat: 'Still active: ',
+};
 const GAP_TEXT = 'Alerts may have begun or ended without a message. Only those below are known.';
 
 /**
@@ -53,18 +68,31 @@ export function testMessage(origin: Origin): Message {
   return { status: 'info', title: 'Test message', body };
 }
 
-/** Merges the notices of each alert, and puts the active alerts first. */
+/** Returns the message that checks whether a sink works again, if no alert is waiting for it. */
+export function probeMessage(origin: Origin): Message {
+  const body = `An earlier message to this sink failed. Run "shoal status" to list the current problems.\n\n${footer(origin)}`;
+  return { status: 'info', title: 'This sink works again', body };
+}
+
+/**
+ * Merges the notices of each alert. The active alerts are first, sorted by severity, so that the size limit omits the
+ * least important ones.
+ */
 function entriesOf(notices: readonly Notice[]): Entry[] {
   const entries = new Map<string, Entry>();
   for (const notice of notices) {
-    const earlier = entries.get(notice.alert.id)?.begins ?? 0;
+    const earlier = entries.get(notice.alert.id);
+    // The sink has not received the earlier notice, so the alert is not a repetition.
+    const isNew = notice.change === 'repeat' && earlier !== undefined;
     entries.set(notice.alert.id, {
       ...notice,
-      begins: earlier + Number(notice.change === 'begin'),
+      change: isNew ? 'active' : notice.change,
+      begins: (earlier?.begins ?? 0) + Number(notice.change === 'begin'),
     });
   }
   return [...entries.values()].sort(
-    (a, b) => Number(a.change === 'end') - Number(b.change === 'end'),
+    (a, b) =>
+      Number(a.change === 'end') - Number(b.change === 'end') || rankOf(a.alert) - rankOf(b.alert),
   );
 }
 
@@ -74,19 +102,22 @@ function titleOf(entries: readonly Entry[], origin: Origin): string {
   if (entries.length === 1) {
     const name = nameOf(first.alert, origin).replaceAll(/[^\w.-]/gu, '-');
     const subject = name.length > MAX_TITLE_PART ? `${name.slice(0, MAX_TITLE_PART)}...` : name;
-    const prefix = first.change === 'end' ? 'Resolved: ' : '';
+    const prefix = TITLE_PREFIXES[first.change] ?? '';
     return `${prefix}${kindText(first.alert)}${subject && `: ${subject}`}`;
   }
   const resolved = entries.filter(({ change }) => change === 'end').length;
   const active = entries.length - resolved;
   if (active === 0) return `Resolved: ${resolved} alerts`;
+  if (entries.every(({ change }) => change === 'repeat')) return `Still active: ${active} alerts`;
   return `${active} ${active === 1 ? 'alert' : 'alerts'}${resolved > 0 ? `, ${resolved} resolved` : ''}`;
 }
 
 function detailsOf(entry: Entry, origin: Origin): string {
   const { alert, change, atMs, begins } = entry;
   const name = nameOf(alert, origin);
-  const sinceMs = alert.meta?.createdAtMs ?? atMs;
+  const { severity, sinceMs, remedy, isUnobserved } = problemOf(alert);
+  const label = change === 'end' ? 'Problem was' : `Problem${isUnobserved ? ' (last known)' : ''}`;
+  const advice = change === 'mute' ? MUTED_TEXT : remedy && `What to do: ${oneLine(remedy)}`;
   const period =
     change === 'end'
       ? `From ${timeText(sinceMs)} to ${timeText(atMs)}`
@@ -94,9 +125,12 @@ function detailsOf(entry: Entry, origin: Origin): string {
   return [
     `${headingOf(entry)}${name && `: ${name}`}`,
     // The prefix keeps a user's text from imitating a heading.
-    `${change === 'end' ? 'Problem was' : 'Problem'}: ${oneLine(alert.message)}`,
+    `${label}: ${oneLine(alert.message)}`,
     begins > 1 ? `${period} (began ${begins} times)` : period,
-  ].join('\n');
+    ...(change === 'end' ? [] : [`Severity: ${severity}`, advice]),
+  ]
+    .filter((line) => line !== '')
+    .join('\n');
 }
 
 /** Returns one line for each kind of alert, with as many names as fit. */
@@ -127,7 +161,8 @@ function fitList(items: readonly string[], separator: string, maxBytes: number):
 }
 
 function headingOf({ change, alert }: Entry): string {
-  return `${change === 'end' ? 'RESOLVED' : 'ALERT'} ${kindText(alert)}`;
+  const state = change === 'end' ? 'RESOLVED' : change === 'mute' ? 'MUTED' : 'ALERT';
+  return `${state} ${kindText(alert)}`;
 }
 
 /** Turns a kind such as `node-down` into "Node down". */

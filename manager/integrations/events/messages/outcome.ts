@@ -11,9 +11,8 @@ export type Outcome = Readonly<{
    * - `retry`: the failure is temporary.
    * - `rejected`: the service does not accept this message, which must not be repeated.
    * - `refused`: the service does not accept the sink's address or credentials. Its administrator can change that.
-   * - `revoked`: the webhook no longer works, and its URL must not be used again.
    */
-  kind: 'sent' | 'retry' | 'rejected' | 'refused' | 'revoked';
+  kind: 'sent' | 'retry' | 'rejected' | 'refused';
   /** Empty if all recipients got the message. */
   error: string;
   /** The pause that the service requires before the next request. */
@@ -36,22 +35,32 @@ export function httpOutcome(service: HttpService, response: Response, nowMs: num
   const waitMs = waitMsOf(response, nowMs);
   const json = jsonFields(text);
   if (status >= 200 && status <= 299) {
-    // A mistyped URL can lead to a web page, which also has the status 200.
-    const isConfirmed = service === 'slack' ? text.trim() === 'ok' : asString(json.id) !== '';
-    if (isConfirmed) return { kind: 'sent', error: '', waitMs };
-    const error = `the server returned status ${status}, but not the confirmation of ${service}: check the URL`;
+    const objection = objectionTo(service, text.trim());
+    if (objection === undefined) return { kind: 'sent', error: '', waitMs };
+    const error = `the server returned status ${status}, but ${objection}`;
     return { kind: 'rejected', error, waitMs };
   }
-  // Slack returns a code such as `no_service`. Discord and ntfy return JSON.
+  // Slack returns a code such as `no_service`. Discord, ntfy and Uptime Kuma return JSON.
   const reason = /^[a-z_]{1,64}$/.test(text)
     ? text
-    : asString(json.message) || asString(json.error);
+    : asString(json.message) || asString(json.error) || asString(json.msg);
   const error = `the server returned status ${status}${reason && `: ${reason}`}`;
   if (status === 408 || status === 429 || status >= 500) return { kind: 'retry', error, waitMs };
   if (status === 400 || status === 413) return { kind: 'rejected', error, waitMs };
-  // A self-hosted ntfy is often behind a proxy, which returns 404 while ntfy is down.
-  const isRevoked = service !== 'ntfy' && [401, 403, 404, 410].includes(status);
-  return { kind: isRevoked ? 'revoked' : 'refused', error, waitMs };
+  return { kind: 'refused', error, waitMs };
+}
+
+/** Returns why a 2xx response is not a success. A mistyped URL can lead to a web page, which also has the status 200. */
+function objectionTo(service: HttpService, text: string): string | undefined {
+  if (service === 'heartbeat') {
+    // Healthchecks.io reports these two errors with the status 200.
+    if (text === 'OK (not found)') return 'has no such check: check the URL';
+    if (text === 'OK (rate limited)') return 'ignored the request because of its rate limit';
+    const isPage = /^<(!doctype )?html/i.test(text);
+    return isPage ? "with a web page: use the monitor's ping URL or push URL" : undefined;
+  }
+  const isConfirmed = service === 'slack' ? text === 'ok' : asString(jsonFields(text).id) !== '';
+  return isConfirmed ? undefined : `not the confirmation of ${service}: check the URL`;
 }
 
 /** Classifies a failed SMTP command by its reply code, which is undefined if the connection failed. */

@@ -1,17 +1,18 @@
-// The request formats and size limits of Slack, Discord and ntfy.
+// The request formats and size limits of Slack, Discord, ntfy and heartbeat monitors.
 
 import { ShoalError } from '../../../../shared/errors.ts';
 import type { AlertSinkType } from '../../../../shared/model/cluster/alert-sink.ts';
 import type { Message } from './message.ts';
 
 export type HttpService = Exclude<AlertSinkType, 'email'>;
-export type JsonRequest = Readonly<{ path: string; json: unknown }>;
+/** A POST request with a JSON body, or a GET request if `json` is absent. */
+export type JsonRequest = Readonly<{ path: string; json?: unknown }>;
 
 /**
  * Maximum size of a message's body in UTF-8, which leaves space for the title. Slack allows 3,000 characters in a block's
  * text, and Discord 2,000 in a message. ntfy allows 4,096 bytes in a message and twice that in the escaped request.
  */
-export const MAX_BODY_BYTES: Readonly<Record<AlertSinkType, number>> = {
+export const MAX_BODY_BYTES: Readonly<Record<Exclude<AlertSinkType, 'heartbeat'>, number>> = {
   slack: 2_800,
   discord: 1_800,
   ntfy: 3_000,
@@ -31,6 +32,9 @@ export function parseServiceUrl(service: HttpService, text: string): URL {
   if (service === 'ntfy') {
     if (url === null || !/^https?:$/.test(url.protocol) || !NTFY_TOPIC.test(url.pathname))
       throw invalid('use the URL of a topic, such as https://ntfy.example.com/alerts');
+  } else if (service === 'heartbeat') {
+    if (url === null || !/^https?:$/.test(url.protocol))
+      throw invalid("use the monitor's whole URL, which starts with https:// or http://");
   } else if (url?.protocol !== 'https:') {
     throw invalid('use the whole URL of the webhook, which starts with https://');
   }
@@ -45,8 +49,10 @@ export function secretPartsOf(url: URL): string[] {
   return [url.href, ...url.pathname.split('/'), ...query, ...url.searchParams.values()];
 }
 
-/** Returns the POST request that publishes a message. */
+/** Returns the request that publishes a message. */
 export function requestOf(service: HttpService, url: URL, message: Message): JsonRequest {
+  // Healthchecks accepts GET and POST, but older versions of Uptime Kuma accept only GET.
+  if (service === 'heartbeat') return { path: url.pathname + url.search };
   if (service === 'slack') return { path: url.pathname + url.search, json: slackJson(message) };
   if (service === 'discord') {
     const query = new URLSearchParams(url.search);

@@ -174,7 +174,7 @@ export function createManagerServices(deps: ManagerServicesDeps): ManagerService
     provider: new ProviderSignIn(store, oidcClient),
   });
   const sendMessage = messageSender(store, clock);
-  const alertSinks = new AlertSinks({ store, writer, clock, random, log, sendMessage });
+  const alertSinks = new AlertSinks({ store, writer, consensus, clock, random, log, sendMessage });
   const hostnameOf = (id: string) => store.get('node', id)?.description?.hostname || id;
   const readListeners = async () => ({ nodeId, ports: await listeningPorts() });
   const controlFor = ({ user, nodeId: host }: Admitted) =>

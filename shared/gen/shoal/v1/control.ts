@@ -543,8 +543,15 @@ export interface AlertSinkStatus {
   type: string;
   /** The names of the secrets that the sink uses. */
   secrets: string[];
-  /** The error of the last attempt to send a message. Empty after a success or a leader change. */
+  /**
+   * The error of the last attempt to send a message. Empty after a success. A leader change keeps only the error of a
+   * sink that has been failing for a minute.
+   */
   error: string;
+  /** The least severe alerts that the sink receives. Empty for a heartbeat URL, and before version 0.4.0. */
+  minSeverity: string;
+  /** Whether the sink receives the alerts of temporary stacks. */
+  previews: boolean;
 }
 
 export interface TestAlertSinkRequest {
@@ -5317,7 +5324,7 @@ export const ListAlertSinksResponse: MessageFns<ListAlertSinksResponse> = {
 };
 
 function createBaseAlertSinkStatus(): AlertSinkStatus {
-  return { id: "", name: "", type: "", secrets: [], error: "" };
+  return { id: "", name: "", type: "", secrets: [], error: "", minSeverity: "", previews: false };
 }
 
 export const AlertSinkStatus: MessageFns<AlertSinkStatus> = {
@@ -5336,6 +5343,12 @@ export const AlertSinkStatus: MessageFns<AlertSinkStatus> = {
     }
     if (message.error !== "") {
       writer.uint32(42).string(message.error);
+    }
+    if (message.minSeverity !== "") {
+      writer.uint32(50).string(message.minSeverity);
+    }
+    if (message.previews !== false) {
+      writer.uint32(56).bool(message.previews);
     }
     return writer;
   },
@@ -5393,6 +5406,22 @@ export const AlertSinkStatus: MessageFns<AlertSinkStatus> = {
             message.error = reader.string();
             continue;
           }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.minSeverity = reader.string();
+            continue;
+          }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.previews = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -5415,6 +5444,8 @@ export const AlertSinkStatus: MessageFns<AlertSinkStatus> = {
     message.type = object.type ?? "";
     message.secrets = object.secrets?.map((e) => e) || [];
     message.error = object.error ?? "";
+    message.minSeverity = object.minSeverity ?? "";
+    message.previews = object.previews ?? false;
     return message;
   },
 };

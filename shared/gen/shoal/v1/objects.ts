@@ -1614,7 +1614,11 @@ export interface EventSink {
   /** The sink has acknowledged all events up to this Raft index. */
   acknowledgedIndex: number;
   /** Why deliveries fail. It is cleared by the next successful one, and never contains a credential. */
-  failure?: string | undefined;
+  failure?:
+    | string
+    | undefined;
+  /** When an alert sink last received the daily repetition of the critical alerts, or 0. */
+  repeatedAtMs: number;
 }
 
 /** An active problem in the cluster. It is deleted when the problem is resolved. Its id is `kind/subject_id`. */
@@ -15060,7 +15064,7 @@ export const Cluster: MessageFns<Cluster> = {
 };
 
 function createBaseEventSink(): EventSink {
-  return { id: "", meta: undefined, acknowledgedIndex: 0, failure: undefined };
+  return { id: "", meta: undefined, acknowledgedIndex: 0, failure: undefined, repeatedAtMs: 0 };
 }
 
 export const EventSink: MessageFns<EventSink> = {
@@ -15076,6 +15080,9 @@ export const EventSink: MessageFns<EventSink> = {
     }
     if (message.failure !== undefined) {
       writer.uint32(34).string(message.failure);
+    }
+    if (message.repeatedAtMs !== 0) {
+      writer.uint32(40).int64(message.repeatedAtMs);
     }
     return writer;
   },
@@ -15125,6 +15132,14 @@ export const EventSink: MessageFns<EventSink> = {
             message.failure = reader.string();
             continue;
           }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.repeatedAtMs = longToNumber(reader.int64());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -15146,6 +15161,7 @@ export const EventSink: MessageFns<EventSink> = {
     message.meta = (object.meta !== undefined && object.meta !== null) ? Meta.fromPartial(object.meta) : undefined;
     message.acknowledgedIndex = object.acknowledgedIndex ?? 0;
     message.failure = object.failure ?? undefined;
+    message.repeatedAtMs = object.repeatedAtMs ?? 0;
     return message;
   },
 };

@@ -2,16 +2,16 @@
 // one log take turns as the leader, and the service fails in every documented way. A seed determines each run.
 
 import test from 'ava';
-import { alertOf } from '../../../../manager/integrations/events/alert-rules.ts';
 import { AlertSinks } from '../../../../manager/integrations/events/alert-sinks.ts';
 import type { Outcome } from '../../../../manager/integrations/events/messages/outcome.ts';
 import { runEvents } from '../../../../manager/integrations/events/runner.ts';
 import type { SendMessage } from '../../../../manager/integrations/events/sink.ts';
 import { Store } from '../../../../manager/store/store.ts';
-import { createAction, removeAction } from '../../../../manager/store/tables.ts';
+import { createAction, removeAction, updateAction } from '../../../../manager/store/tables.ts';
 import type { Writer } from '../../../../manager/store/types.ts';
 import { StoreWriter } from '../../../../manager/store/writer.ts';
 import { aborted } from '../../../../shared/async/abort.ts';
+import { Alert, type ProblemDetails } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { EVENT_SINK_LABEL } from '../../../../shared/labels/names.ts';
 import { silentLog } from '../../../../shared/log.ts';
 import { randomInt } from '../../../../shared/random.ts';
@@ -26,6 +26,9 @@ import { SeededRandom } from '../../../support/seeded-random.ts';
 import { InMemoryConsensus } from '../../../support/store.ts';
 
 const MINUTE = 60_000;
+const HOUR = 60 * MINUTE;
+const CRITICAL = { severity: 'critical' };
+const HEARTBEAT = { type: 'heartbeat', 'url-secret': 'url' };
 const SENT: Outcome = { kind: 'sent', error: '' };
 const EMAIL = {
   type: 'email',
@@ -37,6 +40,17 @@ const EMAIL = {
 };
 const never = new AbortController().signal;
 
+function alertOf(name: string, details: Partial<ProblemDetails>): Alert {
+  return Alert.fromPartial({
+    id: `node-down/${name}`,
+    kind: 'node-down',
+    subjectId: name,
+    subjectName: name,
+    message: 'no heartbeat',
+    details: { severity: 'warning', ...details },
+  });
+}
+
 class World {
   readonly clock = new ManualClock();
   readonly random: SeededRandom;
@@ -44,6 +58,7 @@ class World {
   readonly attempts: { atMs: number; title: string; body: string; to: unknown; kind: string }[] =
     [];
   respond: () => Outcome | 'hang' = () => SENT;
+  hasQuorum = true;
   /** Replaces the leader's writes. */
   write: Writer['write'] | undefined;
   readonly #stores: [Store, Store];
@@ -77,11 +92,20 @@ class World {
     return this.attempts.filter(({ kind }) => kind === 'sent').map(({ title }) => title);
   }
 
-  async addSink(): Promise<this> {
+  /** The stored error of the sink, from which the problem `sink-failing` is derived. */
+  get failure(): string {
+    return this.store.get('sink', this.sinkId)?.failure ?? '';
+  }
+
+  get sinkId(): string {
+    return this.store.byName('config', 'ops')?.id ?? '';
+  }
+
+  async addSink(settings: object = EMAIL): Promise<this> {
     const spec = {
       name: 'ops',
       labels: { [EVENT_SINK_LABEL]: '' },
-      data: Buffer.from(JSON.stringify(EMAIL)),
+      data: Buffer.from(JSON.stringify(settings)),
     };
     await this.writer.write([
       createAction('cluster', clusterFixture()),
@@ -92,13 +116,26 @@ class World {
   }
 
   /** Begins or ends the alert of a node, and returns the heading that reports the change. */
-  async toggle(name: string): Promise<string> {
-    const alert = alertOf('node-down', { id: name, name }, 'no heartbeat');
+  async toggle(name: string, details: Partial<ProblemDetails> = {}): Promise<string> {
+    const alert = alertOf(name, details);
     const isActive = this.store.get('alert', alert.id) !== undefined;
     await this.writer.write([
       isActive ? removeAction('alert', alert.id) : createAction('alert', alert),
     ]);
     return `${isActive ? 'RESOLVED' : 'ALERT'} Node down: ${name}`;
+  }
+
+  async update(name: string, details: Partial<ProblemDetails>): Promise<void> {
+    const alert = alertOf(name, details);
+    const { meta } = this.store.get('alert', alert.id) ?? {};
+    await this.writer.write([updateAction('alert', { ...alert, meta })]);
+  }
+
+  /** Returns the titles of the messages that arrive within `durationMs`. */
+  async titlesWithin(durationMs: number): Promise<string[]> {
+    const before = this.titles.length;
+    await this.clock.advance(durationMs);
+    return this.titles.slice(before);
   }
 
   async changeLeader(): Promise<void> {
@@ -110,7 +147,9 @@ class World {
         (this.write ?? this.writer.write.bind(this.writer))(...args),
     });
     const deps = { store, writer, clock, random, log: silentLog };
-    const sinks = new AlertSinks({ ...deps, sendMessage: this.#send });
+    const readBarrier = () =>
+      this.hasQuorum ? Promise.resolve(store.index) : Promise.reject(new Error('no leader'));
+    const sinks = new AlertSinks({ ...deps, consensus: { readBarrier }, sendMessage: this.#send });
     const stop = new AbortController();
     const openSink = () => {
       throw new TypeError('there is no event sink');
@@ -181,22 +220,23 @@ for (let seed = 1; seed <= 20; seed++) {
   });
 }
 
-test('a storm is one message, and a day of flapping stays within the limits of all services', async (t) => {
-  const world = await new World().addSink();
-  for (let i = 0; i < 300; i++) await world.toggle(`h${i}`);
-  await world.clock.advance(5_000);
-  t.deepEqual(world.titles, ['300 alerts']);
-  for (let step = 0; step < 1_438; step++) {
-    await world.toggle('flapping');
-    await world.clock.advance(step < 100 ? 1_000 : 64_000);
-  }
-  await world.clock.advance(6 * MINUTE);
-  const times = world.attempts.map(({ atMs }) => atMs);
-  t.true(times.length > 200 && times.length <= 250, `${times.length} messages`);
-  t.true(times.every((atMs, i) => atMs - (times[i - 1] ?? Number.NEGATIVE_INFINITY) >= 5_000));
-  t.is(world.titles.at(-1), 'Resolved: Node down: flapping');
-  await world.stop();
-});
+for (const severity of ['warning', 'critical'])
+  test(`a storm is one message, and a day of ${severity} flapping stays within the limits of all services`, async (t) => {
+    const world = await new World().addSink();
+    for (let i = 0; i < 300; i++) await world.toggle(`h${i}`);
+    await world.clock.advance(5_000);
+    t.deepEqual(world.titles, ['300 alerts']);
+    for (let step = 0; step < 1_438; step++) {
+      await world.toggle('flapping', { severity });
+      await world.clock.advance(step < 100 ? 1_000 : 64_000);
+    }
+    await world.clock.advance(7 * MINUTE);
+    const times = world.attempts.map(({ atMs }) => atMs);
+    t.true(times.length > 200 && times.length <= 250, `${times.length} messages`);
+    t.true(times.every((atMs, i) => atMs - (times[i - 1] ?? Number.NEGATIVE_INFINITY) >= 5_000));
+    t.is(world.titles.at(-1), 'Resolved: Node down: flapping');
+    await world.stop();
+  });
 
 test('a new sink receives the active alerts once, even if the leader changes first', async (t) => {
   const world = new World();
@@ -250,6 +290,7 @@ test('the pause that a service requires is kept, and a rejected message is not r
   const outcomes: Outcome[] = [
     { kind: 'retry', error: '429', waitMs: 20 * MINUTE },
     { kind: 'rejected', error: '400' },
+    SENT,
     { ...SENT, waitMs: 20 * MINUTE },
   ];
   world.respond = () => outcomes.shift() ?? SENT;
@@ -258,29 +299,31 @@ test('the pause that a service requires is kept, and a rejected message is not r
     await world.clock.advance(minutes * MINUTE);
     return world.attempts.length;
   };
-  t.deepEqual([await attemptsAfter(19, 'h1'), await attemptsAfter(60)], [1, 2]);
+  t.deepEqual([await attemptsAfter(19, 'h1'), await attemptsAfter(60)], [1, 3]);
   t.deepEqual(
     [await attemptsAfter(1, 'h2'), await attemptsAfter(18, 'h3'), await attemptsAfter(2)],
-    [3, 3, 4],
+    [4, 4, 5],
   );
-  t.deepEqual(world.titles, ['Node down: h2', 'Node down: h3']);
+  t.deepEqual(world.titles, ['This sink works again', 'Node down: h2', 'Node down: h3']);
   await world.stop();
 });
 
-test('a revoked webhook is not used again until its secret is replaced or a test succeeds', async (t) => {
+test('a refused sink is tried again: slowly, or at once after a new secret, a test or a critical alert', async (t) => {
   const repairs = [
     (world: World) =>
       world.writer.write([createAction('secret', secretFixture({ spec: { name: 'key' } }))]),
     (world: World) => world.sinks.test('ops', never),
+    (world: World) => world.update('h1', CRITICAL),
+    (world: World) => world.clock.advance(30 * MINUTE),
   ];
   for (const repair of repairs) {
     const world = await new World().addSink();
-    world.respond = () => ({ kind: 'revoked', error: 'status 404' });
+    world.respond = () => ({ kind: 'refused', error: 'status 404' });
     for (const name of ['h1', 'h2']) {
       await world.toggle(name);
       await world.clock.advance(24 * 60 * MINUTE);
     }
-    t.is(world.attempts.length, 1);
+    t.true(world.attempts.length > 90 && world.attempts.length < 200);
     await t.throwsAsync(world.sinks.test('ops', never), {
       message: 'the test message failed: status 404',
     });
@@ -309,5 +352,174 @@ test('a mail is repeated only for a deferred recipient, who does not delay the o
   await t.throwsAsync(world.sinks.test('ops', never), {
     message: /reached only some recipients: bob@b: 451/,
   });
+  await world.stop();
+});
+
+test('a critical alert is sent at once although warnings have used up their budget', async (t) => {
+  const world = await new World().addSink();
+  for (let i = 0; i < 30; i++) {
+    await world.toggle(`warning${i}`);
+    await world.clock.advance(6_000);
+  }
+  t.is(world.titles.length, 10);
+  for (let i = 0; i < 10; i++) {
+    await world.toggle(`h${i}`, CRITICAL);
+    t.is((await world.titlesWithin(5_000)).length, 1);
+    t.true(world.attempts.at(-1)?.body.startsWith(`ALERT Node down: h${i}\n`));
+  }
+  await world.stop();
+});
+
+test('critical alerts are repeated once a day while they last, however often the leader changes', async (t) => {
+  for (const hasElections of [false, true]) {
+    const world = await new World().addSink();
+    const pass = async (hours: number) => {
+      const titles: string[] = [];
+      for (let hour = 0; hour < hours; hour++) {
+        titles.push(...(await world.titlesWithin(HOUR)));
+        if (hasElections) await world.changeLeader();
+      }
+      return titles;
+    };
+    await world.toggle('warning');
+    await world.toggle('h1', CRITICAL);
+    t.deepEqual(await pass(23), ['2 alerts']);
+    t.deepEqual(await pass(24), ['Still active: Node down: h1']);
+    await world.toggle('h2', CRITICAL);
+    t.deepEqual(await pass(24), ['Node down: h2', 'Still active: 2 alerts']);
+    for (const name of ['h1', 'h2']) await world.toggle(name);
+    t.deepEqual(await pass(72), ['Resolved: 2 alerts']);
+    t.is(world.clock.timers, 0);
+    await world.stop();
+  }
+});
+
+test('a repetition that waits for a failing sink is sent once, and not for an alert that has ended', async (t) => {
+  const world = await new World().addSink();
+  for (const name of ['h1', 'h2']) await world.toggle(name, CRITICAL);
+  await world.clock.advance(HOUR);
+  world.respond = () => ({ kind: 'refused', error: '403' });
+  await world.clock.advance(60 * HOUR);
+  await world.toggle('h1');
+  world.respond = () => SENT;
+  t.deepEqual(await world.titlesWithin(HOUR), ['1 alert, 1 resolved']);
+  await world.stop();
+});
+
+for (const [settings, expected] of [
+  [{}, ['critical', 'warning']],
+  [{ 'min-severity': 'critical' }, ['critical']],
+  [{ 'min-severity': 'info', previews: true }, ['critical', 'info', 'preview', 'warning']],
+] as const) {
+  test(`a sink with the settings ${JSON.stringify(settings)} receives ${expected}`, async (t) => {
+    const world = new World();
+    const toggleAll = async () => {
+      for (const severity of ['critical', 'warning', 'info'])
+        await world.toggle(severity, { severity });
+      await world.toggle('preview', { ...CRITICAL, isPreview: true });
+    };
+    await toggleAll();
+    await world.addSink({ ...EMAIL, ...settings });
+    for (let round = 0; round < 3; round++) {
+      await world.clock.advance(MINUTE);
+      const names = world.attempts[round]?.body.match(/(?<=^[A-Z]+ Node down: ).*/gm);
+      t.deepEqual(names?.sort(), [...expected]);
+      await toggleAll();
+    }
+    await world.stop();
+  });
+}
+
+test('a change of a problem is sent only if it is worse, or if the sink will not receive its end', async (t) => {
+  for (const [minSeverity, expected] of [
+    ['warning', ['ALERT', '', 'ALERT', 'ALERT', '', 'RESOLVED']],
+    ['critical', ['', '', 'ALERT', 'ALERT', 'MUTED', '']],
+  ] as const) {
+    const world = await new World().addSink({ ...EMAIL, 'min-severity': minSeverity });
+    const states: string[] = [];
+    for (const step of [
+      () => world.toggle('h1'),
+      () => world.update('h1', { isUnobserved: true }),
+      () => world.update('h1', CRITICAL),
+      () => world.update('h1', { ...CRITICAL, sinceMs: 1 }),
+      () => world.update('h1', { sinceMs: 1 }),
+      () => world.toggle('h1'),
+    ]) {
+      await step();
+      const [title] = await world.titlesWithin(MINUTE);
+      states.push((title && world.attempts.at(-1)?.body.split(' ')[0]) ?? '');
+    }
+    t.deepEqual(states, [...expected]);
+    await world.stop();
+  }
+});
+
+test('the alert of an older leader is not sent again when it gets its details', async (t) => {
+  const world = await new World().addSink();
+  await world.writer.write([createAction('alert', { ...alertOf('h1', {}), details: undefined })]);
+  await world.clock.advance(MINUTE);
+  await world.changeLeader();
+  await world.update('h1', { ...CRITICAL, sinceMs: world.clock.now() });
+  await world.clock.advance(MINUTE);
+  await world.toggle('h1');
+  await world.clock.advance(MINUTE);
+  t.deepEqual(world.titles, ['Node down: h1', 'Resolved: Node down: h1']);
+  await world.stop();
+});
+
+test('a lasting failure is stored through elections until a message arrives, and a single one is not', async (t) => {
+  for (const kind of ['retry', 'refused', 'rejected'] as const) {
+    const world = await new World().addSink();
+    const failures = new Set<string>();
+    world.store.onCommit(() => failures.add(world.failure));
+    const outcomes: Outcome[] = [{ kind, error: 'once' }];
+    world.respond = () => outcomes.shift() ?? SENT;
+    await world.toggle('h1');
+    t.is((await world.titlesWithin(MINUTE)).length, 1);
+    t.deepEqual([...failures], ['']);
+    world.respond = () => ({ kind, error: 'always' });
+    await world.toggle('h2');
+    await world.clock.advance(5 * MINUTE);
+    failures.clear();
+    await world.toggle(world.sinkId);
+    await world.changeLeader();
+    t.like(world.sinks.list(), [{ error: 'always' }]);
+    await world.clock.advance(HOUR);
+    t.deepEqual([...failures], ['always']);
+    world.respond = () => SENT;
+    t.deepEqual(await world.titlesWithin(HOUR), [
+      kind === 'rejected' ? 'This sink works again' : 'Node down: h2',
+    ]);
+    t.is(world.failure, '');
+    await world.stop();
+  }
+});
+
+test('a heartbeat is sent twice a minute without a write, and only while there is a quorum', async (t) => {
+  const world = await new World().addSink(HEARTBEAT);
+  await world.toggle('h1', CRITICAL);
+  await world.clock.advance(MINUTE);
+  const { index } = world.store;
+  t.is((await world.titlesWithin(10 * MINUTE)).length, 20);
+  world.hasQuorum = false;
+  t.deepEqual(await world.titlesWithin(10 * MINUTE), []);
+  await t.throwsAsync(world.sinks.test('ops', never), { message: /cannot confirm the quorum/ });
+  t.is(world.store.index, index);
+  world.hasQuorum = true;
+  const before = world.titles.length;
+  await world.changeLeader();
+  t.is(world.titles.length, before + 1, 'a new leader does not wait');
+  await world.stop();
+  t.is(world.clock.timers, 0);
+});
+
+test('a heartbeat URL that fails is stored as failing until it responds again', async (t) => {
+  const world = await new World().addSink(HEARTBEAT);
+  world.respond = () => 'hang';
+  await world.clock.advance(3 * MINUTE);
+  t.is(world.failure, 'no response within 20 s');
+  world.respond = () => SENT;
+  await world.clock.advance(MINUTE);
+  t.is(world.failure, '');
   await world.stop();
 });

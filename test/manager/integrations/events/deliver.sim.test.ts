@@ -9,6 +9,7 @@ import type { Sink } from '../../../../manager/integrations/events/sink.ts';
 import { Store } from '../../../../manager/store/store.ts';
 import { createAction, removeAction, updateAction } from '../../../../manager/store/tables.ts';
 import { StoreWriter } from '../../../../manager/store/writer.ts';
+import { Alert } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { EVENT_SINK_LABEL } from '../../../../shared/labels/names.ts';
 import { silentLog } from '../../../../shared/log.ts';
 import { randomInt } from '../../../../shared/random.ts';
@@ -164,8 +165,12 @@ test('a sink that was unreachable for longer than changes are retained receives 
     await world.writer.write([createAction('service', serviceFixture())]);
   await world.clock.advance(5_000);
   await world.changeLeader();
+  await world.clock.advance(180_000);
+  const isFailing = () => [...world.store.all('sink')].some(({ failure }) => failure);
+  t.true(isFailing());
   world.faultRatio = 0;
   await world.clock.advance(120_000);
+  t.false(isFailing());
   await world.writer.write([createAction('service', serviceFixture({ spec: { name: 'later' } }))]);
   await world.clock.advance(5_000);
   const last = world.received.get('first')?.slice(-2) ?? [];
@@ -175,6 +180,34 @@ test('a sink that was unreachable for longer than changes are retained receives 
   );
   t.is(last[0]?.data.Actor.Attributes.after, '2', 'all after the declaration is missing');
   t.is(last[1]?.data.Actor.Attributes.name, 'later');
+  await world.end();
+});
+
+test('a new sink receives the alerts that are already active, except for advice and previews', async (t) => {
+  const world = new World(1);
+  const alerts = [{ severity: 'critical' }, { severity: 'info' }, { isPreview: true }].map(
+    (details, at) =>
+      Alert.fromPartial({
+        id: `node-down/h${at}`,
+        kind: 'node-down',
+        subjectId: `h${at}`,
+        details,
+      }),
+  );
+  await world.writer.write(alerts.map((alert) => createAction('alert', alert)));
+  world.lead();
+  await world.writer.write([createAction('config', sinkConfig('first'))]);
+  await world.clock.advance(5_000);
+  await world.writer.write(alerts.map(({ id }) => removeAction('alert', id)));
+  await world.clock.advance(5_000);
+  await world.changeLeader();
+  await world.clock.advance(5_000);
+  t.deepEqual(
+    world.received
+      .get('first')
+      ?.map(({ type, subject, data }) => `${type} ${subject} ${data.Actor.Attributes.severity}`),
+    ['shoal.alert.begin h0 critical', 'shoal.alert.end h0 critical'],
+  );
   await world.end();
 });
 

@@ -2,6 +2,7 @@
 
 import { spawn } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { createServer as createHttpServer } from 'node:http';
 import { type AddressInfo, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -81,7 +82,7 @@ for (const [type, path] of [
     t.like(await send({ type }, { url, ca }), { kind: 'sent', error: '' });
     t.regex((await send({ type }, { url })).error, /unknown authority: .* --ca-root/);
     const revoked = await send({ type }, { url: `${url}x`, ca });
-    t.is(revoked.kind, 'revoked');
+    t.is(revoked.kind, 'refused');
     t.regex(
       revoked.error,
       /^localhost:\d+: the server returned status 404: (no_service|Unknown Webhook)$/,
@@ -95,6 +96,24 @@ for (const [type, path] of [
     t.is(server.messages.length, 1);
   });
 }
+
+test('a heartbeat is a GET request for the unchanged URL, which no error contains', async (t) => {
+  const path = `/api/push/${TOKEN}?status=up&msg=OK&ping=`;
+  const requests: string[] = [];
+  const server = createHttpServer(({ method, url, headers }, response) => {
+    requests.push(`${method} ${url} ${headers['content-type']}`);
+    if (url === path) response.end('{"ok":true}');
+    else response.writeHead(404).end(JSON.stringify({ ok: false, msg: `No monitor at ${url}` }));
+  });
+  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
+  t.teardown(() => server.close());
+  const base = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  t.like(await send({ type: 'heartbeat' }, { url: base + path }), { kind: 'sent', error: '' });
+  t.deepEqual(requests, [`GET ${path} undefined`]);
+  const { error } = await send({ type: 'heartbeat' }, { url: `${base}/${TOKEN}` });
+  t.regex(error, /^127.0.0.1:\d+: the server returned status 404: No monitor at/);
+  t.false(error.includes(TOKEN));
+});
 
 test('ntfy stores any message unchanged as plain text, and its refusals are recognized', async (t) => {
   const base = `http://127.0.0.1:${await freePort()}`;

@@ -21,6 +21,7 @@ test('parseSink() fills in defaults', (t) => {
   });
   t.deepEqual(webhook.target, { kind: 'webhook', url: 'https://a/b', signatureSecret: 'key' });
   t.deepEqual([webhook.events, webhook.pendingSeconds], [['alert'], 60]);
+  t.deepEqual(webhook.filter, { minSeverity: 'warning', previews: false });
 });
 
 test('parseSink() names the invalid key', (t) => {
@@ -41,6 +42,13 @@ test('parseSink() names the invalid key', (t) => {
     [{ ...nats, events: ['task'] }, /events: must be a list of service/],
     [{ ...nats, events: 'alert' }, /events: must be a list of service/],
     [{ ...nats, 'pending-seconds': 0 }, /pending-seconds: must be a positive integer/],
+    [{ ...nats, 'min-severity': 'high' }, /min-severity: must be one of critical, warning, info/],
+    [{ ...email, previews: 'yes' }, /previews: must be true or false/],
+    [
+      { type: 'heartbeat', 'url-secret': 'https://a/b' },
+      /url-secret: must be the name of a secret/,
+    ],
+    [{ type: 'heartbeat', 'url-secret': 'u', previews: true }, /previews: unknown key/],
     [{ ...nats, username: 5 }, /username: must be a string/],
     [{ type: 'redis', url: 'r', 'max-length': 1.5 }, /max-length: must be a positive integer/],
     [{ type: 'slack', url: 'https://a/b' }, /url: unknown key for a slack sink/],

@@ -21,7 +21,16 @@ function notice(
   message = 'it failed',
 ): Notice {
   const meta = { createdAtMs: Date.UTC(2026, 4, 4, 10) };
-  const alert = { id: `${kind}/${name}`, kind, subjectId: name, subjectName: name, message, meta };
+  const details = { severity: kind === 'node-down' ? 'critical' : 'warning', remedy: 'repair it' };
+  const alert = {
+    id: `${kind}/${name}`,
+    kind,
+    subjectId: name,
+    subjectName: name,
+    message,
+    meta,
+    details,
+  };
   return { change, alert: Alert.fromPartial(alert), atMs: meta.createdAtMs + 90_000 };
 }
 
@@ -32,7 +41,7 @@ test('composeMessage() describes the beginning and the end of an alert of any ki
   t.deepEqual(compose([notice('begin', 'release-failed', 'shop', 'step 1:\n  exit code 3')]), {
     status: 'alert',
     title: 'Release failed: shop',
-    body: 'ALERT Release failed: shop\nProblem: step 1: exit code 3\nSince 2026-05-04 10:00:00 UTC\n\nShoal cluster c1, sink ops',
+    body: 'ALERT Release failed: shop\nProblem: step 1: exit code 3\nSince 2026-05-04 10:00:00 UTC\nSeverity: warning\nWhat to do: repair it\n\nShoal cluster c1, sink ops',
   });
   t.deepEqual(compose([notice('end', 'quorum-at-risk', ORIGIN.clusterId)]), {
     status: 'resolved',
@@ -45,10 +54,10 @@ test('composeMessage() reports a flapping alert once, with its latest state', (t
   const changes = ['begin', 'end', 'begin', 'end', 'begin'] as const;
   const { title, body } = compose(changes.map((change) => notice(change, 'node-down', 'h2')));
   t.is(title, 'Node down: h2');
-  t.regex(body, /^ALERT Node down: h2\n.*\nSince .* \(began 3 times\)\n\nShoal/);
+  t.regex(body, /^ALERT Node down: h2\n.*\nSince .* \(began 3 times\)\nSeverity: critical\n/);
 });
 
-test('composeMessage() lists a storm by kind, so that one kind cannot hide another', (t) => {
+test('composeMessage() lists a storm by kind, with the critical alerts first', (t) => {
   const { title, body } = compose([
     notice('end', 'crash-loop', 'api'),
     ...Array.from({ length: 500 }, (_, i) => notice('begin', 'task-pending', `web${i}`)),
@@ -56,11 +65,11 @@ test('composeMessage() lists a storm by kind, so that one kind cannot hide anoth
   ]);
   t.is(title, '501 alerts, 1 resolved');
   const [, names = '', more] =
-    /^ALERT Task pending \(500\): (.*), and (\d+) more\n/.exec(body) ?? [];
+    /\nALERT Task pending \(500\): (.*), and (\d+) more\n/.exec(body) ?? [];
   t.is(names.split(', ').length + Number(more), 500);
   t.regex(
     body,
-    /\nALERT Node down \(1\): h2\nFirst problem: heartbeat failure\nRESOLVED Crash loop \(1\): api\n/,
+    /^ALERT Node down \(1\): h2\nFirst problem: heartbeat failure\n.*\nRESOLVED Crash loop \(1\): api\n/,
   );
 });
 
@@ -74,7 +83,7 @@ test('composeMessage() reports a gap even if no alert is active', (t) => {
 
 test("composeMessage() keeps its size limit, and users' text cannot start a line or change the title's syntax", (t) => {
   const ownLine =
-    /^(ALERT |RESOLVED |Problem|First problem: |Since |From |Alerts may |Shoal cluster |and \d+ more$|$)/;
+    /^(ALERT |RESOLVED |MUTED |Severity: |What to do: |The problem continues|Problem|First problem: |Since |From |Alerts may |Shoal cluster |and \d+ more$|$)/;
   fc.assert(
     fc.property(
       hostileReport,
@@ -86,11 +95,15 @@ test("composeMessage() keeps its size limit, and users' text cannot start a line
         t.notRegex(body, /(?!\n)[\p{Cc}\p{Cf}\p{Cs}\p{Zl}\p{Zp}]/u);
         const lines = body.split('\n');
         t.deepEqual(
-          lines.filter((line) => !ownLine.test(line)),
+          // The size limit can end the text within one of Shoal's own labels.
+          lines.filter(
+            (line, at) =>
+              !ownLine.test(line) && !(at === lines.length - 3 && /^[A-Za-z :]{0,21}…$/.test(line)),
+          ),
           [],
         );
         if (report.notices.length === 1)
-          t.is(lines.filter((line) => /^(ALERT|RESOLVED)/.test(line)).length, 1);
+          t.is(lines.filter((line) => /^(ALERT|RESOLVED|MUTED)/.test(line)).length, 1);
       },
     ),
   );

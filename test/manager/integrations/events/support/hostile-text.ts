@@ -57,7 +57,7 @@ const hostileText = fc
 
 const notice = fc
   .record({
-    change: fc.constantFrom('begin', 'end', 'active'),
+    change: fc.constantFrom('begin', 'escalate', 'mute', 'end', 'active', 'repeat'),
     kind: fc.oneof(
       fc.constantFrom('node-down', 'crash-loop'),
       fc.stringMatching(/^[a-z]{3,12}-failed$/),
@@ -65,6 +65,7 @@ const notice = fc
     subjectId: fc.nat(500).map(String),
     subjectName: hostileText,
     message: hostileText,
+    details: fc.record({ remedy: hostileText }),
   })
   .map(({ change, ...alert }): Notice => {
     const id = `${alert.kind}/${alert.subjectId}`;
