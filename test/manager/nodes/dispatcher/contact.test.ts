@@ -8,7 +8,7 @@ import { LivenessDigest } from '../../../../shared/gen/shoal/v1/peer.ts';
  * Takes a character for each second of a leader's term. `+` is a heartbeat, `v` the manager's report for its own
  * restarting agent, `s` a summary of steady sessions, and `.` silence.
  */
-function confirms(seconds, version = 0) {
+function confirms(seconds: string, version = 0) {
   const [liveness, store] = [new Liveness(), new Store()];
   let sequence = 0;
   for (const [second, sign] of [...seconds].entries()) {
@@ -36,7 +36,7 @@ for (const [title, seconds, expected] of [
   ['only its manager reports', `${SETTLED}vvv`, false],
   ['only summaries have reported its node', 's'.repeat(30), true],
   ['its node is listed again after many summaries', `${'s'.repeat(30)}+`, true],
-]) {
+] as const) {
   test(`a task is ${expected ? '' : 'not '}confirmed if ${title}`, (t) => {
     t.is(confirms(seconds), expected);
   });
