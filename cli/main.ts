@@ -1,7 +1,9 @@
 import { UnknownFlagError, UsageError } from './command-line/arguments.ts';
 import { errorText } from './files/io/file-error.ts';
+import { InterruptedError } from './follow/io/interruptible.ts';
 import { printText, warn } from './output/io/output.ts';
 
+const ENDED_BY_SIGINT = 130;
 const ENDED_BY_SIGPIPE = 141;
 
 async function run(args: readonly string[]): Promise<void> {
@@ -17,11 +19,10 @@ async function run(args: readonly string[]): Promise<void> {
   }
   const { command, flags, rest } = request;
   // Imported lazily, because `--help` needs no HTTP client.
-  const { Engine } = await import('./engine/io/engine.ts');
-  const { Connector } = await import('./engine/io/connector.ts');
+  const { engineFor } = await import('./follow/io/engine-for.ts');
   const { destinationOf } = await import('./engine/io/destination.ts');
-  const connector = new Connector(() => destinationOf(flags), command.failover, warn);
-  await command.run({ engine: new Engine(connector, flags.stale === true), flags, rest });
+  const engine = engineFor(command, () => destinationOf(flags), flags.stale === true);
+  await command.run({ engine, flags, rest });
 }
 
 // Exit quietly when a reader such as `head` closes the pipe. Other programs are killed by SIGPIPE in that case, but
@@ -36,6 +37,9 @@ function report(error: unknown): void {
   if (isUsage && !(error instanceof UnknownFlagError))
     process.stderr.write('See "shoal --help".\n');
   process.exitCode ??= isUsage ? 2 : 1;
+  // Do not wait for a connection attempt that is still in progress.
+  if (error instanceof InterruptedError)
+    process.stderr.write('', () => process.exit(ENDED_BY_SIGINT));
 }
 
 // A bundle cannot use top-level await. Without it, Node exits with 0 if a command waits for an event that cannot occur.

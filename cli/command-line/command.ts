@@ -66,7 +66,9 @@ export type Command<F extends Flags = Flags> = Readonly<{
    * command line of another program.
    */
   passesAfter?: number;
-  /** When the command can use another manager of its context. The default is `at-start`. */
+  /** Set for a command that waits for an operation in the cluster. Its requests are repeated during an outage. */
+  waits?: true;
+  /** When the command can use another manager of its context. The default is `any-time` if it waits, else `at-start`. */
   failover?: Failover;
   examples: readonly string[];
 }> & { run(call: Call<F>): Promise<void> };

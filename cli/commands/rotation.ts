@@ -2,7 +2,7 @@ import { UsageError } from '../command-line/arguments.ts';
 import { command, type Group } from '../command-line/command.ts';
 import { parseTimeoutMs, TIMEOUT_FLAG } from '../command-line/timeout-flag.ts';
 import { readPayload } from '../files/io/input-file.ts';
-import { interruptible } from '../service/io/service-watch.ts';
+import { interruptible } from '../follow/io/interruptible.ts';
 import type { FileKind } from '../stack/file-versions.ts';
 import { rotate } from '../stack/rotate.ts';
 
@@ -16,6 +16,7 @@ function rotation(kind: FileKind, example: string): Group {
         about: `Replace the content of a ${kind} with a file, and update the services that use it`,
         takes: 'NAME FILE',
         flags: TIMEOUT_FLAG,
+        waits: true,
         examples: [example],
         async run({ engine, flags, rest }) {
           const [name, file, ...more] = rest;
@@ -26,7 +27,9 @@ function rotation(kind: FileKind, example: string): Group {
           }
           const data = await readPayload(file);
           const options = { withinMs: parseTimeoutMs(flags.timeout) };
-          await interruptible((signal) => rotate(engine, kind, name, data, { ...options, signal }));
+          await interruptible(engine, (signal) =>
+            rotate(engine, kind, name, data, { ...options, signal }),
+          );
         },
       }),
     ],

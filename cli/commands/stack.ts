@@ -1,7 +1,5 @@
 import { removeStack } from '../../shared/compose/apply.ts';
-import { stackPath } from '../../shared/compose/release.ts';
 import { MAX_EXPIRY_MS, noteOf } from '../../shared/deploy/limits.ts';
-import type { CreatedReleaseJson } from '../../shared/docker/api/release.ts';
 import type { ServiceJson, TaskJson } from '../../shared/docker/api/swarm.ts';
 import { parseDuration } from '../../shared/docker/duration.ts';
 import { STACK_LABEL } from '../../shared/labels/names.ts';
@@ -12,11 +10,11 @@ import { oneArgument, requireArguments, UsageError } from '../command-line/argum
 import { command, type Flags, type Group, type Values } from '../command-line/command.ts';
 import { parseTimeoutMs, TIMEOUT_FLAG } from '../command-line/timeout-flag.ts';
 import type { Engine } from '../engine/io/engine.ts';
+import { interruptible } from '../follow/io/interruptible.ts';
 import { registryLogins } from '../image/io/registry-logins.ts';
 import { printLine, printList, printOutput, warn } from '../output/io/output.ts';
 import { serviceRows, taskRows } from '../output/rows.ts';
 import { incompleteDataWarnings } from '../service/io/initializing-tasks.ts';
-import { interruptible } from '../service/io/service-watch.ts';
 import { buildRefusals, builtImages } from '../stack/compose-build.ts';
 import { followRelease } from '../stack/follow-release.ts';
 import { readProject } from '../stack/io/compose-files.ts';
@@ -32,6 +30,7 @@ import {
   rollbackDifference,
 } from '../stack/stack-history.ts';
 import { defaultStack } from '../stack/stack-name.ts';
+import { startRollback } from '../stack/start-release.ts';
 import { traefikRoutes } from '../stack/traefik-routes.ts';
 import { nodesOfTasks } from '../task/io/task-nodes.ts';
 import { traefikText } from '../traefik/text.ts';
@@ -133,6 +132,7 @@ const deploy = command({
   name: 'deploy',
   about: 'Deploy a new stack or update an existing stack from Compose files',
   takes: '[STACK]',
+  waits: true,
   flags: {
     ...FILES,
     ...BUILD_ON_FLAG,
@@ -162,7 +162,7 @@ const deploy = command({
       note: flags.note && noteOf(flags.note),
       expiresInMs: parseExpiryMs(flags.expires),
     };
-    await interruptible(async (signal) => {
+    await interruptible(engine, async (signal) => {
       const place = parseBuildPlace(flags['build-on']);
       const builder = serviceBuilder(engine, place, { isDisposable: true });
       const change = await changeOf(engine, flags, rest, (all) => builtImages(builder, all, place));
@@ -258,6 +258,7 @@ const rollback = command({
     ...TIMEOUT_FLAG,
     ...DETACH,
   },
+  waits: true,
   examples: ['shoal stack rollback shop', 'shoal stack rollback --to 4 shop'],
   async run({ engine, flags, rest }) {
     const stack = oneArgument(rest, 'a stack name');
@@ -269,11 +270,8 @@ const rollback = command({
       AllowEmptyVolumes: flags['allow-empty-volumes'],
     };
     await requireReleases(engine, '"stack rollback"');
-    await interruptible(async (signal) => {
-      const { Release } = await engine.post<CreatedReleaseJson>(
-        `${stackPath(stack)}/rollback`,
-        body,
-      );
+    await interruptible(engine, async (signal) => {
+      const { Release } = await startRollback(engine, stack, body);
       if (Release === undefined) printLine('No changes.');
       else await followRelease(engine, Release, { signal, detach: flags.detach ?? false });
     });

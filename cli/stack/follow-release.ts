@@ -1,20 +1,16 @@
 // Shows the progress of a release that the leader executes.
 
-import { sleep } from '../../shared/clock.ts';
 import { stackPath } from '../../shared/compose/release.ts';
 import type { ReleaseJson } from '../../shared/docker/api/release.ts';
 import type { TaskJson } from '../../shared/docker/api/swarm.ts';
 import { messageOf } from '../../shared/errors.ts';
-import { systemClock as clock } from '../../shared/io/system.ts';
 import { type Engine, EngineError } from '../engine/io/engine.ts';
+import { follow, type Operation } from '../follow/io/follow.ts';
+import { repeat } from '../follow/io/repeat.ts';
 import { printLine, warn } from '../output/io/output.ts';
 import { ProgressDisplay } from '../service/io/progress-display.ts';
 import { lastOutput } from '../service/io/service-logs.ts';
 import { STEP_LABELS } from './step-labels.ts';
-
-const POLL_MS = 200;
-/** How long the client keeps trying to read a release. It covers an election and the restart of a manager. */
-const OUTAGE_MS = 120_000;
 
 export type FollowOptions = Readonly<{
   signal: AbortSignal;
@@ -39,7 +35,9 @@ export async function followRelease(
     if (release.State === 'deployed' || release.State === 'deploying') return;
     const problem = await problemOf(engine, release);
     const mayBeUndone = release.State === 'failed' && release.Atomic;
-    const next = mayBeUndone ? await read(engine, Stack, number + 1, options.signal) : undefined;
+    const next = mayBeUndone
+      ? await repeat(() => read(engine, Stack, number + 1), operationOf(first, options.signal))
+      : undefined;
     if (next?.Kind !== 'undo') throw new Error(problem);
     warn(problem);
     const undo = await untilEnded(engine, next, { ...options, detach: false }, 0);
@@ -56,7 +54,7 @@ export async function followRelease(
 }
 
 /** Returns the release once it is no longer deploying, or with `detach` once its services are changed. */
-async function untilEnded(
+function untilEnded(
   engine: Engine,
   first: ReleaseJson,
   { signal, detach }: FollowOptions,
@@ -65,33 +63,34 @@ async function untilEnded(
   const display = new ProgressDisplay();
   if (first.Kind !== 'deploy') printLine(rollbackHeading(first));
   let [printed, warned] = [skipped, 0];
-  try {
-    for (let release: ReleaseJson | undefined = first; release !== undefined; ) {
-      display.clear();
-      const applied = release.Services.filter(({ Applied }) => Applied > printed);
-      for (const { Name, Action, Applied } of applied.sort((a, b) => a.Applied - b.Applied)) {
-        if (Action !== 'keep') printLine(`${STEP_LABELS[Action][1]} ${Name}`);
-        printed = Applied;
-      }
-      for (const warning of release.Warnings.slice(warned)) warn(warning);
-      warned = release.Warnings.length;
-      const isRunning = release.State === 'deploying' || release.State === 'paused';
-      if (detach && isRunning && isApplied(release)) return { ...release, State: 'deploying' };
-      if (release.State !== 'deploying') return release;
-      display.show(
-        release.Waiting.map(({ Name, Text, Notice }) => ({
-          name: Name,
-          text: Text,
-          notice: Notice,
-        })),
-      );
-      await sleep(clock, POLL_MS, signal);
-      release = await read(engine, first.Stack, first.Number, signal);
+  let unread: ReleaseJson | undefined = first;
+  return follow<ReleaseJson>(operationOf(first, signal), async (show) => {
+    const release = unread ?? (await read(engine, first.Stack, first.Number));
+    unread = undefined;
+    if (release === undefined)
+      throw new Error(`stack ${first.Stack} was removed during release ${first.Number}`);
+    const applied = release.Services.filter(({ Applied }) => Applied > printed);
+    for (const { Name, Action, Applied } of applied.sort((a, b) => a.Applied - b.Applied)) {
+      if (Action !== 'keep') printLine(`${STEP_LABELS[Action][1]} ${Name}`);
+      printed = Applied;
     }
-    throw new Error(`stack ${first.Stack} was removed during release ${first.Number}`);
-  } finally {
-    display.clear();
-  }
+    for (const warning of release.Warnings.slice(warned)) warn(warning);
+    warned = release.Warnings.length;
+    const isRunning = release.State === 'deploying' || release.State === 'paused';
+    if (detach && isRunning && isApplied(release)) return { ...release, State: 'deploying' };
+    if (release.State !== 'deploying') return release;
+    const waiting = release.Waiting.map(({ Name, Text, Notice }) => ({
+      name: Name,
+      text: Text,
+      notice: Notice,
+    }));
+    show(display.update(waiting));
+    return undefined;
+  });
+}
+
+function operationOf({ Stack, Number: number }: ReleaseJson, signal: AbortSignal): Operation {
+  return { subject: `release ${number}`, check: `shoal stack history ${Stack}`, signal };
 }
 
 function rollbackHeading({ Number: number, RollbackTo }: ReleaseJson): string {
@@ -118,28 +117,16 @@ async function problemOf(engine: Engine, release: ReleaseJson): Promise<string> 
   return [Message, ...output].join('\n');
 }
 
-/** Reads a release, and waits out the loss of a manager. Returns undefined if the release does not exist. */
+/** Returns undefined if the release does not exist. */
 async function read(
   engine: Engine,
   stack: string,
   number: number,
-  signal: AbortSignal,
 ): Promise<ReleaseJson | undefined> {
-  const sinceMs = clock.monotonicMs();
-  for (let attempt = 1; ; attempt++) {
-    try {
-      return await engine.get<ReleaseJson>(`${stackPath(stack)}/releases/${number}`);
-    } catch (error) {
-      const status = error instanceof EngineError ? error.status : 503;
-      if (status === 404) return undefined;
-      if (status < 500 || clock.monotonicMs() - sinceMs > OUTAGE_MS) {
-        throw new Error(
-          `cannot follow release ${number}, which continues in the cluster: ${messageOf(error)}`,
-          { cause: error },
-        );
-      }
-      if (attempt === 1) warn(`waiting for the managers: ${messageOf(error)}`);
-      await sleep(clock, 5 * POLL_MS, signal);
-    }
+  try {
+    return await engine.get<ReleaseJson>(`${stackPath(stack)}/releases/${number}`);
+  } catch (error) {
+    if (error instanceof EngineError && error.status === 404) return undefined;
+    throw error;
   }
 }

@@ -1,12 +1,7 @@
 import { applyStep } from '../../shared/compose/apply.ts';
 import { checkSteps } from '../../shared/compose/check-steps.ts';
 import type { Step } from '../../shared/compose/plan.ts';
-import {
-  changesService,
-  checkRelease,
-  type ReleaseRequest,
-  submitRelease,
-} from '../../shared/compose/release.ts';
+import { changesService, checkRelease, type ReleaseRequest } from '../../shared/compose/release.ts';
 import type { Need } from '../../shared/compose/stack.ts';
 import { foreignVolumeText } from '../../shared/deploy/limits.ts';
 import {
@@ -22,6 +17,7 @@ import type { ServiceStates } from '../../shared/deploy/service-state.ts';
 import type { ReleaseJson } from '../../shared/docker/api/release.ts';
 import { messageOf } from '../../shared/errors.ts';
 import type { Engine } from '../engine/io/engine.ts';
+import { createOnce } from '../follow/io/repeat.ts';
 import { printLine, warn } from '../output/io/output.ts';
 import { type WatchOptions, watchServices } from '../service/io/service-watch.ts';
 import { changeLocation } from '../volume/io/locations.ts';
@@ -31,6 +27,7 @@ import { type FollowOptions, followRelease } from './follow-release.ts';
 import { uploadBlobs } from './shipments.ts';
 import type { StackChange } from './stack-change.ts';
 import { expiryText, releasesOf, withoutReleases } from './stack-history.ts';
+import { startDeployment } from './start-release.ts';
 import { STEP_LABELS } from './step-labels.ts';
 
 export type DeployOptions = FollowOptions &
@@ -113,7 +110,7 @@ async function recordRelease(
 ): Promise<ReleaseJson | undefined> {
   if (!hasReleases || (services.length === 0 && !steps.some(changesService))) return undefined;
   signal.throwIfAborted();
-  const { Release, Warnings } = await submitRelease(engine, stack, {
+  const { Release, Warnings } = await startDeployment(engine, stack, {
     ...{ steps, services, needs, note, atomic, expiresInMs, allowDowntime, timeoutMs },
     loginFor: (image) => engine.loginFor(image),
   });
@@ -153,7 +150,8 @@ async function run(engine: Engine, step: Step, signal: AbortSignal): Promise<voi
   signal.throwIfAborted();
   printLine(`${STEP_LABELS[step.kind][1]} ${step.name}`);
   try {
-    const response = await applyStep(engine, step, false);
+    const apply = () => applyStep(engine, step, false);
+    const response = await (changesService(step) ? apply() : createOnce(apply));
     // Print only the warnings about images and proxies. Warnings about the Compose file were printed before the deployment.
     for (const warning of response?.Warnings ?? [])
       if (/^(image|proxy on) /.test(warning)) warn(warning);

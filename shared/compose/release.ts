@@ -33,7 +33,7 @@ export function changesService({ kind }: Step): boolean {
 
 /** Records a release, which the leader then executes. The cluster must have the feature `stack-releases`. */
 export async function submitRelease(
-  api: ClusterApi,
+  api: Pick<ClusterApi, 'getForUpdate' | 'post'>,
   stack: string,
   request: ReleaseRequest,
 ): Promise<CreatedReleaseJson> {
@@ -61,7 +61,7 @@ export async function checkRelease(
 }
 
 async function bodyOf(
-  api: ClusterApi,
+  api: Pick<ClusterApi, 'getForUpdate'>,
   { steps, services, needs, loginFor, ...options }: ReleaseRequest,
 ) {
   const Changes = [];
@@ -87,7 +87,10 @@ async function bodyOf(
   };
 }
 
-async function specAfter(api: ClusterApi, step: Step): Promise<ServiceSpecJson | undefined> {
+async function specAfter(
+  api: Pick<ClusterApi, 'getForUpdate'>,
+  step: Step,
+): Promise<ServiceSpecJson | undefined> {
   if (step.kind === 'create') return step.spec;
   if (step.kind !== 'update') return undefined;
   const { Spec } = await api.getForUpdate<ServiceJson>(

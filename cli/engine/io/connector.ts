@@ -18,14 +18,24 @@ export type Destination = Readonly<{
  */
 export type Failover = 'never' | 'at-start' | 'any-time';
 
+/** Number of server errors after which another manager is tried. A single error is usually an election. */
+const MAX_FAILURES = 2;
+
 /** Selects a daemon at the first request, and reconnects for a later request if necessary. It never repeats a request. */
 export class Connector {
   readonly #resolve: () => Destination;
-  readonly #failover: Failover;
+  #failover: Failover;
   readonly #warn: (text: string) => void;
   #destination: Destination | undefined;
   #current: Readonly<{ url: string; connection: Connection }> | undefined;
   #opening: Promise<Connection> | undefined;
+  /** The connections by address. They are reused, because each SSH login can prompt the user. */
+  #connections = new Map<string, Connection>();
+  /** Number of server errors since the current daemon was selected. */
+  #failures = 0;
+  /** The warnings that were printed. An outage would repeat them with every attempt. */
+  readonly #warned = new Set<string>();
+  #hasFoundManager = false;
 
   /** `resolve` is called on first use, so that a broken context does not affect the commands that need no daemon. */
   constructor(
@@ -52,14 +62,33 @@ export class Connector {
     return isRemoteAddress(parseAddress(this.url));
   }
 
-  /** Returns a connector for one other address, with the same TLS settings. */
-  withAddress(address: string): Connector {
-    const resolve = () => ({ ...this.destination, addresses: [address] });
-    return new Connector(resolve, this.#failover, this.#warn);
+  /** Whether a later request can go to another manager. */
+  get canFailOver(): boolean {
+    return this.#failover === 'any-time' && this.#hasFoundManager;
+  }
+
+  /** Lets a command use another manager from now on, once its remaining requests no longer concern a single host. */
+  allowFailover(): void {
+    this.#failover = 'any-time';
+    this.#hasFoundManager ||= this.destination.addresses.length > 1;
+  }
+
+  /** Returns a connector for other addresses, with the same TLS settings. */
+  withAddresses(addresses: readonly string[]): Connector {
+    const resolve = () => ({ ...this.destination, addresses });
+    const connector = new Connector(resolve, this.#failover, this.#warn);
+    connector.#connections = this.#connections;
+    return connector;
+  }
+
+  /** Records that a daemon cannot serve the cluster's state, for example because it is cut off from the other managers. */
+  reportFailure(connection: Connection): void {
+    if (connection === this.#current?.connection) this.#failures += 1;
   }
 
   async connection(): Promise<Connection> {
-    if (this.#current?.connection.isOpen) return this.#current.connection;
+    const isFailing = this.canFailOver && this.#failures >= MAX_FAILURES;
+    if (this.#current?.connection.isOpen && !isFailing) return this.#current.connection;
     this.#opening ??= this.#select().finally(() => {
       this.#opening = undefined;
     });
@@ -80,6 +109,7 @@ export class Connector {
               this.#explainFailover(error),
             ),
           };
+    this.#failures = 0;
     return this.#current.connection;
   }
 
@@ -91,13 +121,15 @@ export class Connector {
   }
 
   /**
-   * Returns the first active manager. If there is none at the start, returns the first daemon that responds, which can
+   * Returns the next active manager. If there is none at the start, returns the first daemon that responds, which can
    * explain why. A running command would stay with that daemon after the managers are back, so it gets an error instead.
    */
   async #findManager(addresses: readonly string[]) {
     const skipped: { url: string; connection: Connection }[] = [];
     let found: (typeof skipped)[number] | undefined;
-    for (const url of addresses) {
+    const previous = this.#current?.url;
+    const next = previous === undefined ? 0 : addresses.indexOf(previous) + 1;
+    for (const url of [...addresses.slice(next), ...addresses.slice(0, next)]) {
       try {
         const connection = await this.#open(url, PROBE_TIMEOUT_MS / 1_000);
         const state = await connection.swarmState();
@@ -106,22 +138,35 @@ export class Connector {
           break;
         }
         skipped.push({ url, connection });
-        this.#warn(`${url} is not an active manager (${state})`);
+        this.#warnOnce(`${url} is not an active manager (${state})`);
       } catch (error) {
-        this.#warn(messageOf(error));
+        this.#warnOnce(messageOf(error));
       }
     }
+    this.#hasFoundManager ||= found !== undefined;
     if (this.#current === undefined) found ??= skipped.shift();
     for (const { connection } of skipped) connection.close();
     if (found === undefined)
       throw new NoDaemonError(
         `cannot connect to any manager of context "${this.destination.context}"`,
       );
-    if (found.url !== addresses[0]) this.#warn(`using ${found.url}`);
+    if (found.url !== (previous ?? addresses[0])) this.#warn(`using ${found.url}`);
     return found;
   }
 
+  #warnOnce(text: string): void {
+    if (!this.#warned.has(text)) this.#warn(text);
+    this.#warned.add(text);
+  }
+
   async #open(url: string, connectTimeoutSeconds?: number): Promise<Connection> {
+    const known = this.#connections.get(url);
+    const connection = known?.isOpen ? known : await this.#connect(url, connectTimeoutSeconds);
+    this.#connections.set(url, connection);
+    return connection;
+  }
+
+  async #connect(url: string, connectTimeoutSeconds?: number): Promise<Connection> {
     const address = parseAddress(url);
     if (address.kind === 'https') {
       const { TokenConnection, tokenOf } = await import('./token-connection.ts');

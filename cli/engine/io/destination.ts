@@ -1,7 +1,7 @@
 // Decides which daemon a command uses, with the same precedence as the docker CLI.
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { DEFAULT_SOCKET } from './connection.ts';
+import { DEFAULT_SOCKET, isShoalHost } from './connection.ts';
 import type { Destination } from './connector.ts';
 import {
   type Context,
@@ -54,9 +54,7 @@ export function selectedContext(flags: ConnectionFlags, client = thisClient()): 
 }
 
 function thisClient(): Client {
-  // The socket's directory also exists while shoald restarts.
-  const isHost = existsSync(join(DEFAULT_SOCKET, '..'));
-  return { env: process.env, directory: dockerDirectory(), isHost };
+  return { env: process.env, directory: dockerDirectory(), isHost: isShoalHost() };
 }
 
 /**

@@ -5,7 +5,7 @@ import type { ConnectionOptions } from 'node:tls';
 import { messageOf } from '../../../shared/errors.ts';
 import { createAgent, type HttpRoute } from '../../../shared/io/http-request.ts';
 import type { Address } from './address.ts';
-import { type Connection, NoDaemonError } from './connection.ts';
+import { type Connection, DEFAULT_SOCKET, isShoalHost, NoDaemonError } from './connection.ts';
 import { pingDaemon } from './ping.ts';
 
 export type TlsSettings = Pick<ConnectionOptions, 'ca' | 'cert' | 'key' | 'rejectUnauthorized'>;
@@ -63,6 +63,12 @@ export class DirectConnection implements Connection {
     const { code = '', syscall } = error as NodeJS.ErrnoException;
     // The request's body can fail with the same codes, for example if a file is missing.
     if (syscall === 'open') return error;
+    if (code === 'ENOENT' && this.#url === `unix://${DEFAULT_SOCKET}` && !isShoalHost()) {
+      const hint =
+        'To use a cluster, select it with "shoal context use" or --host ssh://USER@HOST. To create one, run "shoal cluster init USER@HOST"';
+      const reason = `no context is selected, and shoald does not run on this machine. ${hint}`;
+      return this.#unreachable(reason, error);
+    }
     if (code === 'ENOENT' || code === 'ECONNREFUSED') {
       const hint = 'To use another daemon, set --host or DOCKER_HOST, or run "shoal context use"';
       return this.#unreachable(`is shoald running? ${hint}`, error);

@@ -1,16 +1,24 @@
 import type { IncomingMessage } from 'node:http';
 import { createInterface } from 'node:readline';
 import { type Duplex, Readable } from 'node:stream';
+import { messageOf } from '../../../shared/errors.ts';
 import {
   type HttpRequest,
   type HttpResponse,
   readLimited,
   sendRequest,
 } from '../../../shared/io/http-request.ts';
+import { systemClock } from '../../../shared/io/system.ts';
 import { exactInteger, parseExactJson } from '../../../shared/json/integers.ts';
 import { imageOfCall } from '../registry-login.ts';
-import { ConnectionLostError } from './connection.ts';
+import {
+  type Connection,
+  ConnectionLostError,
+  DaemonGoneError,
+  NoDaemonError,
+} from './connection.ts';
 import { Connector } from './connector.ts';
+import { untilSilent } from './liveness.ts';
 
 /**
  * The API version prefix for requests to Shoal. Requests to Docker daemons omit the prefix, so that they use the
@@ -18,6 +26,21 @@ import { Connector } from './connector.ts';
  */
 const API = '/v1.44';
 const MULTIPLEXED_STREAM = 'application/vnd.docker.multiplexed-stream';
+/** The requests whose server errors can come from a registry or from another node, instead of the managers. */
+const RELAYED = /^\/(build|distribution|images|nodes\/[^/]+\/(?!update))/;
+const NETWORK_CODES = ['ECONNRESET', 'EPIPE', 'ETIMEDOUT', 'EHOSTUNREACH', 'ENETUNREACH'];
+/** Number of failed pings that end a request which is not repeated. They take 45 s, like the keepalives of ssh. */
+const MAX_MISSED_PINGS = 3;
+/** TCP keepalives detect a host that has restarted, and therefore responds to pings on new connections. */
+const KEEPALIVE_MS = 30_000;
+
+/** Sends a request with a JSON response, and can repeat it. Returns the response body, if there is one. */
+export type RequestRetry = (
+  method: string,
+  path: string,
+  send: () => Promise<string>,
+  signal: AbortSignal | undefined,
+) => Promise<string | undefined>;
 
 /** A hijacked HTTP connection that carries the streams of a process. */
 export type HijackedConnection = Readonly<{
@@ -29,11 +52,22 @@ export type HijackedConnection = Readonly<{
 /** An error response from the daemon. */
 export class EngineError extends Error {
   readonly status: number;
-  constructor(status: number, message: string) {
+  /** Whether the managers were unavailable, so that the same request can succeed later. */
+  readonly isOutage: boolean;
+  constructor(status: number, message: string, isOutage = status === 503) {
     super(message);
     this.status = status;
+    this.isOutage = isOutage;
+  }
+
+  /** Whether an update was rejected because its object has a newer version. */
+  get isConflict(): boolean {
+    return this.message.includes('out of sequence');
   }
 }
+
+/** The daemon is not a manager, and the command has no other one to use. */
+export class NotManagerError extends EngineError {}
 
 /** An Engine API client. */
 export class Engine {
@@ -41,6 +75,9 @@ export class Engine {
   readonly #staleReads: boolean;
   #loginOf: ((image: string) => Promise<string | undefined>) | undefined;
   readonly #api: string;
+  #retry: RequestRetry | undefined;
+  #signal: AbortSignal | undefined;
+  #hasResponded = false;
 
   /**
    * `daemon` is a connector, or an address such as `unix:///path` or `ssh://host`. With `staleReads`, the manager can
@@ -68,9 +105,33 @@ export class Engine {
     return this.#connector.isRemote;
   }
 
-  /** Returns a client for another daemon of the cluster, with the same TLS settings. */
-  withAddress(address: string): Engine {
-    return new Engine(this.#connector.withAddress(address), this.#staleReads, this.#api);
+  /** The signal of `cancelOn`, for the work that a command does besides its requests. */
+  get signal(): AbortSignal | undefined {
+    return this.#signal;
+  }
+
+  /** Returns a client for another daemon of the cluster, with the same settings. It can fail over to `others`. */
+  withAddress(address: string, others: readonly string[] = []): Engine {
+    const connector = this.#connector.withAddresses([address, ...others]);
+    const engine = new Engine(connector, this.#staleReads, this.#api);
+    engine.#retry = this.#retry;
+    engine.#signal = this.#signal;
+    return engine;
+  }
+
+  /** Lets later requests go to another manager of the context. */
+  allowFailover(): void {
+    this.#connector.allowFailover();
+  }
+
+  /** Sends later requests with a JSON response through `retry`. */
+  useRetries(retry: RequestRetry): void {
+    this.#retry = retry;
+  }
+
+  /** Makes later requests, and their responses, fail with the signal's reason as soon as it aborts. */
+  cancelOn(signal: AbortSignal): void {
+    this.#signal = signal;
   }
 
   /** Makes later requests that refer to an image include the credentials for its registry. */
@@ -97,7 +158,7 @@ export class Engine {
    * values, which can only be serialized with `JSON.stringify`.
    */
   async getForUpdate<T>(path: string): Promise<T> {
-    const text = await readAll(await this.#send('GET', path, {}, undefined));
+    const text = await this.#text('GET', path, {});
     return parseExactJson(text, exactInteger) as T;
   }
 
@@ -192,7 +253,7 @@ export class Engine {
     };
     const response = await this.#request(method, path, { headers, body: text, allowUpgrade: true });
     if (response.upgraded === undefined) {
-      throw new EngineError(response.status, messageIn(await readAll(response.body)));
+      throw this.#errorOf(path, response.status, await readAll(response.body));
     }
     const isFramed = response.headers['content-type'] === MULTIPLEXED_STREAM;
     return { socket: response.upgraded, isFramed };
@@ -218,8 +279,21 @@ export class Engine {
     const image = this.#loginOf && imageOfCall(path, body);
     const login = image === undefined ? undefined : await this.#loginOf?.(image);
     const all = { ...headers, ...(login !== undefined && { 'x-registry-auth': login }) };
-    const answer = await readAll(await this.#send(method, path, all, text));
+    const answer = await this.#text(method, path, all, text);
     return answer === '' ? undefined : JSON.parse(answer);
+  }
+
+  async #text(
+    method: string,
+    path: string,
+    headers: Readonly<Record<string, string>>,
+    body?: string,
+  ): Promise<string> {
+    const send = async (maxMisses?: number) =>
+      readAll(await this.#send(method, path, headers, body, maxMisses));
+    if (this.#retry === undefined) return send();
+    // A request that is repeated can give up after one missed ping.
+    return (await this.#retry(method, path, () => send(1), this.#signal)) ?? '';
   }
 
   async #send(
@@ -227,42 +301,133 @@ export class Engine {
     path: string,
     headers: Readonly<Record<string, string>>,
     body?: string | Readable,
+    maxMisses?: number,
   ): Promise<IncomingMessage> {
-    const { status, body: response } = await this.#request(method, path, { headers, body });
+    const answer = await this.#request(method, path, { headers, body }, maxMisses);
+    const { status, body: response, connection } = answer;
     if (status < 400) return response;
-    const message = messageIn(await readAll(response));
+    const error = this.#errorOf(path, status, await readAll(response));
+    if (error.isOutage) this.#connector.reportFailure(connection);
     if (typeof body === 'object' && !body.readableEnded) {
       // Abort the upload. The daemon will not read the rest, and sending it would keep the process alive.
       body.destroy();
       response.socket.destroy();
     }
-    throw new EngineError(status, message);
+    throw error;
   }
 
-  async #request(method: string, path: string, request: HttpRequest): Promise<HttpResponse> {
-    const connection = await this.#connector.connection();
-    const response = await sendRequest({
-      ...connection.route,
-      method,
-      path: `${connection.pathPrefix ?? ''}${this.#api}${path}`,
-      ...request,
-      headers: { ...request.headers, ...connection.headers },
-    }).catch((error: unknown) => {
-      throw connection.explain(error);
+  async #request(
+    method: string,
+    path: string,
+    request: HttpRequest,
+    maxMisses = MAX_MISSED_PINGS,
+  ): Promise<HttpResponse & Readonly<{ connection: Connection }>> {
+    this.#signal?.throwIfAborted();
+    const connection = await this.#connector.connection().catch((error: unknown) => {
+      throw this.#afterContact(error);
     });
-    if (response.upgraded === undefined) reportLoss(response.body);
-    return response;
+    const { url } = this;
+    const [silent, ended] = [new AbortController(), new AbortController()];
+    void untilSilent(connection, maxMisses, systemClock, ended.signal).then((isSilent) => {
+      if (!isSilent) return;
+      const remedy = 'check that its host is running and reachable';
+      silent.abort(
+        new ConnectionLostError(`the daemon at ${url} has stopped responding: ${remedy}`),
+      );
+      connection.close();
+    });
+    const cancel = AbortSignal.any([silent.signal, ...(this.#signal ? [this.#signal] : [])]);
+    try {
+      const response = await sendRequest({
+        ...connection.route,
+        method,
+        path: `${connection.pathPrefix ?? ''}${this.#api}${path}`,
+        ...request,
+        headers: { ...request.headers, ...connection.headers },
+        signal: request.signal ? AbortSignal.any([cancel, request.signal]) : cancel,
+      });
+      this.#hasResponded = true;
+      const { upgraded, body } = response;
+      // A stream through ssh is not a TCP socket.
+      (upgraded ?? body.socket).setKeepAlive?.(true, KEEPALIVE_MS);
+      if (upgraded !== undefined) ended.abort();
+      else reportLoss(body, url, cancel, () => ended.abort());
+      return { ...response, connection };
+    } catch (error) {
+      ended.abort();
+      throw this.#explain(error, connection, url);
+    }
+  }
+
+  /** Returns the error to report for a request that received no response. */
+  #explain(error: unknown, connection: Connection, url: string): unknown {
+    const explained = connection.explain(error);
+    if (explained instanceof NoDaemonError) return this.#afterContact(explained);
+    // The connection's explanation, such as a rejected certificate, is wrong for a daemon that has accepted this client.
+    const wasAccepted = this.#hasResponded || this.#connector.canFailOver;
+    const isLost = isNetworkError(error) && (explained === error || wasAccepted);
+    const reported = isLost ? lostError(url, error) : explained;
+    if (reported instanceof ConnectionLostError) this.#connector.reportFailure(connection);
+    return reported;
+  }
+
+  #afterContact(error: unknown): unknown {
+    const hadContact = this.#hasResponded || this.#connector.canFailOver;
+    if (!hadContact || !(error instanceof NoDaemonError)) return error;
+    return new DaemonGoneError(error.message, { cause: error });
+  }
+
+  #errorOf(path: string, status: number, body: string): EngineError {
+    // The daemon adds the `rpc error` prefix only because Docker's clients match on it.
+    const [, code = '', message = ''] =
+      /^(?:rpc error: code = (\w+) desc = )?(.*)/s.exec(messageIn(body)) ?? [];
+    const isNoManager = status === 503 && message.startsWith('This node is not a swarm manager');
+    if (isNoManager && !this.#connector.canFailOver) return new NotManagerError(status, message);
+    const isUnanswered =
+      ['DeadlineExceeded', 'Canceled', 'Unknown'].includes(code) &&
+      !message.includes('out of sequence');
+    const isOfManagers = code !== '' || isNoManager || !RELAYED.test(path);
+    return new EngineError(status, message, isOfManagers && (status === 503 || isUnanswered));
   }
 }
 
-/** Makes an incomplete body fail with the reason for a lost connection. Node's own error is only "aborted". */
-function reportLoss(body: IncomingMessage): void {
+/**
+ * Makes an incomplete body fail with the reason for its end, because Node's own error is only "aborted". Calls `onEnd` when
+ * the connection has no more data for the body.
+ */
+function reportLoss(
+  body: IncomingMessage,
+  url: string,
+  cancel: AbortSignal,
+  onEnd: () => void,
+): void {
   const { socket } = body;
-  const fail = (error: Error) => {
-    if (error instanceof ConnectionLostError && !body.complete) body.destroy(error);
+  const fail = (error?: unknown) => {
+    if (body.complete) return;
+    const isExplained = error instanceof ConnectionLostError;
+    body.destroy(cancel.aborted ? cancel.reason : isExplained ? error : lostError(url, error));
   };
-  socket.prependListener('error', fail);
-  body.once('close', () => socket.off('error', fail));
+  const close = () => {
+    fail();
+    onEnd();
+  };
+  socket.prependListener('error', fail).prependListener('close', close);
+  body.once('close', () => {
+    socket.off('error', fail).off('close', close);
+    onEnd();
+  });
+}
+
+function isNetworkError(error: unknown): boolean {
+  return NETWORK_CODES.includes((error as NodeJS.ErrnoException | undefined)?.code ?? '');
+}
+
+function lostError(url: string, cause: unknown): ConnectionLostError {
+  const reason = cause === undefined ? '' : ` (${messageOf(cause)})`;
+  return new ConnectionLostError(
+    `the connection to ${url} was lost${reason}, so the command may have been applied only in part`,
+    { cause },
+  );
 }
 
 async function readAll(response: IncomingMessage): Promise<string> {
@@ -272,8 +437,7 @@ async function readAll(response: IncomingMessage): Promise<string> {
 function messageIn(text: string): string {
   try {
     const { message } = JSON.parse(text) as { message?: string };
-    // Strip the `rpc error` prefix, which the daemon adds only because Docker's clients match on it.
-    return (message ?? text).replace(/^rpc error: code = \w+ desc = /, '');
+    return message ?? text;
   } catch {
     // The body is not JSON, so use it as the message.
     return text;

@@ -5,10 +5,11 @@ import { type Connection, PROBE_TIMEOUT_MS } from './connection.ts';
 export async function pingDaemon(
   route: HttpRoute,
   { pathPrefix = '', headers: sent = {} }: Pick<Connection, 'pathPrefix' | 'headers'> = {},
+  signal?: AbortSignal,
 ): Promise<string> {
   const timeouts = { responseMs: PROBE_TIMEOUT_MS, idleMs: PROBE_TIMEOUT_MS };
   const path = `${pathPrefix}/_ping`;
-  const { headers, body } = await sendRequest({ ...route, path, headers: sent, timeouts });
+  const { headers, body } = await sendRequest({ ...route, path, headers: sent, timeouts, signal });
   body.resume();
   return String(headers.swarm ?? '');
 }

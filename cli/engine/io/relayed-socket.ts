@@ -9,6 +9,8 @@ type Done = (error?: Error | null) => void;
  * reports an error instead, so that truncated output is never mistaken for complete output.
  */
 export class RelayedSocket extends Duplex {
+  /** Number of bytes sent and received. */
+  transferredBytes = 0;
   readonly #stream: ClientHttp2Stream;
   /** Whether the HTTP client has finished its exchange. */
   #isFree = false;
@@ -22,6 +24,7 @@ export class RelayedSocket extends Duplex {
       );
     stream.on('error', fail);
     stream.on('data', (chunk: Buffer) => {
+      this.transferredBytes += chunk.length;
       if (!this.destroyed && !this.push(chunk)) stream.pause();
     });
     stream.once('end', () => (stream.rstCode ? fail() : this.push(null)));
@@ -41,11 +44,12 @@ export class RelayedSocket extends Duplex {
   }
 
   override _write(chunk: Buffer, _encoding: string, done: Done): void {
+    this.transferredBytes += chunk.length;
     this.#stream.write(chunk, done);
   }
 
   override _writev(chunks: { chunk: Buffer }[], done: Done): void {
-    this.#stream.write(Buffer.concat(chunks.map(({ chunk }) => chunk)), done);
+    this._write(Buffer.concat(chunks.map(({ chunk }) => chunk)), 'buffer', done);
   }
 
   override _final(done: Done): void {

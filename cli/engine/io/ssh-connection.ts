@@ -16,6 +16,8 @@ import { type Connection, ConnectionLostError } from './connection.ts';
 import { RelayedSocket } from './relayed-socket.ts';
 import type { RelayProcess } from './ssh-process.ts';
 
+const LARGE_TRANSFER_BYTES = 64 << 10;
+
 /** Carries all requests of a command over one `ssh`. While no request is open, it does not keep the process alive. */
 export class SshConnection implements Connection {
   readonly route: HttpRoute;
@@ -73,6 +75,11 @@ export class SshConnection implements Connection {
 
   explain(error: unknown): unknown {
     return error;
+  }
+
+  /** During a large transfer, only the keepalives of ssh detect a dead server. */
+  isCongested(): boolean {
+    return [...this.#sockets].some((socket) => socket.transferredBytes > LARGE_TRANSFER_BYTES);
   }
 
   close(): void {

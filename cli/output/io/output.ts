@@ -19,6 +19,7 @@ export function printOutput(flags: Format, { json, text }: Output): void {
 }
 
 export function printLine(line: string): void {
+  clearStatus();
   console.log(line);
 }
 
@@ -29,6 +30,7 @@ export async function printBatch(lines: readonly string[]): Promise<void> {
 }
 
 export function warn(text: string): void {
+  clearStatus();
   process.stderr.write(`shoal: ${text.split('\n').map(printable).join('\n')}\n`);
 }
 
@@ -60,6 +62,21 @@ export function clearProgress(): void {
   if (process.stderr.isTTY) process.stderr.write('\r\x1b[K');
 }
 
+let hasStatus = false;
+
+/** Replaces the progress line, if stderr is a terminal. The next message erases the line. */
+export function showStatus(text: string): void {
+  const { stderr } = process;
+  if (!stderr.isTTY) return;
+  hasStatus = true;
+  stderr.write(`\r${printable(text).slice(0, (stderr.columns || 80) - 1)}\x1b[K`);
+}
+
+export function clearStatus(): void {
+  if (hasStatus) clearProgress();
+  hasStatus = false;
+}
+
 /** Writes text to stdout without adding a newline. */
 export function printText(text: string): void {
   process.stdout.write(text);
@@ -67,6 +84,7 @@ export function printText(text: string): void {
 
 /** Writes progress text to stderr without adding a newline. */
 export function printNote(text: string): void {
+  clearStatus();
   process.stderr.write(text);
 }
 

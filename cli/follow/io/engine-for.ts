@@ -1,0 +1,16 @@
+import type { Command } from '../../command-line/command.ts';
+import { Connector, type Destination } from '../../engine/io/connector.ts';
+import { Engine } from '../../engine/io/engine.ts';
+import { warn } from '../../output/io/output.ts';
+import { retryRequest } from './repeat.ts';
+
+/** Returns the client for a command, which fails over and repeats requests as the command declares. */
+export function engineFor(
+  { waits, failover = waits ? 'any-time' : 'at-start' }: Pick<Command, 'waits' | 'failover'>,
+  destination: () => Destination,
+  staleReads = false,
+): Engine {
+  const engine = new Engine(new Connector(destination, failover, warn), staleReads);
+  if (waits) engine.useRetries(retryRequest);
+  return engine;
+}
