@@ -19,8 +19,8 @@ import {
 import { startsFirst } from './order.ts';
 import { UNREACHABLE_REASON } from './outward-only.ts';
 import { budgetOf, permitStop, RECHECK_RULES_MS } from './permit.ts';
-import { isPaused, moveAway } from './restart.ts';
-import { createdAtMs, newTask } from './tasks.ts';
+import { moveAway, newReplacement } from './restart.ts';
+import { createdAtMs } from './tasks.ts';
 import { canOverlap } from './volumes.ts';
 
 /**
@@ -101,10 +101,8 @@ function beginHandover(
   const mustWait = awaitsReplacement(cluster.view, service, task, cause);
   if (!isStartedFirst && !mustWait) return false;
   if (canOverlap(cluster, service, task, 'move')) {
-    // While an update is paused, move the task with its current spec so that the update does not spread.
-    const like = isPaused(service) ? { like: task } : {};
     const desiredState = isStartedFirst ? TaskState.RUNNING : TaskState.READY;
-    draft.create(slot, newTask(cluster, service, { slot, desiredState, ...like }));
+    draft.create(slot, newReplacement(cluster, service, task, { slot, desiredState }));
     return true;
   }
   if (!mustWait || hasSuccessorNode(cluster.view, service, task)) return false;

@@ -9,7 +9,7 @@ import { type EvictionReason, evictionReasonOf } from './eviction-reason.ts';
 import { fallbackOf, isKept, removeFallback } from './fallback.ts';
 import { awaitsHandover } from './order.ts';
 import { awaitedUntilMs, isExclusive, mayStillRun } from './partition.ts';
-import { newTask, startDueMs } from './tasks.ts';
+import { type NewTask, newTask, startDueMs } from './tasks.ts';
 import { localTie } from './volumes.ts';
 
 /**
@@ -58,9 +58,8 @@ export function replacePreempted(
   if (last?.stopReason === undefined || last.desiredState !== TaskState.SHUTDOWN) return;
   if (slot.wanted.length > 0) return;
   if (restartPolicyOf(last).condition === 'none') return;
-  const like = isPaused(service) ? { like: last } : {};
   const desiredState = mustStopFirst(slot, context) ? TaskState.READY : TaskState.RUNNING;
-  draft.create(slot, newTask(cluster, service, { slot, desiredState, ...like }));
+  draft.create(slot, newReplacement(cluster, service, last, { slot, desiredState }));
 }
 
 /** Reports whether the slot has a task that may still be running and must stop before the next one starts. */
@@ -124,8 +123,7 @@ export function moveAway(
     restartPolicyOf(task).condition === 'none' && task.jobIteration === undefined;
   if (evictionReason === 'down' && !isNeverRestarted && isKept(service, slot, entry, context)) {
     if (fallbackOf(slot) !== undefined) return;
-    const like = isPaused(service) ? { like: task } : {};
-    const next = newTask(cluster, service, { slot, desiredState: TaskState.READY, ...like });
+    const next = newReplacement(cluster, service, task, { slot, desiredState: TaskState.READY });
     draft.create(slot, { ...next, fallbackFor: task.id });
     return;
   }
@@ -156,10 +154,22 @@ function replace(
     awaitsHandover(service, slot, context);
   const desiredState = isLater ? TaskState.READY : TaskState.RUNNING;
   if (startNotBeforeMs > 0) draft.wakeAt(startNotBeforeMs);
-  // While an update is paused, restart the task with its current spec so that the update does not spread.
-  const like = isPaused(service) ? { like: entry.task } : {};
-  const next = newTask(cluster, service, { slot, desiredState, startNotBeforeMs, ...like });
+  const next = newReplacement(cluster, service, entry.task, {
+    slot,
+    desiredState,
+    startNotBeforeMs,
+  });
   draft.create(slot, staysOnNode ? { ...next, nodeId: entry.task.nodeId } : next);
+}
+
+/** Returns the task that replaces `old`. While an update is paused, it keeps the old spec so that the update does not spread. */
+export function newReplacement(
+  cluster: ServiceContext['cluster'],
+  service: Service,
+  old: Task,
+  options: Omit<NewTask, 'like'>,
+): Task {
+  return newTask(cluster, service, isPaused(service) ? { ...options, like: old } : options);
 }
 
 /** Reports whether the current spec must not spread to further tasks, which includes the time of its `pre_start` steps. */
