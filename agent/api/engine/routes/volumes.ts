@@ -1,6 +1,6 @@
 import { LONGEST_PAUSE_MS } from '../../../../shared/backups/volume-selection.ts';
 import { BACKUP_CONTENT_TYPE } from '../../../../shared/backups/wire.ts';
-import { messageOf } from '../../../../shared/errors.ts';
+import { isShoalError, messageOf } from '../../../../shared/errors.ts';
 import type { Volume } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { VolumeSpec } from '../../../../shared/gen/shoal/v1/storage.ts';
 import { maybe, struct, text, textMap } from '../../../../shared/json/codec.ts';
@@ -252,10 +252,6 @@ async function isClusterDriver(deps: Deps, call: Call, driver: string): Promise<
   return !(await deps.volumes.drivers()).includes(driver) && isCsiDriver(deps, call, driver);
 }
 
-/**
- * Removes a volume. `?moved=1` means that the volume and its tasks have moved to another host, so finished tasks do not
- * block the removal. `?local=1` excludes cluster volumes.
- */
 /** Throws if the spec of a service uses this host's copy of a volume, which can be so without any container. */
 async function checkNoService({ membership }: Deps, name: string): Promise<void> {
   const services = await membership.servicesOfVolume(name).catch((error: unknown) => {
@@ -270,6 +266,10 @@ async function checkNoService({ membership }: Deps, name: string): Promise<void>
   );
 }
 
+/**
+ * Removes a volume. `?moved=1` means that the volume and its tasks have moved to another host, so finished tasks do not
+ * block the removal. `?local=1` excludes cluster volumes.
+ */
 async function remove(deps: Deps, call: Call): Promise<Reply> {
   const name = call.params.name ?? '';
   const force = isTrue(call.query.get('force'));
@@ -282,9 +282,11 @@ async function remove(deps: Deps, call: Call): Promise<Reply> {
   }
   checkHostUse(call.caller);
   // The removal itself reports a volume that is missing or cannot be read.
-  const found = await deps.volumes.get(name).catch(() => undefined);
-  const isRetired = found?.movedTo !== undefined;
-  if (found !== undefined && isTrue(call.query.get('unused'))) await checkNoService(deps, name);
+  const { isMissing, isRetired } = await deps.volumes.get(name).then(
+    ({ movedTo }) => ({ isMissing: false, isRetired: movedTo !== undefined }),
+    (error: unknown) => ({ isMissing: isShoalError(error, 'not-found'), isRetired: false }),
+  );
+  if (!isMissing && isTrue(call.query.get('unused'))) await checkNoService(deps, name);
   const users = (isMoved || isRetired ? futureUsers : volumeUsers)(
     await deps.runtime.list(),
     deps,

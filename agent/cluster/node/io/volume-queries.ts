@@ -10,41 +10,46 @@ import {
 
 /** A call delays the request of a client, so an unreachable manager is given up quickly. */
 const OPTIONS = { deadlineMs: 2_000 };
-const MAX_MANAGERS = 2;
+const MAX_FAILURES = 2;
 
 type Channel = ReturnType<typeof openChannel>;
 
-/** Returns those of the names that belong to cluster volumes. */
-export function clusterVolumeNames(
+/** Returns those of the names that belong to cluster volumes. Managers that predate the call have none. */
+export async function clusterVolumeNames(
   managers: readonly string[],
   identity: IdentitySource,
   names: readonly string[],
 ): Promise<readonly string[]> {
-  return askInTurn(managers, identity, async (channel) => {
+  const matched = await askInTurn(managers, identity, async (channel) => {
     const request = { names: [...names] };
     return (await unary(channel, DispatcherService.matchVolumeNames, request, OPTIONS)).names;
   });
+  return matched ?? [];
 }
 
-/** Returns the services whose specs use this node's copy of a local volume. */
-export function servicesOfVolume(
+/** Returns the services whose specs use this node's copy of a local volume. Throws if no manager can report them. */
+export async function servicesOfVolume(
   managers: readonly string[],
   identity: IdentitySource,
   volume: string,
 ): Promise<readonly string[]> {
-  return askInTurn(managers, identity, async (channel) => {
+  const services = await askInTurn(managers, identity, async (channel) => {
     return (await unary(channel, DispatcherService.listVolumeUsers, { volume }, OPTIONS)).services;
   });
+  if (services !== undefined) return services;
+  throw new ShoalError('unimplemented', 'the managers run a version of Shoal before 0.4.0');
 }
 
-/** Returns the response of the first manager that has one. A manager that predates the call has an empty response. */
+/** Returns the response of the first manager that has one, or undefined if all that respond predate the call. */
 async function askInTurn(
   managers: readonly string[],
   identity: IdentitySource,
   ask: (channel: Channel) => Promise<readonly string[]>,
-): Promise<readonly string[]> {
-  let failure: unknown = new ShoalError('unavailable', 'no manager is known');
-  for (const target of managers.slice(0, MAX_MANAGERS)) {
+): Promise<readonly string[] | undefined> {
+  const failures: unknown[] = [];
+  let hasOlderManager = false;
+  for (const target of managers) {
+    if (failures.length === MAX_FAILURES) break;
     const credentials = target.startsWith('unix:')
       ? localCredentials()
       : clusterCredentials(identity);
@@ -52,11 +57,12 @@ async function askInTurn(
     try {
       return await ask(channel);
     } catch (error) {
-      if (isShoalError(error, 'unimplemented')) return [];
-      failure = error;
+      if (isShoalError(error, 'unimplemented')) hasOlderManager = true;
+      else failures.push(error);
     } finally {
       channel.close();
     }
   }
-  throw failure;
+  if (hasOlderManager) return undefined;
+  throw failures.at(-1) ?? new ShoalError('unavailable', 'no manager is known');
 }

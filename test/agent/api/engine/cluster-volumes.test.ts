@@ -1,5 +1,7 @@
 import anyTest, { type TestFn } from 'ava';
 import { checkLocalVolumes } from '../../../../agent/api/engine/cluster-volumes.ts';
+import { volumeRoutes } from '../../../../agent/api/engine/routes/volumes.ts';
+import type { Call } from '../../../../agent/api/http/http.ts';
 import { createAction, updateAction } from '../../../../manager/store/tables.ts';
 import { type Caller, SOCKET_CALLER } from '../../../../shared/access/caller.ts';
 import { ShoalError } from '../../../../shared/errors.ts';
@@ -227,4 +229,20 @@ test("a removal with `unused` names the service that mounts the volume, and Dock
   t.regex(refused.text, /volume rows is in use by service db/);
   t.is((await send(host, 'DELETE /volumes/other?unused=1')).status, 204);
   t.is((await send(host, 'DELETE /volumes/rows')).status, 204);
+});
+
+test('a removal with `unused` checks the services even if the volume cannot be read', async (t) => {
+  const routes = volumeRoutes(
+    partialFake<Parameters<typeof volumeRoutes>[0]>({
+      membership: partialFake({ servicesOfVolume: async () => ['db'] }),
+      volumes: partialFake({ get: () => Promise.reject(new Error('too many open files')) }),
+    }),
+  );
+  const [, remove] = routes.find(([pattern]) => pattern === 'DELETE /volumes/{name}') ?? [];
+  const call = partialFake<Call>({
+    caller: SOCKET_CALLER,
+    params: { name: 'rows' },
+    query: new URLSearchParams('local=1&unused=1'),
+  });
+  await t.throwsAsync(async () => remove?.(call), { message: /rows is in use by service db/ });
 });
