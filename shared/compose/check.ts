@@ -1,5 +1,5 @@
 import { messageOf } from '../errors.ts';
-import { nearest } from '../text/nearest.ts';
+import { isOneTypo, nearest } from '../text/nearest.ts';
 import { ALL_COMPOSE, type Meaning, type MeaningOf } from './meaning.ts';
 import { below, isList, isMapping, type Node, type Place, placeText } from './node.ts';
 import { Entry } from './reader.ts';
@@ -164,8 +164,20 @@ function misspelledExtension(
   known: Readonly<Record<string, Shape>>,
 ): string | undefined {
   const names = Object.keys(known).flatMap((each) => (each.startsWith('x-') ? each.slice(2) : []));
-  const name = nearest(key.slice(2), names);
+  const given = key.slice(2).toLowerCase();
+  const name = names.find((each) => isOneTypo(given, each) || isOtherForm(given, each));
+  if (name !== undefined) return `x-${name}`;
   // `nearest` allows two edits, which would turn `x-icon` into `x-cron`.
-  const isClose = name && key.slice(2, 5).toLowerCase() === name.slice(0, 3);
-  return isClose ? `x-${name}` : undefined;
+  const near = nearest(given, names);
+  return near && given.startsWith(near.slice(0, 3)) ? `x-${near}` : undefined;
+}
+
+/** Reports whether `given` is `name` with another ending, such as `autoscaling` or `cronjob`. */
+function isOtherForm(given: string, name: string): boolean {
+  const stem = name.replace(/[ey]$/, '');
+  return (
+    given.replace(/[-_]/g, '').startsWith(stem) &&
+    given.length <= name.length + 4 &&
+    stem.length > 3
+  );
 }

@@ -15,6 +15,14 @@ export function nearest(given: string, known: readonly string[]): string | undef
   return best;
 }
 
+/** Reports whether two words differ by at most one missing, added or wrong letter, or by two swapped neighbors. */
+export function isOneTypo(given: string, word: string): boolean {
+  const [a, b] = [bare(given), bare(word)];
+  if (distance(a, b, 2) < 2) return true;
+  const at = [...a].findIndex((letter, index) => letter !== b[index]);
+  return `${a.slice(0, at)}${a[at + 1]}${a[at]}${a.slice(at + 2)}` === b;
+}
+
 const bare = (word: string) => word.toLowerCase().replace(/[-_]/g, '');
 
 /** Returns the Levenshtein distance of two strings, or `limit` if their lengths already differ by that much. */

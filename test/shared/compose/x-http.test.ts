@@ -98,10 +98,14 @@ test('a misspelled extension causes a warning, and those of other tools do not',
     loadFiles({ 'a.yaml': `services: {web: {image: a, ${keys}}}` })
       .notes.map(({ text }) => text)
       .join();
-  for (const key of ['x-HTTP', 'x-https', 'x-htttp']) {
+  for (const key of ['x-HTTP', 'x-https', 'x-htttp', 'x-htpp', 'x-thtp', 'x-ttp']) {
     t.regex(warningsOf(`${key}: a.test`), /is ignored: did you mean "x-http"\?/);
     t.regex(warningsOf(`deploy: {${key}: a.test}`), /did you mean "x-http"/);
   }
-  t.regex(warningsOf('x-auto-scale: {}'), /did you mean "x-autoscale"/);
+  for (const key of ['x-auto-scale', 'x-autoscaling', 'x-auto-scaling', 'x-uatoscale'])
+    t.regex(warningsOf(`${key}: {}`), /did you mean "x-autoscale"/);
+  for (const key of ['x-corn', 'x-cronjob'])
+    t.regex(warningsOf(`${key}: {}`), /did you mean "x-cron"/);
+  t.is(warningsOf('x-http-defaults: {}, x-authors: [], x-bake: {}'), '');
   t.is(warningsOf('x-http: a.test, x-icon: a, x-casaos: {}, x-auth: a, x-ports: []'), '');
 });
