@@ -15,6 +15,8 @@ export type Refusal = Readonly<{ step: Step; message: string }>;
 /** Above this total size, large files are checked without their content, because a request is limited to 4 MiB. */
 const MAX_DATA_CHARACTERS = 2 * 1024 * 1024;
 const SMALL_FILE_CHARACTERS = 32 * 1024;
+/** One space in base64, which is valid content for any use of a secret, including `x-env`. */
+const PLACEHOLDER = 'IA==';
 
 /**
  * Has the managers validate and authorize the steps in order, without applying them. Returns no refusals if the manager
@@ -67,7 +69,10 @@ async function changeOf(
     case 'create-secret':
     case 'create-config': {
       const isOmitted = omitsLargeData && step.file.Data.length > SMALL_FILE_CHARACTERS;
-      return { Action: step.kind, Body: isOmitted ? { ...step.file, Data: 'AA==' } : step.file };
+      return {
+        Action: step.kind,
+        Body: isOmitted ? { ...step.file, Data: PLACEHOLDER } : step.file,
+      };
     }
     case 'create-volume':
       return { Action: step.kind, Body: step.volume };

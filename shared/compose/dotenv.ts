@@ -3,7 +3,7 @@ import type { Meaning } from './meaning.ts';
 
 const BLANK = /[^\S\n]*(?:#[^\n]*)?(?:\n|$)/y;
 const NAME = /[^\S\n]*(?:export[^\S\n]+)?([\p{L}\p{N}_.[\]-]+)[^\S\n]*([=:]?)[^\S\n]*/uy;
-const QUOTED = /'((?:[^'\\]|\\.)*)'|"((?:[^"\\]|\\.)*)"/sy;
+const QUOTED = /'([^'\\]*(?:\\.[^'\\]*)*)'|"([^"\\]*(?:\\.[^"\\]*)*)"/sy;
 const BARE = /[^\n]*/y;
 /**
  * The escape sequences in double-quoted values. Any other backslash is kept. `\$` becomes `$$`, which is not

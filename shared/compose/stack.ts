@@ -12,6 +12,7 @@ import { readService } from './read-service.ts';
 import { Entry, invalidValue, isTree, type Tree } from './reader.ts';
 import { onSingleNode } from './single-node.ts';
 import type { StackContext } from './stack-context.ts';
+import { checkValueSizes } from './value-size.ts';
 import { clusterKindOf, readClusterSpec } from './x-cluster-spec.ts';
 
 /** The body of `POST /networks/create`. */
@@ -85,6 +86,7 @@ export function readStack(tree: Tree, stack: string, meaningOf: MeaningOf = ALL_
   const file = new Entry(tree, '');
   const services = file.at('services').isGiven ? file.at('services').entries : [];
   if (services.length === 0) throw invalidValue('services', 'at least one service');
+  for (const [, service] of services) checkValueSizes(service);
   const used = new Set<string>();
   const inCluster = (name: string) => (stack === '' ? name : `${stack}_${name}`);
   const needsBy = (read: typeof needsOf) =>

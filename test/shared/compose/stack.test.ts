@@ -442,3 +442,18 @@ test('any tmpfs is either rejected with its location or round-trips unchanged', 
   );
   t.true(accepted > 50);
 });
+
+test('a value that cannot fit into a service is rejected with its location', (t) => {
+  const huge = 'x'.repeat(3_000_000);
+  for (const [keys, path] of [
+    [`environment: {BIG: ${huge}}`, 'environment.BIG'],
+    [`command: [echo, ${huge}]`, 'command[1]'],
+    [`labels: {note: ${huge}}`, 'labels.note'],
+  ]) {
+    const { message } = t.throws(() => stackOf(`services: {web: {image: a, ${keys}}}`));
+    t.true(
+      message.includes(`services.web.${path}: is too large (2930 KiB)`),
+      message.slice(0, 200),
+    );
+  }
+});

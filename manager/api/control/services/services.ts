@@ -45,6 +45,7 @@ import { checkCertificateSecrets } from '../ingress/certificates.ts';
 import { checkRoutes, type InScope } from '../ingress/routes.ts';
 import { checkServiceSpec, completeServiceSpec } from '../validation/service-spec.ts';
 import { checkRollbackMounts, resolveVolumeMounts } from '../volumes/volume-mounts.ts';
+import { checkExecLimits } from './exec-limits.ts';
 import { checkPortConflicts, resolveReferences } from './references.ts';
 import { inheritedLogin } from './registry-login.ts';
 import { rollbackSpec } from './rollback-spec.ts';
@@ -212,6 +213,7 @@ function validateService(
   );
   checkLogPatterns('TaskSpec', options, ...storedOptions);
   const resolved = resolveVolumeMounts(view, resolveReferences(view, spec), stored);
+  checkExecLimits(view, resolved, stored?.spec);
   checkPortConflicts(view, resolved, ownId);
   checkRoutes(view, resolved, stored, inScope);
   checkCertificateSecrets(deps, resolved, stored);
