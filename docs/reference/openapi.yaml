@@ -7980,6 +7980,22 @@ components:
                 - Ports
                 - ListensElsewhere
               additionalProperties: true
+            ClosedTargets:
+              description: The targets of the published TCP ports, if the task has no route and listens on none of them.
+              type: object
+              properties:
+                Ports:
+                  type: array
+                  items:
+                    type: integer
+                    format: int64
+                ListensElsewhere:
+                  description: As in ClosedPorts.
+                  type: boolean
+              required:
+                - Ports
+                - ListensElsewhere
+              additionalProperties: true
           additionalProperties: true
       required:
         - Status

@@ -39,9 +39,13 @@ export function awaitsFirstListener(tasks: readonly Task[]): boolean {
   return tasks.some(isStarting) && !tasks.some(servesRoutes);
 }
 
-/** Returns the agent's explanation if a running task has not opened the port in time. */
+/** Returns the agent's explanation if a running task has not opened the port in time. Without `port`, published ports count too. */
 export function portProblemOf(task: Task, port?: number): string | undefined {
-  const isClosed = closedPortsOf(task).some((closed) => closed === (port ?? closed));
+  const closed = closedPortsOf(task);
+  const isClosed =
+    port === undefined
+      ? closed.length > 0 || task.status?.closedTargets !== undefined
+      : closed.includes(port);
   return (isClosed && isRunning(task) && task.status?.err) || undefined;
 }
 

@@ -61,11 +61,16 @@ export function isSettled(states: ServiceStates, optional: ReadonlySet<string>):
 
 /** Returns a warning for each service of a settled stack that is not ready. */
 export function unreadyWarnings(states: ServiceStates): string[] {
-  return [...states.values()]
+  const all = [...states.values()];
+  const closed = all.flatMap(({ name, portWarning }) =>
+    portWarning ? `${name}: ${portWarning}` : [],
+  );
+  const open = all
     .filter(isOpen)
     .map(({ name, failure }) =>
       failure === undefined
         ? `${name} exited with status 0 and will be restarted: to run it once, set restart: "no"`
         : `${name}, which no service requires: ${failure}`,
     );
+  return [...open, ...closed];
 }

@@ -3,7 +3,7 @@ import type { ServiceJson, TaskJson } from '../docker/api/swarm.ts';
 import { CRON_SCHEDULE_LABEL } from '../labels/names.ts';
 import { routePorts, routesOf } from '../model/http/routes.ts';
 import { completions } from '../model/jobs/completions.ts';
-import { finishesOnSuccess } from '../model/service/lifecycle.ts';
+import { finishesOnSuccess, hasComposeLifecycle } from '../model/service/lifecycle.ts';
 import { updateObstacle } from '../model/service/waiting.ts';
 
 /** The progress of a service in converging to its spec. */
@@ -16,10 +16,12 @@ export type ServiceState = Readonly<{
   failure: string | undefined;
   /** The task whose output explains `failure`, `rollbackReason` or `lastError`. */
   failedTask: Pick<TaskJson, 'ID' | 'Spec'> | undefined;
-  /** Whether the running tasks listen on the ports of their routes. A dependent service may be the one that opens them. */
+  /** Whether the running tasks listen on their routed or published ports. A dependent service may be the one that opens them. */
   isListening: boolean;
-  /** The error of a task that listens, but not on the port of a route. The task may still open that port. */
+  /** The error of a task that listens, but not on the port of a route or on a published one. The task may still open that port. */
   wrongPort: string | undefined;
+  /** The error of a task that listens on none of its published ports, if the service still counts as ready. */
+  portWarning?: string | undefined;
   /** Whether the tasks exit with status 0, and are then restarted. */
   isRepeating: boolean;
   /** Why the last update was rolled back. Undefined if it was not. */
@@ -44,6 +46,8 @@ const ENDED = ['complete', 'shutdown', 'failed', 'rejected', 'remove', 'orphaned
 
 const newestFirst = (a: TaskJson, b: TaskJson) =>
   a.Status.Timestamp < b.Status.Timestamp ? 1 : -1;
+const listensElsewhere = ({ ClosedPorts, ClosedTargets }: TaskJson['Status']) =>
+  (ClosedPorts ?? ClosedTargets)?.ListensElsewhere === true;
 const hasFailed = ({ Status }: TaskJson) => ['failed', 'rejected'].includes(Status.State);
 
 /**
@@ -65,9 +69,21 @@ export function serviceState(
   // A task on a down node keeps its last state, but the managers do not count it.
   const running = Math.min(started.length, ServiceStatus?.RunningTasks ?? started.length);
   const ports = routePorts(routesOf(Spec.Labels ?? {}));
-  const notListening = started.filter(({ Status }) =>
-    Status.ClosedPorts?.Ports.some((port) => ports.includes(port)),
+  const targets = (Spec.EndpointSpec?.Ports ?? []).map(({ TargetPort }) => TargetPort);
+  const unserved = started.filter(({ Status }) =>
+    Status.ClosedTargets?.Ports.some((port) => targets.includes(port)),
   );
+  // A task that has opened no port within its readiness wait may be a slow starter, so it causes only a warning. So does
+  // any task of a service that has Swarm's lifecycle.
+  const tolerated = unserved.filter(
+    ({ Status }) => Status.Err && !(listensElsewhere(Status) && hasComposeLifecycle(Spec.Labels)),
+  );
+  const notListening = [
+    ...started.filter(({ Status }) =>
+      Status.ClosedPorts?.Ports.some((port) => ports.includes(port)),
+    ),
+    ...unserved.filter((task) => !tolerated.includes(task)),
+  ];
   const [last] = own.filter(({ Status }) => Status.Err).sort(newestFirst);
   const lastError = last?.Status.Err;
   const outcome = ENDED.includes(last?.Status.State ?? '') ? 'failed' : 'is waiting';
@@ -120,7 +136,8 @@ export function serviceState(
           : undefined,
     failedTask: hasGivenUp && !isDone ? failed[0] : exited,
     isListening: notListening.length === 0,
-    wrongPort: notListening.find(({ Status }) => Status.ClosedPorts?.ListensElsewhere)?.Status.Err,
+    wrongPort: notListening.find(({ Status }) => listensElsewhere(Status))?.Status.Err,
+    ...(tolerated[0] && { portWarning: tolerated[0].Status.Err }),
     isRepeating:
       !job &&
       restartsOnSuccess &&

@@ -1,6 +1,6 @@
 import { isOpen, type ServiceState, type ServiceStates } from './service-state.ts';
 
-/** How long a task may listen only on other ports than its route's. Some servers open a management port first. */
+/** How long a task may listen only on other ports than its routed or published ones. Some servers open a management port first. */
 const WRONG_PORT_MS = 60_000;
 
 export type WaitRules = Readonly<{

@@ -298,7 +298,9 @@ export class TaskRunner {
       ports: [...ports],
       healthy,
       ...(healthy && this.#process?.isSilent && { silent: true }),
-      ...(finding && { closedPorts: finding.closed }),
+      ...(finding?.kind === 'route' && { closedPorts: finding.closed }),
+      ...(finding?.kind === 'published' &&
+        state === TaskState.RUNNING && { closedTargets: finding.closed }),
     });
   }
 }

@@ -17,8 +17,8 @@ import { containerSpec } from './container-config.ts';
 import type { Drain } from './drain.ts';
 import { expectedPorts, type ReadPendingInput, type ReadPorts, untilReady } from './listening.ts';
 import type { LoadBalancerSync } from './load-balancer-sync.ts';
+import { type PortFinding, PortWatch } from './port-watch.ts';
 import { runPreStop } from './pre-stop.ts';
-import { type PortFinding, RoutePorts } from './route-ports.ts';
 import { networkOwnerName } from './shared-network.ts';
 import type { Progress, Result } from './state-machine.ts';
 
@@ -65,7 +65,7 @@ export class TaskProcess {
   #hasBeenHealthy = false;
   /** Called when the task has changed. */
   #onTaskChanged: () => void = () => undefined;
-  #routePorts: RoutePorts | undefined;
+  #portWatch: PortWatch | undefined;
 
   constructor(deps: TaskProcessDeps, options: TaskProcessOptions) {
     this.#deps = deps;
@@ -84,11 +84,11 @@ export class TaskProcess {
   }
 
   get portFinding(): PortFinding | undefined {
-    return this.#routePorts?.finding;
+    return this.#portWatch?.finding;
   }
 
   taskChanged(): void {
-    this.#routePorts?.taskChanged();
+    this.#portWatch?.taskChanged();
     this.#onTaskChanged();
   }
 
@@ -114,7 +114,7 @@ export class TaskProcess {
     const signal = AbortSignal.any([this.#exited.signal, stop]);
     const image = await this.#imageConfig();
     const readPorts = portReader(pid);
-    const routePorts = new RoutePorts({
+    const portWatch = new PortWatch({
       task,
       readPorts,
       clock,
@@ -122,7 +122,7 @@ export class TaskProcess {
       signal,
       onChange,
     });
-    this.#routePorts = routePorts;
+    this.#portWatch = portWatch;
     const expected = expectedPorts(task(), image?.exposedPorts ?? []);
     const firstVerdict = new AbortController();
     const failed = new AbortController();
@@ -164,7 +164,7 @@ export class TaskProcess {
           this.#onTaskChanged = () => undefined;
           if (healthy) {
             this.#hasBeenHealthy = true;
-            await routePorts.check();
+            await portWatch.check();
             onProgress({ kind: 'healthy' });
           } else if (this.#incompleteData() === undefined) {
             return fail(output);

@@ -177,6 +177,10 @@ export const DOCKER_ADDITIONS: Section = {
           },
           'The ports of HTTP routes that the task does not listen on.',
         ),
+        'ClosedTargets?': openObject(
+          { Ports: array(integer()), ListensElsewhere: boolean('As in ClosedPorts.') },
+          'The targets of the published TCP ports, if the task has no route and listens on none of them.',
+        ),
       }),
     }),
     Network: openObject({ 'AllocationError?': ALLOCATION_ERROR }),

@@ -1,4 +1,5 @@
 import { serviceState } from '../../../shared/deploy/service-state.ts';
+import { closedPortFields } from '../../../shared/docker/api/closed-ports.ts';
 import type { ServiceSpecJson } from '../../../shared/docker/api/service-spec.ts';
 import type { ServiceJson, TaskJson } from '../../../shared/docker/api/swarm.ts';
 import {
@@ -85,7 +86,7 @@ function shownMode({ spec }: Service): ServiceSpecJson['Mode'] {
 }
 
 function shownTask(task: Task): TaskJson {
-  const { state = TaskState.NEW, atMs = 0, err, closedPorts } = task.status ?? {};
+  const { state = TaskState.NEW, atMs = 0, err } = task.status ?? {};
   return {
     ID: task.id,
     ServiceID: task.serviceId,
@@ -96,9 +97,7 @@ function shownTask(task: Task): TaskJson {
       // The timestamps are only compared.
       Timestamp: String(atMs).padStart(16, '0'),
       Err: err || task.stopReason || '',
-      ...(closedPorts && {
-        ClosedPorts: { Ports: closedPorts.ports, ListensElsewhere: closedPorts.listensElsewhere },
-      }),
+      ...closedPortFields(task.status),
     },
   };
 }

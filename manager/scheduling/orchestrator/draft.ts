@@ -177,8 +177,12 @@ function actionsOf({ task, stored, removed }: Entry): StoreAction[] {
   if (stored === undefined) return removed ? [] : [createAction('task', task)];
   // Include the version, because the scheduler may be assigning the task concurrently.
   if (removed) return [removeAction('task', task.id, stored.meta?.version ?? 0)];
-  // Only a full update can set the stop reason or the labels.
-  if (task.stopReason !== stored.stopReason || task.serviceLabels !== stored.serviceLabels)
+  // Only a full update can set the stop reason, the labels or the ports.
+  if (
+    task.stopReason !== stored.stopReason ||
+    task.serviceLabels !== stored.serviceLabels ||
+    task.ports !== stored.ports
+  )
     return [updateAction('task', task)];
   const actions: StoreAction[] = [];
   if (task.status !== undefined && task.status !== stored.status) {

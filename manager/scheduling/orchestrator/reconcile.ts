@@ -19,6 +19,7 @@ import { recordRouteTargets } from './routes.ts';
 import { isOccupied, removeAll, scaleGlobal, scaleReplicated } from './scale.ts';
 import { startPrepared } from './start.ts';
 import { isHealthyReplica, isIndependent, type SteadyState, steadyStateOf } from './steady.ts';
+import { recordTargetPorts } from './target-ports.ts';
 import { stepUpdate } from './update.ts';
 
 /**
@@ -43,6 +44,7 @@ export function reconcileService(
   const runnable = service && runnableVersion(service);
   if (service !== undefined) {
     recordRouteTargets(draft, service);
+    recordTargetPorts(draft, service);
     recordMayFinish(draft, service);
   }
   if (service === undefined) {

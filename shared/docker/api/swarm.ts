@@ -1,3 +1,4 @@
+import type { ClosedPortFields } from './closed-ports.ts';
 import type { DriverJson, StringMap, SwarmObjectJson } from './common.ts';
 import type { PortJson, ResourcesJson, ServiceSpecJson, TaskSpecJson } from './service-spec.ts';
 
@@ -80,9 +81,8 @@ export type TaskJson = Readonly<{
     Message?: string;
     Err?: string;
     ContainerStatus?: Readonly<{ ContainerID?: string }>;
-    /** The ports of HTTP routes that the task does not listen on. */
-    ClosedPorts?: Readonly<{ Ports: readonly number[]; ListensElsewhere: boolean }>;
-  }>;
+  }> &
+    ClosedPortFields;
 }>;
 
 /** A secret or config. The API never returns the data of a secret. */

@@ -1,4 +1,5 @@
 import test from 'ava';
+import { unreadyWarnings } from '../../../shared/deploy/order.ts';
 import { serviceState } from '../../../shared/deploy/service-state.ts';
 import { beginWait, checkWait } from '../../../shared/deploy/wait.ts';
 import type { ServiceJson, TaskJson } from '../../../shared/docker/api/swarm.ts';
@@ -192,4 +193,34 @@ test('a service without a restart key is ready when some tasks have finished, un
     reached: { healthy: false },
     isRepeating: true,
   });
+});
+
+test('a closed target port delays a deployment, but a task that opens no port only warns', (t) => {
+  const TaskTemplate = { ContainerSpec: { Image: 'web' } };
+  const stateOf = (
+    TargetPort: number,
+    ListensElsewhere: boolean,
+    Err: string,
+    Labels: Record<string, string> = { 'shoal.lifecycle': 'compose' },
+  ) => {
+    const ClosedTargets = { Ports: [80], ListensElsewhere };
+    const Status = { State: 'running', Timestamp: '', Err, ClosedTargets };
+    const EndpointSpec = { Ports: [{ TargetPort }] };
+    return serviceState(
+      {
+        ID: 's',
+        Version: { Index: 1 },
+        Spec: { Name: 'web', Mode: REPLICATED, Labels, EndpointSpec, TaskTemplate },
+        ServiceStatus: { RunningTasks: 1, DesiredTasks: 1, CompletedTasks: 0 },
+      },
+      [{ ID: '1', ServiceID: 's', Spec: TaskTemplate, DesiredState: 'running', Status }],
+    );
+  };
+  t.like(stateOf(80, false, ''), { isListening: false, wrongPort: undefined });
+  t.like(stateOf(80, true, 'wrong port'), { isListening: false, wrongPort: 'wrong port' });
+  t.like(stateOf(3000, true, 'wrong port'), { isListening: true, wrongPort: undefined });
+  t.like(stateOf(80, true, 'wrong port', {}), { isListening: true, portWarning: 'wrong port' });
+  const silent = stateOf(80, false, 'no port');
+  t.like(silent, { isListening: true, wrongPort: undefined });
+  t.deepEqual(unreadyWarnings(new Map([['web', silent]])), ['web: no port']);
 });

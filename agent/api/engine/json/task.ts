@@ -1,3 +1,4 @@
+import { closedPortFields } from '../../../../shared/docker/api/closed-ports.ts';
 import {
   type Network,
   type NetworkAttachment,
@@ -83,13 +84,7 @@ function statusJson(task: Task) {
         ExitCode: container.exitCode,
       },
     }),
-    // Not in Docker's API. The ports of HTTP routes that the task does not listen on.
-    ...(status?.closedPorts && {
-      ClosedPorts: {
-        Ports: status.closedPorts.ports,
-        ListensElsewhere: status.closedPorts.listensElsewhere,
-      },
-    }),
+    ...closedPortFields(status),
     PortStatus:
       status === undefined || status.ports.length === 0 || isTerminal(status.state)
         ? {}

@@ -203,7 +203,14 @@ export interface TaskStatus {
     | boolean
     | undefined;
   /** Set while the task does not listen on the port of one of its HTTP routes. A task that exits keeps the last value. */
-  closedPorts?: ClosedPorts | undefined;
+  closedPorts?:
+    | ClosedPorts
+    | undefined;
+  /**
+   * Set while a task without HTTP routes listens on none of the targets of its published ports. Unlike `closed_ports`,
+   * it does not affect updates.
+   */
+  closedTargets?: ClosedPorts | undefined;
 }
 
 export interface ClosedPorts {
@@ -2062,6 +2069,7 @@ function createBaseTaskStatus(): TaskStatus {
     healthy: false,
     silent: undefined,
     closedPorts: undefined,
+    closedTargets: undefined,
   };
 }
 
@@ -2093,6 +2101,9 @@ export const TaskStatus: MessageFns<TaskStatus> = {
     }
     if (message.closedPorts !== undefined) {
       ClosedPorts.encode(message.closedPorts, writer.uint32(74).fork()).join();
+    }
+    if (message.closedTargets !== undefined) {
+      ClosedPorts.encode(message.closedTargets, writer.uint32(82).fork()).join();
     }
     return writer;
   },
@@ -2182,6 +2193,14 @@ export const TaskStatus: MessageFns<TaskStatus> = {
             message.closedPorts = ClosedPorts.decode(reader, reader.uint32());
             continue;
           }
+          case 10: {
+            if (tag !== 82) {
+              break;
+            }
+
+            message.closedTargets = ClosedPorts.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2211,6 +2230,9 @@ export const TaskStatus: MessageFns<TaskStatus> = {
     message.silent = object.silent ?? undefined;
     message.closedPorts = (object.closedPorts !== undefined && object.closedPorts !== null)
       ? ClosedPorts.fromPartial(object.closedPorts)
+      : undefined;
+    message.closedTargets = (object.closedTargets !== undefined && object.closedTargets !== null)
+      ? ClosedPorts.fromPartial(object.closedTargets)
       : undefined;
     return message;
   },

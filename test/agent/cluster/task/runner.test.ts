@@ -523,6 +523,32 @@ test("a task checks its ports again when its route's port changes", async (t) =>
   t.like(reports.at(-1), { err: '', closedPorts: undefined });
 });
 
+test('a task reports a wrong target port until the port is corrected', async (t) => {
+  const { deps, clock, listening, reports } = setUp();
+  const publishing = (targetPort: number) => wanted({ ports: [{ targetPort, publishedPort: 81 }] });
+  listening.add('3000/tcp');
+  const runner = new TaskRunner(deps, publishing(80), undefined);
+  await clock.advance(6_000);
+  const closedTargets = { ports: [80], listensElsewhere: true };
+  t.like(reports.at(-1), { closedTargets, closedPorts: undefined });
+  t.regex(reports.at(-1)?.err ?? '', /port 80, but the container listens on port 3000/);
+  runner.update(publishing(3000));
+  await settle();
+  t.like(reports.at(-1), { err: '', closedTargets: undefined });
+});
+
+test('a task that publishes a port and opens none reports it only in a Compose stack', async (t) => {
+  for (const [serviceLabels, err] of [
+    [{ 'shoal.lifecycle': 'compose' }, /does not listen on any port yet/],
+    [{}, /^$/],
+  ] as const) {
+    const { deps, clock, reports } = setUp();
+    new TaskRunner(deps, wanted({ serviceLabels, ports: [{ targetPort: 80 }] }), undefined);
+    await clock.advance(40_000);
+    t.regex(reports.at(-1)?.err ?? 'none', err);
+  }
+});
+
 const withCheck = (healthcheck: object, serviceLabels = {}) =>
   wanted({
     serviceLabels,

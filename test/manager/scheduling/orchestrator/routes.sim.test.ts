@@ -85,3 +85,25 @@ test('an outdated task and its restarts keep the target of the same address or n
     );
   }
 });
+
+test('running tasks receive the new target of an ingress port', async (t) => {
+  const { cluster, id } = await setUp(t);
+  const publish = (targetPort: number) => {
+    const port = {
+      name: '',
+      protocol: 'tcp',
+      targetPort,
+      publishedPort: 8080,
+      publishMode: 'ingress',
+    };
+    return cluster.update(id, (spec) => ({ ...spec, endpoint: { mode: '', ports: [port] } }));
+  };
+  const targeting = (port: number) =>
+    cluster.serving(id).flatMap((task) => (task.ports[0]?.targetPort === port ? task.id : []));
+  await publish(80);
+  await cluster.until(() => cluster.service(id).updateStatus?.state === 'completed');
+  const before = targeting(80);
+  await publish(3000);
+  await cluster.until(() => targeting(3000).length === 3);
+  t.deepEqual(targeting(3000), before);
+});
