@@ -41,7 +41,7 @@ const TABLE = {
     subject: 'service',
     severity: 'warning',
     condition:
-      'A task failed within a minute of its start, a replica failed three times in five minutes, or the restart policy has given up. It ends when the replacements have run for twice as long as the failed tasks, and for one to five minutes. It is critical if every replica fails repeatedly or has given up.',
+      'A task failed within a minute of its start, a replica failed three times in five minutes, or the restart policy has given up. It ends when the replacements have run for twice as long as the failed tasks, for at least a minute unless the spec has changed, and for at most five. It is critical if every replica fails repeatedly or has given up.',
     delayMs: 0,
     remedy: `${EXPLAIN} for the last log lines, fix the cause and deploy again`,
   },
@@ -65,7 +65,7 @@ const TABLE = {
     subject: 'service',
     severity: 'warning',
     condition:
-      'A task of a job, or of the last run of a scheduled job, has failed. It ends when a retry or a later run has completed.',
+      'A task of a job, or of the last run of a scheduled job, has failed for good or three times. It ends when a retry or a later run has completed.',
     delayMs: 0,
     remedy:
       'read "shoal service logs NAME", fix the cause, and run the job again with "docker service update --force NAME"',
@@ -74,7 +74,7 @@ const TABLE = {
     subject: 'service',
     severity: 'warning',
     condition:
-      'A failure has paused an update or a rollback, or an update has waited for an operator for an hour.',
+      'A failure has paused an update or a rollback, or an update has not advanced for an hour. The updates of a release appear as problems of their stack.',
     delayMs: 5 * SECOND,
     remedy: `${EXPLAIN}, and then deploy a fix or run "docker service rollback NAME"`,
   },
@@ -82,9 +82,9 @@ const TABLE = {
     subject: 'service',
     severity: 'warning',
     condition:
-      "A task does not listen on its route's port, or the route's `forward-auth` target is missing. It is critical if the route has no backend.",
+      "A task does not listen on the port of a route or the target of a published port, or a route's `forward-auth` target is missing. It is critical if the route has no backend.",
     delayMs: 10 * SECOND,
-    remedy: 'correct the route or the program, and check "shoal route ls"',
+    remedy: `correct the port or the program, and ${EXPLAIN}`,
   },
   'route-errors': {
     subject: 'service',
@@ -113,7 +113,7 @@ const TABLE = {
     severity: 'critical',
     condition: 'A task waits for the lost node that has its local volume.',
     delayMs: 0,
-    remedy: 'start the node again, or restore the volume from a backup',
+    remedy: 'start the node again, or restore the volume with "shoal volume restore"',
   },
   'data-left-behind': {
     subject: 'service',
@@ -127,7 +127,7 @@ const TABLE = {
     subject: 'service',
     severity: 'info',
     condition:
-      'The service has a volume that the backup schedule neither selects nor excludes. It becomes a warning when the volume is a day old. Previews are exempt.',
+      'The service has a volume that the backup schedule neither selects nor excludes. It becomes a warning when the service is a day old. Previews are exempt.',
     delayMs: 0,
     remedy:
       'run "shoal backup schedule" with --all-volumes, or with --exclude for data that you can lose',
@@ -143,7 +143,7 @@ const TABLE = {
   'release-stalled': {
     subject: 'stack',
     severity: 'warning',
-    condition: 'A release is paused or still in progress.',
+    condition: 'A release is paused.',
     delayMs: HOUR,
     remedy: 'run "shoal stack history NAME", and then continue or cancel the release',
   },
@@ -151,7 +151,7 @@ const TABLE = {
     subject: 'node',
     severity: 'critical',
     condition:
-      'The node is [down](liveness.md), unless a plan is rebooting it. It is a warning if the node is drained or has left the cluster.',
+      'The node is [down](liveness.md), unless a plan is rebooting it. It is a warning if the node is drained, or has left the cluster.',
     delayMs: 0,
     remedy:
       'check the host, its network and "systemctl status shoald". If the host is gone for good, run "docker node rm --force NAME"',
@@ -188,7 +188,8 @@ const TABLE = {
   'proxy-failing': {
     subject: 'node',
     severity: 'critical',
-    condition: 'The node should serve HTTP routes, but its proxy fails, is silent or is too old.',
+    condition:
+      'The node should serve HTTP routes, but its proxy fails, is too old, or is silent. Silence is checked every 30 s.',
     delayMs: 30 * SECOND,
     remedy: 'run "shoal doctor" on NAME',
   },
@@ -196,7 +197,7 @@ const TABLE = {
     subject: 'node',
     severity: 'warning',
     condition:
-      'The node cannot use the encrypted mesh, or has neither a direct nor a relayed path to another node.',
+      'The node has neither a direct nor a relayed path to another node, or keeps the mesh from being switched on or off.',
     delayMs: MINUTE,
     remedy: 'run "shoal doctor" on NAME, and allow the mesh\'s UDP port between the hosts',
   },
@@ -246,14 +247,15 @@ const TABLE = {
     subject: 'certificate',
     severity: 'warning',
     condition:
-      'An ACME order has failed or cannot be placed, or a certificate secret cannot be used.',
+      'An ACME order has failed or cannot be placed, or a certificate secret cannot be used. A failed order is critical if the host name has no valid ACME certificate.',
     delayMs: 0,
     remedy: 'run "shoal ingress certificate ls"',
   },
   'certificate-expiring': {
     subject: 'certificate',
-    severity: 'critical',
-    condition: 'The certificate [expires soon](certificates.md) and has not been renewed.',
+    severity: 'warning',
+    condition:
+      'The certificate [expires soon](certificates.md) and has not been renewed. It is critical from the last day.',
     delayMs: 0,
     remedy: 'run "shoal ingress certificate ls"',
   },

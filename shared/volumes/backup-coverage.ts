@@ -67,6 +67,15 @@ export function withCoverage(
   });
 }
 
+/** Reports whether a schedule neither backs up nor excludes a volume that holds data. */
+export function isUnselected(
+  row: VolumeRowJson,
+  settings: VolumeBackupSettings | undefined,
+): boolean {
+  const isNamed = selectedVolumes(settings?.selected ?? []).has(row.Name);
+  return omissionOf(row, settings, { isNamed, isUnwritten: false }) === 'not selected';
+}
+
 /** Returns the host paths in which services can store data. */
 export function writableHostPaths(services: readonly Service[]): VolumeUserJson[] {
   return services.flatMap(({ spec }) =>

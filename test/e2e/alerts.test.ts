@@ -101,7 +101,7 @@ test.serial(
     await cluster.create(
       h2,
       'web',
-      '--detach --restart-delay 1s --constraint node.hostname==h2 --entrypoint false',
+      '--detach --restart-condition none --constraint node.hostname==h2 --entrypoint false',
     );
     await received('ALERT Crash loop: web');
     // The leader records a message as soon as ntfy responds. It must not be killed before that write is committed.

@@ -10,7 +10,10 @@ import type { Log } from '../../../shared/log.ts';
 import { phaseOf } from '../../../shared/maintenance/plan.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
 
-export type HostState = Pick<MaintenanceReport, 'bootId' | 'needsReboot' | 'refusals'>;
+export type HostState = Pick<
+  MaintenanceReport,
+  'bootId' | 'needsReboot' | 'needsRebootSinceMs' | 'refusals'
+>;
 
 /** The state of the installer. `error` is empty after a successful installation. */
 export type Installation = 'absent' | 'running' | Readonly<{ error: string }>;

@@ -7,6 +7,7 @@ import {
   type DiskStatus,
   type DiskUsage,
   diskStatus,
+  nearlyFullReason,
   type PressureSettings,
   pressureReason,
   remedyFor,
@@ -42,6 +43,7 @@ export class DiskMonitor {
   readonly #listeners = new Set<() => void>();
   #disks: readonly DiskStatus[] = [];
   #pressure: string | undefined;
+  #warning: string | undefined;
 
   constructor(deps: DiskMonitorDeps) {
     this.#deps = deps;
@@ -52,7 +54,12 @@ export class DiskMonitor {
     return this.#pressure;
   }
 
-  /** Calls `listener` after each change of `pressure`. Returns a function that unsubscribes. */
+  /** Describes the disks that were nearly full at the last check, or is undefined. */
+  get warning(): string | undefined {
+    return this.#warning;
+  }
+
+  /** Calls `listener` after each change of `pressure` or `warning`. Returns a function that unsubscribes. */
   onChange(listener: () => void): () => void {
     this.#listeners.add(listener);
     return () => this.#listeners.delete(listener);
@@ -80,7 +87,15 @@ export class DiskMonitor {
       return diskStatus(usage, settings, previous?.causes);
     });
     const reasons = this.#disks.flatMap((disk) => pressureReason(disk, settings) ?? []);
+    const before = [this.#pressure, this.#warning] as const;
+    const wasNearlyFull = this.#warning !== undefined;
+    const warnings = this.#disks.flatMap(
+      (disk) => nearlyFullReason(disk, settings, wasNearlyFull) ?? [],
+    );
+    this.#warning = warnings.join(', ') || undefined;
     this.#report(reasons.join(', ') || undefined);
+    if (before[0] !== this.#pressure || before[1] !== this.#warning)
+      for (const listener of this.#listeners) listener();
     return this.#disks;
   }
 
@@ -136,6 +151,5 @@ export class DiskMonitor {
       actorId: hostname,
       attributes: { name: hostname, ...(pressure !== undefined && { reason: pressure }) },
     });
-    for (const listener of this.#listeners) listener();
   }
 }

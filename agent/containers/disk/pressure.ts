@@ -31,6 +31,9 @@ const DEFAULT_MAX_INODES = 50_000;
  * flapping.
  */
 const RECOVERY_FACTOR = 1.25;
+/** A disk is nearly full below this multiple of the threshold. */
+const WARNING_FACTOR = 3;
+const WARNING_RECOVERY_FACTOR = 1.1;
 /** Applies even if the check of free space is disabled. */
 const MIN_KEPT_BYTES = 16 * 1024 ** 2;
 
@@ -72,6 +75,25 @@ export function pressureReason(disk: DiskStatus, settings: PressureSettings): st
     return `the disk of ${path} is low on inodes (minimum ${minFreeInodes(disk, settings)} free)`;
   }
   return undefined;
+}
+
+/** Describes a disk that approaches disk pressure, or returns undefined. Like `pressureReason`, the text is constant. */
+export function nearlyFullReason(
+  disk: DiskUsage,
+  settings: PressureSettings,
+  wasNearlyFull: boolean,
+): string | undefined {
+  // A threshold that is a large share of the disk must not make an empty disk nearly full.
+  const limitOf = (minimum: number, total: number) =>
+    Math.floor(Math.min(minimum * WARNING_FACTOR, minimum + (total - minimum) / 4));
+  const factor = wasNearlyFull ? WARNING_RECOVERY_FACTOR : 1;
+  const bytes = limitOf(minFreeBytes(disk, settings), disk.totalBytes);
+  if (disk.freeBytes < bytes * factor)
+    return `the disk of ${disk.path} is nearly full (about ${formatBinarySize(bytes, ' ')} or less free)`;
+  const inodes = limitOf(minFreeInodes(disk, settings), disk.totalInodes);
+  return disk.freeInodes < inodes * factor
+    ? `the disk of ${disk.path} is running out of inodes (about ${inodes} or fewer free)`
+    : undefined;
 }
 
 export function remedyFor({ isWritable }: DiskUsage): string {

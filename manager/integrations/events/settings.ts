@@ -34,7 +34,7 @@ export type SinkSettings = Readonly<{
 
 export type AlertSinkSettings = Omit<SinkSettings, 'target'> & Readonly<{ target: AlertTarget }>;
 
-const DEFAULT_PENDING_SECONDS = 60;
+export const DEFAULT_PENDING_SECONDS = 60;
 const DEFAULT_MAX_LENGTH = 100_000;
 /** An SMTP server must accept this many recipients (RFC 5321). */
 const MAX_RECIPIENTS = 100;

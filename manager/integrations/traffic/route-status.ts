@@ -33,25 +33,30 @@ import type { TrafficWindow } from './types.ts';
 
 const WINDOW_MS = 30_000;
 
-type Traffic = Pick<TrafficMonitor, 'recent' | 'recentSince' | 'isSilent'>;
+export type Traffic = Pick<TrafficMonitor, 'recent' | 'recentSince' | 'isSilent'>;
 
 /** Returns all routes with their backends, certificates and recent traffic, and the problems of the proxies. */
 export function listRoutes(view: ReadView, traffic: Traffic): ListRoutesResponse {
   const services = view.byKey('service', 'route', ANY_ROUTE);
   const address = ({ hosts, path }: RouteStatus) => `${hosts[0]?.host} ${path}`;
   const routes = services
-    .flatMap((service) => statusesOf(view, traffic, service))
+    .flatMap((service) => routeStatuses(view, traffic, service))
     .sort((a, b) => (address(a) < address(b) ? -1 : 1));
   if (routes.length === 0) return { routes, proxies: 0, problems: [] };
-  const nodes = [...view.all('node')].filter(proxyNodeFilter(view));
-  const problems = [
-    ...nodes.flatMap((node) => problemsOf(node, traffic)),
-    ...outdatedProxies(view),
-  ].sort((a, b) => (a.hostname < b.hostname ? -1 : 1));
-  return { routes, proxies: nodes.length, problems };
+  const proxies = [...view.all('node')].filter(proxyNodeFilter(view)).length;
+  return { routes, proxies, problems: proxyProblems(view, traffic) };
 }
 
-function statusesOf(view: ReadView, traffic: Traffic, service: Service): RouteStatus[] {
+/** Returns why nodes do not serve the routes. Without routes, no node runs a proxy. */
+export function proxyProblems(view: ReadView, traffic: Traffic): ProxyProblem[] {
+  if (view.countByKey('service', 'route', ANY_ROUTE) === 0) return [];
+  const nodes = [...view.all('node')].filter(proxyNodeFilter(view));
+  return [...nodes.flatMap((node) => problemsOf(node, traffic)), ...outdatedProxies(view)].sort(
+    (a, b) => (a.hostname < b.hostname ? -1 : 1),
+  );
+}
+
+export function routeStatuses(view: ReadView, traffic: Traffic, service: Service): RouteStatus[] {
   const wanted = replicaTasks(view, service.id).filter((task) => isWanted(task.desiredState));
   const ready = wanted.filter(
     ({ status, nodeId }) =>

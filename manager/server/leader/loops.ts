@@ -1,8 +1,7 @@
 import type { Autoscaler } from '../../integrations/autoscaler/autoscaler.ts';
 import { type CertificateDeps, runCertificates } from '../../integrations/certificates/runner.ts';
-import { runAlerts } from '../../integrations/events/alerts.ts';
 import { type EventsDeps, runEvents } from '../../integrations/events/runner.ts';
-import { runVolumeAlerts } from '../../integrations/events/volume-alerts.ts';
+import { runProblems } from '../../integrations/problems/runner.ts';
 import { runCanaryAnalysis } from '../../integrations/traffic/canary-loop.ts';
 import type { TrafficMonitor } from '../../integrations/traffic/monitor.ts';
 import type { LeaderDeps } from '../../model/loop.ts';
@@ -87,8 +86,7 @@ export function leaderLoops(ports: LeaderPorts): readonly LeaderLoop[] {
         { ...ports, ...ports.certificates, log: log.with({ part: 'certificates' }) },
         signal,
       ),
-    'volume-alerts': (signal) => runVolumeAlerts(ports, signal),
-    alerts: (signal) => runAlerts(ports, signal),
+    problems: (signal) => runProblems(ports, signal),
   };
   return Object.entries(loops).map(([name, run]) => ({ name, run }));
 }

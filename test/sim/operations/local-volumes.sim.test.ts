@@ -1,10 +1,8 @@
 // The rules for tasks with local volumes, one scenario each. The oracle checks every commit and every write.
 import test from 'ava';
 import { listVolumeLocations } from '../../../manager/api/control/volumes/volume-locations.ts';
-import {
-  dataLeftBehind,
-  dataUnavailable,
-} from '../../../manager/integrations/events/alert-rules.ts';
+import { dataLeftBehind } from '../../../manager/integrations/problems/data.ts';
+import { dataUnavailable } from '../../../manager/integrations/problems/replicas.ts';
 import { updateAction } from '../../../manager/store/tables.ts';
 import { type Service, type ServiceSpec, TaskSpec } from '../../../shared/gen/shoal/v1/objects.ts';
 import { locationEvent } from '../../../shared/model/cluster/swarm-events.ts';
@@ -98,7 +96,7 @@ test('follow waits for a lost node, names the choices, and starts empty on reque
   const choices = /data is on n1, which is down: wait for the node, restore a backup .* --empty/;
   t.regex(reasonOf(client, 'db'), choices);
   const tasks = client.tasks('db');
-  t.regex(dataUnavailable(world.store, database(client), tasks).message ?? '', choices);
+  t.regex(dataUnavailable(world.store, database(client), tasks).cause ?? '', choices);
   await t.throwsAsync(client.remove('node', 'n1'), {
     message: /only current copy of volume data/,
   });
@@ -132,7 +130,7 @@ test('prefer fails over, reports it, and returns to all old volumes with one req
   t.like(locationEvent(before, record(world) as NonNullable<typeof before>), {
     action: 'start-empty',
   });
-  t.regex(dataLeftBehind(world.store, database(client)).message ?? '', /"shoal volume use \w+ n1"/);
+  t.regex(dataLeftBehind(world.store, database(client)).cause ?? '', /"shoal volume use \w+ n1"/);
   await t.throwsAsync(client.changeLocation('use', 'data', 'n1'), { message: /n1 is down/ });
   await recover(world, 'n1');
   await client.changeLocation('use', 'data', 'n1');

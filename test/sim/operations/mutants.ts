@@ -58,6 +58,7 @@ const BUDGET = 'manager/safety/availability.ts';
 const BLOCKERS = 'manager/safety/blockers.ts';
 const ORCHESTRATOR = 'manager/scheduling/orchestrator';
 const PLAN = 'manager/operations/maintenance';
+const PROBLEMS = 'manager/integrations/problems';
 const MOVER = 'manager/operations/local-volumes/mover.ts';
 const CLEANUP = 'manager/operations/local-volumes/cleanup.ts';
 const HOME = 'manager/model/locations/home.ts';
@@ -179,6 +180,17 @@ const ROWS: readonly Row[] = [
   ['a plan does not compare boot IDs', `${PLAN}/node-step.ts`, 'report.bootId !== record.bootId', 'true', /untouched node|marked as down/, plan('reboot')],
   ['a host reboots again after its reboot', FOLLOWER, 'order.bootId !== this.#state.bootId', 'false', /rebooted twice|running tasks|marked as down/, plan('reboot')],
   ['an installer that is running is restarted', FOLLOWER, "if (installation === 'running') continue;\n      if (installation !== 'absent')", "if (installation === 'running' && hasStarted) continue;\n      if (typeof installation !== 'string')", /ran twice|marked as down/, plan('upgrade')],
+  // The list of problems
+  ['a crash loop ends between two crashes', `${PROBLEMS}/failures.ts`, 'return untilMs > nowMs ?', 'return false ?', /has ended although .* crashes/, story('a service crashes 8 s after each start')],
+  ['the first crash is no problem', `${PROBLEMS}/failures.ts`, '(isRepeated || lifetimeMs(last) < EARLY_EXIT_MS)', 'isRepeated', /no problem within 5 s although .* crashes|waiting for the problem/, story('a service crashes 8 s after each start')],
+  ['a service that has given up loses its problem', `${PROBLEMS}/failures.ts`, 'const [last] = failures;\n  if (last === undefined)', 'const [last] = failures;\n  if (last === undefined || nowMs - changedAtMs(last) > 60_000)', /has ended although .*web/, story('a service and a job give up')],
+  ['a failed job is no problem', `${PROBLEMS}/replicas.ts`, "'job-failed': failed, ", '', /no problem .* of dump has failed/, story('a service and a job give up')],
+  ['an unobserved problem ends', `${PROBLEMS}/record.ts`, 'finding.keeps === undefined', "finding.keeps !== 'unchanged'", /has ended although the disk/, story('a node with a full disk and a blocked port goes down')],
+  ['a new leader waits for the delay of an active problem', `${PROBLEMS}/record.ts`, 'if (finding.cause === undefined && finding.keeps === undefined)', 'if (finding.cause ? heldMs < PROBLEM_KINDS[kind].delayMs : !finding.keeps)', /has ended although once lacks/, story('a replica is not replaced, and another one fits nowhere')],
+  ['a change of a node is not evaluated', `${PROBLEMS}/work-queue.ts`, "this.add('node', node.id);\n    this.#changedNodes", 'this.#changedNodes', /no problem .* the disk of n0/, story('a node with a full disk and a blocked port goes down')],
+  ['a missing replica is no problem', `${PROBLEMS}/replicas.ts`, "'service-incomplete': incomplete()", "'service-incomplete': {}", /no problem .* once lacks/, story('a replica is not replaced, and another one fits nowhere')],
+  ['a slow first start is a problem', `${PROBLEMS}/replicas.ts`, ' + PLANNED_START_MS', '', /a healthy cluster has service-incomplete/, story('a healthy cluster is updated, scaled, drained, rebooted, upgraded and backed up')],
+  ['a planned reboot is a problem', `${PROBLEMS}/finding.ts`, "'stopping', 'rebooting', ", '', /a healthy cluster has/, story('a healthy cluster is updated, scaled, drained, rebooted, upgraded and backed up')],
   // The steps of a release
   ['a change and its mark are separate writes', `${RELEASE}/effects.ts`, 'subject,\n    () => recorder.write(writer, [], [...draft.actions, progress])', 'subject, () => writer.write(draft.actions).then(() => recorder.write(writer, [], [progress]))', /ran the migration twice|wrong specs/, RELEASE_FAULTS, 39],
   ['a failure and its undo are separate writes', `${RELEASE}/effects.ts`, "await recorder.write(writer, files.actions, [failed, createAction('release', undo)]);", "await writer.write([failed]); await recorder.write(writer, files.actions, [createAction('release', undo)]);", /the stack is broken/, RELEASE_FAULTS, 51],

@@ -8,6 +8,7 @@ import { STACK } from './client.ts';
 import type { Operator, Started } from './operator.ts';
 import { BLOCK_LABEL } from './oracle/blockers.ts';
 import { isDrained, isLive, isUp } from './oracle/facts.ts';
+import { listedProblems } from './oracle/problems.ts';
 import { restoreVolume } from './recovery.ts';
 import { taskName } from './world/journal.ts';
 import type { World } from './world/world.ts';
@@ -18,6 +19,10 @@ const LIMIT_MS = 900_000;
 const MIN_ACTIVE_NODES = 4;
 const MAX_RESUMES = 5;
 const MAX_DEPLOYMENTS = 3;
+/** Longer than the time for which the replacement of a crashed task is watched. */
+const RECOVERY_MS = 320_000;
+/** Problems that record a past failure, and that only a further request of the operator ends. */
+const RECORDED = /^(release-failed|data-left-behind|(volume-)?backup-\w+) /;
 
 export async function settle(
   world: World,
@@ -34,6 +39,9 @@ export async function settle(
     if (world.nowMs > endMs) world.fail('progress', problem ?? 'the repairs do not end');
   }
   for (const problem of leftovers(world)) world.fail('leftovers', problem);
+  const stale = () => listedProblems(world).filter((text) => !RECORDED.test(text));
+  if (!(await world.reaches(() => stale().length === 0, RECOVERY_MS, ROUND_MS)))
+    world.fail('problems', `a repaired cluster has ${stale().join('; ')}`);
   await world.run(0);
 }
 

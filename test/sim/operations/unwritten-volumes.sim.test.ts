@@ -1,6 +1,6 @@
 // The rules for volumes that a deployment derives from binds and from images, one scenario each.
 import test from 'ava';
-import { dataLeftBehind } from '../../../manager/integrations/events/alert-rules.ts';
+import { dataLeftBehind } from '../../../manager/integrations/problems/data.ts';
 import { serviceRoutesOf } from '../../../manager/model/routes.ts';
 import { MovePhase, type Service, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
 import { IMAGE_VOLUME_LABEL, LIFECYCLE_LABEL } from '../../../shared/labels/names.ts';
@@ -51,7 +51,7 @@ async function start(volumes: readonly string[], labels: object = { ...FOLLOW, .
   };
   /** Returns whether the alert is active, and whether the running task shows its message. */
   const notices = () => [
-    dataLeftBehind(world.store, service()).message !== undefined,
+    dataLeftBehind(world.store, service()).cause !== undefined,
     steps.ready('web').some((one) => one.localVolumes?.uses.some(({ leftOn }) => leftOn !== '')),
   ];
   return { world, steps, home, host, service, record, report, failsOver, repair, notices };

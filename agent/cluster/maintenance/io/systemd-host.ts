@@ -1,4 +1,4 @@
-import { existsSync } from 'node:fs';
+import { statSync } from 'node:fs';
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { messageOf } from '../../../../shared/errors.ts';
@@ -53,7 +53,11 @@ export class SystemdHost implements MaintainedHost {
         refusals[kind] = 'shoald does not run as the systemd unit shoald.service';
     }
     // Debian's and Ubuntu's packages create this file.
-    return { bootId, needsReboot: existsSync('/run/reboot-required'), refusals };
+    const marker = statSync('/run/reboot-required', { throwIfNoEntry: false });
+    if (marker === undefined) return { bootId, needsReboot: false, refusals };
+    // Each further update touches the file. Older kernels do not record its creation.
+    const needsRebootSinceMs = Math.floor(marker.birthtimeMs || marker.mtimeMs);
+    return { bootId, needsReboot: true, needsRebootSinceMs, refusals };
   }
 
   async download(order: NodeMaintenance, signal: AbortSignal): Promise<void> {

@@ -274,6 +274,7 @@ export async function startMember(
       images: serviceImages.report,
       unwritten,
       diskPressure: parts.disk.pressure,
+      diskWarning: parts.disk.warning,
       maintenance: maintenance.report,
       ...(host.networkFeatures.includes('encrypted') && {
         wireguardKey: dataPlane.encryption.announced,

@@ -114,6 +114,8 @@ export interface MaintenanceReport {
   attempt: string;
   phase: string;
   error: string;
+  /** Since when the host has needed a reboot. Absent before version 0.4.0. */
+  needsRebootSinceMs?: number | undefined;
 }
 
 export interface MaintenanceReport_RefusalsEntry {
@@ -1043,7 +1045,15 @@ export const NodeMaintenance_ReadyTasksEntry: MessageFns<NodeMaintenance_ReadyTa
 };
 
 function createBaseMaintenanceReport(): MaintenanceReport {
-  return { bootId: "", needsReboot: false, refusals: {}, attempt: "", phase: "", error: "" };
+  return {
+    bootId: "",
+    needsReboot: false,
+    refusals: {},
+    attempt: "",
+    phase: "",
+    error: "",
+    needsRebootSinceMs: undefined,
+  };
 }
 
 export const MaintenanceReport: MessageFns<MaintenanceReport> = {
@@ -1065,6 +1075,9 @@ export const MaintenanceReport: MessageFns<MaintenanceReport> = {
     }
     if (message.error !== "") {
       writer.uint32(50).string(message.error);
+    }
+    if (message.needsRebootSinceMs !== undefined) {
+      writer.uint32(56).int64(message.needsRebootSinceMs);
     }
     return writer;
   },
@@ -1133,6 +1146,14 @@ export const MaintenanceReport: MessageFns<MaintenanceReport> = {
             message.error = reader.string();
             continue;
           }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.needsRebootSinceMs = longToNumber(reader.int64());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1164,6 +1185,7 @@ export const MaintenanceReport: MessageFns<MaintenanceReport> = {
     message.attempt = object.attempt ?? "";
     message.phase = object.phase ?? "";
     message.error = object.error ?? "";
+    message.needsRebootSinceMs = object.needsRebootSinceMs ?? undefined;
     return message;
   },
 };

@@ -903,6 +903,10 @@ export interface NodeDescription {
   diskPressure?:
     | string
     | undefined;
+  /** Set while a state disk approaches disk pressure. Absent before version 0.4.0. */
+  diskWarning?:
+    | string
+    | undefined;
   /** Ports on which processes of the host listen, as `tcp/22`. Reported only while the cluster has users. */
   listeningPorts: string[];
   /** Absent if the node has no CSI driver and is too old for replicated volumes. */
@@ -8638,6 +8642,7 @@ function createBaseNodeDescription(): NodeDescription {
     proxyProblem: undefined,
     haproxyProblem: undefined,
     diskPressure: undefined,
+    diskWarning: undefined,
     listeningPorts: [],
     storage: undefined,
     inventory: undefined,
@@ -8714,6 +8719,9 @@ export const NodeDescription: MessageFns<NodeDescription> = {
     }
     if (message.diskPressure !== undefined) {
       writer.uint32(162).string(message.diskPressure);
+    }
+    if (message.diskWarning !== undefined) {
+      writer.uint32(482).string(message.diskWarning);
     }
     for (const v of message.listeningPorts) {
       writer.uint32(242).string(v!);
@@ -8928,6 +8936,14 @@ export const NodeDescription: MessageFns<NodeDescription> = {
             message.diskPressure = reader.string();
             continue;
           }
+          case 60: {
+            if (tag !== 482) {
+              break;
+            }
+
+            message.diskWarning = reader.string();
+            continue;
+          }
           case 30: {
             if (tag !== 242) {
               break;
@@ -9031,6 +9047,7 @@ export const NodeDescription: MessageFns<NodeDescription> = {
     message.proxyProblem = object.proxyProblem ?? undefined;
     message.haproxyProblem = object.haproxyProblem ?? undefined;
     message.diskPressure = object.diskPressure ?? undefined;
+    message.diskWarning = object.diskWarning ?? undefined;
     message.listeningPorts = object.listeningPorts?.map((e) => e) || [];
     message.storage = (object.storage !== undefined && object.storage !== null)
       ? NodeStorage.fromPartial(object.storage)

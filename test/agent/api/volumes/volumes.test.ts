@@ -2,7 +2,6 @@ import { Readable } from 'node:stream';
 import test from 'ava';
 import { volumeFindings } from '../../../../agent/api/doctor/volume-findings.ts';
 import { openVolumeBackup } from '../../../../cli/backup/io/volume-backup.ts';
-import { runVolumeAlerts } from '../../../../manager/integrations/events/volume-alerts.ts';
 import { BackupFileError } from '../../../../shared/backups/format.ts';
 import { sealBackup } from '../../../../shared/backups/io/sealed-backup.ts';
 import type { VolumeHealth } from '../../../../shared/docker/api/volume-overview.ts';
@@ -19,6 +18,7 @@ import { collectReports } from '../../../../shared/volumes/node-report.ts';
 import { volumeOverview } from '../../../../shared/volumes/overview.ts';
 import { volumeTexts } from '../../../../shared/volumes/row-text.ts';
 import { clusterFixture, configFixture, nodeFixture } from '../../../support/objects.ts';
+import { trackProblems } from '../../../support/problems.ts';
 import { storeFixture } from '../../../support/store.ts';
 
 const never = new AbortController().signal;
@@ -140,7 +140,7 @@ test('the alert for a nearly full volume needs two samples, and ends below 85%',
     seen.push(fixture.store.count('alert'));
     return usage(samples.shift() ?? 0);
   };
-  const running = runVolumeAlerts({ ...fixture, getFromNode }, stop.signal);
+  const running = trackProblems({ ...fixture, getFromNode }, stop.signal);
   for (let step = 0; step < 1000 && seen.length < 7; step++) await fixture.clock.advance(1_000);
   stop.abort();
   await running;

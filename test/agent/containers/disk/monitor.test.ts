@@ -70,6 +70,17 @@ test('the monitor reports the start and the end of pressure once each', async (t
   );
 });
 
+test('the monitor reports a nearly full disk once', (t) => {
+  const host = new Host();
+  const reported: boolean[] = [];
+  host.disk.onChange(() => reported.push(host.disk.warning !== undefined));
+  for (const freeBytes of [9e10, 5e9, 4e9, 9e10]) {
+    host.usage = { freeBytes };
+    host.disk.check();
+  }
+  t.deepEqual(reported, [true, false]);
+});
+
 test('explain() names the disk only for errors that the state disk caused', (t) => {
   const host = new Host();
   const isExplained = (message: string) => host.disk.explain(message) !== message;

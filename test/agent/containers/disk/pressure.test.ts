@@ -2,6 +2,7 @@ import test from 'ava';
 import {
   type DiskUsage,
   diskStatus,
+  nearlyFullReason,
   type PressureCause,
   type PressureSettings,
 } from '../../../../agent/containers/disk/pressure.ts';
@@ -20,6 +21,19 @@ test('the default threshold is 5% of a small disk and 2 GiB of a large one', (t)
   t.deepEqual(causes({ totalBytes: 200 * MIB, freeBytes: 9 * MIB }), ['space']);
   t.deepEqual(causes({ totalBytes: 4000 * GIB, freeBytes: 2 * GIB }), []);
   t.deepEqual(causes({ totalBytes: 4000 * GIB, freeBytes: 2 * GIB - 1 }), ['space']);
+});
+
+test('a disk is nearly full well before it is under pressure, and until it has clearly recovered', (t) => {
+  const isNearlyFull = (freeGib: number, was = false, settings: PressureSettings = {}) => {
+    const disk = { ...HEALTHY_DISK, totalBytes: 100 * GIB, freeBytes: freeGib * GIB };
+    return nearlyFullReason(disk, settings, was) !== undefined;
+  };
+  t.deepEqual(
+    [isNearlyFull(6.1), isNearlyFull(5.9), isNearlyFull(6.1, true), isNearlyFull(7, true)],
+    [false, true, true, false],
+  );
+  t.false(isNearlyFull(0, false, { minFree: { amount: 0 } }));
+  t.false(isNearlyFull(70, false, { minFree: { percent: 50 } }));
 });
 
 test('inodes count only on file systems that have a fixed number', (t) => {

@@ -1,12 +1,11 @@
 import test from 'ava';
 import { renewCertificate } from '../../../../manager/api/control/ingress/certificates.ts';
 import { AcmeError } from '../../../../manager/integrations/certificates/types.ts';
-import { runAlerts } from '../../../../manager/integrations/events/alerts.ts';
 import { hostCertificateOf } from '../../../../manager/model/certificates.ts';
 import { createAction } from '../../../../manager/store/tables.ts';
 import { EVENT_SINK_LABEL } from '../../../../shared/labels/names.ts';
-import { silentLog } from '../../../../shared/log.ts';
 import { configFixture } from '../../../support/objects.ts';
+import { trackProblems } from '../../../support/problems.ts';
 import { DAY_MS, HOUR_MS } from './fake-ca.ts';
 import { setUp } from './simulation.ts';
 
@@ -262,7 +261,7 @@ test('failed renewals raise alerts and keep the certificate until it expires, an
   const sink = configFixture({ spec: { name: 'sink', labels: { [EVENT_SINK_LABEL]: '' }, data } });
   await the.writer.write([createAction('config', sink)]);
   const stop = new AbortController();
-  const running = runAlerts({ ...the, log: silentLog }, stop.signal);
+  const running = trackProblems(the, stop.signal);
   t.teardown(() => {
     stop.abort();
     return running;

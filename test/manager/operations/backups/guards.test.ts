@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { Readable } from 'node:stream';
 import { gzipSync } from 'node:zlib';
 import test from 'ava';
-import { backupShrunk } from '../../../../manager/integrations/events/alert-rules.ts';
+import { backupShrunk } from '../../../../manager/integrations/problems/cluster.ts';
 import { EmptyArchiveCheck } from '../../../../manager/operations/backups/empty-archive.ts';
 import { parseBackupName } from '../../../../shared/backups/names.ts';
 import {
@@ -70,8 +70,8 @@ for (const [what, before, after] of [
     the.volume.archive = after;
     await the.run(3);
     t.deepEqual(timesOf(the.files, 'data'), ['010000', '020000', '040000', '050000']);
-    const { message = '' } = backupShrunk(the.store.cluster());
-    const name = /accept (\S+)"/.exec(message)?.[1] ?? '';
+    const { cause = '' } = backupShrunk(the.store.cluster());
+    const name = /accept (\S+)"/.exec(cause)?.[1] ?? '';
     await t.throwsAsync(the.change({ accepted: ['other'] }), { message: /not reported/ });
     await the.change({ accepted: [name] });
     t.deepEqual(backupShrunk(the.store.cluster()), {});

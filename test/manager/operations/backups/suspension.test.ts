@@ -1,12 +1,11 @@
 import test from 'ava';
 import { restoredObjects } from '../../../../manager/api/control/backups/restored.ts';
-import { runAlerts } from '../../../../manager/integrations/events/alerts.ts';
 import { unsupportedFeatureInUse } from '../../../../manager/model/version-gates.ts';
 import { createAction, removeAction, updateAction } from '../../../../manager/store/tables.ts';
 import { EVENT_SINK_LABEL } from '../../../../shared/labels/names.ts';
-import { silentLog } from '../../../../shared/log.ts';
 import { FEATURES } from '../../../../shared/version-gates/table.ts';
 import { configFixture, nodeFixture, serviceFixture } from '../../../support/objects.ts';
+import { trackProblems } from '../../../support/problems.ts';
 import { HOUR_MS, scheduledCluster } from './support.ts';
 
 const START = { nodeId: 'new', advertiseAddress: 'new:2377', raftAdvertiseAddress: 'new:7946' };
@@ -28,7 +27,7 @@ test('a restored cluster leaves the target alone, and alerts, until it is resume
   const { description } = nodeFixture({ description: { features: [...FEATURES] } });
   await writer.write([updateAction('node', { ...own, description })]);
   const stop = new AbortController();
-  const alerting = runAlerts({ ...the, log: silentLog }, stop.signal);
+  const alerting = trackProblems(the, stop.signal);
   const restored = the.lead();
   const alerts = () => [...store.all('alert')].map(({ kind }) => kind);
   await the.pass(5 * HOUR_MS);

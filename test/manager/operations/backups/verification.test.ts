@@ -2,7 +2,7 @@ import { readFile } from 'node:fs/promises';
 import { Readable } from 'node:stream';
 import { gzipSync } from 'node:zlib';
 import test from 'ava';
-import { backupUnreadable } from '../../../../manager/integrations/events/alert-rules.ts';
+import { backupUnreadable } from '../../../../manager/integrations/problems/cluster.ts';
 import {
   runBackupVerification,
   type VerificationDeps,
@@ -77,7 +77,7 @@ test('the leader verifies the newest backup on a schedule, and alerts until a ch
   const check = async (afterMs: number) => {
     await clock.advance(afterMs);
     await the.until(() => status()?.verification?.doneUntilMs === clock.now());
-    return backupUnreadable(store.cluster()).message ?? `${status()?.verification?.passed} passed`;
+    return backupUnreadable(store.cluster()).cause ?? `${status()?.verification?.passed} passed`;
   };
   const backUp = async () => {
     await clock.advance(HOUR_MS / 2);

@@ -1,6 +1,6 @@
 // Scripted plans in the simulated cluster of test/sim/operations.
 import test from 'ava';
-import { planStopped } from '../../../../manager/integrations/events/alert-rules.ts';
+import { planStopped } from '../../../../manager/integrations/problems/cluster.ts';
 import { unsupportedFeatureInUse } from '../../../../manager/model/version-gates.ts';
 import { abandonActions } from '../../../../manager/operations/maintenance/actions.ts';
 import { checksOf } from '../../../../manager/operations/maintenance/checks.ts';
@@ -133,7 +133,7 @@ test('a node that does not return stops the plan, raises an alert, and keeps its
   db.host.die();
   await rest();
   t.is(node(db.host).status?.state, NodeState.DOWN);
-  t.regex(planStopped(world.store.cluster(), 'reboot').message ?? '', /did not come back/);
+  t.regex(planStopped(world.store.cluster(), 'reboot').cause ?? '', /did not come back/);
   t.deepEqual(planStopped(world.store.cluster(), 'upgrade'), {});
   await t.throwsAsync(client.startPlan('upgrade'), { message: /the last reboot is stopped/ });
   // An update replaces the waiting task, and must not start the new one on another node.

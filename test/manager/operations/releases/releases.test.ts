@@ -1,6 +1,6 @@
 // Tests releases through their API, with the real runner and control plane on fake hosts.
 import anyTest, { type TestFn } from 'ava';
-import { releaseFailed } from '../../../../manager/integrations/events/alert-rules.ts';
+import { releaseFailed } from '../../../../manager/integrations/problems/services.ts';
 import { interruptReleases } from '../../../../manager/model/releases.ts';
 import { unsupportedFeatureInUse } from '../../../../manager/model/version-gates.ts';
 import { updateAction } from '../../../../manager/store/tables.ts';
@@ -85,7 +85,7 @@ test('a failure stops the later services, and the default rollback skips the fai
   t.like(failed, { state: 'failed', failedService: 'shop_db' });
   t.deepEqual(world.images(), { db: 'bad', web: 'web:2' });
   t.regex(
-    releaseFailed(world.history()).message ?? '',
+    releaseFailed(world.history()).cause ?? '',
     /^release 3 failed: shop_db: the update is paused/,
   );
   t.like(await world.rollBack(), { number: 4, rollbackTo: 2, state: 'deployed' });
@@ -100,7 +100,7 @@ test('an atomic first release removes its services, and keeps its history and it
   await world.deploy([web(1), spec('migrate', 'bad-job')], { atomic: true });
   await world.cluster.run(500);
   t.deepEqual([world.images(), world.summary()], [{}, ['1 deploy failed', '2 undo deployed']]);
-  t.regex(releaseFailed(world.history()).message ?? '', /^release 1 failed and is rolled back: /);
+  t.regex(releaseFailed(world.history()).cause ?? '', /^release 1 failed and is rolled back: /);
 });
 
 test('an undo skips an update that an earlier release has left paused', async (t) => {

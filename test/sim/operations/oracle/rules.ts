@@ -3,6 +3,7 @@ import { availabilityRule } from './availability.ts';
 import { blockerRule, interruptionRule } from './blockers.ts';
 import { dataRule, oneWriterRule } from './data.ts';
 import { deferredWorkRule } from './deferred-work.ts';
+import { problemRule } from './problems.ts';
 import { workingCopyRule } from './working-copy.ts';
 
 const RULES = [
@@ -13,6 +14,7 @@ const RULES = [
   interruptionRule,
   deferredWorkRule,
   dataRule,
+  problemRule,
 ];
 
 /** Starts a cluster in which every rule is checked after every commit. */

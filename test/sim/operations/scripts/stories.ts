@@ -1,6 +1,7 @@
 import { BLOCKER_STORIES } from './blockers.ts';
 import { HANDOVER_STORIES } from './handovers.ts';
 import { MEMBER_STORIES } from './members.ts';
+import { PROBLEM_STORIES } from './problems.ts';
 import { STOP_STORIES } from './stops.ts';
 
 export const STORIES = {
@@ -8,4 +9,5 @@ export const STORIES = {
   ...STOP_STORIES,
   ...BLOCKER_STORIES,
   ...HANDOVER_STORIES,
+  ...PROBLEM_STORIES,
 };

@@ -49,6 +49,8 @@ export class Host implements MaintainedHost {
   /** While set, downloads, installations and reboots fail. */
   isBroken = false;
   canPull = true;
+  /** Additional time that a reboot takes. */
+  bootMs = 0;
   needsReboot = true;
   refusals: Record<string, string> = {};
   readonly #world: Environment;
@@ -148,7 +150,7 @@ export class Host implements MaintainedHost {
     this.reboots += 1;
     for (const observer of this.#world.observers) observer.restarting?.(this, 'reboot');
     this.#powerOff();
-    this.#after(1_000, 6_000, () => this.#boot());
+    this.#after(this.bootMs + 1_000, this.bootMs + 6_000, () => this.#boot());
   }
 
   async removeFiles(ageMs: number): Promise<void> {

@@ -1,12 +1,7 @@
 import test from 'ava';
-import {
-  crashLoop,
-  pendingTasks,
-  quorumAtRisk,
-  unreadableMetric,
-} from '../../../../manager/integrations/events/alert-rules.ts';
-import { runAlerts } from '../../../../manager/integrations/events/alerts.ts';
 import { eventsOf } from '../../../../manager/integrations/events/cloud-event.ts';
+import { quorumAtRisk } from '../../../../manager/integrations/problems/cluster.ts';
+import { unreadableMetric } from '../../../../manager/integrations/problems/services.ts';
 import {
   createAction,
   removeAction,
@@ -14,6 +9,7 @@ import {
   updateAction,
 } from '../../../../manager/store/tables.ts';
 import {
+  Alert,
   Autoscaling,
   Cluster,
   Node,
@@ -23,7 +19,6 @@ import {
   TaskStatus,
 } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { EVENT_SINK_LABEL } from '../../../../shared/labels/names.ts';
-import { silentLog } from '../../../../shared/log.ts';
 import { ORIGINAL_HEARTBEAT_LABEL } from '../../../../shared/maintenance/plan.ts';
 import {
   clusterFixture,
@@ -32,6 +27,7 @@ import {
   serviceFixture,
   taskOf,
 } from '../../../support/objects.ts';
+import { trackProblems } from '../../../support/problems.ts';
 import { storeFixture } from '../../../support/store.ts';
 import { ask, broken, cpu, list, plain, requests } from '../autoscaler/support/decisions.ts';
 
@@ -59,9 +55,9 @@ async function watched(settings?: object) {
       told.push(`${data.Action} ${alert}: ${message}`);
     }
   });
-  const deps = { store, writer, clock, random, consensus, log: silentLog };
+  const deps = { store, writer, clock, random, consensus };
   let stop = new AbortController();
-  let ended = runAlerts(deps, stop.signal);
+  let ended = trackProblems(deps, stop.signal);
   const end = async () => {
     stop.abort(new Error('no longer the leader'));
     await ended;
@@ -69,22 +65,25 @@ async function watched(settings?: object) {
   const changeLeader = async () => {
     await end();
     stop = new AbortController();
-    ended = runAlerts(deps, stop.signal);
+    ended = trackProblems(deps, stop.signal);
   };
   return { ...fixture, told, end, changeLeader };
 }
 
-test('a long-pending task raises one alert, across leader changes, until it is placed', async (t) => {
+test('a long-pending task raises one alert, across leader changes, until it runs', async (t) => {
   const { writer, clock, told, changeLeader, end } = await watched({ 'pending-seconds': 30 });
-  const service = serviceFixture();
-  const meta = { createdAtMs: clock.now() };
+  const [service, node] = [serviceFixture(), nodeFixture()];
   const status = { state: TaskState.PENDING, err: '2 nodes: insufficient memory' };
-  const task = taskOf(service, { meta, status });
-  await writer.write([createAction('service', service), createAction('task', task)]);
+  const task = taskOf(service, { nodeId: node.id, status });
+  await writer.write([
+    createAction('node', node),
+    createAction('service', service),
+    createAction('task', task),
+  ]);
   await clock.advance(29_000);
   t.deepEqual(told, []);
   await clock.advance(3_000);
-  const message = 'task-pending: 1 pending for more than 30 s: 2 nodes: insufficient memory';
+  const message = 'task-pending: 1 task is pending: 2 nodes: insufficient memory';
   t.deepEqual(told, [`begin ${message}`]);
   await changeLeader();
   await clock.advance(60_000);
@@ -93,7 +92,12 @@ test('a long-pending task raises one alert, across leader changes, until it is p
     taskStatusAction(task.id, TaskStatus.fromPartial({ state: TaskState.ASSIGNED })),
   ]);
   await clock.advance(2_000);
-  t.deepEqual(told, [`begin ${message}`, `end ${message}`]);
+  t.is(told.length, 1);
+  await writer.write([
+    taskStatusAction(task.id, TaskStatus.fromPartial({ state: TaskState.RUNNING })),
+  ]);
+  await clock.advance(2_000);
+  t.regex(told.slice(1).join('\n'), /^end task-pending.*$/);
   await end();
 });
 
@@ -119,7 +123,7 @@ test('a down node raises an alert until it recovers or is removed', async (t) =>
   await end();
 });
 
-test('a lasting quorum risk raises an alert, and no alerts are raised without sinks', async (t) => {
+test('a lasting quorum risk raises an alert, and an idle cluster needs no write and no timer', async (t) => {
   const { store, writer, clock, consensus, told, end } = await watched();
   consensus.setStatus({ members: [member(true), member(true), member(false)] });
   await clock.advance(5_000);
@@ -132,9 +136,11 @@ test('a lasting quorum risk raises an alert, and no alerts are raised without si
   const [config] = store.all('config');
   await writer.write([removeAction('config', config?.id ?? '')]);
   await clock.advance(20_000);
+  t.is(store.count('alert'), 1);
+  consensus.setStatus({ members: [member(true), member(true), member(true)] });
+  await clock.advance(2_000);
   t.is(store.count('alert'), 0);
   const { index } = store;
-  consensus.setStatus({ members: [member(true), member(true), member(true)] });
   await clock.advance(3_600_000);
   t.is(store.index, index);
   t.is(clock.timers, 0);
@@ -143,7 +149,9 @@ test('a lasting quorum risk raises an alert, and no alerts are raised without si
 
 test('an unreadable metric raises an alert until a decision can use it', async (t) => {
   const { store, writer, clock, told, end } = await watched();
-  const service = serviceFixture();
+  const service = serviceFixture({
+    spec: { mode: { $case: 'replicated', value: { replicas: 0 } } },
+  });
   const record = (error: string) => ({ metrics: [{ name: 'redis-list jobs', error }] });
   const scaling = Autoscaling.fromPartial({
     id: service.id,
@@ -161,51 +169,6 @@ test('an unreadable metric raises an alert until a decision can use it', async (
   await end();
 });
 
-const unchanged = (atMs: number) => atMs;
-
-test('crashLoop() requires three failures of the current version in one slot within five minutes', (t) => {
-  const service = serviceFixture({ specVersion: 2 });
-  const failed = (slot: number, atMs: number, specVersion = 2) =>
-    taskOf(service, {
-      slot,
-      specVersion,
-      meta: { updatedAtMs: atMs },
-      // The clock of the node is an hour ahead.
-      status: { state: TaskState.FAILED, atMs: atMs + 3_600_000, err: 'exit 1' },
-    });
-  const cases: readonly (readonly [string, ReturnType<typeof failed>[], number, boolean])[] = [
-    ['two', [failed(1, 0), failed(1, 1)], 2, false],
-    ['three of one slot', [failed(1, 0), failed(1, 1), failed(1, 2)], 3, true],
-    ['three of three slots', [failed(1, 0), failed(2, 1), failed(3, 2)], 3, false],
-    ['three, long ago', [failed(1, 0), failed(1, 1), failed(1, 2)], 300_000, false],
-    ['three of an older version', [failed(1, 0, 1), failed(1, 1, 1), failed(1, 2, 1)], 3, false],
-  ];
-  for (const [title, tasks, nowMs, isLoop] of cases) {
-    t.is(crashLoop(service, tasks, nowMs, unchanged).message !== undefined, isLoop, title);
-  }
-  const found = crashLoop(service, [failed(4, 5), failed(4, 10), failed(4, 20)], 30, unchanged);
-  t.deepEqual(found, {
-    message: 'slot 4 failed 3 times in 5 minutes: exit 1',
-    recheckAtMs: 300_005,
-  });
-});
-
-test('pendingTasks() returns when the oldest task is due, and ignores placed and stopping tasks', (t) => {
-  const service = serviceFixture();
-  const task = (createdAtMs: number, fields = {}) =>
-    taskOf(service, { meta: { createdAtMs }, ...fields });
-  t.deepEqual(pendingTasks([task(5_000), task(2_000)], 3_000, 10_000, unchanged), {
-    recheckAtMs: 12_000,
-  });
-  const placed = task(0, { status: { state: TaskState.RUNNING } });
-  const stopped = task(0, { desiredState: TaskState.SHUTDOWN });
-  t.deepEqual(pendingTasks([placed, stopped], 60_000, 10_000, unchanged), {});
-  const unhealthy = task(0, {
-    status: { state: TaskState.STARTING, err: 'its health check fails' },
-  });
-  t.regex(pendingTasks([unhealthy], 60_000, 10_000, unchanged).message ?? '', /health check fails/);
-});
-
 test('quorumAtRisk() counts voters', (t) => {
   const cases: readonly (readonly [boolean[], boolean])[] = [
     [[true], false],
@@ -217,7 +180,7 @@ test('quorumAtRisk() counts voters', (t) => {
   ];
   for (const [active, isAtRisk] of cases) {
     const members = [...active.map((one) => member(one)), member(false, true)];
-    t.is(quorumAtRisk(members).message !== undefined, isAtRisk, JSON.stringify(active));
+    t.is(quorumAtRisk(members).cause !== undefined, isAtRisk, JSON.stringify(active));
   }
 });
 
@@ -255,7 +218,7 @@ for (const [title, metrics, question, isActive] of [
     const spec = plain({ min: 0, metrics: [...metrics] });
     const scaling = Autoscaling.fromPartial({ records: [ask({ spec, ...question }).record] });
     const service = serviceFixture({ spec: { autoscale: spec } });
-    t.is(unreadableMetric(scaling, service).message !== undefined, isActive);
+    t.is(unreadableMetric(scaling, service).cause !== undefined, isActive);
   });
 }
 
@@ -290,7 +253,7 @@ test('a heartbeat period that an upgrade has left extended raises one alert, acr
   await clock.advance(2 * 60_000);
   await changeLeader();
   await clock.advance(60_000);
-  t.regex(told.join('\n'), /^begin heartbeat-extended: .* again$/);
+  t.regex(told.join('\n'), /^begin heartbeat-extended: .* late$/);
   await setLabels({});
   await clock.advance(2_000);
   t.regex(told[1] ?? '', /^end heartbeat-extended/);
@@ -324,9 +287,74 @@ test('a planned reboot raises no alert until its node is marked as down', async 
   });
   await writer.write([updateAction('node', down)]);
   await clock.advance(62_000);
-  t.deepEqual(
-    told.map((line) => line.split(':')[0]),
-    ['begin task-pending', 'begin node-down', 'begin quorum-at-risk'],
+  t.deepEqual(told.map((line) => line.split(':')[0]).sort(), [
+    'begin node-down',
+    'begin quorum-at-risk',
+    'begin task-pending',
+  ]);
+  await end();
+});
+
+test('each further failed release gives its problem a new start', async (t) => {
+  const { store, writer, clock, end } = await watched();
+  const fail = async (number: number) => {
+    const fields = { id: `shop/${number}`, stack: 'shop', number, kind: 'deploy', state: 'failed' };
+    await writer.write([createAction('release', Release.fromPartial(fields))]);
+    await clock.advance(2_000);
+    return store.get('alert', 'release-failed/shop')?.details?.sinceMs ?? 0;
+  };
+  t.true((await fail(1)) < (await fail(2)));
+  await end();
+});
+
+test('the record of an earlier version is continued, or removed with its object', async (t) => {
+  const node = nodeFixture({ status: { state: NodeState.DOWN } });
+  const old = (kind: string, subjectId: string) =>
+    Alert.fromPartial({ id: `${kind}/${subjectId}`, kind, subjectId });
+  const alert = [old('node-down', node.id), old('crash-loop', 'removed')];
+  const fixture = await storeFixture({ cluster: [clusterFixture()], node: [node], alert });
+  const { store, clock } = fixture;
+  const sinceMs = store.get('alert', `node-down/${node.id}`)?.meta?.createdAtMs;
+  await clock.advance(60_000);
+  const stop = new AbortController();
+  const running = trackProblems(fixture, stop.signal);
+  await clock.advance(2_000);
+  t.like(
+    [...store.all('alert')],
+    [{ kind: 'node-down', details: { severity: 'critical', sinceMs } }],
   );
+  t.is(store.count('alert'), 1);
+  stop.abort();
+  await running;
+});
+
+test('in a large cluster, the change of one task reads only the tasks of its service', async (t) => {
+  const { store, writer, clock, told, end } = await watched();
+  const node = nodeFixture();
+  await writer.write([createAction('node', node)]);
+  const mode = { $case: 'replicated', value: { replicas: 100 } } as const;
+  const running = { nodeId: node.id, status: { state: TaskState.RUNNING } };
+  for (let count = 0; count < 60; count++) {
+    const service = serviceFixture({ spec: { mode } });
+    const tasks = Array.from({ length: 100 }, (_, at) =>
+      taskOf(service, { ...running, slot: at + 1 }),
+    );
+    await writer.write([
+      createAction('service', service),
+      ...tasks.map((task) => createAction('task', task)),
+    ]);
+  }
+  await clock.advance(60_000);
+  const read = new Set<string>();
+  const tasksOfService = store.tasksOfService.bind(store);
+  store.tasksOfService = (id) => {
+    read.add(id);
+    return tasksOfService(id);
+  };
+  const [task] = store.all('task');
+  await writer.write([removeAction('task', task?.id ?? '')]);
+  await clock.advance(40_000);
+  t.deepEqual([...read], [task?.serviceId]);
+  t.deepEqual(told, ['begin service-incomplete: 99 of 100 replicas are running']);
   await end();
 });

@@ -1,0 +1,14 @@
+import { type ProblemDeps, runProblems } from '../../manager/integrations/problems/runner.ts';
+import { silentLog } from '../../shared/log.ts';
+
+type Optional = 'traffic' | 'getFromNode';
+
+/** Runs the leader's loop for problems. By default, the proxies report no traffic and no node responds. */
+export function trackProblems(
+  deps: Omit<ProblemDeps, Optional | 'log'> & Partial<Pick<ProblemDeps, Optional>>,
+  signal: AbortSignal,
+): Promise<void> {
+  const traffic = { recent: () => undefined, recentSince: () => undefined, isSilent: () => false };
+  const getFromNode = () => Promise.reject(new Error('the node does not respond'));
+  return runProblems({ traffic, getFromNode, ...deps, log: silentLog }, signal);
+}
