@@ -1,35 +1,40 @@
+import { causeText, objectText } from '../shared/dashboard/problem-text.ts';
 import {
   addressText,
   certificateText,
-  errorRate,
   isExpired,
   percentText,
+  problemsOfRoute,
   trafficTexts,
 } from '../shared/dashboard/route-text.ts';
 import type { Level } from '../shared/dashboard/tasks.ts';
+import type { ProblemJson } from '../shared/docker/api/problems.ts';
 import type { RouteJson } from '../shared/docker/api/routes.ts';
 
-/** A route with a higher fraction of errors is shown as a problem. */
-const MAX_ERROR_RATE = 0.05;
 const LEVEL_ORDER: readonly Level[] = ['bad', 'busy', 'ok', 'off'];
 
 export type HttpRouteRow = ReturnType<typeof rowOf>;
 
 /** Returns a row for each route, with the problems first. */
-export function httpRouteRows(routes: readonly RouteJson[], nowMs: number): HttpRouteRow[] {
+export function httpRouteRows(
+  routes: readonly RouteJson[],
+  problems: readonly ProblemJson[],
+  nowMs: number,
+): HttpRouteRow[] {
   const rank = ({ level }: HttpRouteRow) => LEVEL_ORDER.indexOf(level);
-  return routes.map((route) => rowOf(route, nowMs)).sort((a, b) => rank(a) - rank(b));
+  return routes.map((route) => rowOf(route, problems, nowMs)).sort((a, b) => rank(a) - rank(b));
 }
 
-function rowOf(route: RouteJson, nowMs: number) {
+function rowOf(route: RouteJson, problems: readonly ProblemJson[], nowMs: number) {
   const { ServiceID, ServiceName, Name, Hosts, Port, ReadyBackends, DesiredBackends } = route;
-  const problem = problemOf(route, nowMs);
+  const problem = problemOf(route, problems);
+  const error = errorOf(route);
   const shown = Hosts.find((host) => host.CertificateError || isExpired(host, nowMs)) ?? Hosts[0];
   const { Canary } = route;
   const canary = trafficTexts(Canary?.Traffic);
   const notes = [
     route.RedirectTo ? `redirects to ${route.RedirectTo}` : `${ServiceName}:${Port}`,
-    problem,
+    problem ? `${objectText(problem)}: ${causeText(problem)}` : error,
     Canary &&
       `canary gets ${percentText(Canary.Share)}, errors ${canary.errors}, p95 ${canary.p95}`,
   ];
@@ -38,7 +43,7 @@ function rowOf(route: RouteJson, nowMs: number) {
     serviceId: ServiceID,
     serviceName: ServiceName,
     addresses: Hosts.map((host) => addressText(host, route)).join(', '),
-    level: problem === '' ? levelOf(route) : 'bad',
+    level: problem ? 'bad' : error === '' ? levelOf(route) : 'busy',
     note: notes.filter(Boolean).join(' · '),
     ready: ReadyBackends,
     desired: DesiredBackends,
@@ -53,15 +58,18 @@ function levelOf({ ReadyBackends, DesiredBackends, Canary }: RouteJson): Level {
   return ReadyBackends < DesiredBackends || Canary !== undefined ? 'busy' : 'ok';
 }
 
-function problemOf(route: RouteJson, nowMs: number): string {
-  const { Hosts, ReadyBackends, DesiredBackends, Traffic } = route;
-  if (route.PortProblem) return route.PortProblem;
-  if (ReadyBackends === 0 && DesiredBackends > 0 && !route.RedirectTo) return 'no task is ready';
-  if (errorRate(Traffic) > MAX_ERROR_RATE)
-    return `${percentText(errorRate(Traffic))} of the requests fail`;
-  for (const host of Hosts) {
-    if (host.CertificateError) return `certificate of ${host.Host}: ${host.CertificateError}`;
-    if (isExpired(host, nowMs)) return `the certificate of ${host.Host} has expired`;
-  }
-  return '';
+/** Returns the most severe problem of a route. A route that lacks backends also has the problems of its service. */
+function problemOf(route: RouteJson, problems: readonly ProblemJson[]): ProblemJson | undefined {
+  const { ServiceID, ReadyBackends, DesiredBackends, RedirectTo } = route;
+  const own = problemsOfRoute(route, problems);
+  const isShort = ReadyBackends < DesiredBackends && !RedirectTo;
+  return problems.find((one) => own.includes(one) || (isShort && one.Object.ID === ServiceID));
+}
+
+/** Returns an error that the managers report for a route before it has lasted long enough to be a problem. */
+function errorOf({ PortProblem, Hosts, ReadyBackends, DesiredBackends, RedirectTo }: RouteJson) {
+  if (PortProblem) return PortProblem;
+  if (ReadyBackends === 0 && DesiredBackends > 0 && !RedirectTo) return 'no task is ready';
+  const failed = Hosts.find(({ CertificateError }) => CertificateError);
+  return failed ? `certificate of ${failed.Host}: ${failed.CertificateError}` : '';
 }

@@ -1,18 +1,24 @@
+import { nodeState } from '../shared/dashboard/node-state.ts';
+import { causeText } from '../shared/dashboard/problem-text.ts';
 import {
   compareNames,
   isEnded,
   type Level,
   type NameOf,
+  observedTask,
   reasonOf,
   type TaskRow,
 } from '../shared/dashboard/tasks.ts';
 import type { NodeLoadJson, TaskSummaryJson } from '../shared/docker/api/extensions.ts';
+import type { OperationJson } from '../shared/docker/api/operations.ts';
+import type { ProblemJson } from '../shared/docker/api/problems.ts';
 import type { PortJson } from '../shared/docker/api/service-spec.ts';
 import type { NodeJson, ServiceJson, TaskJson } from '../shared/docker/api/swarm.ts';
 import { withoutDigest } from '../shared/docker/reference.ts';
 import { STACK_LABEL } from '../shared/labels/names.ts';
+import { completions } from '../shared/model/jobs/completions.ts';
 import { hostAddressesOf } from '../shared/model/network/port-address.ts';
-import { finishesOnSuccess } from '../shared/model/service/lifecycle.ts';
+import { expectedTasks } from '../shared/model/service/expected-tasks.ts';
 import { updateObstacle } from '../shared/model/service/waiting.ts';
 
 export type ServiceRow = Readonly<{
@@ -27,9 +33,13 @@ export type ServiceRow = Readonly<{
   kind: 'replicated' | 'global' | 'job';
   running: number;
   wanted: number;
+  /** The number of tasks that should be running now. Unlike `wanted`, it excludes those that have finished. */
+  expected: number;
   level: Level;
-  /** The reason why the service is not running as desired, or empty. */
+  /** The cause of the service's most severe problem, or empty. */
   reason: string;
+  /** Why tasks are missing or the update is paused, as long as that is not a problem. Otherwise empty. */
+  delay: string;
   /** Why the managers delay the service's update, or empty. */
   updateProblem: string;
   /** Why a task that has to move to another node keeps running, or empty. */
@@ -42,8 +52,9 @@ export type NodeRow = Readonly<{
   name: string;
   address: string;
   role: string;
-  /** The state for display, such as `ready`, `down` or `drained`. */
+  /** The state for display, such as `ready`, `down` or `draining`. */
   state: string;
+  isReady: boolean;
   availability: string;
   level: Level;
   reason: string;
@@ -64,6 +75,16 @@ export type Cluster = Readonly<{
   services: readonly ServiceRow[];
   nodes: readonly NodeRow[];
   nameOf: NameOf;
+  /** The managers' list of problems, most severe first. Undefined if their version is too old. */
+  problems: readonly ProblemJson[] | undefined;
+  operations: readonly OperationJson[];
+}>;
+
+/** The responses that an older daemon does not have. */
+type Reports = Readonly<{
+  loads?: readonly NodeLoadJson[] | undefined;
+  problems?: readonly ProblemJson[] | undefined;
+  operations?: readonly OperationJson[] | undefined;
 }>;
 
 const PAUSED_UPDATE_STATES = new Set(['paused', 'rollback_paused']);
@@ -92,19 +113,52 @@ export function clusterOf(
   services: readonly ServiceJson[],
   nodes: readonly NodeJson[],
   summary: TaskSummaryJson,
-  loads: readonly NodeLoadJson[] = [],
+  { loads = [], problems, operations }: Reports = {},
 ): Cluster {
   const loadOf = new Map(loads.map((load) => [load.NodeID, load]));
   const usageOf = new Map(summary.Nodes.map((usage) => [usage.NodeID, usage]));
-  const problemOf = new Map(summary.Problems.map(({ ServiceID, Reason }) => [ServiceID, Reason]));
+  const shortageOf = new Map(summary.Problems.map(({ ServiceID, Reason }) => [ServiceID, Reason]));
+  // The most severe problem of an object comes first in the list, so it is set last.
+  const causes = new Map(
+    faultsOf(problems)
+      .map((one) => [one.Object.ID, causeText(one)] as const)
+      .reverse(),
+  );
+  const drains = operations?.filter(({ Kind }) => Kind === 'drain');
   const serviceRows = services
-    .map((service) => serviceRow(service, problemOf.get(service.ID) ?? ''))
+    .map((one) => serviceRow(one, causes.get(one.ID) ?? '', shortageOf.get(one.ID) ?? ''))
     .sort(byLevelAndName);
   const nodeRows = nodes
-    .map((node) => nodeRow(node, usageOf.get(node.ID), loadOf.get(node.ID)))
+    .map((node) =>
+      nodeRow(node, {
+        cause: causes.get(node.ID) ?? '',
+        isDraining: drains?.some((drain) => drain.Object?.ID === node.ID),
+        usage: usageOf.get(node.ID),
+        load: loadOf.get(node.ID),
+      }),
+    )
     .sort(byLevelAndName);
   const names = new Map([...serviceRows, ...nodeRows].map(({ id, name }) => [id, name]));
-  return { services: serviceRows, nodes: nodeRows, nameOf: (id) => names.get(id) };
+  return {
+    services: serviceRows,
+    nodes: nodeRows,
+    nameOf: (id) => names.get(id),
+    problems,
+    operations: operations ?? [],
+  };
+}
+
+/** Returns the problems without those that are only advice. */
+export function faultsOf(problems: readonly ProblemJson[] = []): ProblemJson[] {
+  return problems.filter(({ Severity }) => Severity !== 'info');
+}
+
+/** Returns a task with the state `unknown` if its node is down. */
+export function shownTask(task: TaskRow, { nodes }: Cluster): TaskRow {
+  return observedTask(
+    task,
+    nodes.some(({ id, state }) => id === task.nodeId && state === 'down'),
+  );
 }
 
 /** Sort order that puts unhealthy objects first. */
@@ -114,24 +168,22 @@ function byLevelAndName(a: ServiceRow | NodeRow, b: ServiceRow | NodeRow): numbe
   return ORDER[a.level] - ORDER[b.level] || compareNames(a.name, b.name);
 }
 
-function serviceRow(service: ServiceJson, problem: string): ServiceRow {
+function serviceRow(service: ServiceJson, reason: string, shortage: string): ServiceRow {
   const { Spec, ServiceStatus, UpdateStatus } = service;
   const { RunningTasks: running = 0, DesiredTasks: wanted = 0 } = ServiceStatus ?? {};
-  const isStopped = PAUSED_UPDATE_STATES.has(UpdateStatus?.State ?? '');
-  const reason = isStopped
+  const expected = expectedTasks(service);
+  const kind = Spec.Mode.Replicated ? 'replicated' : Spec.Mode.Global ? 'global' : 'job';
+  const job = completions(service);
+  const isShort = job === undefined ? running < expected : job.done < job.total;
+  const delay = PAUSED_UPDATE_STATES.has(UpdateStatus?.State ?? '')
     ? (UpdateStatus?.Message ?? 'the update is paused')
-    : running < wanted
-      ? service.AllocationError || problem
+    : isShort
+      ? service.AllocationError || shortage
       : '';
-  const hasFinished =
-    (ServiceStatus?.CompletedTasks ?? 0) >= wanted &&
-    finishesOnSuccess(Spec.Labels, Spec.EndpointSpec?.Ports);
-  const isOff = running === 0 && (wanted === 0 || hasFinished);
   const updateProblem = updateObstacle(service) ?? '';
   const moveProblem = service.MoveProblem ?? '';
-  const isWaiting = updateProblem !== '' || moveProblem !== '';
-  const isMoving =
-    (running !== wanted && !isOff) || UpdateStatus?.State === 'updating' || isWaiting;
+  const isWaiting = delay !== '' || updateProblem !== '' || moveProblem !== '';
+  const isMoving = running !== expected || UpdateStatus?.State === 'updating' || isWaiting;
   return {
     id: service.ID,
     name: Spec.Name,
@@ -139,20 +191,22 @@ function serviceRow(service: ServiceJson, problem: string): ServiceRow {
     image: imageName(Spec.TaskTemplate.ContainerSpec?.Image ?? ''),
     ports: (service.Endpoint?.Ports ?? []).map(portText),
     updatedAt: service.UpdatedAt ?? '',
-    kind: Spec.Mode.Replicated ? 'replicated' : Spec.Mode.Global ? 'global' : 'job',
+    kind,
     running,
     wanted,
-    level: reason !== '' ? 'bad' : isMoving ? 'busy' : isOff ? 'off' : 'ok',
+    expected,
+    level: reason !== '' ? 'bad' : isMoving ? 'busy' : running === 0 ? 'off' : 'ok',
     reason,
+    delay: reason === '' ? delay : '',
     updateProblem,
     moveProblem,
     canRollBack: service.PreviousSpec !== undefined,
   };
 }
 
-/** Returns the reasons for which the managers delay the stop of a service's tasks. */
-export function delaysOf({ updateProblem, moveProblem }: ServiceRow): string[] {
-  return [updateProblem, moveProblem && `cannot move yet: ${moveProblem}`].filter(Boolean);
+/** Returns the reasons why a service has not reached its desired state yet. */
+export function delaysOf({ delay, updateProblem, moveProblem }: ServiceRow): string[] {
+  return [delay, updateProblem, moveProblem && `cannot move yet: ${moveProblem}`].filter(Boolean);
 }
 
 function portText({ Name, PublishedPort, TargetPort, Protocol }: PortJson): string {
@@ -162,30 +216,30 @@ function portText({ Name, PublishedPort, TargetPort, Protocol }: PortJson): stri
   return addresses.length === 0 ? ports : `${ports} on ${addresses.join(' and ')}`;
 }
 
-function nodeRow(
-  node: NodeJson,
-  usage?: TaskSummaryJson['Nodes'][number],
-  load?: NodeLoadJson,
-): NodeRow {
+type NodeFacts = Readonly<{
+  /** The cause of the node's most severe problem, or empty. */
+  cause: string;
+  /** Undefined if the daemon does not report its operations. */
+  isDraining: boolean | undefined;
+  usage: TaskSummaryJson['Nodes'][number] | undefined;
+  load: NodeLoadJson | undefined;
+}>;
+
+function nodeRow(node: NodeJson, { cause, isDraining, usage, load }: NodeFacts): NodeRow {
   const { Spec, Status, Description, ManagerStatus } = node;
   const { NanoCPUs = 0, MemoryBytes = 0 } = Description.Resources ?? {};
-  const isCutOff = ManagerStatus !== undefined && ManagerStatus.Reachability !== 'reachable';
   const isReady = Status.State === 'ready';
-  const isActive = Spec.Availability === 'active';
+  const state = nodeState(node, isDraining);
   return {
     id: node.ID,
     name: Description.Hostname || node.ID.slice(0, 12),
     address: Status.Addr ?? '',
     role: ManagerStatus?.Leader ? 'leader' : Spec.Role,
-    state: !isReady
-      ? Status.State
-      : isActive
-        ? 'ready'
-        : (STATES[Spec.Availability] ?? Spec.Availability),
+    state,
+    isReady,
     availability: Spec.Availability,
-    level: !isReady || isCutOff ? 'bad' : isActive ? 'ok' : 'off',
-    reason:
-      Status.Message || (isReady && isCutOff ? 'the manager on this node is unreachable' : ''),
+    level: cause !== '' ? 'bad' : (NODE_LEVELS[state] ?? 'busy'),
+    reason: cause || (Status.Message ?? ''),
     tasks: usage?.Tasks ?? 0,
     cpuShare: share(usage?.NanoCPUs ?? 0, NanoCPUs),
     memoryShare: share(usage?.MemoryBytes ?? 0, MemoryBytes),
@@ -198,7 +252,12 @@ function nodeRow(
   };
 }
 
-const STATES: Readonly<Record<string, string>> = { drain: 'drained', pause: 'paused' };
+const NODE_LEVELS: Readonly<Record<string, Level>> = {
+  ready: 'ok',
+  down: 'bad',
+  paused: 'off',
+  drained: 'off',
+};
 
 function share(part: number, all: number): number | undefined {
   return all === 0 ? undefined : part / all;

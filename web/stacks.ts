@@ -1,5 +1,6 @@
+import { causeText, objectText } from '../shared/dashboard/problem-text.ts';
 import type { Level } from '../shared/dashboard/tasks.ts';
-import type { Cluster, ServiceRow } from './model.ts';
+import { type Cluster, faultsOf, type ServiceRow } from './model.ts';
 
 export type StackRow = Readonly<{
   name: string;
@@ -7,27 +8,28 @@ export type StackRow = Readonly<{
   running: number;
   wanted: number;
   level: Level;
-  /** The reason why the stack's first unhealthy service is not running as desired. */
+  /** The most severe problem of the stack and its objects, or empty. */
   reason: string;
 }>;
 
 const LEVELS_BY_SEVERITY: readonly Level[] = ['bad', 'busy', 'ok', 'off'];
 
 /** Groups the services into stacks. Unhealthy stacks come first, as in the service list. */
-export function stacksOf({ services }: Cluster): readonly StackRow[] {
+export function stacksOf({ services, problems }: Cluster): readonly StackRow[] {
   const groups = Map.groupBy(services, ({ stack }) => stack);
   groups.delete('');
+  const faults = faultsOf(problems);
   const rows = [...groups].map(([name, members]): StackRow => {
+    const fault = faults.find(({ Object: subject }) => subject.Stack === name);
     const level =
       LEVELS_BY_SEVERITY.find((each) => members.some((member) => member.level === each)) ?? 'off';
-    const failing = members.find((member) => member.level === 'bad');
     return {
       name,
       services: members,
       running: members.reduce((sum, { running }) => sum + running, 0),
-      wanted: members.reduce((sum, { wanted }) => sum + wanted, 0),
-      level,
-      reason: failing === undefined ? '' : `${failing.name}: ${failing.reason}`,
+      wanted: members.reduce((sum, { expected }) => sum + expected, 0),
+      level: fault === undefined ? level : 'bad',
+      reason: fault === undefined ? '' : `${objectText(fault)}: ${causeText(fault)}`,
     };
   });
   const order = (row: StackRow) => (row.level === 'bad' ? 0 : 1);

@@ -1,4 +1,6 @@
 import { SUSPENDED_TEXT, shrunkText } from '../../shared/backups/messages.ts';
+import type { ProblemJson } from '../../shared/docker/api/problems.ts';
+import type { ProblemKind } from '../../shared/problems/kinds.ts';
 import { printable } from '../../shared/text/text.ts';
 import { ageText } from '../terminal/table.ts';
 
@@ -50,12 +52,24 @@ export type BackupJson = Readonly<{
 }>;
 
 const DAY_MS = 24 * 3600_000;
+/** The result of the last run is not among these kinds, because the list follows it with a short delay. */
+const PROBLEM_KINDS: readonly string[] = [
+  'backup-overdue',
+  'backup-suspended',
+  'backup-unreadable',
+] satisfies ProblemKind[];
+
+/** Returns the problems, other than a failed run, because of which the backups cannot be relied on. */
+export function backupProblems(problems: readonly ProblemJson[]): ProblemJson[] {
+  return problems.filter(({ Kind }) => PROBLEM_KINDS.includes(Kind));
+}
 
 /** Formats the backup schedule and the result of the last backup for display. `omitted` is the data that it leaves out. */
 export function backupText(
   backup: BackupJson,
   nowMs: number,
   omitted: readonly string[] = [],
+  problems: readonly ProblemJson[] = [],
 ): string {
   const { Schedule, TimeZone, Target, Endpoint, KeepCount, KeepForMs, Status } = backup;
   if (Target === '') return 'no backups are scheduled: see "shoal backup schedule --help"\n';
@@ -76,6 +90,9 @@ export function backupText(
         : `${ago(Status.MadeAtMs)}: ${Status.Name} (${Status.Bytes} bytes)`,
     ],
     ...(Status.Run ? [['next backup', delayText(backup) ?? 'running']] : []),
+    ...problems.flatMap(({ Kind, Cause }) =>
+      Kind === 'backup-overdue' ? [['OVERDUE', printable(Cause)]] : [],
+    ),
     ...(Status.Error === '' ? [] : [['FAILED', `${ago(Status.FailedAtMs)}: ${Status.Error}`]]),
     ...volumeLines(backup),
     ...omitted.map((line) => ['LEFT OUT', line]),

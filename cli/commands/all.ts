@@ -23,6 +23,7 @@ import { config, secret } from './rotation.ts';
 import { route } from './route.ts';
 import { service } from './service.ts';
 import { stack } from './stack.ts';
+import { status } from './status.ts';
 import { swarm } from './swarm.ts';
 import { token } from './token.ts';
 import { top } from './top.ts';
@@ -35,6 +36,7 @@ export const COMMANDS: readonly (Command | Group)[] = [
   local,
   migrate,
   context,
+  status,
   swarm,
   node,
   service,

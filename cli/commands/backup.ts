@@ -1,15 +1,16 @@
 import { SUSPENDED_TEXT, shrunkText } from '../../shared/backups/messages.ts';
 import { parseDuration } from '../../shared/docker/duration.ts';
 import { printable } from '../../shared/text/text.ts';
-import { type BackupJson, backupText } from '../backup/backup.ts';
+import { type BackupJson, backupProblems, backupText } from '../backup/backup.ts';
 import { coverageWarnings, omittedLines } from '../backup/coverage-text.ts';
 import { readCoverage } from '../backup/io/coverage.ts';
 import { runBackup } from '../backup/io/run-backup.ts';
 import { oneArgument, positiveInteger, UsageError } from '../command-line/arguments.ts';
 import { command, type Group } from '../command-line/command.ts';
 import type { Engine } from '../engine/io/engine.ts';
+import { readProblems } from '../engine/io/problems.ts';
 import { requireSettings } from '../engine/known-settings.ts';
-import { printLine, printOutput, warn } from '../output/io/output.ts';
+import { exitWith, printLine, printOutput, warn } from '../output/io/output.ts';
 import { recover } from './recover.ts';
 import { ls, restore, verify } from './stored-backups.ts';
 
@@ -191,17 +192,20 @@ const now = command({
 
 const status = command({
   name: 'status',
-  about: 'Show the backup schedule and the result of the last backup',
+  about:
+    'Show the backup schedule and the result of the last backup. Exits with 1 if backups have failed, are overdue or are suspended',
   examples: ['shoal backup status'],
   async run({ engine, flags }) {
     const found = await engine.get<BackupJson>(PATH);
     const overview = found.Target === '' ? undefined : await readCoverage(engine);
     const LeftOut = overview ? omittedLines(overview) : [];
+    const Problems = backupProblems((await readProblems(engine))?.Problems ?? []);
     printOutput(flags, {
-      json: { ...found, LeftOut },
-      text: backupText(found, Date.now(), LeftOut),
+      json: { ...found, LeftOut, Problems },
+      text: backupText(found, Date.now(), LeftOut, Problems),
     });
     for (const warning of overview?.Warnings ?? []) warn(warning);
+    if (found.Target !== '' && (found.Status.Error !== '' || Problems.length > 0)) exitWith(1);
   },
 });
 

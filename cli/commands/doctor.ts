@@ -1,4 +1,5 @@
 import type { FindingJson } from '../../shared/docker/api/extensions.ts';
+import { printable } from '../../shared/text/text.ts';
 import { command } from '../command-line/command.ts';
 import { printLine, printOutput } from '../output/io/output.ts';
 
@@ -10,18 +11,21 @@ const MARKS: Readonly<Record<string, string>> = {
 
 export const doctor = command({
   name: 'doctor',
-  about: 'Diagnose problems on a host and suggest fixes. Exits with 1 if a problem is found',
+  about:
+    'Check a host, add the problems of its cluster, and suggest fixes. Exits with 1 if a problem is found',
   examples: ['shoal doctor', 'shoal --host unix:///run/shoal/shoal.sock doctor --format json'],
   async run({ engine, flags }) {
-    const { Findings: found } = await engine.get<{ Findings: readonly FindingJson[] }>('/doctor');
+    const { Findings: found } = await engine.get<{ Findings: readonly FindingJson[] }>(
+      '/doctor?all=1',
+    );
     if (found.some(({ Level }) => Level === 'problem')) process.exitCode = 1;
     if (flags.format === 'json') {
       printOutput(flags, { json: found, text: '' });
       return;
     }
     for (const { Check, Level, Text, Remedy } of found) {
-      printLine(`${(MARKS[Level] ?? Level).padEnd(9)}${Check.padEnd(10)}${Text}`);
-      if (Remedy !== '') printLine(`${' '.repeat(19)}-> ${Remedy}`);
+      printLine(`${(MARKS[Level] ?? Level).padEnd(9)}${Check.padEnd(9)} ${printable(Text)}`);
+      if (Remedy !== '') printLine(`${' '.repeat(19)}-> ${printable(Remedy)}`);
     }
   },
 });

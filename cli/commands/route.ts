@@ -5,6 +5,7 @@ import { printable } from '../../shared/text/text.ts';
 import { UsageError } from '../command-line/arguments.ts';
 import { command, type Group } from '../command-line/command.ts';
 import { EngineError } from '../engine/io/engine.ts';
+import { readProblems } from '../engine/io/problems.ts';
 import { accessLine } from '../output/access-lines.ts';
 import { exitWith, printBatch, printLine, printList, warn } from '../output/io/output.ts';
 import { routeRows, routeWarnings } from '../output/route-rows.ts';
@@ -32,7 +33,8 @@ const ls = command({
       return;
     }
     printList(flags, listed.Routes, routeRows(listed.Routes, Date.now()));
-    for (const warning of routeWarnings(listed)) warn(warning);
+    const problems = (await readProblems(engine))?.Problems ?? [];
+    for (const warning of routeWarnings(listed, problems)) warn(warning);
   },
 });
 

@@ -4,6 +4,7 @@ import type { ServiceJson, TaskJson } from '../../shared/docker/api/swarm.ts';
 import { parseDuration } from '../../shared/docker/duration.ts';
 import { STACK_LABEL } from '../../shared/labels/names.ts';
 import { completions } from '../../shared/model/jobs/completions.ts';
+import { expectedTasks } from '../../shared/model/service/expected-tasks.ts';
 import { BUILD_ON_FLAG, parseBuildPlace } from '../build/build-options.ts';
 import { serviceBuilder } from '../build/io/service-builder.ts';
 import { oneArgument, requireArguments, UsageError } from '../command-line/arguments.ts';
@@ -310,10 +311,11 @@ const ls = command({
     });
     const stacks = Map.groupBy(services, ({ Spec }) => Spec.Labels?.[STACK_LABEL] ?? '');
     const rows = [...stacks].sort(([a], [b]) => a.localeCompare(b, 'en'));
-    const sum = (all: readonly ServiceJson[], key: 'RunningTasks' | 'DesiredTasks') =>
+    const sum = (all: readonly ServiceJson[], count: (service: ServiceJson) => number) =>
       all
         .filter((service) => completions(service) === undefined)
-        .reduce((total, { ServiceStatus }) => total + (ServiceStatus?.[key] ?? 0), 0);
+        .reduce((total, service) => total + count(service), 0);
+    const running = ({ ServiceStatus }: ServiceJson) => ServiceStatus?.RunningTasks ?? 0;
     printList(
       flags,
       rows.map(([Name, all]) => ({ Name, Services: all.length })),
@@ -322,7 +324,7 @@ const ls = command({
         rows: rows.map(([name, all]) => [
           name,
           String(all.length),
-          `${sum(all, 'RunningTasks')}/${sum(all, 'DesiredTasks')}`,
+          `${sum(all, running)}/${sum(all, expectedTasks)}`,
         ]),
       },
     );

@@ -1,5 +1,6 @@
 import type { ServiceJson } from '../../shared/docker/api/swarm.ts';
 import { completions } from '../../shared/model/jobs/completions.ts';
+import { expectedTasks } from '../../shared/model/service/expected-tasks.ts';
 
 const MODES = {
   Replicated: 'replicated',
@@ -18,6 +19,8 @@ export function modeText({ Spec }: ServiceJson): string {
 export function replicasText(service: ServiceJson): string {
   const { RunningTasks = '?', DesiredTasks = '?' } = service.ServiceStatus ?? {};
   const job = completions(service);
-  const completed = job === undefined ? '' : ` (${job.done}/${job.total} completed)`;
-  return `${RunningTasks}/${DesiredTasks}${completed}`;
+  const counts = `${RunningTasks}/${DesiredTasks}`;
+  if (job !== undefined) return `${counts} (${job.done}/${job.total} completed)`;
+  const finished = (service.ServiceStatus?.DesiredTasks ?? 0) - expectedTasks(service);
+  return finished > 0 ? `${counts} (${finished} completed)` : counts;
 }

@@ -1,10 +1,15 @@
+import { causeText, objectText } from '../../shared/dashboard/problem-text.ts';
 import {
   addressText,
   certificateText,
+  isProxyProblem,
   percentText,
+  problemsOfRoute,
   trafficTexts,
 } from '../../shared/dashboard/route-text.ts';
+import type { ProblemJson } from '../../shared/docker/api/problems.ts';
 import type { RouteJson, RoutesJson, RouteTrafficJson } from '../../shared/docker/api/routes.ts';
+import type { ProblemKind } from '../../shared/problems/kinds.ts';
 import type { Listing } from './rows.ts';
 
 /** Lists each route. Its further host names and its canary follow on rows of their own. */
@@ -28,16 +33,33 @@ export function routeRows(routes: readonly RouteJson[], nowMs: number): Listing 
   };
 }
 
-/** Returns a message for each problem of a port, a certificate or a proxy. */
-export function routeWarnings({ Routes, Proxies, ProxyProblems }: RoutesJson): string[] {
-  const certificates = Routes.flatMap(({ Hosts }) => Hosts).flatMap(({ Host, CertificateError }) =>
-    CertificateError === undefined ? [] : [`certificate of ${Host}: ${CertificateError}`],
-  );
-  const isUnserved = Routes.length > 0 && Proxies === 0;
+/**
+ * Returns a message for each problem of the listed routes. An error that the managers report for a route or proxy is
+ * included even if it has not lasted long enough to be a problem.
+ */
+export function routeWarnings(listed: RoutesJson, problems: readonly ProblemJson[]): string[] {
+  const { Routes, ProxyProblems } = listed;
+  const own = [
+    ...new Set(Routes.flatMap((route) => problemsOfRoute(route, problems))),
+    ...(Routes.length > 0 ? problems.filter(isProxyProblem) : []),
+  ];
+  const isNew = (kind: ProblemKind, id: string) =>
+    !own.some(({ Kind, Object: subject }) => Kind === kind && subject.ID === id);
+  const errors = [
+    ...Routes.filter(({ ServiceID }) => isNew('route-failing', ServiceID)).flatMap(
+      ({ PortProblem }) => PortProblem ?? [],
+    ),
+    ...Routes.flatMap(({ Hosts }) => Hosts)
+      .filter(({ Host, CertificateError }) => CertificateError && isNew('certificate-failed', Host))
+      .map(({ Host, CertificateError }) => `certificate of ${Host}: ${CertificateError}`),
+    ...ProxyProblems.filter(({ NodeID }) => isNew('proxy-failing', NodeID)).map(
+      ({ Hostname, Message }) => `proxy on ${Hostname}: ${Message}`,
+    ),
+  ];
+  const isUnserved = Routes.length > 0 && listed.Proxies === 0 && !own.some(isProxyProblem);
   return [
-    ...new Set(Routes.flatMap(({ PortProblem }) => PortProblem ?? [])),
-    ...new Set(certificates),
-    ...ProxyProblems.map(({ Hostname, Message }) => `proxy on ${Hostname}: ${Message}`),
+    ...own.map((one) => `${objectText(one)}: ${causeText(one)}\n  -> ${one.Remedy}`),
+    ...new Set(errors),
     ...(isUnserved ? ['no node runs a proxy: see the constraints in "shoal ingress inspect"'] : []),
   ];
 }

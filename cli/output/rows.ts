@@ -1,3 +1,4 @@
+import { isEnded } from '../../shared/dashboard/tasks.ts';
 import type { ContainerJson } from '../../shared/docker/api/container.ts';
 import type { ImageJson, NetworkJson } from '../../shared/docker/api/engine.ts';
 import type { PortJson } from '../../shared/docker/api/service-spec.ts';
@@ -75,6 +76,7 @@ export function taskRows(
   nowMs: number,
 ): Listing {
   const hostnames = new Map(nodes.map((node) => [node.ID, hostnameOf(node)]));
+  const down = new Set(nodes.filter(({ Status }) => Status.State === 'down').map(({ ID }) => ID));
   const names = new Map(services.map(({ ID, Spec }) => [ID, Spec.Name]));
   const nameOf = ({ ServiceID = '' }: TaskJson) => names.get(ServiceID) ?? '';
   // With `start-first`, the old task changes its status last.
@@ -100,11 +102,17 @@ export function taskRows(
         withoutDigest(task.Spec.ContainerSpec?.Image ?? ''),
         hostnames.get(task.NodeID ?? '') ?? '',
         capital(task.DesiredState),
-        `${capital(task.Status.State)} ${ageText(nowMs - Date.parse(task.Status.Timestamp))} ago`,
+        currentState(task, down.has(task.NodeID ?? ''), nowMs),
         task.Status.Err ?? '',
       ];
     }),
   };
+}
+
+/** A task on a down node keeps the state that the node last reported, so its current state is unknown. */
+function currentState({ Status }: TaskJson, isNodeDown: boolean, nowMs: number): string {
+  if (isNodeDown && !isEnded(Status.State)) return 'Unknown (node down)';
+  return `${capital(Status.State)} ${ageText(nowMs - Date.parse(Status.Timestamp))} ago`;
 }
 
 export function networkRows(networks: readonly NetworkJson[]): Listing {

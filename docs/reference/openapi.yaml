@@ -1169,6 +1169,65 @@ paths:
                     - Memory
         default:
           $ref: '#/components/responses/Error'
+  /cluster/operations:
+    get:
+      operationId: ClusterOperations
+      tags:
+        - Cluster
+      summary: List the operations in progress
+      x-shoal-permission:
+        role: viewer
+        scoped: false
+        hosts: false
+      parameters:
+        - name: stale
+          in: query
+          description: Read this manager's replica. Works without a leader.
+          required: false
+          schema:
+            type: boolean
+      responses:
+        '200':
+          description: The operations in the caller's scope.
+          content:
+            application/json:
+              schema:
+                type: array
+                items:
+                  type: object
+                  properties:
+                    Kind:
+                      type: string
+                      enum:
+                        - recovery
+                        - upgrade
+                        - reboot
+                        - drain
+                        - volume-move
+                        - release
+                        - update
+                        - backup
+                    Object:
+                      description: The stack, service, node or volume. Absent for an operation on the whole cluster.
+                      type: object
+                      properties:
+                        ID:
+                          type: string
+                        Name:
+                          type: string
+                      required:
+                        - ID
+                        - Name
+                    Progress:
+                      description: The current step, or what the operation waits for.
+                      type: string
+                    StartedAt:
+                      type: string
+                  required:
+                    - Kind
+                    - Progress
+        default:
+          $ref: '#/components/responses/Error'
   /cluster/task-summary:
     get:
       operationId: ClusterTaskSummary
@@ -4930,6 +4989,13 @@ paths:
         role: viewer
         scoped: false
         hosts: true
+      parameters:
+        - name: all
+          in: query
+          description: On a manager, include all problems of the cluster. By default, only those of certificates, volumes, proxies, inbound connections and the quorum are included.
+          required: false
+          schema:
+            type: boolean
       responses:
         '200':
           description: The results of the checks.

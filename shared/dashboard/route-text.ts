@@ -1,5 +1,6 @@
 // Formats the state of an HTTP route for the dashboard and for `shoal route ls`.
 
+import type { ProblemJson } from '../docker/api/problems.ts';
 import type { RouteHostJson, RouteJson, RouteTrafficJson } from '../docker/api/routes.ts';
 
 const DAY_MS = 86_400_000;
@@ -7,6 +8,22 @@ const UNKNOWN = '-';
 
 export function addressText({ Host }: RouteHostJson, { Path }: RouteJson): string {
   return Path === '/' ? Host : `${Host}${Path}`;
+}
+
+/** Returns the problems with the routes of this route's service, and with the certificates of its host names. */
+export function problemsOfRoute(
+  { ServiceID, Hosts }: RouteJson,
+  problems: readonly ProblemJson[],
+): ProblemJson[] {
+  return problems.filter(({ Kind, Object: { Type, ID } }) =>
+    Type === 'certificate'
+      ? Hosts.some(({ Host }) => Host === ID)
+      : ID === ServiceID && Kind.startsWith('route-'),
+  );
+}
+
+export function isProxyProblem({ Kind }: ProblemJson): boolean {
+  return Kind.startsWith('proxy-');
 }
 
 export function isExpired({ Certificate }: RouteHostJson, nowMs: number): boolean {
@@ -24,7 +41,7 @@ export function certificateText(host: RouteHostJson, nowMs: number): string {
 }
 
 /** Returns the fraction of the requests that failed, or 0 without requests. */
-export function errorRate(traffic: RouteTrafficJson | undefined): number {
+function errorRate(traffic: RouteTrafficJson | undefined): number {
   return traffic?.RequestsPerSecond ? traffic.ErrorsPerSecond / traffic.RequestsPerSecond : 0;
 }
 

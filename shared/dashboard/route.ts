@@ -12,8 +12,8 @@ const NAME = '[\\w.-]+';
  */
 const CALLS: Readonly<Record<string, readonly string[]>> = {
   GET: [
-    'nodes|services|tasks|autoscale|routes|events|networks|volumes|secrets|configs',
-    'cluster/(load|maintenance|task-summary|task-page|volumes)',
+    'nodes|services|tasks|autoscale|routes|problems|events|networks|volumes|secrets|configs',
+    'cluster/(load|maintenance|operations|task-summary|task-page|volumes)',
     'containers/json',
     `services/${NAME}(/logs|/autoscale|/failures)?`,
     `(tasks|containers)/${NAME}/logs`,

@@ -46,6 +46,7 @@ export type NameOf = (id: string) => string | undefined;
 
 const ENDED = new Set(['complete', 'shutdown', 'failed', 'rejected', 'remove', 'orphaned']);
 const FAILED = new Set(['failed', 'rejected', 'orphaned']);
+const UNKNOWN = 'unknown';
 
 /** Reports whether a state, by Docker's name for it, is final. */
 export function isEnded(state: string): boolean {
@@ -57,9 +58,16 @@ export function reasonOf(state: string, error = '', message = ''): string {
   return error || (state === 'pending' || FAILED.has(state) ? message : '');
 }
 
+/** Returns a task as it is shown. A task on a down node keeps the state that the node last reported, which is outdated. */
+export function observedTask(task: TaskRow, isNodeDown: boolean): TaskRow {
+  if (!isNodeDown || ENDED.has(task.state)) return task;
+  return { ...task, state: UNKNOWN, reason: `the node is down, and last reported "${task.state}"` };
+}
+
 export function taskLevel({ state, isWanted }: TaskRow): Level {
   if (FAILED.has(state)) return 'bad';
   if (!isWanted || ENDED.has(state)) return 'off';
+  if (state === UNKNOWN) return 'bad';
   return state === 'running' ? 'ok' : 'busy';
 }
 

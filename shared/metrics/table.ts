@@ -233,6 +233,18 @@ export const METRICS = {
     labels: ['state'],
     help: 'Number of nodes by state.',
   },
+  shoal_problem: {
+    topic: 'cluster',
+    type: 'gauge',
+    labels: ['kind', 'severity', 'object_type', 'object', 'object_id', 'stack'],
+    help: 'Always 1. There is one sample for each entry in the list of problems.',
+  },
+  shoal_problems: {
+    topic: 'cluster',
+    type: 'gauge',
+    labels: ['severity'],
+    help: 'Number of problems by severity.',
+  },
   shoal_node_ready: {
     topic: 'cluster',
     type: 'gauge',

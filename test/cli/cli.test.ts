@@ -211,4 +211,13 @@ test('list rows show the leader, the replica counts and the task history of a sl
       ['old', ' \\_ web.1', 'h1', 'Running 1 minute ago'],
     ],
   );
+  const down = nodes.map((each) => ({ ...each, Status: { State: 'down' } }));
+  const kept = task('kept', 1, '2026-01-01T00:00:00Z');
+  const failed = { ...kept, Slot: 2, Status: { ...kept.Status, State: 'failed' } };
+  t.deepEqual(
+    taskRows([kept, failed], down, [], Date.parse('2026-01-01T00:02:00Z')).rows.map(
+      (row) => row[5],
+    ),
+    ['Unknown (node down)', 'Failed 2 minutes ago'],
+  );
 });

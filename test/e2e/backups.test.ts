@@ -8,6 +8,9 @@ import { digestOf } from '../../shared/shipped/io/package.ts';
 import { createRepository, RESTIC_PASSPHRASE, resticDirectory } from '../support/restic.ts';
 import { type Host, IMAGE, TestCluster, until } from './support/cluster.ts';
 
+/** The error of a command that has exited with a code other than 0. */
+type ExecError = Error & Readonly<{ stdout: string }>;
+
 /** A schedule that is not due during a test, so that only `backup now` writes files. */
 const RARELY = '0 3 29 2 *';
 
@@ -73,7 +76,8 @@ test.serial('scheduled backups copy the volumes of all nodes at one point in tim
   await t.throwsAsync(cluster.shoal(manager, 'backup', 'now'), {
     message: /volume absent: not found/,
   });
-  t.regex(await cluster.shoal(manager, 'backup', 'status'), /2 stored, 1 failed/);
+  const failed = await t.throwsAsync<ExecError>(cluster.shoal(manager, 'backup', 'status'));
+  t.regex(failed.stdout, /2 stored, 1 failed/);
   t.regex(await cluster.shoal(manager, 'volume', 'ls'), /^log .* ago$/m);
   t.is(await state(), 'running');
   await cluster.ok(worker, 'rm -f writer');
@@ -208,7 +212,13 @@ test.serial('a scheduled backup restores the cluster on a new host', async (t) =
   );
 
   t.regex(restored, /backups are suspended/);
-  t.regex(await cluster.shoal(second, 'backup', 'status'), /^SUSPENDED/);
+  const suspended = await until('the suspension to be a problem', () =>
+    cluster.shoal(second, 'backup', 'status').then(
+      () => undefined,
+      ({ stdout }: ExecError) => stdout,
+    ),
+  );
+  t.regex(suspended, /^SUSPENDED/);
   const again = [RARELY, '--to', target, '--passphrase-secret', 'backup-key'];
   t.regex(await cluster.shoal(second, 'backup', 'schedule', ...again), /suspended/);
   await t.throwsAsync(cluster.shoal(second, 'backup', 'now'), { message: /backup resume/ });

@@ -221,12 +221,14 @@ test.serial('a node whose firewall blocks only port 7947 still gets tasks', asyn
 });
 
 test.serial('the doctor diagnoses the site', async (t) => {
-  const faults = await faultsOf(cluster.host(1));
-  t.regex(faults, /^inbound: node h4 can only connect outward/m);
+  const faults = await until('h4 to be the only unreachable node', async () => {
+    const found = await faultsOf(cluster.host(1));
+    return /^inbound: node h4: /m.test(found) && !/^inbound: node h2/m.test(found) && found;
+  });
   t.regex(faults, /^subnets: subnet 10\.0\.4\.128\/25 of network clash overlaps/m);
   t.regex(faults, /^link: the link to 10\.0\.4\.3 has a round trip of/m);
   t.regex(faults, /^mtu: the path to 10\.0\.4\.3 has MTU 1280/m);
-  t.notRegex(faults, /^(forward|inbound: node h2)/m);
+  t.notRegex(faults, /^forward/m);
 });
 
 test.serial('a node behind NAT is reached through a relay and becomes a manager', async (t) => {

@@ -16,6 +16,7 @@ const OFFLINE = { HTTPS_PROXY: 'http://127.0.0.1:9' };
  */
 const OBSERVATIONS: readonly (readonly [script: RegExp, holds: (output: string) => boolean])[] = [
   [/^shoal node ls$/, (out) => count(out, /Ready +Active +(Leader|Reachable)/g) === 3],
+  [/^shoal status$/, (out) => /^demo +(\d)\/\1 +- +https:\/\/hello\.example\.com$/m.test(out)],
   [/\.3; do curl/, (out) => count(out, /^Hello from task \d on h[123]$/gm) === 3],
   [/https:\/\/hello/, (out) => /^Hello from task \d on h[123]$/.test(out)],
   [/service explain/, (out) => /^demo_web: [456] replicas/.test(out) && /\d -> [456]/.test(out)],
@@ -76,7 +77,10 @@ function runOn(host: Host, script: string): Promise<string> {
 
 function observe(script: string, holds: (output: string) => boolean): Promise<string> {
   return until(`the expected output of ${script}`, async () => {
-    const output = await laptop.ok(script);
+    // The test machine can have problems of its own, such as a disk that is nearly full.
+    const output = await laptop.ok(
+      script === 'shoal status' ? `${script} || [ $? -gt 2 ]` : script,
+    );
     if (!holds(output)) throw new Error(output);
     return output;
   });

@@ -84,6 +84,7 @@ import { findVolumeHost } from '../../manager/api/control/volumes/volume-host.ts
 import { TrafficMonitor } from '../../manager/integrations/traffic/monitor.ts';
 import { listRoutes } from '../../manager/integrations/traffic/route-status.ts';
 import { localRoots } from '../../manager/nodes/ca/io/roots.ts';
+import { listOperations } from '../../manager/operations/progress/list-operations.ts';
 import { Releases } from '../../manager/operations/releases/releases.ts';
 import { runReleases } from '../../manager/operations/releases/runner.ts';
 import { runAllocator } from '../../manager/scheduling/allocator/runner.ts';
@@ -705,6 +706,10 @@ export class EngineHost {
       checkChanges: (changes) =>
         this.control.rehearse((draft, rehearsal) => checkChanges(rehearsal, draft, { changes })),
       createRelease: (request) => releases.create(request),
+      listOperations: async ({ stale }) => {
+        if (!stale) await consensus.readBarrier();
+        return { operations: listOperations(store, SOCKET_CALLER) };
+      },
       listReleases: (request) => releases.list(request),
       checkDeployment: (request) => releases.check(request),
       cancelRelease: (stack) => releases.cancel({ stack }),

@@ -1,10 +1,12 @@
 import test from 'ava';
-import { sortedTasks, summarizeTasks } from '../../shared/dashboard/tasks.ts';
+import { sortedTasks, summarizeTasks, taskLevel } from '../../shared/dashboard/tasks.ts';
+import type { ProblemJson } from '../../shared/docker/api/problems.ts';
 import type { NodeJson, ServiceJson, TaskJson } from '../../shared/docker/api/swarm.ts';
 import { scaledTo, withForceUpdate } from '../../web/actions.ts';
 import { eventRow } from '../../web/events.ts';
-import { clusterOf, taskOf } from '../../web/model.ts';
+import { clusterOf, shownTask, taskOf } from '../../web/model.ts';
 import { withSamples } from '../../web/scaling.ts';
+import { stacksOf } from '../../web/stacks.ts';
 
 const service = (name: string, running: number, wanted: number, more = {}): ServiceJson => ({
   ID: name,
@@ -38,7 +40,16 @@ const node = (name: string, more: Partial<NodeJson> = {}): NodeJson => ({
   ...more,
 });
 
-test('clusterOf() lists unhealthy services first, with the reason', (t) => {
+const problem = (
+  subject: Partial<ProblemJson['Object']>,
+  Cause: string,
+  Severity: ProblemJson['Severity'] = 'warning',
+): ProblemJson => ({
+  ...{ ID: Cause, Kind: 'kind', Severity, Since: '2026-01-01T00:00:00Z', Cause, Remedy: '' },
+  Object: { Type: 'service', ID: '', Name: subject.ID ?? '', ...subject },
+});
+
+test('clusterOf() lists the services with problems first, and explains the others that wait', (t) => {
   const services = [
     service('web10', 1, 1),
     service('web9', 1, 1),
@@ -59,13 +70,18 @@ test('clusterOf() lists unhealthy services first, with the reason', (t) => {
     task('broken', 'failed', { Err: 'exit 1', Timestamp: '2026-01-01T00:00:00Z' }),
     task('broken', 'failed', { Err: 'exit 2', Timestamp: '2026-01-01T00:00:01Z' }),
   ];
-  const rows = clusterOf(services, [], summarizeTasks(tasks)).services;
+  const problems = [
+    problem({ ID: 'broken' }, 'it crashes', 'critical'),
+    problem({ ID: 'broken' }, 'its route fails'),
+    problem({ ID: 'web9' }, 'it has no backup', 'info'),
+  ];
+  const rows = clusterOf(services, [], summarizeTasks(tasks), { problems }).services;
   t.deepEqual(
-    rows.map(({ name, level, reason }) => [name, level, reason]),
+    rows.map(({ name, level, reason, delay }) => [name, level, reason + delay]),
     [
-      ['broken', 'bad', 'last task failed: exit 2'],
-      ['held', 'bad', 'a task failed'],
-      ['late', 'bad', '2 pending: no room'],
+      ['broken', 'bad', 'it crashes'],
+      ['held', 'busy', 'a task failed'],
+      ['late', 'busy', '2 pending: no room'],
       ['new', 'busy', ''],
       ['off', 'off', ''],
       ['seed', 'off', ''],
@@ -74,6 +90,11 @@ test('clusterOf() lists unhealthy services first, with the reason', (t) => {
     ],
   );
   t.is(rows[0]?.image, 'broken:1');
+  t.is(rows.find(({ name }) => name === 'seed')?.expected, 0);
+  t.like(clusterOf(services, [], summarizeTasks(tasks)).services[0], {
+    level: 'busy',
+    delay: 'last task failed: exit 2',
+  });
 });
 
 test("clusterOf() sums the reservations of a node's active tasks", (t) => {
@@ -84,11 +105,35 @@ test("clusterOf() sums the reservations of a node's active tasks", (t) => {
     [],
     [node('n1'), node('n2', gone), node('n3', drained)],
     summarizeTasks(tasks),
+    { operations: [] },
   );
   t.like(nodes, [
     { name: 'n2', level: 'bad', state: 'down', reason: 'no heartbeat', tasks: 0 },
     { name: 'n1', level: 'ok', state: 'ready', tasks: 2, cpuShare: 0.5, memoryShare: 0.5 },
     { name: 'n3', level: 'off', state: 'drained' },
+  ]);
+});
+
+test('a node is draining until its drain has finished, and a task on a down node is unknown', (t) => {
+  const nodes = [
+    node('n1', { Spec: { Role: 'worker', Availability: 'drain' } }),
+    node('n2', { Status: { State: 'down' } }),
+  ];
+  const operations = [{ Kind: 'drain', Object: { ID: 'n1', Name: 'n1' }, Progress: '' }];
+  const cluster = clusterOf([], nodes, summarizeTasks([]), { operations });
+  t.like(cluster.nodes[1], { name: 'n1', state: 'draining', level: 'busy' });
+  const kept = shownTask(task('db', 'running', {}, 'n2'), cluster);
+  t.deepEqual([kept.state, taskLevel(kept)], ['unknown', 'bad']);
+  t.is(shownTask(task('db', 'running'), cluster).state, 'running');
+  t.is(shownTask(task('db', 'complete', {}, 'n2'), cluster).state, 'complete');
+});
+
+test('a stack has the problems of its releases, although its services run', (t) => {
+  const web = service('web', 1, 1);
+  const Spec = { ...web.Spec, Labels: { 'com.docker.stack.namespace': 'shop' } };
+  const problems = [problem({ Type: 'stack', ID: 'shop', Stack: 'shop' }, 'release 2 failed')];
+  t.like(stacksOf(clusterOf([{ ...web, Spec }], [], summarizeTasks([]), { problems })), [
+    { level: 'bad', reason: 'stack shop: release 2 failed' },
   ]);
 });
 

@@ -18,6 +18,7 @@ import { until } from '../e2e/support/cluster.ts';
 import { BROWSER_WITHIN_MS, openBrowser } from '../support/browser.ts';
 import { createCrashedService } from '../support/crashed-service.ts';
 import { EngineHost } from '../support/engine-host.ts';
+import { storeProblem } from '../support/stored-problems.ts';
 import { measuredTraffic, routeSample } from '../support/traffic.ts';
 import { provision, publishOn } from '../support/volumes.ts';
 
@@ -98,7 +99,6 @@ test.serial(
     await services.getByText('2 / 2').waitFor();
     await services.getByText('1 pending: no suitable node').waitFor();
     await page.getByRole('listbox', { name: 'nodes' }).getByText('leader').waitFor();
-    await page.getByRole('link', { name: 'Services 1' }).waitFor();
     await create(engine, 'new', 1);
     await row(page, 'services', 'new').getByText('1 / 1').waitFor();
     await page.getByRole('listbox', { name: 'events' }).getByText('new created').waitFor();
@@ -369,6 +369,31 @@ test.serial('the routes page shows traffic and problems, and opens the service',
   await engine.remove('/services/routed');
 });
 
+test.serial(
+  'the overview shows the list of problems as text, and links to their objects',
+  async (t) => {
+    const { host, page, complaints } = t.context;
+    const panel = page.getByRole('region', { name: 'Problems' });
+    await panel.getByText('None', { exact: true }).waitFor();
+    const lost = { id: serviceNamed(host, 'lost')?.id ?? '', name: 'lost' };
+    const ends = [
+      await storeProblem(host, 'backup-failed', { id: 'c', name: 'default' }, MARKUP),
+      await storeProblem(host, 'task-pending', lost, 'no node is in zone b'),
+    ];
+    await panel.getByText(MARKUP).waitFor();
+    await panel.getByText('To fix: run "shoal backup status"').waitFor();
+    await page.getByRole('link', { name: 'Overview 2' }).waitFor();
+    await page.getByRole('link', { name: 'Services 1' }).waitFor();
+    await panel.getByRole('link', { name: 'service lost' }).click();
+    await opened(page, 'Service lost').getByText('no node is in zone b').waitFor();
+    await page.keyboard.press('Escape');
+    await opened(page, 'Service lost').waitFor({ state: 'detached' });
+    for (const end of ends) await end();
+    await panel.getByText('None', { exact: true }).waitFor();
+    t.deepEqual(complaints, []);
+  },
+);
+
 test.serial('a node can be drained and reactivated', async (t) => {
   const { host, page } = t.context;
   await row(page, 'nodes', 'h2').click();
@@ -430,6 +455,7 @@ test.serial('the dashboard reports an unreachable manager and reconnects', async
   host.localStatus = { ...localStatus, isManager: false };
   await page.getByRole('alert').getByText('Data may be outdated').waitFor();
   t.true(await row(page, 'services', 'web').isVisible());
+  await page.getByText('Unknown until the manager responds').waitFor();
   host.localStatus = localStatus;
   await page.getByRole('alert').waitFor({ state: 'detached' });
   complaints.length = 0; // The browser logs every failed response.
@@ -480,10 +506,12 @@ test.serial('only the visible rows of 1,000 services and 10,000 tasks are render
   await page.route('**/api/tasks', (route) => route.fulfill({ json: tasks }));
   // An older daemon lacks these routes, so the page computes the summary and the pages from all tasks.
   await page.route('**/api/cluster/task-*', (route) => route.fulfill({ status: 404, json: {} }));
+  await page.route('**/api/problems', (route) => route.fulfill({ status: 404, json: {} }));
   await page.goto(server.url);
   const list = page.getByRole('listbox', { name: 'services' });
   await list.getByText('service-0', { exact: true }).waitFor();
   await page.getByText('10,000 / 10,000').first().waitFor();
+  await page.getByText('Unknown, because this manager runs a version before').waitFor();
   await list.focus();
   await page.keyboard.press('End');
   await list.getByText('service-999', { exact: true }).waitFor();

@@ -1,6 +1,8 @@
 import type { ContainerJson } from '../../shared/docker/api/container.ts';
 import type { EventJson, NetworkJson } from '../../shared/docker/api/engine.ts';
 import type { AutoscalingJson, NodeLoadJson } from '../../shared/docker/api/extensions.ts';
+import type { OperationJson } from '../../shared/docker/api/operations.ts';
+import type { ProblemsJson } from '../../shared/docker/api/problems.ts';
 import type { FileJson, NodeJson, ServiceJson } from '../../shared/docker/api/swarm.ts';
 import { type EventRow, eventRow } from '../events.ts';
 import { type LogLine, LogReader } from '../log-frames.ts';
@@ -41,15 +43,22 @@ export function watchCluster(onUpdate: (overview: Overview) => void, signal: Abo
   };
   const round = async () => {
     try {
-      const [services, { summary, version, nodes }, scaling, loads] = await Promise.all([
-        get<ServiceJson[]>('services?status=true', signal),
-        summaryAndNodes(),
-        get<AutoscalingJson[]>('autoscale', signal),
-        get<NodeLoadJson[]>('cluster/load', signal).catch(withoutLoads),
-      ]);
+      const [services, { summary, version, nodes }, scaling, loads, listed, operations] =
+        await Promise.all([
+          get<ServiceJson[]>('services?status=true', signal),
+          summaryAndNodes(),
+          get<AutoscalingJson[]>('autoscale', signal),
+          get<NodeLoadJson[]>('cluster/load', signal).catch(ifOlderDaemon),
+          get<ProblemsJson>('problems', signal).catch(ifOlderDaemon),
+          get<OperationJson[]>('cluster/operations', signal).catch(ifOlderDaemon),
+        ]);
       known = { version, nodes };
       now = {
-        cluster: clusterOf(services, nodes, summary, loads),
+        cluster: clusterOf(services, nodes, summary, {
+          loads,
+          problems: listed?.Problems,
+          operations,
+        }),
         scaled: scaling.filter(({ Settings }) => Settings !== undefined),
         problem: '',
       };
@@ -78,9 +87,9 @@ async function fetchNodes(
   return unchanged.map((node) => managers.find(({ ID }) => ID === node.ID) ?? node);
 }
 
-/** Treats a 404 as an empty list of node loads, because `shoal dashboard` may be connected to an older daemon. */
-function withoutLoads(error: unknown): readonly NodeLoadJson[] {
-  if (error instanceof ApiError && error.status === 404) return [];
+/** Returns undefined for a 404, because `shoal dashboard` may be connected to an older daemon. */
+function ifOlderDaemon(error: unknown): undefined {
+  if (error instanceof ApiError && error.status === 404) return undefined;
   throw error;
 }
 

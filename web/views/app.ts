@@ -4,6 +4,7 @@ import type { Action } from '../actions.ts';
 import type { EventRow } from '../events.ts';
 import { type Overview as Seen, watchCluster, watchEvents } from '../io/feeds.ts';
 import { fetchSession as loadSession } from '../io/session.ts';
+import { faultsOf } from '../model.ts';
 import { changeDeniedReason, type SessionInfo } from '../permissions.ts';
 import { hashOf, parseRoute, type Route } from '../route.ts';
 import { stacksOf } from '../stacks.ts';
@@ -63,11 +64,14 @@ export function App() {
       confirm: setAction,
       query: search.trim().toLowerCase(),
     };
-  const failing = cluster?.services.filter(({ level }) => level === 'bad').length ?? 0;
+  const badges = {
+    overview: faultsOf(cluster?.problems).length,
+    services: cluster?.services.filter(({ level }) => level === 'bad').length ?? 0,
+  };
   return h(
     'div',
     { class: problem === '' ? 'app' : 'app old' },
-    h(Navigation, { page: route.page, failing, session }),
+    h(Navigation, { page: route.page, badges, session }),
     h(
       'div',
       { class: 'content' },
@@ -95,7 +99,7 @@ export function App() {
       h(
         'main',
         { 'aria-busy': shared === undefined && problem === '' },
-        shared && h(Page, { route, shared, scaled, events }),
+        shared && h(Page, { route, shared, scaled, events, problem }),
       ),
     ),
     shared && h(OpenDialog, { route, shared }),
@@ -128,13 +132,13 @@ function CreateButtons({ shared }: Readonly<{ shared: ViewContext }>) {
 }
 
 type PageProps = Readonly<{ route: Route; shared: ViewContext; events: readonly EventRow[] }> &
-  Pick<Seen, 'scaled'>;
+  Pick<Seen, 'scaled' | 'problem'>;
 
-function Page({ route, shared, scaled, events }: PageProps) {
+function Page({ route, shared, scaled, events, problem }: PageProps) {
   const { page } = route;
   switch (page) {
     case 'overview':
-      return h(Overview, { shared, scaled, events });
+      return h(Overview, { shared, scaled, events, isOutdated: problem !== '' });
     case 'services':
       return h(Services, { shared });
     case 'stacks':

@@ -5,6 +5,7 @@ import { type HttpRouteRow, httpRouteRows } from '../http-routes.ts';
 import { get } from '../io/api.ts';
 import { messageOf } from '../io/feeds.ts';
 import { poll } from '../io/poll.ts';
+import { faultsOf } from '../model.ts';
 import { List } from './list.ts';
 import { matches } from './overview.ts';
 import { Panel, Replicas, StatusDot, type ViewContext } from './parts.ts';
@@ -15,11 +16,11 @@ const HEADINGS = ['', 'Route', 'Ready', 'Certificate', 'Requests/s', 'Errors', '
 
 /** The list page for HTTP routes. A row opens the route's service. */
 export function HttpRoutes({ shared }: Readonly<{ shared: ViewContext }>) {
-  const { query, navigate } = shared;
+  const { cluster, query, navigate } = shared;
   const { listed, problem } = useRoutes();
   const nowMs = Date.parse(listed?.Now ?? '');
-  const rows = httpRouteRows(listed?.Routes ?? [], nowMs).filter(({ addresses, serviceName }) =>
-    matches(query, addresses, serviceName),
+  const rows = httpRouteRows(listed?.Routes ?? [], faultsOf(cluster.problems), nowMs).filter(
+    ({ addresses, serviceName }) => matches(query, addresses, serviceName),
   );
   const problems = [...(problem === '' ? [] : [problem]), ...(listed ? proxyProblems(listed) : [])];
   const proxies = listed?.Proxies ?? 0;

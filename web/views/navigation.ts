@@ -22,10 +22,15 @@ export const TITLES: Readonly<Record<PageName, string>> = {
   events: 'Events',
 };
 
-type Props = Readonly<{ page: PageName; failing: number; session: SessionInfo | undefined }>;
+type Props = Readonly<{
+  page: PageName;
+  /** The number of problems to show beside the name of a page. */
+  badges: Readonly<Partial<Record<PageName, number>>>;
+  session: SessionInfo | undefined;
+}>;
 
 /** The navigation bar. It is a sidebar, or a bottom bar on phones. */
-export function Navigation({ page, failing, session }: Props) {
+export function Navigation({ page, badges, session }: Props) {
   const [theme, setTheme] = useState(savedTheme);
   const [isChanging, setChanging] = useState(false);
   const changeTheme = () => {
@@ -52,7 +57,7 @@ export function Navigation({ page, failing, session }: Props) {
         },
         h(Icon, { name }),
         h('span', null, TITLES[name]),
-        name === 'services' && failing > 0 && h('span', { class: 'badge' }, failing),
+        Boolean(badges[name]) && h('span', { class: 'badge' }, badges[name]),
       ),
     ),
     h(

@@ -19,10 +19,13 @@ export function Node({ node, shared, close }: Props) {
   const deniedReason = changeDeniedReason(session.caller, 'node', node);
   const own = new Set(tasks?.filter(({ isWanted }) => isWanted).map(({ serviceId }) => serviceId));
   const progress = nodeNotice(maintenance, id);
+  const drainProgress =
+    cluster.operations.find(({ Kind, Object: subject }) => Kind === 'drain' && subject?.ID === id)
+      ?.Progress ?? '';
   // A service's reason can be about its task on another node, unless tasks have to leave this one.
   const staying = cluster.services
     .filter((service) => own.has(service.id) && service.moveProblem !== '')
-    .filter(() => availability === 'drain' || progress !== '')
+    .filter(() => drainProgress === '' && (availability === 'drain' || progress !== ''))
     .map((service) => `${service.name} cannot move yet: ${service.moveProblem}`);
   return h(Details, {
     kind: 'Node',
@@ -37,7 +40,7 @@ export function Node({ node, shared, close }: Props) {
       ...labels,
     ],
     problem: level === 'bad' ? reason : '',
-    notices: [progress, ...staying].filter(Boolean),
+    notices: [progress, drainProgress && `Drain: ${drainProgress}`, ...staying].filter(Boolean),
     buttons: [
       availability !== 'drain' &&
         h(ActionButton, { label: 'Drain…', deniedReason, onClick: () => confirm(drain(node)) }),

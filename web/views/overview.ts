@@ -5,6 +5,7 @@ import type { EventRow } from '../events.ts';
 import type { Cluster, NodeRow, ServiceRow } from '../model.ts';
 import { List } from './list.ts';
 import { bytes, Panel, type ViewContext } from './parts.ts';
+import { Problems } from './problems.ts';
 import { drawEvent, drawNode, drawService } from './rows.ts';
 import { Scaling } from './scaling.ts';
 
@@ -12,10 +13,12 @@ type Props = Readonly<{
   shared: ViewContext;
   scaled: readonly AutoscalingJson[];
   events: readonly EventRow[];
+  /** True while the page cannot read the cluster. */
+  isOutdated: boolean;
 }>;
 
-/** The overview page, with cluster totals, services, nodes, autoscaling and events. */
-export function Overview({ shared, scaled, events }: Props) {
+/** The overview page, with cluster totals, problems, services, nodes, autoscaling and events. */
+export function Overview({ shared, scaled, events, isOutdated }: Props) {
   const { cluster, navigate, query } = shared;
   const services = cluster.services.filter((row) => matches(query, row.name, row.image));
   const nodes = cluster.nodes.filter((row) => matches(query, row.name, row.address));
@@ -24,6 +27,7 @@ export function Overview({ shared, scaled, events }: Props) {
     'div',
     { class: 'overview' },
     h(Tiles, { cluster }),
+    h(Problems, { problems: cluster.problems, operations: cluster.operations, isOutdated }),
     h(
       Panel,
       { name: 'services', title: 'Services', count: services.length },
@@ -71,12 +75,12 @@ export function matches(query: string, ...texts: readonly string[]): boolean {
 }
 
 function Tiles({ cluster }: Readonly<{ cluster: Cluster }>) {
-  const { services, nodes } = cluster;
+  const { services, nodes, problems } = cluster;
   const sum = (of: (row: ServiceRow) => number) => services.reduce((all, row) => all + of(row), 0);
   const running = sum((row) => row.running);
-  const wanted = sum((row) => row.wanted);
+  const wanted = sum((row) => row.expected);
   const failing = services.filter(({ level }) => level === 'bad').length;
-  const ready = nodes.filter(({ level }) => level !== 'bad').length;
+  const ready = nodes.filter(({ isReady }) => isReady).length;
   const cpus = loadOf(nodes, 'cpus', 'cpuLoad', 'cpuShare');
   const memory = loadOf(nodes, 'memoryBytes', 'memoryLoad', 'memoryShare');
   return h(
@@ -93,15 +97,15 @@ function Tiles({ cluster }: Readonly<{ cluster: Cluster }>) {
       label: 'Tasks running',
       value: `${running.toLocaleString('en')} / ${wanted.toLocaleString('en')}`,
       share: wanted === 0 ? 1 : running / wanted,
-      isBad: running < wanted,
+      isBad: running < wanted && failing > 0,
       note: running < wanted ? `${(wanted - running).toLocaleString('en')} missing` : 'all running',
     }),
     h(Tile, {
       label: 'Services with problems',
-      value: `${failing} / ${services.length.toLocaleString('en')}`,
+      value: `${problems === undefined ? '?' : failing} / ${services.length.toLocaleString('en')}`,
       share: services.length === 0 ? 1 : 1 - failing / services.length,
       isBad: failing > 0,
-      note: failing > 0 ? 'listed first' : 'none',
+      note: problems === undefined ? 'unknown' : failing > 0 ? 'listed first' : 'none',
     }),
     h(Tile, { label: `CPU ${cpus.basis}`, ...cpus, note: `of ${Math.round(cpus.all)} cores` }),
     h(Tile, { label: `Memory ${memory.basis}`, ...memory, note: `of ${bytes(memory.all)}` }),
@@ -117,7 +121,7 @@ function loadOf(
   used: 'cpuLoad' | 'memoryLoad',
   reserved: 'cpuShare' | 'memoryShare',
 ): Total {
-  const known = nodes.filter((node) => node.level !== 'bad');
+  const known = nodes.filter((node) => node.isReady);
   const isUsed = known.some((node) => node[used] !== undefined);
   const of = isUsed ? used : reserved;
   const all = known.reduce((sum, node) => sum + node[size], 0);

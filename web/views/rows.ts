@@ -2,12 +2,12 @@ import { h } from 'preact';
 import { rowName, type TaskRow, taskLevel } from '../../shared/dashboard/tasks.ts';
 import { tasksText } from '../actions.ts';
 import type { EventRow } from '../events.ts';
-import { type Cluster, delaysOf, type NodeRow, type ServiceRow } from '../model.ts';
+import { type Cluster, delaysOf, type NodeRow, type ServiceRow, shownTask } from '../model.ts';
 import { Age, Gauge, Replicas, StatusDot, Time } from './parts.ts';
 
 /** Renders a service row on two lines, so that a failure reason can use the full width. */
 export function drawService(service: ServiceRow) {
-  const { level, name, image, ports, running, wanted, reason } = service;
+  const { level, name, image, ports, running, expected, reason } = service;
   const note = reason || delaysOf(service)[0];
   return h(
     'div',
@@ -23,7 +23,7 @@ export function drawService(service: ServiceRow) {
         note || [image, ...ports].join(' · '),
       ),
     ),
-    h(Replicas, { running, wanted, level }),
+    h(Replicas, { running, wanted: expected, level }),
   );
 }
 
@@ -64,7 +64,9 @@ export function drawEvent({ atMs, kind, text }: EventRow) {
   );
 }
 
-export function drawTask(task: TaskRow, { nameOf }: Cluster, isOnNode = false) {
+export function drawTask(stored: TaskRow, cluster: Cluster, isOnNode = false) {
+  const { nameOf } = cluster;
+  const task = shownTask(stored, cluster);
   const { state, nodeId, reason, atMs } = task;
   const node = nodeId === '' ? 'unassigned' : (nameOf(nodeId) ?? nodeId.slice(0, 12));
   return h(

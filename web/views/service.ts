@@ -24,7 +24,7 @@ type Props = Readonly<{
 /** The detail view of a service, with its actions, tasks, logs and autoscaling. */
 export function Service({ service, shared, tab, show, close }: Props) {
   const { cluster, session, scaledIds, confirm, navigate } = shared;
-  const { id, name, image, kind, running, wanted, level, reason, ports } = service;
+  const { id, name, image, kind, running, expected, level, reason, ports } = service;
   const tasks = useTasks('service', id);
   const isScaled = scaledIds.has(id);
   const slots = useMemo(
@@ -38,7 +38,12 @@ export function Service({ service, shared, tab, show, close }: Props) {
     kind: 'Service',
     name,
     level,
-    facts: [image, kind, `${running} of ${wanted} running`, ...ports.map((port) => `port ${port}`)],
+    facts: [
+      image,
+      kind,
+      `${running} of ${expected} running`,
+      ...ports.map((port) => `port ${port}`),
+    ],
     problem: reason,
     notices: delaysOf(service),
     diagnosis: h(Failures, { id }),

@@ -65,14 +65,14 @@ export function Services({ shared, aside }: Props) {
       open: ({ id }) => navigate({ kind: 'service', id }),
       empty: emptyText(query, 'No services.'),
       draw: (service) => {
-        const { level, name, kind, image, ports, running, wanted, reason, updatedAt } = service;
+        const { level, name, kind, image, ports, running, expected, reason, updatedAt } = service;
         const note = reason || delaysOf(service)[0] || image;
         return h(
           'div',
           { class: 'cells wide-service' },
           h(StatusDot, { level }),
           h('span', { class: 'name' }, name, kind !== 'replicated' && h('small', null, kind)),
-          h(Replicas, { running, wanted, level }),
+          h(Replicas, { running, wanted: expected, level }),
           h('span', { class: reason === '' ? 'quiet' : 'reason bad', title: note }, note),
           h('span', { class: 'ports quiet' }, ports.join(', ')),
           h(Age, { atMs: Date.parse(updatedAt) }),

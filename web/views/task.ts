@@ -1,5 +1,6 @@
 import { h } from 'preact';
 import { rowName, taskLevel } from '../../shared/dashboard/tasks.ts';
+import { shownTask } from '../model.ts';
 import { canUseHosts } from '../permissions.ts';
 import { Details } from './details.ts';
 import { Logs } from './logs.ts';
@@ -18,8 +19,9 @@ type Props = Readonly<{
 /** The detail view of a task, with its logs and a terminal. */
 export function TaskView({ id, shared, tab, show, close }: Props) {
   const { cluster, session } = shared;
-  const task = useTasks('id', id)?.find((each) => each.id === id);
-  if (task === undefined) return null;
+  const stored = useTasks('id', id)?.find((each) => each.id === id);
+  if (stored === undefined) return null;
+  const task = shownTask(stored, cluster);
   const { state, nodeId, reason, containerId } = task;
   const node = cluster.nodes.find((each) => each.id === nodeId);
   const canType = state === 'running' && containerId !== '' && canUseHosts(session.caller);

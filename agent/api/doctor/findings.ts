@@ -12,8 +12,8 @@ const CLOCK_PROBLEM_MS = 30_000;
 
 const LEVELS = ['problem', 'warning', 'ok'] as const;
 
-/** Evaluates the collected facts and returns the findings together with `others`, most severe first. */
-export function findings(check: HostCheck, others: readonly Finding[] = []): Finding[] {
+/** Evaluates the collected facts and returns the findings, most severe first. */
+export function findings(check: HostCheck): Finding[] {
   const found = [
     kernel(check),
     ...kernelFindings(check.kernelFeatures),
@@ -25,22 +25,25 @@ export function findings(check: HostCheck, others: readonly Finding[] = []): Fin
       ? []
       : clusterFindings(check.cluster, check.network?.mesh !== undefined)),
     ...(check.network === undefined ? [] : networkFindings(check.network)),
-    ...others,
   ];
-  return found.sort((a, b) => LEVELS.indexOf(a.level) - LEVELS.indexOf(b.level));
+  return found.sort(byLevel);
+}
+
+export function byLevel(a: Finding, b: Finding): number {
+  return LEVELS.indexOf(a.level) - LEVELS.indexOf(b.level);
 }
 
 function hostWarning(text: string): Finding {
   return [PROXY_PROBLEM_PREFIX, PROXY_CHANGES_PREFIX].some((prefix) => text.startsWith(prefix))
-    ? proxyProblem('this host', text)
+    ? proxyProblem(text)
     : warning('host', text, 'fix the cause of this warning');
 }
 
-function proxyProblem(host: string, text: string): Finding {
+function proxyProblem(text: string): Finding {
   const remedy = text.includes('already in use')
     ? 'stop the process or container that uses the port, or choose other ports or nodes with "shoal ingress update"'
-    : 'fix the cause on that host; Shoal retries automatically';
-  return problem('proxy', `${host} ${text}`, remedy);
+    : 'fix the cause; Shoal retries automatically';
+  return problem('proxy', `this host ${text}`, remedy);
 }
 
 /** Warns before the first route exists. Afterwards, the proxy's own problem is among the `reported` ones. */
@@ -134,16 +137,14 @@ function overlay({ host, isOpen, isEncrypted }: OverlayPath, hasMesh: boolean): 
   );
 }
 
+/** Returns advice about the set of nodes. Their faults are in the managers' list of problems. */
 function nodeFindings(nodes: readonly ClusterNode[]): Finding[] {
-  const found = nodes.flatMap(({ hostname, proxyProblem: text, haproxyProblem }) =>
-    text === undefined
-      ? haproxyFindings(hostname, haproxyProblem, [])
-      : proxyProblem(hostname, text),
+  const found = nodes.flatMap(({ hostname, haproxyProblem }) =>
+    haproxyFindings(hostname, haproxyProblem, []),
   );
   const managers = nodes.filter(({ isManager }) => isManager);
   const unreachable = managers.filter(({ isReachable }) => !isReachable);
   const spare = Math.floor((managers.length - 1) / 2) - unreachable.length;
-  const names = (some: readonly ClusterNode[]) => some.map(({ hostname }) => hostname).join(', ');
   if (managers.length === 1) {
     const text =
       'the cluster has only one manager: while it is down, services cannot be changed and failed tasks are not replaced';
@@ -157,19 +158,6 @@ function nodeFindings(nodes: readonly ClusterNode[]): Finding[] {
       ok(
         'quorum',
         `${managers.length} managers: the cluster can tolerate the failure of ${spare} more`,
-      ),
-    );
-  } else {
-    const missing = unreachable.length > 0 ? `, ${names(unreachable)} cannot be reached` : '';
-    const remedy =
-      unreachable.length > 0
-        ? 'restore the unreachable manager, or demote and remove it'
-        : 'promote another node';
-    found.push(
-      warning(
-        'quorum',
-        `${managers.length} managers${missing}: the cluster cannot tolerate another manager failure`,
-        remedy,
       ),
     );
   }

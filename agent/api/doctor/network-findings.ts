@@ -32,19 +32,7 @@ export function networkFindings(check: NetworkCheck): Finding[] {
           'create the network again with a --subnet that your site does not use',
         ),
       ),
-    ...check.outwardOnly.map(({ hostname, address, problem: message }) =>
-      check.mesh === undefined
-        ? problem(
-            'inbound',
-            `node ${hostname} can only connect outward: it is not reachable at ${address}`,
-            "open the cluster's ports in the node's firewall or, behind one-to-one NAT, rejoin the node with its public address as --advertise-addr",
-          )
-        : problem(
-            'mesh',
-            `node ${hostname} reports: ${message}`,
-            `run "shoal doctor" on ${hostname}`,
-          ),
-    ),
+    ...inboundFindings(check),
     ...(check.mesh ?? []).flatMap((peer) =>
       meshFindings(peer, check.overlayMtu + VXLAN_OVERHEAD_BYTES),
     ),
@@ -53,6 +41,24 @@ export function networkFindings(check: NetworkCheck): Finding[] {
       ...(check.mesh === undefined ? pathMtu(path, check.overlayMtu) : []),
       ...linkQuality(path),
     ]),
+  ];
+}
+
+function inboundFindings({ outwardOnly, mesh }: NetworkCheck): Finding[] {
+  if (outwardOnly === undefined) return [];
+  const { hostname, address, problem: message } = outwardOnly;
+  return [
+    mesh === undefined
+      ? problem(
+          'inbound',
+          `node ${hostname} can only connect outward: it is not reachable at ${address}`,
+          "open the cluster's ports in the node's firewall or, behind one-to-one NAT, rejoin the node with its public address as --advertise-addr",
+        )
+      : problem(
+          'mesh',
+          `node ${hostname} reports: ${message}`,
+          `allow UDP port ${MESH_PORT} between this host and the managers`,
+        ),
   ];
 }
 

@@ -38,8 +38,8 @@ export type NetworkCheck = Readonly<{
   /** The routes of this host and, on a manager, of all other nodes. */
   hosts: readonly NamedHostRoutes[];
   networks: readonly Readonly<{ name: string; subnets: readonly string[] }>[];
-  /** Nodes that do not accept inbound connections. */
-  outwardOnly: readonly Readonly<{ hostname: string; address: string; problem?: string }>[];
+  /** Present if the managers cannot connect to this node. */
+  outwardOnly?: Readonly<{ hostname: string; address: string; problem: string }> | undefined;
   /** The paths to the other nodes. Absent in a cluster without the mesh. */
   mesh?: readonly MeshPeerStatus[];
   /** The largest MTU of this host's overlay networks. */
@@ -52,9 +52,7 @@ export type ClusterNode = Readonly<{
   isManager: boolean;
   isReachable: boolean;
   version: string;
-  /** Why the node does not serve HTTP routes. Omitted for this host, whose warnings include it. */
-  proxyProblem?: string | undefined;
-  /** Why the node's HAProxy is unusable. Omitted for this host. */
+  /** Why the node's HAProxy is unusable. Omitted for this host, and if the node's proxy already fails. */
   haproxyProblem?: string | undefined;
   overlayMtu: number;
 }>;

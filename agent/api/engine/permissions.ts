@@ -32,6 +32,7 @@ export const UNRESTRICTED_ROUTES: ReadonlySet<string> = new Set([
   'GET /cluster/alert-sinks',
   'POST /cluster/alert-sinks/{name}/test',
   'GET /cluster/maintenance',
+  'GET /cluster/operations',
   'GET /cluster/ingress',
   'POST /cluster/ingress',
   'GET /cluster/ingress/acme',

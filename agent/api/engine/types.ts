@@ -53,6 +53,10 @@ import type {
   StoreObject,
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import type {
+  ListOperationsRequest,
+  ListOperationsResponse,
+} from '../../../shared/gen/shoal/v1/operations.ts';
+import type {
   ChangeRecoveryRequest,
   ChangeRecoveryResponse,
 } from '../../../shared/gen/shoal/v1/recovery.ts';
@@ -278,6 +282,10 @@ export interface ControlClient {
     request: CreateReleaseRequest,
     signal?: AbortSignal,
   ): Promise<CreateReleaseResponse>;
+  listOperations(
+    request: ListOperationsRequest,
+    signal?: AbortSignal,
+  ): Promise<ListOperationsResponse>;
   listReleases(request: ListReleasesRequest, signal?: AbortSignal): Promise<ListReleasesResponse>;
   checkDeployment(
     request: CheckDeploymentRequest,

@@ -6,6 +6,7 @@ import { handoverJson } from '../../../agent/api/recovery/handover-routes.ts';
 import { recoveryChange } from '../../../agent/api/recovery/recovery-routes.ts';
 import { BACKUP_CONTENT_TYPE } from '../../../shared/backups/wire.ts';
 import { TASK_FILTERS } from '../../../shared/dashboard/tasks.ts';
+import { OPERATION_KINDS } from '../../../shared/docker/api/operations.ts';
 import { POOL_HOST_STATES } from '../../../shared/model/cluster/host-pool.ts';
 import { DONE, NO_CONTENT, returns, type Section } from './operation.ts';
 import {
@@ -156,6 +157,26 @@ export const CLUSTER: Section = {
             NodeID: string(),
             CPU: number('Fraction of all CPUs in use.'),
             Memory: number('Fraction of memory in use.'),
+          }),
+        ),
+      ),
+    },
+    'GET /cluster/operations': {
+      id: 'ClusterOperations',
+      summary: 'List the operations in progress',
+      role: 'viewer',
+      query: { 'stale?': boolean("Read this manager's replica. Works without a leader.") },
+      responses: returns(
+        "The operations in the caller's scope.",
+        array(
+          object({
+            Kind: oneOf(OPERATION_KINDS),
+            'Object?': object(
+              { ID: string(), Name: string() },
+              'The stack, service, node or volume. Absent for an operation on the whole cluster.',
+            ),
+            Progress: string('The current step, or what the operation waits for.'),
+            'StartedAt?': string(),
           }),
         ),
       ),

@@ -33,6 +33,11 @@ export const HOST: Section = {
     'GET /doctor': {
       id: 'Doctor',
       summary: 'Diagnose problems on this host',
+      query: {
+        'all?': boolean(
+          'On a manager, include all problems of the cluster. By default, only those of certificates, volumes, proxies, inbound connections and the quorum are included.',
+        ),
+      },
       responses: returns(
         'The results of the checks.',
         object({

@@ -18,7 +18,6 @@ function findings(mesh: readonly MeshPeerStatus[]) {
     dnsServers: [],
     hosts: [],
     networks: [],
-    outwardOnly: [],
     paths: [],
   };
   return networkFindings({ ...empty, overlayMtu: 1370, mesh }).map(({ check, level }) => ({

@@ -39,6 +39,7 @@ export const COMMAND_RUNS: readonly (readonly [line: string, output: RegExp, out
     ['local up --help', /^Usage: shoal local/],
     ['local status --name $CLUSTER', /^h1 .* running active/],
     ['info', /h1/],
+    ['status', /^h1 +leader.*^Health: /ms, 'reports'],
     ['doctor', /kernel/, 'reports'],
     ['ps', /talk/],
     ['top --no-stream', /scaled/],

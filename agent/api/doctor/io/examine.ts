@@ -1,12 +1,7 @@
 import { networkInterfaces, release } from 'node:os';
 import type { Clock } from '../../../../shared/clock.ts';
 import { messageOf } from '../../../../shared/errors.ts';
-import {
-  type Network,
-  type Node,
-  NodeRole,
-  NodeState,
-} from '../../../../shared/gen/shoal/v1/objects.ts';
+import { type Network, type Node, NodeRole } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { splitHostPort } from '../../../../shared/model/network/host-port.ts';
 import type { NamedHostRoutes } from '../../../../shared/model/network/host-routes.ts';
 import type { TlsIdentity } from '../../../../shared/pki/identity.ts';
@@ -135,19 +130,6 @@ async function networkCheck(
     ...remoteManagers.map(({ address }) => hostOf(address)),
     ...others.map(({ status }) => status?.address ?? ''),
   ];
-  const outwardOnly = others.flatMap(({ description, status }) =>
-    description?.inboundProblem && status?.state !== NodeState.DOWN
-      ? [
-          {
-            hostname: description.hostname,
-            address: status?.address ?? '',
-            problem: description.inboundProblem,
-          },
-        ]
-      : [],
-  );
-  if (inboundProblem !== undefined)
-    outwardOnly.push({ hostname: here.hostname, address: nodeAddress, problem: inboundProblem });
   return {
     forwarding,
     dnsServers,
@@ -159,7 +141,10 @@ async function networkCheck(
         name: spec?.name ?? '',
         subnets: ipam.map(({ subnet }) => subnet),
       })),
-    outwardOnly,
+    outwardOnly:
+      inboundProblem === undefined
+        ? undefined
+        : { hostname: here.hostname, address: nodeAddress, problem: inboundProblem },
     overlayMtu: mtu,
     ...(mesh && { mesh }),
     paths: await measurePaths(peers.filter((peer) => peer !== nodeAddress)),
@@ -177,14 +162,13 @@ function isLocalAddress(address: string): boolean {
 }
 
 function clusterNodes(nodes: readonly Node[], ownId: string): readonly ClusterNode[] {
-  return nodes.map(({ id, spec, description, status, managerStatus }) => ({
+  return nodes.map(({ id, spec, description, managerStatus }) => ({
     hostname: description?.hostname ?? '',
     isManager: spec?.role === NodeRole.MANAGER,
     isReachable: managerStatus?.reachable ?? false,
     version: description === undefined ? 'unknown' : shoalVersionOf({ description }),
     overlayMtu: description?.overlayMtu ?? 0,
-    proxyProblem:
-      id === ownId || status?.state === NodeState.DOWN ? undefined : description?.proxyProblem,
-    haproxyProblem: id === ownId ? undefined : description?.haproxyProblem,
+    haproxyProblem:
+      id === ownId || description?.proxyProblem ? undefined : description?.haproxyProblem,
   }));
 }

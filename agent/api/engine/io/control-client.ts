@@ -142,6 +142,8 @@ function controlClient(
       link.unary(ControlService.checkChanges, { changes }, read(signal)),
     createRelease: (request, signal) =>
       link.unary(ControlService.createRelease, request, write(signal)),
+    listOperations: (request, signal) =>
+      link.unary(ControlService.listOperations, request, read(signal)),
     listReleases: (request, signal) =>
       link.unary(ControlService.listReleases, request, read(signal)),
     checkDeployment: (request, signal) =>

@@ -29,6 +29,7 @@ import { metricsRoutes } from './metrics.ts';
 import { networkMemberRoutes } from './network-members.ts';
 import { networkRoutes } from './networks.ts';
 import { nodeRoutes } from './nodes.ts';
+import { operationRoutes } from './operations.ts';
 import { pluginRoutes } from './plugins.ts';
 import { portRoutes } from './ports.ts';
 import { problemRoutes } from './problems.ts';
@@ -64,6 +65,7 @@ export function engineRoutes(deps: EngineDeps): Route[] {
     ...serviceRoutes(deps),
     ...checkChangeRoutes(deps),
     ...releaseRoutes(deps),
+    ...operationRoutes(deps),
     ...failureRoutes(deps),
     ...problemRoutes(deps),
     ...autoscaleRoutes(deps),

@@ -299,7 +299,7 @@ async function setIngress(deps: Deps, call: Call): Promise<Reply> {
 }
 
 export async function readCluster(deps: Deps, call: Call): Promise<Cluster> {
-  const { cluster } = await deps.access.control(call.caller).getCluster(call.signal);
+  const { cluster } = await deps.access.control(call.caller, call.reads).getCluster(call.signal);
   if (cluster === undefined) throw new HttpError(503, 'the cluster is not initialized yet');
   return cluster;
 }

@@ -1,89 +1,71 @@
+import type { FindingJson } from '../../../../shared/docker/api/extensions.ts';
+import type { ProblemJson } from '../../../../shared/docker/api/problems.ts';
 import { messageOf } from '../../../../shared/errors.ts';
-import { certificateFindings } from '../../doctor/certificate-findings.ts';
+import { certificateAdvice, placementAdvice } from '../../doctor/advice.ts';
 import { diskPressureFindings } from '../../doctor/disk-pressure.ts';
 import { warning } from '../../doctor/finding.ts';
-import { findings } from '../../doctor/findings.ts';
-import { locationFindings } from '../../doctor/location-findings.ts';
+import { byLevel, findings } from '../../doctor/findings.ts';
+import { problemFindings } from '../../doctor/problem-findings.ts';
 import type { Finding } from '../../doctor/types.ts';
-import { volumeFindings } from '../../doctor/volume-findings.ts';
-import { json } from '../../http/http.ts';
+import { type Call, isTrue, json, type Reply } from '../../http/http.ts';
 import type { Route } from '../../http/router.ts';
 import type { EngineDeps } from '../deps.ts';
-import { volumeLocationJson } from '../json/volume-location.ts';
+import { problemsJson } from '../json/problems.ts';
 import type { ControlClient } from '../types.ts';
 import { withDeadline } from './common.ts';
 
-type Deps = Pick<EngineDeps, 'access' | 'clock' | 'disk' | 'examine' | 'volumeOverview'>;
+type Deps = Pick<EngineDeps, 'access' | 'clock' | 'disk' | 'examine' | 'membership'>;
+type OfCluster = Readonly<{ problems?: readonly ProblemJson[]; others: readonly Finding[] }>;
 
 const TIMEOUT_MS = 20_000;
-const CLUSTER_TIMEOUT_MS = 5_000;
+/** Longer than a manager waits for a leader, so that the list of problems can report a missing quorum. */
+const CLUSTER_TIMEOUT_MS = 10_000;
 
 /** Route for `shoal doctor`. Docker has no equivalent. */
-export function doctorRoutes({ access, clock, examine, disk, volumeOverview }: Deps): Route[] {
-  return [
-    [
-      'GET /doctor',
-      async (call) => {
-        const { caller, signal } = call;
-        const cluster = { control: access.controlIfManager(caller), clock, signal };
-        const [check, ...ofCluster] = await Promise.all([
-          withDeadline(clock, TIMEOUT_MS, signal, examine),
-          checkCluster(cluster, ['https', 'the certificates'], async (control, limited) =>
-            certificateFindings(await control.certificates(limited), clock.now()),
-          ),
-          checkCluster(
-            cluster,
-            ['data', 'the nodes of local volumes'],
-            async (control, limited) => {
-              const { locations } = await control.listVolumeLocations(
-                { volume: '', nodeId: '' },
-                limited,
-              );
-              return locationFindings(locations.map(volumeLocationJson));
-            },
-          ),
-          volumeOverview(call, true).then(volumeFindings, (error: unknown) => [
-            warning(
-              'volumes',
-              `cannot read the volumes: ${messageOf(error)}`,
-              'make sure that the manager is running',
-            ),
-          ]),
-        ]);
-        return json({
-          Findings: [
-            ...diskPressureFindings(disk.check()),
-            ...findings(check, ofCluster.flat()),
-          ].map(({ check, level, text, remedy }) => ({
-            Check: check,
-            Level: level,
-            Text: text,
-            Remedy: remedy,
-          })),
-        });
-      },
-    ],
-  ];
+export function doctorRoutes(deps: Deps): Route[] {
+  return [['GET /doctor', (call) => diagnose(deps, call)]];
 }
 
-/** Runs a check of the cluster's state. Returns no findings on a worker, which has no access to that state. */
-async function checkCluster(
-  {
-    control,
-    clock,
-    signal,
-  }: Readonly<{ control: ControlClient | undefined; clock: Deps['clock']; signal: AbortSignal }>,
-  [check, subject]: readonly [check: string, subject: string],
-  read: (control: ControlClient, signal: AbortSignal) => Promise<Finding[]>,
-): Promise<Finding[]> {
-  if (control === undefined) return [];
+async function diagnose(deps: Deps, call: Call): Promise<Reply> {
+  const { clock, disk, examine, membership } = deps;
+  const [check, { problems, others }] = await Promise.all([
+    withDeadline(clock, TIMEOUT_MS, call.signal, examine),
+    readCluster(deps, call),
+  ]);
+  const ofHost = [...diskPressureFindings(disk.check()), ...findings(check)];
+  const options = {
+    nodeId: membership.localStatus().nodeId,
+    ofHost,
+    includesAll: isTrue(call.query.get('all')),
+  };
+  const found = [...ofHost, ...(problems ? problemFindings(problems, options) : []), ...others];
+  return json({ Findings: found.sort(byLevel).map(findingJson) });
+}
+
+/** Reads the managers' list of problems, and the advice. A worker has no access to either. */
+async function readCluster({ access, clock }: Deps, { caller, signal }: Call): Promise<OfCluster> {
+  const control = access.controlIfManager(caller);
+  if (control === undefined) return { others: [] };
   try {
-    return await withDeadline(clock, CLUSTER_TIMEOUT_MS, signal, (limited) =>
-      read(control, limited),
-    );
+    return await withDeadline(clock, CLUSTER_TIMEOUT_MS, signal, async (limited) => {
+      const { Current, Problems } = problemsJson(await control.problems(limited), clock.now());
+      return { problems: Problems, others: Current ? await readAdvice(control, limited) : [] };
+    });
   } catch (error) {
     signal.throwIfAborted();
-    const text = `cannot read ${subject}: ${messageOf(error)}`;
-    return [warning(check, text, 'make sure that the cluster has a leader')];
+    const text = `the problems of the cluster are unknown: ${messageOf(error)}`;
+    return { others: [warning('cluster', text, 'make sure that the manager is running')] };
   }
+}
+
+async function readAdvice(control: ControlClient, signal: AbortSignal): Promise<Finding[]> {
+  const [certificates, { locations }] = await Promise.all([
+    control.certificates(signal),
+    control.listVolumeLocations({ volume: '', nodeId: '' }, signal),
+  ]);
+  return [...certificateAdvice(certificates), ...placementAdvice(locations)];
+}
+
+function findingJson({ check, level, text, remedy }: Finding): FindingJson {
+  return { Check: check, Level: level, Text: text, Remedy: remedy };
 }

@@ -4,12 +4,15 @@ import { NodeRole, NodeState, TaskState } from '../../../../shared/gen/shoal/v1/
 import { metric } from '../../../../shared/metrics/metrics.ts';
 import { POOL_HOST_STATES } from '../../../../shared/model/cluster/host-pool.ts';
 import { taskStateName } from '../../../../shared/model/service/task-state.ts';
+import { SEVERITIES } from '../../../../shared/problems/kinds.ts';
+import { type Problem, problemOf } from '../../../../shared/problems/problem.ts';
 import { volumeHealth } from '../../../../shared/volumes/health.ts';
 import { expiryAlertAtMs, servedCertificate } from '../../../model/certificates.ts';
 import type { ConsensusStatus } from '../../../raft/client/consensus.ts';
 import { isPending } from '../../../store/task-index.ts';
 import type { ReadView, TableName } from '../../../store/types.ts';
 import { countTasks, modeName } from './list.ts';
+import { listProblems } from './problems.ts';
 
 const COUNTED_TABLES = [
   'service',
@@ -40,11 +43,29 @@ export function managerMetrics(
   return [
     ...raftMetrics(status, now.monotonicMs),
     ...clusterMetrics(view, now.wallMs),
+    ...problemMetrics(listProblems(view, status, now).map(problemOf)),
     ...serviceMetrics(view),
     ...volumeMetrics(view),
     ...backupMetrics(view),
     ...hostPoolMetrics(view),
     ...certificateMetrics(view, now.wallMs),
+  ];
+}
+
+function problemMetrics(problems: readonly Problem[]): Metric[] {
+  const count = (severity: string) => problems.filter((one) => one.severity === severity).length;
+  return [
+    metric(
+      'shoal_problem',
+      problems.map(({ kind, severity, subject: { type, name, id, stack } }) => {
+        const labels = { kind, severity, object_type: type, object: name, object_id: id, stack };
+        return [labels, 1] as const;
+      }),
+    ),
+    metric(
+      'shoal_problems',
+      SEVERITIES.map((severity) => [{ severity }, count(severity)] as const),
+    ),
   ];
 }
 

@@ -1,5 +1,6 @@
 import {
   isEnded,
+  observedTask,
   reasonOf,
   summarizeTasks,
   TASK_FILTERS,
@@ -15,6 +16,7 @@ import { type Task, TaskState } from '../../../../shared/gen/shoal/v1/objects.ts
 import { shownDesiredState, shownSlot } from '../../../../shared/model/jobs/jobs.ts';
 import { taskStateName } from '../../../../shared/model/service/task-state.ts';
 import { invalid } from '../../../model/errors.ts';
+import { isDown } from '../../../model/node-state.ts';
 import { toStoreObject } from '../../../store/tables.ts';
 import type { ReadView } from '../../../store/types.ts';
 import { countTasks, isListed, type VisibilityFilter } from './list.ts';
@@ -63,7 +65,9 @@ export function taskPageOf(
   }
   const nameOf = (id: string) =>
     view.get('service', id)?.spec?.name ?? view.get('node', id)?.description?.hostname;
-  const { counts, rows } = taskPage(rowsOf(view, isVisible), nameOf, { ...request, filter });
+  const down = new Set([...view.all('node')].filter(isDown).map(({ id }) => id));
+  const observed = rowsOf(view, isVisible).map((row) => observedTask(row, down.has(row.nodeId)));
+  const { counts, rows } = taskPage(observed, nameOf, { ...request, filter });
   const tasks = rows.flatMap(({ id }) => view.get('task', id) ?? []);
   return { ...counts, tasks: tasks.map(redactTask) };
 }

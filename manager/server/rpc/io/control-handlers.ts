@@ -28,6 +28,7 @@ import type { TrafficMonitor } from '../../../integrations/traffic/monitor.ts';
 import { listRoutes } from '../../../integrations/traffic/route-status.ts';
 import type { CertificateAuthority } from '../../../nodes/ca/authority.ts';
 import type { LeaderLiveness } from '../../../nodes/dispatcher/leader-liveness.ts';
+import { listOperations } from '../../../operations/progress/list-operations.ts';
 import type { Releases } from '../../../operations/releases/releases.ts';
 import type { Consensus } from '../../../raft/client/consensus.ts';
 import type { Admitted } from '../guard.ts';
@@ -245,6 +246,12 @@ export function controlHandlers(methods: Methods, deps: ControlHandlerDeps) {
       methods.onLeader(ControlService.createRelease, (request, signal, caller) =>
         deps.releasesFor(caller).create(request, signal),
       ),
+    ),
+    listOperations: handleUnary(
+      methods.here(ControlService.listOperations.path, async ({ stale }, signal, caller) => {
+        if (!stale) await deps.consensus.readBarrier(signal);
+        return { operations: listOperations(deps.store, caller.user) };
+      }),
     ),
     listReleases: handleUnary(
       methods.here(ControlService.listReleases.path, (request, signal, caller) =>

@@ -43,6 +43,7 @@ import {
 import { LogMessage, LogSubscription } from "./logs.ts";
 import { ChangeMaintenanceRequest, ChangeMaintenanceResponse } from "./maintenance.ts";
 import { Alert, Cluster, ClusterSpec, NodeRole, StoreObject, Task, TaskState, VolumeMove } from "./objects.ts";
+import { ListOperationsRequest, ListOperationsResponse } from "./operations.ts";
 import { ChangeRecoveryRequest, ChangeRecoveryResponse } from "./recovery.ts";
 import {
   CancelReleaseRequest,
@@ -6395,6 +6396,18 @@ export const ControlService = {
       Buffer.from(ChangeRecoveryResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): ChangeRecoveryResponse => ChangeRecoveryResponse.decode(value),
   },
+  /** Returns the releases, updates, drains and other operations that are in progress. */
+  listOperations: {
+    path: "/shoal.v1.Control/ListOperations" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: ListOperationsRequest): Buffer =>
+      Buffer.from(ListOperationsRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): ListOperationsRequest => ListOperationsRequest.decode(value),
+    responseSerialize: (value: ListOperationsResponse): Buffer =>
+      Buffer.from(ListOperationsResponse.encode(value).finish()),
+    responseDeserialize: (value: Buffer): ListOperationsResponse => ListOperationsResponse.decode(value),
+  },
 } as const;
 
 export interface ControlServer extends UntypedServiceImplementation {
@@ -6482,6 +6495,8 @@ export interface ControlServer extends UntypedServiceImplementation {
   changeMaintenance: handleUnaryCall<ChangeMaintenanceRequest, ChangeMaintenanceResponse>;
   /** Performs one step of a disaster recovery. */
   changeRecovery: handleUnaryCall<ChangeRecoveryRequest, ChangeRecoveryResponse>;
+  /** Returns the releases, updates, drains and other operations that are in progress. */
+  listOperations: handleUnaryCall<ListOperationsRequest, ListOperationsResponse>;
 }
 
 export interface ControlClient extends Client {
@@ -7100,6 +7115,22 @@ export interface ControlClient extends Client {
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: ChangeRecoveryResponse) => void,
+  ): ClientUnaryCall;
+  /** Returns the releases, updates, drains and other operations that are in progress. */
+  listOperations(
+    request: ListOperationsRequest,
+    callback: (error: ServiceError | null, response: ListOperationsResponse) => void,
+  ): ClientUnaryCall;
+  listOperations(
+    request: ListOperationsRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: ListOperationsResponse) => void,
+  ): ClientUnaryCall;
+  listOperations(
+    request: ListOperationsRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: ListOperationsResponse) => void,
   ): ClientUnaryCall;
 }
 

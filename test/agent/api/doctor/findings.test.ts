@@ -82,12 +82,6 @@ const CASES: readonly [
     /shoal ingress update/,
   ],
   [
-    cluster({ nodes: [node('h1', { proxyProblem: 'cannot serve HTTP routes: no haproxy' })] }),
-    'problem',
-    /^h1 cannot serve HTTP routes: no haproxy/,
-    /retries/,
-  ],
-  [
     { haproxyProblem: 'HAProxy 2.4.24 is too old' },
     'warning',
     /^this host .*HAProxy 2\.4\.24 is too old/,
@@ -117,18 +111,6 @@ const CASES: readonly [
     'problem',
     /cannot reach containers on 10.0.0.3/,
     /UDP port 4789/,
-  ],
-  [
-    cluster({ nodes: [node('h1'), node('h2')] }),
-    'warning',
-    /the cluster cannot tolerate another/,
-    /promote/,
-  ],
-  [
-    cluster({ nodes: [node('h1'), node('h2'), node('h3', { isReachable: false })] }),
-    'warning',
-    /h3 cannot be reached: the cluster cannot tolerate another/,
-    /restore the unreachable manager/,
   ],
   [
     cluster({ nodes: ['w1', 'w2', 'w3'].map((name) => node(name, { isManager: name === 'w1' })) }),

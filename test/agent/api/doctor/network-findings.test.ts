@@ -13,7 +13,6 @@ const HEALTHY: NetworkCheck = {
   dnsServers: [{ address: '10.0.0.2' }],
   hosts: [{ hostname: 'h1', routes: ['10.0.1.0/24'], dnsServers: ['10.0.0.2'] }],
   networks: [{ name: 'app', subnets: ['10.0.9.0/24'] }],
-  outwardOnly: [],
   overlayMtu: 1450,
   paths: [PATH],
 };
@@ -33,7 +32,10 @@ for (const [check, expected] of [
   [{ dnsServers: [{ address: '10.0.0.9', error: 'ETIMEOUT' }] }, /^warning: DNS server 10.0.0.9/],
   [{ networks: [{ name: 'a', subnets: ['10.0.1.128/25'] }] }, /route 10.0.1.0\/24 of node h1/],
   [{ networks: [{ name: 'a', subnets: ['10.0.0.0/24'] }] }, /DNS server 10.0.0.2 of node h1/],
-  [{ outwardOnly: [{ hostname: 'h5', address: '10.0.5.5' }] }, /^problem: node h5 .* outward/],
+  [
+    { outwardOnly: { hostname: 'h5', address: '10.0.5.5', problem: 'refused' } },
+    /^problem: node h5 .* outward/,
+  ],
   [{ paths: [{ ...PATH, mtu: 1280 }] }, /^warning: .*MTU 1280.* 1500 bytes/],
   [{ paths: [{ ...PATH, roundTripMs: 80.4, lost: 12 }] }, /80 ms and has lost 1.2 %/],
 ] satisfies [Partial<NetworkCheck>, RegExp][]) {

@@ -10,10 +10,12 @@ import { serveMetrics } from '../../../../agent/api/engine/io/metrics-server.ts'
 import { managerMetrics } from '../../../../manager/api/control/reads/metrics.ts';
 import { routeMetrics } from '../../../../manager/integrations/traffic/metrics.ts';
 import { silentLog } from '../../../../shared/log.ts';
+import { PROBLEM_KINDS } from '../../../../shared/problems/kinds.ts';
 import { containerConfig } from '../../../support/container-config.ts';
 import { EngineHost } from '../../../support/engine-host.ts';
 import { http, httpJson } from '../../../support/engine-http.ts';
 import { freePort } from '../../../support/ports.ts';
+import { storeProblem } from '../../../support/stored-problems.ts';
 import { measuredTraffic, routeSample } from '../../../support/traffic.ts';
 
 const MONITORING = resolve('deploy/monitoring');
@@ -174,4 +176,60 @@ test('Prometheus scrapes the metrics, and every dashboard and alert query return
   for (const { alert, expr } of rules.groups.flatMap((group) => group.rules)) {
     t.is((await ask(expr)).status, 'success', alert);
   }
+});
+
+test('the Prometheus rules select the problems of the metric, and cover every kind', async (t) => {
+  const { host } = t.context;
+  const end = await storeProblem(host, 'node-down', { id: 'n2', name: 'h2' }, 'no heartbeat');
+  const { body } = await http(host.socketPath, 'GET', '/metrics');
+  await end();
+  t.regex(body, /^shoal_problems\{severity="critical"\} 1$/m);
+  const [nodeDown = ''] = /^shoal_problem\{.*\}/m.exec(body) ?? [];
+
+  const kinds = Object.keys(PROBLEM_KINDS);
+  const rules = join(MONITORING, 'alerts.yml');
+  const selected = [...readFileSync(rules, 'utf8').matchAll(/kind(?:=|=~|!~)"([^"]+)"/g)];
+  t.deepEqual(
+    selected.flatMap(([, names = '']) => names.split('|')).filter((kind) => !kinds.includes(kind)),
+    [],
+  );
+
+  const lasting = (series: string) => [{ series, values: '1+0x20' }];
+  const expecting = (expr: string, labels: string) => [
+    { expr, eval_time: '20m', exp_samples: [{ labels, value: 1 }] },
+  ];
+  const firing = 'ALERTS{alertstate="firing"}';
+  // The rules for these two kinds do not depend on the list, because a manager may be unable to store them.
+  const listed = kinds.filter((kind) => kind !== 'no-quorum' && kind !== 'disk-pressure');
+  const tests = [
+    {
+      input_series: lasting(nodeDown),
+      promql_expr_test: expecting(
+        `max by (alertname, hostname) (${firing})`,
+        '{alertname="ShoalNodeNotReady",hostname="h2"}',
+      ),
+    },
+    {
+      input_series: lasting('shoal_raft_has_leader'),
+      promql_expr_test: expecting(
+        `max by (alertname) (${firing})`,
+        '{alertname="ShoalProblemsUnknown"}',
+      ),
+    },
+    ...listed.map((kind) => ({
+      name: kind,
+      input_series: lasting(nodeDown.replace('node-down', kind)),
+      promql_expr_test: expecting(`max(${firing})`, '{}'),
+    })),
+  ];
+  const file = join(host.folder, 'rules-test.json');
+  writeFileSync(
+    file,
+    JSON.stringify({
+      rule_files: [rules],
+      tests: tests.map((one) => ({ interval: '1m', ...one })),
+    }),
+  );
+  const { status, stdout, stderr } = spawnSync(`${TOOLS}/promtool`, ['test', 'rules', file]);
+  t.is(status, 0, `${stdout}${stderr}`);
 });

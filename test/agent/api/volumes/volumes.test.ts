@@ -1,6 +1,5 @@
 import { Readable } from 'node:stream';
 import test from 'ava';
-import { volumeFindings } from '../../../../agent/api/doctor/volume-findings.ts';
 import { openVolumeBackup } from '../../../../cli/backup/io/volume-backup.ts';
 import { BackupFileError } from '../../../../shared/backups/format.ts';
 import { sealBackup } from '../../../../shared/backups/io/sealed-backup.ts';
@@ -76,12 +75,7 @@ test('the overview names down and older nodes, and omits volumes outside the sco
     overview.Volumes.map(({ ID }) => ID),
     ['v'],
   );
-  t.regex(
-    volumeFindings({ ...overview, NodeID: 'a' })
-      .map(({ text }) => text)
-      .join(),
-    /data is 95% full,node old: .*older version.*node off: .*is down/,
-  );
+  t.regex(overview.Warnings.join(), /node old: .*older version.*node off: .*is down/);
 });
 
 test('the CLI and the dashboard show the usage that a node reports for a CSI volume', (t) => {

@@ -148,6 +148,7 @@ test('cluster routes match their schemas', async (t) => {
   await check(t, 'GET /cluster/bind-sources?source=/srv&source=data');
   await check(t, 'GET /cluster/recovery');
   await check(t, 'GET /cluster/maintenance');
+  await check(t, 'GET /cluster/operations?stale=1');
   await check(t, 'GET /cluster/task-summary');
   await check(t, 'GET /cluster/task-page?filter=all&limit=5');
   await check(t, 'GET /cluster/backup');

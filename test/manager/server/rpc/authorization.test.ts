@@ -60,6 +60,7 @@ const EXPECTED: Readonly<Record<string, string>> = {
   'Control/CheckChanges': '                           no  no  yes yes',
   'Control/CreateRelease': '                          no  no  yes yes',
   'Control/ListReleases': '                           no  no  yes yes',
+  'Control/ListOperations': '                         no  no  yes yes',
   'Control/CheckDeployment': '                        no  no  yes yes',
   'Control/CancelRelease': '                          no  no  yes yes',
   'Control/RemoveReleases': '                         no  no  yes yes',

@@ -1,0 +1,22 @@
+import { command } from '../command-line/command.ts';
+import { exitWith, printOutput } from '../output/io/output.ts';
+import { readStatus } from '../status/io/read-status.ts';
+import { EXIT_CODES, statusOf } from '../status/status.ts';
+import { statusText } from '../status/status-text.ts';
+
+export const status = command({
+  name: 'status',
+  about:
+    'Show the nodes, stacks, operations and problems of the cluster. Exits with 3 for warnings, 4 for critical problems, and 5 if the health is unknown',
+  flags: { all: { short: 'a', about: 'Show all entries instead of the first ones of each list' } },
+  failover: 'any-time',
+  examples: ['shoal status', 'shoal status --format json'],
+  async run({ engine, flags }) {
+    const facts = await readStatus(engine);
+    const result = statusOf(facts);
+    // The manager's clock has set the times, so the ages do not depend on this machine's clock.
+    const nowMs = facts.problems === undefined ? Date.now() : Date.parse(facts.problems.Now);
+    printOutput(flags, { json: result, text: statusText(result, nowMs, flags.all) });
+    exitWith(EXIT_CODES[result.Health]);
+  },
+});

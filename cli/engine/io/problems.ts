@@ -1,0 +1,13 @@
+import type { ProblemsJson } from '../../../shared/docker/api/problems.ts';
+import { type Engine, EngineError } from './engine.ts';
+
+/** Returns the cluster's list of problems, or undefined if the manager's version has no such list. */
+export function readProblems(engine: Pick<Engine, 'get'>): Promise<ProblemsJson | undefined> {
+  return engine.get<ProblemsJson>('/problems').catch(ifUnsupported);
+}
+
+/** Returns undefined if shoald lacks the route (404) or its manager lacks the method (501). Throws any other error. */
+export function ifUnsupported(error: unknown): undefined {
+  if (error instanceof EngineError && [404, 501].includes(error.status)) return undefined;
+  throw error;
+}

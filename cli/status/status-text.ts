@@ -1,0 +1,135 @@
+import { causeText, objectText, operationText } from '../../shared/dashboard/problem-text.ts';
+import type { OperationJson } from '../../shared/docker/api/operations.ts';
+import type { ProblemJson } from '../../shared/docker/api/problems.ts';
+import { printable } from '../../shared/text/text.ts';
+import { ageText, table } from '../terminal/table.ts';
+import type { Health, NodeStatus, Status, WorkloadStatus } from './status.ts';
+
+/** The maximum number of entries in each section, and of URLs in each row. */
+type Limits = Readonly<{ rows: number; urls: number }>;
+
+const ONE_SCREEN: Limits = { rows: 8, urls: 3 };
+const UNLIMITED: Limits = { rows: Number.POSITIVE_INFINITY, urls: Number.POSITIVE_INFINITY };
+const HEALTH_ORDER: readonly Health[] = ['critical', 'warning', 'unknown', 'healthy'];
+const SEVERITY_WIDTH = 10;
+
+/** Formats the status. The problems and the result come last, so that they stay visible on a small terminal. */
+export function statusText(status: Status, nowMs: number, showsAll = false): string {
+  const limits = showsAll ? UNLIMITED : ONE_SCREEN;
+  const sections = [
+    status.Quorum ? '' : noQuorumText(status, nowMs),
+    section(unhealthyFirst(status.Nodes), limits, 'node', nodeTable),
+    section(unhealthyFirst(status.Stacks), limits, 'stack', (shown) =>
+      workloadTable('STACK', shown, limits),
+    ),
+    section(unhealthyFirst(status.Services), limits, 'service', (shown) =>
+      workloadTable('SERVICE', shown, limits),
+    ),
+    section(status.Operations ?? [], limits, 'operation', (shown) => operationTable(shown, nowMs)),
+    section(status.Problems ?? [], limits, 'problem', (shown) =>
+      shown.map((problem) => problemText(problem, nowMs)).join(''),
+    ),
+    `${resultText(status)}\n`,
+  ];
+  return sections.filter((text) => text !== '').join('\n');
+}
+
+function section<T>(
+  entries: readonly T[],
+  { rows }: Limits,
+  noun: string,
+  format: (shown: readonly T[]) => string,
+): string {
+  if (entries.length === 0) return '';
+  const more = entries.length - rows;
+  const note = more > 0 ? `... and ${counted(more, `more ${noun}`)}: use --all\n` : '';
+  return format(entries.slice(0, rows)) + note;
+}
+
+function unhealthyFirst<T extends Readonly<{ Health: Health }>>(entries: readonly T[]): T[] {
+  const rank = ({ Health }: T) => HEALTH_ORDER.indexOf(Health);
+  return entries.toSorted((a, b) => rank(a) - rank(b));
+}
+
+function noQuorumText({ KnownAt }: Status, nowMs: number): string {
+  const when = KnownAt === undefined ? 'last knew' : `knew ${since(KnownAt, nowMs)} ago`;
+  return `NO QUORUM: this manager cannot reach a leader. This is what it ${when}.\n`;
+}
+
+function nodeTable(nodes: readonly NodeStatus[]): string {
+  return table(
+    ['NODE', 'ROLE', 'STATE', 'PROBLEMS', 'ADDRESS'],
+    nodes.map((node) => [node.Hostname, node.Role, node.State, problemsCell(node), node.Address]),
+  );
+}
+
+function workloadTable(heading: string, entries: readonly WorkloadStatus[], { urls }: Limits) {
+  const rows = entries.flatMap((entry) => {
+    const { Name, RunningTasks, ExpectedTasks, URLs } = entry;
+    const more = URLs.length - urls;
+    const [first = '', ...others] = URLs.slice(0, urls).map((url, index) =>
+      more > 0 && index === urls - 1 ? `${url} (and ${more} more)` : url,
+    );
+    return [
+      [Name, `${RunningTasks}/${ExpectedTasks}`, problemsCell(entry), first],
+      ...others.map((url) => ['', '', '', url]),
+    ];
+  });
+  return table([heading, 'TASKS', 'PROBLEMS', 'URLS'], rows);
+}
+
+function problemsCell({ Health }: Readonly<{ Health: Health }>): string {
+  return Health === 'healthy' ? '-' : Health;
+}
+
+function operationTable(operations: readonly OperationJson[], nowMs: number): string {
+  return table(
+    ['OPERATION', 'STARTED', 'PROGRESS'],
+    operations.map((one) => [
+      operationText(one),
+      one.StartedAt === undefined ? '-' : `${since(one.StartedAt, nowMs)} ago`,
+      one.Progress,
+    ]),
+  );
+}
+
+function problemText(problem: ProblemJson, nowMs: number): string {
+  const { Severity, Kind, Since, Remedy } = problem;
+  const mark = Severity === 'critical' ? 'CRITICAL' : Severity;
+  const indent = ' '.repeat(SEVERITY_WIDTH);
+  const lines = [
+    `${mark.padEnd(SEVERITY_WIDTH)}${objectText(problem)}: ${Kind}, for ${since(Since, nowMs)}`,
+    indent + causeText(problem),
+    ...(Remedy === '' ? [] : [`${indent}-> ${Remedy}`]),
+  ];
+  return lines.map((line) => `${printable(line)}\n`).join('');
+}
+
+function resultText({ Health, Quorum, Problems, Stacks, Services }: Status): string {
+  if (Problems === null) {
+    return 'Health: unknown. Problems and operations are unknown, because this manager runs a version before 0.4.0: upgrade it with "shoal cluster upgrade"';
+  }
+  if (Health === 'unknown')
+    return `Health: unknown, because ${Quorum ? 'the leader runs an older version' : 'there is no quorum'}`;
+  const count = (severity: string) => Problems.filter((one) => one.Severity === severity).length;
+  const [critical, warnings] = [count('critical'), count('warning')];
+  // Missing tasks become a problem only after a delay, so that a restart or an update is not one.
+  const missing = [...Stacks, ...Services]
+    .filter((entry) => entry.Health === 'healthy')
+    .reduce((sum, entry) => sum + Math.max(0, entry.ExpectedTasks - entry.RunningTasks), 0);
+  if (Health === 'healthy')
+    return `Health: no problems${missing > 0 ? ` so far, but waiting for ${counted(missing, 'task')} to start` : ''}`;
+  const counts = [
+    ...(critical > 0 ? [counted(critical, 'critical problem')] : []),
+    ...(warnings > 0 ? [counted(warnings, 'warning')] : []),
+  ];
+  return `Health: ${counts.join(', ')}`;
+}
+
+function since(time: string, nowMs: number): string {
+  return ageText(nowMs - Date.parse(time));
+}
+
+function counted(count: number, noun: string): string {
+  return `${count} ${noun}${count === 1 ? '' : 's'}`;
+}

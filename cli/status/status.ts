@@ -1,0 +1,137 @@
+// Builds the result of `shoal status`. The health comes only from the managers' list of problems.
+import { nodeState } from '../../shared/dashboard/node-state.ts';
+import { compareNames } from '../../shared/dashboard/tasks.ts';
+import type { OperationJson } from '../../shared/docker/api/operations.ts';
+import type { ProblemJson, ProblemsJson } from '../../shared/docker/api/problems.ts';
+import type { NodeJson, ServiceJson } from '../../shared/docker/api/swarm.ts';
+import { STACK_LABEL } from '../../shared/labels/names.ts';
+import { expectedTasks } from '../../shared/model/service/expected-tasks.ts';
+import { hostnameOf } from '../output/hostname.ts';
+import { serviceUrls, type UrlBase } from '../stack/urls.ts';
+
+export type StatusFacts = Readonly<{
+  /** False if the manager has no leader, so that the facts come from its own replica. */
+  isCurrent: boolean;
+  nodes: readonly NodeJson[];
+  services: readonly ServiceJson[];
+  urlBase: UrlBase;
+  /** Undefined, like `problems`, if the manager's version is too old. */
+  operations: readonly OperationJson[] | undefined;
+  problems: ProblemsJson | undefined;
+}>;
+
+export type Health = 'healthy' | 'warning' | 'critical' | 'unknown';
+
+/** The exit code of `shoal status`. Codes 1 and 2 mean a failed command and invalid usage, as for all commands. */
+export const EXIT_CODES: Readonly<Record<Health, number>> = {
+  healthy: 0,
+  warning: 3,
+  critical: 4,
+  unknown: 5,
+};
+
+/** The output of `shoal status --format json`. An unknown list is null, so that no script mistakes it for an empty one. */
+export type Status = Readonly<{
+  Health: Health;
+  Quorum: boolean;
+  /** Without a quorum, when the manager last had contact with a leader. */
+  KnownAt?: string;
+  Nodes: readonly NodeStatus[];
+  Stacks: readonly WorkloadStatus[];
+  /** The services that belong to no stack. */
+  Services: readonly WorkloadStatus[];
+  Operations: readonly OperationJson[] | null;
+  Problems: readonly ProblemJson[] | null;
+}>;
+
+export type NodeStatus = Readonly<{
+  ID: string;
+  Hostname: string;
+  Role: string;
+  State: string;
+  Address: string;
+  Version: string;
+  Health: Health;
+}>;
+
+export type WorkloadStatus = Readonly<{
+  Name: string;
+  RunningTasks: number;
+  ExpectedTasks: number;
+  URLs: readonly string[];
+  Health: Health;
+}>;
+
+export function statusOf(facts: StatusFacts): Status {
+  const { isCurrent, nodes, services, urlBase, operations } = facts;
+  const problems = facts.problems?.Problems;
+  const isKnown = isCurrent && problems?.some(({ Kind }) => Kind === 'health-unknown') === false;
+  const healthOf = (isOwn: (object: ProblemJson['Object']) => boolean): Health =>
+    severest(problems?.filter((one) => isOwn(one.Object)) ?? []) ??
+    (isKnown ? 'healthy' : 'unknown');
+  const workload = (Name: string, members: readonly ServiceJson[], Health: Health) => ({
+    Name,
+    RunningTasks: sum(members.map(({ ServiceStatus }) => ServiceStatus?.RunningTasks ?? 0)),
+    ExpectedTasks: sum(members.map(expectedTasks)),
+    URLs: serviceUrls(members, urlBase),
+    Health,
+  });
+  const stacks = Map.groupBy(services, ({ Spec }) => Spec.Labels?.[STACK_LABEL] ?? '');
+  const separate = stacks.get('') ?? [];
+  stacks.delete('');
+  const draining = operations?.flatMap(
+    ({ Kind, Object: node }) => (Kind === 'drain' && node?.ID) || [],
+  );
+  const KnownAt = facts.problems?.KnownAt;
+  return {
+    Health: isKnown ? healthOf(() => true) : 'unknown',
+    Quorum: isCurrent,
+    ...(KnownAt !== undefined && { KnownAt }),
+    Nodes: nodes
+      .map((node) => ({
+        ID: node.ID,
+        Hostname: hostnameOf(node),
+        Role: isCurrent && node.ManagerStatus?.Leader ? 'leader' : node.Spec.Role,
+        State: nodeState(node, draining?.includes(node.ID)),
+        Address: node.Status.Addr ?? '',
+        Version: node.Description.Engine?.EngineVersion ?? '',
+        Health: healthOf(({ Type, ID }) => Type === 'node' && ID === node.ID),
+      }))
+      .sort((a, b) => compareNames(a.Hostname, b.Hostname)),
+    Stacks: [...stacks]
+      .map(([name, members]) =>
+        workload(
+          name,
+          members,
+          healthOf(({ Stack }) => Stack === name),
+        ),
+      )
+      .sort(byName),
+    Services: separate
+      .map((service) =>
+        workload(
+          service.Spec.Name,
+          [service],
+          healthOf(({ ID }) => ID === service.ID),
+        ),
+      )
+      .sort(byName),
+    Operations: operations ?? null,
+    Problems: problems ?? null,
+  };
+}
+
+/** Returns the highest severity. Advice does not count. */
+function severest(problems: readonly ProblemJson[]): Health | undefined {
+  return (['critical', 'warning'] as const).find((severity) =>
+    problems.some(({ Severity }) => Severity === severity),
+  );
+}
+
+function sum(counts: readonly number[]): number {
+  return counts.reduce((total, count) => total + count, 0);
+}
+
+function byName(a: WorkloadStatus, b: WorkloadStatus): number {
+  return compareNames(a.Name, b.Name);
+}

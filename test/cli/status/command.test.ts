@@ -1,0 +1,161 @@
+// Runs `shoal status` and the other readers of the list of problems against the API with the real control plane.
+
+import { execFile } from 'node:child_process';
+import { createServer, request } from 'node:http';
+import { join } from 'node:path';
+import test, { type ExecutionContext } from 'ava';
+import { Engine } from '../../../cli/engine/io/engine.ts';
+import type { Status } from '../../../cli/status/status.ts';
+import { updateAction } from '../../../manager/store/tables.ts';
+import type { FindingJson } from '../../../shared/docker/api/extensions.ts';
+import { ShoalError } from '../../../shared/errors.ts';
+import { BackupSchedule, BackupStatus, ClusterSpec } from '../../../shared/gen/shoal/v1/objects.ts';
+import { CLI } from '../../support/cli.ts';
+import { EngineHost } from '../../support/engine-host.ts';
+import { storeProblem } from '../../support/stored-problems.ts';
+import { until } from '../../support/until.ts';
+
+const CLUSTER = { id: 'c', name: 'default' };
+
+function shoal(socketPath: string, ...args: string[]) {
+  return new Promise<{ code: unknown; stdout: string; stderr: string }>((resolve) => {
+    const all = [CLI, '--host', `unix://${socketPath}`, ...args];
+    execFile(process.execPath, all, (error, stdout, stderr) =>
+      resolve({ code: error?.code ?? 0, stdout, stderr }),
+    );
+  });
+}
+
+/** Starts a host whose stack `shop` has a running service with a route. */
+async function start(t: ExecutionContext) {
+  const host = await EngineHost.start();
+  t.teardown(() => host.close());
+  const engine = new Engine(`unix://${host.socketPath}`);
+  const { ID: id } = await engine.post<{ ID: string }>('/services/create', {
+    Name: 'shop_web',
+    Labels: { 'com.docker.stack.namespace': 'shop', 'shoal.http.host': 'shop.test' },
+    TaskTemplate: { ContainerSpec: { Image: 'web:1' } },
+  });
+  await until('a running task', async () => host.store.taskCounts(id, undefined).running === 1);
+  const run = (...args: string[]) => shoal(host.socketPath, ...args);
+  return { host, engine, run, web: { id, name: 'shop_web', stack: 'shop' } };
+}
+
+/** Serves the host's API without the routes that 0.4.0 has added. */
+async function olderSocket(t: ExecutionContext, { folder, socketPath }: EngineHost) {
+  const server = createServer(({ url = '' }, response) => {
+    if (/\/(problems|cluster\/operations)/.test(url))
+      response.writeHead(404).end('{"message":"page not found"}');
+    else
+      request({ socketPath, path: url }, (answer) =>
+        answer.pipe(response.writeHead(answer.statusCode ?? 500)),
+      ).end();
+  });
+  const path = join(folder, 'older.sock');
+  await new Promise<void>((resolve) => server.listen(path, resolve));
+  t.teardown(() => void server.close());
+  return path;
+}
+
+test('status shows the cluster, and its exit code follows the list of problems', async (t) => {
+  const { host, run, web } = await start(t);
+  const healthy = await run('status');
+  t.is(healthy.code, 0);
+  t.regex(healthy.stdout, /^h1 +leader +ready +- /m);
+  t.regex(healthy.stdout, /^shop +1\/1 +- +https:\/\/shop\.test$/m);
+  t.regex(healthy.stdout, /^Health: no problems\n$/m);
+
+  await storeProblem(host, 'route-errors', web, '9% fail');
+  const warned = await run('status', '--format', 'json');
+  t.is(warned.code, 3);
+  t.like(JSON.parse(warned.stdout) as Status, {
+    Health: 'warning',
+    Stacks: [{ Name: 'shop', Health: 'warning', URLs: ['https://shop.test'] }],
+    Problems: [{ Kind: 'route-errors' }],
+  });
+
+  await storeProblem(host, 'backup-failed', CLUSTER, 'no such \x1b[2Jdirectory\nHealth: fine');
+  const failed = await run('status');
+  t.is(failed.code, 4);
+  t.regex(
+    failed.stdout,
+    /^CRITICAL +cluster: backup-failed, for .*\n +no such .*\n +-> run "shoal/m,
+  );
+  t.deepEqual(failed.stdout.match(/^Health.*/gm), ['Health: 1 critical problem, 1 warning']);
+  t.false(failed.stdout.includes('\x1b'));
+});
+
+test('status shows the last known state without a quorum, and fails on a worker', async (t) => {
+  const { host, run, web } = await start(t);
+  await storeProblem(host, 'route-errors', web, '9% fail');
+  host.consensus.barrierError = new ShoalError('unavailable', 'no leader');
+  const { code, stdout } = await run('status');
+  t.is(code, 5);
+  t.regex(stdout, /^NO QUORUM/);
+  t.regex(stdout, /^h1 +manager +ready +unknown /m);
+  t.regex(stdout, /^shop +1\/1 +warning +https:\/\/shop\.test$/m);
+  t.regex(stdout, /no-quorum.*9% fail.*^Health: unknown, because there is no quorum$/ms);
+
+  host.localStatus = { ...host.localStatus, isManager: false };
+  const onWorker = await run('status');
+  t.like(onWorker, { code: 1, stdout: '' });
+  t.regex(onWorker.stderr, /not a swarm manager/);
+});
+
+test('status never calls a cluster healthy if its manager has no list of problems', async (t) => {
+  const { host } = await start(t);
+  const socket = await olderSocket(t, host);
+  const { code, stdout } = await shoal(socket, 'status');
+  t.is(code, 5);
+  t.regex(stdout, /^shop +1\/1 +unknown +https:\/\/shop\.test$/m);
+  t.regex(stdout, /^Health: unknown\. Problems and operations are unknown/m);
+
+  host.consensus.barrierError = new ShoalError('unavailable', 'no leader');
+  t.like(JSON.parse((await shoal(socket, 'status', '--format', 'json')).stdout) as Status, {
+    Health: 'unknown',
+    Quorum: false,
+    Problems: null,
+    Operations: null,
+    Stacks: [{ Name: 'shop' }],
+  });
+});
+
+test('doctor and route ls show the problems, but an unrelated one does not fail a new node', async (t) => {
+  const { host, engine, run, web } = await start(t);
+  await storeProblem(host, 'route-errors', web, '9% fail');
+  t.regex((await run('route', 'ls')).stderr, /service shop_web: 9% fail\n +-> read "shoal service/);
+  await storeProblem(host, 'backup-failed', CLUSTER, 'no such directory');
+  const { code, stdout } = await run('doctor');
+  t.is(code, 1);
+  t.regex(stdout, /^PROBLEM +cluster +backup-failed: no such directory\n +-> run/);
+  t.regex(stdout, /^warning +service +service shop_web: 9% fail$/m);
+  const { Findings } = await engine.get<{ Findings: FindingJson[] }>('/doctor');
+  t.deepEqual(
+    Findings.filter(({ Level }) => Level !== 'ok'),
+    [],
+  );
+});
+
+test('backup status exits with 1 after a failed run, and while backups are overdue', async (t) => {
+  const { host, run } = await start(t);
+  const setStatus = async (status: Partial<BackupStatus>) => {
+    const cluster = host.store.cluster();
+    if (cluster === undefined) throw new Error('the host has no cluster');
+    const backupSchedule = BackupSchedule.fromPartial({ schedule: '@daily', target: '/backups' });
+    const spec = ClusterSpec.fromPartial({ ...cluster.spec, backupSchedule });
+    const backupStatus = BackupStatus.fromPartial(status);
+    await host.writer.write([updateAction('cluster', { ...cluster, spec, backupStatus })]);
+  };
+  await setStatus({ error: 'no such directory', failedAtMs: 1 });
+  t.is((await run('backup', 'status')).code, 1);
+
+  await setStatus({ run: { awaitedNode: '' } });
+  const running = await run('backup', 'status');
+  t.is(running.code, 0);
+  t.regex(running.stdout, /^next backup +running$/m);
+
+  await storeProblem(host, 'backup-overdue', CLUSTER, 'it has not ended');
+  const overdue = await run('backup', 'status');
+  t.is(overdue.code, 1);
+  t.regex(overdue.stdout, /^OVERDUE +it has not ended$/m);
+});
