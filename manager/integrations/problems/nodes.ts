@@ -111,7 +111,7 @@ function rebootOverdue({ nowMs }: Facts, { description }: Node): Finding {
   const { needsReboot, needsRebootSinceMs } = description?.maintenance ?? {};
   if (!needsReboot || needsRebootSinceMs === undefined) return {};
   const dueMs = needsRebootSinceMs + REBOOT_OVERDUE_DAYS * DAY_MS;
-  if (dueMs > nowMs) return { keeps: 'unchanged', recheckAtMs: dueMs };
+  if (dueMs > nowMs) return { recheckAtMs: dueMs };
   const day = new Date(needsRebootSinceMs).toISOString().slice(0, 10);
   return { cause: `installed updates have needed a reboot since ${day}` };
 }

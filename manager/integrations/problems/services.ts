@@ -1,10 +1,17 @@
 // The rules about services and stacks.
 import { nsToMs } from '../../../shared/docker/units.ts';
-import type { Autoscaling, Release, Service, Task } from '../../../shared/gen/shoal/v1/objects.ts';
+import {
+  type Autoscaling,
+  type Release,
+  type Service,
+  type Task,
+  TaskState,
+} from '../../../shared/gen/shoal/v1/objects.ts';
 import { STACK_LABEL } from '../../../shared/labels/names.ts';
 import { isMeasuredPerTask, metricName } from '../../../shared/model/autoscale/autoscale.ts';
 import { effectiveAutoscale } from '../../../shared/model/autoscale/labels.ts';
 import { routesOfSpec } from '../../../shared/model/http/service-routes.ts';
+import { isWanted } from '../../../shared/model/service/task-state.ts';
 import { isRunning, kindOf, stateOf } from '../../model/releases.ts';
 import { portProblemOf } from '../../model/route-readiness.ts';
 import type { ReadView } from '../../store/types.ts';
@@ -16,6 +23,7 @@ import {
   type Facts,
   type Finding,
   type Findings,
+  UNCHANGED,
   UNOBSERVED,
 } from './finding.ts';
 import { taskFindings } from './replicas.ts';
@@ -114,7 +122,13 @@ function updateStalled(facts: Facts, service: Service, tasks: readonly Task[]): 
 function closedPort(view: ReadView, tasks: readonly Task[]): Finding {
   const closed = tasks.filter((task) => portProblemOf(task) !== undefined);
   const [first] = closed.sort((a, b) => a.slot - b.slot || (a.id < b.id ? -1 : 1));
-  return causeIf(first && `${nameOfTask(view, first)}: ${portProblemOf(first)}`);
+  if (first !== undefined) return { cause: `${nameOfTask(view, first)}: ${portProblemOf(first)}` };
+  // A replacement reports its error only after it has had time to open the port.
+  const isUnproven = ({ desiredState, status }: Task) =>
+    isWanted(desiredState) &&
+    (status?.state !== TaskState.RUNNING ||
+      (status.closedPorts ?? status.closedTargets) !== undefined);
+  return tasks.some(isUnproven) ? UNCHANGED : {};
 }
 
 function routeFindings(

@@ -2,9 +2,6 @@ import test from 'ava';
 import { renewCertificate } from '../../../../manager/api/control/ingress/certificates.ts';
 import { AcmeError } from '../../../../manager/integrations/certificates/types.ts';
 import { hostCertificateOf } from '../../../../manager/model/certificates.ts';
-import { createAction } from '../../../../manager/store/tables.ts';
-import { EVENT_SINK_LABEL } from '../../../../shared/labels/names.ts';
-import { configFixture } from '../../../support/objects.ts';
 import { trackProblems } from '../../../support/problems.ts';
 import { DAY_MS, HOUR_MS } from './fake-ca.ts';
 import { setUp } from './simulation.ts';
@@ -257,18 +254,16 @@ test('a change of the directory replaces the certificate', async (t) => {
 
 test('failed renewals raise alerts and keep the certificate until it expires, and a success clears them', async (t) => {
   const the = await setUp(t);
-  const data = Buffer.from('{"type":"redis","url":"redis:6379"}');
-  const sink = configFixture({ spec: { name: 'sink', labels: { [EVENT_SINK_LABEL]: '' }, data } });
-  await the.writer.write([createAction('config', sink)]);
-  const stop = new AbortController();
-  const running = trackProblems(the, stop.signal);
-  t.teardown(() => {
-    stop.abort();
-    return running;
-  });
   const after = async (days: number) => {
     await the.pass(days * DAY_MS);
-    return [the.status(HOST).source, ...[...the.store.sorted('alert')].map(({ kind }) => kind)];
+    // The loop polls the proxies, so it runs only for a moment of the simulated months.
+    const stop = new AbortController();
+    const running = trackProblems(the, stop.signal);
+    await the.pass(2_000);
+    stop.abort();
+    await running;
+    const kinds = [...the.store.sorted('alert')].map(({ kind }) => kind);
+    return [the.status(HOST).source, ...kinds.filter((kind) => kind.startsWith('certificate'))];
   };
   await the.route(HOST);
   t.deepEqual(await after(1), ['acme']);

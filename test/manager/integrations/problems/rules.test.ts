@@ -1,7 +1,7 @@
 // Each row is a state of the cluster, and the problems that it has after some time.
 import test from 'ava';
 import { emptyCounts } from '../../../../manager/integrations/traffic/counts.ts';
-import { removeAction, updateAction } from '../../../../manager/store/tables.ts';
+import { createAction, removeAction, updateAction } from '../../../../manager/store/tables.ts';
 import type { TableName, Tables } from '../../../../manager/store/types.ts';
 import {
   type Cluster,
@@ -12,6 +12,7 @@ import {
   Release,
   RouteCertificate,
   type Service,
+  Task,
   TaskState,
   VolumeLocation,
 } from '../../../../shared/gen/shoal/v1/objects.ts';
@@ -206,6 +207,23 @@ test('a crash counts although the history limit deletes its task at once', async
   await writer.write([removeAction('task', stored.id)]);
   t.regex(await after(2_000), /^crash-loop/);
   t.is(await after(2 * MINUTE), '');
+  await end();
+});
+
+test('a closed target port stays a problem while the replacement of its task starts', async (t) => {
+  const closed = { ...RUNNING.status, closedTargets: { ports: [80] } };
+  const { store, writer, after, end } = await watch(
+    web({}, { id: 't', status: { ...closed, err: 'port 80 is closed' } }),
+  );
+  const report = async (status: TaskShape['status']) => {
+    const task = Task.fromPartial({ ...store.get('task', 't'), status });
+    await writer.write([removeAction('task', 't')]);
+    await writer.write([createAction('task', task)]);
+    return await after(MINUTE);
+  };
+  t.regex(await after(MINUTE), /^route-failing warning: web\.1: port 80 is closed$/);
+  t.regex(await report(closed), /^route-failing/);
+  t.is(await report(RUNNING.status), '');
   await end();
 });
 
