@@ -1,6 +1,6 @@
 import { UnknownFlagError, UsageError } from './command-line/arguments.ts';
 import { errorText } from './files/io/file-error.ts';
-import { InterruptedError } from './follow/io/interruptible.ts';
+import { InterruptedError } from './follow/interrupted-error.ts';
 import { printText, warn } from './output/io/output.ts';
 
 const ENDED_BY_SIGINT = 130;

@@ -58,9 +58,10 @@ export async function top(engine: Engine, isLive: boolean): Promise<Output | und
     const states = await read();
     return { json: states, text: topText(states) };
   }
-  await drawLive(
-    async () => `${new Date().toISOString().slice(11, 19)}\n\n${topText(await read())}`,
-  );
+  await drawLive(async (signal) => {
+    engine.cancelOn(signal);
+    return `${new Date().toISOString().slice(11, 19)}\n\n${topText(await read())}`;
+  });
   return undefined;
 }
 

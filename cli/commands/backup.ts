@@ -177,6 +177,7 @@ async function warnOfOmissions(engine: Engine, schedule: BackupJson): Promise<vo
 const now = command({
   name: 'now',
   about: 'Write a backup to the scheduled destination now, and wait for it to finish',
+  waits: true,
   examples: ['shoal backup now'],
   async run({ engine }) {
     const result = await runBackup(engine, PATH);

@@ -1,4 +1,5 @@
 import { isExisting } from '../../shared/csi/existing-volume.ts';
+import type { ClusterVolumeJson } from '../../shared/docker/api/cluster-volume.ts';
 import type { VolumeJson } from '../../shared/docker/api/engine.ts';
 import type { NodeJson } from '../../shared/docker/api/swarm.ts';
 import { formatExactSize } from '../../shared/docker/size.ts';
@@ -6,8 +7,15 @@ import { REPLICATED_DRIVER } from '../../shared/model/volume/cluster-mounts.ts';
 import { oneArgument, requireArguments, UsageError } from '../command-line/arguments.ts';
 import { command } from '../command-line/command.ts';
 import { type Engine, EngineError } from '../engine/io/engine.ts';
+import { createOnce, repeat } from '../follow/io/repeat.ts';
 import { printLine, printOutput, warn } from '../output/io/output.ts';
-import { clusterPartOf, volumePath, WAIT_FLAGS, waiter } from '../volume/io/volume-progress.ts';
+import {
+  clusterPartOf,
+  findClusterVolume,
+  volumePath,
+  WAIT_FLAGS,
+  waiter,
+} from '../volume/io/volume-progress.ts';
 import { updateVolume } from '../volume/io/volume-update.ts';
 import {
   AVAILABILITY_FLAG,
@@ -34,6 +42,7 @@ export const create = command({
     ...CLUSTER_FLAGS,
     ...WAIT_FLAGS,
   },
+  waits: true,
   failover: 'never',
   examples: [
     'shoal volume create --driver replicated --opt size=10G pgdata',
@@ -45,6 +54,8 @@ export const create = command({
     const name = oneArgument(rest, 'a volume name');
     const wait = waiter(engine, flags);
     const source = flags['from-snapshot'];
+    const isClusterVolume = flags.driver === REPLICATED_DRIVER || clusterSpecOf(flags, undefined);
+    if (isClusterVolume) engine.allowFailover();
     const origin =
       source === undefined ? undefined : await read(engine, snapshotSourceOf(source).Volume);
     if (origin?.Options && flags.opt === undefined) {
@@ -52,14 +63,18 @@ export const create = command({
         `the driver options of ${origin.Name} are not copied: repeat them with --opt if the driver needs them`,
       );
     }
-    const created = await engine.post<VolumeJson>('/volumes/create', {
+    const body = {
       Name: name,
       Driver: flags.driver ?? origin?.Driver ?? 'local',
       DriverOpts: pairsOf('--opt', flags.opt),
       Labels: pairsOf('--label', flags.label),
       ClusterVolumeSpec: clusterSpecOf(flags, origin && clusterPartOf(origin).Spec),
-    });
+    };
+    const send = () => engine.post<VolumeJson>('/volumes/create', body);
+    const isNew = isClusterVolume && !(await findClusterVolume(engine, name));
+    const created = (await (isNew ? createOnce(send) : send())) ?? (await read(engine, name));
     if (created.ClusterVolume !== undefined) {
+      engine.allowFailover();
       await wait(created.ClusterVolume.ID, {
         subject: `the creation of volume ${name}`,
         isDone: (volume) => volume?.Info !== undefined,
@@ -117,13 +132,16 @@ export const rm = command({
     },
     ...WAIT_FLAGS,
   },
+  waits: true,
   failover: 'never',
   examples: ['shoal volume rm pgdata'],
   async run({ engine, flags, rest }) {
     const wait = waiter(engine, flags);
     for (const name of requireArguments(rest, 'a volume')) {
-      const { Driver, Labels, ClusterVolume } = await read(engine, name);
+      const { Driver, Labels, ClusterVolume } = await repeat(() => read(engine, name));
       const id = ClusterVolume?.ID;
+      // The name of a later argument could refer to another local volume on the next manager.
+      if (id !== undefined && name === rest.at(-1)) engine.allowFailover();
       const query = new URLSearchParams({
         ...(id === undefined && { unused: '1' }),
         ...(flags.force && { force: '1' }),
@@ -149,12 +167,15 @@ export const expand = command({
   about: 'Increase the size of a cluster volume',
   takes: 'VOLUME SIZE',
   flags: WAIT_FLAGS,
+  waits: true,
   examples: ['shoal volume expand pgdata 20G'],
   async run({ engine, flags, rest }) {
     const [name, size] = twoArguments(rest, 'a volume and its new size');
     const wait = waiter(engine, flags);
     const RequiredBytes = sizeOf(size);
-    const stored = await engine.post<VolumeJson>(`${volumePath(name)}/expand`, { RequiredBytes });
+    const stored = await repeat(() =>
+      engine.post<VolumeJson>(`${volumePath(name)}/expand`, { RequiredBytes }),
+    );
     const isDone = await wait(clusterPartOf(stored).ID, {
       subject: `the expansion of volume ${name}`,
       isDone: (volume) => volume !== undefined && !volume.Expanding,
@@ -172,15 +193,22 @@ export const detach = command({
     'Release a CSI volume from a node that is turned off. If the node still runs, the data can be corrupted',
   takes: 'VOLUME NODE',
   flags: { timeout: WAIT_FLAGS.timeout },
+  waits: true,
   examples: ['shoal volume detach files h2'],
   async run({ engine, flags, rest }) {
     const [name, node] = twoArguments(rest, 'a volume and a node');
     const wait = waiter(engine, flags);
-    const stored = await engine.post<VolumeJson>(`${volumePath(name)}/detach`, { Node: node });
     const nodeId = await nodeIdOf(engine, node);
+    const isDetached = (volume: ClusterVolumeJson | undefined) =>
+      !volume?.PublishStatus?.some(({ NodeID }) => NodeID === nodeId);
+    const stored = await repeat(async (isRetry) => {
+      const current = isRetry ? await read(engine, name) : undefined;
+      if (current && isDetached(current.ClusterVolume)) return current;
+      return engine.post<VolumeJson>(`${volumePath(name)}/detach`, { Node: node });
+    });
     await wait(clusterPartOf(stored).ID, {
       subject: `the driver to detach volume ${name}`,
-      isDone: (volume) => !volume?.PublishStatus?.some(({ NodeID }) => NodeID === nodeId),
+      isDone: isDetached,
       problemOf: ({ PublishStatus }) =>
         PublishStatus?.find(({ NodeID }) => NodeID === nodeId)?.Problem,
     });

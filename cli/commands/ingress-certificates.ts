@@ -1,4 +1,3 @@
-import { sleep } from '../../shared/clock.ts';
 import { ShoalError } from '../../shared/errors.ts';
 import { systemClock } from '../../shared/io/system.ts';
 import { directoryUrl, isLetsEncrypt } from '../../shared/model/http/acme.ts';
@@ -7,13 +6,14 @@ import { UsageError } from '../command-line/arguments.ts';
 import { type Call, command, type Flags } from '../command-line/command.ts';
 import type { Engine } from '../engine/io/engine.ts';
 import { requireSettings } from '../engine/known-settings.ts';
+import { follow } from '../follow/io/follow.ts';
+import { repeat } from '../follow/io/repeat.ts';
 import { printLine, printList, printOutput } from '../output/io/output.ts';
 import { bytesIn } from '../stack/io/compose-files.ts';
 
 const ACME_PATH = '/cluster/ingress/acme';
 const CERTIFICATES_PATH = '/cluster/ingress/certificates';
 const RENEWAL_WAIT_MS = 120_000;
-const POLL_MS = 250;
 
 type AcmeJson = Readonly<{
   Directory: string;
@@ -139,6 +139,7 @@ export const certificate = command({
   name: 'certificate',
   about: "List or renew the routes' certificates, or print the root of the cluster's CA",
   takes: 'ls|renew HOST|ca',
+  waits: true,
   examples: [
     'shoal ingress certificate ls',
     'shoal ingress certificate renew shop.example.com',
@@ -176,12 +177,24 @@ export const certificate = command({
 
 /** Requests a renewal and waits for its outcome. */
 async function renew(engine: Engine, host: string): Promise<CertificateJson> {
-  await engine.post(`${CERTIFICATES_PATH}/${encodeURIComponent(host)}/renew`);
-  const endMs = systemClock.monotonicMs() + RENEWAL_WAIT_MS;
-  for (;;) {
-    await sleep(systemClock, POLL_MS);
+  const operation = {
+    subject: `the certificate of ${host}`,
+    check: 'shoal ingress certificate ls',
+  };
+  const read = async () => {
     const { Certificates } = await engine.get<CertificatesJson>(CERTIFICATES_PATH);
-    const state = Certificates.find(({ Host }) => Host === host);
+    return Certificates.find(({ Host }) => Host === host);
+  };
+  const before = await read();
+  await repeat(async (isRetry) => {
+    // Certificate authorities limit the number of certificates for a name.
+    const now = isRetry ? await read() : undefined;
+    if (now && (now.RenewalRequested || now.NotAfter !== before?.NotAfter)) return;
+    await engine.post(`${CERTIFICATES_PATH}/${encodeURIComponent(host)}/renew`);
+  }, operation);
+  const endMs = systemClock.monotonicMs() + RENEWAL_WAIT_MS;
+  return follow(operation, async () => {
+    const state = await read();
     if (state === undefined) throw new ShoalError('not-found', `the route of ${host} was removed`);
     const isRunning = state.Pending || state.RenewalRequested;
     if (state.Blocked || (state.Failed && !isRunning)) {
@@ -191,13 +204,13 @@ async function renew(engine: Engine, host: string): Promise<CertificateJson> {
       );
     }
     if (!isRunning) return state;
-    if (systemClock.monotonicMs() < endMs) continue;
+    if (systemClock.monotonicMs() < endMs) return undefined;
     const reason = state.Error && `. The last error was: ${state.Error}`;
     throw new ShoalError(
       'unavailable',
       `the renewal has not finished and continues in the background${reason}`,
     );
-  }
+  });
 }
 
 function timeOf(time: string | undefined): string {

@@ -60,6 +60,7 @@ export const clusterUpgrade = command({
     },
     ...DETACH,
   },
+  waits: true,
   examples: [
     'shoal cluster upgrade',
     'shoal cluster upgrade shoal_0.3.0_amd64.deb shoal_0.3.0_arm64.deb --batch 10',
@@ -114,7 +115,7 @@ export const clusterReboot = command({
     },
     ...DETACH,
   },
-  failover: 'any-time',
+  waits: true,
   examples: [
     'shoal cluster reboot',
     'shoal cluster reboot --dry-run',
@@ -174,7 +175,7 @@ export const clusterMaintenance = command({
     'Show the versions of the nodes and their need for a reboot, or control the current upgrade or reboot',
   takes: '[follow|pause|resume|cancel]',
   flags: { ...ALLOW_DOWNTIME, ...DETACH },
-  failover: 'any-time',
+  waits: true,
   examples: [
     'shoal cluster maintenance',
     'shoal cluster maintenance pause',
@@ -189,12 +190,12 @@ export const clusterMaintenance = command({
     const AllowDowntime = flags['allow-downtime'];
     if (AllowDowntime && action !== 'resume')
       throw new UsageError('--allow-downtime requires the action resume');
-    const { followPlan, readStatus } = await plans();
+    const { changePlan, followPlan, readStatus } = await plans();
     const status = await readStatus(engine);
     if (action === undefined) return printOutput(flags, { json: status, text: statusText(status) });
     if (status.Plan === undefined) throw new Error('no upgrade or reboot is in progress');
     if (action !== 'follow') {
-      const change = engine.post(MAINTENANCE_PATH, { Action: action, AllowDowntime });
+      const change = changePlan(engine, { Action: action, AllowDowntime }, ACTIONS[action]);
       await requiringSupport({ 'allow-downtime': AllowDowntime }, change);
     }
     if (!flags.detach) await followPlan(engine, status.Plan.ID, ACTIONS[action]);

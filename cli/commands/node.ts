@@ -6,9 +6,10 @@ import { oneArgument, UsageError } from '../command-line/arguments.ts';
 import { command, type Flags, type Group, STALE } from '../command-line/command.ts';
 import { ALLOW_DOWNTIME } from '../command-line/downtime-flag.ts';
 import { unsupportedFlag } from '../engine/io/unsupported-flag.ts';
+import { updateOnce } from '../follow/io/repeat.ts';
 import { printLine, printList } from '../output/io/output.ts';
 import { nodeRows } from '../output/rows.ts';
-import { waitForDrain } from '../service/io/wait-for-tasks.ts';
+import { waitForDrain, waitForMovedTasks } from '../service/io/wait-for-tasks.ts';
 import { waitForVolumes } from '../volume/io/follow-moves.ts';
 import { readLocations } from '../volume/io/locations.ts';
 import { stayingLine } from '../volume/move-progress.ts';
@@ -54,8 +55,9 @@ const drain = command({
         'Leave local volumes on the node, for a reboot. Their tasks stop, and start again when the node is active',
     },
     ...ALLOW_DOWNTIME,
-    wait: { about: 'Wait until the node has no tasks, and show the progress' },
+    wait: { about: 'Wait until the tasks have stopped and their replacements run' },
   },
+  waits: true,
   examples: [
     'shoal node drain h2 --wait --deadline 5m',
     'shoal node drain h2 --wait --keep-volumes',
@@ -63,7 +65,7 @@ const drain = command({
   async run({ engine, flags, rest }) {
     const name = oneArgument(rest, 'a node');
     const withinMs = deadlineMs(flags.deadline);
-    const { ID, Spec, Version } = await engine.get<NodeJson>(`/nodes/${encodeURIComponent(name)}`);
+    const { ID, Spec } = await engine.get<NodeJson>(`/nodes/${encodeURIComponent(name)}`);
     const allowsDowntime = flags['allow-downtime'] === true;
     if (allowsDowntime) {
       // A daemon of an earlier release would ignore the field.
@@ -78,8 +80,10 @@ const drain = command({
     // Daemons of earlier releases do not know the field, so it is sent only if it matters.
     const volumes = (keepsVolumes || 'KeepVolumes' in Spec) && { KeepVolumes: keepsVolumes };
     const downtime = allowsDowntime && { AllowDowntime: true };
-    const spec = { ...Spec, Availability: 'drain', DrainUntil, ...volumes, ...downtime };
-    await engine.post(`/nodes/${ID}/update?version=${Version.Index}`, spec);
+    const changes = { Availability: 'drain', DrainUntil, ...volumes, ...downtime };
+    await updateOnce<NodeJson>(engine, `/nodes/${ID}`, {
+      change: (current) => ({ ...current.Spec, ...changes }),
+    });
     for (const location of await readLocations(engine, { node: ID })) {
       if (location.Move === undefined) printLine(stayingLine(location, keepsVolumes));
       else if (!flags.wait)
@@ -104,6 +108,7 @@ const drain = command({
         );
       }
       await waitForDrain(engine, ID, withinMs);
+      await waitForMovedTasks(engine, ID, withinMs);
     }
     printLine(flags.wait ? `${name} is drained` : `${name} is being drained`);
   },
@@ -121,6 +126,7 @@ const remove = command({
     },
     ...ALLOW_DOWNTIME,
   },
+  waits: true,
   examples: ['shoal node remove h3', 'shoal node remove root@203.0.113.3'],
   async run({ engine, flags, rest }) {
     const name = oneArgument(rest, 'a node');

@@ -70,6 +70,7 @@ export const nodeAdd = command({
   about: 'Install Shoal on servers over SSH, and join them to the cluster',
   takes: '[USER@]HOST[:PORT]...',
   flags: { manager: { about: 'Add the servers as managers instead of workers' }, ...SETUP_FLAGS },
+  waits: true,
   examples: [
     'shoal node add --manager root@203.0.113.2 root@203.0.113.3',
     'shoal node add ubuntu@203.0.113.4 --advertise-addr 10.0.0.4',

@@ -19,6 +19,12 @@ import { cronText, hasSchedule, withForceUpdate } from '../jobs/cron.ts';
 import { printLine, printList, printOutput, warn } from '../output/io/output.ts';
 import { serviceRows, taskRows } from '../output/rows.ts';
 import { failuresText, serviceFailures } from '../service/failures.ts';
+import {
+  createService,
+  hasImage,
+  rebalanceService,
+  updateService,
+} from '../service/io/change-service.ts';
 import { converge, followUpdate } from '../service/io/converge.ts';
 import { plansOfDocker } from '../service/io/docker-plan.ts';
 import { incompleteDataWarnings } from '../service/io/initializing-tasks.ts';
@@ -79,6 +85,7 @@ const create = command({
     'limit-cpu': { value: 'CPUS', about: 'CPU limit per task in cores, for example 0.5' },
     ...DETACH,
   },
+  waits: true,
   examples: [
     'shoal service create --name web --replicas 3 --publish 8080:80 nginx',
     'shoal service create --name tick busybox -- sh -c "date; sleep 60"',
@@ -103,10 +110,7 @@ const create = command({
       limitMemory: flags['limit-memory'],
       limitCpu: flags['limit-cpu'],
     });
-    const { ID, Warnings } = await engine.post<{ ID: string; Warnings: string[] | null }>(
-      '/services/create',
-      body,
-    );
+    const { ID, Warnings } = await createService(engine, body, flags.name, image);
     printLine(ID);
     Warnings?.forEach(warn);
     // A scheduled job does not start tasks yet, so there is nothing to wait for.
@@ -154,18 +158,20 @@ const scale = command({
   about: 'Scale one or more replicated services or jobs',
   takes: 'SERVICE=REPLICAS...',
   flags: DETACH,
+  waits: true,
   examples: ['shoal service scale web=5', 'shoal service scale web=5 worker=20'],
   async run({ engine, flags, rest }) {
     for (const { service: name, replicas } of requireArguments(rest, 'SERVICE=REPLICAS').map(
       scalePair,
     )) {
-      const service = await engine.getForUpdate<ServiceJson>(
-        `/services/${encodeURIComponent(name)}`,
-      );
-      const spec = { ...service.Spec, Mode: scaledMode(name, service.Spec.Mode, replicas) };
-      const path = `/services/${service.ID}/update?version=${service.Version.Index}`;
-      const { Warnings } = await engine.post<{ Warnings: string[] | null }>(path, spec);
-      Warnings?.forEach(warn);
+      const service = await engine.get<ServiceJson>(`/services/${encodeURIComponent(name)}`);
+      const modeOf = ({ Spec }: ServiceJson) => scaledMode(name, Spec.Mode, replicas);
+      const warnings = await updateService(engine, service.ID, {
+        change: (current) => ({ ...current.Spec, Mode: modeOf(current) }),
+        isApplied: (current) =>
+          JSON.stringify(current.Spec.Mode) === JSON.stringify(modeOf(current)),
+      });
+      warnings.forEach(warn);
       printLine(`${name} scaled to ${replicas}`);
       if (!flags.detach) await converge(engine, service.ID);
     }
@@ -183,6 +189,7 @@ const update = command({
     ...BUILD_ON_FLAG,
     ...DETACH,
   },
+  waits: true,
   examples: ['shoal service update web --build .', 'shoal service update web --image web:2'],
   async run({ engine, flags, rest }) {
     const name = oneArgument(rest, 'a service');
@@ -194,14 +201,12 @@ const update = command({
     const { ID, Spec } = await engine.get<ServiceJson>(path);
     const image =
       flags.image ?? (await build(imageRepository(Spec), buildOptions(flags.build ?? '', flags)));
-    // Fetch the service again, because it may have changed during the build.
-    const { Spec: current, Version } = await engine.getForUpdate<ServiceJson>(`/services/${ID}`);
     const stopped = await incompleteDataWarnings(engine, { service: [ID] });
-    const { Warnings } = await engine.post<{ Warnings: string[] | null }>(
-      `/services/${ID}/update?version=${Version.Index}`,
-      withImage(current, image),
-    );
-    [...(Warnings ?? []), ...stopped].forEach(warn);
+    const warnings = await updateService(engine, ID, {
+      change: (current) => withImage(current.Spec, image),
+      isApplied: (current) => hasImage(current.Spec, image),
+    });
+    [...warnings, ...stopped].forEach(warn);
     printLine(`${name} updated to ${image}`);
     if (!flags.detach) await followUpdate(engine, ID);
   },
@@ -212,16 +217,19 @@ const runNow = command({
   about: 'Run a job immediately, regardless of its schedule',
   takes: 'JOB',
   flags: DETACH,
+  waits: true,
   examples: ['shoal service run-now backup'],
   async run({ engine, flags, rest }) {
     const name = oneArgument(rest, 'a job');
-    const { ID, Spec, Version } = await engine.getForUpdate<ServiceJson>(
-      `/services/${encodeURIComponent(name)}`,
-    );
+    const { ID, Spec } = await engine.get<ServiceJson>(`/services/${encodeURIComponent(name)}`);
     if ((Spec.Mode.ReplicatedJob ?? Spec.Mode.GlobalJob) === undefined) {
       throw new UsageError(`cannot run service ${name} now: it is not a job`);
     }
-    await engine.post(`/services/${ID}/update?version=${Version.Index}`, withForceUpdate(Spec));
+    await updateService(engine, ID, {
+      change: (current) => withForceUpdate(current.Spec),
+      isApplied: (current, before) =>
+        current.Spec.TaskTemplate.ForceUpdate !== before.Spec.TaskTemplate.ForceUpdate,
+    });
     printLine(`job ${name} started`);
     if (!flags.detach) await converge(engine, ID);
   },
@@ -276,10 +284,11 @@ const abort = command({
   about: 'Abort the update in progress and roll back the service',
   takes: 'SERVICE',
   flags: DETACH,
+  waits: true,
   examples: ['shoal service abort web'],
   async run({ engine, flags, rest }) {
     const name = oneArgument(rest, 'a service');
-    const { ID, Spec, Version, UpdateStatus } = await engine.get<ServiceJson>(
+    const { ID, Spec, UpdateStatus } = await engine.getForUpdate<ServiceJson>(
       `/services/${encodeURIComponent(name)}`,
     );
     if (!['updating', 'paused'].includes(UpdateStatus?.State ?? '')) {
@@ -287,7 +296,16 @@ const abort = command({
         `service ${name} has no update in progress: to revert the last update, run "docker service rollback ${name}"`,
       );
     }
-    await engine.post(`/services/${ID}/update?version=${Version.Index}&rollback=previous`, Spec);
+    await updateService(engine, ID, {
+      query: '&rollback=previous',
+      change(current) {
+        // A second rollback would return to the update.
+        if (JSON.stringify(current.Spec.TaskTemplate) !== JSON.stringify(Spec.TaskTemplate))
+          throw new Error(`service ${name} has changed meanwhile: see "shoal service ps ${name}"`);
+        return current.Spec;
+      },
+      isApplied: (current) => current.UpdateStatus?.State?.startsWith('rollback') === true,
+    });
     printLine(`aborted the update of ${name}`);
     if (!flags.detach) await followUpdate(engine, ID);
   },
@@ -303,6 +321,7 @@ const rebalance = command({
     budget: { value: 'N', about: `Maximum number of tasks to move (default: ${DEFAULT_BUDGET})` },
     ...DETACH,
   },
+  waits: true,
   examples: ['shoal service rebalance web', 'shoal service rebalance --budget 3 web'],
   async run({ engine, flags, rest }) {
     const name = oneArgument(rest, 'a service');
@@ -312,9 +331,8 @@ const rebalance = command({
         `invalid --budget "${budget}": expected a number of tasks, for example 3`,
       );
     }
-    const { ID, Version } = await engine.get<ServiceJson>(`/services/${encodeURIComponent(name)}`);
-    const path = `/services/${ID}/rebalance?version=${Version.Index}&budget=${budget}`;
-    const { Tasks } = await engine.post<{ Tasks: readonly string[] }>(path, {});
+    const { ID } = await engine.get<ServiceJson>(`/services/${encodeURIComponent(name)}`);
+    const Tasks = await rebalanceService(engine, ID, Number(budget));
     if (Tasks.length === 0) {
       printLine(`${name} is already as balanced as the capacity of the nodes allows`);
       return;

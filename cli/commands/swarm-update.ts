@@ -1,5 +1,4 @@
 import { TOKEN_API_PORT } from '../../shared/access/api-token.ts';
-import { sleep } from '../../shared/clock.ts';
 import type { NodeJson } from '../../shared/docker/api/swarm.ts';
 import { messageOf, ShoalError } from '../../shared/errors.ts';
 import { systemClock } from '../../shared/io/system.ts';
@@ -9,6 +8,8 @@ import { CONTROL_PORT } from '../../shared/process/manager-start.ts';
 import { UsageError } from '../command-line/arguments.ts';
 import { command } from '../command-line/command.ts';
 import type { Engine } from '../engine/io/engine.ts';
+import { follow } from '../follow/io/follow.ts';
+import { updateOnce } from '../follow/io/repeat.ts';
 import { hostnameOf } from '../output/hostname.ts';
 import { printLine, printNote, warn } from '../output/io/output.ts';
 
@@ -17,7 +18,6 @@ type SwarmSpec = Readonly<{
   Spec: Readonly<{ TokenAPI?: object }>;
 }>;
 
-const POLL_MS = 250;
 const LISTEN_TIMEOUT_MS = 5_000;
 const SWITCH_TIMEOUT_MS = 120_000;
 
@@ -32,6 +32,7 @@ export const update = command({
     },
     'no-token-api': { about: 'Close that port' },
   },
+  waits: true,
   examples: [
     'shoal swarm update --mesh',
     'shoal swarm update --no-mesh',
@@ -44,11 +45,12 @@ export const update = command({
       throw new UsageError(
         '"swarm update" requires --mesh, --no-mesh, --token-api or --no-token-api',
       );
-    const { Version, Spec } = await engine.getForUpdate<SwarmSpec>('/swarm');
-    await engine.post(`/swarm/update?version=${Version.Index}`, {
-      ...Spec,
-      ...(mesh && { Mesh: mesh }),
-      ...(tokenApi && { TokenAPI: tokenApi }),
+    await updateOnce<SwarmSpec>(engine, '/swarm', {
+      change: ({ Spec }) => ({
+        ...Spec,
+        ...(mesh && { Mesh: mesh }),
+        ...(tokenApi && { TokenAPI: tokenApi }),
+      }),
     });
     if (tokenApi?.Enabled) await reportTokenApi(engine);
     else if (tokenApi) printLine('The token API is off, except on managers with dashboard-addr.');
@@ -72,17 +74,17 @@ async function reportTokenApi(engine: Engine): Promise<void> {
   const check = async (host: string) => {
     const url = `https://${joinHostPort(host, TOKEN_API_PORT)}`;
     const untilMs = systemClock.monotonicMs() + LISTEN_TIMEOUT_MS;
-    for (; ; await sleep(systemClock, POLL_MS)) {
-      const problem = await requestRoots({ host, port: TOKEN_API_PORT }).then(
-        ({ status }) => (status === 200 ? undefined : `HTTP status ${status}`),
+    const problem = await follow({ subject: url, check: 'shoal doctor' }, async () => {
+      const found = await requestRoots({ host, port: TOKEN_API_PORT }).then(
+        ({ status }) => (status === 200 ? '' : `HTTP status ${status}`),
         messageOf,
       );
-      if (problem === undefined) return printLine(`${url} accepts API tokens.`);
-      if (systemClock.monotonicMs() < untilMs) continue;
-      return warn(
-        `the token API is on, but this machine cannot reach ${url}: ${problem.trim()}. Check the manager's firewall and the log of its shoald`,
-      );
-    }
+      return found === '' || systemClock.monotonicMs() >= untilMs ? found : undefined;
+    });
+    if (problem === '') return printLine(`${url} accepts API tokens.`);
+    warn(
+      `the token API is on, but this machine cannot reach ${url}: ${problem.trim()}. Check the manager's firewall and the log of its shoald`,
+    );
   };
   const addresses = (await engine.get<readonly NodeJson[]>('/nodes')).flatMap(
     ({ ManagerStatus }) => ManagerStatus?.Addr || [],
@@ -94,12 +96,12 @@ async function reportTokenApi(engine: Engine): Promise<void> {
 async function awaitSwitch(engine: Engine, isEnabled: boolean): Promise<void> {
   const untilMs = systemClock.monotonicMs() + SWITCH_TIMEOUT_MS;
   printNote('Waiting for the nodes to switch\n');
-  for (;;) {
+  await follow({ subject: 'the nodes to switch', check: 'shoal doctor' }, async () => {
     const pending = (await engine.get<readonly NodeJson[]>('/nodes')).filter(
       ({ Status: { State, Mesh } }) =>
         State === 'ready' && (isEnabled ? Mesh?.Phase !== 'enforced' : Mesh !== undefined),
     );
-    if (pending.length === 0) return;
+    if (pending.length === 0) return true;
     if (systemClock.monotonicMs() > untilMs) {
       const problems = pending.flatMap((node) => {
         const { Mesh } = node.Status;
@@ -112,6 +114,6 @@ async function awaitSwitch(engine: Engine, isEnabled: boolean): Promise<void> {
         `the switch is still in progress: ${why}. It continues once that is fixed. To cancel it, run "shoal swarm update ${isEnabled ? '--no-mesh' : '--mesh'}"`,
       );
     }
-    await sleep(systemClock, POLL_MS);
-  }
+    return undefined;
+  });
 }

@@ -3,6 +3,7 @@ import type { VolumeJson } from '../../shared/docker/api/engine.ts';
 import { formatBinarySize } from '../../shared/docker/size.ts';
 import { UsageError } from '../command-line/arguments.ts';
 import { command } from '../command-line/command.ts';
+import { createOnce } from '../follow/io/repeat.ts';
 import { printLine, printList } from '../output/io/output.ts';
 import { clusterPartOf, volumePath, WAIT_FLAGS, waiter } from '../volume/io/volume-progress.ts';
 
@@ -11,6 +12,7 @@ export const snapshot = command({
   about: 'Create, list or remove the snapshots of a CSI volume',
   takes: 'create VOLUME NAME|ls VOLUME|rm VOLUME NAME',
   flags: WAIT_FLAGS,
+  waits: true,
   examples: [
     'shoal volume snapshot create files monday',
     'shoal volume snapshot ls files',
@@ -37,8 +39,9 @@ export const snapshot = command({
       });
     }
     const path = `${volumePath(ID)}/snapshots`;
-    if (action === 'create') await engine.post(path, { Name: name });
-    else await engine.remove(`${path}/${encodeURIComponent(name)}`);
+    const create = () => engine.post(path, { Name: name });
+    if (action === 'rm') await engine.remove(`${path}/${encodeURIComponent(name)}`);
+    else await (Snapshots.some(({ Name }) => Name === name) ? create() : createOnce(create));
     const find = (current: ClusterVolumeJson | undefined) =>
       current?.Snapshots?.find((each) => each.Name === name || each.ID === name);
     await wait(ID, {

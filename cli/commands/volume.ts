@@ -98,6 +98,7 @@ const move = command({
     'remove-source': { about: 'Remove the volume from the source node after the move' },
     ...ALLOW_DOWNTIME,
   },
+  waits: true,
   examples: ['shoal volume move data --to h2', 'shoal volume move data --from h1 --to h2'],
   async run({ engine, flags, rest }) {
     const name = oneArgument(rest, 'a volume');

@@ -5,13 +5,12 @@ import type { VolumeOverviewJson } from '../../shared/docker/api/volume-overview
 import { SSH_ADDRESS_LABEL, TASK_ID_LABEL } from '../../shared/labels/names.ts';
 import { isOnEveryNode, isWithin } from '../../shared/model/volume/bind-paths.ts';
 import { hostnameOf } from '../output/hostname.ts';
+import { type DatedTask, slotOf, taskLine } from '../service/replacements.ts';
 
 /** The directories of devices and sockets. Their contents do not survive a reboot. */
 const RUNTIME_TREES = ['/dev', '/run', '/var/run'];
 /** The states of a task that does not have both a node and its image. */
 const UNPREPARED = ['new', 'allocated', 'pending', 'assigned', 'accepted', 'preparing', 'rejected'];
-
-export type DatedTask = TaskJson & Readonly<{ CreatedAt: string }>;
 
 /** Finds a node by its ID, host name, address or SSH address. Throws unless exactly one node matches. */
 export function findNode(nodes: readonly NodeJson[], reference: string): NodeJson {
@@ -129,8 +128,6 @@ const canHoldData = (path: string) =>
   !/\.sock(et)?$/.test(path) &&
   !RUNTIME_TREES.some((tree) => isWithin(tree, path));
 
-const slotOf = ({ ServiceID, Slot }: TaskJson) => `${ServiceID}.${Slot}`;
-
 /**
  * Returns the slots whose tasks must be replaced on other nodes, including those that an earlier drain has stopped. The
  * tasks of global services have no slot and no replacement.
@@ -156,8 +153,5 @@ export function waitingReplacements(
   return tasks
     .filter((task) => slots.has(slotOf(task)) && ['running', 'ready'].includes(task.DesiredState))
     .filter(({ Status }) => UNPREPARED.includes(Status.State))
-    .map(({ ServiceID = '', Slot, Status: { State, Err } }) => {
-      const name = `${serviceNames.get(ServiceID) ?? ServiceID}.${Slot}`;
-      return `task ${name} is ${State}${Err ? `: ${Err}` : ''}`;
-    });
+    .map((task) => taskLine(task, serviceNames));
 }

@@ -9,6 +9,7 @@ import {
 } from '../../shared/labels/names.ts';
 import { sameValue } from '../../shared/model/equal.ts';
 import { type Engine, EngineError } from '../engine/io/engine.ts';
+import { repeat, updateOnce } from '../follow/io/repeat.ts';
 import { contentVersion } from './io/content-version.ts';
 
 export type FileKind = 'secret' | 'config';
@@ -122,17 +123,14 @@ export function obsoleteVersions(
 async function hasContent(
   engine: Engine,
   kind: FileKind,
-  { ID, Version, Spec }: FileJson,
+  { ID, Spec }: FileJson,
   body: FileBody,
 ): Promise<boolean> {
   if (Spec.Driver && !sameValue(ownLabels({ Spec }), ownLabels({ Spec: body }))) return false;
   try {
     const Labels = { ...Spec.Labels, ...body.Labels };
-    await engine.post(`/${kind}s/${ID}/update?version=${Version.Index}`, {
-      ...body,
-      Name: Spec.Name,
-      Labels,
-    });
+    const change = () => ({ ...body, Name: Spec.Name, Labels });
+    await updateOnce(engine, `/${kind}s/${ID}`, { change });
     return true;
   } catch (error) {
     if (error instanceof EngineError && error.status === 400) return false;
@@ -195,18 +193,20 @@ async function rollbackConfigs(engine: Engine): Promise<ReadonlySet<string | und
   return new Set([...idsOf('PreviousSpec')].filter((id) => !current.has(id)));
 }
 
-async function markSuperseded(engine: Engine, { ID, Version, Spec }: FileJson): Promise<void> {
+async function markSuperseded(engine: Engine, { ID, Spec }: FileJson): Promise<void> {
   if (Spec.Labels?.[SUPERSEDED_LABEL] !== undefined) return;
   const Labels = { ...Spec.Labels, [SUPERSEDED_LABEL]: ID };
-  await engine.post(`/configs/${ID}/update?version=${Version.Index}`, { ...Spec, Labels });
+  await updateOnce(engine, `/configs/${ID}`, { change: () => ({ ...Spec, Labels }) });
 }
 
 /** Stores a config's content under another name, because a config cannot be renamed. A rollback finds it by its label. */
 async function copySuperseded(engine: Engine, { ID, Spec }: FileJson): Promise<void> {
   const Name = `${Spec.Name}.${ID.slice(-10)}`;
   const Labels = { ...Spec.Labels, [VERSION_OF_LABEL]: Spec.Name, [SUPERSEDED_LABEL]: ID };
-  await engine.post('/configs/create', { ...Spec, Name, Labels }).catch((error: unknown) => {
-    // An interrupted rotation may have created the copy.
-    if (!(error instanceof EngineError && error.status === 409)) throw error;
-  });
+  await repeat(() => engine.post('/configs/create', { ...Spec, Name, Labels })).catch(
+    (error: unknown) => {
+      // An interrupted rotation may have created the copy.
+      if (!(error instanceof EngineError && error.status === 409)) throw error;
+    },
+  );
 }

@@ -1,9 +1,10 @@
-import { changeObject } from '../../shared/compose/apply.ts';
 import type { ServiceSpecJson } from '../../shared/docker/api/service-spec.ts';
 import type { FileJson, ServiceJson } from '../../shared/docker/api/swarm.ts';
 import { routeSecrets, routesOf, withRouteSecrets } from '../../shared/model/http/routes.ts';
 import { type Engine, EngineError } from '../engine/io/engine.ts';
+import { createOnce, repeat } from '../follow/io/repeat.ts';
 import { printLine, warn } from '../output/io/output.ts';
+import { updateService } from '../service/io/change-service.ts';
 import { type WatchOptions, watchServices } from '../service/io/service-watch.ts';
 import { replaceVolumeSecrets } from '../volume/io/volume-update.ts';
 import {
@@ -57,10 +58,13 @@ export async function rotate(
       `cannot rotate ${kind} ${name}: the name with a version suffix would exceed ${MAX_NAME_LENGTH} characters`,
     );
   }
+  const create = (as: string) =>
+    createOnce(() => engine.post<{ ID: string }>(`/${kind}s/create`, version.body(as)));
   let id = found?.ID;
   if (id === undefined) {
     printLine(`Creating ${kind} ${own}`);
-    id = (await engine.post<{ ID: string }>(`/${kind}s/create`, version.body(own))).ID;
+    const created = await create(own);
+    id = (created ?? (await engine.get<FileJson>(`/${kind}s/${encodeURIComponent(own)}`))).ID;
   }
   const earlier = obsoleteVersions(version, name, id);
   const replaced = new Set(earlier.map(({ ID }) => ID));
@@ -69,14 +73,17 @@ export async function rotate(
     options.signal.throwIfAborted();
     printLine(`Updating service ${Spec.Name}`);
     const target = { id, name: own };
-    await changeObject<ServiceJson>(engine, `/services/${ID}`, (spec) =>
+    const rotated = ({ Spec: spec }: ServiceJson) =>
       withFile(
         kind === 'secret' ? withRoutesUsing(spec, earlier, own) : spec,
         kind,
         replaced,
         target,
-      ),
-    );
+      );
+    await updateService(engine, ID, {
+      change: rotated,
+      isApplied: (current) => !usedIds(current.Spec).some((each) => replaced.has(each)),
+    });
     const watch = { ...options, updated: new Set([Spec.Name]) };
     await watchServices(
       engine,
@@ -103,7 +110,7 @@ export async function rotate(
   }
   const left = await engine.get<FileJson[]>(`/${kind}s`);
   if (!left.some(({ Spec }) => Spec.Name === name)) {
-    await engine.post(`/${kind}s/create`, version.body(name));
+    await create(name);
   }
   if (isIdle) {
     // No service uses the rotated secret or config, so keep only the copy that has no version suffix. Managers that
@@ -137,7 +144,7 @@ async function updateBackupSchedule(
   if (fields.length === 0) return false;
   printLine('Updating the backup schedule');
   const changes = Object.fromEntries(fields.map((field) => [field, name]));
-  await engine.post(path, { ...schedule, ...changes });
+  await repeat(() => engine.post(path, { ...schedule, ...changes }));
   if (fields.includes('PassphraseSecret')) {
     warn(
       'the existing backups open only with the previous passphrase, which the cluster no longer stores. Keep it until they have expired, and run "shoal backup now" to get a backup with the new one',

@@ -16,6 +16,7 @@ import {
 } from '../../shared/shipped/archive.ts';
 import { pack, type ShippedPackage } from '../../shared/shipped/io/package.ts';
 import type { Engine } from '../engine/io/engine.ts';
+import { repeat } from '../follow/io/repeat.ts';
 import { printLine, warn } from '../output/io/output.ts';
 import { type BindDecision, type BindFacts, isOfProject } from './bind-decisions.ts';
 import { mountsOf } from './bind-records.ts';
@@ -169,10 +170,11 @@ export async function uploadBlobs(engine: Engine, shipments: readonly Shipment[]
     if (made?.blob === undefined || (await engine.get<{ Stored: boolean }>(path)).Stored) continue;
     printLine(`Uploading ${source}`);
     const { data } = made.blob;
-    const body = (async function* () {
+    const body = async function* () {
       yield data;
-    })();
-    const response = await engine.send(path, body, 'application/octet-stream').catch((cause) => {
+    };
+    const upload = () => engine.send(path, body(), 'application/octet-stream');
+    const response = await repeat(upload).catch((cause) => {
       throw new Error(`cannot upload ${source}: ${messageOf(cause)}`, { cause });
     });
     for (const warning of (JSON.parse(response) as { Warnings: string[] }).Warnings)

@@ -17,7 +17,7 @@ import type { ServiceStates } from '../../shared/deploy/service-state.ts';
 import type { ReleaseJson } from '../../shared/docker/api/release.ts';
 import { messageOf } from '../../shared/errors.ts';
 import type { Engine } from '../engine/io/engine.ts';
-import { createOnce } from '../follow/io/repeat.ts';
+import { createOnce, repeat } from '../follow/io/repeat.ts';
 import { printLine, warn } from '../output/io/output.ts';
 import { type WatchOptions, watchServices } from '../service/io/service-watch.ts';
 import { changeLocation } from '../volume/io/locations.ts';
@@ -79,7 +79,7 @@ export async function deploy(
   }
   await uploadBlobs(engine, storage.shipments);
   for (const { volume, nodeId } of storage.adoptions)
-    await changeLocation(engine, volume, { Action: 'restored', Node: nodeId });
+    await repeat(() => changeLocation(engine, volume, { Action: 'restored', Node: nodeId }));
 
   const release = await recordRelease(engine, change, options);
   if (release) await followRelease(engine, release, options);

@@ -1,6 +1,13 @@
 // Checks that services keep running and no state is lost when daemons, hosts and links fail.
+import { execFile } from 'node:child_process';
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
 import test from 'ava';
-import { IMAGE, TestCluster, until } from './support/cluster.ts';
+import { writeContext } from '../../cli/engine/io/contexts.ts';
+import { CLI } from '../support/cli.ts';
+import { type Host, IMAGE, TestCluster, until } from './support/cluster.ts';
 
 const cluster = new TestCluster('e2e-fail');
 test.before(() => cluster.up());
@@ -179,5 +186,77 @@ test.serial('the cluster recovers its state after all hosts lose power', async (
     await until(`the port to answer on ${host.name}`, async () =>
       cluster.fetchFrom(manager, `http://${host.address}:8081/cgi-bin/index.cgi`),
     );
+  }
+});
+
+test.serial('commands finish if their manager, the leader, loses power meanwhile', async (t) => {
+  const directory = await mkdtemp(join(tmpdir(), 'shoal-follow-'));
+  t.teardown(() => rm(directory, { recursive: true }));
+  const leader = await until('a leader', () => cluster.leader(cluster.host(1)));
+  const [drained, last] = cluster.hosts.filter(({ name }) => name !== leader.name) as [Host, Host];
+  const addresses = [leader, drained, last].map(({ socket }) => `unix://${socket}`);
+  await writeContext('all', addresses, directory);
+  const env = { ...process.env, DOCKER_CONFIG: directory, DOCKER_CONTEXT: 'all', DOCKER_HOST: '' };
+  const shoal = (line: string) =>
+    promisify(execFile)(process.execPath, [CLI, ...line.split(' ')], { cwd: directory, env });
+
+  // A task is not healthy before `release`, so every command still waits when the leader is killed.
+  const healthcheck = { test: 'test -e /released', interval: '500ms', retries: 1000 };
+  const tasksIn = async (state: string, service: string) =>
+    (await cluster.tasks(last, service)).filter(({ Status }) => Status.State === state);
+  const release = (service: string, count: number) =>
+    until(`${count} healthy tasks of ${service}`, async () => {
+      for (const task of await tasksIn('starting', service))
+        await cluster.execIn(task, 'touch /released');
+      return (await tasksIn('running', service)).length === count;
+    });
+  const gated = (constraint: string) => ({
+    image: IMAGE,
+    healthcheck,
+    stop_grace_period: '1s',
+    deploy: { placement: { constraints: [constraint] } },
+  });
+  const onLast = gated(`node.hostname==${last.name}`);
+  const files = {
+    key: 'old',
+    'next-key': 'new',
+    'new.yaml': JSON.stringify({ services: { web: onLast } }),
+    'old.yaml': JSON.stringify({
+      services: {
+        rotated: { ...onLast, secrets: ['key'] },
+        scaled: onLast,
+        moved: gated(`node.hostname!=${leader.name}`),
+      },
+      secrets: { key: { external: true } },
+    }),
+  };
+  for (const [name, text] of Object.entries(files)) await writeFile(join(directory, name), text);
+  await cluster.ready(last, 3);
+  // The tasks of the earlier tests would prolong the drain.
+  await cluster.docker(last, 'service rm steady');
+  await cluster.ok(last, `secret create key ${join(directory, 'key')}`);
+  await cluster.ok(last, `node update --availability pause ${last.name}`);
+  await cluster.ok(last, `stack deploy --resolve-image never -c ${directory}/old.yaml old`);
+  await release('old_moved', 1);
+  await cluster.ok(last, `node update --availability active ${last.name}`);
+  for (const name of ['old_rotated', 'old_scaled']) await release(name, 1);
+
+  const commands = Promise.allSettled(
+    [
+      'stack deploy --resolve-image never -c new.yaml new',
+      'secret rotate key next-key',
+      'service scale old_scaled=2',
+      `node drain ${drained.name} --wait`,
+    ].map(shoal),
+  );
+  const counts = { new_web: 1, old_rotated: 1, old_scaled: 2, old_moved: 1 };
+  for (const name of Object.keys(counts))
+    await until(`a new task of ${name}`, async () => (await tasksIn('starting', name)).length > 0);
+  await cluster.local('kill', '--host', leader.name);
+  for (const [name, count] of Object.entries(counts)) await release(name, count);
+
+  for (const result of await commands) {
+    if (result.status === 'rejected') throw result.reason;
+    t.regex(result.value.stderr, /shoal: using unix:/);
   }
 });

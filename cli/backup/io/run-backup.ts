@@ -1,9 +1,10 @@
-import { setTimeout as delay } from 'node:timers/promises';
 import type { Engine } from '../../engine/io/engine.ts';
+import { follow } from '../../follow/io/follow.ts';
+import { repeat } from '../../follow/io/repeat.ts';
 import { reasonPrinter } from '../../output/io/output.ts';
 import { type BackupJson, delayText } from '../backup.ts';
 
-const POLL_MS = 500;
+const OPERATION = { subject: 'the backup', check: 'shoal backup status', intervalMs: 500 };
 const TIMEOUT_MS = 3600_000;
 
 /**
@@ -14,11 +15,13 @@ export async function runBackup(
   engine: Pick<Engine, 'get' | 'post'>,
   path: string,
 ): Promise<BackupJson> {
-  const { Requests } = await engine.post<{ Requests: number }>(`${path}/run`);
+  // A repeated request causes one more backup at most.
+  const request = () => engine.post<{ Requests: number }>(`${path}/run`);
+  const { Requests } = await repeat(request, OPERATION);
   let endMs = performance.now() + TIMEOUT_MS;
   const showReasons = reasonPrinter();
   let wasDelayed = false;
-  for (;;) {
+  return follow(OPERATION, async () => {
     const found = await engine.get<BackupJson>(path);
     if (found.Status.Requests >= Requests) {
       if (found.Status.Error !== '')
@@ -36,6 +39,6 @@ export async function runBackup(
       throw new Error(
         'timed out waiting for the backup: check its progress with "shoal backup status"',
       );
-    await delay(POLL_MS);
-  }
+    return undefined;
+  });
 }

@@ -46,6 +46,7 @@ export class LocalDocker {
     options: BuildOptions,
     platform: string,
     directory: string,
+    signal?: AbortSignal,
   ): Promise<SavedImage> {
     // Another deployment can move the lasting tag before this image is saved.
     const tag = `${repository}:shoal-${randomUUID()}`;
@@ -57,12 +58,14 @@ export class LocalDocker {
     const build = spawn('docker', args, {
       env: { ...env, ...secrets.env },
       stdio: ['ignore', 2, 2],
+      signal,
     });
     await succeeded(build, 'build');
     try {
       const save = spawn('docker', ['save', tag], {
         env: this.#env,
         stdio: ['ignore', 'pipe', 'inherit'],
+        signal,
       });
       const exit = succeeded(save, 'save');
       const image = readSavedImage(save.stdout, directory);

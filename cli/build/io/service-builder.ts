@@ -8,6 +8,7 @@ import {
 } from '../../../shared/docker/api/service-images.ts';
 import type { NodeJson } from '../../../shared/docker/api/swarm.ts';
 import { type Engine, EngineError } from '../../engine/io/engine.ts';
+import { repeat } from '../../follow/io/repeat.ts';
 import { warn } from '../../output/io/output.ts';
 import type { BuildOptions, BuildPlace } from '../build-options.ts';
 import { nodePlatforms } from '../node-platform.ts';
@@ -37,12 +38,11 @@ export function serviceBuilder(
     repo,
     ...(isDisposable && { disposable: '1' }),
   });
-  let support: Promise<Support> | undefined;
+  let supported: Support | undefined;
   /** Maps the images of earlier local builds, as contexts, to their names in the local Docker. */
   const localContexts = new Map<string, string>();
-  return async (repository, given) => {
-    support ??= supportOf(engine);
-    const supported = await support;
+  const build: ServiceBuilder = async (repository, given) => {
+    supported ??= await supportOf(engine);
     const options = {
       ...given,
       platforms: await preferredPlatforms(engine, given.platforms, place),
@@ -66,6 +66,9 @@ export function serviceBuilder(
     localContexts.set(`docker-image://${image}`, `docker-image://${localName(repository)}`);
     return image;
   };
+  // A build whose manager is lost starts again on the next one.
+  return (repository, given) =>
+    repeat(() => build(repository, given), { subject: `the build of ${repository}` });
 }
 
 /**
@@ -98,7 +101,7 @@ async function buildLocally(
   );
   const directory = await mkdtemp(join(tmpdir(), 'shoal-image-'));
   try {
-    const image = await docker.build(repository, options, platform, directory);
+    const image = await docker.build(repository, options, platform, directory, engine.signal);
     return await uploadImage(engine, name, image);
   } finally {
     await rm(directory, { recursive: true, force: true });

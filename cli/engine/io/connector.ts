@@ -62,6 +62,11 @@ export class Connector {
     return isRemoteAddress(parseAddress(this.url));
   }
 
+  /** Whether the command acts on one host, instead of on the cluster. */
+  get isForOneHost(): boolean {
+    return this.#failover === 'never';
+  }
+
   /** Whether a later request can go to another manager. */
   get canFailOver(): boolean {
     return this.#failover === 'any-time' && this.#hasFoundManager;
@@ -70,7 +75,7 @@ export class Connector {
   /** Lets a command use another manager from now on, once its remaining requests no longer concern a single host. */
   allowFailover(): void {
     this.#failover = 'any-time';
-    this.#hasFoundManager ||= this.destination.addresses.length > 1;
+    this.#hasFoundManager ||= this.#current !== undefined && this.destination.addresses.length > 1;
   }
 
   /** Returns a connector for other addresses, with the same TLS settings. */

@@ -59,11 +59,6 @@ export class EngineError extends Error {
     this.status = status;
     this.isOutage = isOutage;
   }
-
-  /** Whether an update was rejected because its object has a newer version. */
-  get isConflict(): boolean {
-    return this.message.includes('out of sequence');
-  }
 }
 
 /** The daemon is not a manager, and the command has no other one to use. */
@@ -124,7 +119,7 @@ export class Engine {
     this.#connector.allowFailover();
   }
 
-  /** Sends later requests with a JSON response through `retry`. */
+  /** Sends later requests with a JSON response through `retry`, unless they are meant for one host. */
   useRetries(retry: RequestRetry): void {
     this.#retry = retry;
   }
@@ -291,7 +286,7 @@ export class Engine {
   ): Promise<string> {
     const send = async (maxMisses?: number) =>
       readAll(await this.#send(method, path, headers, body, maxMisses));
-    if (this.#retry === undefined) return send();
+    if (this.#retry === undefined || this.#connector.isForOneHost) return send();
     // A request that is repeated can give up after one missed ping.
     return (await this.#retry(method, path, () => send(1), this.#signal)) ?? '';
   }

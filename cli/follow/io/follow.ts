@@ -52,7 +52,7 @@ export function isPolling(): boolean {
  */
 export async function follow<T>(operation: Operation, poll: Poll<T>): Promise<T> {
   const { subject, signal, intervalMs = POLL_MS, clock = systemClock } = operation;
-  const { isTransient = isFailedRead } = operation;
+  const { isTransient = isFailure } = operation;
   const startMs = clock.monotonicMs();
   let outage: Outage | undefined;
   try {
@@ -140,7 +140,8 @@ class Outage {
   }
 }
 
-function isFailedRead(error: unknown): boolean {
+/** Reports whether a request has failed because of a lost connection or any server error. */
+export function isFailure(error: unknown): boolean {
   if (error instanceof EngineError) return error.status >= 500 && error.status !== 501;
   return error instanceof ConnectionLostError || error instanceof DaemonGoneError;
 }

@@ -1,7 +1,11 @@
+import { aborted } from '../../../shared/async/abort.ts';
+import { sleep } from '../../../shared/clock.ts';
+import { systemClock } from '../../../shared/io/system.ts';
 import type { Engine } from '../../engine/io/engine.ts';
+import { InterruptedError } from '../interrupted-error.ts';
 
-/** The user has interrupted a command. */
-export class InterruptedError extends Error {}
+/** Time for an interrupted command to clean up. Work that ignores the signal, such as reading files, is abandoned then. */
+const CLEANUP_MS = 2_000;
 
 /**
  * Calls `run` with a signal that Ctrl-C and SIGTERM abort. The signal also cancels the engine's requests, including a
@@ -16,8 +20,13 @@ export async function interruptible<T>(
   process.once('SIGINT', abort);
   process.once('SIGTERM', abort);
   engine.cancelOn(stop.signal);
+  const abandon = async () => {
+    await aborted(stop.signal);
+    await sleep(systemClock, CLEANUP_MS);
+    throw stop.signal.reason;
+  };
   try {
-    return await run(stop.signal);
+    return await Promise.race([run(stop.signal), abandon()]);
   } catch (cause) {
     if (!stop.signal.aborted) throw cause;
     throw new InterruptedError(

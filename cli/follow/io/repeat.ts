@@ -7,19 +7,22 @@ import {
   NotManagerError,
   type RequestRetry,
 } from '../../engine/io/engine.ts';
-import { follow, isPolling, type Operation } from './follow.ts';
+import { follow, isFailure, isPolling, type Operation } from './follow.ts';
 
 const REQUEST = { subject: 'a response', check: 'shoal status', outageMs: 60_000 };
 /** The POST requests that change nothing. */
 const QUERIES = /^\/(services|stacks\/[^/]+)\/check$|^\/service-images\/missing$/;
 
-type Versioned = Readonly<{ ID: string; Version: Readonly<{ Index: number }>; Spec: object }>;
+type Versioned = Readonly<{ Version: Readonly<{ Index: number }>; Spec: object }>;
 
 export type Update<T extends Versioned> = Readonly<{
   /** Returns the new spec. */
   change(current: T): object;
-  /** Reports whether an object whose spec has changed since an unanswered attempt contains this update. */
-  isApplied(current: T, before: T): boolean;
+  /**
+   * Reports whether an object whose spec has changed since an unanswered attempt contains this update. Omit it if a second
+   * update does no harm.
+   */
+  isApplied?(current: T, before: T): boolean;
   query?: string;
 }>;
 
@@ -34,6 +37,14 @@ export async function repeat<T>(
   let attempts = 0;
   const attempt = async () => ({ value: await send(attempts++ > 0) });
   return (await follow({ ...REQUEST, isTransient: isOutage, ...operation }, attempt)).value;
+}
+
+/** Repeats an idempotent call after any server error, including a version conflict. */
+export function repeatIdempotent<T>(
+  call: () => Promise<T>,
+  operation: Partial<Operation> = {},
+): Promise<T> {
+  return repeat(call, { isTransient: isFailure, ...operation });
 }
 
 /**
@@ -59,7 +70,7 @@ export function createOnce<T>(create: () => Promise<T>): Promise<T | undefined> 
  * job or replace the spec that a rollback returns to, so the object is checked after a lost response.
  */
 export function updateOnce<T extends Versioned>(
-  engine: Pick<Engine, 'getForUpdate' | 'post'>,
+  engine: Pick<Engine, 'getForUpdate' | 'post' | 'signal'>,
   path: string,
   { change, isApplied, query = '' }: Update<T>,
 ): Promise<readonly string[]> {
@@ -67,7 +78,7 @@ export function updateOnce<T extends Versioned>(
   const attempt = async () => {
     const current = await engine.getForUpdate<T>(path);
     const isChanged = JSON.stringify(current.Spec) !== JSON.stringify(unanswered?.Spec);
-    if (unanswered && isChanged && isApplied(current, unanswered)) return [];
+    if (unanswered && isChanged && isApplied?.(current, unanswered)) return [];
     const response = await engine
       .post<{ Warnings?: string[] | null } | undefined>(
         `${path}/update?version=${current.Version.Index}${query}`,
@@ -79,9 +90,12 @@ export function updateOnce<T extends Versioned>(
       });
     return response?.Warnings ?? [];
   };
-  // The managers record progress in an object, so its version can change between a read and a write.
-  const isConflict = (error: unknown) => error instanceof EngineError && error.isConflict;
-  return repeat(() => retryConflicts(attempt, { isConflict }));
+  return repeat(() => retryConflicts(attempt, { isConflict }), { signal: engine.signal });
+}
+
+/** Reports whether an update had an outdated version. The managers record progress in an object, which changes its version. */
+export function isConflict(error: unknown): boolean {
+  return error instanceof EngineError && error.message.includes('out of sequence');
 }
 
 function ignoring(status: number, isRetry: boolean): (error: unknown) => undefined {

@@ -1,9 +1,10 @@
-import { setTimeout as delay } from 'node:timers/promises';
+import { sleep } from '../../../shared/clock.ts';
 import { messageOf } from '../../../shared/errors.ts';
+import { systemClock } from '../../../shared/io/system.ts';
 import { ORIGINAL_HEARTBEAT_LABEL } from '../../../shared/maintenance/plan.ts';
+import { repeatIdempotent } from '../../follow/io/repeat.ts';
 import { warn } from '../../output/io/output.ts';
 import type { Api } from '../../provision/io/nodes.ts';
-import { patiently } from './follow.ts';
 
 type Spec = Readonly<{
   Labels?: Readonly<Record<string, string>> | null;
@@ -14,7 +15,6 @@ const NS_PER_MS = 1e6;
 /** A node is marked as down after this many periods. */
 const MISSED_HEARTBEATS = 3;
 const STEP_MS = 1_000;
-const UPDATE_LIMIT_MS = 60_000;
 
 /** Runs `work` with a heartbeat period that lets nodes be silent for `silenceMs`. */
 export async function withLongHeartbeat(
@@ -46,7 +46,7 @@ export async function withLongHeartbeat(
  * at each step, and the leader would otherwise mark the nodes with an old heartbeat as down.
  */
 export async function restoreHeartbeat(api: Api): Promise<void> {
-  const { Spec } = await patiently(() => api.get<{ Spec: Spec }>('/swarm'), UPDATE_LIMIT_MS);
+  const { Spec } = await repeatIdempotent(() => api.get<{ Spec: Spec }>('/swarm'));
   const originalNs = Number(Spec.Labels?.[ORIGINAL_HEARTBEAT_LABEL]);
   if (!(originalNs > 0)) return;
   const halfNs = Math.ceil(Spec.Dispatcher.HeartbeatPeriod / 2);
@@ -54,7 +54,7 @@ export async function restoreHeartbeat(api: Api): Promise<void> {
     await updateSpec(api, () => ({
       Dispatcher: { HeartbeatPeriod: Math.max(periodNs, originalNs) },
     }));
-    await delay(STEP_MS);
+    await sleep(systemClock, STEP_MS);
   }
   await updateSpec(api, ({ Labels }) => {
     const { [ORIGINAL_HEARTBEAT_LABEL]: _, ...others } = Labels ?? {};
@@ -63,8 +63,8 @@ export async function restoreHeartbeat(api: Api): Promise<void> {
 }
 
 function updateSpec(api: Api, change: (spec: Spec) => Partial<Spec>): Promise<unknown> {
-  return patiently(async () => {
+  return repeatIdempotent(async () => {
     const { Spec, Version } = await api.get<{ Spec: Spec; Version: { Index: number } }>('/swarm');
     return api.post(`/swarm/update?version=${Version.Index}`, { ...Spec, ...change(Spec) });
-  }, UPDATE_LIMIT_MS);
+  });
 }

@@ -10,12 +10,12 @@ import {
   upgradeScript,
 } from '../../../shared/maintenance/upgrade-script.ts';
 import { EngineError } from '../../engine/io/engine.ts';
+import { repeatIdempotent } from '../../follow/io/repeat.ts';
 import { untilStopped } from '../../output/io/until-stopped.ts';
 import { type Api, waitFor } from '../../provision/io/nodes.ts';
 import { callApi, report, type Server, step, upload } from '../../provision/io/server.ts';
 import { ScriptError, type Shell } from '../../provision/io/shell.ts';
 import { AWAIT_JOB_SCRIPT, jobScript, SOCKET, WORK_DIRECTORY } from '../../provision/scripts.ts';
-import { patiently } from './follow.ts';
 import { withLongHeartbeat } from './heartbeat.ts';
 
 /** A node, and the path of the package on its server. */
@@ -89,7 +89,7 @@ async function inTurns(
         signal.throwIfAborted();
         const batch = choose(
           remaining,
-          await patiently(() => api.get<NodeJson[]>('/nodes'), timeoutMs),
+          await repeatIdempotent(() => api.get<NodeJson[]>('/nodes'), { outageMs: timeoutMs }),
         );
         const results = await Promise.allSettled(batch.map((old) => upgradeNode(old, options)));
         const errors = results.flatMap((result, i) =>
@@ -111,7 +111,8 @@ async function upgradeNode(
   { node, server, packagePath }: OldNode,
   { api, timeoutMs }: SshOptions,
 ): Promise<void> {
-  const read = <T>(path: string) => patiently(() => api.get<T>(path), timeoutMs);
+  const read = <T>(path: string) =>
+    repeatIdempotent(() => api.get<T>(path), { outageMs: timeoutMs });
   const before = await read<NodeJson>(`/nodes/${node.ID}`);
   const services = await read<ServiceJson[]>('/services?status=true');
   const directory = `${WORK_DIRECTORY}/${randomUUID()}`;
@@ -122,16 +123,27 @@ async function upgradeNode(
   report(server, 'verifying');
   if (await isTooOld(server)) throw new Error('shoald still runs the previous version');
   // With the long heartbeat period, the node counts as ready anyway. Its new description shows that it has a session.
-  await waitFor('the node to reconnect', timeoutMs, async () => {
-    const now = await read<NodeJson>(`/nodes/${node.ID}`);
-    return now.Version.Index > before.Version.Index && isUp(now);
-  });
-  await waitFor('the services to run as many tasks as before', timeoutMs, async () =>
-    (await read<ServiceJson[]>('/services?status=true')).every(({ ID, ServiceStatus: now }) => {
-      const earlier =
-        services.find((service) => service.ID === ID)?.ServiceStatus?.RunningTasks ?? 0;
-      return now === undefined || now.RunningTasks >= Math.min(earlier, now.DesiredTasks);
-    }),
+  await waitFor(
+    'the node to reconnect',
+    timeoutMs,
+    async () => {
+      const now = await api.get<NodeJson>(`/nodes/${node.ID}`);
+      return now.Version.Index > before.Version.Index && isUp(now);
+    },
+    timeoutMs,
+  );
+  await waitFor(
+    'the services to run as many tasks as before',
+    timeoutMs,
+    async () =>
+      (await api.get<ServiceJson[]>('/services?status=true')).every(
+        ({ ID, ServiceStatus: now }) => {
+          const earlier =
+            services.find((service) => service.ID === ID)?.ServiceStatus?.RunningTasks ?? 0;
+          return now === undefined || now.RunningTasks >= Math.min(earlier, now.DesiredTasks);
+        },
+      ),
+    timeoutMs,
   );
   report(server, 'done');
 }

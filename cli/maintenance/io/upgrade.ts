@@ -13,6 +13,7 @@ import { parseAddress } from '../../engine/io/address.ts';
 import { NoDaemonError } from '../../engine/io/connection.ts';
 import type { Engine } from '../../engine/io/engine.ts';
 import type { SshTarget } from '../../engine/io/ssh.ts';
+import { repeat } from '../../follow/io/repeat.ts';
 import { hostnameOf } from '../../output/hostname.ts';
 import { printLine, printNote, warn } from '../../output/io/output.ts';
 import { type Api, apiOf } from '../../provision/io/nodes.ts';
@@ -103,7 +104,7 @@ export async function upgradeCluster(engine: Engine, options: UpgradeOptions): P
     if (planned.length > 0) {
       const { timeoutMs: TimeoutMs, batchSize: BatchSize, force: Force } = options;
       const Nodes = old.length + skipped.length > 0 ? planned.map(({ ID }) => ID) : [];
-      const Packages = await uploadPackages(engine, packages);
+      const Packages = await repeat(() => uploadPackages(engine, packages));
       const plan = {
         Kind: 'upgrade',
         Version: version,
@@ -246,14 +247,9 @@ async function backUp(
   }
   const time = new Date().toISOString().replace(/[-:]|\.\d+/g, '');
   const { value } = await passphrase(passphraseFile, true, 'the backup before the upgrade');
-  printLine(
-    await clusterBackup(
-      api,
-      file ?? `shoal-before-${version}-${time}.backup`,
-      value,
-      () => undefined,
-    ),
-  );
+  const path = file ?? `shoal-before-${version}-${time}.backup`;
+  const write = () => clusterBackup(api, path, value, () => undefined);
+  printLine(await repeat(write, { subject: 'the backup before the upgrade' }));
 }
 
 /** Uploads the packages to the manager, and returns their digests by architecture. */

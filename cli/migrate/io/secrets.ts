@@ -1,13 +1,13 @@
-import { setTimeout as delay } from 'node:timers/promises';
 import type { TaskJson } from '../../../shared/docker/api/swarm.ts';
 import { FrameReader } from '../../../shared/docker/stream-frames.ts';
 import { MIGRATE_HELPER_LABEL } from '../../../shared/labels/names.ts';
 import type { Engine } from '../../engine/io/engine.ts';
+import { follow } from '../../follow/io/follow.ts';
 import { CAT, SLEEP } from './helper-image.ts';
 
 export type Secret = Readonly<{ id: string; name: string }>;
 
-const POLL_MS = 200;
+const HELPER = { subject: 'the helper task that reads secrets', check: 'docker service ls' };
 const START_TIMEOUT_MS = 60_000;
 const REMOVAL_TIMEOUT_MS = 20_000;
 /**
@@ -68,19 +68,15 @@ export async function readSecrets(
 async function waitUntilRemoved(from: Engine, container: string): Promise<void> {
   const end = performance.now() + REMOVAL_TIMEOUT_MS;
   const filters = { id: [container] };
-  while ((await from.get<object[]>('/containers/json?all=1', filters)).length > 0) {
-    if (performance.now() > end) return;
-    await delay(POLL_MS);
-  }
+  await follow(HELPER, async () => {
+    const found = await from.get<object[]>('/containers/json?all=1', filters);
+    return found.length === 0 || performance.now() > end || undefined;
+  });
 }
 
-async function waitUntilStarted(
-  from: Engine,
-  serviceId: string,
-  signal: AbortSignal,
-): Promise<string> {
+function waitUntilStarted(from: Engine, serviceId: string, signal: AbortSignal): Promise<string> {
   const end = performance.now() + START_TIMEOUT_MS;
-  for (;;) {
+  return follow({ ...HELPER, signal }, async () => {
     const [task] = await from.get<TaskJson[]>('/tasks', { service: [serviceId] });
     const { State = 'new', Err = '', ContainerStatus } = task?.Status ?? {};
     const id = ContainerStatus?.ContainerID ?? '';
@@ -91,8 +87,8 @@ async function waitUntilStarted(
         `the helper task that reads secrets did not start on this Docker manager (${State}${Err && `: ${Err}`}): check that the node's availability is active`,
       );
     }
-    await delay(POLL_MS, undefined, { signal });
-  }
+    return undefined;
+  });
 }
 
 async function readSecretFile(from: Engine, container: string, path: string, name: string) {

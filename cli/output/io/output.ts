@@ -90,16 +90,14 @@ export function printNote(text: string): void {
 
 /**
  * Returns a function that is called with the current reasons for a wait, and prints those that its previous call did not
- * have. That function reports whether it has printed a line, which erases the progress line.
+ * have.
  */
-export function reasonPrinter(): (reasons: readonly string[]) => boolean {
+export function reasonPrinter(): (reasons: readonly string[]) => void {
   let shown: readonly string[] = [];
   return (reasons) => {
     const fresh = reasons.filter((reason) => !shown.includes(reason));
     shown = reasons;
-    if (fresh.length > 0) clearProgress();
     for (const reason of fresh) printNote(`${printable(reason)}\n`);
-    return fresh.length > 0;
   };
 }
 

@@ -1,17 +1,17 @@
 // The steps that `cluster init` and `node add` share after a server has become a node.
-import { setTimeout as delay } from 'node:timers/promises';
-import { retryConflicts } from '../../../shared/async/retry-conflicts.ts';
+
 import type { FindingJson } from '../../../shared/docker/api/extensions.ts';
 import type { NodeJson } from '../../../shared/docker/api/swarm.ts';
 import { messageOf } from '../../../shared/errors.ts';
-import { systemClock } from '../../../shared/io/system.ts';
+import { ConnectionLostError } from '../../engine/io/connection.ts';
 import { type Engine, EngineError } from '../../engine/io/engine.ts';
+import { follow, followUntil } from '../../follow/io/follow.ts';
+import { repeatIdempotent } from '../../follow/io/repeat.ts';
 import { warn } from '../../output/io/output.ts';
 import { healthProblem } from '../health.ts';
 import { callApi, report, type Server } from './server.ts';
 
 const POLL_MS = 500;
-const UPDATE_ATTEMPTS = 20;
 /** Links between new nodes need some time to come up. */
 const SETTLE_MS = 20_000;
 /** Two nodes behind NAT use a relay only after both have reported that their direct path is down. */
@@ -21,14 +21,14 @@ const DOCTOR_RETRY_MS = 120_000;
 
 export type Api = Pick<Engine, 'get' | 'post'>;
 
-const isServerError = (error: unknown) => error instanceof EngineError && error.status >= 500;
-
 /** Returns the Engine API of a server, through its shell. */
 export function apiOf(server: Server): Api {
-  return {
-    get: (path) => callApi(server, path),
-    post: (path, body) => callApi(server, path, body ?? {}),
-  };
+  const call = <T>(path: string, body?: unknown) =>
+    callApi<T>(server, path, body).catch((cause: unknown) => {
+      if (cause instanceof EngineError) throw cause;
+      throw new ConnectionLostError(messageOf(cause), { cause });
+    });
+  return { get: (path) => call(path), post: (path, body) => call(path, body ?? {}) };
 }
 
 /** Changes a node's spec. Repeats the change after a conflicting update or while the managers have no leader. */
@@ -37,35 +37,22 @@ export async function updateNode(
   id: string,
   change: (spec: NodeJson['Spec']) => NodeJson['Spec'],
 ): Promise<void> {
-  await retryConflicts(
-    async () => {
-      const { Spec, Version } = await api.get<NodeJson>(`/nodes/${id}`);
-      await api.post(`/nodes/${id}/update?version=${Version.Index}`, change(Spec));
-    },
-    {
-      attempts: UPDATE_ATTEMPTS,
-      isConflict: isServerError,
-      pause: { clock: systemClock, delayMs: POLL_MS },
-    },
-  );
+  const update = async () => {
+    const { Spec, Version } = await api.get<NodeJson>(`/nodes/${id}`);
+    await api.post(`/nodes/${id}/update?version=${Version.Index}`, change(Spec));
+  };
+  await repeatIdempotent(update, { subject: 'the update of the node', check: 'shoal node ls' });
 }
 
-/** Waits until `holds` returns true. Server errors, such as those during an election, count as false. */
-export async function waitFor(
-  what: string,
+/** Waits for a step of adding, upgrading or removing a node. */
+export function waitFor(
+  subject: string,
   withinMs: number,
   holds: () => Promise<boolean>,
+  outageMs?: number,
 ): Promise<void> {
-  const endMs = performance.now() + withinMs;
-  for (; ; await delay(POLL_MS)) {
-    const isLate = performance.now() > endMs;
-    try {
-      if (await holds()) return;
-    } catch (error) {
-      if (isLate || !isServerError(error)) throw error;
-    }
-    if (isLate) throw new Error(`timed out after ${withinMs / 1000} s waiting for ${what}`);
-  }
+  const operation = { subject, check: 'shoal node ls', intervalMs: POLL_MS, outageMs };
+  return followUntil(operation, withinMs, holds);
 }
 
 /** Runs `shoal doctor` on a server and prints its warnings and problems. Returns why the node is not healthy, if it is not. */
@@ -73,22 +60,26 @@ export async function examine(server: Server, hasMeshPeers: boolean): Promise<st
   report(server, 'running shoal doctor');
   const startMs = performance.now();
   const isWithin = (limitMs: number) => performance.now() < startMs + limitMs;
-  for (; ; await delay(4 * POLL_MS)) {
-    let Findings: readonly FindingJson[];
-    try {
-      ({ Findings } = await callApi<{ Findings: typeof Findings }>(server, '/doctor'));
-    } catch (cause) {
-      if (isServerError(cause) && isWithin(DOCTOR_RETRY_MS)) continue;
-      throw new Error(`running shoal doctor failed: ${messageOf(cause)}`, { cause });
-    }
-    const problem = healthProblem(Findings, hasMeshPeers);
-    if (problem !== undefined && isWithin(hasMeshPeers ? MESH_SETTLE_MS : SETTLE_MS)) continue;
-    for (const { Level, Check, Text, Remedy } of Findings.filter(({ Level }) => Level !== 'ok')) {
-      report(server, `${Level === 'problem' ? 'PROBLEM' : Level} ${Check}: ${Text}`);
-      if (Remedy !== '') report(server, `  -> ${Remedy}`);
-    }
-    return problem;
+  const operation = {
+    subject: 'the checks of the node',
+    check: 'shoal doctor',
+    intervalMs: 4 * POLL_MS,
+    outageMs: DOCTOR_RETRY_MS,
+  };
+  const findings = await follow(operation, async () => {
+    const { Findings } = await callApi<{ Findings: readonly FindingJson[] }>(server, '/doctor');
+    const isSettling =
+      healthProblem(Findings, hasMeshPeers) !== undefined &&
+      isWithin(hasMeshPeers ? MESH_SETTLE_MS : SETTLE_MS);
+    return isSettling ? undefined : Findings;
+  }).catch((cause: unknown) => {
+    throw new Error(`running shoal doctor failed: ${messageOf(cause)}`, { cause });
+  });
+  for (const { Level, Check, Text, Remedy } of findings.filter(({ Level }) => Level !== 'ok')) {
+    report(server, `${Level === 'problem' ? 'PROBLEM' : Level} ${Check}: ${Text}`);
+    if (Remedy !== '') report(server, `  -> ${Remedy}`);
   }
+  return healthProblem(findings, hasMeshPeers);
 }
 
 /** Warns if the cluster has two managers, because it then needs both. */

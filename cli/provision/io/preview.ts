@@ -1,12 +1,14 @@
 import { MAINTENANCE_PATH, type NodePreviewJson } from '../../../shared/docker/api/maintenance.ts';
 import { type Engine, EngineError } from '../../engine/io/engine.ts';
+import { repeat } from '../../follow/io/repeat.ts';
 
 type Api = Pick<Engine, 'post'>;
 
 /** Returns what a plan would do. A manager of an earlier release rejects the action, and starts nothing. */
 export async function previewPlan(api: Api, Plan: object): Promise<readonly NodePreviewJson[]> {
   const request = { Action: 'preview', Plan };
-  return (await api.post<{ Previews: NodePreviewJson[] }>(MAINTENANCE_PATH, request)).Previews;
+  const preview = () => api.post<{ Previews: NodePreviewJson[] }>(MAINTENANCE_PATH, request);
+  return (await repeat(preview)).Previews;
 }
 
 /**

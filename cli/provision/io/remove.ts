@@ -12,11 +12,11 @@ import { unsupportedFlag } from '../../engine/io/unsupported-flag.ts';
 import { hostnameOf } from '../../output/hostname.ts';
 import { printLine, printNote, reasonPrinter, warn } from '../../output/io/output.ts';
 import { waitForDrain } from '../../service/io/wait-for-tasks.ts';
+import type { DatedTask } from '../../service/replacements.ts';
 import { waitForVolumes } from '../../volume/io/follow-moves.ts';
 import { readLocations } from '../../volume/io/locations.ts';
 import {
   addressesToTry,
-  type DatedTask,
   findNode,
   quorumProblem,
   slotsToReplace,
@@ -110,6 +110,8 @@ async function otherManager(
   const addresses = [node.Spec.Labels?.[SSH_ADDRESS_LABEL] ?? ''];
   const { Swarm } = await connected.get<InfoJson>('/info');
   if (Swarm.NodeID !== node.ID) return { engine: connected, addresses };
+  const others = (first: string) =>
+    listed.filter((one) => one !== first && !addresses.includes(one));
   for (const address of listed) {
     if (addresses.includes(address)) continue;
     const engine = connected.withAddress(address);
@@ -117,7 +119,7 @@ async function otherManager(
     const id = info?.Swarm.NodeID;
     if (id === node.ID) addresses.push(address);
     else if (nodes.some(({ ID, ManagerStatus }) => ID === id && ManagerStatus))
-      return { engine, addresses };
+      return { engine: connected.withAddress(address, others(address)), addresses };
   }
   throw new Error(
     `cannot remove ${hostnameOf(node)} through its own daemon: use --host to connect to another manager`,
@@ -135,7 +137,9 @@ async function containersOf(
   force: boolean,
 ): Promise<ContainerJson[]> {
   const errors: string[] = [];
-  for (const engine of [connected, ...candidates.map((one) => connected.withAddress(one))]) {
+  for (const address of [connected.url, ...candidates]) {
+    // A failover between the two requests would list the containers of another node.
+    const engine = connected.withAddress(address);
     try {
       const { Swarm } = await engine.get<InfoJson>('/info');
       if (Swarm.NodeID === node.ID)

@@ -12,8 +12,11 @@ const CLEAR = '\x1b[2J';
 const HIDE_CURSOR = '\x1b[?25l';
 const SHOW_CURSOR = '\x1b[?25h';
 
-/** Redraws the result of `render` every second until Ctrl-C. If `render` fails, shows the error and continues. */
-export async function drawLive(render: () => Promise<string>): Promise<void> {
+/**
+ * Redraws the result of `render` every second until Ctrl-C. If `render` fails, shows the error and continues.
+ * `render` must end when its signal aborts.
+ */
+export async function drawLive(render: (signal: AbortSignal) => Promise<string>): Promise<void> {
   const stop = new AbortController();
   const end = () => stop.abort();
   process.once('SIGINT', end);
@@ -21,9 +24,10 @@ export async function drawLive(render: () => Promise<string>): Promise<void> {
   process.stdout.write(`${HIDE_CURSOR}${CLEAR}`);
   try {
     while (!stop.signal.aborted) {
-      const text = await render().catch(
+      const text = await render(stop.signal).catch(
         (error: unknown) => `${error instanceof Error ? error.message : error}\n`,
       );
+      if (stop.signal.aborted) break;
       const maxRows = (process.stdout.rows || ROWS) - 1;
       const drawn = screenText(text, maxRows, process.stdout.columns || COLUMNS);
       const inPlace = drawn.replaceAll('\n', `${TO_LINE_END}\n`);

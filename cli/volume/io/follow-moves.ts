@@ -1,47 +1,35 @@
-import { setTimeout as delay } from 'node:timers/promises';
 import type { VolumeLocationJson } from '../../../shared/docker/api/volume-location.ts';
 import { isAvailabilityReason } from '../../../shared/model/service/waiting.ts';
-import { type Engine, EngineError } from '../../engine/io/engine.ts';
-import { clearProgress, printNote, showBytes } from '../../output/io/output.ts';
+import type { Engine } from '../../engine/io/engine.ts';
+import { follow } from '../../follow/io/follow.ts';
+import { printNote } from '../../output/io/output.ts';
 import { moveLine } from '../move-progress.ts';
 import { readLocations } from './locations.ts';
-
-const POLL_MS = 250;
-/** The managers continue a move through an election, so errors end the wait only if they last for this long. */
-const OUTAGE_MS = 60_000;
 
 /**
  * Prints the progress of the moves that match `filters` until `isDone` returns true, and returns the records at that
  * time. `isDone` throws to end the wait with an error.
  */
-export async function followMoves(
+export function followMoves(
   engine: Engine,
   filters: Parameters<typeof readLocations>[1],
   isDone: (locations: readonly VolumeLocationJson[]) => boolean,
   signal?: AbortSignal,
 ): Promise<readonly VolumeLocationJson[]> {
   const shown = new Map<string, string>();
-  const progress = showBytes('copied');
-  for (let readAtMs = performance.now(); ; await delay(POLL_MS, undefined, { signal })) {
-    const locations = await readLocations(engine, filters).catch((error: unknown) => {
-      const isDenied = error instanceof EngineError && error.status < 500;
-      if (isDenied || performance.now() - readAtMs > OUTAGE_MS) throw error;
-    });
-    if (locations === undefined) continue;
-    readAtMs = performance.now();
+  const operation = { subject: 'the volumes to move', check: 'shoal status', signal };
+  return follow(operation, async (show) => {
+    const locations = await readLocations(engine, filters);
     for (const location of locations) {
       const line = moveLine(location);
       if (line === undefined || shown.get(location.ID) === line) continue;
       shown.set(location.ID, line);
-      clearProgress();
       printNote(`${line}\n`);
     }
     const copied = locations.reduce((sum, { Move }) => sum + (Move?.CopiedBytes ?? 0), 0);
-    if (copied > 0) progress(copied);
-    if (!isDone(locations)) continue;
-    clearProgress();
-    return locations;
-  }
+    if (copied > 0) show(`${(copied / 2 ** 20).toFixed(0)} MiB copied`);
+    return isDone(locations) ? locations : undefined;
+  });
 }
 
 /**

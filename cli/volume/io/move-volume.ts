@@ -1,9 +1,9 @@
 import { addAbortSignal } from 'node:stream';
-import { setTimeout as delay } from 'node:timers/promises';
 import type { NodeJson, ServiceJson, TaskJson } from '../../../shared/docker/api/swarm.ts';
 import { type Engine, EngineError } from '../../engine/io/engine.ts';
+import { follow } from '../../follow/io/follow.ts';
 import { hostnameOf } from '../../output/hostname.ts';
-import { printNote } from '../../output/io/output.ts';
+import { printNote, reasonPrinter } from '../../output/io/output.ts';
 import {
   checkMove,
   chooseRecord,
@@ -21,7 +21,6 @@ import { countBytes, TAR } from './volume-file.ts';
 
 /** Time to wait for tasks to stop. Their stop grace period can be long. */
 const STOP_TIMEOUT_MS = 300_000;
-const POLL_MS = 500;
 const NOT_FOUND = 404;
 /**
  * Interval for renewing the hold that keeps the volume's tasks stopped. A minute after the last renewal, the cluster
@@ -217,16 +216,18 @@ async function whileHeld(
 
 async function untilUnused(engine: Engine, route: Route, signal: AbortSignal): Promise<void> {
   const end = performance.now() + STOP_TIMEOUT_MS;
-  for (let isReported = false; ; isReported = true) {
+  const showReasons = reasonPrinter();
+  const operation = { subject: 'the tasks to stop', check: 'shoal service ls', signal };
+  await follow(operation, async () => {
     const { state, error } = await queryVolume(engine, route.volume, route.from);
     if (error !== undefined) throw new Error(`node ${hostnameOf(route.from)}: ${error}`);
     const running = state?.Users.filter(({ Running }) => Running).map(({ Name }) => Name) ?? [];
-    if (running.length === 0) return;
-    if (!isReported) printNote(`stopping ${running.join(', ')}\n`);
+    if (running.length === 0) return true;
+    showReasons(running.map((name) => `stopping ${name}`));
     if (performance.now() > end)
       throw new Error(`timed out waiting for ${running.join(', ')} to stop`);
-    await delay(POLL_MS, undefined, { signal });
-  }
+    return undefined;
+  });
 }
 
 /**

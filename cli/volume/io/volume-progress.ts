@@ -1,12 +1,10 @@
-import { setTimeout as delay } from 'node:timers/promises';
 import type { ClusterVolumeJson } from '../../../shared/docker/api/cluster-volume.ts';
 import type { VolumeJson } from '../../../shared/docker/api/engine.ts';
 import type { Flags, Values } from '../../command-line/command.ts';
 import { parseTimeoutMs } from '../../command-line/timeout-flag.ts';
 import { type Engine, EngineError } from '../../engine/io/engine.ts';
+import { follow } from '../../follow/io/follow.ts';
 import { warn } from '../../output/io/output.ts';
-
-const POLL_MS = 250;
 
 export const WAIT_FLAGS = {
   detach: { short: 'd', about: 'Exit once the request is stored, without waiting for the driver' },
@@ -41,8 +39,8 @@ export function waiter(engine: Engine, flags: Values<typeof WAIT_FLAGS>) {
     if (flags.detach) return false;
     const deadlineMs = performance.now() + timeoutMs;
     let shown: string | undefined;
-    for (;;) {
-      const volume = await current(engine, id);
+    return follow({ subject, check: `shoal volume inspect ${id}` }, async () => {
+      const volume = await findClusterVolume(engine, id);
       if (isDone(volume)) return true;
       if (volume === undefined)
         throw new Error(`the volume was removed while waiting for ${subject}`);
@@ -54,12 +52,16 @@ export function waiter(engine: Engine, flags: Values<typeof WAIT_FLAGS>) {
           `timed out waiting for ${subject}. The request remains stored: follow it with "shoal volume inspect"`,
         );
       }
-      await delay(POLL_MS);
-    }
+      return undefined;
+    });
   };
 }
 
-async function current(engine: Engine, id: string): Promise<ClusterVolumeJson | undefined> {
+/** Returns the cluster part of a volume, or undefined if the volume is local or does not exist. */
+export async function findClusterVolume(
+  engine: Engine,
+  id: string,
+): Promise<ClusterVolumeJson | undefined> {
   try {
     return (await engine.get<VolumeJson>(volumePath(id))).ClusterVolume;
   } catch (error) {

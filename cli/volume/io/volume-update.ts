@@ -3,6 +3,7 @@ import type { ClusterVolumeSpecJson } from '../../../shared/docker/api/cluster-v
 import type { StringMap } from '../../../shared/docker/api/common.ts';
 import type { VolumeJson } from '../../../shared/docker/api/engine.ts';
 import type { Engine } from '../../engine/io/engine.ts';
+import { repeat } from '../../follow/io/repeat.ts';
 import { printLine } from '../../output/io/output.ts';
 import { clusterPartOf, volumePath } from './volume-progress.ts';
 
@@ -31,7 +32,7 @@ export async function updateVolume(
   // The leader records progress in a volume, so its version can change between a read and a write.
   const isConflict = async () =>
     sentVersion !== undefined && clusterPartOf(await read()).Version.Index !== sentVersion;
-  await retryConflicts(update, { isConflict });
+  await repeat(() => retryConflicts(update, { isConflict }));
   return read();
 }
 

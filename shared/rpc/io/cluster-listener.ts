@@ -119,7 +119,11 @@ function isAccepted(socket: TLSSocket, mayRecover: (certificatePem: string) => b
  * same cluster.
  */
 export function clusterLink(address: string, identity: IdentitySource): LinkClient {
-  return new LinkClient(() => {
+  const peer = {
+    name: `the manager at ${address}`,
+    remedy: 'try again, and check that host with "shoal node ls"',
+  };
+  const open = () => {
     const { host, port } = parseTarget(address);
     const own = identity.current();
     const socket = connect({
@@ -143,7 +147,8 @@ export function clusterLink(address: string, identity: IdentitySource): LinkClie
     socket.once('secureConnect', done);
     socket.once('close', done);
     return socket;
-  });
+  };
+  return new LinkClient(open, { peer });
 }
 
 /** Parses `host:port` or `[v6]:port`. */

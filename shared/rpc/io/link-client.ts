@@ -28,8 +28,18 @@ type Pending = Readonly<{
  */
 const PING_MS = 2_000;
 
+/** `remedy` is what to do if the server does not respond. */
+type Peer = Readonly<{ name: string; remedy: string }>;
+
+const LOCAL_MANAGER: Peer = {
+  name: 'the manager on this host',
+  remedy: 'try again, and check the load of the host and the log of shoald',
+};
+
 export type LinkClientOptions = Readonly<{
   pingMs?: number;
+  /** The server, for error messages. The default is the manager process of this host. */
+  peer?: Peer;
   /** The error message prefix for calls that fail because no connection could be established. */
   notConnected?: string;
 }>;
@@ -41,6 +51,8 @@ type Open = {
   isAlive: boolean;
   /** Whether a call was abandoned and nothing has been received since. */
   isDoubted: boolean;
+  /** Whether the connection was closed because of an unanswered ping. */
+  isSilent?: true;
 };
 
 /** The connection and call ID through which a streaming call sends its requests, and a function that cancels it. */
@@ -76,10 +88,12 @@ export class LinkClient {
   #pings: NodeJS.Timeout | undefined;
 
   readonly #notConnected: string;
+  readonly #peer: Peer;
 
   /** `connect` opens a socket. Nothing is written to the socket until it is connected and, for TLS, verified. */
   constructor(connect: () => Socket, options: LinkClientOptions = {}) {
     this.#connect = connect;
+    this.#peer = options.peer ?? LOCAL_MANAGER;
     this.#pingMs = options.pingMs ?? PING_MS;
     this.#notConnected = options.notConnected ?? 'No connection established';
   }
@@ -239,7 +253,9 @@ export class LinkClient {
     }
     // After this process stalls, timers fire before I/O, so the pong may have arrived and still be unread.
     setImmediate(() => {
-      if (!open.isAlive) open.socket.destroy(new Error('the peer is not responding'));
+      if (open.isAlive) return;
+      open.isSilent = true;
+      open.socket.destroy();
     });
   }
 
@@ -295,7 +311,7 @@ export class LinkClient {
     });
     socket.on('close', () => {
       if (this.#open === open) this.#open = undefined;
-      this.#lost(open.isConnected, why);
+      this.#lost(open, why);
       this.#stopPingsWhenIdle();
     });
     return open;
@@ -321,11 +337,17 @@ export class LinkClient {
   }
 
   /** Fails all pending calls after the connection is lost. Calls that were already sent may have been applied. */
-  #lost(wasConnected: boolean, why: string): void {
+  #lost({ isConnected, isSilent }: Open, cause: string): void {
+    const { name, remedy } = this.#peer;
+    const why = isSilent
+      ? `${name} is not responding: ${remedy}`
+      : `lost the connection to ${name}: ${cause}`;
     for (const { mutates, settle } of [...this.#pending.values()]) {
-      if (wasConnected && mutates) settle(unknownOutcome(why));
+      if (isConnected && mutates) settle(unknownOutcome(why));
       else
-        settle(new ShoalError('unavailable', wasConnected ? why : `${this.#notConnected}: ${why}`));
+        settle(
+          new ShoalError('unavailable', isConnected ? why : `${this.#notConnected}: ${cause}`),
+        );
     }
   }
 }

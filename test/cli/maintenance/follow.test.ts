@@ -1,4 +1,5 @@
 import test from 'ava';
+import { ConnectionLostError } from '../../../cli/engine/io/connection.ts';
 import { type Engine, EngineError } from '../../../cli/engine/io/engine.ts';
 import { runPlan } from '../../../cli/maintenance/io/follow.ts';
 import { partialFake } from '../../support/partial-fake.ts';
@@ -26,7 +27,7 @@ function upgrade(error: Error) {
 
 for (const [what, error] of [
   ["the manager's response", new EngineError(500, 'the response was lost')],
-  ['the connection', new Error('socket hang up')],
+  ['the connection', new ConnectionLostError('socket hang up')],
 ] as const) {
   test(`the client repeats a start with the same ID if ${what} was lost, and follows the plan`, async (t) => {
     const { ids, result } = upgrade(error);

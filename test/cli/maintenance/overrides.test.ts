@@ -95,6 +95,26 @@ test('node drain --wait prints once why a task stays, and waits beyond the deadl
   t.is(output, `service db cannot move yet: ${REASON}\n1 task left\nh2 is drained\n`);
 });
 
+test('node drain --wait waits for a replacement that starts, and warns about one without a node', async (t) => {
+  const task = (Slot: number, NodeID: string, State: string, Err = '') => ({
+    ...TASK,
+    ...{ Slot, NodeID, Status: { State, Err }, CreatedAt: '2026-01-01T00:00:00Z' },
+  });
+  const stopped = [1, 2].map((slot) => task(slot, 'h2', 'shutdown'));
+  const replacements = ['preparing', 'starting', 'running'].map((state) => [
+    task(1, 'h1', state),
+    task(2, '', 'pending', 'no suitable node'),
+  ]);
+  const inTurn = [stopped, stopped, ...replacements, []];
+  const { isSuccess, output } = await shoal(t, 'node drain h2 --wait', {
+    'GET /nodes/h2': node({ Availability: 'drain' }),
+    'GET /tasks': { inTurn },
+    'GET /services': [{ ID: 's', Spec: { Name: 'db' } }],
+  });
+  t.deepEqual([isSuccess, inTurn.length], [true, 1]);
+  t.regex(output, /shoal: task db.2 is pending: no suitable node\nh2 is drained\n$/);
+});
+
 test('node remove --force does not touch a running node that has a blocker', async (t) => {
   const { isSuccess, output, writes } = await shoal(t, 'node remove h2 --force --deadline 0s', {
     [PREVIEW]: previewOf('a backup is running'),

@@ -1,7 +1,6 @@
 import test from 'ava';
 import {
   addressesToTry,
-  type DatedTask,
   findNode,
   quorumProblem,
   slotsToReplace,
@@ -9,6 +8,7 @@ import {
   stayingVolumes,
   waitingReplacements,
 } from '../../../cli/provision/removal.ts';
+import type { DatedTask } from '../../../cli/service/replacements.ts';
 import type { ContainerJson } from '../../../shared/docker/api/container.ts';
 import type { MountJson } from '../../../shared/docker/api/service-spec.ts';
 import type { NodeJson } from '../../../shared/docker/api/swarm.ts';

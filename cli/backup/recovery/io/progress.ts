@@ -1,6 +1,6 @@
-import { setTimeout as delay } from 'node:timers/promises';
 import type { NodeReplacementJson, RecoveryJson } from '../../../../shared/docker/api/recovery.ts';
 import type { Engine } from '../../../engine/io/engine.ts';
+import { follow } from '../../../follow/io/follow.ts';
 
 const PATH = '/cluster/recovery';
 const POLL_MS = 500;
@@ -21,16 +21,16 @@ export async function changeRecovery(engine: Engine, change: RecoveryChange): Pr
 }
 
 /** Polls until `check` returns a value. */
-export async function waitFor<T>(
+export function waitFor<T>(
   what: string,
   timeoutMs: number,
   check: () => Promise<T | undefined>,
 ): Promise<T> {
   const endMs = performance.now() + timeoutMs;
-  for (;;) {
+  return follow({ subject: what, check: 'shoal status', intervalMs: POLL_MS }, async () => {
     const found = await check();
     if (found !== undefined) return found;
     if (performance.now() > endMs) throw new Error(`timed out waiting for ${what}`);
-    await delay(POLL_MS);
-  }
+    return undefined;
+  });
 }

@@ -1,7 +1,7 @@
-import { setTimeout as delay } from 'node:timers/promises';
 import { BackupFileError } from '../../../../shared/backups/format.ts';
 import { printable } from '../../../../shared/text/text.ts';
 import { type Engine, EngineError } from '../../../engine/io/engine.ts';
+import { follow } from '../../../follow/io/follow.ts';
 import { clearProgress, printLine, showBytes, warn } from '../../../output/io/output.ts';
 import { changeLocation } from '../../../volume/io/locations.ts';
 import type { VolumeStateJson } from '../../../volume/volume-move.ts';
@@ -14,7 +14,6 @@ import { changeRecovery } from './progress.ts';
 
 /** After an aborted restore, a node rejects the next one until it has discarded the files. */
 const DISCARD_MS = 120_000;
-const RETRY_MS = 1_000;
 
 export type VolumeContext = Readonly<{
   engine: Engine;
@@ -102,13 +101,12 @@ async function upload(
   throw new Error('all of its backups are damaged');
 }
 
-async function retryUntil<T>(endMs: number, request: () => Promise<T>): Promise<T> {
-  for (;;) {
-    try {
-      return await request();
-    } catch (error) {
+function retryUntil(endMs: number, request: () => Promise<string>): Promise<string> {
+  const operation = { subject: 'the volume', check: 'shoal volume ls', intervalMs: 1_000 };
+  return follow({ ...operation, isTransient: () => false }, () =>
+    request().catch((error: unknown) => {
       if (!(error instanceof EngineError) || performance.now() > endMs) throw error;
-      await delay(RETRY_MS);
-    }
-  }
+      return undefined;
+    }),
+  );
 }

@@ -361,7 +361,7 @@ test('the client abandons a server that does not respond to pings', async (t) =>
   const client = new LinkClient(() => connect(path), { pingMs: 10 });
   const error = await t.throwsAsync(client.unary(echo, '', { mutates: true }));
   t.true(isShoalError(error, 'unknown-outcome'));
-  t.regex(error.message, /is not responding/);
+  t.regex(error.message, /the manager on this host is not responding: try again, and check/);
   dead.close();
 });
 

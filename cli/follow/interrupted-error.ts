@@ -1,0 +1,2 @@
+/** The user has interrupted a command. */
+export class InterruptedError extends Error {}
