@@ -1,3 +1,4 @@
+import type { Node } from '../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../shared/gen/shoal/v1/store.ts';
 import { isOpen } from '../../shared/maintenance/plan.ts';
 import { blockingNode, supports, unsupportedMessage } from '../../shared/version-gates/support.ts';
@@ -11,6 +12,21 @@ import { precondition } from './errors.ts';
 export function checkFeature(view: ReadView, feature: Feature): void {
   const node = blockingNode(view.all('node'), feature);
   if (node !== undefined) throw precondition(unsupportedMessage(node, feature));
+}
+
+/**
+ * Returns a manager of version 0.1.0 that lacks the `alert` table, and would fail to restore a snapshot with a problem.
+ * A manager that has not reported its version yet does not count, so that it ends no problem.
+ */
+export function managerWithoutAlerts(view: ReadView): Node | undefined {
+  const managers = [
+    ...view.byKey('node', 'role', 'manager'),
+    ...view.byKey('node', 'raft', 'member'),
+  ];
+  return blockingNode(
+    managers.filter(({ description }) => description !== undefined),
+    'event-sinks',
+  );
 }
 
 /**

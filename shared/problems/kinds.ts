@@ -278,7 +278,7 @@ const TABLE = {
     subject: 'cluster',
     severity: 'warning',
     condition:
-      'The leader runs a version before 0.4.0, so the list is incomplete. No alert is sent for this problem.',
+      'The leader runs a version before 0.4.0, or a manager runs 0.1.0, so the list is incomplete. No alert is sent for this problem.',
     delayMs: 0,
     remedy: 'finish the upgrade with "shoal cluster upgrade"',
   },

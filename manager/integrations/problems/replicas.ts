@@ -98,7 +98,7 @@ export function dataUnavailable(
 }
 
 /** Detects long-pending tasks. While the problem is active, the tasks that replace them count at once. */
-function pendingTasks(facts: Facts, tasks: readonly Task[], isActive: boolean): Finding {
+function pendingTasks(facts: Facts, tasks: readonly Task[], hasStarted: boolean): Finding {
   const { nowMs, pendingMs, adjust } = facts;
   const createdMs = ({ meta }: Task) => adjust(meta?.createdAtMs ?? 0);
   const waiting = tasks
@@ -107,7 +107,7 @@ function pendingTasks(facts: Facts, tasks: readonly Task[], isActive: boolean): 
   const [oldest] = waiting;
   if (oldest === undefined) return {};
   const dueMs = createdMs(oldest) + pendingMs;
-  if (!isActive && dueMs > nowMs) return { recheckAtMs: dueMs };
+  if (!hasStarted && dueMs > nowMs) return { recheckAtMs: dueMs };
   const why = oldest.status?.err || oldest.status?.message || 'not scheduled yet';
   const count = waiting.length === 1 ? '1 task is' : `${waiting.length} tasks are`;
   return { cause: `${count} pending: ${why}` };
@@ -145,13 +145,18 @@ function isReplica(view: ReadView, { spec }: Service, { newest, live }: Slot): b
 
 /** Reports whether a replica runs, or has finished its work and at most waits for its restart delay. */
 function isPresent(view: ReadView, { tasks, live }: Slot): boolean {
-  if (tasks.some((task) => isRunning(view, task))) return true;
+  if (tasks.some((task) => isRunning(view, task) && !isKept(task, tasks))) return true;
   const last = tasks.find((task) => task !== live);
   if (last === undefined || stateOf(last) !== TaskState.COMPLETE || isFailure(last)) return false;
   return (
     live === undefined ||
     (live.desiredState === TaskState.READY && stateOf(live) === TaskState.READY)
   );
+}
+
+/** Reports whether a task was kept while its node was down. Its status can date from before, even if the node has returned. */
+function isKept({ id }: Task, tasks: readonly Task[]): boolean {
+  return tasks.some((task) => task.fallbackFor === id && isActive(task));
 }
 
 /** Returns when a replica that does not run starts to count as missing. */
@@ -182,10 +187,11 @@ function shortageOf(
   };
 }
 
-function absenceText(view: ReadView, { newest, live = newest }: Slot): string {
+function absenceText(view: ReadView, { tasks, newest, live = newest }: Slot): string {
   const name = nameOfTask(view, live);
   const node = view.get('node', live.nodeId);
   if (node && isDown(node)) return `${name} is on ${displayName('node', node)}, which is down`;
+  if (isKept(live, tasks)) return `the node of ${name} has only just returned`;
   if (!isActive(live)) return `${name} has stopped and is not replaced`;
   const detail = live.status?.err ? ` (${live.status.err})` : '';
   return `${name} is in the state ${taskStateName(stateOf(live))}${detail}`;

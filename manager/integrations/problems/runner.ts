@@ -11,8 +11,10 @@ import {
   runLeaderLoop,
   type Unit,
 } from '../../model/loop.ts';
+import { managerWithoutAlerts } from '../../model/version-gates.ts';
 import type { Consensus, MemberStatus } from '../../raft/client/consensus.ts';
 import { ANY_ROUTE } from '../../store/route-keys.ts';
+import { removeAction } from '../../store/tables.ts';
 import type { Change, ChangeBatch } from '../../store/types.ts';
 import { DEFAULT_PENDING_SECONDS, isSink, pendingSecondsOf } from '../events/settings.ts';
 import { proxyProblems, type Traffic } from '../traffic/route-status.ts';
@@ -93,6 +95,7 @@ class ProblemTracker implements LoopBody {
   readonly #startedMs: number;
   #polledMs: number;
   #pendingMs = 0;
+  #isSuspended = false;
   #members: readonly MemberStatus[] = [];
   #usage: ReadonlyMap<string, number | undefined> = new Map();
   #timer: Timer | undefined;
@@ -146,7 +149,13 @@ class ProblemTracker implements LoopBody {
   decide(): Round {
     const { store, clock } = this.#deps;
     const nowMs = clock.monotonicMs();
-    if (this.#steps.take() !== 0) this.#queue.addAll();
+    const wasSuspended = this.#isSuspended;
+    this.#isSuspended = managerWithoutAlerts(store) !== undefined;
+    if (this.#isSuspended) {
+      this.#queue.clear();
+      return { units: [...store.all('alert')].map(({ id }) => [removeAction('alert', id)]) };
+    }
+    if (this.#steps.take() !== 0 || wasSuspended) this.#queue.addAll();
     for (const { type, id, atMs } of this.#rechecks.values())
       if (atMs <= nowMs) this.#queue.add(type, id);
     const hasRoutes = store.countByKey('service', 'route', ANY_ROUTE) > 0;

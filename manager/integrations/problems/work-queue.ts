@@ -37,6 +37,11 @@ export class WorkQueue {
     if (id !== '') this.#subjects.set(keyOf({ type, id }), { type, id });
   }
 
+  clear(): void {
+    this.#subjects.clear();
+    this.#changedNodes.clear();
+  }
+
   /** Removes and yields the objects, until the caller stops the iteration. */
   *take(): Generator<SubjectRef> {
     for (const id of this.#changedNodes) this.#addDependentsOfNode(id);

@@ -9,6 +9,7 @@ import type { ProblemKind } from '../../../../shared/problems/kinds.ts';
 import { problemId, problemOf, type Subject } from '../../../../shared/problems/problem.ts';
 import { shoalVersionOf, supports } from '../../../../shared/version-gates/support.ts';
 import { displayName } from '../../../model/find.ts';
+import { managerWithoutAlerts } from '../../../model/version-gates.ts';
 import type { Consensus, ConsensusStatus } from '../../../raft/client/consensus.ts';
 import { DISK_FULL_MESSAGE } from '../../../raft/node/full-disk.ts';
 import type { ReadView } from '../../../store/types.ts';
@@ -43,7 +44,7 @@ export async function readProblems(
   return { problems, isCurrent, knownAtMs: isCurrent ? 0 : lastContactMs(status, now) };
 }
 
-/** Returns the stored problems, and those that a leader cannot store because it is missing or too old. */
+/** Returns the stored problems, and those that a leader cannot store because it is missing or a manager is too old. */
 export function listProblems(
   view: ReadView,
   status: ConsensusStatus,
@@ -61,10 +62,11 @@ export function listProblems(
     ];
   }
   const leader = status.members.find(({ member }) => member.raftId === status.leaderRaftId);
-  const node = status.isLeader ? undefined : view.get('node', leader?.member.nodeId ?? '');
-  if (node?.description === undefined || supports(node.description.features, 'problems'))
-    return stored;
-  const cause = `the leader ${displayName('node', node)} runs Shoal ${shoalVersionOf(node)}, which does not track all problems`;
+  const remote = status.isLeader ? undefined : view.get('node', leader?.member.nodeId ?? '');
+  const isOutdated = remote?.description && !supports(remote.description.features, 'problems');
+  const node = isOutdated ? remote : managerWithoutAlerts(view);
+  if (node === undefined) return stored;
+  const cause = `this list is incomplete, because the manager ${displayName('node', node)} runs Shoal ${shoalVersionOf(node)}`;
   return [ofCluster(view, 'health-unknown', cause, node.meta?.updatedAtMs ?? 0), ...stored];
 }
 

@@ -91,7 +91,7 @@ const scheduled = (backupSchedule: object, backupStatus?: object) =>
 const meshed = (id: string, number: number, blocked: number[], fields = {}) =>
   nodeFixture({
     id,
-    description: { hostname: id },
+    description: { hostname: id, features: [...FEATURES] },
     mesh: { number, blocked, phase: MeshPhase.ENFORCED },
     ...fields,
   });
@@ -192,6 +192,16 @@ test('a reboot becomes overdue after two weeks, and stays so while the node is d
   t.regex(await after(2 * DAY), /^reboot-overdue warning/);
   await change({ status: { state: NodeState.DOWN } });
   t.regex(await after(2_000), /^reboot-overdue unobserved/m);
+  await end();
+});
+
+test('no problem is stored until the last manager of version 0.1.0 is upgraded', async (t) => {
+  const old = host({ features: [], diskWarning: 'nearly full' }, { managerStatus: {} });
+  const { store, writer, after, end } = await watch({ node: [old] });
+  t.is(await after(HOUR), '');
+  const { description } = host({ diskWarning: 'nearly full' });
+  await writer.write([updateAction('node', { ...(store.get('node', 'h1') ?? old), description })]);
+  t.regex(await after(2_000), /^disk-nearly-full/);
   await end();
 });
 
