@@ -12,6 +12,8 @@ export type HeartbeatDeps = AttemptDeps & Readonly<{ consensus: Pick<Consensus, 
 
 /** Half of Uptime Kuma's default period, and below the five requests per minute that Healthchecks.io accepts. */
 const INTERVAL_MS = 30_000;
+/** The pause after the first of consecutive failures. */
+const RETRY_MS = 5_000;
 /** The request has no body. */
 const PING: Message = { status: 'info', title: '', body: '' };
 
@@ -43,14 +45,17 @@ export class Heartbeat {
   async run(signal: AbortSignal): Promise<void> {
     const { clock, log } = this.#deps;
     const persisting = this.#position.keep(signal);
+    let previous = '';
     while (!signal.aborted) {
-      const [startMs, previous] = [clock.monotonicMs(), this.#error];
+      const startMs = clock.monotonicMs();
       const { error, waitMs = 0 } = await this.#beat(signal);
       if (error !== previous && !signal.aborted) {
         if (error === '') log.info('heartbeats resumed');
         else log.warn('failed to send a heartbeat', { error });
       }
-      const restMs = startMs + INTERVAL_MS - clock.monotonicMs();
+      const isFirstFailure = error !== '' && previous === '';
+      const restMs = isFirstFailure ? RETRY_MS : startMs + INTERVAL_MS - clock.monotonicMs();
+      previous = error;
       await sleepOrAbort(clock, Math.max(restMs, waitMs), signal);
     }
     await persisting;

@@ -1,5 +1,6 @@
 import { sleepOrAbort } from '../../../shared/clock.ts';
 import { messageOf } from '../../../shared/errors.ts';
+import { problemId } from '../../../shared/problems/problem.ts';
 import type { LeaderDeps } from '../../model/loop.ts';
 import { WakeSignal } from '../../model/wake-signal.ts';
 import { createAction, updateAction } from '../../store/tables.ts';
@@ -35,7 +36,10 @@ export class Position {
     const stored = deps.store.get('sink', id);
     this.#index = stored?.acknowledgedIndex ?? firstIndex;
     this.#repeatedAtMs = stored?.repeatedAtMs ?? 0;
-    this.#failure = stored?.failure;
+    // A leader before version 0.4.0 drops the failure from the record, but leaves the problem.
+    const failure =
+      stored?.failure ?? deps.store.get('alert', problemId('sink-failing', id))?.message;
+    this.#failure = failure || undefined;
     if (stored === undefined) this.#wakeup.notify();
   }
 
@@ -115,7 +119,7 @@ export class Position {
       id: this.#id,
       meta: stored?.meta,
       acknowledgedIndex: this.#index,
-      failure: this.#failure,
+      failure: this.#failure ?? '',
       repeatedAtMs: this.#repeatedAtMs,
     };
     const action = stored === undefined ? createAction('sink', sink) : updateAction('sink', sink);

@@ -62,7 +62,10 @@ export function evaluateSink({ view }: Facts, id: string): Evaluation | undefine
     isAlertSink(spec) || isHeartbeat(spec)
       ? {}
       : { remedy: 'check the receiver, its address and its credentials' };
-  const findings = { 'sink-failing': { ...causeIf(view.get('sink', id)?.failure), ...remedy } };
+  const failure = view.get('sink', id)?.failure;
+  // A leader before version 0.4.0 drops the field, which does not mean that the sink works.
+  const finding = failure === undefined ? UNCHANGED : causeIf(failure);
+  const findings = { 'sink-failing': { ...finding, ...remedy } };
   return { name: spec.name, findings };
 }
 

@@ -11,7 +11,7 @@ import { createAction, removeAction, updateAction } from '../../../../manager/st
 import type { Writer } from '../../../../manager/store/types.ts';
 import { StoreWriter } from '../../../../manager/store/writer.ts';
 import { aborted } from '../../../../shared/async/abort.ts';
-import { Alert, type ProblemDetails } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { Alert, EventSink, type ProblemDetails } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { EVENT_SINK_LABEL } from '../../../../shared/labels/names.ts';
 import { silentLog } from '../../../../shared/log.ts';
 import { randomInt } from '../../../../shared/random.ts';
@@ -22,6 +22,7 @@ import {
   secretFixture,
   serviceFixture,
 } from '../../../support/objects.ts';
+import { trackProblems } from '../../../support/problems.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';
 import { InMemoryConsensus } from '../../../support/store.ts';
 
@@ -57,12 +58,14 @@ class World {
   readonly writer: StoreWriter;
   readonly attempts: { atMs: number; title: string; body: string; to: unknown; kind: string }[] =
     [];
-  respond: () => Outcome | 'hang' = () => SENT;
+  respond: (type: string) => Outcome | 'hang' = () => SENT;
   hasQuorum = true;
+  /** Whether the next leader derives the problems from the state. Otherwise the test writes them. */
+  derivesProblems = false;
   /** Replaces the leader's writes. */
   write: Writer['write'] | undefined;
   readonly #stores: [Store, Store];
-  #leader: { sinks: AlertSinks; stop: AbortController; ended: Promise<void> } | undefined;
+  #leader: { sinks: AlertSinks; stop: AbortController; ended: Promise<unknown> } | undefined;
 
   constructor(seed = 1, historyChanges = 4096) {
     this.random = new SeededRandom(seed);
@@ -157,7 +160,11 @@ class World {
     this.#leader = {
       sinks,
       stop,
-      ended: runEvents({ ...deps, openSink, alertSinks: sinks }, stop.signal),
+      ended: Promise.all([
+        runEvents({ ...deps, openSink, alertSinks: sinks }, stop.signal),
+        this.derivesProblems &&
+          trackProblems({ ...deps, consensus: { onStatus: () => () => undefined } }, stop.signal),
+      ]),
     };
     await clock.advance(0);
   }
@@ -168,7 +175,7 @@ class World {
   }
 
   readonly #send: SendMessage = async ({ target }, message, signal) => {
-    const outcome = this.respond();
+    const outcome = this.respond(target.kind);
     const kind = outcome === 'hang' ? outcome : outcome.kind;
     this.attempts.push({
       ...message,
@@ -515,11 +522,41 @@ test('a heartbeat is sent twice a minute without a write, and only while there i
 
 test('a heartbeat URL that fails is stored as failing until it responds again', async (t) => {
   const world = await new World().addSink(HEARTBEAT);
+  const outcomes: Outcome[] = [{ kind: 'retry', error: 'once' }];
+  world.respond = () => outcomes.shift() ?? SENT;
+  t.is((await world.titlesWithin(35_000)).length, 1, 'a single failure is retried early');
   world.respond = () => 'hang';
   await world.clock.advance(3 * MINUTE);
   t.is(world.failure, 'no response within 20 s');
   world.respond = () => SENT;
   await world.clock.advance(MINUTE);
   t.is(world.failure, '');
+  await world.stop();
+});
+
+test('a failing sink is reported through another one, and an older leader does not resolve that', async (t) => {
+  const world = new World();
+  world.derivesProblems = true;
+  await world.addSink();
+  const data = Buffer.from(JSON.stringify(HEARTBEAT));
+  const monitor = configFixture({
+    spec: { name: 'monitor', labels: { [EVENT_SINK_LABEL]: '' }, data },
+  });
+  world.respond = (type) =>
+    type === 'heartbeat' ? { kind: 'refused', error: 'status 404' } : SENT;
+  await world.writer.write([createAction('config', monitor)]);
+  t.deepEqual(await world.titlesWithin(2 * MINUTE), ['Sink failing: monitor']);
+  await world.stop();
+  const { meta, acknowledgedIndex = 0 } = world.store.get('sink', monitor.id) ?? {};
+  const ofOlderLeader = EventSink.fromPartial({ id: monitor.id, meta, acknowledgedIndex });
+  await world.writer.write([updateAction('sink', ofOlderLeader)]);
+  await world.changeLeader();
+  t.deepEqual(await world.titlesWithin(10 * MINUTE), []);
+  world.respond = () => SENT;
+  const titles = await world.titlesWithin(MINUTE);
+  t.deepEqual(
+    titles.filter((title) => title !== ''),
+    ['Resolved: Sink failing: monitor'],
+  );
   await world.stop();
 });
