@@ -37,7 +37,7 @@ import {
   checkVersionGates,
   featuresRequiredInLog,
 } from '../../../model/version-gates.ts';
-import { createAction, removeAction, updateAction } from '../../../store/tables.ts';
+import { createAction, removeAction } from '../../../store/tables.ts';
 import { nameConflict } from '../../../store/transaction.ts';
 import type { ReadView } from '../../../store/types.ts';
 import type { ControlDeps } from '../deps.ts';
@@ -50,6 +50,7 @@ import { checkPortConflicts, resolveReferences } from './references.ts';
 import { inheritedLogin } from './registry-login.ts';
 import { rollbackSpec } from './rollback-spec.ts';
 import { type Counted, countedSpec } from './scaled-replicas.ts';
+import { withTrialTask } from './trial-task.ts';
 import { checkUpdateCapacity } from './update-capacity.ts';
 
 /** The fields of `UpdateRequest` other than the new spec. */
@@ -152,7 +153,7 @@ export async function updateService(
     checkUpdateCapacity(store, stored, counted.spec, options.rollback);
   }
   const required = checkFeatures(store, counted.spec, stored);
-  await writer.write([...required, updateAction('service', updated)], signal);
+  await writer.write([...required, ...withTrialTask(store, stored, updated)], signal);
   return stored.id;
 }
 
