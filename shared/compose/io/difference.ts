@@ -10,6 +10,7 @@ export type DifferenceLine = Readonly<{ kind: 'added' | 'removed' | 'same' | 'ga
 
 /** Number of unchanged context lines shown around each change. */
 const CONTEXT = 3;
+const GAP: DifferenceLine = { kind: 'gap', text: '' };
 
 /** Returns a line diff of the Compose files for two versions of a stack. The result is empty if they are equal. */
 export function differenceOf(
@@ -52,19 +53,34 @@ export function specDifference(
 function lineDifference(before: string, after: string): readonly DifferenceLine[] {
   const parts = diffLines(before, after);
   if (!parts.some(({ added, removed }) => added || removed)) return [];
-  return parts.flatMap((part, at): readonly DifferenceLine[] => {
+  const [inBefore, inAfter] = [variableDetector(), variableDetector()];
+  const all = parts.flatMap((part, at): readonly DifferenceLine[] => {
     const kind = part.added ? 'added' : part.removed ? 'removed' : 'same';
+    const isVariable = (text: string) =>
+      [kind !== 'added' && inBefore(text), kind !== 'removed' && inAfter(text)].includes(true);
     const lines = part.value
       .replace(/\n$/, '')
       .split('\n')
-      .map((text) => ({ kind, text }) as const);
+      // Variables often hold passwords, which must not reach a CI log as the context of another change.
+      .map((text): DifferenceLine => (isVariable(text) && kind === 'same' ? GAP : { kind, text }));
     if (kind !== 'same') return lines;
     const head = at === 0 ? 0 : CONTEXT;
     const tail = at === parts.length - 1 ? 0 : CONTEXT;
     if (lines.length <= head + tail + 1) return lines;
-    const gap = { kind: 'gap', text: '' } as const;
-    return [...lines.slice(0, head), gap, ...lines.slice(lines.length - tail)];
+    return [...lines.slice(0, head), GAP, ...lines.slice(lines.length - tail)];
   });
+  return all.filter((line, at) => line !== GAP || all[at - 1] !== GAP);
+}
+
+/** Returns a function that is called with each line of a file, and reports whether the line is part of an `environment`. */
+function variableDetector(): (line: string) => boolean {
+  let keyDepth: number | undefined;
+  return (line) => {
+    const depth = line.search(/[^ -]/);
+    if (keyDepth !== undefined && (depth < 0 || depth > keyDepth)) return true;
+    keyDepth = /^[ -]*environment:$/.test(line) ? depth : undefined;
+    return false;
+  };
 }
 
 /** Mappings with user-defined keys. Their order is not significant, and differs between a file and the cluster. */

@@ -391,6 +391,18 @@ volumes: {v: {driver: x, driver_opts: ${map}}}`);
   t.notDeepEqual(differenceOf(before, stackWith('{b: 1, a: 2}'), 'shop'), []);
 });
 
+test('differenceOf() shows no variable that is unchanged', (t) => {
+  const stackWith = (image: string, version: number) =>
+    stackOf(`services:
+  a: {image: ${image}, environment: {KEY: "secret\\n\\nsecret", V: ${version}, Z: secret}, user: ann}`);
+  const text = (image: string, version: number) =>
+    differenceOf(stackWith('a', 1), stackWith(image, version), 'shop')
+      .map((line) => line.text)
+      .join('\n');
+  t.regex(text('a', 2), /V: "?1"?\n +V: "?2/);
+  t.notRegex(text('a', 2) + text('b', 1), /secret/);
+});
+
 test('an invalid tmpfs is reported with its location', (t) => {
   for (const [value, message] of [
     ['run', /services\.a\.tmpfs.*expected PATH or PATH:OPTIONS, not "run"/],
