@@ -17,6 +17,7 @@ import { printLine, printList, printOutput, warn } from '../output/io/output.ts'
 import { serviceRows, taskRows } from '../output/rows.ts';
 import { incompleteDataWarnings } from '../service/io/initializing-tasks.ts';
 import { buildRefusals, builtImages } from '../stack/compose-build.ts';
+import { printRelease } from '../stack/deployment-result.ts';
 import { followRelease } from '../stack/follow-release.ts';
 import { readProject } from '../stack/io/compose-files.ts';
 import { type ChangeOptions, type StackChange, stackChange } from '../stack/stack-change.ts';
@@ -274,7 +275,11 @@ const rollback = command({
     await interruptible(engine, async (signal) => {
       const { Release } = await startRollback(engine, stack, body);
       if (Release === undefined) printLine('No changes.');
-      else await followRelease(engine, Release, { signal, detach: flags.detach ?? false });
+      else
+        await printRelease(
+          engine,
+          await followRelease(engine, Release, { signal, detach: flags.detach ?? false }),
+        );
     });
   },
 });

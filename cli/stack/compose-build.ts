@@ -47,11 +47,20 @@ export async function builtImages(
       contexts: { ...options.contexts, ...Object.fromEntries(built) },
     };
     const key = JSON.stringify([repository, resolved]);
-    const image = finished.get(key) ?? (await build(repository, resolved));
+    const image =
+      finished.get(key) ?? (await build(repository, resolved).catch(withMissingFileHint));
     finished.set(key, image);
     images.set(service, image);
   }
   return images;
+}
+
+/** Adds the remedy to the builder's error for a missing source of `COPY` or `ADD`, whose wording is BuildKit's. */
+function withMissingFileHint(error: unknown): never {
+  if (!/^".*": not found\b/m.test(messageOf(error))) throw error;
+  const hint =
+    'The file must be in the build context or in the stage of --from, and not excluded by .dockerignore.';
+  throw new Error(`${messageOf(error)}\n${hint}`, { cause: error });
 }
 
 /** Returns a message for each build that cannot start. */

@@ -10,6 +10,7 @@ import { repeat } from '../follow/io/repeat.ts';
 import { printLine, warn } from '../output/io/output.ts';
 import { ProgressDisplay } from '../service/io/progress-display.ts';
 import { lastOutput } from '../service/io/service-logs.ts';
+import { failureAdvice, failureSummary } from './deployment-result.ts';
 import { STEP_LABELS } from './step-labels.ts';
 
 export type FollowOptions = Readonly<{
@@ -19,32 +20,34 @@ export type FollowOptions = Readonly<{
 }>;
 
 /**
- * Prints each change of a release as the leader applies it, and returns when the release has succeeded. Throws if the
+ * Prints each change of a release as the leader applies it, and returns the release when it has succeeded. Throws if the
  * release fails, after following its undo. Nothing that happens to the client affects the release.
  */
 export async function followRelease(
   engine: Engine,
   first: ReleaseJson,
   options: FollowOptions,
-): Promise<void> {
+): Promise<ReleaseJson> {
   const { Stack, Number: number } = first;
   // A repeated command joins the release in progress, whose earlier changes it does not print.
   const applied = first.Services.filter(({ Applied }) => Applied > 0).length;
   try {
     const release = await untilEnded(engine, first, options, applied);
-    if (release.State === 'deployed' || release.State === 'deploying') return;
+    if (release.State === 'deployed' || release.State === 'deploying') return release;
     const problem = await problemOf(engine, release);
     const mayBeUndone = release.State === 'failed' && release.Atomic;
     const next = mayBeUndone
       ? await repeat(() => read(engine, Stack, number + 1), operationOf(first, options.signal))
       : undefined;
-    if (next?.Kind !== 'undo') throw new Error(problem);
+    if (release.State !== 'failed') throw new Error(problem);
     warn(problem);
+    const summary = failureSummary(engine, release);
+    if (next?.Kind !== 'undo') throw new Error(`${summary}. ${failureAdvice(release)}`);
     const undo = await untilEnded(engine, next, { ...options, detach: false }, 0);
     throw new Error(
       undo.State === 'deployed'
-        ? `release ${number} failed, and stack ${Stack} was rolled back`
-        : `release ${number} failed, and its rollback did not finish: ${await problemOf(engine, undo)}`,
+        ? `${summary}, and stack ${Stack} was rolled back`
+        : `${summary}, and its rollback did not finish: ${await problemOf(engine, undo)}`,
     );
   } catch (error) {
     if (options.signal.aborted)

@@ -1,15 +1,19 @@
 import type { Step } from '../../shared/compose/plan.ts';
 import type { Stack } from '../../shared/compose/stack.ts';
+import { serviceState } from '../../shared/deploy/service-state.ts';
 import type { ServiceSpecJson } from '../../shared/docker/api/service-spec.ts';
 import type { ServiceJson, TaskJson } from '../../shared/docker/api/swarm.ts';
 import { CRON_SCHEDULE_LABEL } from '../../shared/labels/names.ts';
 import { finishesOnSuccess } from '../../shared/model/service/lifecycle.ts';
+import { canaryRulesOf } from '../../shared/model/service/rollout-labels.ts';
 import type { Engine } from '../engine/io/engine.ts';
 
+type Change = (spec: ServiceSpecJson) => ServiceSpecJson;
+
 /**
- * Returns steps for the unchanged services that run again in every deployment. These are jobs, as in Docker, and
- * services with `restart: "no"` or without `restart` that have exited, as in `docker compose up`. Scheduled jobs wait for their schedule.
- * A service whose `pre_start` step has failed gets a forced update, which repeats the step.
+ * Returns steps for the unchanged services that a deployment runs again. These are jobs, as in Docker, services with
+ * `restart: "no"` or without `restart` that have exited, as in `docker compose up`, and services that have stopped at a
+ * failure. Scheduled jobs wait for their schedule.
  */
 export async function rerunSteps(
   engine: Pick<Engine, 'get'>,
@@ -19,27 +23,48 @@ export async function rerunSteps(
 ): Promise<readonly Step[]> {
   const changed = new Set(steps.filter(({ kind }) => kind === 'update').map(({ name }) => name));
   const existing = new Set(live.map(({ Name }) => Name));
-  const reruns: Step[] = [];
-  for (const { Name: name, Mode, Labels, PreStart, EndpointSpec } of after.services) {
-    if (!existing.has(name) || changed.has(name) || Labels?.[CRON_SCHEDULE_LABEL] !== undefined)
-      continue;
-    if (Mode.ReplicatedJob !== undefined || Mode.GlobalJob !== undefined) {
-      reruns.push({ kind: 'update', name, replaces: true, change: (spec) => spec });
-    } else if (PreStart && (await hasFailedStep(engine, name))) {
-      reruns.push({ kind: 'update', name, replaces: true, change: forced });
-    } else if (after.oneShots.has(name) || finishesOnSuccess(Labels, EndpointSpec?.Ports)) {
-      const tasks = await engine.get<TaskJson[]>('/tasks', { service: [name] });
-      if (tasks.length > 0 && tasks.every(({ DesiredState }) => DesiredState === 'shutdown'))
-        reruns.push({ kind: 'update', name, replaces: true, change: forced });
-    }
-  }
-  return reruns;
+  const unchanged = after.services
+    .filter(({ Labels }) => Labels?.[CRON_SCHEDULE_LABEL] === undefined)
+    .map(({ Name }) => Name)
+    .filter((name) => existing.has(name) && !changed.has(name));
+  if (unchanged.length === 0) return [];
+  const [services, tasks] = await Promise.all([
+    engine.get<ServiceJson[]>('/services?status=true', { name: unchanged }),
+    engine.get<TaskJson[]>('/tasks', { service: unchanged, '_up-to-date': ['true'] }),
+  ]);
+  return unchanged.flatMap((name): Step[] => {
+    const service = services.find(({ Spec }) => Spec.Name === name);
+    const own = tasks.filter(({ ServiceID }) => ServiceID === service?.ID);
+    const change = service && rerunOf(service, own, after.oneShots.has(name));
+    return change ? [{ kind: 'update', name, replaces: true, change }] : [];
+  });
 }
 
-async function hasFailedStep(engine: Pick<Engine, 'get'>, name: string): Promise<boolean> {
-  const service = await engine.get<ServiceJson>(`/services/${encodeURIComponent(name)}`);
-  return service.PreStartStatus?.Failed === true;
+/** Returns the update that runs a service again, if it needs one. `tasks` are those of its current spec. */
+function rerunOf(
+  service: ServiceJson,
+  tasks: readonly TaskJson[],
+  isOneShot: boolean,
+): Change | undefined {
+  const { Spec, UpdateStatus, PreStartStatus } = service;
+  const { Mode, Labels = {}, EndpointSpec } = Spec;
+  if (Mode.ReplicatedJob !== undefined || Mode.GlobalJob !== undefined) return resubmitted;
+  if (PreStartStatus !== undefined) return PreStartStatus.Failed ? forced : undefined;
+  const hasExited =
+    tasks.length > 0 && tasks.every(({ DesiredState }) => DesiredState === 'shutdown');
+  if (hasExited && (isOneShot || finishesOnSuccess(Labels, EndpointSpec?.Ports))) return forced;
+  const { slotFailures, reached, running } = serviceState(service, tasks);
+  if (!reached.healthy && slotFailures.some(({ isAbandoned }) => isAbandoned)) return forced;
+  // Submitting the same spec continues a paused update, and keeps the updated tasks and the rollback target. The managers
+  // ignore that for a service with canary rules.
+  if (/^(update|rollback) paused due to/.test(UpdateStatus?.Message ?? ''))
+    return canaryRulesOf(Labels ?? {}) === undefined ? resubmitted : forced;
+  // A new task does not wait for the restart delay, and gets the registry credentials of this deployment.
+  const cannotStart = slotFailures.some(({ cause }) => cause.kind !== 'crash');
+  return cannotStart && running.length === 0 && !reached.started ? forced : undefined;
 }
+
+const resubmitted: Change = (spec) => spec;
 
 function forced(spec: ServiceSpecJson): ServiceSpecJson {
   // A counter beyond 2^53 is not a number here. Any other value also replaces the tasks.

@@ -28,6 +28,7 @@ import {
 import { parseCronLabels } from '../../shared/model/jobs/cron-labels.ts';
 import { rolloutErrors } from '../../shared/model/service/rollout-labels.ts';
 import { labelWarnings } from '../../shared/model/service/service-labels.ts';
+import { printable } from '../../shared/text/text.ts';
 import { type Engine, EngineError } from '../engine/io/engine.ts';
 import { staleImageNotes, usersOfBuilds, withBuiltImages } from './built-images.ts';
 import { buildsOfCompose, type ComposeBuild, defaultImageName } from './compose-file.ts';
@@ -131,8 +132,8 @@ export async function stackChange(
       specs,
     );
     const lines = {
-      summary: [...storage.summary, ...summary],
-      notes: [...storage.notes, ...notes],
+      summary: [...storage.summary, ...summary].map(printable),
+      notes: [...storage.notes, ...notes].map(printable),
     };
     return { ...bound, storage: { ...storage, ...lines } };
   };
@@ -198,7 +199,7 @@ export async function stackChange(
       ),
       ...files.notes,
       ...storage.notes,
-      ...socketNotes(wanted.services),
+      ...socketNotes(wanted.services).map(printable),
       ...volumes.notes,
       ...warnings,
       ...wanted.services.flatMap(({ Name, Labels, TaskTemplate }) =>

@@ -16,12 +16,14 @@ import {
 import type { ServiceStates } from '../../shared/deploy/service-state.ts';
 import type { ReleaseJson } from '../../shared/docker/api/release.ts';
 import { messageOf } from '../../shared/errors.ts';
+import { printable } from '../../shared/text/text.ts';
 import type { Engine } from '../engine/io/engine.ts';
 import { createOnce, repeat } from '../follow/io/repeat.ts';
 import { printLine, warn } from '../output/io/output.ts';
 import { type WatchOptions, watchServices } from '../service/io/service-watch.ts';
 import { changeLocation } from '../volume/io/locations.ts';
 import { replaceVolumeSecrets } from '../volume/io/volume-update.ts';
+import { printReadyStack, printRelease } from './deployment-result.ts';
 import { removeUnused } from './file-versions.ts';
 import { type FollowOptions, followRelease } from './follow-release.ts';
 import { uploadBlobs } from './shipments.ts';
@@ -49,12 +51,18 @@ export async function refusalsOf(
   ];
   const refusals = await checkSteps(engine, ordered);
   if (refusals.length > 0 || !hasReleases)
-    return refusals.map(
-      ({ step, message }) => `cannot ${STEP_LABELS[step.kind][0]} ${step.name}: ${message}`,
+    return refusals.map(({ step, message }) =>
+      printable(`cannot ${STEP_LABELS[step.kind][0]} ${step.name}: ${withCreationHint(message)}`),
     );
   if (foreignVolumes.length > 0 && (expiresInMs ?? (await releasesOf(engine, stack))[0]?.ExpiresAt))
     return foreignVolumes.map((volume) => foreignVolumeText(stack, volume));
   return checkRelease(engine, stack, { steps, services, expiresInMs });
+}
+
+/** Adds the remedy to the managers' error for a missing external object, whose wording is Docker's. */
+function withCreationHint(message: string): string {
+  const [, kind, name] = /^(secret|config) not found: (\S+)$/.exec(message) ?? [];
+  return kind ? `${message}: create it with "docker ${kind} create ${name} FILE"` : message;
 }
 
 /**
@@ -82,10 +90,15 @@ export async function deploy(
     await repeat(() => changeLocation(engine, volume, { Action: 'restored', Node: nodeId }));
 
   const release = await recordRelease(engine, change, options);
-  if (release) await followRelease(engine, release, options);
-  else await changeServices(engine, change, options);
-  if (options.detach) return;
-  for (const { kind, objects } of outdated) await removeUnused(engine, kind, objects);
+  const ended = release && (await followRelease(engine, release, options));
+  if (ended === undefined) await changeServices(engine, change, options);
+  for (const { kind, objects } of options.detach ? [] : outdated)
+    await removeUnused(engine, kind, objects);
+  if (ended !== undefined) await printRelease(engine, ended);
+  else if (!options.detach) {
+    const releases = change.hasReleases ? await releasesOf(engine, change.stack) : [];
+    await printReadyStack(engine, change.stack, releases[0]);
+  }
 }
 
 /** Rejects the options that the release would be refused for, before anything is created. */

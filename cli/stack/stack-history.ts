@@ -76,13 +76,14 @@ export function historyText(releases: readonly ReleaseJson[], nowMs: number): st
         : `Release ${number} ${State === 'paused' ? 'is paused' : 'failed'}: ${Message}`,
     ),
     ...(newest?.Waiting ?? []).map(
-      ({ Name, Text, Notice }) => `Waiting for ${Name}: ${Text}${Notice && `: ${Notice}`}`,
+      ({ Name, Text, Notice }) =>
+        `Waiting for ${Name}: ${Text}${Notice && `: ${printable(Notice)}`}`,
     ),
     ...(newest?.Modified.length
       ? [`Changed after release ${newest.Number}: ${newest.Modified.join(', ')}`]
       : []),
     ...(newest?.ExpiresAt ? [`The stack expires ${expiryText(newest.ExpiresAt, nowMs)}.`] : []),
-  ].flatMap((remark) => remark.split('\n').map(printable));
+  ].map((remark) => remark.split('\n').map(printable).join('\n  '));
   const text = table(['RELEASE', 'CREATED', 'USER', 'STATE', 'CHANGES', 'NOTE'], rows);
   return remarks.length === 0 ? text : `${text}\n${remarks.join('\n')}\n`;
 }

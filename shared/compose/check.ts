@@ -1,5 +1,6 @@
 import { messageOf } from '../errors.ts';
 import { isOneTypo, nearest } from '../text/nearest.ts';
+import { printable } from '../text/text.ts';
 import { ALL_COMPOSE, type Meaning, type MeaningOf } from './meaning.ts';
 import { below, isList, isMapping, type Node, type Place, placeText } from './node.ts';
 import { Entry } from './reader.ts';
@@ -10,7 +11,7 @@ import type { Shape, Word } from './shape.ts';
 export type Note = Readonly<{ place: Place; path: string; text: string }>;
 
 export const noteText = ({ place, path, text }: Note) =>
-  `${placeText(place)}: ${path === '' ? '' : `${path} `}${text}`;
+  printable(`${placeText(place)}: ${path === '' ? '' : `${path} `}${text}`);
 
 /**
  * The result of validating a Compose file. `faults` are errors. `idle` are warnings about keys that have no effect and

@@ -1,4 +1,5 @@
 import { ShoalError } from '../errors.ts';
+import { printable } from '../text/text.ts';
 import type { Tree } from './reader.ts';
 
 /**
@@ -109,5 +110,5 @@ export function placeText({ file, line }: Place): string {
 
 /** Returns an `invalid-argument` error whose message is prefixed with the location. */
 export function errorAt(place: Place, text: string): ShoalError {
-  return new ShoalError('invalid-argument', `${placeText(place)}: ${text}`);
+  return new ShoalError('invalid-argument', printable(`${placeText(place)}: ${text}`));
 }

@@ -59,18 +59,15 @@ export function isSettled(states: ServiceStates, optional: ReadonlySet<string>):
   return [...states.values()].filter(isOpen).every(isTolerated);
 }
 
-/** Returns a warning for each service of a settled stack that is not ready. */
+/** Returns a warning for each service of a settled stack that is not ready, or that nothing serves. */
 export function unreadyWarnings(states: ServiceStates): string[] {
-  const all = [...states.values()];
-  const closed = all.flatMap(({ name, portWarning }) =>
-    portWarning ? `${name}: ${portWarning}` : [],
-  );
-  const open = all
-    .filter(isOpen)
-    .map(({ name, failure }) =>
-      failure === undefined
-        ? `${name} exited with status 0 and will be restarted: to run it once, set restart: "no"`
-        : `${name}, which no service requires: ${failure}`,
-    );
-  return [...open, ...closed];
+  return [...states.values()].flatMap((state) => {
+    const { name, failure, isUnserved, portWarning } = state;
+    if (isUnserved)
+      return `${name} exited with status 0, so nothing serves its ports: run the server in the foreground`;
+    if (!isOpen(state)) return portWarning ? `${name}: ${portWarning}` : [];
+    return failure === undefined
+      ? `${name} exited with status 0 and will be restarted: to run it once, set restart: "no"`
+      : `${name}, which no service requires: ${failure.replace('\n', '. ')}`;
+  });
 }

@@ -1,10 +1,25 @@
 import type { Wait } from '../compose/stack.ts';
 import type { ServiceJson, TaskJson } from '../docker/api/swarm.ts';
+import { nsToMs } from '../docker/units.ts';
 import { CRON_SCHEDULE_LABEL } from '../labels/names.ts';
 import { routePorts, routesOf } from '../model/http/routes.ts';
 import { completions } from '../model/jobs/completions.ts';
 import { finishesOnSuccess, hasComposeLifecycle } from '../model/service/lifecycle.ts';
 import { updateObstacle } from '../model/service/waiting.ts';
+import { printable } from '../text/text.ts';
+import { withRemedy } from './causes.ts';
+import {
+  causeOf,
+  hasEnded,
+  isWanted,
+  newestFirst,
+  type SlotFailure,
+  slotFailures,
+  statusTimeMs,
+} from './slots.ts';
+
+/** Why a task gets no node. A `permanent` obstacle would remain even if all nodes were available and empty. */
+export type Obstacle = Readonly<{ kind: 'permanent' | 'lasting'; reason: string; remedy: string }>;
 
 /** The progress of a service in converging to its spec. */
 export type ServiceState = Readonly<{
@@ -30,25 +45,43 @@ export type ServiceState = Readonly<{
   lastError: string | undefined;
   /** A progress message for `lastError` that distinguishes a failed task from a waiting one. */
   notice: string | undefined;
+  /** Whether the service has a published port or a route, but all of its tasks have finished. */
+  isUnserved: boolean;
+  /** Whether an update or a rollback has begun and has not completed. */
+  isUpdating: boolean;
+  /** False while a running task is in its monitor period. Only `monitor` can determine that, from the fields below. */
+  isStable: boolean;
+  /** The tasks that have to stay up for `monitorMs`, with their start by the clocks of the nodes. */
+  running: readonly Readonly<{ id: string; sinceMs: number }>[];
+  monitorMs: number;
+  slotFailures: readonly SlotFailure[];
+  /** The number of crashes in a row after which a replica has failed. */
+  maxCrashes: number;
+  /** Set while a task waits for a node. Returns undefined if the task can still get one. */
+  findObstacle: (() => Obstacle | undefined) | undefined;
 }>;
 
 /** The states of services, by name. */
 export type ServiceStates = ReadonlyMap<string, ServiceState>;
 
 /** Reports whether a service is not ready yet. */
-export const isOpen = ({ reached, isListening }: ServiceState): boolean =>
-  !(reached.healthy && isListening);
+export const isOpen = ({ reached, isListening, isStable }: ServiceState): boolean =>
+  !(reached.healthy && isListening && isStable);
+
+export const DISK_REMEDY = 'Free disk space on the node, for example with "docker system prune".';
+/** The longest monitor period of a task outside of a rolling update. */
+export const MAX_MONITOR_MS = 60_000;
+/** Swarm's default for updates. */
+const DEFAULT_MONITOR_MS = 5_000;
+/** A replica has failed after `min` crashes. A restart policy with `max_attempts` can raise that up to `max`. */
+const CRASHES = { min: 3, max: 10 };
 
 const STOPPED = ['paused', 'rollback_paused'];
 const STARTED = ['starting', 'running', 'complete'];
 const EXITED = ['complete', 'failed'];
-const ENDED = ['complete', 'shutdown', 'failed', 'rejected', 'remove', 'orphaned'];
 
-const newestFirst = (a: TaskJson, b: TaskJson) =>
-  a.Status.Timestamp < b.Status.Timestamp ? 1 : -1;
 const listensElsewhere = ({ ClosedPorts, ClosedTargets }: TaskJson['Status']) =>
   (ClosedPorts ?? ClosedTargets)?.ListensElsewhere === true;
-const hasFailed = ({ Status }: TaskJson) => ['failed', 'rejected'].includes(Status.State);
 
 /**
  * Computes the progress of a service. `tasks` must contain only tasks that match their service's current spec.
@@ -61,6 +94,7 @@ export function serviceState(
 ): ServiceState {
   const { Spec, ServiceStatus, UpdateStatus, PreStartStatus } = service;
   if (PreStartStatus !== undefined) return preStartState(service, PreStartStatus);
+  const message = printable(UpdateStatus?.Message ?? '');
   const own = tasks.filter(({ ServiceID }) => ServiceID === service.ID);
   const states = own.map(({ Status }) => Status.State);
   const started = own.filter(
@@ -84,27 +118,26 @@ export function serviceState(
     ),
     ...unserved.filter((task) => !tolerated.includes(task)),
   ];
-  const [last] = own.filter(({ Status }) => Status.Err).sort(newestFirst);
-  const lastError = last?.Status.Err;
-  const outcome = ENDED.includes(last?.Status.State ?? '') ? 'failed' : 'is waiting';
-  const canaryResult = /^rollback completed: (.+)/.exec(UpdateStatus?.Message ?? '')?.[1];
+  const canaryResult = /^rollback completed: (.+)/.exec(message)?.[1];
   const job = completions(service);
   const desired = ServiceStatus?.DesiredTasks ?? 0;
   const wanted = Spec.Mode.Replicated?.Replicas ?? desired;
-  const hasEnded = states.length > 0 && states.every((state) => ENDED.includes(state));
+  const isOver = own.length > 0 && own.every(hasEnded);
   const { Condition = 'any', MaxAttempts = 0 } = Spec.TaskTemplate.RestartPolicy ?? {};
   const restartsOnSuccess =
     Condition === 'any' && !finishesOnSuccess(Spec.Labels, Spec.EndpointSpec?.Ports);
   const completed = states.filter((state) => state === 'complete').length;
-  const failed = own.filter(hasFailed).sort(newestFirst);
-  // The orchestrator creates a replacement in the transaction that shuts down the failed task.
-  const isAbandoned = hasEnded && own.every(({ DesiredState }) => DesiredState === 'shutdown');
-  const hasNoRetry = Condition === 'none' || (MaxAttempts > 0 && isAbandoned && completed === 0);
-  const hasGivenUp =
-    (failed.length > 0 && hasNoRetry) || (job !== undefined && hasEnded && desired === 0);
+  const hasClients = ports.length > 0 || (Spec.EndpointSpec?.Ports?.length ?? 0) > 0;
+  const failures = slotFailures(Spec, own, !job && restartsOnSuccess && hasClients);
+  const down = failures.filter(({ isDown }) => isDown);
+  const final =
+    Condition === 'none' || (job !== undefined && isOver && desired === 0)
+      ? down[0]
+      : down.find(({ isAbandoned }) => isAbandoned && MaxAttempts > 0 && (!job || isOver));
+  const hasGivenUp = final !== undefined || (job !== undefined && isOver && desired === 0);
   const isDone = job
     ? job.total > 0 && job.done >= job.total
-    : completed > 0 && hasEnded && !hasGivenUp;
+    : completed > 0 && isOver && !hasGivenUp && failures.length === 0;
   const succeeded = running + (restartsOnSuccess ? 0 : completed);
   const hasAllTasks = succeeded >= Math.min(wanted, desired) && (desired > 0 || wanted === 0);
   const hasSchedule = Spec.Labels?.[CRON_SCHEDULE_LABEL] !== undefined;
@@ -114,12 +147,22 @@ export function serviceState(
     : (hasAllTasks && !isBusy(UpdateStatus?.State)) || isDone;
   const isRolledBack = UpdateStatus?.State === 'rollback_completed';
   // The message of a paused update names its task, but not that task's error. A finished rollback names neither.
-  const cause = isRolledBack
-    ? replaced.filter(hasFailed).sort(newestFirst)[0]
-    : own.find(({ ID }) => isStopped && UpdateStatus?.Message?.endsWith(` task ${ID}`));
-  const causeError = cause?.Status.Err;
-  const exited = [cause, last].find((task) => EXITED.includes(task?.Status.State ?? ''));
+  const culprit = isRolledBack
+    ? replaced
+        .filter(({ Status }) => ['rejected', ...EXITED].includes(Status.State))
+        .sort(newestFirst)[0]
+    : own.find(({ ID }) => isStopped && message.endsWith(` task ${ID}`));
+  const cause = culprit && causeOf(culprit, Spec);
+  const causeText = cause?.reason && withRemedy(cause.reason, cause.remedy);
   const delay = updateObstacle(service);
+  const [last] = own
+    .filter((task) => down.some((one) => one.task === task) || isHeldUp(task))
+    .sort(newestFirst);
+  const lastError = last && (hasEnded(last) ? causeOf(last, Spec).reason : waitText(last));
+  const exited = [culprit, last].find((task) => EXITED.includes(task?.Status.State ?? ''));
+  const disk =
+    isBusy(UpdateStatus?.State) && /; waiting for (node \S+: disk pressure.*)/.exec(message)?.[1];
+  const monitorMs = nsToMs(Spec.UpdateConfig?.Monitor ?? 0) || DEFAULT_MONITOR_MS;
   return {
     name: Spec.Name,
     text: job ? `${job.done}/${job.total} completed` : `${running}/${wanted} tasks running`,
@@ -130,11 +173,14 @@ export function serviceState(
     },
     failure:
       hasGivenUp && !isDone
-        ? `${job ? "the job's tasks" : 'a task'} failed and will not be retried: ${lastError ?? 'see "service ps"'}`
+        ? withRemedy(
+            `${job ? "the job's tasks" : 'a task'} failed and will not be retried: ${final?.cause.reason || 'see "service ps"'}`,
+            final?.cause.remedy,
+          )
         : isStopped
-          ? `the update is paused: ${UpdateStatus?.Message}${causeError ? `: ${causeError}` : ''}`
+          ? `the update is paused: ${message}${causeText ? `: ${causeText}` : ''}`
           : undefined,
-    failedTask: hasGivenUp && !isDone ? failed[0] : exited,
+    failedTask: hasGivenUp && !isDone ? final?.task : exited,
     isListening: notListening.length === 0,
     wrongPort: notListening.find(({ Status }) => listensElsewhere(Status))?.Status.Err,
     ...(tolerated[0] && { portWarning: tolerated[0].Status.Err }),
@@ -143,15 +189,45 @@ export function serviceState(
       restartsOnSuccess &&
       !isStopped &&
       !isBusy(UpdateStatus?.State) &&
-      failed.length === 0 &&
+      !hasClients &&
+      failures.length === 0 &&
       completed > 0 &&
       running + completed >= wanted,
     rollbackReason: isRolledBack
-      ? (canaryResult ?? (causeError || lastError) ?? 'see "service ps"')
+      ? (canaryResult ?? (causeText || lastError) ?? 'see "service ps"')
       : undefined,
     lastError: delay ?? lastError,
-    notice: delay ?? (lastError && `a task ${outcome}: ${lastError}`),
+    notice:
+      delay ??
+      (lastError && `a task ${last && hasEnded(last) ? 'failed' : 'is waiting'}: ${lastError}`),
+    isUnserved: !job && hasClients && isDone,
+    isUpdating: isStopped || isBusy(UpdateStatus?.State),
+    isStable: true,
+    running: (job ? [] : started).map((task) => ({
+      id: task.ID,
+      sinceMs: Math.max(statusTimeMs(task), Date.parse(task.CreatedAt ?? '') || 0),
+    })),
+    monitorMs: Math.min(monitorMs, MAX_MONITOR_MS),
+    slotFailures: hasSchedule ? [] : failures,
+    maxCrashes: Math.min(Math.max(CRASHES.min, MaxAttempts + 1), CRASHES.max),
+    findObstacle: disk
+      ? () => ({ kind: 'lasting', reason: `the update waits for ${disk}`, remedy: DISK_REMEDY })
+      : undefined,
   };
+}
+
+/** Reports whether a task that is meant to run has an error that delays it. A task that is being stopped delays its successor. */
+function isHeldUp(task: TaskJson): boolean {
+  const { State, Err, Message, ClosedPorts, ClosedTargets } = task.Status;
+  if (!Err || hasEnded(task)) return false;
+  if (!isWanted(task)) return Message === 'stopping';
+  return State !== 'running' || (ClosedPorts ?? ClosedTargets) !== undefined;
+}
+
+/** Returns the error of a task that has not ended, with the scheduler's detailed reasons if it is pending. */
+function waitText({ Status: { Err = '', Message = '' } }: TaskJson): string {
+  const detail = /^pending task scheduling: (.+)/s.exec(Message)?.[1];
+  return printable(detail === undefined ? Err : `${Err}: ${detail}`);
 }
 
 /** Returns the state of a service whose `pre_start` steps have not all succeeded. Its tasks belong to an earlier spec. */
@@ -159,8 +235,8 @@ function preStartState(
   { Spec, UpdateStatus }: ServiceJson,
   { Failed, TaskID }: NonNullable<ServiceJson['PreStartStatus']>,
 ): ServiceState {
-  const { State = '', Message = '' } = UpdateStatus ?? {};
-  const isStopped = STOPPED.includes(State);
+  const Message = printable(UpdateStatus?.Message ?? '');
+  const isStopped = STOPPED.includes(UpdateStatus?.State ?? '');
   return {
     ...waitingState(Spec.Name, Message),
     failure: isStopped ? `the update is paused: ${Message}` : undefined,
@@ -183,6 +259,14 @@ export function waitingState(name: string, text: string): ServiceState {
     rollbackReason: undefined,
     lastError: undefined,
     notice: text,
+    isUnserved: false,
+    isUpdating: true,
+    isStable: true,
+    running: [],
+    monitorMs: 0,
+    slotFailures: [],
+    maxCrashes: CRASHES.min,
+    findObstacle: undefined,
   };
 }
 

@@ -1,4 +1,4 @@
-import { isOpen, type ServiceState, type ServiceStates } from './service-state.ts';
+import { isOpen, MAX_MONITOR_MS, type ServiceState, type ServiceStates } from './service-state.ts';
 
 /** How long a task may listen only on other ports than its routed or published ones. Some servers open a management port first. */
 const WRONG_PORT_MS = 60_000;
@@ -57,7 +57,10 @@ export function checkWait(
     if (nowMs - sinceMs >= WRONG_PORT_MS) return failure(state, wrongPort);
     wrongPortSinceMs.set(name, sinceMs);
   }
-  if (nowMs - times.sinceMs <= withinMs)
+  // A service that was ready in time gets the rest of its monitor period.
+  const isMonitoring =
+    open.length > 0 && open.every((state) => !isOpen({ ...state, isStable: true }));
+  if (nowMs - times.sinceMs <= withinMs + (isMonitoring ? MAX_MONITOR_MS : 0))
     return { kind: 'open', times: { ...times, wrongPortSinceMs } };
   const why = open.map(
     ({ name, text, lastError }) => `${name}: ${text}${lastError ? `: ${lastError}` : ''}`,

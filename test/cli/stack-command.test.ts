@@ -53,7 +53,7 @@ test.serial(
     await writeFile(join(folder, 'key'), 'one');
     await writeFile(join(folder, 'compose.yaml'), `${FILE}x-nothing: 1\n`);
     const first = await shoal('stack', 'deploy', '--resolve-image', 'never', 'shop');
-    t.regex(first, /Creating service shop_db\nCreating service shop_web\n$/);
+    t.regex(first, /Creating service shop_db\nCreating service shop_web\nDeployed release 1 .*\n$/);
     await writeFile(join(folder, 'compose.yaml'), FILE);
     const tasks = () =>
       docker('stack', 'ps', '--format', '{{.ID}} {{.Name}} {{.DesiredState}}', 'shop');

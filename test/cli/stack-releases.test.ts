@@ -50,16 +50,20 @@ test.serial(
   async (t) => {
     await deploy('db:1', 'web:1', '--note', 'first commit', 'shop');
     const first = images('shop');
-    t.like(await deploy('db:1', 'web:2', 'shop'), {
-      code: 0,
-      stdout: 'Updating service shop_web\n',
-    });
+    t.regex(
+      (await deploy('db:1', 'web:2', 'shop')).stdout,
+      /^Updating service shop_web\nDeployed release 2 of stack shop on cluster unix:\S+ in \w+\n$/,
+    );
+    t.regex(
+      (await deploy('db:1', 'web:2', 'shop')).stdout,
+      /^Stack shop is ready on cluster \S+, unchanged since release 2\n$/,
+    );
     const failed = await deploy('db:3', 'missing', '--atomic', 'shop');
     t.is(failed.code, 1);
     t.regex(failed.stdout, /shop_web\nRolling back to release 2 as release 4\n(Updating .*\n){2}$/);
     t.regex(
       failed.stderr,
-      /shop_web: the update is paused.*\n(.*\n)*.*release 3 failed, and stack shop was rolled back\n$/,
+      /shop_web: the update is paused.*\n(.*\n)*.*release 3 failed on cluster .*, and stack shop was rolled back\n$/,
     );
     t.deepEqual(images('shop'), ['db:1', 'web:2']);
 
@@ -96,8 +100,7 @@ test.serial('only a new stack can expire, and removing a stack removes its histo
 
 test.serial('a renaming needs --prune, and a release can be cancelled', async (t) => {
   const rename = async (key: string, ...args: string[]) => {
-    const waits = 'deploy: {placement: {constraints: [node.labels.ready==true]}}';
-    const file = `services: {${key}: {image: db, volumes: ["data:/data"], ${waits}}}\nvolumes: {data: {}}`;
+    const file = `services: {${key}: {image: missing, volumes: ["data:/data"]}}\nvolumes: {data: {}}`;
     await writeFile(join(host.folder, 'compose.yaml'), file);
     return stack('deploy', '--resolve-image', 'never', '-d', ...args, 'renamed');
   };
@@ -112,6 +115,27 @@ test.serial('a renaming needs --prune, and a release can be cancelled', async (t
   await stack('rm', 'renamed');
 });
 
+test.serial(
+  'a repeated deployment continues a paused update, and keeps its rollback target',
+  async (t) => {
+    const deployWeb = async (image: string) => {
+      const web = `{image: "${image}", deploy: {replicas: 2, update_config: {monitor: 1ms}}}`;
+      await writeFile(join(host.folder, 'compose.yaml'), `services: {web: ${web}}`);
+      return stack('deploy', '--resolve-image', 'never', 'again');
+    };
+    await deployWeb('web:1');
+    await deployWeb('missing');
+    const updateOf = () => host.store.byName('service', 'again_web');
+    const first = updateOf()?.updateStatus?.message;
+    const { stdout, stderr } = await deployWeb('missing');
+    t.is(stdout, 'Updating service again_web\n');
+    t.regex(stderr, /release 3 failed .* or run "shoal stack rollback again"/);
+    t.not(updateOf()?.updateStatus?.message, first, 'another task has failed');
+    t.regex(updateOf()?.previousSpec?.task?.container?.image ?? '', /^web:1/);
+    await stack('rm', 'again');
+  },
+);
+
 test.serial('the client executes a deployment itself while a manager is older', async (t) => {
   const node = host.store.get('node', host.self.id) as Node;
   const description = node.description && {
@@ -122,10 +146,10 @@ test.serial('the client executes a deployment itself while a manager is older', 
   const refused = await deploy('db:1', 'web:1', '--atomic', 'old');
   t.like(refused, { code: 1, stdout: '' });
   t.regex(refused.stderr, /cannot use --atomic: .* Upgrade them first/);
-  t.like(await deploy('db:1', 'web:1', 'old'), {
-    code: 0,
-    stdout: 'Creating network old_default\nCreating service old_db\nCreating service old_web\n',
-  });
+  t.regex(
+    (await deploy('db:1', 'web:1', 'old')).stdout,
+    /^Creating network old_default\nCreating service old_db\nCreating service old_web\nStack old is ready on \S+ \S+\n$/,
+  );
   t.regex((await deploy('db:1', 'missing', 'old')).stderr, /old_web: the update is paused/);
   t.is(host.store.count('release'), 0);
 });

@@ -1,3 +1,4 @@
+import { logRemedy } from '../../../shared/deploy/causes.ts';
 import type { TaskJson } from '../../../shared/docker/api/swarm.ts';
 import { FrameReader } from '../../../shared/docker/stream-frames.ts';
 import { messageOf } from '../../../shared/errors.ts';
@@ -31,7 +32,7 @@ export async function serviceLogs(
 const LAST_LINES = 20;
 const LAST_OUTPUT_TIMEOUT_MS = 10_000;
 
-/** Returns the last log lines of a task under a heading, or the reason why they are not available. */
+/** Returns the last log lines of a task under a heading and the remedy that they suggest, or the reason why they are not available. */
 export async function lastOutput(
   engine: Engine,
   { ID, Spec }: Pick<TaskJson, 'ID' | 'Spec'>,
@@ -53,5 +54,6 @@ export async function lastOutput(
   }
   const text = Buffer.concat(chunks).toString().trimEnd();
   if (text === '') return [];
-  return ['Last log lines:', ...text.split(/\r?\n/).map((line) => `  ${printable(line)}`)];
+  const lines = text.split(/\r?\n/).map((line) => `  ${printable(line)}`);
+  return ['Last log lines:', ...lines, ...[logRemedy(text) ?? []].flat()];
 }

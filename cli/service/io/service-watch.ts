@@ -1,3 +1,4 @@
+import { monitor, type Observations } from '../../../shared/deploy/monitor.ts';
 import { isOpen, type ServiceStates, serviceState } from '../../../shared/deploy/service-state.ts';
 import { beginWait, checkWait, type WaitRules } from '../../../shared/deploy/wait.ts';
 import type { ServiceJson, TaskJson } from '../../../shared/docker/api/swarm.ts';
@@ -21,9 +22,13 @@ export function watchServices(
   const display = new ProgressDisplay();
   const subject = names.length === 1 ? `service ${names[0]}` : 'the services';
   let times = beginWait(performance.now());
+  let observed: Observations = new Map();
   return follow({ subject, check: 'shoal service ls', signal: options.signal }, async (show) => {
-    const states = await statesOf(engine, names);
-    const result = checkWait(states, isOver(states), options, times, performance.now());
+    const found = await statesOf(engine, names);
+    const now = { monotonicMs: performance.now(), wallMs: Date.now() };
+    const { states, observations } = monitor(found, observed, now);
+    observed = observations;
+    const result = checkWait(states, isOver(states), options, times, now.monotonicMs);
     if (result.kind === 'over') return states;
     show(display.update([...states.values()].filter(isOpen)));
     if (result.kind === 'failed') {

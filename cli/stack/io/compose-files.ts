@@ -93,7 +93,7 @@ export async function readProject(
         text: optionalText,
       },
       unset: (variable, location) => {
-        const text = `variable ${variable} is not set: defaulting to an empty string`;
+        const text = `variable ${variable} is not set: defaulting to an empty string. Set it in .env or in the environment`;
         if (!unset.has(variable)) unset.set(variable, { place: location, path: '', text });
         return '';
       },

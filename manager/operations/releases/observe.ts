@@ -14,6 +14,7 @@ import { countTasks } from '../../api/control/reads/list.ts';
 import { replicaTasks } from '../../model/replica-tasks.ts';
 import { isUpToDate } from '../../model/spec-change.ts';
 import type { ReadView } from '../../store/types.ts';
+import { placementObstacle, unplacedTask } from './placement.ts';
 import type { ObservedService } from './step.ts';
 
 const STATE_NAMES = new Map<TaskState, string>(
@@ -31,8 +32,10 @@ export function observe(
   const tasks = all.filter((task) => isUpToDate(task, service));
   const replaced = all.filter(({ specVersion }) => specVersion === service.specVersion - 1);
   const { spec, updateStatus } = service;
+  const unplaced = unplacedTask(view, service);
   return {
     ...serviceState(shownService(view, service), tasks.map(shownTask), replaced.map(shownTask)),
+    ...(unplaced && { findObstacle: () => placementObstacle(view, unplaced) }),
     isHeld: updateStatus?.heldBy !== undefined && updateStatus.state.endsWith('paused'),
     lacksTasks: spec?.mode?.$case === 'global' && tasks.length === 0,
   };
@@ -47,6 +50,7 @@ function shownService(view: ReadView, service: Service): ServiceJson {
     Condition: restart?.condition || 'any',
     MaxAttempts: restart?.maxAttempts ?? 0,
   };
+  const Mounts = (spec?.task?.container?.mounts ?? []).map(({ target }) => ({ Target: target }));
   return {
     ID: id,
     Version: { Index: service.meta?.version ?? 0 },
@@ -54,7 +58,8 @@ function shownService(view: ReadView, service: Service): ServiceJson {
       Name: spec?.name ?? '',
       Labels: spec?.labels ?? {},
       Mode: shownMode(service),
-      TaskTemplate: { RestartPolicy },
+      TaskTemplate: { RestartPolicy, ContainerSpec: { Image: '', Mounts } },
+      UpdateConfig: { Monitor: spec?.update?.monitorNs ?? 0 },
       EndpointSpec: {
         Ports: (spec?.endpoint?.ports ?? []).map(({ targetPort }) => ({ TargetPort: targetPort })),
       },
@@ -86,17 +91,20 @@ function shownMode({ spec }: Service): ServiceSpecJson['Mode'] {
 }
 
 function shownTask(task: Task): TaskJson {
-  const { state = TaskState.NEW, atMs = 0, err } = task.status ?? {};
+  const { state = TaskState.NEW, atMs = 0, message = '', err } = task.status ?? {};
   return {
     ID: task.id,
     ServiceID: task.serviceId,
+    CreatedAt: new Date(task.meta?.createdAtMs ?? 0).toISOString(),
+    Slot: task.slot,
+    NodeID: task.nodeId,
     Spec: {},
     DesiredState: STATE_NAMES.get(shownDesiredState(task)) ?? '',
     Status: {
       State: STATE_NAMES.get(state) ?? '',
-      // The timestamps are only compared.
-      Timestamp: String(atMs).padStart(16, '0'),
-      Err: err || task.stopReason || '',
+      Timestamp: new Date(atMs).toISOString(),
+      Message: message,
+      Err: err ?? '',
       ...closedPortFields(task.status),
     },
   };

@@ -17,6 +17,7 @@ import { routeAddresses, routesOf } from '../../../shared/model/http/routes.ts';
 import { cronOf } from '../../../shared/model/jobs/cron-labels.ts';
 import { isJob } from '../../../shared/model/jobs/jobs.ts';
 import { portKey } from '../../../shared/model/network/port-key.ts';
+import { printable } from '../../../shared/text/text.ts';
 import { precondition } from '../../model/errors.ts';
 import type { Transition } from '../../safety/writers.ts';
 import { updateAction } from '../../store/tables.ts';
@@ -136,5 +137,5 @@ export function refusalText(
   { action, name }: Pick<ReleaseService, 'action' | 'name'>,
   why: string,
 ): string {
-  return `cannot ${action} service ${name}: ${why}`;
+  return printable(`cannot ${action} service ${name}: ${why}`);
 }

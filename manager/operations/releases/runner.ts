@@ -150,7 +150,7 @@ class Runner {
       (one) => observe(store, one),
       handoversIn(store, release),
       progress.memory,
-      clock.monotonicMs(),
+      { monotonicMs: clock.monotonicMs(), wallMs: clock.now() },
     );
     progress.memory = memory;
     if (effect === undefined) return;

@@ -35,6 +35,17 @@ export function statusOf(
   const { awaited = [], blocked = [] } = isRunning(release)
     ? waitOf(release, handoversIn(view, release))
     : {};
+  const states = [
+    ...awaited.flatMap((entry) => observe(view, entry) ?? []),
+    ...blocked.map((state) => ({ ...state, text: 'not started' })),
+  ];
+  // Only the leader's loop has the monitor periods. If no service is open, the release waits for those of its changes.
+  const changed = new Set(services.filter(({ applied }) => applied).map(({ name }) => name));
+  const waiting = states.some(isOpen)
+    ? states.filter(isOpen)
+    : states
+        .filter(({ name, running }) => changed.has(name) && running.length > 0)
+        .map((state) => ({ ...state, text: `${state.text} and being monitored` }));
   const specs = (withSpecs ? services : []).flatMap(({ name, specId }) => {
     const spec = redactServiceSpec(specOf(view, specId));
     return spec ? [[name, spec] as const] : [];
@@ -63,11 +74,8 @@ export function statusOf(
       ? modifiedServices(view, release).filter((name) => visible.has(name) || isReadable(name))
       : [],
     specs: Object.fromEntries(specs),
-    waiting: [
-      ...awaited.flatMap((entry) => observe(view, entry) ?? []),
-      ...blocked.map((state) => ({ ...state, text: 'not started' })),
-    ]
-      .filter((state) => visible.has(state.name) && isOpen(state))
+    waiting: waiting
+      .filter(({ name }) => visible.has(name))
       .map(({ name, text, notice = '' }) => ({ name, text, notice })),
   };
 }

@@ -1,6 +1,7 @@
 // Decides the next step of a release. All progress is in the release's record, so any leader can continue it.
 
 import type { Need, Wait } from '../../../shared/compose/stack.ts';
+import { monitor, type Now, type Observations } from '../../../shared/deploy/monitor.ts';
 import {
   dependenciesOf,
   isSettled,
@@ -20,8 +21,6 @@ import { kindOf, stateOf } from '../../model/releases.ts';
 import type { Handover } from '../../safety/writers.ts';
 import type { Handovers } from './handovers.ts';
 
-/** How long the services of an atomic release must stay ready if it has created one. Updates have their monitor period. */
-const STABLE_MS = 5_000;
 /** How long an undo keeps the services that it removes, so that the client can read the log of the failed task. */
 const LOG_GRACE_MS = 3_000;
 /** How long a global service without tasks counts as starting. Later it is assumed that no node is eligible. */
@@ -39,7 +38,7 @@ export type ObservedService = ServiceState &
 export type Observe = (entry: ReleaseService) => ObservedService | undefined;
 
 /** The monotonic times that a leader remembers. A new leader starts every wait again. */
-export type Memory = Readonly<{ times: WaitTimes; settledSinceMs?: number | undefined }>;
+export type Memory = Readonly<{ times: WaitTimes; observations: Observations }>;
 
 export type Failure = Readonly<{
   kind: 'fail';
@@ -60,7 +59,10 @@ export type Effect =
 
 export type Step = Readonly<{ memory: Memory; effect?: Effect | undefined }>;
 
-export const firstMemory = (nowMs: number): Memory => ({ times: beginWait(nowMs) });
+export const firstMemory = (nowMs: number): Memory => ({
+  times: beginWait(nowMs),
+  observations: new Map(),
+});
 
 export function needsOf({ needs }: Pick<Release, 'needs'>): Need[] {
   return needs.map(({ service, on, until, isOptional }) => ({
@@ -81,8 +83,9 @@ export function step(
   observe: Observe,
   handovers: Handovers,
   memory: Memory,
-  nowMs: number,
+  now: Now,
 ): Step {
+  const nowMs = now.monotonicMs;
   const { waiting, deferred, next, needs, order } = agendaOf(release, handovers);
   const elapsedMs = nowMs - memory.times.sinceMs;
   const isInLogGrace = kindOf(release) === 'undo' && elapsedMs < LOG_GRACE_MS;
@@ -97,7 +100,7 @@ export function step(
 
   const { awaited, blocked } = waitOf(release, handovers);
   const optional = optionalServices(needs);
-  const states = new Map(blocked.map((state) => [state.name, state]));
+  const found = new Map<string, ServiceState>();
   let held: string | undefined;
   for (const entry of awaited) {
     const { name } = entry;
@@ -106,14 +109,30 @@ export function step(
     const isHeld = state.isHeld && !optional.has(name);
     if (isHeld) held ??= `${name}: ${state.failure}`;
     const isStarting = state.lacksTasks && elapsedMs < NO_TASKS_MS;
-    states.set(name, {
+    found.set(name, {
       ...state,
-      ...(isHeld && { failure: undefined }),
+      ...(isHeld && { failure: undefined, findObstacle: undefined }),
       ...((isStarting || isHeld) && {
         reached: { started: isHeld && state.reached.started, healthy: false, completed: false },
       }),
     });
   }
+  // An awaited service can crash because it needs another new service that is still starting.
+  const others = release.services.filter(
+    (one) => one.isWatched && one.applied && !found.has(one.name),
+  );
+  const beside = others
+    .flatMap((entry) => observe(entry) ?? [])
+    .map((one) => [one.name, one] as const);
+  const { states: all, observations } = monitor(
+    new Map([...found, ...beside]),
+    memory.observations,
+    now,
+  );
+  const states = new Map([
+    ...blocked.map((state) => [state.name, state] as const),
+    ...[...all].filter(([name]) => found.has(name)),
+  ]);
   const ready = satisfied(next, needs, states).find(isClear);
   const isOver = waiting.length > 0 ? ready !== undefined : isSettled(states, optional);
   const rules = { withinMs: release.timeoutMs, updated: updatedServices(release), optional };
@@ -129,23 +148,19 @@ export function step(
     const [state, message] = held ? (['paused', held] as const) : (['deploying', ''] as const);
     const isKnown = stateOf(release) === state && release.message === message;
     return {
-      memory: { times: result.times },
+      memory: { times: result.times, observations },
       effect: isKnown ? undefined : { kind: 'report', state, message },
     };
   }
   if (ready !== undefined) return { memory, effect: { kind: 'apply', entry: ready } };
 
-  const settledSinceMs = memory.settledSinceMs ?? nowMs;
-  const settled = { ...memory, settledSinceMs };
+  const settled = { ...memory, observations };
   // A removal that a handover has brought forward is followed by other changes.
   const last = Math.max(...release.services.map(({ applied }) => applied));
   const hasBegunRemoving = release.services.some(
     ({ isDeferred, applied }) => isDeferred && applied > 0 && applied === last,
   );
-  const isProving = release.atomic && release.services.some(({ action }) => action === 'create');
-  const isEarly =
-    (isProving && nowMs - settledSinceMs < STABLE_MS) || (isInLogGrace && deferred.length > 0);
-  if (isEarly && !hasBegunRemoving) return { memory: settled };
+  if (isInLogGrace && deferred.length > 0 && !hasBegunRemoving) return { memory: settled };
   const [entry] = deferred;
   return { memory: settled, effect: entry ? { kind: 'apply', entry } : endOf(release, states) };
 }

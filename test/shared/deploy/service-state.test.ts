@@ -191,7 +191,7 @@ test('a service without a restart key is ready when some tasks have finished, un
   const published = { ...Spec, EndpointSpec: { Ports: [{ TargetPort: 80 }] } };
   t.like(stateOf(REPLICATED, states, { Spec: published, ServiceStatus }), {
     reached: { healthy: false },
-    isRepeating: true,
+    isRepeating: false,
   });
 });
 
@@ -223,4 +223,34 @@ test('a closed target port delays a deployment, but a task that opens no port on
   const silent = stateOf(80, false, 'no port');
   t.like(silent, { isListening: true, wrongPort: undefined });
   t.deepEqual(unreadyWarnings(new Map([['web', silent]])), ['web: no port']);
+});
+
+const WEB = {
+  ID: 's',
+  Version: { Index: 1 },
+  Spec: { Name: 'web', Mode: REPLICATED, TaskTemplate: {} },
+};
+const taskOf = (Slot: number, DesiredState: string, State: string, Err = ''): TaskJson => ({
+  ...{ ID: `${Slot} ${State}`, ServiceID: 's', Slot, Spec: {}, DesiredState },
+  Status: { State, Err, Timestamp: '2026-01-01' },
+});
+
+test('neither a planned stop nor the failure of a replica that has recovered is reported', (t) => {
+  const tasks = [
+    taskOf(1, 'shutdown', 'shutdown', 'its node reboots'),
+    taskOf(1, 'running', 'pending'),
+    taskOf(2, 'shutdown', 'failed', 'exit 1'),
+    taskOf(2, 'running', 'running'),
+    taskOf(3, 'shutdown', 'running', 'preempted'),
+  ];
+  t.like(serviceState(WEB, tasks), { notice: undefined, lastError: undefined });
+});
+
+test('a replica that has used up its attempts fails the service, with its error on one line', (t) => {
+  const Spec = { ...WEB.Spec, TaskTemplate: { RestartPolicy: { MaxAttempts: 1 } } };
+  const tasks = [taskOf(1, 'running', 'running'), taskOf(2, 'shutdown', 'failed', 'a\nDeployed')];
+  t.is(
+    serviceState({ ...WEB, Spec }, tasks).failure,
+    'a task failed and will not be retried: a?Deployed',
+  );
 });

@@ -140,9 +140,13 @@ async function pin(
   const digest = (isSameTag ? digestOfName(current) : undefined) ?? lookup.copy?.digest;
   const reason = messageOf(lookup.error);
   deps.log.warn('cannot resolve the image of a service', { image: name, error: reason });
+  const isRefused =
+    isShoalError(lookup.error, 'not-found') || isShoalError(lookup.error, 'unauthenticated');
   const consequence =
     digest === undefined
-      ? 'Each node will pull the tag independently, so nodes may run different versions.'
+      ? isRefused
+        ? 'Its tasks cannot start unless a node can pull it.'
+        : 'Each node will pull the tag independently, so nodes may run different versions.'
       : `The service uses ${digest}, which the cluster already has and which may be outdated.`;
   return {
     spec: digest === undefined ? spec : pinnedTo(digest),

@@ -106,7 +106,8 @@ export class Tasks {
           TaskState.REJECTED,
           `bind source path does not exist: ${missing.source}`,
         );
-      else if (!host.pull(image)) this.#exit(runner, TaskState.REJECTED, `No such image: ${image}`);
+      else if (!host.pull(image))
+        this.#exit(runner, TaskState.REJECTED, `No such image: ${image} (connection refused)`);
       else if (this.#hasVolumes(runner)) runner.state = TaskState.READY;
     });
   }

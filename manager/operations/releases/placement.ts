@@ -1,0 +1,168 @@
+// Decides whether a pending task of a release can still get a node.
+
+import { DISK_REMEDY, type Obstacle } from '../../../shared/deploy/service-state.ts';
+import { MIB, NANO_CPUS_PER_CPU } from '../../../shared/docker/units.ts';
+import {
+  type Node,
+  NodeAvailability,
+  NodeSpec,
+  NodeState,
+  NodeStatus,
+  type Service,
+  type Task,
+} from '../../../shared/gen/shoal/v1/objects.ts';
+import { isCordoned } from '../../../shared/maintenance/plan.ts';
+import { rolloutOf } from '../../../shared/model/service/rollout-labels.ts';
+import { isWanted } from '../../../shared/model/service/task-state.ts';
+import { printable } from '../../../shared/text/text.ts';
+import { displayName } from '../../model/find.ts';
+import { filtersOf } from '../../scheduling/scheduler/filters.ts';
+import { isPending } from '../../scheduling/scheduler/mirror.ts';
+import { isOnNode, NO_USAGE } from '../../scheduling/scheduler/usage.ts';
+import type { ReadView } from '../../store/types.ts';
+import { demandOf } from '../host-pool/demand.ts';
+
+const MAX_LISTED = 3;
+/** The scheduler's details that depend on no inventory of a node. */
+const FIXED = /^(constraint|needs platform|insufficient (cpu|memory)) /;
+/** The scheduler's reasons for a node that is suitable, but full. */
+const FULL = /disk pressure|insufficient|max replicas|host-mode port/;
+/** The scheduler's reasons for the nodes that are not suitable. */
+const UNSUITABLE = /constraints not satisfied|unsupported platform|not available for new tasks/;
+
+/** Returns a task of the service's current spec that the scheduler has found no node for. */
+export function unplacedTask(view: ReadView, service: Service): Task | undefined {
+  // An update with a deadline applies its own failure action.
+  const hasDeadline = rolloutOf(service.spec?.labels ?? {}).deadlineMs !== undefined;
+  if (hasDeadline && service.updateStatus?.state === 'updating') return undefined;
+  return [...view.tasksOfService(service.id)].find(
+    (task) =>
+      isPending(task) &&
+      task.specVersion === service.specVersion &&
+      task.status?.err.startsWith('no suitable node'),
+  );
+}
+
+/**
+ * Returns why a task stays pending until an operator acts. Returns undefined if a node may still take it, because the
+ * node returns, other tasks are about to leave it, or node autoscaling provisions it.
+ */
+export function placementObstacle(view: ReadView, task: Task): Obstacle | undefined {
+  const nodes = [...view.all('node')].filter(({ id }) => task.nodeId === '' || id === task.nodeId);
+  if (nodes.some(({ description }) => description === undefined) || canProvision(view, task))
+    return undefined;
+  const filters = filtersOf(task);
+  const refusals = Map.groupBy(nodes, (node) => {
+    const seen = { node: idleNode(node), usage: NO_USAGE };
+    return filters.find((filter) => !filter.passes(seen))?.detail(seen) ?? '';
+  });
+  const suitable = refusals.get('');
+  if (suitable !== undefined) return capacityObstacle(view, task, suitable);
+  const groups = [...refusals].slice(0, MAX_LISTED);
+  if (groups.length === 0) return undefined;
+  const details = groups.map(([detail, own]) => `${namesOf(own)}: ${detail}`);
+  const remedies = new Set(groups.map(([detail, own]) => remedyOf(detail, own)));
+  const reason = printable(`no node can run its task (${details.join('; ')})`);
+  // A node reports a new device, GPU or address with a delay.
+  const isFixed = [...refusals.keys()].every((detail) => FIXED.test(detail));
+  return {
+    kind: isFixed ? 'permanent' : 'lasting',
+    reason,
+    remedy: printable([...remedies].join(' ')),
+  };
+}
+
+/** Returns the node as it would be if it were available and had free disk space. */
+function idleNode(node: Node): Node {
+  return {
+    ...node,
+    spec: { ...(node.spec ?? NodeSpec.create()), availability: NodeAvailability.ACTIVE },
+    status: { ...(node.status ?? NodeStatus.create()), state: NodeState.READY },
+    description: node.description && { ...node.description, diskPressure: undefined },
+    maintenance: undefined,
+  };
+}
+
+function canProvision(view: ReadView, task: Task): boolean {
+  const { spec, hostPool } = view.cluster() ?? {};
+  if (spec?.hostPool === undefined || task.nodeId !== '') return false;
+  const staying = hostPool?.hosts.filter(({ state }) => state === 'joined').length ?? 0;
+  if (staying >= spec.hostPool.max) return false;
+  const demand = demandOf({
+    waiting: [{ serviceName: task.serviceName, tasks: [task], plugins: [] }],
+    sample: hostPool?.sample,
+    other: [...view.all('node')].find(({ status }) => status?.state === NodeState.READY)
+      ?.description,
+    everywhere: [...view.all('service')].filter((one) => one.spec?.mode?.$case === 'global'),
+    adding: 0,
+    most: 1,
+  });
+  return demand.hosts > 0;
+}
+
+function capacityObstacle(
+  view: ReadView,
+  task: Task,
+  suitable: readonly Node[],
+): Obstacle | undefined {
+  const { err = '', message = '' } = task.status ?? {};
+  const isFull =
+    FULL.test(err) && err.split('; ').every((part) => FULL.test(part) || UNSUITABLE.test(part));
+  const isLeaving = (other: Task) =>
+    isOnNode(other) &&
+    (!isWanted(other.desiredState) ||
+      other.jobIteration !== undefined ||
+      other.preStart !== undefined);
+  // With one task per node, a drained node is expected to return for its task. Otherwise a drain can be meant to last.
+  const needsEachNode = /max replicas|host-mode port/.test(err);
+  const isAway = (node: Node) =>
+    node.status?.state !== NodeState.READY ||
+    isCordoned(node) ||
+    (needsEachNode && node.spec?.availability !== NodeAvailability.ACTIVE);
+  const mayChange = (node: Node) => isAway(node) || [...view.tasksOfNode(node.id)].some(isLeaving);
+  if (!isFull || suitable.some(mayChange)) return undefined;
+  const detail = /^pending task scheduling: (.+)/s.exec(message)?.[1] ?? err;
+  const remedy = err.includes('disk pressure')
+    ? DISK_REMEDY
+    : 'Lower the replicas or the reservations, or add a node.';
+  return {
+    kind: 'lasting',
+    reason: printable(`no node has capacity for its task (${detail})`),
+    remedy,
+  };
+}
+
+function namesOf(nodes: readonly Node[]): string {
+  if (nodes.length > MAX_LISTED) return `${nodes.length} nodes`;
+  return nodes
+    .map((node) => displayName('node', node))
+    .sort()
+    .join(', ');
+}
+
+/** Returns what to do about the scheduler's `detail` for these nodes. */
+function remedyOf(detail: string, nodes: readonly Node[]): string {
+  const most = (key: 'memoryBytes' | 'nanoCpus') =>
+    nodes.reduce(
+      (largest, { description }) => Math.max(largest, description?.resources?.[key] ?? 0),
+      0,
+    );
+  const lower = (largest: string) =>
+    `The largest node has ${largest}. Lower deploy.resources.reservations, or add a larger node.`;
+  if (detail.startsWith('insufficient memory'))
+    return lower(`${Math.floor(most('memoryBytes') / MIB)} MiB`);
+  if (detail.startsWith('insufficient cpu'))
+    return lower(`${most('nanoCpus') / NANO_CPUS_PER_CPU} CPUs`);
+  if (detail.startsWith('needs platform')) {
+    const own = nodes.map(
+      ({ description }) => `${description?.platform?.os}/${description?.platform?.architecture}`,
+    );
+    return `The nodes run ${[...new Set(own)].join(' and ')}. Use an image for that platform.`;
+  }
+  if (/^constraint node\.role\s*==\s*(?!\s|manager|worker)/i.test(detail))
+    return 'Use node.role==manager or node.role==worker.';
+  if (/^constraint node\.labels\./.test(detail))
+    return 'Correct deploy.placement.constraints, or label a node with "docker node update --label-add".';
+  if (detail.startsWith('constraint ')) return 'Correct deploy.placement.constraints.';
+  return 'Change the service, or add a node that meets its requirements.';
+}
