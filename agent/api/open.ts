@@ -41,7 +41,7 @@ import { CONTAINERD, FILE_TOOL } from '../host/open.ts';
 import { PackageStore } from '../host/packages/io/package-store.ts';
 import { IMAGES, TRUST } from '../image/open.ts';
 import { hostRoutes } from '../network/host-routes/io/host-routes.ts';
-import { HOST_NETWORKS } from '../network/open.ts';
+import { HOST_LISTENERS, HOST_NETWORKS } from '../network/open.ts';
 import type { DaemonContext } from '../settings/open.ts';
 import { plainHostWarnings } from '../settings/tcp-host.ts';
 import { requestAuthenticator } from './access/identify.ts';
@@ -70,6 +70,7 @@ import { serveMetrics } from './engine/io/metrics-server.ts';
 import { openPersistentSocket } from './engine/io/persistent-socket.ts';
 import { processTable } from './engine/io/process-table.ts';
 import { waitForWritableDisk } from './engine/io/read-only-start.ts';
+import { resolveName } from './engine/io/resolve-name.ts';
 import { EngineServer } from './engine/io/server.ts';
 import { checkTcpHosts } from './engine/io/tcp-listeners.ts';
 import { engineRoutes } from './engine/routes/all.ts';
@@ -388,6 +389,8 @@ async function engineDeps(
       ociRuntime: runtime.ociRuntime,
     }),
     processes: processTable(),
+    hostListeners: () => resolve(HOST_LISTENERS).read(),
+    resolveName,
     ownMetrics: () => processMetrics('shoald'),
     cdiDevices: () => cdiDeviceNames(readCdiSpecs(log)),
     sessions: new Sessions(clock),

@@ -26,6 +26,7 @@ import { IMAGES, TRUST } from '../image/open.ts';
 import {
   CLUSTER_LINKS,
   CONTAINER_NAMES,
+  HOST_LISTENERS,
   HOST_NETWORKS,
   HOST_PORTS,
   RULE_WATCH,
@@ -131,6 +132,7 @@ function createMembership(context: DaemonContext): NodeMembership {
     containerNames: resolve(CONTAINER_NAMES),
     guests: resolve(CLUSTER_LINKS),
     ports: resolve(HOST_PORTS),
+    listeners: resolve(HOST_LISTENERS),
     rules: resolve(RULE_WATCH),
     log,
   };

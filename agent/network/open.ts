@@ -9,6 +9,8 @@ import { LinuxHostNetworks } from './bridge/io/linux-host-networks.ts';
 import type { NamedNetworkChange } from './bridge/types.ts';
 import { ClusterLinks } from './guests/cluster-links.ts';
 import { ContainerNetworks } from './guests/container-networks.ts';
+import { hostSockets } from './host-listeners/io/host-sockets.ts';
+import { HostListenerReader } from './host-listeners/listeners.ts';
 import type { ForwardingSettings } from './kernel/forwarding.ts';
 import { HostForwarding } from './kernel/io/forwarding.ts';
 import { SocketPortReserver } from './kernel/io/host-ports.ts';
@@ -17,6 +19,7 @@ import { RuleWatch } from './kernel/io/rule-watch.ts';
 export const CLUSTER_LINKS = token<ClusterLinks>('ClusterLinks');
 export const CONTAINER_NAMES = token<ContainerNames>('ContainerNames');
 export const HOST_NETWORKS = token<ContainerNetworks>('HostNetworks');
+export const HOST_LISTENERS = token<HostListenerReader>('HostListeners');
 export const HOST_PORTS = token<SocketPortReserver>('HostPorts');
 export const RULE_WATCH = token<RuleWatch>('RuleWatch');
 
@@ -52,6 +55,10 @@ export function openNetwork(context: Context, ports: NetworkPorts) {
 
 function register({ flags, paths, log }: Context, ports: NetworkPorts): void {
   provide(HOST_PORTS, () => new SocketPortReserver());
+  provide(
+    HOST_LISTENERS,
+    () => new HostListenerReader(hostSockets(() => resolve(HOST_PORTS).sockets())),
+  );
   provide(
     RULE_WATCH,
     () =>

@@ -1,3 +1,4 @@
+import { creationRefusal } from '../../shared/compose/check-steps.ts';
 import type { ServiceJson, TaskJson } from '../../shared/docker/api/swarm.ts';
 import { CRON_SCHEDULE_LABEL } from '../../shared/labels/names.ts';
 import { serviceExplain } from '../autoscale/autoscale.ts';
@@ -110,6 +111,11 @@ const create = command({
       limitMemory: flags['limit-memory'],
       limitCpu: flags['limit-cpu'],
     });
+    if (flags.publish?.length) {
+      // The creation itself only warns about a port that a host's program uses, as Docker's clients expect.
+      const refusal = await creationRefusal(engine, body);
+      if (refusal !== undefined) throw new Error(refusal);
+    }
     const { ID, Warnings } = await createService(engine, body, flags.name, image);
     printLine(ID);
     Warnings?.forEach(warn);

@@ -165,9 +165,9 @@ async function run(engine: Engine, step: Step, signal: AbortSignal): Promise<voi
   try {
     const apply = () => applyStep(engine, step, false);
     const response = await (changesService(step) ? apply() : createOnce(apply));
-    // Print only the warnings about images and proxies. Warnings about the Compose file were printed before the deployment.
+    // Print only the warnings about images and routes. Warnings about the Compose file were printed before the deployment.
     for (const warning of response?.Warnings ?? [])
-      if (/^(image|proxy on) /.test(warning)) warn(warning);
+      if (/^(image|proxy on|host name) /.test(warning)) warn(warning);
   } catch (error) {
     throw new Error(`cannot ${STEP_LABELS[step.kind][0]} ${step.name}: ${messageOf(error)}`, {
       cause: error,

@@ -92,7 +92,7 @@ paths:
       tags:
         - Services
       summary: Validate the changes of a deployment
-      description: Validates and authorizes up to 5000 changes in order, each on top of the earlier ones, and changes nothing.
+      description: Validates and authorizes up to 5000 changes in order, each on top of the earlier ones, and changes nothing. Unlike the real change, it also rejects a new published port on which a program of a host listens.
       x-shoal-permission:
         role: viewer
         scoped: true

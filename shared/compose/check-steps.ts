@@ -43,6 +43,14 @@ export async function checkSteps(api: ClusterApi, steps: readonly Step[]): Promi
   });
 }
 
+/** Returns why the managers would reject the creation of a service, if they would. */
+export async function creationRefusal(
+  api: Pick<ClusterApi, 'post'>,
+  spec: object,
+): Promise<string | undefined> {
+  return (await check(api, [{ Action: 'create-service', Body: spec }])).Errors[0]?.Message;
+}
+
 /** Returns the names of the version gates that are open. The result is empty for a manager older than 0.3.0. */
 export async function clusterFeatures(api: Pick<ClusterApi, 'post'>): Promise<ReadonlySet<string>> {
   return new Set((await check(api, [])).Features);

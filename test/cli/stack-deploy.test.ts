@@ -145,3 +145,35 @@ test.serial('COMPOSE_PROJECT_NAME does not start a second copy of an existing st
   await stack('deploy', '-d');
   t.deepEqual(envOf('other_a'), ['A=other']);
 });
+
+test.serial(
+  "a port of a host's program is refused, and Docker's clients get a warning",
+  async (t) => {
+    host.listeners = [
+      { protocol: 'tcp', port: 9100, address: '::', program: 'exporter', role: '' },
+    ];
+    const inUse = 'port 9100/tcp is already in use by exporter on node h1';
+    await write('compose.yaml', 'services: {app: {image: app, ports: ["9100:80"]}}');
+    const refusal = new RegExp(`${inUse}: publish another port, or stop that program`);
+    await t.throwsAsync(stack('deploy', '-d', 'taken'), { message: refusal });
+    const create = ['service', 'create', '-d', '--name', 'taken_app', '--publish', '9100:80'];
+    await t.throwsAsync(run(process.execPath, [CLI, ...create, 'app'], { env }), {
+      message: refusal,
+    });
+    t.is(service('taken_app'), undefined);
+
+    const label = 'com.docker.stack.namespace=taken';
+    const { stderr } = await docker(...create, '--no-resolve-image', '--label', label, 'app');
+    t.regex(stderr, new RegExp(`^${inUse}: the service now receives its connections$`, 'm'));
+    await t.notThrowsAsync(stack('diff', 'taken'), 'an existing service keeps its port');
+  },
+);
+
+test.serial('a new host name that resolves elsewhere causes a warning', async (t) => {
+  host.dnsRecords.set('elsewhere.test', ['192.0.2.99']);
+  const file = 'services: {app: {image: app, x-http: {host: [elsewhere.test, timeout.test]}}}';
+  await write('compose.yaml', file);
+  const { stderr } = await stack('deploy', '-d', 'named');
+  t.regex(stderr, /host name elsewhere.test resolves to 192.0.2.99, which no node has/);
+  t.notRegex(stderr, /timeout.test/);
+});

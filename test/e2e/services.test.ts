@@ -3,7 +3,15 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
-import { IMAGE, PAGE, spread, type TaskView, TestCluster, until } from './support/cluster.ts';
+import {
+  type Host,
+  IMAGE,
+  PAGE,
+  spread,
+  type TaskView,
+  TestCluster,
+  until,
+} from './support/cluster.ts';
 
 const cluster = new TestCluster('e2e-svc');
 test.before(() => cluster.up());
@@ -439,4 +447,33 @@ test.serial('a network cannot be removed until the service that uses it is remov
     async () => (await cluster.docker(manager, 'network rm web-net')).code === 0,
   );
   t.notRegex(await cluster.ok(manager, 'network ls --format {{.Name}}'), /web-net/);
+});
+
+test.serial('a node keeps the port of its sshd, and the conflict is a problem', async (t) => {
+  const [manager, other] = [cluster.host(1), cluster.host(2)];
+  const answerOf = (host: Host) => cluster.fetchFrom(manager, `http://${host.address}:2200${PAGE}`);
+  await cluster.create(manager, 'git', '-d --publish 2200:80 --constraint node.hostname==h1');
+  await until('the service to answer on every node', () => answerOf(other));
+
+  // The daemon recognizes sshd by the name of its process.
+  const script = `mkdir -p /run/www; echo ssh >/run/www/index.html; ln -s "$(command -v busybox)" /run/www/sshd
+    exec -a httpd /run/www/sshd -p 2200 -h /run/www`;
+  t.like(await cluster.exec(other, 'bash', '-c', script), { code: 0 });
+  const ssh = () => cluster.fetchFrom(manager, `http://${other.address}:2200/`);
+  await until('the node to keep its port', async () => (await ssh()) === 'ssh');
+  await until('the service to answer on the other nodes', () => answerOf(manager));
+  const cause = /port 2200\/tcp is already in use by sshd on node h2/;
+  await until('the problem', async () =>
+    cause.test((await cluster.api(manager, 'GET', '/problems')).text),
+  );
+
+  await cluster.ok(manager, 'service rm git');
+  const again = await cluster.docker(
+    manager,
+    'service create -d --no-resolve-image -p 2200:80',
+    IMAGE,
+  );
+  t.regex(again.stderr, /by sshd on node h2, and is reserved for SSH/);
+  const container = await cluster.docker(other, 'run --rm -p 2200:80', IMAGE, 'true');
+  t.regex(container.stderr, /address already in use/);
 });

@@ -106,6 +106,7 @@ import {
   type WatchRequest,
 } from '../../shared/gen/shoal/v1/control.ts';
 import type { LogMessage, LogSubscription } from '../../shared/gen/shoal/v1/logs.ts';
+import type { HostListener } from '../../shared/gen/shoal/v1/objects.ts';
 import {
   type Network,
   type Node,
@@ -218,6 +219,10 @@ export class EngineHost {
   /** The packages that `GET /images/{name}/sbom` reports for every image. */
   inventory: Inventory = { distribution: undefined, packages: [], gaps: [] };
   routes: string[] = [];
+  /** The sockets of this host's own programs. */
+  listeners: HostListener[] = [];
+  /** The addresses of host names. The DNS server does not respond for other names. */
+  readonly dnsRecords = new Map<string, string[]>();
   check: HostCheck = {
     kernelFeatures: { abilities: LIMIT_FACTS.abilities, missingModules: [], moduleRemedy: '' },
     kernelVersion: '6.1.0',
@@ -413,6 +418,8 @@ export class EngineHost {
       ownMetrics: () => processMetrics('shoald'),
       sessions: new Sessions(systemClock),
       hostRoutes: async () => ({ hostname: 'here', routes: this.routes, dnsServers: [] }),
+      hostListeners: async () => this.listeners,
+      resolveName: async (name) => this.dnsRecords.get(name),
       examine: async () => this.check,
       sessionInputs: openSessionInputs({
         contexts,

@@ -198,8 +198,7 @@ export async function deploy(
     const spec = features.has(LIFECYCLE_GATE) ? step.spec : withoutLifecycle(step.spec);
     return { ...step, spec: withVolumePolicy(spec, features) };
   });
-  // A single step needs no dry run.
-  const refusals = steps.length > 1 ? await checkSteps(cluster, steps) : [];
+  const refusals = await checkSteps(cluster, steps);
   if (refusals.length > 0)
     throw new Error(refusals.map(({ step, message }) => `${step.name}: ${message}`).join('\n'));
   const released =

@@ -2,6 +2,7 @@ import type { Caller } from '../../../shared/access/caller.ts';
 import type { Clock } from '../../../shared/clock.ts';
 import type { VolumeOverviewJson } from '../../../shared/docker/api/volume-overview.ts';
 import type { Metric } from '../../../shared/gen/shoal/v1/control.ts';
+import type { HostListener } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { Log } from '../../../shared/log.ts';
 import type { NamedHostRoutes } from '../../../shared/model/network/host-routes.ts';
 import type { Random } from '../../../shared/random.ts';
@@ -85,6 +86,10 @@ export type EngineDeps = Readonly<{
   /** BuildKit sessions that clients have opened for their builds. */
   sessions: Sessions;
   hostRoutes: () => Promise<NamedHostRoutes>;
+  /** Returns the sockets on which this host's own programs listen now. */
+  hostListeners: () => Promise<HostListener[]>;
+  /** Returns the IP addresses of a name in DNS. The list is empty if it has none, and undefined if no server responds. */
+  resolveName: (name: string) => Promise<readonly string[] | undefined>;
   /** Runs diagnostic checks on this host. */
   examine: (signal: AbortSignal) => Promise<HostCheck>;
   /** Reads the inputs of a build from its client's session. */

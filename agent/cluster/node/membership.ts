@@ -435,12 +435,13 @@ export class NodeMembership implements Membership {
 
   /** Saves the membership and starts it. On failure, everything is rolled back. */
   async #enter(
-    record: NodeRecord,
+    given: NodeRecord,
     identity: TlsIdentity,
     signal: AbortSignal,
     mode: ManagerMode,
   ): Promise<void> {
     const { store } = this.#deps;
+    const record = { ...given, guardsListeners: true };
     let member: Member | undefined;
     try {
       await store.saveIdentity(identity);

@@ -111,6 +111,7 @@ export class NetworkController implements DataPlane, TrafficMeter {
   #filtersChanged = false;
   #isUsed = false;
   #isBehindNat = false;
+  #keptPorts: ReadonlySet<string> | undefined;
   #encrypts = false;
   /** Whether the hosts or the data path port have changed since WireGuard was last configured. */
   #isTunnelOutdated = false;
@@ -175,6 +176,15 @@ export class NetworkController implements DataPlane, TrafficMeter {
   onFault(listener: (reason: string) => void): () => void {
     this.#faultListeners.add(listener);
     return () => this.#faultListeners.delete(listener);
+  }
+
+  /** Sets the ports that stay with the host's own programs, even if a service publishes them as ingress ports. */
+  keepPorts(ports: readonly Readonly<{ protocol: string; port: number }>[]): void {
+    const keys = new Set(ports.map(({ protocol, port }) => `${protocol} . ${port}`));
+    const known = this.#keptPorts;
+    if (known?.size === keys.size && [...keys].every((key) => known.has(key))) return;
+    this.#keptPorts = keys;
+    if (this.#adopted) this.#requestRound(0);
   }
 
   setView(view: NetworkView): void {
@@ -508,6 +518,7 @@ export class NetworkController implements DataPlane, TrafficMeter {
       isBehindNat: this.#isBehindNat,
       dataPathPort,
       blocksEgress: view?.blocksEgress ?? false,
+      keptPorts: this.#keptPorts,
       mtu: this.#view.mtu,
     };
   }

@@ -112,7 +112,8 @@ export class HostPlan implements Plan<HostInputs> {
       const vip = this.#ingress?.vips.get(id);
       desired.setPart(`service ${id}`, (part) => {
         if (vip === undefined) return;
-        for (const family of this.#ingressFamilies) writeService(part, family, vip, inputs);
+        for (const family of this.#ingressFamilies)
+          writeService(part, family, vip, settings, inputs);
       });
     }
     this.#nodes.clear();
@@ -123,9 +124,9 @@ export class HostPlan implements Plan<HostInputs> {
 
 /** Returns the inputs whose change requires a new plan. */
 function basisOf(settings: HostSettings, inputs: HostInputs): unknown[] {
-  const { mtu, dataPathPort, blocksEgress } = settings;
+  const { mtu, dataPathPort, blocksEgress, keptPorts } = settings;
   const { networks, hosts, ingress, natIndexes, legacy } = inputs;
-  const basis: unknown[] = [mtu, dataPathPort, blocksEgress, hosts, ingress];
+  const basis: unknown[] = [mtu, dataPathPort, blocksEgress, keptPorts, hosts, ingress];
   for (const network of networks) {
     basis.push(network, natIndexes.get(network.id), legacy?.has(network.id));
   }
@@ -214,12 +215,14 @@ function writeService(
   part: PartWriter,
   family: Family,
   vip: ServiceVip,
+  { keptPorts }: HostSettings,
   { ingress, natIndexes, legacy }: HostInputs,
 ): void {
   const natIndex = natIndexes.get(vip.networkId);
   if (ingress === undefined || natIndex === undefined) return;
   if (ingress.held.has(vip.serviceId)) {
     for (const key of heldPortKeys(vip)) {
+      if (keptPorts?.has(key)) continue;
       for (const set of ['held', WAKEUP_SET]) part.element(family, set, key);
     }
   }
@@ -227,6 +230,7 @@ function writeService(
   if (backends.length === 0) return;
   const legacyBackends = legacy?.has(vip.networkId) ? backends : [];
   for (const { key, targetPort } of publishedKeys(vip)) {
+    if (keptPorts?.has(key)) continue;
     const targets = legacyBackends.map(({ address }) => `${address} . ${targetPort}`);
     writePort(part, family, key, natAddress(family, natIndex), targets);
   }

@@ -21,6 +21,8 @@ export type HostSettings = Readonly<{
   isBehindNat?: boolean;
   dataPathPort: number;
   blocksEgress?: boolean;
+  /** Ingress ports that this host does not forward, such as `tcp . 22`. */
+  keptPorts?: ReadonlySet<string> | undefined;
   /** Undefined in a cluster without the mesh. */
   meshPhase?: MeshPhase | undefined;
   /** Largest inner packet that every host of the cluster can carry. */

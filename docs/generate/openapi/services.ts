@@ -71,7 +71,7 @@ export const SERVICES: Section = {
       id: 'ServiceCheckChanges',
       summary: 'Validate the changes of a deployment',
       description:
-        'Validates and authorizes up to 5000 changes in order, each on top of the earlier ones, and changes nothing.',
+        'Validates and authorizes up to 5000 changes in order, each on top of the earlier ones, and changes nothing. Unlike the real change, it also rejects a new published port on which a program of a host listens.',
       ...READS,
       body: {
         schema: object({

@@ -26,6 +26,7 @@ import {
   UNCHANGED,
   UNOBSERVED,
 } from './finding.ts';
+import { portConflict } from './host-ports.ts';
 import { taskFindings } from './replicas.ts';
 import { nameOfTask } from './slots.ts';
 
@@ -42,6 +43,7 @@ export function evaluateService(facts: Facts, id: string): Evaluation | undefine
     ...taskFindings(facts, service, tasks),
     ...routeFindings(facts, service, tasks),
     'update-stalled': updateStalled(facts, service, tasks),
+    'port-conflict': portConflict(view, service),
     'metric-unreadable': unreadableMetric(view.get('autoscaling', id), service),
     'data-left-behind': dataLeftBehind(view, service),
     'backup-missing': isPreview(view, stack) ? {} : backupMissing(facts, service),

@@ -138,9 +138,8 @@ export class WorkQueue {
     this.add('node', node.id);
     this.#changedNodes.add(node.id);
     this.#addEach('cluster', view.all('cluster'));
-    if (sameValue(node.description?.listeningPorts, previous?.description?.listeningPorts)) return;
-    for (const mode of ['ingress', 'host'])
-      this.#addEach('service', view.byKey('service', 'publishMode', mode));
+    if (sameValue(node.description?.listeners, previous?.description?.listeners)) return;
+    this.#addEach('service', view.byKey('service', 'publishMode', 'ingress'));
   }
 
   #clusterChanged(cluster: Cluster, previous: Cluster | undefined): void {

@@ -4,22 +4,20 @@ import { StoreObject } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { isObject } from '../../../../shared/json/fields.ts';
 import { type Call, HttpError, json, type Reply } from '../../http/http.ts';
 import type { Route } from '../../http/router.ts';
-import type { EngineDeps } from '../deps.ts';
 import { configSpec, secretSpec } from '../json/files.ts';
 import { clusterNetworkSpec, networkRequest } from '../json/network.ts';
 import { withStoredParts } from '../json/service-defaults.ts';
 import type { ControlClient } from '../types.ts';
+import { HostPortCheck, type HostPortDeps } from './host-ports.ts';
 import { checkedServiceSpec } from './services.ts';
 import { volumeCreate } from './volumes.ts';
 
-type Deps = Pick<EngineDeps, 'access'>;
-
 /** The dry run of a whole deployment, which is not in Docker's API. */
-export function checkChangeRoutes(deps: Deps): Route[] {
+export function checkChangeRoutes(deps: HostPortDeps): Route[] {
   return [['POST /services/check', (call) => check(deps, call)]];
 }
 
-async function check(deps: Deps, call: Call): Promise<Reply> {
+async function check(deps: HostPortDeps, call: Call): Promise<Reply> {
   const body = await call.json();
   const given = isObject(body) ? body.Changes : undefined;
   if (!Array.isArray(given)) throw new HttpError(400, 'Changes must be an array');
@@ -42,7 +40,28 @@ async function check(deps: Deps, call: Call): Promise<Reply> {
   );
   for (const { index, message } of checked.errors)
     errors.push({ Index: decoded[index]?.index ?? index, Message: message });
+  const refused = new Set(errors.map(({ Index }) => Index));
+  const ports = new HostPortCheck(deps, call);
+  for (const { index, change } of decoded.filter(({ index }) => !refused.has(index))) {
+    const Message = await portRefusal(ports, control, change, call.signal);
+    if (Message !== undefined) errors.push({ Index: index, Message });
+  }
   return json({ Errors: errors.sort((a, b) => a.Index - b.Index), Features: checked.features });
+}
+
+/** The managers accept a port of a host's program, as Swarm does, so only this dry run rejects it. */
+async function portRefusal(
+  ports: HostPortCheck,
+  control: ControlClient,
+  { kind }: CheckedChange,
+  signal: AbortSignal,
+): Promise<string | undefined> {
+  const object = kind?.$case === 'remove' ? undefined : kind?.value.object?.kind;
+  const spec = object?.$case === 'service' ? object.value.spec : undefined;
+  if (!spec?.endpoint?.ports.length) return undefined;
+  const stored =
+    kind?.$case === 'update' ? await control.get('service', kind.value.id, signal) : undefined;
+  return ports.refusal(spec, stored?.spec);
 }
 
 async function changeOf(

@@ -14,10 +14,12 @@ import {
   rollbackBody,
 } from '../json/release.ts';
 import { withStoredParts } from '../json/service-defaults.ts';
+import { addedHostNames } from '../services/host-name-warnings.ts';
+import { dnsWarnings } from './dns-warnings.ts';
 import { proxyWarnings } from './proxy-warnings.ts';
 import { preparedSpec } from './services.ts';
 
-type Deps = Pick<EngineDeps, 'access' | 'clock' | 'images' | 'log' | 'membership'>;
+type Deps = Pick<EngineDeps, 'resolveName' | 'access' | 'clock' | 'images' | 'log' | 'membership'>;
 
 /** Routes for the releases of stacks. Docker has no equivalent. */
 export function releaseRoutes(deps: Deps): Route[] {
@@ -52,14 +54,20 @@ async function deploy(deps: Deps, call: Call): Promise<Reply> {
   const body = deploymentBody.decode(await call.json(), '');
   const changes: ServiceChange[] = [];
   const warnings = new Set<string>();
-  for (const given of body.changes) changes.push(await changeOf(deps, call, given, warnings));
+  const hostNames: string[] = [];
+  for (const given of body.changes)
+    changes.push(await changeOf(deps, call, given, warnings, hostNames));
   const plan = { $case: 'deployment', value: { ...body, changes } } as const;
   const request = { ...commonOf(call, body), plan };
   const digests = await digestsOf(deps, call, changes, body.watched);
   const { release } = await deps.access.control(call.caller).createRelease(request, call.signal);
   deps.images.submitted(digests);
   const routed = changes.find(({ spec }) => spec && routesOfSpec(spec).length > 0)?.spec;
-  const Warnings = [...warnings, ...(routed ? await proxyWarnings(deps, routed, call) : [])];
+  const Warnings = [
+    ...warnings,
+    ...(routed ? await proxyWarnings(deps, routed, call) : []),
+    ...(await dnsWarnings(deps, hostNames, call)),
+  ];
   return created({ ...(release && { Release: releaseJson(release) }), Warnings });
 }
 
@@ -80,12 +88,13 @@ async function digestsOf(
   );
 }
 
-/** Prepares a spec as the creation or update of a single service does. Adds the warnings about its image. */
+/** Prepares a spec as the creation or update of a single service does. Adds the warnings about its image, and its new host names. */
 async function changeOf(
   deps: Deps,
   call: Call,
   { action, name, spec: given, registryAuth }: ChangeBody,
   warnings: Set<string>,
+  hostNames: string[],
 ): Promise<ServiceChange> {
   if (given === undefined) return { action, name, spec: undefined };
   const { caller, signal } = call;
@@ -96,6 +105,7 @@ async function changeOf(
   const request = { caller, signal, headers: { 'x-registry-auth': registryAuth } };
   const prepared = await preparedSpec(deps, given, request, before?.spec);
   for (const warning of prepared.warnings) warnings.add(warning);
+  hostNames.push(...addedHostNames(given, before?.spec));
   return { action, name, spec: before ? withStoredParts(prepared.spec, before) : prepared.spec };
 }
 

@@ -37,14 +37,20 @@ import { headOf } from '../lists/list-chunk.ts';
 import { type Filters, parseFilters, valuesIn } from '../query/filters.ts';
 import { autoscaleWarnings } from '../services/autoscale-warnings.ts';
 import { type PinnedSpec, withPinnedImage } from '../services/cluster-image.ts';
+import { addedHostNames } from '../services/host-name-warnings.ts';
 import { ignoredSettingWarnings, withoutIgnoredSettings } from '../services/ignored-settings.ts';
 import { asRequested, comparesImages } from '../services/requested-image.ts';
 import { rollbackWarnings } from '../services/rollback-warnings.ts';
 import { checkVersionGates } from '../version-gates.ts';
 import { versionOf, withDeadline } from './common.ts';
+import { dnsWarnings } from './dns-warnings.ts';
+import { HostPortCheck } from './host-ports.ts';
 import { proxyWarnings } from './proxy-warnings.ts';
 
-type Deps = Pick<EngineDeps, 'access' | 'clock' | 'images' | 'log' | 'membership'>;
+type Deps = Pick<
+  EngineDeps,
+  'access' | 'clock' | 'hostListeners' | 'images' | 'log' | 'membership' | 'resolveName'
+>;
 
 /** Short timeout for the autoscaling status, which is an optional part of the response. */
 const STATUS_TIMEOUT_MS = 1_000;
@@ -170,11 +176,11 @@ async function create(deps: Deps, call: Call): Promise<Reply> {
   const created = await control.create(object);
   if (created.kind?.$case !== 'service') return json({ ID: '', Warnings: null }, 201);
   const service = created.kind.value;
-  const ofProxies = await proxyWarnings(deps, given, call);
+  const ofCluster = await clusterWarnings(deps, call, given);
   return json(
     {
       ID: service.id,
-      Warnings: warningsOf(given, undefined, service, [...warnings, ...ofProxies]),
+      Warnings: warningsOf(given, undefined, service, [...warnings, ...ofCluster]),
     },
     201,
   );
@@ -189,7 +195,7 @@ export function checkedServiceSpec(body: unknown): ServiceSpec {
 
 /** Checks a spec, adds the caller's registry credentials, and pins its image. `before` is the stored spec, if any. */
 export function preparedSpec(
-  deps: Deps,
+  deps: Omit<Deps, 'hostListeners' | 'resolveName'>,
   given: ServiceSpec,
   call: Pick<Call, 'caller' | 'headers' | 'signal'>,
   before?: ServiceSpec,
@@ -214,8 +220,23 @@ async function update(deps: Deps, call: Call): Promise<Reply> {
   const after = updated.kind?.$case === 'service' ? updated.kind.value : undefined;
   if (after === undefined) return json({ Warnings: null });
   if (request.rollback) return json({ Warnings: orNull(rollbackWarnings(before, after)) });
-  const ofProxies = await proxyWarnings(deps, given, call);
-  return json({ Warnings: warningsOf(given, before, after, [...warnings, ...ofProxies]) });
+  const ofCluster = await clusterWarnings(deps, call, given, before.spec);
+  return json({ Warnings: warningsOf(given, before, after, [...warnings, ...ofCluster]) });
+}
+
+/** Returns the warnings that depend on the hosts and on DNS. */
+async function clusterWarnings(
+  deps: Deps,
+  call: Call,
+  spec: ServiceSpec,
+  before?: ServiceSpec,
+): Promise<string[]> {
+  const lists = await Promise.all([
+    proxyWarnings(deps, spec, call),
+    dnsWarnings(deps, addedHostNames(spec, before), call),
+    new HostPortCheck(deps, call).warnings(spec, before),
+  ]);
+  return lists.flat();
 }
 
 function warningsOf(

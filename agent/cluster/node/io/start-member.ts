@@ -10,6 +10,7 @@ import { silentLog } from '../../../../shared/log.ts';
 import { sameValue } from '../../../../shared/model/equal.ts';
 import { joinHostPort, splitHostPort } from '../../../../shared/model/network/host-port.ts';
 import { checkMeshPort } from '../../../../shared/model/network/mesh.ts';
+import { isGuarded } from '../../../../shared/model/service/port-conflicts.ts';
 import { mountsDerivedVolume } from '../../../../shared/model/volume/unwritten.ts';
 import { IdentityHolder, type TlsIdentity } from '../../../../shared/pki/identity.ts';
 import { tlsFacts } from '../../../../shared/pki/io/trust.ts';
@@ -28,6 +29,7 @@ import { BlobStore } from '../../../containers/shipped/io/blob-store.ts';
 import { PackageStore } from '../../../host/packages/io/package-store.ts';
 import type { PeerSignature } from '../../../image/peers/types.ts';
 import type { ImageTrust } from '../../../image/trust/image-trust.ts';
+import { ListenerFollower } from '../../../network/host-listeners/follow.ts';
 import { hostRoutes } from '../../../network/host-routes/io/host-routes.ts';
 import { networkFeatures } from '../../../network/kernel/io/network-features.ts';
 import { InstalledHaproxy } from '../../../network/proxy/io/installed-haproxy.ts';
@@ -209,6 +211,9 @@ export async function startMember(
   const host = describeNode(flags, record.dataPathAddress);
   let plugins = host.plugins;
   let listeners: string[] = [];
+  const hostListeners = new ListenerFollower(parts.listeners, clock, log);
+  await hostListeners.refresh();
+  const areGuarded = record.guardsListeners ?? false;
   let routes = await hostRoutes();
   const haproxy = new InstalledHaproxy();
   let haproxyProblem = await haproxy.problem();
@@ -263,6 +268,7 @@ export async function startMember(
       resources: withGpus(host.resources, inventory),
       plugins,
       listeningPorts: listeners,
+      listeners: hostListeners.current && { sockets: hostListeners.current, areGuarded },
       inboundProblem: inbound.problem,
       overlayReach: inbound.overlayReach,
       mesh: inbound.meshReport,
@@ -375,6 +381,10 @@ export async function startMember(
       peerListener: sharing.port ? { host: listening.host, port: sharing.port } : undefined,
     },
   );
+  const guardListeners = () => {
+    if (areGuarded) dataPlane.keepPorts((hostListeners.current ?? []).filter(isGuarded));
+  };
+  guardListeners();
   const session = new AgentSession({
     link: managerLink(identity),
     managers: directory,
@@ -443,6 +453,10 @@ export async function startMember(
         followCsiPlugins(signal),
         followDisk(signal),
         followListeners(signal),
+        hostListeners.run(() => {
+          guardListeners();
+          session.describe(description());
+        }, signal),
         followVolumes(signal),
         csi.follow(() => session.describe(description()), signal),
         replication.follow(() => session.describe(description()), signal),

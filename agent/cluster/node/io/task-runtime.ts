@@ -28,6 +28,7 @@ import type { ImageGate } from '../../../image/trust/types.ts';
 import type { ContainerNames } from '../../../network/bridge/container-names.ts';
 import type { HostNetworks } from '../../../network/bridge/types.ts';
 import type { ClusterLinks } from '../../../network/guests/cluster-links.ts';
+import type { HostListenerReader } from '../../../network/host-listeners/listeners.ts';
 import { HostForwarding } from '../../../network/kernel/io/forwarding.ts';
 import type { SocketPortReserver } from '../../../network/kernel/io/host-ports.ts';
 import type { RuleChanges } from '../../../network/kernel/rule-changes.ts';
@@ -89,6 +90,7 @@ export type HostParts = Readonly<{
   containerNames: ContainerNames;
   /** Port reservations, shared by everything that publishes ports on this host. */
   ports: SocketPortReserver;
+  listeners: HostListenerReader;
   /** Notifications of firewall changes by other programs. */
   rules: RuleChanges;
   log: Log;

@@ -1,6 +1,6 @@
-import { readFileSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import type { Clock } from '../../../../shared/clock.ts';
+import { socketCounts } from '../../../../shared/io/listening-ports.ts';
 import { openPorts, pendingInputOf, type ReadPendingInput, type ReadPorts } from '../listening.ts';
 
 const TCP_TABLES = ['tcp', 'tcp6'] as const;
@@ -44,21 +44,6 @@ export const pendingInput: ReadPendingInput = async (pid) => {
   const tables = await Promise.all(TCP_TABLES.map((table) => read(pid, table)));
   return pendingInputOf(tables.join('\n'));
 };
-
-/** Returns the number of sockets in the process's network namespace, by table. These files never block. */
-function socketCounts(pid: number): Map<string, number> {
-  const text = ['sockstat', 'sockstat6'].map((file) => {
-    try {
-      return readFileSync(`/proc/${pid}/net/${file}`, 'latin1');
-    } catch {
-      return ''; // As in `read`.
-    }
-  });
-  const lines = text.join('').matchAll(/^(\w+): inuse (\d+)/gm);
-  return new Map(
-    Array.from(lines, ([, table = '', count]) => [table.toLowerCase(), Number(count)]),
-  );
-}
 
 /** Reads a socket table. Returns '' if the process has exited or if the table is missing because IPv6 is disabled. */
 function read(pid: number, table: Table): Promise<string> {

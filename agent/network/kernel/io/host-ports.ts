@@ -1,6 +1,7 @@
 import { createSocket } from 'node:dgram';
 import { connect, createServer, type Socket } from 'node:net';
 import { pipeline } from 'node:stream';
+import { canonicalHostAddress } from '../../../../shared/model/network/port-address.ts';
 import type { PortReservation, PortReserver, Relay } from '../ports.ts';
 
 /** Maximum number of connections that shoald relays per port. */
@@ -13,8 +14,14 @@ const RELAYED_CONNECTIONS = 256;
 export class SocketPortReserver implements PortReserver {
   /** Ports that are published by nftables rules without a socket, in the form `tcp 80`. */
   #reserved: Pick<ReadonlySet<string>, 'has'> = new Set();
+  readonly #sockets = new Set<Readonly<{ key: string }>>();
 
-  /** Sets the ports that cluster services publish on every host. `hold` treats them as in use from now on. */
+  /** Returns the sockets that currently reserve a port, in the form `tcp 80 0.0.0.0`. */
+  sockets(): string[] {
+    return Array.from(this.#sockets, ({ key }) => key);
+  }
+
+  /** Sets the ports that the cluster uses on every host. `hold` treats them as in use from now on. */
   reserve(ports: Pick<ReadonlySet<string>, 'has'>): void {
     this.#reserved = ports;
   }
@@ -26,8 +33,12 @@ export class SocketPortReserver implements PortReserver {
     relay: Relay = () => undefined,
   ): Promise<PortReservation | undefined> {
     const held = await bind(protocol, port, address, relay);
-    if (held === undefined || !this.#reserved.has(`${protocol} ${held.port}`)) return held;
-    await held.release();
+    if (held === undefined) return undefined;
+    const socket = { key: `${protocol} ${held.port} ${canonicalHostAddress(address) || address}` };
+    this.#sockets.add(socket);
+    const release = () => held.release().finally(() => this.#sockets.delete(socket));
+    if (!this.#reserved.has(`${protocol} ${held.port}`)) return { port: held.port, release };
+    await release();
     return undefined;
   }
 }

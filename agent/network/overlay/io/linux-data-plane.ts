@@ -66,7 +66,10 @@ export class LinuxDataPlane extends NetworkController {
       netnsDir: '/run/netns',
       onNames: async (view, tasks, diff) => {
         directory.update(view, tasks, diff);
-        ports.reserve(view.publishedPorts);
+        // The kernel binds the data path port only while this host uses an overlay network.
+        const dataPath = `udp ${view.dataPathPort}`;
+        const published = view.publishedPorts;
+        ports.reserve({ has: (key) => key === dataPath || published.has(key) });
         await dns.retry();
       },
     });

@@ -46,6 +46,7 @@ import { checkRoutes, type InScope } from '../ingress/routes.ts';
 import { checkServiceSpec, completeServiceSpec } from '../validation/service-spec.ts';
 import { checkRollbackMounts, resolveVolumeMounts } from '../volumes/volume-mounts.ts';
 import { checkExecLimits } from './exec-limits.ts';
+import { checkProtectedPorts } from './protected-ports.ts';
 import { checkPortConflicts, resolveReferences } from './references.ts';
 import { inheritedLogin } from './registry-login.ts';
 import { rollbackSpec } from './rollback-spec.ts';
@@ -93,6 +94,7 @@ export async function createService(
   // Docker generates a random name if none is given. Shoal derives the name from the id.
   const named = given.name === '' ? { ...given, name: `service-${id.slice(-8)}` } : given;
   const validated = validateService({ store, roots, clock }, named, id, inScope);
+  if (!rollback) checkProtectedPorts(store, validated);
   const { spec, declaredReplicas } = countedSpec(validated, undefined, true);
   if (store.byName('service', spec.name) !== undefined) {
     throw new ShoalError('already-exists', nameConflict('service', spec.name));
@@ -138,6 +140,7 @@ export async function updateService(
   const validated = validateService({ store, roots, clock }, kept, stored.id, options.inScope);
   checkUnchangeable(stored.spec, validated);
   if (options.rollback) checkRollbackMounts(wanted, validated);
+  else checkProtectedPorts(store, validated, stored.spec);
   // Check the spec as the client sent it, because applying the defaults sets a missing replica count to 1.
   const hasExplicitCount = !options.rollback && explicitReplicas(wanted) !== undefined;
   const counted = countedSpec(validated, stored, hasExplicitCount);

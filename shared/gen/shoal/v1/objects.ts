@@ -909,6 +909,10 @@ export interface NodeDescription {
     | undefined;
   /** Ports on which processes of the host listen, as `tcp/22`. Reported only while the cluster has users. */
   listeningPorts: string[];
+  /** Absent before version 0.4.0. */
+  listeners?:
+    | HostListeners
+    | undefined;
   /** Absent if the node has no CSI driver and is too old for replicated volumes. */
   storage?:
     | NodeStorage
@@ -975,6 +979,26 @@ export interface HostInventory {
   devices: string[];
   /** Qualified names of the devices in the node's CDI files, such as nvidia.com/gpu=0. */
   cdiDevices: string[];
+}
+
+/** The sockets of a host that a published port could take over. Those of the HTTP proxy and of published ports are omitted. */
+export interface HostListeners {
+  /** At most 256 entries, of which those with a role come first. */
+  sockets: HostListener[];
+  /** True if the node does not forward an ingress port on which a listener with a role accepts other hosts' connections. */
+  areGuarded: boolean;
+}
+
+export interface HostListener {
+  /** tcp or udp. */
+  protocol: string;
+  port: number;
+  /** 0.0.0.0 and :: stand for all addresses. */
+  address: string;
+  /** The name of the process. Empty if it is unknown, as for a socket of the kernel. */
+  program: string;
+  /** ssh, shoal, or empty for any other program. */
+  role: string;
 }
 
 /** The volumes of a node that hold no data: binds that have only their shipped files, and empty volumes of images. */
@@ -8644,6 +8668,7 @@ function createBaseNodeDescription(): NodeDescription {
     diskPressure: undefined,
     diskWarning: undefined,
     listeningPorts: [],
+    listeners: undefined,
     storage: undefined,
     inventory: undefined,
     overlayReach: undefined,
@@ -8725,6 +8750,9 @@ export const NodeDescription: MessageFns<NodeDescription> = {
     }
     for (const v of message.listeningPorts) {
       writer.uint32(242).string(v!);
+    }
+    if (message.listeners !== undefined) {
+      HostListeners.encode(message.listeners, writer.uint32(258).fork()).join();
     }
     if (message.storage !== undefined) {
       NodeStorage.encode(message.storage, writer.uint32(250).fork()).join();
@@ -8952,6 +8980,14 @@ export const NodeDescription: MessageFns<NodeDescription> = {
             message.listeningPorts.push(reader.string());
             continue;
           }
+          case 32: {
+            if (tag !== 258) {
+              break;
+            }
+
+            message.listeners = HostListeners.decode(reader, reader.uint32());
+            continue;
+          }
           case 31: {
             if (tag !== 250) {
               break;
@@ -9049,6 +9085,9 @@ export const NodeDescription: MessageFns<NodeDescription> = {
     message.diskPressure = object.diskPressure ?? undefined;
     message.diskWarning = object.diskWarning ?? undefined;
     message.listeningPorts = object.listeningPorts?.map((e) => e) || [];
+    message.listeners = (object.listeners !== undefined && object.listeners !== null)
+      ? HostListeners.fromPartial(object.listeners)
+      : undefined;
     message.storage = (object.storage !== undefined && object.storage !== null)
       ? NodeStorage.fromPartial(object.storage)
       : undefined;
@@ -9456,6 +9495,176 @@ export const HostInventory: MessageFns<HostInventory> = {
     message.addresses = object.addresses?.map((e) => e) || [];
     message.devices = object.devices?.map((e) => e) || [];
     message.cdiDevices = object.cdiDevices?.map((e) => e) || [];
+    return message;
+  },
+};
+
+function createBaseHostListeners(): HostListeners {
+  return { sockets: [], areGuarded: false };
+}
+
+export const HostListeners: MessageFns<HostListeners> = {
+  encode(message: HostListeners, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.sockets) {
+      HostListener.encode(v!, writer.uint32(10).fork()).join();
+    }
+    if (message.areGuarded !== false) {
+      writer.uint32(16).bool(message.areGuarded);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): HostListeners {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseHostListeners();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.sockets.push(HostListener.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.areGuarded = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<HostListeners>): HostListeners {
+    return HostListeners.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<HostListeners>): HostListeners {
+    const message = createBaseHostListeners();
+    message.sockets = object.sockets?.map((e) => HostListener.fromPartial(e)) || [];
+    message.areGuarded = object.areGuarded ?? false;
+    return message;
+  },
+};
+
+function createBaseHostListener(): HostListener {
+  return { protocol: "", port: 0, address: "", program: "", role: "" };
+}
+
+export const HostListener: MessageFns<HostListener> = {
+  encode(message: HostListener, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.protocol !== "") {
+      writer.uint32(10).string(message.protocol);
+    }
+    if (message.port !== 0) {
+      writer.uint32(16).uint32(message.port);
+    }
+    if (message.address !== "") {
+      writer.uint32(26).string(message.address);
+    }
+    if (message.program !== "") {
+      writer.uint32(34).string(message.program);
+    }
+    if (message.role !== "") {
+      writer.uint32(42).string(message.role);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): HostListener {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseHostListener();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.protocol = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.port = reader.uint32();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.address = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.program = reader.string();
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.role = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<HostListener>): HostListener {
+    return HostListener.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<HostListener>): HostListener {
+    const message = createBaseHostListener();
+    message.protocol = object.protocol ?? "";
+    message.port = object.port ?? 0;
+    message.address = object.address ?? "";
+    message.program = object.program ?? "";
+    message.role = object.role ?? "";
     return message;
   },
 };

@@ -675,6 +675,35 @@ test('task traffic is counted on request and read from the namespace of its atta
   await plane.close();
 });
 
+test('an ingress port is not forwarded while the host keeps it', async (t) => {
+  const { plane, kernel, run } = await make();
+  const network = 'ingress00000000000000000';
+  plane.keepPorts([{ protocol: 'tcp', port: 22 }]);
+  plane.setView(
+    view({
+      ...plain(),
+      networks: [{ id: network, name: 'ingress', vni: 4096, subnet: '10.0.0.0/24', ingress: true }],
+      services: [
+        {
+          ...{ id: 'git', name: 'git', network, vip: '10.0.0.2' },
+          ports: [
+            [22, 22, 'tcp'],
+            [22, 22, 'udp'],
+          ],
+          tasks: [{ id: 'git1', node: 'node2', address: '10.0.0.11' }],
+        },
+      ],
+    }),
+  );
+  const forwarded = async () => {
+    await run();
+    return [...(kernel.space(undefined).sets?.get('ports')?.keys() ?? [])].sort();
+  };
+  t.deepEqual(await forwarded(), ['udp . 22']);
+  plane.keepPorts([]);
+  t.deepEqual(await forwarded(), ['tcp . 22', 'udp . 22']);
+});
+
 test('connections to a service without backends are held and reported if it opts in', async (t) => {
   const { plane, kernel, run } = await make();
   const ingress = 'ingress00000000000000000';

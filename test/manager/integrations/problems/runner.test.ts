@@ -358,3 +358,36 @@ test('in a large cluster, the change of one task reads only the tasks of its ser
   t.deepEqual(told, ['begin service-incomplete: 99 of 100 replicas are running']);
   await end();
 });
+
+test("a published port is a problem while a host's program listens on it", async (t) => {
+  const { store, writer, clock, end } = await watched();
+  t.teardown(end);
+  const ports = [{ protocol: 'tcp', publishedPort: 22, targetPort: 22, publishMode: 'ingress' }];
+  const mode = { $case: 'replicated', value: { replicas: 0 } } as const;
+  const git = serviceFixture({
+    id: 'git',
+    spec: { mode, endpoint: { ports } },
+    endpoint: { ports },
+  });
+  await writer.write([
+    createAction('service', git),
+    createAction('node', nodeFixture({ id: 'n' })),
+  ]);
+  const causeWith = async (
+    port: number,
+    areGuarded: boolean,
+    state: NodeState = NodeState.READY,
+  ) => {
+    const sockets = [{ protocol: 'tcp', port, address: '0.0.0.0', program: 'sshd', role: 'ssh' }];
+    const description = { hostname: 'h1', listeners: { sockets, areGuarded } };
+    const node = Node.fromPartial({ ...store.get('node', 'n'), status: { state }, description });
+    await writer.write([updateAction('node', node)]);
+    await clock.advance(10_000);
+    return store.get('alert', 'port-conflict/git')?.message;
+  };
+  const inUse = 'port 22/tcp is already in use by sshd on node h1';
+  t.is(await causeWith(2222, false), undefined);
+  t.is(await causeWith(22, false), `${inUse}: the service receives its connections`);
+  t.is(await causeWith(22, true, NodeState.DOWN), `${inUse}: the service cannot be reached there`);
+  t.is(await causeWith(2222, true), undefined);
+});

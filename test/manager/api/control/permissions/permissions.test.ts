@@ -105,8 +105,8 @@ async function setUp() {
 
 /** Settings that an operator cannot add, but that do not prevent other updates once an administrator has added them. */
 const RESTRICTED: readonly [string, Parts, RegExp][] = [
-  ['the SSH port', port(22), /reserved for the hosts/],
-  ['the control port in host mode', port(2377, { publishMode: 'host' }), /reserved/],
+  ['the port of the Engine API', port(2375), /reserved for the hosts/],
+  ['the TLS port of the Engine API in host mode', port(2376, { publishMode: 'host' }), /reserved/],
   ["a port that the manager's host listens on", port(9100), /node h1 listens/],
   ['a port that another node reported', port(123, { protocol: 'udp' }), /node h2 listens/],
   ["another team's host-mode port", port(8443, { publishMode: 'host' }), /outside the scope/],
@@ -211,6 +211,14 @@ for (const [what, parts, message] of RESTRICTED) {
     await t.throwsAsync(the.update(operator, {}, { rollback: true }), { ...DENIED, message });
   });
 }
+
+test('an operator is denied the ports of SSH and Shoal', async (t) => {
+  const the = await setUp();
+  for (const parts of [port(22), port(2377, { publishMode: 'host' })]) {
+    const creation = the.by(operator).create({ object: service(parts) });
+    await t.throwsAsync(creation, { ...DENIED, message: /reserved for the hosts/ });
+  }
+});
 
 /** Privileges that the containers can use. */
 const GRANTS: readonly [string, object, RegExp][] = [
