@@ -23,7 +23,7 @@ const CRASH_LOOP_MS = 600_000;
 const ENDED = ['complete', 'shutdown', 'failed', 'rejected', 'remove', 'orphaned'];
 
 export const hasEnded = ({ Status }: TaskJson): boolean => ENDED.includes(Status.State);
-export const hasFailed = ({ Status }: TaskJson): boolean =>
+const hasFailed = ({ Status }: TaskJson): boolean =>
   Status.State === 'failed' || Status.State === 'rejected';
 export const isWanted = ({ DesiredState }: TaskJson): boolean =>
   DesiredState !== 'shutdown' && DesiredState !== 'remove';
