@@ -47,7 +47,7 @@ type Heard = SessionReport & Readonly<{ session: NodeSession; appliedRevision: n
 
 type Seen = NodeEvidence & {
   heard: Heard | undefined;
-  /** Unlike `heard`, it ignores a manager's report for its own node's agent. */
+  /** Unlike `heard`, it counts only the agent's own messages, and no TCP probe or report of its manager. */
   contact: Contact | undefined;
   /** When the node's agent announced its shutdown with a goodbye message. Earlier heartbeats no longer count. */
   departedAtMs: number | undefined;
@@ -270,7 +270,7 @@ export class Liveness {
     seen.departedAtMs = undefined;
     forgetStallsBefore(seen, atMs);
     const moment = { nowMs, periodMs: this.#periodMs, index: view.index };
-    if (!session.vouched) seen.contact = heardAt(seen.contact, atMs, moment);
+    if (!session.vouched && !session.probing) seen.contact = heardAt(seen.contact, atMs, moment);
     seen.heard = {
       atMs: Math.max(atMs, known?.atMs ?? atMs),
       manager,

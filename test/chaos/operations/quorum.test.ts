@@ -53,13 +53,13 @@ test('a stop is safe while the managers cannot know of a partition', (t) => {
 });
 
 test('a stop is not safe once a silent or restarted host could have been noticed', (t) => {
-  const members = ['++++++ssss++', '++++++++++++', '++++++++++++'];
+  const members = ['++++++++++ssss++', '+'.repeat(16), '+'.repeat(16)];
   const withFault = (one: Observations['faults'][number]) =>
-    causes(observe(members, { faults: [one], quorumTimesMs: [5_000, 11_000] }));
-  t.deepEqual(withFault(fault('partition', 'h2', 1, 10)), ['planned stop']);
+    causes(observe(members, { faults: [one], quorumTimesMs: [9_000, 15_000] }));
+  t.deepEqual(withFault(fault('partition', 'h2', 1, 14)), ['planned stop']);
   t.deepEqual(withFault(fault('power loss', 'h2', 1, 3)), ['planned stop']);
   t.deepEqual(withFault(fault('partition', 'h2', 1, 3)), ['stop before a fault was visible']);
-  t.deepEqual(withFault(fault('loss', 'h2', 1, 10)), ['stop before a fault was visible']);
+  t.deepEqual(withFault(fault('loss', 'h2', 1, 14)), ['stop before a fault was visible']);
 });
 
 test('only faults on the hosts of two members count as faults alone', (t) => {

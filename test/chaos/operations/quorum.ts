@@ -20,13 +20,17 @@ const HARMLESS: readonly FaultKind[] = [
   'kill shoald',
 ];
 
-/** The faults that end a host's heartbeats, and the time that the managers have to notice. A deaf host sends a few more. */
+/** The test's clusters have a long heartbeat period, so that a busy machine does not get nodes marked as down. */
+export const HEARTBEAT_MS = 5_000;
+/** The leader notices a silent host after a heartbeat period and 1 s. Another second is for the commit of a permission. */
+const SILENCE_MS = HEARTBEAT_MS + 2_000;
+/** The faults that end a host's heartbeats, and the time until the leader notices. A deaf host sends one more. */
 const NOTICE_MS: Partial<Record<FaultKind, number>> = {
-  'power loss': 3_000,
-  'freeze host': 3_000,
-  partition: 3_000,
-  mute: 3_000,
-  deaf: 6_000,
+  'power loss': SILENCE_MS,
+  'freeze host': SILENCE_MS,
+  partition: SILENCE_MS,
+  mute: SILENCE_MS,
+  deaf: SILENCE_MS + HEARTBEAT_MS,
 };
 
 export type Span = Readonly<{ fromMs: number; toMs: number }>;

@@ -13,6 +13,7 @@ import { type ClusterState, leftoversOf, readState } from './leftovers.ts';
 import { maintenanceLane, membershipLane } from './node-operations.ts';
 import { type Context, Operator } from './operator.ts';
 import type { Observations } from './quorum.ts';
+import { HEARTBEAT_MS } from './quorum.ts';
 import { FIRST_FILE, IMAGES, SLOTS, VOLUMES } from './stack.ts';
 import { StackOperations } from './stack-operations.ts';
 import { type RunRecord, STORES, violationsOf } from './verdict.ts';
@@ -27,8 +28,6 @@ const PACES = {
   normal: { faultSpacing: 11, faultLength: 7, pause: 1 },
   fast: { faultSpacing: 4, faultLength: 2, pause: 0.05 },
 } as const;
-/** A node is marked as down after three of these periods. */
-const HEARTBEAT = '5s';
 const REPORT_MS = 60_000;
 
 export type OperationsOptions = Readonly<{
@@ -135,7 +134,7 @@ async function runOn(context: Context, options: OperationsOptions): Promise<RunR
 async function setUp(context: Context, stack: StackOperations): Promise<void> {
   const { admin, hosts, journal, directory, signal } = context;
   journal.progress(`cluster ${hosts.name} is up, deploying the stack`);
-  await admin.docker(`swarm update --dispatcher-heartbeat ${HEARTBEAT}`);
+  await admin.docker(`swarm update --dispatcher-heartbeat ${HEARTBEAT_MS}ms`);
   await promisify(execFile)('bash', [`${import.meta.dirname}/images.sh`, directory], { signal });
   const host = await admin.manager();
   for (const [name, image] of Object.entries(IMAGES))

@@ -6,13 +6,18 @@ import { LivenessDigest } from '../../../../shared/gen/shoal/v1/peer.ts';
 
 /**
  * Takes a character for each second of a leader's term. `+` is a heartbeat, `v` the manager's report for its own
- * restarting agent, `s` a summary of steady sessions, and `.` silence.
+ * restarting agent, `p` a successful TCP probe, `s` a summary of steady sessions, and `.` silence.
  */
 function confirms(seconds: string, version = 0) {
   const [liveness, store] = [new Liveness(), new Store()];
   let sequence = 0;
   for (const [second, sign] of [...seconds].entries()) {
-    const session = { nodeId: 'n1', vouched: sign === 'v', steady: sign === 's' };
+    const session = {
+      nodeId: 'n1',
+      vouched: sign === 'v',
+      probing: sign === 'p',
+      steady: sign === 's',
+    };
     const isListed = sign === 's' ? sequence === 0 : sign !== '.';
     const series = sign === 's' ? { sequence: sequence++, steady: { silentMs: 0 } } : undefined;
     const digest = { managerId: 'm1', sessions: isListed ? [session] : [], series };
@@ -34,6 +39,7 @@ for (const [title, seconds, expected] of [
   ['its node has just returned', `${SETTLED}...+++`, false],
   ['its node returned 10 s ago', `${SETTLED}...${SETTLED}`, true],
   ['only its manager reports', `${SETTLED}vvv`, false],
+  ['only its kernel responds', `${SETTLED}ppp`, false],
   ['only summaries have reported its node', 's'.repeat(30), true],
   ['its node is listed again after many summaries', `${'s'.repeat(30)}+`, true],
 ] as const) {
