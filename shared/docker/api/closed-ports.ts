@@ -1,5 +1,5 @@
-import type { ClosedPorts, TaskStatus } from '../../gen/shoal/v1/objects.ts';
-
+/** The message of the same name, declared here because the dashboard cannot import generated code. */
+type ClosedPorts = Readonly<{ ports: readonly number[]; listensElsewhere: boolean }>;
 type ClosedPortsJson = Readonly<{ Ports: readonly number[]; ListensElsewhere: boolean }>;
 
 /** The fields of a task's status that list closed ports. They are not in Docker's API. */
@@ -10,7 +10,11 @@ export type ClosedPortFields = Readonly<{
   ClosedTargets?: ClosedPortsJson;
 }>;
 
-export function closedPortFields(status: TaskStatus | undefined): ClosedPortFields {
+export function closedPortFields(
+  status:
+    | Readonly<Partial<Record<'closedPorts' | 'closedTargets', ClosedPorts | undefined>>>
+    | undefined,
+): ClosedPortFields {
   const { closedPorts, closedTargets } = status ?? {};
   const json = (closed: ClosedPorts) => ({
     Ports: closed.ports,
