@@ -36,7 +36,7 @@ groups:
         annotations:
           summary: 'No manager reports the list of problems, so most rules cannot fire: upgrade to Shoal 0.4.0 or later'
 
-  # These rules select entries of the list of problems. ShoalProblem covers the kinds that have no other rule.
+  # These rules select entries of the list of problems. Other metrics only add labels. ShoalProblem covers the kinds that have no other rule.
   - name: shoal-problems
     rules:
       - alert: ShoalManagerUnreachable
@@ -46,7 +46,10 @@ groups:
         annotations:
           summary: 'A manager is unreachable, or one more failure would end the quorum: see shoal status'
       - alert: ShoalNodeNotReady
-        expr: max by (hostname) (label_replace(shoal_problem{kind="node-down"}, "hostname", "$1", "object", "(.*)"))
+        expr: >-
+          max by (hostname, role) (shoal_node_ready)
+          and on (hostname) max by (hostname) (label_replace(shoal_problem{kind="node-down"}, "hostname", "$1", "object", "(.*)"))
+          or on (hostname) max by (hostname) (label_replace(shoal_problem{kind="node-down"}, "hostname", "$1", "object", "(.*)"))
         for: 2m
         labels: {severity: warning}
         annotations:
@@ -113,13 +116,19 @@ groups:
         annotations:
           summary: 'No certificate can be obtained for {{ $labels.host }}: see shoal status'
       - alert: ShoalAutoscaleSourceFails
-        expr: max by (service) (label_replace(shoal_problem{kind="metric-unreadable"}, "service", "$1", "object", "(.*)"))
+        expr: >-
+          max by (service, metric) (shoal_autoscale_source_error) == 1
+          and on (service) max by (service) (label_replace(shoal_problem{kind="metric-unreadable"}, "service", "$1", "object", "(.*)"))
+          or on (service) max by (service) (label_replace(shoal_problem{kind="metric-unreadable"}, "service", "$1", "object", "(.*)"))
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: '{{ $labels.service }} cannot be autoscaled, because a metric cannot be read: see shoal status'
       - alert: ShoalRouteErrors
-        expr: max by (service) (label_replace(shoal_problem{kind="route-errors"}, "service", "$1", "object", "(.*)"))
+        expr: >-
+          sum by (service, route) (rate(shoal_http_errors_total[5m])) > 0
+          and on (service) max by (service) (label_replace(shoal_problem{kind="route-errors"}, "service", "$1", "object", "(.*)"))
+          or on (service) max by (service) (label_replace(shoal_problem{kind="route-errors"}, "service", "$1", "object", "(.*)"))
         labels: {severity: warning}
         annotations:
           summary: 'More than 5% of the requests to a route of {{ $labels.service }} fail: see shoal route ls'

@@ -203,10 +203,10 @@ test('the Prometheus rules select the problems of the metric, and cover every ki
   const listed = kinds.filter((kind) => kind !== 'no-quorum' && kind !== 'disk-pressure');
   const tests = [
     {
-      input_series: lasting(nodeDown),
+      input_series: [nodeDown, 'shoal_node_ready{hostname="h2",role="worker"}'].flatMap(lasting),
       promql_expr_test: expecting(
-        `max by (alertname, hostname) (${firing})`,
-        '{alertname="ShoalNodeNotReady",hostname="h2"}',
+        `max by (alertname, hostname, role) (${firing})`,
+        '{alertname="ShoalNodeNotReady",hostname="h2",role="worker"}',
       ),
     },
     {
