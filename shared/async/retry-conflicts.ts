@@ -6,7 +6,7 @@ const DEFAULT_ATTEMPTS = 5;
 export type ConflictPolicy = Readonly<{
   /** Maximum number of attempts. The default is 5. */
   attempts?: number;
-  /** Reports whether an error is a conflict. The default accepts a ShoalError with the code `out-of-sequence`. */
+  /** Reports whether an error is a conflict. The default accepts a ShoalError with the code `out-of-sequence`, also as a `cause`. */
   isConflict?: (error: unknown) => boolean | Promise<boolean>;
   /** The pause between attempts. Without it, the next attempt starts immediately. */
   pause?: Readonly<{ clock: Clock; delayMs: number; signal?: AbortSignal | undefined }>;
@@ -18,7 +18,7 @@ export type ConflictPolicy = Readonly<{
  */
 export async function retryConflicts<T>(
   attempt: () => Promise<T>,
-  { attempts = DEFAULT_ATTEMPTS, isConflict = isOutOfSequence, pause }: ConflictPolicy = {},
+  { attempts = DEFAULT_ATTEMPTS, isConflict = isCausedByConflict, pause }: ConflictPolicy = {},
 ): Promise<T> {
   for (let count = 1; ; count++) {
     try {
@@ -32,6 +32,11 @@ export async function retryConflicts<T>(
 
 export function isOutOfSequence(error: unknown): boolean {
   return isShoalError(error, 'out-of-sequence');
+}
+
+/** The Engine API wraps the errors of the control plane. */
+function isCausedByConflict(error: unknown): boolean {
+  return isOutOfSequence(error instanceof Error && !isShoalError(error) ? error.cause : error);
 }
 
 /** Reports whether a write failed because one of its objects was changed or removed after it was read. */

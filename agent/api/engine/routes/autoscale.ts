@@ -1,4 +1,4 @@
-import { isOutOfSequence, retryConflicts } from '../../../../shared/async/retry-conflicts.ts';
+import { retryConflicts } from '../../../../shared/async/retry-conflicts.ts';
 import { ShoalError } from '../../../../shared/errors.ts';
 import type { AutoscaleSpec } from '../../../../shared/gen/shoal/v1/autoscale.ts';
 import type { Service } from '../../../../shared/gen/shoal/v1/objects.ts';
@@ -68,29 +68,25 @@ async function change(deps: Deps, call: Call): Promise<Reply> {
   }
   const control = deps.access.control(call.caller);
   // The autoscaler or another client can change the service between the read and the write.
-  const isConflict = (error: unknown) => error instanceof Error && isOutOfSequence(error.cause);
-  return await retryConflicts(
-    async () => {
-      const service = await control.get('service', call.params.id ?? '', call.signal);
-      if (service.spec === undefined) throw new HttpError(404, 'the service has no spec');
-      const wanted = isWhole ? autoscale : withChanges(service, set, unset);
-      const spec = { ...service.spec, autoscale: wanted };
-      const updated = await control.update(
-        {
-          id: service.id,
-          version: service.meta?.version ?? 0,
-          object: { kind: { $case: 'service', value: { ...service, spec } } },
-          rollback: false,
-          registryAuthFrom: '',
-          removeAutoscale: wanted === undefined,
-        },
-        call.signal,
-      );
-      const after = updated.kind?.$case === 'service' ? updated.kind.value : service;
-      return json({ Warnings: autoscaleWarnings(spec, service, after) });
-    },
-    { isConflict },
-  );
+  return await retryConflicts(async () => {
+    const service = await control.get('service', call.params.id ?? '', call.signal);
+    if (service.spec === undefined) throw new HttpError(404, 'the service has no spec');
+    const wanted = isWhole ? autoscale : withChanges(service, set, unset);
+    const spec = { ...service.spec, autoscale: wanted };
+    const updated = await control.update(
+      {
+        id: service.id,
+        version: service.meta?.version ?? 0,
+        object: { kind: { $case: 'service', value: { ...service, spec } } },
+        rollback: false,
+        registryAuthFrom: '',
+        removeAutoscale: wanted === undefined,
+      },
+      call.signal,
+    );
+    const after = updated.kind?.$case === 'service' ? updated.kind.value : service;
+    return json({ Warnings: autoscaleWarnings(spec, service, after) });
+  });
 }
 
 function withChanges(
