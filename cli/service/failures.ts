@@ -37,7 +37,7 @@ export function failuresText(failures: FailuresJson | undefined): string {
     lines.push(
       '',
       `Last log lines of ${Slots[0]?.Name} (task ${Log.TaskID}):`,
-      ...Log.Lines.map((line) => `  | ${line}`),
+      ...Log.Lines.map((line) => `  | ${line.replaceAll('\t', '    ')}`),
       ...[notes].flat().map((note) => `  ${note.replaceAll('\n', ' ')}`),
     );
   }

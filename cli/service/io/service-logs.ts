@@ -54,6 +54,6 @@ export async function lastOutput(
   }
   const text = Buffer.concat(chunks).toString().trimEnd();
   if (text === '') return [];
-  const lines = text.split(/\r?\n/).map((line) => `  ${printable(line)}`);
+  const lines = text.split(/\r?\n/).map((line) => `  ${printable(line.replaceAll('\t', '    '))}`);
   return ['Last log lines:', ...lines, ...[logRemedy(text) ?? []].flat()];
 }
