@@ -1,6 +1,5 @@
 import { creationRefusal } from '../../shared/compose/check-steps.ts';
 import type { ServiceJson, TaskJson } from '../../shared/docker/api/swarm.ts';
-import { CRON_SCHEDULE_LABEL } from '../../shared/labels/names.ts';
 import { serviceExplain } from '../autoscale/autoscale.ts';
 import {
   BUILD_FLAGS,
@@ -26,7 +25,7 @@ import {
   rebalanceService,
   updateService,
 } from '../service/io/change-service.ts';
-import { converge, followUpdate } from '../service/io/converge.ts';
+import { converge, followChange } from '../service/io/converge.ts';
 import { plansOfDocker } from '../service/io/docker-plan.ts';
 import { incompleteDataWarnings } from '../service/io/initializing-tasks.ts';
 import { serviceLogs } from '../service/io/service-logs.ts';
@@ -119,11 +118,7 @@ const create = command({
     const { ID, Warnings } = await createService(engine, body, flags.name, image);
     printLine(ID);
     Warnings?.forEach(warn);
-    // A scheduled job does not start tasks yet, so there is nothing to wait for.
-    const hasToRun = !(flags.label ?? []).some((label) =>
-      label.startsWith(`${CRON_SCHEDULE_LABEL}=`),
-    );
-    if (!flags.detach && hasToRun) await converge(engine, ID);
+    if (!flags.detach) await followChange(engine, ID, 'creation');
   },
 });
 
@@ -213,8 +208,10 @@ const update = command({
       isApplied: (current) => hasImage(current.Spec, image),
     });
     [...warnings, ...stopped].forEach(warn);
-    printLine(`${name} updated to ${image}`);
-    if (!flags.detach) await followUpdate(engine, ID);
+    if (!flags.detach) await followChange(engine, ID, 'update');
+    printLine(
+      flags.detach ? `started the update of ${name} to ${image}` : `${name} updated to ${image}`,
+    );
   },
 });
 
@@ -313,7 +310,7 @@ const abort = command({
       isApplied: (current) => current.UpdateStatus?.State?.startsWith('rollback') === true,
     });
     printLine(`aborted the update of ${name}`);
-    if (!flags.detach) await followUpdate(engine, ID);
+    if (!flags.detach) await followChange(engine, ID, 'rollback');
   },
 });
 

@@ -1,32 +1,41 @@
+import { isSettled, unreadyWarnings } from '../../../shared/deploy/order.ts';
 import { serviceState } from '../../../shared/deploy/service-state.ts';
-import type { ServiceJson } from '../../../shared/docker/api/swarm.ts';
+import type { ServiceJson, TaskJson } from '../../../shared/docker/api/swarm.ts';
+import { CRON_SCHEDULE_LABEL } from '../../../shared/labels/names.ts';
 import { completions } from '../../../shared/model/jobs/completions.ts';
-import { updateObstacle } from '../../../shared/model/service/waiting.ts';
 import type { Engine } from '../../engine/io/engine.ts';
 import { follow } from '../../follow/io/follow.ts';
-import { reasonPrinter } from '../../output/io/output.ts';
+import { warn } from '../../output/io/output.ts';
+import { lastOutput } from './service-logs.ts';
+import { watchServices } from './service-watch.ts';
 
 const CONVERGE_TIMEOUT_MS = 300_000;
+const TIMEOUTS_MS = { creation: CONVERGE_TIMEOUT_MS, update: 3_600_000, rollback: 3_600_000 };
 
-/** Waits until the desired number of tasks is running, or until a job completes. Shows progress on a terminal. */
-export function converge(engine: Engine, id: string, signal?: AbortSignal): Promise<void> {
-  return waitForTasks(engine, id, () => undefined, signal);
-}
-
-/** Like `converge`, but also waits while the update cannot stop its next task, and prints why. */
-export function followUpdate(engine: Engine, id: string): Promise<void> {
-  return waitForTasks(engine, id, updateObstacle);
-}
-
-async function waitForTasks(
+/**
+ * Waits until a change of a service has finished and its tasks have survived the monitor period, as a deployment does.
+ * Throws if the tasks keep failing, or if an update is paused or rolled back.
+ */
+export async function followChange(
   engine: Engine,
   id: string,
-  obstacleOf: (service: ServiceJson) => string | undefined,
-  signal?: AbortSignal,
+  change: keyof typeof TIMEOUTS_MS,
 ): Promise<void> {
-  let end = performance.now() + CONVERGE_TIMEOUT_MS;
-  const showReasons = reasonPrinter();
-  let lastObstacle: string | undefined;
+  const service = await engine.get<ServiceJson>(`/services/${id}`);
+  const { Name, Labels } = service.Spec;
+  // A scheduled job does not start tasks yet, so there is nothing to wait for.
+  if (Labels?.[CRON_SCHEDULE_LABEL] !== undefined) return;
+  if (completions(service) !== undefined) return converge(engine, id);
+  const updated = new Set(change === 'update' ? [Name] : []);
+  const { signal = new AbortController().signal } = engine;
+  const options = { withinMs: TIMEOUTS_MS[change], updated, signal };
+  const states = await watchServices(engine, [Name], options, (all) => isSettled(all, new Set()));
+  unreadyWarnings(states).forEach(warn);
+}
+
+/** Waits until the desired number of tasks is running, or until a job completes. Shows progress on a terminal. */
+export async function converge(engine: Engine, id: string, signal?: AbortSignal): Promise<void> {
+  const end = performance.now() + CONVERGE_TIMEOUT_MS;
   const operation = { subject: 'the tasks', check: `shoal service ps ${id}`, signal };
   await follow(operation, async (show) => {
     const [service] = await engine.get<ServiceJson[]>(
@@ -38,24 +47,14 @@ async function waitForTasks(
     show(text);
     if (service === undefined)
       throw new Error('the service was removed while waiting for its tasks');
-    const obstacle = obstacleOf(service);
-    showReasons(obstacle === undefined ? [] : [obstacle]);
-    // The tasks get the whole time to start after the update has waited.
-    if (lastObstacle !== undefined && obstacle === undefined)
-      end = performance.now() + CONVERGE_TIMEOUT_MS;
-    lastObstacle = obstacle;
-    if (obstacle !== undefined && performance.now() > end)
-      throw new Error(
-        `the update of ${service.Spec.Name} has not finished, and continues when the cause is fixed: ${obstacle}`,
-      );
     if (job === undefined && service.Spec.Mode.Replicated?.Replicas !== 0) checkSteps(service);
     // A new global job has no tasks at first, so 0 of 0 does not mean that it is complete.
     if (job && job.done >= job.total && (job.total > 0 || service.Spec.Mode.ReplicatedJob))
       return true;
+    if (job) await checkJob(engine, service);
     const wanted = service.Spec.Mode.Replicated?.Replicas ?? desired;
     if (
       job === undefined &&
-      obstacle === undefined &&
       running === desired &&
       running >= Math.min(wanted, desired) &&
       (desired > 0 || wanted === 0)
@@ -68,6 +67,16 @@ async function waitForTasks(
       );
     return undefined;
   });
+}
+
+/** Throws if a task of the job's current run has failed and will not be retried. */
+async function checkJob(engine: Engine, service: ServiceJson): Promise<void> {
+  const filters = { service: [service.ID], '_up-to-date': ['true'] };
+  const tasks = await engine.get<TaskJson[]>('/tasks', filters);
+  const { name, failure, failedTask } = serviceState(service, tasks);
+  if (failure === undefined) return;
+  const output = failedTask ? await lastOutput(engine, failedTask) : [];
+  throw new Error([`${name}: ${failure}`, ...output].join('\n'));
 }
 
 /** Throws if a service can have no tasks, because it has no earlier version and its `pre_start` steps have stopped. */

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import type { Engine } from '../../../cli/engine/io/engine.ts';
 import { updateNode, waitFor } from '../../../cli/provision/io/nodes.ts';
 import { sha256 } from '../../../cli/provision/io/package-files.ts';
+import { converge } from '../../../cli/service/io/converge.ts';
 import { removeAction } from '../../../manager/store/tables.ts';
 import type { NodeJson } from '../../../shared/docker/api/swarm.ts';
 import { TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
@@ -51,7 +52,19 @@ const tasksIn = (host: EngineHost, state: TaskState) =>
   [...host.store.all('task')].filter(({ status }) => status?.state === state);
 const runningOn = (host: EngineHost, name: string) =>
   tasksIn(host, TaskState.RUNNING).filter((task) => task.nodeId === nodeId(host, name)).length;
-const createWeb = ({ shoal }: Setting) => shoal('service create --name web --replicas 2 web:1');
+const createWeb = async ({ engine }: Setting, Labels: object = {}) => {
+  const TaskTemplate = { ContainerSpec: { Image: 'web:1' } };
+  const Mode = { Replicated: { Replicas: 2 } };
+  const spec = {
+    Name: 'web',
+    Labels,
+    TaskTemplate,
+    Mode,
+    UpdateConfig,
+    RollbackConfig: UpdateConfig,
+  };
+  await converge(engine, (await engine.post<{ ID: string }>('/services/create', spec)).ID);
+};
 
 async function writeStack({ host }: Setting, image: string): Promise<void> {
   const deploy = '{update_config: {monitor: 1ms}, rollback_config: {monitor: 1ms}}';
@@ -158,7 +171,7 @@ export const SCENARIOS: readonly Scenario[] = [
     line: 'service update web --image web:2',
     prepare: createWeb,
     once: UPDATE,
-    isDone: (host) => imageOf(host) === 'web:2',
+    isDone: (host) => service(host)?.updateStatus?.state === 'completed',
   },
   {
     line: 'service run-now job',
@@ -168,13 +181,14 @@ export const SCENARIOS: readonly Scenario[] = [
   },
   {
     line: 'service abort web',
-    async prepare({ shoal, host }) {
-      await shoal('service create --name web --replicas 2 -l shoal.update-canary=1 web:1');
+    async prepare(setting) {
+      const { shoal, host } = setting;
+      await createWeb(setting, { 'shoal.update-canary': '1' });
       await shoal('service update -d web --image web:2');
       await waitFor('the update', 60_000, async () => service(host)?.updateStatus !== undefined);
     },
     once: UPDATE,
-    isDone: (host) => imageOf(host) === 'web:1',
+    isDone: (host) => service(host)?.updateStatus?.state === 'rollback_completed',
   },
   {
     line: 'service rebalance web',

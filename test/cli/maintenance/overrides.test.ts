@@ -144,20 +144,22 @@ test('node remove --force does not abandon a volume that only waits for replicas
 });
 
 test('service update does not succeed while the update waits for replicas', async (t) => {
-  const service = (Message: string) => ({
+  const service = (Message: string, State = 'updating') => ({
     ID: 'db',
     Version: { Index: 1 },
     Spec: { Name: 'db', Mode: { Replicated: { Replicas: 3 } }, TaskTemplate: {} },
     ServiceStatus: { RunningTasks: 3, DesiredTasks: 3 },
-    UpdateStatus: { State: 'updating', Message },
+    UpdateStatus: { State, Message },
   });
   const inTurn = [REASON, REASON, 'update in progress'].map((message) => [service(message)]);
+  inTurn.push([service('update completed', 'completed')]);
   const { isSuccess, output } = await shoal(t, 'service update db --image postgres:17', {
     'GET /services/db': service(''),
     'GET /services': { inTurn },
+    'GET /tasks': ['a', 'b', 'c'].map((ID) => ({ ...TASK, ID, ServiceID: 'db' })),
   });
   t.deepEqual([isSuccess, inTurn.length], [true, 1]);
-  t.is(output, `${REASON}\ndb updated to postgres:17\n`);
+  t.is(output, `db: ${REASON}\ndb updated to postgres:17\n`);
 });
 
 test('backup now prints the node that delays the backup', async (t) => {

@@ -1,0 +1,40 @@
+// Checks that the commands that change one service end with the true result.
+import { execFile } from 'node:child_process';
+import { promisify } from 'node:util';
+import test, { type ExecutionContext } from 'ava';
+import { CLI } from '../../support/cli.ts';
+import { EngineHost } from '../../support/engine-host.ts';
+import { httpJson } from '../../support/engine-http.ts';
+
+/** Starts a manager that has the service `web`. Its nodes reject the image `missing`. */
+async function start(t: ExecutionContext, Image: string, spec: object, task: object = {}) {
+  const host = await EngineHost.start();
+  t.teardown(() => host.close());
+  const TaskTemplate = { ContainerSpec: { Image }, ...task };
+  await httpJson(host.socketPath, 'POST', '/services/create', {
+    Name: 'web',
+    TaskTemplate,
+    ...spec,
+  });
+  const address = `unix://${host.socketPath}`;
+  return (line: string) =>
+    promisify(execFile)(process.execPath, [CLI, '--host', address, ...line.split(' ')]);
+}
+
+for (const [FailureAction, message] of [
+  ['pause', /web: the update is paused/],
+  ['rollback', /web: the update was rolled back/],
+] as const) {
+  test(`service update fails after the failure action ${FailureAction}`, async (t) => {
+    const UpdateConfig = { FailureAction, Order: 'start-first' };
+    const shoal = await start(t, 'web:1', { UpdateConfig, RollbackConfig: { Monitor: 1 } });
+    const error = await t.throwsAsync(shoal('service update web --image missing:2'), { message });
+    t.like(error, { code: 1, stdout: '' });
+  });
+}
+
+test('service run-now fails if the job fails for good', async (t) => {
+  const RestartPolicy = { Condition: 'none' };
+  const shoal = await start(t, 'missing:1', { Mode: { ReplicatedJob: {} } }, { RestartPolicy });
+  await t.throwsAsync(shoal('service run-now web'), { message: /failed and will not be retried/ });
+});
