@@ -41,7 +41,7 @@ const TABLE = {
     subject: 'service',
     severity: 'warning',
     condition:
-      'A task failed within a minute of its start, a replica failed three times in five minutes, or the restart policy has given up. It ends when the replacements have run for twice as long as the failed tasks, for at least a minute unless the spec has changed, and for at most five. It is critical if every replica fails repeatedly or has given up.',
+      'A task failed within a minute of its start, a replica failed three times in five minutes, or the restart policy has given up. It ends when the replacements have run for twice as long as the failed tasks, for at least a minute unless the spec has changed, and for at most five. It is critical if every replica fails repeatedly or has given up, except for a service without ports or routes that exits with 0. It is only advice for failures during the release that creates the service, unless that release fails.',
     delayMs: 0,
     remedy: `${EXPLAIN} for the last log lines, fix the cause and deploy again`,
   },

@@ -1,5 +1,7 @@
 // The rules about failed tasks.
 import { type Service, type Task, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
+import { STACK_LABEL } from '../../../shared/labels/names.ts';
+import { routesOfSpec } from '../../../shared/model/http/service-routes.ts';
 import { jobIterationOf } from '../../../shared/model/jobs/jobs.ts';
 import { isWanted } from '../../../shared/model/service/task-state.ts';
 import { isDown } from '../../../shared/volumes/health.ts';
@@ -22,6 +24,9 @@ const REPEATED = 3;
 const WINDOW_MS = 5 * 60_000;
 /** The minimum time that the task of a changed spec must run to end a crash loop. It is the default monitor period. */
 const NEW_SPEC_PROOF_MS = 5_000;
+
+const WORKER_REMEDY =
+  'if the program is meant to exit, set restart: "no", a restart delay of at least a minute, or a schedule with x-cron';
 
 /** A slot that has not recovered from its last failure. `untilMs` is when it will have, if its task keeps running. */
 type Crash = Readonly<{ slot: Slot; last: Task; isRepeated: boolean; untilMs: number | undefined }>;
@@ -48,14 +53,38 @@ export function crashLoop(
     isDown(facts.view.get('node', last.nodeId));
   if (crashes.every(isUnobserved)) return { finding: UNOBSERVED, crashed };
   const isTotal = crashes.length === slots.length && crashes.every((one) => rank(one) > 0);
+  const isWorker =
+    !hasClients(service) && crashes.every(({ last }) => stateOf(last) === TaskState.COMPLETE);
   const others = crashes.length > 1 ? ` (${crashes.length} replicas have failed)` : '';
   const untilMs = crashes.reduce((min, one) => Math.min(min, one.untilMs ?? min), Infinity);
   const finding: Finding = {
     cause: `${nameOfTask(facts.view, worst.last)} ${crashText(worst)}: ${failureText(worst.last)}${others}`,
-    ...(isTotal && { severity: 'critical' }),
+    ...(isTotal && !isWorker && { severity: 'critical' }),
+    ...(isWorker && { remedy: WORKER_REMEDY }),
+    ...(crashes.every((one) => isWarmUp(facts, service, one)) && { severity: 'info' }),
     ...(untilMs < Infinity && { recheckAtMs: untilMs }),
   };
   return { finding, crashed };
+}
+
+function hasClients({ spec }: Service): boolean {
+  return routesOfSpec(spec).length > 0 || (spec?.endpoint?.ports.length ?? 0) > 0;
+}
+
+/**
+ * Reports whether a replica last failed during the release that created its service, unless that release has failed. A
+ * program often exits until its database is up, and the release decides whether that is a failure.
+ */
+function isWarmUp({ view }: Facts, { meta, spec }: Service, { slot, last }: Crash): boolean {
+  if (hasGivenUp(slot)) return false;
+  return view
+    .byKey('release', 'stack', spec?.labels[STACK_LABEL] ?? '')
+    .some(
+      (release) =>
+        (release.meta?.createdAtMs ?? 0) <= (meta?.createdAtMs ?? 0) &&
+        (release.state === 'deploying' ||
+          (release.state === 'deployed' && changedAtMs(last) <= release.finishedAtMs)),
+    );
 }
 
 /** `sinceMs` is the start of the active problem, if there is one. */

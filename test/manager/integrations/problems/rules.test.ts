@@ -80,6 +80,11 @@ function web(fields: ServiceShape, ...tasks: TaskShape[]): Objects {
   return { service: [service], task };
 }
 
+const firstRelease = (fields: Shape<typeof Release.fromPartial>): Objects => ({
+  ...web({ spec: { labels: { [STACK_LABEL]: 'shop' } } }, FAILED, FAILED, FAILED, RUNNING),
+  release: [Release.fromPartial({ id: 'shop/1', stack: 'shop', ...fields })],
+});
+
 const cluster = (fields: Shape<typeof Cluster.fromPartial>): Objects => ({
   cluster: [clusterFixture(fields)],
 });
@@ -128,6 +133,12 @@ const ROWS: readonly (readonly [title: string, objects: Objects, afterMs: number
   ['a service that was allowed to finish', web({ spec: { labels: { [MAY_FINISH_LABEL]: 'true' } } }, COMPLETE), DAY, NONE],
   ['a script whose restart delay is its schedule', web({ spec: { task: { restart: { delayNs: 3600e9 } } } }, COMPLETE, { desiredState: TaskState.READY, status: { state: TaskState.READY } }), HOUR, NONE],
   ['a server that exits with 0 at once', web({}, COMPLETE, RUNNING), 2_000, /^crash-loop warning: web\.1 .*code 0, but must keep running$/],
+  ['a worker that exits with 0 after each batch', web({}, COMPLETE, COMPLETE, COMPLETE, RUNNING), 2_000, /^crash-loop warning/],
+  ['a server that keeps exiting with 0', web({ spec: ROUTED }, COMPLETE, COMPLETE, COMPLETE, RUNNING), 2_000, /^crash-loop critical/],
+  ['crashes while the first release is deploying', firstRelease({ state: 'deploying' }), 2_000, /^crash-loop info/],
+  ['crashes before the first release has succeeded', firstRelease({ state: 'deployed', finishedAtMs: Number.MAX_SAFE_INTEGER }), 2_000, /^crash-loop info/],
+  ['crashes after the first release has succeeded', firstRelease({ state: 'deployed', finishedAtMs: 1 }), 2_000, /^crash-loop critical/],
+  ['crashes that have failed the first release', firstRelease({ state: 'failed' }), 2_000, /^crash-loop critical/],
   ['a crash whose replacement has kept running', web({}, FAILED, RUNNING), 2 * MINUTE, NONE],
   ['a crash of an earlier version', web({ specVersion: 2 }, { ...FAILED, specVersion: 1 }, RUNNING), 2_000, NONE],
   ['three crashes of the only replica', web({}, FAILED, FAILED, FAILED, RUNNING), 2_000, /^crash-loop critical: web\.1 has failed 3 times in 5 minutes: exit 1$/],
