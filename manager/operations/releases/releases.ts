@@ -370,7 +370,9 @@ function isRedundant(
   if (!names.every((name) => isEquivalent(recorded.get(name), planned.get(name)))) return false;
   if (!isRunning(newest)) {
     const unblocks = allowDowntime && plan.entries.some(({ live }) => isUpdating(live));
-    return stateOf(newest) === 'deployed' && changesNothing(plan) && !unblocks;
+    // Only a new release ends the problem of the failure that an automatic rollback has reverted.
+    const hasSucceeded = stateOf(newest) === 'deployed' && kindOf(newest) !== 'undo';
+    return hasSucceeded && changesNothing(plan) && !unblocks;
   }
   // A change that the release has applied can have been reverted since.
   const pending = new Set(

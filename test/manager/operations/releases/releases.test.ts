@@ -103,6 +103,15 @@ test('an atomic first release removes its services, and keeps its history and it
   t.regex(releaseFailed(world.history()).cause ?? '', /^release 1 failed and is rolled back: /);
 });
 
+test('deploying the earlier files after an undo ends the problem of the failed release', async (t) => {
+  const world = t.context;
+  await world.deploy([web(1)]);
+  await world.deploy([spec('web', 'bad:2')], { atomic: true });
+  t.like(await world.deploy([web(1)]), { number: 4, state: 'deployed' });
+  t.deepEqual(releaseFailed(world.history()), {});
+  t.is(await world.submit([web(1)]), undefined);
+});
+
 test('an undo skips an update that an earlier release has left paused', async (t) => {
   const world = t.context;
   await world.deploy([web(1)]);
