@@ -154,7 +154,7 @@ const TABLE = {
       'The node is [down](liveness.md), unless a plan is rebooting it. It is a warning if the node is drained, or has left the cluster.',
     delayMs: 0,
     remedy:
-      'check the host, its network and "systemctl status shoald". If the host is gone for good, run "docker node rm --force NAME"',
+      'check the host, its network and "systemctl status shoald". If the host is gone for good, run "shoal node remove --force NAME"',
   },
   'manager-unreachable': {
     subject: 'node',
