@@ -105,7 +105,7 @@ const TABLE = {
     subject: 'service',
     severity: 'warning',
     condition: "The autoscaler's last decision could not read a metric.",
-    delayMs: 0,
+    delayMs: MINUTE,
     remedy: "check the metric's source and its credentials",
   },
   'data-unavailable': {

@@ -159,7 +159,10 @@ test('an unreadable metric raises an alert until a decision can use it', async (
     records: [record('refused')],
   });
   await writer.write([createAction('service', service), createAction('autoscaling', scaling)]);
-  await clock.advance(2_000);
+  // A proxy that has just restarted has no samples for a few seconds.
+  await clock.advance(30_000);
+  t.deepEqual(told, []);
+  await clock.advance(40_000);
   const { meta } = store.get('autoscaling', service.id) ?? {};
   const cured = Autoscaling.fromPartial({ id: service.id, records: [record('')] });
   await writer.write([updateAction('autoscaling', { ...cured, meta })]);
