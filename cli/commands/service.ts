@@ -208,10 +208,8 @@ const update = command({
       isApplied: (current) => hasImage(current.Spec, image),
     });
     [...warnings, ...stopped].forEach(warn);
-    if (!flags.detach) await followChange(engine, ID, 'update');
-    printLine(
-      flags.detach ? `started the update of ${name} to ${image}` : `${name} updated to ${image}`,
-    );
+    if (flags.detach) printLine(`started the update of ${name} to ${image}`);
+    else printLine((await followChange(engine, ID, 'update')) ?? `${name} updated to ${image}`);
   },
 });
 

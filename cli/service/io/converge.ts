@@ -1,6 +1,7 @@
 import { isSettled, unreadyWarnings } from '../../../shared/deploy/order.ts';
 import { serviceState } from '../../../shared/deploy/service-state.ts';
 import type { ServiceJson, TaskJson } from '../../../shared/docker/api/swarm.ts';
+import { messageOf } from '../../../shared/errors.ts';
 import { CRON_SCHEDULE_LABEL } from '../../../shared/labels/names.ts';
 import { completions } from '../../../shared/model/jobs/completions.ts';
 import type { Engine } from '../../engine/io/engine.ts';
@@ -14,23 +15,31 @@ const TIMEOUTS_MS = { creation: CONVERGE_TIMEOUT_MS, update: 3_600_000, rollback
 
 /**
  * Waits until a change of a service has finished and its tasks have survived the monitor period, as a deployment does.
- * Throws if the tasks keep failing, or if an update is paused or rolled back.
+ * Throws if the tasks keep failing, or if an update is paused or rolled back. A canary that waits for the operator is
+ * not a failure, and the result then says how to continue.
  */
 export async function followChange(
   engine: Engine,
   id: string,
   change: keyof typeof TIMEOUTS_MS,
-): Promise<void> {
+): Promise<string | undefined> {
   const service = await engine.get<ServiceJson>(`/services/${id}`);
   const { Name, Labels } = service.Spec;
   // A scheduled job does not start tasks yet, so there is nothing to wait for.
-  if (Labels?.[CRON_SCHEDULE_LABEL] !== undefined) return;
-  if (completions(service) !== undefined) return converge(engine, id);
+  if (Labels?.[CRON_SCHEDULE_LABEL] !== undefined) return undefined;
+  if (completions(service) !== undefined) return converge(engine, id).then(() => undefined);
   const updated = new Set(change === 'update' ? [Name] : []);
   const { signal = new AbortController().signal } = engine;
   const options = { withinMs: TIMEOUTS_MS[change], updated, signal };
-  const states = await watchServices(engine, [Name], options, (all) => isSettled(all, new Set()));
-  unreadyWarnings(states).forEach(warn);
+  try {
+    const states = await watchServices(engine, [Name], options, (all) => isSettled(all, new Set()));
+    unreadyWarnings(states).forEach(warn);
+    return undefined;
+  } catch (error) {
+    const [hint] = /paused: .*use "shoal service promote .*/.exec(messageOf(error)) ?? [];
+    if (hint === undefined) throw error;
+    return `the update of ${Name} is ${hint}`;
+  }
 }
 
 /** Waits until the desired number of tasks is running, or until a job completes. Shows progress on a terminal. */

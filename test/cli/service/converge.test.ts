@@ -38,3 +38,16 @@ test('service run-now fails if the job fails for good', async (t) => {
   const shoal = await start(t, 'missing:1', { Mode: { ReplicatedJob: {} } }, { RestartPolicy });
   await t.throwsAsync(shoal('service run-now web'), { message: /failed and will not be retried/ });
 });
+
+test('service update succeeds when a canary waits for the operator, and says so', async (t) => {
+  const shoal = await start(t, 'web:1', {
+    Labels: { 'shoal.update-canary': '1' },
+    Mode: { Replicated: { Replicas: 2 } },
+    UpdateConfig: { Parallelism: 1, Monitor: 1 },
+  });
+  const { stdout } = await shoal('service update web --image web:2');
+  t.regex(
+    stdout,
+    /^the update of web is paused: 1 of 2 tasks are updated: use "shoal service promote web"/,
+  );
+});
