@@ -39,7 +39,9 @@ export async function settle(
     if (world.nowMs > endMs) world.fail('progress', problem ?? 'the repairs do not end');
   }
   for (const problem of leftovers(world)) world.fail('leftovers', problem);
-  const stale = () => listedProblems(world).filter((text) => !RECORDED.test(text));
+  const isTrue = (text: string) =>
+    RECORDED.test(text) || (text.startsWith('volume-waiting ') && world.storage.hasLostCopies);
+  const stale = () => listedProblems(world).filter((text) => !isTrue(text));
   if (!(await world.reaches(() => stale().length === 0, RECOVERY_MS, ROUND_MS)))
     world.fail('problems', `a repaired cluster has ${stale().join('; ')}`);
   await world.run(0);

@@ -85,6 +85,13 @@ export class Storage {
     this.#world.commit('drbd', [createAction('volume', volume)]);
   }
 
+  /** True if a recovery on new hosts has left the replicated volume without any copy. */
+  get hasLostCopies(): boolean {
+    const world = this.#world;
+    const copies = world.store.get('volume', REPLICATED_ID)?.replication?.copies;
+    return copies?.every((id) => !world.host(id).isOn) ?? false;
+  }
+
   /** A copy is outdated while its host is off, and current again some time later. The last current copy stays current. */
   replicate(): void {
     const world = this.#world;
