@@ -1,8 +1,19 @@
 import type { HostListener } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { SocketEntry } from '../../../shared/io/listening-ports.ts';
+import { MESH_PORT } from '../../../shared/model/network/mesh.ts';
 import { isLoopbackAddress } from '../../../shared/model/network/port-address.ts';
 import { SSH_PORT } from '../../../shared/model/service/port-conflicts.ts';
+import { CONTROL_PORT, DATA_PATH_PORT, RAFT_PORT } from '../../../shared/process/manager-start.ts';
 
+/**
+ * The default ports of the manager process and the kernel's tunnels. No new service can publish them, and they open after
+ * the agent has started, so reporting them would only cause further writes of the node.
+ */
+const CLUSTER_PORTS = [
+  `tcp ${CONTROL_PORT}`,
+  `tcp ${RAFT_PORT}`,
+  ...[DATA_PATH_PORT, DATA_PATH_PORT + 1, MESH_PORT].map((port) => `udp ${port}`),
+];
 /** Bounds the size of the node object. */
 const MAX_LISTENERS = 256;
 const SSH_SERVERS = ['sshd', 'dropbear'];
@@ -28,7 +39,7 @@ export type HostSockets = Readonly<{
 
 type Identity = Pick<HostListener, 'program' | 'role'>;
 
-/** Lists the sockets on which this host's programs listen, except those of published ports and of the HTTP proxy. */
+/** Lists the sockets on which this host's programs listen, except those of published ports, the HTTP proxy and the cluster. */
 export class HostListenerReader {
   readonly #sockets: HostSockets;
   /** The owners of the sockets of the last listing. The value is undefined for a socket of the proxy. */
@@ -52,7 +63,9 @@ export class HostListenerReader {
     const reserved = new Set([...before, ...this.#sockets.reservations()]);
     const sockets = select(
       listed.filter(
-        ({ protocol, port, address }) => !reserved.has(`${protocol} ${port} ${address}`),
+        ({ protocol, port, address }) =>
+          !reserved.has(`${protocol} ${port} ${address}`) &&
+          !CLUSTER_PORTS.includes(`${protocol} ${port}`),
       ),
     );
     const known = await this.#identify(sockets);

@@ -88,7 +88,7 @@ function swarmEvent(change: WatchEvent): SwarmEvent | undefined {
   if (kind.$case === 'autoscaling')
     return change.action === 'remove' ? undefined : scaled(kind.value);
   if (kind.$case === 'volume') return volumeEvent(change, kind.value);
-  if (kind.$case === 'node' && changesOnlyImages(change, kind.value)) return undefined;
+  if (kind.$case === 'node' && changesOnlyInternals(change, kind.value)) return undefined;
   if (kind.$case === 'location') {
     const before = change.previous?.kind;
     return locationEvent(before?.$case === 'location' ? before.value : undefined, kind.value);
@@ -105,11 +105,16 @@ function swarmEvent(change: WatchEvent): SwarmEvent | undefined {
   };
 }
 
-/** Reports whether a node has only reported other images, which its representation in the API does not show. */
-function changesOnlyImages({ action, previous }: WatchEvent, node: Node): boolean {
+/** Reports whether a node has only reported other images or listening sockets, which its representation in the API does not show. */
+function changesOnlyInternals({ action, previous }: WatchEvent, node: Node): boolean {
   const before = action === 'update' && previous?.kind?.$case === 'node' && previous.kind.value;
-  if (!before || sameValue(before.description?.images, node.description?.images)) return false;
-  const rest = (each: Node) => [each.spec, each.status, { ...each.description, images: undefined }];
+  const internals = ({ description }: Node) => [description?.images, description?.listeners];
+  if (!before || sameValue(internals(before), internals(node))) return false;
+  const rest = ({ spec, status, description }: Node) => [
+    spec,
+    status,
+    { ...description, images: undefined, listeners: undefined },
+  ];
   return sameValue(rest(before), rest(node));
 }
 

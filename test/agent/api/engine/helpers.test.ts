@@ -258,6 +258,15 @@ test('swarmEvents() reports the changed attributes of a service and a node', (t)
   );
 });
 
+test('swarmEvents() ignores a node that reports only other listening sockets', (t) => {
+  const sockets = [{ protocol: 'tcp', port: 80, address: '::', program: 'nginx', role: '' }];
+  const before = nodeFixture({ description: { listeners: { sockets: [] } } });
+  const now = nodeFixture({ id: before.id, description: { listeners: { sockets } } });
+  const object = { kind: { $case: 'node', value: now } } as const;
+  const previous = { kind: { $case: 'node', value: before } } as const;
+  t.deepEqual(swarmEvents({ action: 'update', object, previous }), []);
+});
+
 test('swarmEvents() emits a scale event with its reason only when the replica count changes', (t) => {
   const record = {
     from: 1,
