@@ -135,8 +135,8 @@ const MUTANTS: readonly (readonly [string, Fault, file: string, find: string, re
       'restarts an old task with the new spec',
       'a crash of the old tasks',
       'scheduling/orchestrator/restart.ts',
-      'isPaused(service) ? { like: entry.task } : {}',
-      '{}',
+      'isPaused(service) ? { ...options, like: old } : options',
+      'options',
     ],
     [
       'adds a replica with the new spec',
