@@ -244,6 +244,6 @@ function* leftovers({ store, members, ledger, provider }: World): Generator<stri
       yield `${nodeId} keeps a claim`;
   const pool = store.cluster()?.hostPool?.hosts ?? [];
   for (const name of provider.machines.keys())
-    if (!pool.some((host) => host.name === name))
+    if (!pool.some((host) => host.name === name) && !provider.orphans.has(name))
       yield `the pool has forgotten its machine ${name}`;
 }

@@ -11,6 +11,9 @@ const BOOT_MS = 2_000;
 export class Provider implements HostProgram {
   /** The machines that exist, by name. A machine has no host until it has joined. */
   readonly machines = new Map<string, Machine | undefined>();
+  /** The machines that were requested after the backup of a recovery, which the recovered cluster cannot know. */
+  readonly orphans = new Set<string>();
+  readonly #requested = new Set<string>();
   readonly #world: Environment;
 
   constructor(world: Environment) {
@@ -20,6 +23,7 @@ export class Provider implements HostProgram {
   async call(...[action, { text }]: Parameters<HostProgram['call']>): Promise<string | undefined> {
     const world = this.#world;
     const { name } = JSON.parse(text) as { name: string };
+    this.#requested.add(name);
     await sleep(world.clock, CALL_MS);
     if (world.fault(0.1)) return 'the provider is unavailable';
     if (action === 'remove') {
@@ -33,6 +37,12 @@ export class Provider implements HostProgram {
       this.#joinLater(name);
     }
     return undefined;
+  }
+
+  restored(): void {
+    const pool = this.#world.store.cluster()?.hostPool?.hosts ?? [];
+    for (const name of this.#requested)
+      if (!pool.some((host) => host.name === name)) this.orphans.add(name);
   }
 
   #joinLater(name: string): void {

@@ -269,6 +269,7 @@ export class World implements Environment {
     for (const observer of this.observers) observer.restored?.();
     this.#observeStore();
     this.#newHost(started.kind === 'bootstrap' ? started.member.raftId : '');
+    this.provider.restored();
   }
 
   /** Applies a transaction at once. Models and tests use it for writes that are not under test. */
