@@ -17,12 +17,11 @@ docker_is_enabled() {
   return 1
 }
 
-# systemd does not delete the socket file when it stops docker.socket. curl exits with 7 if the connection is refused.
+# systemd does not delete the socket file when it stops docker.socket.
 is_stale_socket() {
   [ -S "$link" ] && [ ! -L "$link" ] || return 1
-  status=0
-  curl --silent --output /dev/null --max-time 5 --noproxy '*' --unix-socket "$link" http://docker/_ping || status=$?
-  [ "$status" = 7 ]
+  # curl would report a denial by its AppArmor profile in the same way as a refused connection.
+  perl -MIO::Socket::UNIX -e 'exit !(!IO::Socket::UNIX->new(Peer => shift, Timeout => 5) && $!{ECONNREFUSED})' "$link" 2>/dev/null
 }
 
 if docker_is_enabled; then

@@ -1,6 +1,7 @@
+import { apiRequest, parseApiResponse } from '../../shared/maintenance/api-request.ts';
 import { quote } from '../../shared/maintenance/shell.ts';
 import type { Address } from '../../shared/net/address.ts';
-import { CURL, MEMBERSHIP_LOCK } from './scripts.ts';
+import { MEMBERSHIP_LOCK, SOCKET } from './scripts.ts';
 
 export type Listener = Readonly<{ port: number; protocol: string; program: string }>;
 
@@ -63,7 +64,7 @@ export function factsScript(managers: readonly Address[]): string {
   return String.raw`set +e
 exec 2>/dev/null
 fact() { printf '\n@@ %s\n' "$1"; }
-fact time; date +%s%3N
+fact time; date +%s.%N
 [ ! -r ${MEMBERSHIP_LOCK} ] || flock -w 600 ${MEMBERSHIP_LOCK} true
 fact hostname; uname -n
 fact os; cat /etc/os-release
@@ -84,7 +85,7 @@ fact package; dpkg-query -W -f '$''{db:Status-Status}' shoal
 fact shoal; command -v shoal
 fact relay; shoal context --help >/dev/null && echo yes
 fact state; ls /var/lib/shoal/node.json
-fact info; ${CURL} -f -m 30 http://shoal/info
+fact info; ${apiRequest({ socket: SOCKET, path: '/info', timeoutSeconds: 30 })}
 fact ssh; echo "$SSH_CONNECTION"
 fact addresses; ip -o address show scope global | awk '{print $4}'
 fact routes; ip -4 route show | awk '$1 ~ /^[0-9]/ {print $1}'
@@ -105,7 +106,8 @@ export function parseFacts(output: string, startMs: number, endMs: number): Fact
   );
   const text = (name: string) => sections.get(name) ?? '';
   const lines = (name: string) => text(name).split('\n').filter(Boolean);
-  const timeMs = Number(text('time')) || startMs;
+  // The script prints all digits of the fraction, because some versions of uutils ignore the width in %3N.
+  const timeMs = Math.floor(Number.parseFloat(text('time')) * 1000) || startMs;
   const [client = '', , server = '', port] = text('ssh').split(' ');
   const isPartial = !['', 'installed', 'not-installed', 'config-files'].includes(text('package'));
   return {
@@ -133,7 +135,7 @@ export function parseFacts(output: string, startMs: number, endMs: number): Fact
     shoal: isPartial ? 'partial' : text('shoal') === '' ? 'absent' : 'installed',
     hasRelay: text('relay') !== '',
     hasClusterState: text('state') !== '',
-    membership: membershipIn(text('info')),
+    membership: membershipIn(parseApiResponse(text('info'))?.body ?? ''),
     ssh: { client, server, port: Number(port) },
     addresses: lines('addresses').map((line) => line.replace(/\/.*/, '')),
     routes: lines('routes'),

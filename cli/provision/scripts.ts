@@ -1,5 +1,6 @@
 // The POSIX shell scripts that run on a server. They contain no secrets, because the server's process list shows them.
 
+import { apiRequest } from '../../shared/maintenance/api-request.ts';
 import { APT, quote } from '../../shared/maintenance/shell.ts';
 
 export const SOCKET = '/run/shoal/shoal.sock';
@@ -10,9 +11,6 @@ export const SOCKET = '/run/shoal/shoal.sock';
 export const MEMBERSHIP_LOCK = '/run/shoal/setup.lock';
 /** Holds the uploaded files until the installation has succeeded. */
 export const WORK_DIRECTORY = '/var/cache/shoal-setup';
-
-/** `-q` ignores the user's .curlrc. */
-export const CURL = `curl -q -sS --noproxy '*' --unix-socket ${SOCKET}`;
 
 /** Installs a package file. apt never removes another package for it, such as Docker's. */
 export function installScript(path: string): string {
@@ -55,7 +53,7 @@ mv "$part" ${quote(path)}`;
 }
 
 /** Starts shoald unless it responds, and waits for its API. */
-export const START_SCRIPT = `responds() { ${CURL} -m 10 -o /dev/null http://shoal/_ping 2>/dev/null; }
+export const START_SCRIPT = `responds() { ${apiRequest({ socket: SOCKET, path: '/_ping', timeoutSeconds: 10 })} >/dev/null 2>&1; }
 responds || systemctl enable --quiet --now shoald
 for attempt in $(seq 600); do
   if responds; then exit; fi

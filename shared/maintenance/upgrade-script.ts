@@ -1,3 +1,4 @@
+import { apiRequest } from './api-request.ts';
 import { APT, quote } from './shell.ts';
 
 export type UpgradeOptions = Readonly<{
@@ -70,7 +71,7 @@ comes_back() {
   [ -z "$marker" ] || rm -f "$marker"
   end=$(($(uptime_seconds) + ${seconds}))
   while [ "$(uptime_seconds)" -le $end ]; do
-    state=$(curl -q -sS --noproxy '*' -m 5 --unix-socket ${quote(socket)} http://shoal/readyz 2>&1)
+    state=$(${apiRequest({ socket, path: '/readyz', timeoutSeconds: 5 })} 2>&1 | sed '$ {/^[0-9]*$/d;}')
     if [ "$state" = ok ]; then
       if [ -z "$marker" ] || [ -e "$marker" ]; then return 0; fi
       state='no session with a manager'

@@ -27,7 +27,7 @@ function host(t: ExecutionContext) {
     mkdirSync(join(root, folder), { recursive: true });
   }
   const PATH = join(root, 'bin');
-  for (const tool of ['readlink', 'rm', 'ln', 'curl'])
+  for (const tool of ['readlink', 'rm', 'ln', 'perl'])
     symlinkSync(`/bin/${tool}`, join(PATH, tool));
   return {
     link: join(root, 'run/docker.sock'),

@@ -19,9 +19,8 @@ import { printLine, printNote, warn } from '../../output/io/output.ts';
 import { type Api, apiOf } from '../../provision/io/nodes.ts';
 import { packageLocations, readPackage, sha256 } from '../../provision/io/package-files.ts';
 import { preparePackages } from '../../provision/io/packages.ts';
-import { nameOf, type Server } from '../../provision/io/server.ts';
+import { downloadFromApi, nameOf, type Server } from '../../provision/io/server.ts';
 import { ScriptError } from '../../provision/io/shell.ts';
-import { CURL } from '../../provision/scripts.ts';
 import { countText } from '../text.ts';
 import { runPlan, statusIfSupported } from './follow.ts';
 import { restoreHeartbeat } from './heartbeat.ts';
@@ -163,14 +162,11 @@ async function clusterApi(
     if (own === undefined || !(error instanceof NoDaemonError)) throw error;
     const server = await servers.open(own);
     if (server.facts.hasRelay) throw error;
-    return { ...apiOf(server), stream: (path) => download(server, path) };
+    return {
+      ...apiOf(server),
+      stream: async (path) => Readable.from([await downloadFromApi(server, path)]),
+    };
   }
-}
-
-/** A response that breaks off lacks the end of the backup, which the reader checks. */
-async function download({ shell }: Server, path: string): Promise<Readable> {
-  const text = await shell.run(`${CURL} -f http://shoal${path} 2>/dev/null | base64 -w 65536`);
-  return Readable.from([Buffer.from(text, 'base64')]);
 }
 
 async function survey(

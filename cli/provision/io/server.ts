@@ -2,7 +2,7 @@ import { execFile } from 'node:child_process';
 import { lookup } from 'node:dns/promises';
 import { promisify } from 'node:util';
 import { messageOf } from '../../../shared/errors.ts';
-import { quote } from '../../../shared/maintenance/shell.ts';
+import { apiRequest, parseApiResponse } from '../../../shared/maintenance/api-request.ts';
 import type { Address } from '../../../shared/net/address.ts';
 import { printable } from '../../../shared/text/text.ts';
 import { EngineError } from '../../engine/io/engine.ts';
@@ -10,7 +10,7 @@ import { type SshTarget, sshAddress, sshArguments } from '../../engine/io/ssh.ts
 import { printNote } from '../../output/io/output.ts';
 import { advertiseAddress, type Dialed } from '../address.ts';
 import { type Facts, factsScript, parseFacts } from '../facts.ts';
-import { CURL, MEMBERSHIP_LOCK, uploadScript, WORK_DIRECTORY } from '../scripts.ts';
+import { MEMBERSHIP_LOCK, SOCKET, uploadScript, WORK_DIRECTORY } from '../scripts.ts';
 import { sha256 } from './package-files.ts';
 import { Shell } from './shell.ts';
 
@@ -64,16 +64,33 @@ async function dialed(target: SshTarget): Promise<Dialed> {
 
 /** Calls the server's Engine API as root. The body is sent on standard input, so it can contain a token. */
 export async function callApi<T>({ shell }: Server, path: string, body?: unknown): Promise<T> {
-  const data = body === undefined ? '' : `-H 'Content-Type: application/json' --data-binary @-`;
+  const request = apiRequest({
+    socket: SOCKET,
+    path: `/v1.44${path}`,
+    timeoutSeconds: API_TIMEOUT_SECONDS,
+    method: body === undefined ? 'GET' : 'POST',
+  });
   const lock = MEMBERSHIP_PATHS.includes(path) ? `umask 077; flock ${MEMBERSHIP_LOCK} ` : '';
   const output = await shell.run(
-    `${lock}${CURL} -m ${API_TIMEOUT_SECONDS} -w '\\n%{http_code}' ${data} ${quote(`http://shoal/v1.44${path}`)}`,
+    `${lock}${request}`,
     body === undefined ? {} : { input: Buffer.from(JSON.stringify(body)) },
   );
-  const status = Number(output.slice(-3));
-  const json: unknown = JSON.parse(output.slice(0, -3).trim() || '{}');
-  if (status < 400) return json as T;
-  throw new EngineError(status, (json as { message: string }).message);
+  return JSON.parse(responseBody(output).trim() || '{}');
+}
+
+/** Downloads a binary response of the server's Engine API. */
+export async function downloadFromApi({ shell }: Server, path: string): Promise<Buffer> {
+  const request = apiRequest({ socket: SOCKET, path, timeoutSeconds: 0 });
+  const encoded = await shell.run(`${request} 2>/dev/null | base64 -w 65536`);
+  const output = Buffer.from(encoded, 'base64');
+  return Buffer.from(responseBody(output.toString('latin1')), 'latin1');
+}
+
+function responseBody(output: string): string {
+  const response = parseApiResponse(output);
+  if (response === undefined) throw new Error('the response of shoald is incomplete');
+  if (response.status < 400) return response.body;
+  throw new EngineError(response.status, JSON.parse(response.body).message);
 }
 
 /** Runs one step of a server's setup, and prints its latest `progress` every few seconds. An error names the step. */

@@ -4,7 +4,7 @@ import { parseFacts } from '../../../cli/provision/facts.ts';
 import { nodePorts } from '../../../cli/provision/ports.ts';
 
 const OUTPUT = `@@ time
-100000
+100.000999999
 @@ os
 PRETTY_NAME="Debian GNU/Linux 12 (bookworm)"
 ID=debian
@@ -23,6 +23,7 @@ unpacked
 /usr/bin/shoal
 @@ info
 {"Swarm":{"LocalNodeState":"inactive"}}
+200
 @@ ssh
 198.51.100.9 50000 10.0.3.1 22
 @@ addresses

@@ -1,4 +1,4 @@
-// Runs the installer with the real sh, curl and dpkg-deb. apt and systemd are the fakes of test/support/fake-system.sh.
+// Runs the installer with the real sh, perl and dpkg-deb. apt and systemd are the fakes of test/support/fake-system.sh.
 import { execFile, execFileSync } from 'node:child_process';
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
