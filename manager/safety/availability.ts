@@ -63,8 +63,8 @@ export class StopBudget {
   #isUsed = false;
 
   /**
-   * Only a preview can omit `presence`. `tasks` returns the service's replica tasks. A caller with uncommitted changes
-   * passes its own versions.
+   * Only the leader has a `presence`, so the API, which runs on any manager, decides by the store alone. `tasks` returns
+   * the service's replica tasks. A caller with uncommitted changes passes its own versions.
    */
   constructor(
     view: ReadView,

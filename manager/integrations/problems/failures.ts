@@ -17,6 +17,7 @@ import {
   nameOfTask,
   type Slot,
   stateOf,
+  wasReplacedFirst,
 } from './slots.ts';
 
 /** A slot fails repeatedly if it has this many failures within WINDOW_MS. */
@@ -91,7 +92,7 @@ function isWarmUp({ view }: Facts, { meta, spec }: Service, { slot, last }: Cras
 function crashOf(facts: Facts, slot: Slot, sinceMs: number | undefined): Crash | undefined {
   const { view, nowMs, adjust } = facts;
   const { tasks, live } = slot;
-  const failures = tasks.filter(isFailure);
+  const failures = tasks.filter((task) => isFailure(task) && !wasReplacedFirst(task, tasks));
   const [last] = failures;
   if (last === undefined) return undefined;
   const endedMs = (task: Task) => adjust(changedAtMs(task));

@@ -20,7 +20,13 @@ import {
 import { isDrained, meets } from '../../model/node-state.ts';
 import type { ReadView } from '../../store/types.ts';
 import { crashLoop, jobFailed } from './failures.ts';
-import { type Facts, type Finding, type Findings, isRestartingAsPlanned } from './finding.ts';
+import {
+  type Facts,
+  type Finding,
+  type Findings,
+  isRestartingAsPlanned,
+  UNCHANGED,
+} from './finding.ts';
 import { isFailure, isRunning, nameOfTask, type Slot, slotsOf, stateOf } from './slots.ts';
 
 /** Time for a task to start if it replaces no lost task. It covers the pull of a large image. */
@@ -80,7 +86,14 @@ export function taskFindings(facts: Facts, service: Service, tasks: readonly Tas
     if (dueMs <= facts.nowMs) return shortage;
     return dueMs < Infinity ? { recheckAtMs: dueMs } : {};
   };
-  return { 'crash-loop': finding, ...specific, 'service-incomplete': incomplete() };
+  // A new leader can lack the failed tasks, so their absence does not prove a recovery.
+  const isUnproven =
+    finding.cause === undefined &&
+    shortage.cause !== undefined &&
+    !isExplained &&
+    !facts.active('service-incomplete', service.id);
+  const crashes = isUnproven ? { ...UNCHANGED, ...finding } : finding;
+  return { 'crash-loop': crashes, ...specific, 'service-incomplete': incomplete() };
 }
 
 /** Detects a task that waits for the lost node of its local volume. */

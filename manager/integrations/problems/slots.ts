@@ -72,6 +72,15 @@ export function isFailure(task: Task): boolean {
   return condition === 'any' && delayMs < EARLY_EXIT_MS && lifetimeMs(task) < EARLY_EXIT_MS;
 }
 
+/**
+ * Reports whether a task had a successor before its end was stored, as when it died with its host. The successor of a
+ * crash is created in the transaction that last changes the failed task.
+ */
+export function wasReplacedFirst(task: Task, tasks: readonly Task[]): boolean {
+  const successor = tasks[tasks.indexOf(task) - 1];
+  return successor !== undefined && (successor.meta?.createdAtMs ?? 0) < changedAtMs(task);
+}
+
 /** Reports whether the slot's last task has failed, and its restart policy allows no replacement. */
 export function hasGivenUp({ newest, live }: Slot): boolean {
   if (live !== undefined || !isFailure(newest)) return false;

@@ -217,17 +217,25 @@ test('no problem is stored until the last manager of version 0.1.0 is upgraded',
 });
 
 test('a crash counts although the history limit deletes its task at once', async (t) => {
-  const { task = [], ...objects } = web({}, { ...FAILED, status: RUNNING.status }, RUNNING);
-  const { store, writer, after, end } = await watch({ ...objects, task });
+  const { task: [first, successor] = [], ...objects } = web({}, { id: 't', ...RUNNING }, RUNNING);
+  if (first === undefined || successor === undefined) throw new Error('a task is missing');
+  const { store, writer, after, end } = await watch({ ...objects, task: [first] });
   await after(2_000);
-  const stored = store.get('task', task[0]?.id ?? '');
-  if (stored?.status === undefined) throw new Error('the task is missing');
-  await writer.write([
-    updateAction('task', { ...stored, status: { ...stored.status, state: TaskState.FAILED } }),
-  ]);
-  await writer.write([removeAction('task', stored.id)]);
+  const failed = Task.fromPartial({ ...store.get('task', 't'), ...FAILED });
+  await writer.write([updateAction('task', failed), createAction('task', successor)]);
+  await writer.write([removeAction('task', 't')]);
   t.regex(await after(2_000), /^crash-loop/);
   t.is(await after(2 * MINUTE), '');
+  await end();
+});
+
+test('a young task that died with its host, and was already replaced, is no crash', async (t) => {
+  const lost = { id: 'lost', ...FAILED, status: RUNNING.status };
+  const { store, writer, after, end } = await watch(web({}, lost, RUNNING));
+  await after(10_000);
+  const reported = Task.fromPartial({ ...store.get('task', 'lost'), status: FAILED.status });
+  await writer.write([updateAction('task', reported)]);
+  t.is(await after(2_000), '');
   await end();
 });
 
