@@ -54,7 +54,7 @@ async function run(context: DaemonContext): Promise<void> {
   image.releaseAbandonedLeases();
   containers.followRuntime();
 
-  network.start();
+  await network.start();
   const savedMembership = await cluster.load();
   await containers.adoptAttachments();
   network.closeAtShutdown();

@@ -11,6 +11,7 @@ import { ClusterLinks } from './guests/cluster-links.ts';
 import { ContainerNetworks } from './guests/container-networks.ts';
 import { hostSockets } from './host-listeners/io/host-sockets.ts';
 import { HostListenerReader } from './host-listeners/listeners.ts';
+import { excludeOwnLinks } from './host-managers/io/exclude-links.ts';
 import type { ForwardingSettings } from './kernel/forwarding.ts';
 import { HostForwarding } from './kernel/io/forwarding.ts';
 import { SocketPortReserver } from './kernel/io/host-ports.ts';
@@ -41,7 +42,8 @@ export function openNetwork(context: Context, ports: NetworkPorts) {
   register(context, ports);
   return {
     /** Creates the host's networks and starts watching the firewall. */
-    start(): void {
+    async start(): Promise<void> {
+      await excludeOwnLinks(context.log);
       resolve(HOST_NETWORKS);
       lifetime.defer(() => resolve(RULE_WATCH).close());
     },

@@ -1,5 +1,5 @@
 import { CONTAINER_LINK_PREFIX, EGRESS_LINK_PREFIX } from '../model/names.ts';
-import { LEGACY_BACKENDS, movedSubnets } from './legacy-flows.ts';
+import { LEGACY_BACKENDS, LEGACY_RULE, movedSubnets } from './legacy-flows.ts';
 import type { LinkState, NamespaceState, TableState } from './state.ts';
 import { forwardedPorts, SLOT_MAPS } from './tables.ts';
 
@@ -308,7 +308,9 @@ function routeArgs(key: string, value: string): string {
 /** Returns an `ip rule` command. Mark 0 needs an explicit mask, or the rule would match every packet. */
 function ruleLine(verb: 'add' | 'del', rule: string): string {
   const [, option = '', selector = ''] = /^(-6 )?(.*)$/.exec(rule) ?? [];
-  return `${option}rule ${verb} ${selector.replace('fwmark 0 ', 'fwmark 0/0xffffffff ')}`;
+  // Only this rule is in the host's namespace, where systemd-networkd deletes rules with any other protocol.
+  const protocol = verb === 'add' && selector === LEGACY_RULE ? ' protocol kernel' : '';
+  return `${option}rule ${verb} ${selector.replace('fwmark 0 ', 'fwmark 0/0xffffffff ')}${protocol}`;
 }
 
 function addressArgs(entry: string): string {

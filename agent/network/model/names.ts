@@ -22,6 +22,8 @@ export const HOST_TABLE = 'swi';
 /** The WireGuard device of the mesh in the host's namespace, and its nftables table. */
 export const MESH_LINK = 'wg-shoal-mesh';
 export const MESH_TABLE = 'shoal_mesh';
+/** Name prefix of the WireGuard devices of replicated volumes. */
+export const REPLICATION_LINK_PREFIX = 'wg-drbd';
 /** The nftables table for this host's bridge networks. */
 export const BRIDGE_TABLE = 'shoal_bridge';
 

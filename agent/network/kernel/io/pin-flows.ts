@@ -48,7 +48,7 @@ export async function exemptNarrowerRoutes(subnet: string): Promise<void> {
   const listed = await ip(family, ['-j', 'route', 'show', 'root', subnet]);
   const lines = (JSON.parse(listed || '[]') as { dst: string; dev?: string }[])
     .filter(({ dst, dev = '' }) => dst !== subnet && !dev.startsWith(NETWORK_LINK_PREFIX))
-    .map(({ dst }) => `route replace throw ${dst} table ${LEGACY_TABLE}\n`);
+    .map(({ dst }) => `route replace throw ${dst} table ${LEGACY_TABLE} proto kernel\n`);
   if (lines.length > 0) await ip(family, ['-batch', '-'], lines.join(''));
 }
 

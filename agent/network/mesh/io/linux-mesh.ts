@@ -37,7 +37,10 @@ type Configured = Readonly<{
   keepalive: boolean;
 }>;
 
-/** Without the device, this route keeps packets for the mesh off the default route, even if nftables is flushed. */
+/**
+ * Without the device, this route keeps packets for the mesh off the default route, even if nftables is flushed.
+ * systemd-networkd deletes other programs' routes that have no device, unless their protocol is `kernel`.
+ */
 const FALLBACK_ROUTE = `blackhole ${MESH_SUBNET} metric 4096`;
 const REMOVALS_PER_COMMAND = 100;
 /** WireGuard's header and authentication tag. */
@@ -68,7 +71,7 @@ class LinuxMeshDevice implements MeshDevice {
     if (!verify && sameValue(settings, this.#settings)) return this.#publicKey;
     const { listener, clock, log } = this.#options;
     this.#settings = undefined;
-    await runOrThrow('ip', ['route', 'replace', ...FALLBACK_ROUTE.split(' ')]);
+    await runOrThrow('ip', ['route', 'replace', ...FALLBACK_ROUTE.split(' '), 'proto', 'kernel']);
     await runOrThrow('nft', ['-f', '-'], meshTable(settings, listener));
     if (!hasTool('wg')) throw new ShoalError('failed-precondition', 'install wireguard-tools');
     if (!this.exists()) {
@@ -155,6 +158,8 @@ class LinuxMeshDevice implements MeshDevice {
   /** The device is removed last, because a later process detects leftovers by it. */
   async remove(): Promise<void> {
     await runOrThrow('nft', ['-f', '-'], `table ip ${MESH_TABLE}\ndelete table ip ${MESH_TABLE}\n`);
+    // Only a host that listens on IPv6 has this table.
+    await run('nft', ['delete', 'table', 'ip6', MESH_TABLE]);
     await removeFromFirewalls(MESH_LINKS);
     // Either of them may not exist.
     await run(

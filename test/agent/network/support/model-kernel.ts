@@ -382,7 +382,8 @@ function need(condition: boolean, what: string): void {
 }
 
 function rule(words: readonly string[], isIpv6: boolean): string {
-  return (isIpv6 ? '-6 ' : '') + words.join(' ').replace('fwmark 0/0xffffffff', 'fwmark 0');
+  const text = words.join(' ').replace('fwmark 0/0xffffffff', 'fwmark 0');
+  return (isIpv6 ? '-6 ' : '') + text.replace(' protocol kernel', '');
 }
 
 function route(words: readonly string[]): { key: string; value: string } {

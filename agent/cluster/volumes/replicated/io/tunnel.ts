@@ -1,8 +1,10 @@
 // Each encrypted volume has its own WireGuard device in the host's namespace, where DRBD opens its sockets. DRBD binds
 // to the device's address and the peer's address has no other route, so the link cannot fall back to clear text.
+
 import { createHmac, createPrivateKey, createPublicKey } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import type { Replication } from '../../../../../shared/gen/shoal/v1/replication.ts';
+import { REPLICATION_LINK_PREFIX } from '../../../../network/model/names.ts';
 import type { Link } from '../link.ts';
 import { tool } from './tool.ts';
 
@@ -62,5 +64,5 @@ export async function removeTunnel(minor: number): Promise<void> {
 }
 
 function deviceName(minor: number): string {
-  return `wg-drbd${minor}`;
+  return `${REPLICATION_LINK_PREFIX}${minor}`;
 }
