@@ -5,6 +5,7 @@ import {
   HOST_TABLE,
   MESH_LINK,
   MESH_TABLE,
+  REPLICATION_LINK_PREFIX,
 } from '../model/names.ts';
 
 // Handles the firewalls of other tools in the host's namespace. A packet must pass the base chains of every table, so a
@@ -16,7 +17,8 @@ import {
 // Shoal's own table still filters the traffic that these firewalls accept.
 
 /** Netfilter hooks at which another firewall can block Shoal's traffic. */
-export type FirewallHook = 'forward' | 'input';
+const HOOKS = ['forward', 'input', 'output'] as const;
+export type FirewallHook = (typeof HOOKS)[number];
 
 /** A base chain of another tool. */
 export type FirewallChain = Readonly<{
@@ -37,6 +39,8 @@ export type ManagedLinks = Readonly<{
   legacyDnsAddress: string;
   /** Whether the firewall must also accept packets from these links to the host itself. */
   needsInput?: boolean;
+  /** The packets of the host itself that the firewall must accept, by outgoing link. */
+  output?: readonly Readonly<{ link: string; destination?: string }>[];
   /** Description of the traffic on these links, for firewall warnings. */
   of: string;
 }>;
@@ -45,6 +49,13 @@ export type ManagedLinks = Readonly<{
 export const OVERLAY_LINKS: ManagedLinks = {
   patterns: [`${HOST_LINK_PREFIX}*`],
   legacyDnsAddress: HOST_INNER_ADDRESS,
+  output: [
+    { link: `${HOST_LINK_PREFIX}*` },
+    { link: `${REPLICATION_LINK_PREFIX}*` },
+    // A connection of the host to its own published port is translated to a link-local address, which the images of
+    // some providers reject. Output chains still see the link that was chosen before the translation.
+    { link: 'lo', destination: '169.254.0.0/16' },
+  ],
   of: 'services',
 };
 
@@ -53,6 +64,7 @@ export const MESH_LINKS: ManagedLinks = {
   patterns: [MESH_LINK],
   legacyDnsAddress: '',
   needsInput: true,
+  output: [{ link: MESH_LINK }],
   of: 'the mesh',
 };
 
@@ -71,9 +83,10 @@ type Match = Readonly<{ nft: string; legacy: readonly string[] }>;
 type Hooked = Readonly<{ family: string; hook: FirewallHook }>;
 
 function matchesOf(
-  { patterns, legacyDnsAddress, needsInput }: ManagedLinks,
+  { patterns, legacyDnsAddress, needsInput, output = [] }: ManagedLinks,
   { family, hook }: Hooked,
 ): readonly Match[] {
+  if (hook === 'output') return family === 'ip6' ? [] : output.map(outputMatch);
   return patterns.flatMap((pattern) => {
     const legacy = pattern.replace('*', '+');
     if (hook === 'input') {
@@ -91,6 +104,16 @@ function matchesOf(
   });
 }
 
+function outputMatch({ link, destination }: NonNullable<ManagedLinks['output']>[number]): Match {
+  const [nft, legacy] = [`oifname "${link}"`, ['-o', link.replace('*', '+')]];
+  if (destination === undefined) return { nft, legacy };
+  return { nft: `${nft} ip daddr ${destination}`, legacy: ['-d', destination, ...legacy] };
+}
+
+function needsRules({ needsInput = false }: ManagedLinks, hook: FirewallHook): boolean {
+  return hook !== 'input' || needsInput;
+}
+
 /** Returns the base chains that could block Shoal's traffic, from the output of `nft -j list chains`. */
 export function firewallChains(json: string): FirewallChain[] {
   const { nftables = [] } = JSON.parse(json) as {
@@ -98,8 +121,9 @@ export function firewallChains(json: string): FirewallChain[] {
   };
   return nftables.flatMap(({ chain }) => {
     if (chain === undefined || chain.type !== 'filter') return [];
-    const { family, table, name, hook, policy } = chain;
-    if (hook !== 'forward' && hook !== 'input') return [];
+    const { family, table, name, policy } = chain;
+    const hook = HOOKS.find((each) => each === chain.hook);
+    if (hook === undefined) return [];
     if (table === HOST_TABLE || table === BRIDGE_TABLE || table === MESH_TABLE) return [];
     const found = {
       family: String(family),
@@ -131,22 +155,26 @@ export function userChains(json: string): IptablesFamily[] {
 /** Returns the `nft` command that lists a chain's rules, or undefined if the chain cannot block Shoal's traffic. */
 export function listCommand(chain: FirewallChain): string | undefined {
   const { family, table, name, policy } = chain;
-  if (table === FIREWALLD_TABLE) return `list table ${family} ${table}`;
+  if (table === FIREWALLD_TABLE) {
+    // The other chains' listing already includes the output chain.
+    return chain.hook === 'output' ? undefined : `list table ${family} ${table}`;
+  }
   if (!isIptables(chain) && policy !== 'drop') return undefined;
   return `list chain ${family} ${table} ${name}`;
 }
 
 /**
- * Returns the `nft` commands that make iptables' FORWARD chains send Shoal's traffic through DOCKER-USER and then
- * accept it. The listings in `filters` must include rule handles.
+ * Returns the `nft` commands that make iptables' chains accept Shoal's traffic. FORWARD sends it through DOCKER-USER
+ * first. The listings in `filters` must include rule handles.
  */
 export function allowCommands(
   filters: readonly FirewallFilter[],
   userFamilies: readonly string[] = [],
   own = OVERLAY_LINKS,
 ): string[] {
-  const forward = filters.filter((filter) => isIptables(filter) && filter.hook === 'forward');
-  const commands = (own.needsInput ? filters.filter(isIptables) : forward).flatMap((filter) => {
+  const chains = filters.filter((filter) => isIptables(filter) && needsRules(own, filter.hook));
+  const forward = chains.filter(({ hook }) => hook === 'forward');
+  const commands = chains.flatMap((filter) => {
     const rules = rulesOf(filter.text);
     const plan = allowPlan(
       rules.map(({ text }) => text),
@@ -208,7 +236,7 @@ export function legacyAllowCommands(
   family: IptablesFamily = 'ip',
 ): string[][] {
   const lines = listing.split('\n').map((line) => line.trim());
-  const hooks = own.needsInput ? (['forward', 'input'] as const) : (['forward'] as const);
+  const hooks = HOOKS.filter((hook) => needsRules(own, hook));
   return hooks.flatMap((hook) => legacyChainCommands(lines, own, { family, hook }));
 }
 
@@ -220,7 +248,11 @@ function legacyChainCommands(
   const chain = hooked.hook.toUpperCase();
   const prefix = `-A ${chain} `;
   const rules = lines.flatMap((line) => (line.startsWith(prefix) ? line.slice(prefix.length) : []));
-  const drops = rules.some((rule) => / -j (DROP|REJECT)\b/.test(` ${rule}`));
+  const drops = rules.some((rule) => {
+    const target = / -[jg] (\S+)/.exec(` ${rule}`)?.[1];
+    const isJump = lines.includes(`-N ${target}`);
+    return target === 'DROP' || target === 'REJECT' || (isJump && hooked.hook !== 'forward');
+  });
   const plan = allowPlan(
     rules,
     matchesOf(own, hooked).map(({ legacy }) => ({
@@ -245,7 +277,7 @@ export function legacyRevokeCommands(
   family: IptablesFamily = 'ip',
 ): string[][] {
   const lines = new Set(listing.split('\n').map((line) => line.trim()));
-  return (['forward', 'input'] as const).flatMap((hook) => {
+  return HOOKS.flatMap((hook) => {
     const chain = hook.toUpperCase();
     return matchesOf(own, { family, hook }).flatMap(({ legacy }) =>
       ['ACCEPT', DOCKER_USER].flatMap((target) => {
@@ -291,6 +323,12 @@ function allowPlan(
   };
 }
 
+const EFFECTS: Readonly<Record<FirewallHook, string>> = {
+  forward: 'published ports and outbound traffic from containers do not work',
+  input: 'containers cannot reach this host',
+  output: 'this host cannot reach its own published ports',
+};
+
 /**
  * Returns a warning for each native nftables chain that drops Shoal's traffic, since Shoal does not modify those
  * chains.
@@ -302,15 +340,16 @@ export function firewallWarnings(
   const warnings = filters.flatMap((filter) => {
     const { family, table, name, hook, text } = filter;
     if (isIptables(filter) || table === FIREWALLD_TABLE) return [];
-    if (hook === 'input' && !own.needsInput) return [];
+    if (!needsRules(own, hook)) return [];
+    // A chain that accepts loopback traffic and replies blocks only the mesh.
+    if (hook === 'output' && !own.needsInput && text.includes('"lo"')) return [];
     // If the chain mentions Shoal's links, assume that the administrator has handled them.
     if (own.patterns.some((pattern) => names(text, pattern))) return [];
     const commands = matchesOf(own, filter).map(
       ({ nft }) => `nft insert rule ${family} ${table} ${name} ${nft} accept`,
     );
-    const effect = own.needsInput
-      ? 'tasks on other nodes are unreachable'
-      : 'published ports and outbound traffic from containers do not work';
+    if (commands.length === 0) return [];
+    const effect = own.needsInput ? 'tasks on other nodes are unreachable' : EFFECTS[hook];
     return [
       `chain ${name} of table ${family} ${table} drops traffic of ${own.of} (${effect}); run these commands, and add the rules to the file that defines the table: ${commands.join('; ')}`,
     ];
@@ -358,7 +397,12 @@ function isIptables({ family, table, name, hook }: FirewallChain): boolean {
   return (family === 'ip' || family === 'ip6') && table === 'filter' && name === hook.toUpperCase();
 }
 
-function blocksTraffic({ policy, text }: FirewallFilter): boolean {
+/**
+ * Reports whether a chain can drop packets. A jump counts too, except in FORWARD, where accept rules would bypass the
+ * administrator's restrictions of published ports.
+ */
+function blocksTraffic({ hook, policy, text }: FirewallFilter): boolean {
+  if (hook !== 'forward' && /\b(jump|goto) /.test(text)) return true;
   return policy === 'drop' || /\b(drop|reject|REJECT)\b/.test(text.replace(/policy \w+;/, ''));
 }
 

@@ -31,7 +31,7 @@ const OURS = [
   'oifname "sw-*" counter packets 0 bytes 0 accept # handle 8',
 ];
 
-test("firewallChains() lists the forward and input base filter chains, except Shoal's", (t) => {
+test("firewallChains() lists the base filter chains, except Shoal's", (t) => {
   const base = (fields: object) => ({
     chain: { family: 'ip', table: 'filter', name: 'x', type: 'filter', prio: 0, ...fields },
   });
@@ -43,6 +43,7 @@ test("firewallChains() lists the forward and input base filter chains, except Sh
       base({ family: 'ip6', hook: 'forward', policy: 'drop' }),
       base({ family: 'ip6', name: 'FORWARD', hook: 'forward', policy: 'drop' }),
       base({ hook: 'output', policy: 'drop' }),
+      base({ hook: 'prerouting', policy: 'drop' }),
       base({ type: 'nat', hook: 'input', policy: 'accept' }),
       base({ table: 'swi', name: 'transit', hook: 'forward', policy: 'accept' }),
       { chain: { family: 'ip', table: 'filter', name: 'DOCKER-USER' } },
@@ -52,6 +53,7 @@ test("firewallChains() lists the forward and input base filter chains, except Sh
     { family: 'ip', table: 'filter', name: 'FORWARD', hook: 'forward', policy: 'drop' },
     { family: 'inet', table: 'mine', name: 'in', hook: 'input', policy: 'accept' },
     { family: 'ip6', table: 'filter', name: 'FORWARD', hook: 'forward', policy: 'drop' },
+    { family: 'ip', table: 'filter', name: 'x', hook: 'output', policy: 'drop' },
   ]);
   t.deepEqual(firewallChains('{"nftables": [{"metainfo": {}}]}'), []);
 });

@@ -1,4 +1,5 @@
 import test from 'ava';
+import { until } from '../../../support/until.ts';
 import { sh, UNDERLAY, Underlay } from '../support/underlay.ts';
 import type { PlainView } from '../support/views.ts';
 
@@ -161,8 +162,26 @@ test.serial('DOCKER-USER rules apply to published ports even without Docker', as
   t.deepEqual(await ask(1, 2), ['web1']);
 });
 
+test.serial(
+  'the host reaches its published port although it rejects link-local output',
+  async (t) => {
+    const host = underlay.host(1);
+    await iptables('-A', 'INPUT', '-m', 'state', '--state', 'ESTABLISHED', '-j', 'ACCEPT');
+    await iptables('-N', 'LinkLocal');
+    await iptables('-A', 'LinkLocal', '-p', 'tcp', '-j', 'REJECT', '--reject-with', 'tcp-reset');
+    await iptables('-A', 'OUTPUT', '-d', '169.254.0.0/16', '-j', 'LinkLocal');
+    await until('the rules for output', async () => /-o lo/.test(await iptables('-S', 'OUTPUT')));
+    for (const address of ['127.0.0.1', host.address])
+      t.regex(
+        await host.run(NODE, support('ask.mjs'), 'tcp', address, '8080', '1', '20000'),
+        /web1/,
+      );
+  },
+);
+
 test.serial('removeAll() restores the packet filters to their original state', async (t) => {
   await underlay.host(1).call('removeAll');
   t.is(await iptables('-S', 'FORWARD'), '-P FORWARD DROP\n');
   t.notRegex(await iptables('-S', 'INPUT'), /sw-/);
+  t.notRegex(await iptables('-S', 'OUTPUT'), /-j ACCEPT/);
 });
