@@ -320,6 +320,7 @@ async function engineDeps(
   const namedRoutes = async () => ({ ...(await hostRoutes()), hostname: flags.hostname });
   const doctor: ExamineDeps = {
     stateDir: paths.stateDir,
+    imagePort: flags.imagePort,
     membership: node.membership,
     networks,
     forwarding: flags.forwarding,

@@ -205,7 +205,9 @@ test.serial('a node whose firewall blocks only port 7947 still gets tasks', asyn
     host,
     `/usr/sbin/nft add table inet site; /usr/sbin/nft 'add chain inet site in ${chain}'`,
   );
-  t.regex(await faultsOf(host), /^inbound: node h2 can only connect outward/m);
+  const faults = await faultsOf(host);
+  t.regex(faults, /^inbound: node h2 can only connect outward/m);
+  t.regex(faults, /^firewall: a rule on this host blocks inbound TCP port 7947$/m);
   await until('the manager to show the node', async () =>
     /h2 .*outward only/.test(await cluster.shoal(manager, 'node', 'ls')),
   );

@@ -1,5 +1,6 @@
 import { PROXY_CHANGES_PREFIX, PROXY_PROBLEM_PREFIX } from '../../network/proxy/attachment.ts';
 import { ok, problem, warning } from './finding.ts';
+import { withFirewallFindings } from './firewall-findings.ts';
 import { kernelFindings } from './kernel-findings.ts';
 import { networkFindings } from './network-findings.ts';
 import type { ClusterNode, Finding, HostCheck, OverlayPath, ReachedManager } from './types.ts';
@@ -26,7 +27,7 @@ export function findings(check: HostCheck): Finding[] {
       : clusterFindings(check.cluster, check.network?.mesh !== undefined)),
     ...(check.network === undefined ? [] : networkFindings(check.network)),
   ];
-  return found.sort(byLevel);
+  return withFirewallFindings(found, check.flows ?? []).sort(byLevel);
 }
 
 export function byLevel(a: Finding, b: Finding): number {

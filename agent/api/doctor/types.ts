@@ -47,6 +47,15 @@ export type NetworkCheck = Readonly<{
   paths: readonly TcpPath[];
 }>;
 
+/** Traffic that a check depends on. `outbound` and `inbound` are nftables expressions that match its packets. */
+export type Flow = Readonly<{ name: string; peer?: string; outbound?: string; inbound?: string }>;
+
+/** The number of packets before and after this host's firewalls. */
+export type PacketCounts = Readonly<{ before: number; after: number }>;
+
+export type TracedFlow = Flow &
+  Readonly<{ sent: PacketCounts | undefined; received: PacketCounts | undefined }>;
+
 export type ClusterNode = Readonly<{
   hostname: string;
   isManager: boolean;
@@ -87,6 +96,8 @@ export type HostCheck = Readonly<{
     | undefined;
   /** Results of the network checks. Absent if they could not be run. */
   network?: NetworkCheck | undefined;
+  /** The traffic of the checks that have failed. */
+  flows?: readonly TracedFlow[] | undefined;
 }>;
 
 export type Finding = Readonly<{

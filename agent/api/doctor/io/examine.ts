@@ -1,5 +1,5 @@
 import { networkInterfaces, release } from 'node:os';
-import type { Clock } from '../../../../shared/clock.ts';
+import { type Clock, sleep } from '../../../../shared/clock.ts';
 import { messageOf } from '../../../../shared/errors.ts';
 import { type Network, type Node, NodeRole } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { splitHostPort } from '../../../../shared/model/network/host-port.ts';
@@ -10,11 +10,16 @@ import { shoalVersionOf } from '../../../../shared/version-gates/support.ts';
 import type { ForwardingSettings } from '../../../network/kernel/forwarding.ts';
 import type { MeshPeerStatus } from '../../../network/model/mesh.ts';
 import { InstalledHaproxy } from '../../../network/proxy/io/installed-haproxy.ts';
-import type { ClusterNode, HostCheck, NetworkCheck } from '../types.ts';
+import { failedFlows } from '../firewall-findings.ts';
+import type { ClusterNode, HostCheck, NetworkCheck, TracedFlow } from '../types.ts';
 import { diskOf, isClockSynchronized, kernelFeatures } from './host-check.ts';
 import { reachManagers } from './managers.ts';
 import { checkDnsServers, checkForwarding, measurePaths } from './network-check.ts';
-import { overlayMtu, overlayPaths } from './overlay-paths.ts';
+import { dataPathPort, overlayMtu, overlayPaths } from './overlay-paths.ts';
+import { traceFlows } from './trace-flows.ts';
+
+/** WireGuard repeats an unanswered handshake after 5 s. */
+const HANDSHAKE_WAIT_MS = 6_000;
 
 type LocalStatus = Readonly<{
   localState: 'inactive' | 'active' | 'locked' | 'error';
@@ -29,6 +34,7 @@ type ClusterObjects = Readonly<{ nodes: readonly Node[]; networks: readonly Netw
 
 export type ExamineDeps = Readonly<{
   stateDir: string;
+  imagePort: number;
   forwarding: ForwardingSettings;
   /** The daemon's `dns` setting, which replaces the host's DNS servers for containers. */
   dnsServers: readonly string[];
@@ -64,6 +70,10 @@ export async function examineHost(deps: ExamineDeps, signal: AbortSignal): Promi
     clusterCheck(deps, objects, signal),
     attempt('cannot check the network', networkCheck(deps, objects, inbound)),
   ]);
+  const flows = await attempt(
+    'cannot check the firewall',
+    traceFailures(deps, { cluster, network }, signal),
+  );
   // A failed inbound connection check is reported as a separate finding, so omit it from the membership warnings.
   const inboundProblem = await inbound;
   const { error, warnings: ofMembership } = deps.membership.localStatus();
@@ -78,7 +88,29 @@ export async function examineHost(deps: ExamineDeps, signal: AbortSignal): Promi
     warnings: [...warnings, ...deps.networks.warnings, ...failures],
     cluster,
     network,
+    flows,
   };
+}
+
+/** Repeats the failed checks while it counts their packets. */
+async function traceFailures(
+  deps: ExamineDeps,
+  check: Pick<HostCheck, 'cluster' | 'network'>,
+  signal: AbortSignal,
+): Promise<TracedFlow[]> {
+  const { cluster, network } = check;
+  const hasClosedPath = cluster?.overlay.some(({ isOpen }) => !isOpen);
+  const dataPath = await dataPathPort(hasClosedPath ? deps.membership.networks() : []);
+  const flows = failedFlows(check, { dataPath, image: deps.imagePort });
+  if (flows.length === 0) return [];
+  const usesTunnel = hasClosedPath || network?.mesh?.some(({ state }) => state === 'down');
+  const repeat = () =>
+    Promise.all([
+      clusterCheck(deps, Promise.resolve(undefined), signal),
+      network?.outwardOnly && deps.inboundProblem(signal),
+      usesTunnel && sleep(deps.clock, HANDSHAKE_WAIT_MS, signal),
+    ]);
+  return traceFlows(flows, repeat, signal);
 }
 
 async function clusterCheck(

@@ -1,6 +1,7 @@
 import { existsSync } from 'node:fs';
 import type { Network } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { isEncrypted } from '../../../../shared/model/network/network-options.ts';
+import { DATA_PATH_PORT } from '../../../../shared/process/manager-start.ts';
 import { run } from '../../../network/kernel/io/run.ts';
 import {
   CONTAINER_LINK_PREFIX,
@@ -59,6 +60,17 @@ export async function overlayMtu(networks: readonly Network[]): Promise<number> 
     largest = Math.max(largest, link?.mtu ?? 0);
   }
   return largest;
+}
+
+/** Returns the UDP port of the overlay networks on this host. */
+export async function dataPathPort(networks: readonly Network[]): Promise<number> {
+  type Link = Readonly<{ linkinfo?: { info_data?: { port?: number } } }>;
+  for (const network of networks) {
+    const [link] = await listIn<Link>(network, '-details', 'link', 'show', VXLAN_LINK);
+    const port = link?.linkinfo?.info_data?.port;
+    if (port !== undefined) return port;
+  }
+  return DATA_PATH_PORT;
 }
 
 async function listIn<Item>({ id }: Network, ...command: string[]): Promise<Item[]> {
