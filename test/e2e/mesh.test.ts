@@ -128,8 +128,16 @@ test.serial('a host drops VXLAN packets from a node that bypasses the mesh', asy
   t.is(counts[1], 0);
 });
 
+/** Reports whether a machine outside the cluster can connect to the image port of h1. */
+async function isImagePortOpen(seconds: number): Promise<boolean> {
+  const connect = ['bash', '-c', `: </dev/tcp/${cluster.host(1).address}/7947`];
+  return (await cluster.exec(machine('neighbor'), 'timeout', `${seconds}`, ...connect)).code === 0;
+}
+
 test.serial('the mesh is switched off and on without losing a request', async (t) => {
+  t.false(await isImagePortOpen(1));
   t.deepEqual(await switchUnderLoad(false), NO_LOSS);
+  t.true(await isImagePortOpen(60));
   // This also shows that the capture would see the content of a request.
   t.true((await clearTextFrames(() => reachAllTasks(cluster.host(1)))) > 0);
   await until('the mesh to be removed', async () => {

@@ -73,7 +73,10 @@ export class InboundMonitor {
     this.#meshPhase = phase;
     if (isLeaving && this.#signal !== undefined) {
       this.#isRechecking = true;
-      void this.check(this.#signal).then(() => {
+      const signal = this.#signal;
+      // A running check began while the mesh still closed the port.
+      const check = this.#checking?.then(() => this.check(signal)) ?? this.check(signal);
+      void check.then(() => {
         this.#isRechecking = false;
         this.#deps.onChange();
       });
@@ -84,6 +87,11 @@ export class InboundMonitor {
   get #activeMesh(): MeshStatus | undefined {
     const status = this.#deps.mesh?.();
     return status !== undefined && status.report.phase >= MeshPhase.SENDING ? status : undefined;
+  }
+
+  /** An enforced mesh closes the tested TCP port, so only the data path port can be tested. */
+  get #isMeshEnforced(): boolean {
+    return this.#activeMesh?.report.phase === MeshPhase.ENFORCED;
   }
 
   get #underlayReach(): OverlayReach | undefined {
@@ -134,16 +142,21 @@ export class InboundMonitor {
       return undefined;
     };
     const [problem, reach] = [this.#problem, this.#underlayReach];
-    const isReachable = await ask(own, signal).catch(onError);
+    const wasEnforced = this.#isMeshEnforced;
+    const isReachable = !wasEnforced && (await ask(own, signal).catch(onError));
     if (isReachable === undefined) return;
     const isBlocked = !isReachable;
     const hasOverlay = isBlocked ? await probeOverlay(signal).catch(onError) : true;
     if (hasOverlay === false) this.#overlayFailures += 1;
     else if (hasOverlay === true || reach === OverlayReach.SUSPECT) this.#overlayFailures = 0;
+    // No manager is left to send probes, so nothing else could clear an earlier failure.
+    else if (wasEnforced && !this.#hasFailed) this.#overlayFailures = 0;
+    const isClosedByMesh = wasEnforced || this.#isMeshEnforced;
     const address = joinHostPort(own.address, own.port);
-    this.#problem = isBlocked
-      ? `this node can only connect outward: it is not reachable at ${address}. Overlay networks, the routing mesh, remote exec and promotion need inbound connections. Open the cluster's ports in the firewall or, behind one-to-one NAT, join with the public address as --advertise-addr`
-      : undefined;
+    this.#problem =
+      isBlocked && !isClosedByMesh
+        ? `this node can only connect outward: it is not reachable at ${address}. Overlay networks, the routing mesh, remote exec and promotion need inbound connections. Open the cluster's ports in the firewall or, behind one-to-one NAT, join with the public address as --advertise-addr`
+        : undefined;
     if (this.#problem !== problem && this.#activeMesh === undefined) {
       if (this.#problem === undefined) log.info('this node is reachable again', { address });
       else log.warn(this.#problem);

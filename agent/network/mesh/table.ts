@@ -11,7 +11,7 @@ export type PeerListener = Readonly<{ host: string; port: number }>;
 /** The ports of replicated volumes. */
 const REPLICATION_PORTS = '7900-8899';
 
-/** Returns the nft script that replaces the table of the mesh. */
+/** Returns the nft script that replaces the table of the mesh. A listener on IPv6 needs a second table. */
 export function meshTable(
   { number, phase, dataPathPort }: DeviceSettings,
   listener: PeerListener | undefined,
@@ -20,11 +20,17 @@ export function meshTable(
   const outside = `!= { ${link}, "lo" }`;
   const vxlan = `udp dport ${dataPathPort}`;
   const address = meshAddress(number);
+  // Connections that were opened before the switch to the mesh continue.
+  const closePort =
+    phase === MeshPhase.ENFORCED && listener !== undefined
+      ? [`iifname ${outside} tcp dport ${listener.port} tcp flags & (syn | ack) == syn drop`]
+      : [];
+  const hook = 'type filter hook input priority -10';
   const chains = [
     {
       name: 'in',
       // This runs before other firewalls, so that they cannot drop probes.
-      hook: 'type filter hook input priority -10',
+      hook,
       rules: [
         `iifname ${outside} ip saddr ${MESH_SUBNET} drop`,
         `iifname ${outside} ip daddr ${MESH_SUBNET} drop`,
@@ -32,6 +38,7 @@ export function meshTable(
         ...(phase === MeshPhase.ENFORCED
           ? [`iifname != ${link} ${vxlan} udp length != ${PROBE_UDP_LENGTH} drop`]
           : []),
+        ...closePort,
         `iifname != ${link} accept`,
         // Shoal lets the mesh through the host's firewall, so it must not expose the host's other ports.
         `udp dport { ${dataPathPort}, ${dataPathPort + 1} } accept`,
@@ -60,7 +67,9 @@ export function meshTable(
     },
     ...redirectChains(address, listener),
   ];
-  return tableText(shape(MESH_TABLE, [], chains));
+  const table = tableText(shape(MESH_TABLE, [], chains));
+  if (!listener?.host.includes(':')) return table;
+  return table + tableText(shape(MESH_TABLE, [], [{ name: 'in', hook, rules: closePort }], 'ip6'));
 }
 
 /** Forwards the mesh address to a listener that is bound to another single address. */

@@ -1,8 +1,9 @@
 import test from 'ava';
 import { InboundMonitor } from '../../../../agent/cluster/node/inbound.ts';
-import { OverlayReach } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { MeshPhase, MeshReport, OverlayReach } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { silentLog } from '../../../../shared/log.ts';
 import { ManualClock } from '../../../support/manual-clock.ts';
+import { until } from '../../../support/until.ts';
 
 /** Starts a monitor whose checks have the given results, and waits for the first one. */
 async function monitorWith(...results: (boolean | undefined | Error)[]) {
@@ -118,3 +119,27 @@ for (const [what, wasUnreachable, probes, expected] of [
     t.deepEqual(reported, [...expected]);
   });
 }
+
+test('the port that an enforced mesh closes is tested again when the mesh is switched off', async (t) => {
+  const report = MeshReport.fromPartial({ phase: MeshPhase.ENFORCED });
+  const probe = Promise.withResolvers<boolean>();
+  const asked: MeshPhase[] = [];
+  const monitor = new InboundMonitor({
+    own: { address: '10.0.5.3', port: 7947 },
+    ask: async () => asked.push(report.phase) === 0,
+    probeOverlay: () => probe.promise,
+    wasUnreachable: false,
+    mesh: () => ({ report, problem: undefined, reach: undefined }),
+    onChange: () => undefined,
+    clock: new ManualClock(),
+    log: silentLog,
+  });
+  monitor.meshChanged();
+  void monitor.run(new AbortController().signal);
+  report.phase = MeshPhase.SENDING;
+  monitor.meshChanged();
+  t.regex(monitor.meshReport?.underlayProblem ?? '', /still checking/);
+  probe.resolve(true);
+  await until('the check', async () => monitor.meshReport?.underlayProblem === undefined);
+  t.deepEqual(asked, [MeshPhase.SENDING]);
+});
