@@ -23,6 +23,7 @@ import {
 } from '../containers/open.ts';
 import { Supervisor } from '../host/process/io/supervisor.ts';
 import { IMAGES, TRUST } from '../image/open.ts';
+import { enableTcpMtuProbing } from '../network/kernel/io/mtu-probing.ts';
 import {
   CLUSTER_LINKS,
   CONTAINER_NAMES,
@@ -147,7 +148,10 @@ function createMembership(context: DaemonContext): NodeMembership {
     found: (validityMs) => createClusterIdentity(random, clock.now(), validityMs),
     restoreIdentity: (root, validityMs) =>
       restoreClusterIdentity(root, random, clock.now(), validityMs),
-    enroll,
+    enroll: async (...request) => {
+      await enableTcpMtuProbing(log);
+      return enroll(...request);
+    },
     stopManager: () => stopLeftoverManager(context),
     removeTasks: (record) => removeTasks(host, record),
     startMember: (record, identity, mode) =>

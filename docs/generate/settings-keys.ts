@@ -144,7 +144,10 @@ export const FILE_KEYS: Readonly<Record<string, KeyInfo>> = {
       'The address range for containers on the network `bridge`. It must be within the subnet of `bip`.',
   },
   'fixed-cidr-v6': { description: 'The IPv6 subnet of the network `bridge`.' },
-  mtu: { description: 'The MTU of the network `bridge`.' },
+  mtu: {
+    default: "that of the host's default route, at most 1500",
+    description: 'The MTU of the network `bridge`.',
+  },
   icc: {
     default: '`true`',
     description: 'Whether containers on the network `bridge` can connect to each other.',

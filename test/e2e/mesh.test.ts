@@ -110,7 +110,22 @@ test.serial('large responses cross the slow link, and no request is in clear tex
   t.is(await clearTextFrames(() => Promise.all(hosts.map(reachAllTasks))), 0);
   const findings = await meshFindings(cluster.host(1));
   t.regex(findings, /^ok h2: direct to 10\.0\.2\.2, last handshake \d+ s ago, MTU 1420$/m);
-  t.regex(findings, /^warning h3: direct to 10\.0\.4\.3, .*MTU 1220; .* are fragmented$/m);
+  t.regex(findings, /^warning h3: direct to 10\.0\.4\.3, .*MTU 12(16|20); .* are fragmented$/m);
+});
+
+test.serial('large responses cross a path that silently drops large packets', async (t) => {
+  const [router, first] = [machine('router'), cluster.host(1)];
+  const untilMtu = (mtu: number) =>
+    until(`the MTU ${mtu}`, async () =>
+      new RegExp(`^ok h2: .*MTU ${mtu}$`, 'm').test(await meshFindings(first)),
+    );
+  const rule = `udp dport ${MESH_PORT} meta length > 1400 drop`;
+  const chain = `chain transit { type filter hook forward priority -5; ${rule}; };`;
+  await cluster.exec(router, NFT, `table ip narrow { ${chain} }`);
+  await untilMtu(1328);
+  await Promise.all([first, cluster.host(2)].map(reachAllTasks));
+  await cluster.exec(router, NFT, 'delete table ip narrow');
+  t.true(await untilMtu(1420));
 });
 
 test.serial('a host drops VXLAN packets from a node that bypasses the mesh', async (t) => {

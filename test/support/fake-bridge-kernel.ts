@@ -13,6 +13,7 @@ export class FakeBridgeKernel implements BridgeKernel {
     vlans: new Map(),
     devices: new Set(['eth0']),
     subnets: [],
+    mtu: 1500,
     table: undefined,
   };
   readonly commands: string[] = [];

@@ -97,7 +97,7 @@ function meshFindings(peer: MeshPeerStatus, neededMtu: number): Finding[] {
     handshakeAgeMs === undefined
       ? 'no handshake'
       : `last handshake ${Math.max(0, Math.round(handshakeAgeMs / 1_000))} s ago`,
-    ...(mtu === undefined ? [] : [`MTU ${mtu}`]),
+    mtu === undefined ? 'MTU not measured' : `MTU ${mtu}`,
   ];
   const text = `${hostname}: ${facts.join(', ')}`;
   if (state === 'node-down') return [ok('mesh', `${text}; not probed, because the node is down`)];
@@ -114,7 +114,7 @@ function meshFindings(peer: MeshPeerStatus, neededMtu: number): Finding[] {
     warning(
       'mtu',
       `${text}; packets of up to ${neededMtu} bytes are fragmented`,
-      `set the MTU of the interface of one of the two hosts to ${mtu + WIREGUARD_OVERHEAD_BYTES} and restart its shoald; all nodes then use the smaller size`,
+      `for more throughput, set the MTU of the interface of one of the two hosts to ${mtu + WIREGUARD_OVERHEAD_BYTES} and restart its shoald; all nodes then use the smaller size`,
     ),
   ];
 }

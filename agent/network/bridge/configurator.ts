@@ -17,10 +17,12 @@ import {
   bridgeCommands,
   containerCommands,
   type HostState,
+  type LinkPlan,
   linkCommands,
   rejoinCommands,
   vlanCommands,
 } from './links.ts';
+import { defaultMtu } from './mtu.ts';
 import { hostLinkOf, namespaceOf } from './names.ts';
 import { bridgeOptions, isOnParent, parentOptions } from './options.ts';
 import { BRIDGE_SHAPE, bridgeTable, staleUdpFlows } from './table.ts';
@@ -33,6 +35,8 @@ export class BridgeConfigurator {
   readonly #allowDirectRouting: boolean;
   /** Networks whose bridge device exists. */
   readonly #bridged = new Map<string, HostNetwork>();
+  /** The MTU of each bridge, by network ID. */
+  readonly #mtus = new Map<string, number>();
   /** Cached state of the nftables table, or undefined if it is unknown. */
   #table: TableState | undefined;
   #prepared = false;
@@ -79,6 +83,7 @@ export class BridgeConfigurator {
   /** Removes a network's bridge device, unless it existed before Shoal used it. */
   async removeBridge(network: HostNetwork): Promise<void> {
     this.#bridged.delete(network.id);
+    this.#mtus.delete(network.id);
     const { name } = bridgePlan(network);
     const { bridges } = await this.#kernel.read();
     if (bridges.get(name)?.networkId !== network.id) return;
@@ -90,7 +95,7 @@ export class BridgeConfigurator {
   async attach(container: AttachedContainer): Promise<void> {
     const { attachment, places } = container;
     const namespace = namespaceOf(attachment);
-    const plans = places.map((endpoint) => linkPlan(attachment.containerId, endpoint));
+    const plans = places.map((endpoint) => this.#linkPlan(container, endpoint));
     await this.#kernel.run([
       ...(attachment.sharedNamespace === undefined ? [`netns add ${namespace}`] : []),
       ...plans.flatMap((plan) => linkCommands(plan, namespace)),
@@ -100,9 +105,8 @@ export class BridgeConfigurator {
 
   /** Adds one link to a container that may be running, and updates its routes for all of its networks. */
   async join(container: AttachedContainer, endpoint: BridgeEndpoint): Promise<void> {
-    const { attachment } = container;
-    const namespace = namespaceOf(attachment);
-    await this.#kernel.run(linkCommands(linkPlan(attachment.containerId, endpoint), namespace));
+    const namespace = namespaceOf(container.attachment);
+    await this.#kernel.run(linkCommands(this.#linkPlan(container, endpoint), namespace));
     await this.#kernel.configureContainer(namespace, commandsOf(container));
   }
 
@@ -209,10 +213,15 @@ export class BridgeConfigurator {
   async #repairBridge(network: HostNetwork, state: HostState): Promise<void> {
     if (!this.#prepared) await this.#kernel.prepare();
     this.#prepared = true;
-    const plan = bridgePlan(network);
+    const plan = bridgePlan(network, defaultMtu(state, bridgePlan(network).name, network.ipv6));
     await this.#kernel.run(bridgeCommands(plan, state.bridges.get(plan.name)));
     await this.#kernel.tune([plan.name], network.ipv6);
     this.#bridged.set(network.id, network);
+    this.#mtus.set(network.id, plan.mtu);
+  }
+
+  #linkPlan({ attachment }: AttachedContainer, endpoint: BridgeEndpoint): LinkPlan {
+    return linkPlan(attachment.containerId, endpoint, this.#mtus.get(endpoint.network.id));
   }
 
   async #repairLinks(

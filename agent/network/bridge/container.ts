@@ -13,6 +13,7 @@ import { freeAddress, isHostAddress, macOf, withPrefixOf } from './addresses.ts'
 import type { NamedContainer } from './container-names.ts';
 import { BRIDGE_ID, HIDDEN_EGRESS_NETWORK, isHidden } from './definitions.ts';
 import { aliasOf, type BridgePlan, type InterfacePlan, type LinkPlan } from './links.ts';
+import { ETHERNET_MTU } from './mtu.ts';
 import { bridgeOf, hostLinkOf, namespaceOf } from './names.ts';
 import { bridgeOptions, isOnParent, parentOptions } from './options.ts';
 import type { PortFacts } from './table.ts';
@@ -42,8 +43,9 @@ export type AttachedContainer = {
   held: readonly PortReservation[];
 };
 
-export function bridgePlan(network: HostNetwork): BridgePlan {
-  const { bridgeName, mtu } = bridgeOptions(network);
+/** `defaultMtu` applies to a network without an MTU option. */
+export function bridgePlan(network: HostNetwork, defaultMtu = ETHERNET_MTU): BridgePlan {
+  const { bridgeName, mtu = defaultMtu } = bridgeOptions(network);
   return {
     name: bridgeName || bridgeOf(network.id),
     networkId: network.id,
@@ -184,7 +186,11 @@ function withLinkPrefix(address: string): string {
   return `${address}/${address.includes(':') ? 64 : 16}`;
 }
 
-export function linkPlan(containerId: string, { network, endpoint }: BridgeEndpoint): LinkPlan {
+export function linkPlan(
+  containerId: string,
+  { network, endpoint }: BridgeEndpoint,
+  defaultMtu?: number,
+): LinkPlan {
   const { endpointId, address, address6, macAddress, interfaceName } = endpoint;
   const common = {
     name: hostLinkOf(endpointId),
@@ -200,7 +206,7 @@ export function linkPlan(containerId: string, { network, endpoint }: BridgeEndpo
     const { parent: bridge, linkType, mtu } = parentOptions(network);
     return { ...common, bridge, mtu: Number(mtu), isIsolated: false, linkType };
   }
-  const { name: bridge, mtu } = bridgePlan(network);
+  const { name: bridge, mtu } = bridgePlan(network, defaultMtu);
   const isIsolated = !bridgeOptions(network).areConnected;
   return { ...common, bridge, mtu, isIsolated, linkType: '' };
 }

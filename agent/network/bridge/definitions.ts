@@ -10,6 +10,7 @@ import {
   withoutPrefix,
 } from '../../../shared/model/network/cidr.ts';
 import { DEFAULT_POOLS, firstAddress, freeSubnet, type PoolRange } from './addresses.ts';
+import { ETHERNET_MTU } from './mtu.ts';
 import { BRIDGE_PREFIX, DEFAULT_BRIDGE } from './names.ts';
 import { bridgeOptions, isOnParent, optionsWarning, parentOptions } from './options.ts';
 import type { AddressPool, HostNetwork, HostNetworkSpec } from './types.ts';
@@ -53,7 +54,11 @@ export const NO_NETWORK_SETTINGS: NetworkSettings = {
  * Returns the networks `bridge`, `host` and `none`. `address` is the host's CIDR address on `bridge`, or empty if none
  * is chosen yet.
  */
-export function predefinedNetworks(address: string, settings = NO_NETWORK_SETTINGS): HostNetwork[] {
+export function predefinedNetworks(
+  address: string,
+  settings = NO_NETWORK_SETTINGS,
+  mtu = ETHERNET_MTU,
+): HostNetwork[] {
   const common = {
     createdAtMs: 0,
     labels: {},
@@ -75,7 +80,7 @@ export function predefinedNetworks(address: string, settings = NO_NETWORK_SETTIN
     'com.docker.network.bridge.enable_ip_masquerade': 'true',
     'com.docker.network.bridge.host_binding_ipv4': '0.0.0.0',
     'com.docker.network.bridge.name': DEFAULT_BRIDGE,
-    'com.docker.network.driver.mtu': '1500',
+    'com.docker.network.driver.mtu': String(mtu),
     ...settings.bridgeOptions,
   };
   const bridge = { ...common, options, pools, ipv6: subnet6 !== '' };

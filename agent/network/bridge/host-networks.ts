@@ -427,7 +427,7 @@ export class HostNetworkController implements HostNetworks {
     if (network.driver !== 'bridge' || this.#configurator.hasBridge(network.id)) return;
     const state = await this.#deps.kernel.read();
     const isDefault = network.id === BRIDGE_ID;
-    if (isDefault) this.#networks.resolveDefaultOverlap(state);
+    if (isDefault) this.#networks.updateDefault(state);
     await this.#configurator.createBridge(isDefault ? this.get(BRIDGE_ID) : network, state);
   }
 

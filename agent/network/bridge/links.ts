@@ -55,6 +55,8 @@ export type HostState = Readonly<{
   devices: ReadonlySet<string>;
   /** Destinations of the host's routes, except those through Shoal's bridges. */
   subnets: readonly string[];
+  /** The smallest MTU of the host's IPv4 default routes, or Infinity if it has none. */
+  mtu: number;
   table: TableState | undefined;
 }>;
 
@@ -62,6 +64,7 @@ export type HostState = Readonly<{
 export type BridgeState = Readonly<{
   networkId: string;
   up: boolean;
+  mtu: number;
   addresses: readonly string[];
   /** Subnets that the host routes through the bridge. */
   subnets: readonly string[];
@@ -85,6 +88,8 @@ export function bridgeCommands(plan: BridgePlan, found: BridgeState | undefined)
       `link add ${name} address ${macAddress} mtu ${mtu} type bridge`,
       `link set ${name} addrgenmode none alias ${ALIAS_PREFIX},network,${networkId}`,
     );
+  } else if (found.networkId === networkId && found.mtu !== mtu) {
+    lines.push(`link set ${name} mtu ${mtu}`);
   }
   for (const address of addresses) {
     if (!found?.addresses.includes(address)) {

@@ -1,5 +1,5 @@
 import { ShoalError } from '../../../shared/errors.ts';
-import { cidrsOverlap, parseCidr } from '../../../shared/model/network/cidr.ts';
+import { subnetsOverlap } from '../../../shared/model/network/cidr.ts';
 import { EGRESS_POOL } from '../model/names.ts';
 import { firstAddress, freeSubnet, withPrefixOf } from './addresses.ts';
 import {
@@ -13,6 +13,8 @@ import {
   subnetsExhaustedError,
 } from './definitions.ts';
 import type { HostState } from './links.ts';
+import { defaultMtu } from './mtu.ts';
+import { DEFAULT_BRIDGE } from './names.ts';
 import { isOnParent, parentOptions } from './options.ts';
 import type { HostNetwork, HostNetworkSpec } from './types.ts';
 
@@ -57,18 +59,13 @@ export class NetworkTable {
   }
 
   /**
-   * Chooses a new subnet for the default bridge if a route that appeared since startup overlaps it. Call this before
-   * creating the bridge.
+   * Chooses a new subnet for the default bridge if a route that appeared since startup overlaps it, and updates its MTU.
+   * Call this before creating the bridge.
    */
-  resolveDefaultOverlap(state: HostState): void {
-    if (this.#settings.bridgeAddress !== '') return;
-    const [pool] = this.get(BRIDGE_ID).pools;
-    const own = parseCidr(pool?.subnet ?? '');
-    const isTaken = state.subnets.some((subnet) => {
-      const cidr = parseCidr(subnet);
-      return own !== undefined && cidr !== undefined && cidrsOverlap(own, cidr);
-    });
-    if (isTaken) this.#chooseDefault(state);
+  updateDefault(state: HostState): void {
+    const [{ subnet = '', gateway = '' } = {}] = this.get(BRIDGE_ID).pools;
+    const isFree = !state.subnets.some((other) => subnetsOverlap(subnet, other));
+    this.#chooseDefault(state, isFree ? withPrefixOf(gateway, subnet) : '');
   }
 
   async add(
@@ -115,9 +112,9 @@ export class NetworkTable {
 
   /**
    * Chooses the host's address on the default bridge. In order of preference, that is the address that running
-   * containers use, the configured address, the bridge's current address, or a free address.
+   * containers use, the configured address, the bridge's current address, `previous`, or a free address.
    */
-  #chooseDefault(state: HostState): void {
+  #chooseDefault(state: HostState, previous = ''): void {
     const { bridgeAddress, pools } = this.#settings;
     const bridge = [...state.bridges.values()].find(({ networkId }) => networkId === BRIDGE_ID);
     const found = bridge?.addresses.find((each) => !each.includes(':'));
@@ -129,7 +126,8 @@ export class NetworkTable {
       if (subnet === undefined) throw subnetsExhaustedError();
       return withPrefixOf(firstAddress(subnet), subnet);
     };
-    const address = (isUsed && found) || bridgeAddress || found || free();
-    this.#networks = [...predefinedNetworks(address, this.#settings), ...others];
+    const address = (isUsed && found) || bridgeAddress || found || previous || free();
+    const mtu = defaultMtu(state, DEFAULT_BRIDGE, this.#settings.bridgeSubnet6 !== '');
+    this.#networks = [...predefinedNetworks(address, this.#settings, mtu), ...others];
   }
 }

@@ -3,8 +3,6 @@ import { parseIp } from '../../../shared/model/network/cidr.ts';
 import { MTU_OPTION } from '../../../shared/model/network/network-options.ts';
 import type { HostNetwork, HostNetworkSpec } from './types.ts';
 
-/** Docker's default MTU, which does not depend on the host's links. */
-const DEFAULT_MTU = 1500;
 const MIN_MTU = { ipv4: 68, ipv6: 1280 };
 const PREFIX = 'com.docker.network.bridge.';
 const IFACE_PREFIX_OPTION = 'com.docker.network.container_iface_prefix';
@@ -23,7 +21,8 @@ export type BridgeOptions = Readonly<{
   masquerade: boolean;
   /** Default host address for published ports. If empty, they are published on all addresses. */
   hostAddress: string;
-  mtu: number;
+  /** Undefined if the network has the host's MTU. */
+  mtu: number | undefined;
   interfacePrefix: string;
   gatewayModes: Readonly<Record<4 | 6, GatewayMode>>;
   /** Host interfaces from which published ports can be reached at the container's own address. */
@@ -53,9 +52,9 @@ export function bridgeOptions({
   if (!/^[A-Za-z][\w.-]{0,11}$/.test(interfacePrefix)) {
     throw invalid(IFACE_PREFIX_OPTION, interfacePrefix, 'use up to 12 letters and digits');
   }
-  const mtu = Number(options[MTU_OPTION] ?? DEFAULT_MTU);
+  const mtu = options[MTU_OPTION] === undefined ? undefined : Number(options[MTU_OPTION]);
   const minimum = ipv6 ? MIN_MTU.ipv6 : MIN_MTU.ipv4;
-  if (!Number.isInteger(mtu) || mtu < minimum || mtu > 65_535) {
+  if (mtu !== undefined && (!Number.isInteger(mtu) || mtu < minimum || mtu > 65_535)) {
     throw invalid(MTU_OPTION, options[MTU_OPTION] ?? '', `use a number of at least ${minimum}`);
   }
   const gatewayMode = (family: 4 | 6) => {

@@ -1,6 +1,7 @@
 import { parseTable } from '../kernel/parse.ts';
 import { ruleCount } from '../kernel/tables.ts';
 import { type BridgeState, type HostState, type LinkState, parseAlias } from './links.ts';
+import { ETHERNET_MTU } from './mtu.ts';
 import { BRIDGE_SHAPE } from './table.ts';
 
 /** JSON output of `ip` and `nft` for the host's namespace. */
@@ -18,10 +19,14 @@ export type HostDump = Readonly<{
 }>;
 
 type Link = { ifname: string; flags?: string[]; master?: string; ifalias?: string } & {
+  mtu?: number;
   linkinfo?: { info_kind?: string };
 };
 type Address = { ifname: string; addr_info?: { local: string; prefixlen: number }[] };
-type Route = { dst?: string; dev?: string; type?: string };
+type Route = { dst?: string; dev?: string; type?: string; table?: string } & {
+  metrics?: { mtu?: number }[];
+  nexthops?: { dev?: string }[];
+};
 
 /** Returns Shoal's container links from the output of `ip -d -j link show`. */
 export function parseLinks(json: string): LinkState[] {
@@ -40,7 +45,9 @@ export function parseHostState(dump: HostDump): HostState {
       addr_info.map(({ local, prefixlen }) => `${local}/${prefixlen}`),
     ]),
   );
-  const routes = [...list<Route>(dump.routes), ...list<Route>(dump.routes6)];
+  const links = list<Link>(dump.links);
+  const routes4 = list<Route>(dump.routes);
+  const routes = [...routes4, ...list<Route>(dump.routes6)];
   const subnetsBy = (wanted: (device: string) => boolean) =>
     routes.flatMap(({ dst, dev = '', type }) => {
       if (dst === undefined || dst === 'default' || !wanted(dev)) return [];
@@ -52,7 +59,7 @@ export function parseHostState(dump: HostDump): HostState {
   const bridges = new Map<string, BridgeState>();
   const own = new Set<string>();
   const vlans = new Map<string, string>();
-  for (const { ifname, flags, ifalias, linkinfo } of list<Link>(dump.links)) {
+  for (const { ifname, flags, ifalias, linkinfo, mtu = ETHERNET_MTU } of links) {
     const facts = parseAlias(ifalias ?? '');
     const up = flags?.includes('UP') ?? false;
     const networkId = facts?.networkId ?? '';
@@ -60,16 +67,29 @@ export function parseHostState(dump: HostDump): HostState {
     if (linkinfo?.info_kind !== 'bridge') continue;
     if (networkId !== '') own.add(ifname);
     const subnets = subnetsBy((device) => device === ifname);
-    bridges.set(ifname, { networkId, up, addresses: addresses.get(ifname) ?? [], subnets });
+    bridges.set(ifname, { networkId, up, mtu, addresses: addresses.get(ifname) ?? [], subnets });
   }
   return {
     bridges,
     links: parseLinks(dump.links),
     vlans,
-    devices: new Set(list<Link>(dump.links).map(({ ifname }) => ifname)),
+    devices: new Set(links.map(({ ifname }) => ifname)),
     subnets: subnetsBy((device) => !own.has(device)),
+    mtu: defaultRouteMtu(routes4, links),
     table: parseTable(dump.table, ruleCount(BRIDGE_SHAPE)),
   };
+}
+
+function defaultRouteMtu(routes: readonly Route[], links: readonly Link[]): number {
+  const mtus = routes
+    .filter(
+      ({ dst, type, table }) => dst === 'default' && type === undefined && table === undefined,
+    )
+    .flatMap(({ dev, nexthops = [{ dev }], metrics = [] }) => [
+      ...metrics.map(({ mtu }) => mtu),
+      ...nexthops.map((hop) => links.find(({ ifname }) => ifname === hop.dev)?.mtu),
+    ]);
+  return Math.min(...mtus.map((mtu) => mtu || Infinity));
 }
 
 function list<T>(json: string): T[] {

@@ -6,6 +6,7 @@ import type { Log } from '../../../shared/log.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
 import { MESH_PORT } from '../../../shared/model/network/mesh.ts';
 import type { Mesh, MeshHooks, MeshPeerStatus, MeshSettings, MeshStatus } from '../model/mesh.ts';
+import { MtuMonitor, type ProbeResult } from './mtu.ts';
 import { isBlocked, isUsable, type Peer, planPeers, relayBetween } from './paths.ts';
 import { PathMonitor } from './probes.ts';
 
@@ -16,8 +17,13 @@ export type DeviceSettings = Readonly<{
   dataPathPort: number;
 }>;
 
-/** What the kernel has measured for a peer. `handshakeAtMs` is undefined before the first handshake. */
-export type PeerMeasurement = Readonly<{ handshakeAtMs: number | undefined; mtu: number }>;
+/** The kernel's data about a peer. */
+export type PeerMeasurement = Readonly<{
+  /** Undefined before the first handshake. */
+  handshakeAtMs: number | undefined;
+  /** The largest packet that the underlay carries without fragmentation, if a router has reported a limit. */
+  reportedMtu: number | undefined;
+}>;
 
 /** The WireGuard device of the mesh, with its routes and firewall rules. */
 export interface MeshDevice {
@@ -28,9 +34,18 @@ export interface MeshDevice {
   exists(): boolean;
   /** Reports whether the kernel of a peer answers over the direct path within the timeout. */
   probe(from: number, to: number, timeoutMs: number): Promise<boolean>;
+  /** Sends a packet of the given size over the direct path, which the peer's shoald answers. */
+  probeSize(to: number, sizeBytes: number): Promise<ProbeResult>;
+  /**
+   * Sets the MTU of the route to each listed node, so that the kernel fragments larger packets before it encrypts them.
+   * The routes to other nodes keep their MTU, which a previous process can have measured.
+   */
+  setMtus(mtus: ReadonlyMap<number, number>): Promise<void>;
   /** Returns the measurements by public key. */
   measure(): Promise<ReadonlyMap<string, PeerMeasurement>>;
   remove(): Promise<void>;
+  /** Stops answering probes of the MTU. */
+  close(): void;
 }
 
 type Deps = MeshHooks & Readonly<{ device: MeshDevice; clock: Clock; log: Log }>;
@@ -47,7 +62,10 @@ export class MeshNode implements Mesh {
   readonly #deps: Deps;
   readonly #monitor = new PathMonitor();
   readonly #stop = new AbortController();
+  readonly #mtus: MtuMonitor;
   readonly #probing: Promise<void>;
+  #areRoutesOutdated = false;
+  #routeFault: string | undefined;
   #own: MeshHost | undefined;
   /** The other members, and those of them that are configured as peers. */
   #members: readonly Readonly<{ hostname: string; mesh: MeshHost }>[] = [];
@@ -65,6 +83,17 @@ export class MeshNode implements Mesh {
 
   constructor(deps: Deps) {
     this.#deps = deps;
+    this.#mtus = new MtuMonitor(
+      {
+        probe: (number, sizeBytes) => deps.device.probeSize(number, sizeBytes),
+        isUp: (number) => this.#monitor.stateOf(number) === 'up',
+        onChange: () => {
+          this.#areRoutesOutdated = true;
+        },
+        clock: deps.clock,
+      },
+      this.#stop.signal,
+    );
     this.#probing = this.#probeForever();
   }
 
@@ -98,7 +127,10 @@ export class MeshNode implements Mesh {
     this.#own = own;
     this.#members = members;
     const live = this.#peers.filter(({ isDown }) => !isDown);
-    this.#monitor.setPeers(new Map(live.map(({ number, key }) => [number, key])));
+    const keys = new Map(live.map(({ number, key }) => [number, key]));
+    this.#monitor.setPeers(keys);
+    this.#mtus.setPeers(keys, mtu);
+    this.#areRoutesOutdated = true;
     this.#publish();
   }
 
@@ -117,20 +149,21 @@ export class MeshNode implements Mesh {
   }
 
   async peers(): Promise<MeshPeerStatus[]> {
-    const measured = await this.#deps.device.measure();
+    const [measured] = await Promise.all([this.#deps.device.measure(), this.#mtus.refresh()]);
     const names = new Map(this.#members.map(({ hostname, mesh }) => [mesh, hostname]));
     const relays = this.#relays();
     return this.#members.map(({ hostname, mesh }) => {
       const relay = this.#own && relayBetween(this.#own, mesh, relays);
       const hop = relay ?? mesh;
-      const { handshakeAtMs, mtu } = measured.get(hop.key) ?? {};
+      const { handshakeAtMs, reportedMtu = Infinity } = measured.get(hop.key) ?? {};
+      const mtu = this.#mtus.mtuOf(hop.number);
       return {
         hostname,
         endpoint: mesh.endpoint,
         state: mesh.isDown ? 'node-down' : this.#monitor.stateOf(hop.number),
         relay: relay && names.get(relay),
         handshakeAgeMs: handshakeAtMs && this.#deps.clock.now() - handshakeAtMs,
-        mtu,
+        mtu: mtu && Math.min(mtu, reportedMtu),
       };
     });
   }
@@ -144,6 +177,7 @@ export class MeshNode implements Mesh {
     this.#stop.abort();
     this.#keyTimer?.cancel();
     await this.#probing;
+    this.#deps.device.close();
   }
 
   /** Delays the first handshakes until the peers have received this node's key. */
@@ -173,7 +207,9 @@ export class MeshNode implements Mesh {
         const isAnswered = await device.probe(own?.number ?? 0, number, PROBE_INTERVAL_MS);
         if (!signal.aborted && this.#monitor.record(number, isAnswered)) this.#pathChanged(number);
       });
-      await Promise.all([...probes, sleepOrAbort(clock, PROBE_INTERVAL_MS, signal)]);
+      this.#mtus.nextRound();
+      const routes = this.#updateRoutes();
+      await Promise.all([...probes, routes, sleepOrAbort(clock, PROBE_INTERVAL_MS, signal)]);
       if (own === undefined || signal.aborted) continue;
       if (round % REPAIR_ROUNDS === 0 && (this.#fault !== undefined || !device.exists()))
         requestApply();
@@ -182,6 +218,29 @@ export class MeshNode implements Mesh {
       const rounds = this.#isConnected ? this.#isolatedRounds + 1 : 1;
       this.#isolatedRounds = this.#isIsolated() ? rounds : 0;
       if (this.#hasNews || wasIsolated || this.#isolatedRounds > 0) this.#publish();
+    }
+  }
+
+  /** Gives the route to each peer the MTU of its first hop. A relay applies the MTU of the second hop. */
+  async #updateRoutes(): Promise<void> {
+    const own = this.#own;
+    if (!this.#areRoutesOutdated || own === undefined || this.#fault !== undefined) return;
+    this.#areRoutesOutdated = false;
+    const relays = this.#relays();
+    const mtus = new Map<number, number>();
+    for (const peer of this.#peers) {
+      const mtu = this.#mtus.mtuOf((relayBetween(own, peer, relays) ?? peer).number);
+      if (mtu !== undefined) mtus.set(peer.number, mtu);
+    }
+    try {
+      await this.#deps.device.setMtus(mtus);
+      this.#routeFault = undefined;
+    } catch (error) {
+      this.#areRoutesOutdated = true;
+      const fault = messageOf(error);
+      if (fault !== this.#routeFault)
+        this.#deps.log.warn('failed to set the MTU of a path, will retry', { error: fault });
+      this.#routeFault = fault;
     }
   }
 

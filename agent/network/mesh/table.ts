@@ -41,7 +41,7 @@ export function meshTable(
         ...closePort,
         `iifname != ${link} accept`,
         // Shoal lets the mesh through the host's firewall, so it must not expose the host's other ports.
-        `udp dport { ${dataPathPort}, ${dataPathPort + 1} } accept`,
+        `udp dport { ${PROBE_PORT}, ${dataPathPort}, ${dataPathPort + 1} } accept`,
         'ct state established,related accept',
         `tcp dport ${PROBE_PORT} reject with tcp reset`,
         ...(listener === undefined ? [] : [`tcp dport ${listener.port} accept`]),

@@ -23,7 +23,7 @@ export type MeshPeerStatus = Readonly<{
   state: 'unknown' | 'up' | 'down' | 'node-down';
   relay: string | undefined;
   handshakeAgeMs: number | undefined;
-  /** The largest packet that the tunnel carries without fragmentation. */
+  /** The largest packet that arrives without fragmentation. Undefined if the peer has answered no probe of the MTU. */
   mtu: number | undefined;
 }>;
 

@@ -53,7 +53,10 @@ export const PROXY_ADDRESS = '169.254.64.3';
  * peer host uses that host's IPv4 address as its mark and table ID instead.
  */
 export const HOST_MARK = 1;
-/** TCP port that `shoal doctor` connects to on other tasks. The ingress network forwards it although it is not published. */
+/**
+ * TCP port that `shoal doctor` connects to on other tasks. The ingress network forwards it although it is not published.
+ * The mesh sends its TCP and UDP probes to the same port.
+ */
 export const PROBE_PORT = 1;
 /** The DNS server in containers' /etc/resolv.conf. It matches Docker's address because images hard-code it. */
 export const CONTAINER_NAMESERVER = '127.0.0.11';

@@ -138,3 +138,9 @@ function formatIpv6(value: bigint): string {
   const head = groups.slice(0, best.start).join(':');
   return `${head}::${groups.slice(best.start + best.length).join(':')}`;
 }
+
+/** Reports whether two subnets in CIDR notation overlap. An invalid subnet overlaps nothing. */
+export function subnetsOverlap(a: string, b: string): boolean {
+  const [first, second] = [parseCidr(a), parseCidr(b)];
+  return first !== undefined && second !== undefined && cidrsOverlap(first, second);
+}

@@ -117,6 +117,27 @@ test.serial('a worker loses its tasks only if it is isolated while it has a sess
   t.is(reach(), undefined);
 });
 
+test.serial('the route to a node has the measured MTU of its first hop', async (t) => {
+  const world = new World({ MeshNode, planMesh }, new SeededRandom(1));
+  world.setEnabled(true);
+  const [manager, a, b] = [world.join(0, true), world.join(1), world.join(2)];
+  const mtus = () =>
+    [manager, a, b].map(({ routeMtus }) => [1, 2, 3].map((number) => routeMtus.get(number) ?? 0));
+  world.pathMtus.set(pairOf(manager, a), 1340);
+  await world.runFor(2 * REPAIR_MS);
+  t.deepEqual(mtus(), [
+    [0, 1328, 1420],
+    [1328, 0, 1328],
+    [1420, 1420, 0],
+  ]);
+  // `peers` does not wait for the next periodic measurement.
+  world.pathMtus.set(pairOf(manager, a), 1000);
+  t.like(await a.mesh?.peers(), [{ mtu: 992 }, { relay: manager.id, mtu: 992 }]);
+  world.pathMtus.clear();
+  await world.runFor(2 * REPAIR_MS);
+  t.deepEqual(new Set(mtus().flat()), new Set([0, 1420]));
+});
+
 const BUGS = [
   [
     'the two ends choose different relays',

@@ -26,6 +26,8 @@ export type Machine = {
   peers: ReadonlyMap<string, Peer>;
   hosts: ReadonlyMap<string, Host>;
   mesh: MeshNode | undefined;
+  /** The MTU of the route to each node, by mesh number. */
+  readonly routeMtus: Map<number, number>;
   /** The arrival times of the last messages to and from the managers, which keep each direction in order. */
   readonly arrivalMs: { up: number; down: number };
 };
@@ -35,6 +37,8 @@ export class World {
   readonly machines: Machine[] = [];
   /** The pairs between which a firewall drops WireGuard's packets. */
   readonly cuts = new Set<string>();
+  /** The largest packet that arrives between two machines, if the path drops larger ones. */
+  readonly pathMtus = new Map<string, number>();
   /** The ids of the nodes whose `Host` item has changed. Every such change is sent to all nodes. */
   readonly changedHosts = new Set<string>();
   readonly #production: Production;
@@ -64,7 +68,12 @@ export class World {
     const dataPathAddress = nat === 0 ? `203.0.113.${inLan}` : `192.168.1.${inLan}`;
     const machine: Machine = {
       ...{ id, nat, isManager, isAlive: true, key: '', mesh: undefined },
-      ...{ peers: new Map(), hosts: new Map(), arrivalMs: { up: 0, down: 0 } },
+      ...{
+        peers: new Map(),
+        hosts: new Map(),
+        routeMtus: new Map(),
+        arrivalMs: { up: 0, down: 0 },
+      },
     };
     this.machines.push(machine);
     this.#commit(
@@ -194,6 +203,11 @@ export class World {
   }
 
   #device(machine: Machine): MeshDevice {
+    const reached = (to: number) => {
+      const peer = this.machines.find(({ id }) => this.#nodes.get(id)?.mesh?.number === to);
+      const areKnown = peer?.peers.has(machine.key) && machine.peers.has(peer.key);
+      return peer !== undefined && areKnown && this.hasLink(machine, peer) ? peer : undefined;
+    };
     return {
       prepare: async () => {
         machine.key ||= Buffer.from(this.#random.bytes(32)).toString('base64');
@@ -203,11 +217,17 @@ export class World {
         machine.peers = peers;
       },
       exists: () => machine.key !== '',
-      probe: async (_from, to) => {
-        const peer = this.machines.find(({ id }) => this.#nodes.get(id)?.mesh?.number === to);
-        const areKnown = peer?.peers.has(machine.key) && machine.peers.has(peer.key);
-        return peer !== undefined && areKnown === true && this.hasLink(machine, peer);
+      probe: async (_from, to) => reached(to) !== undefined,
+      probeSize: async (to, sizeBytes) => {
+        const peer = reached(to);
+        if (peer === undefined) return 'silent';
+        const mtu = this.pathMtus.get(pairOf(machine, peer)) ?? Infinity;
+        return sizeBytes <= mtu ? 'answered' : 'lost';
       },
+      setMtus: async (mtus) => {
+        for (const [number, mtu] of mtus) machine.routeMtus.set(number, mtu);
+      },
+      close: () => undefined,
       measure: async () => new Map(),
       remove: async () => void Object.assign(machine, { key: '', peers: new Map() }),
     };

@@ -60,11 +60,18 @@ export function describeHost(options: {
   });
 }
 
-/** Returns the MTU of the interface that has the address or, behind NAT, the default route. */
+/**
+ * Returns the MTU of the interface that has the address or, behind NAT, the default route. The gateways that translate
+ * public addresses carry no jumbo frames, even if the interface does.
+ */
 function underlayMtu(address: string): number {
-  const name =
-    hostInterfaces().find((candidate) => candidate.address === address)?.name ??
-    firstOf<{ dev?: string }>('-4', 'route', 'show', 'default')?.dev;
+  const own = hostInterfaces().find((candidate) => candidate.address === address);
+  if (own !== undefined) return linkMtu(own.name);
+  const name = firstOf<{ dev?: string }>('-4', 'route', 'show', 'default')?.dev;
+  return Math.min(linkMtu(name), DEFAULT_MTU);
+}
+
+function linkMtu(name: string | undefined): number {
   if (name === undefined) return DEFAULT_MTU;
   // Do not read /sys, because a daemon in a network namespace may see the /sys of another namespace.
   return firstOf<{ mtu?: number }>('link', 'show', 'dev', name)?.mtu ?? DEFAULT_MTU;

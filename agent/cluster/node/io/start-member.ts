@@ -31,6 +31,7 @@ import type { PeerSignature } from '../../../image/peers/types.ts';
 import type { ImageTrust } from '../../../image/trust/image-trust.ts';
 import { ListenerFollower } from '../../../network/host-listeners/follow.ts';
 import { hostRoutes } from '../../../network/host-routes/io/host-routes.ts';
+import { enableTcpMtuProbing } from '../../../network/kernel/io/mtu-probing.ts';
 import { networkFeatures } from '../../../network/kernel/io/network-features.ts';
 import { InstalledHaproxy } from '../../../network/proxy/io/installed-haproxy.ts';
 import { ContainerReader } from '../../load-metrics/io/container-reader.ts';
@@ -97,6 +98,7 @@ export async function startMember(
   const identity = new IdentityHolder(tls);
   const directory = new ManagerDirectory(record.nodeId, record.managers, systemRandom);
   const clock = systemClock;
+  await enableTcpMtuProbing(log);
 
   const advertised = splitHostPort(record.advertiseAddress, CONTROL_PORT);
   const listening = splitHostPort(record.listenAddress, CONTROL_PORT);

@@ -26,8 +26,10 @@ import { KEEPALIVE_SECONDS, WIREGUARD_OVERHEAD_BYTES } from '../../model/encrypt
 import type { Mesh, MeshHooks } from '../../model/mesh.ts';
 import { MESH_LINK, MESH_TABLE, PROBE_PORT } from '../../model/names.ts';
 import { type DeviceSettings, type MeshDevice, MeshNode, type PeerMeasurement } from '../mesh.ts';
+import type { ProbeResult } from '../mtu.ts';
 import type { Peer } from '../paths.ts';
 import { meshTable, type PeerListener } from '../table.ts';
+import { SizeProbeSocket } from './size-probes.ts';
 
 type Options = Readonly<{ listener: PeerListener | undefined; clock: Clock; log: Log }>;
 /** A peer as it was configured. `endpoint` is undefined if WireGuard has an endpoint that this process did not set. */
@@ -58,6 +60,9 @@ class LinuxMeshDevice implements MeshDevice {
   #settings: DeviceSettings | undefined;
   #publicKey = '';
   #peers = new Map<string, Configured>();
+  #sizeProbes: SizeProbeSocket | undefined;
+  /** The MTUs of the routes to single nodes, by address. Undefined if they must be read from the kernel. */
+  #routeMtus: Map<string, number> | undefined;
 
   constructor(options: Options) {
     this.#options = options;
@@ -79,6 +84,12 @@ class LinuxMeshDevice implements MeshDevice {
       await createDevice(MESH_LINK, log);
     }
     await this.#setAddresses(settings);
+    this.#routeMtus = undefined;
+    const address = probeAddress(settings.number);
+    if (this.#sizeProbes?.address !== address || this.#sizeProbes.isClosed) {
+      this.close();
+      this.#sizeProbes = new SizeProbeSocket({ address, port: PROBE_PORT, clock, log });
+    }
     const dump = await readDevice();
     this.#publicKey = dump.publicKey ?? (await this.#setNewKey());
     if (dump.port !== MESH_PORT)
@@ -136,6 +147,36 @@ class LinuxMeshDevice implements MeshDevice {
     });
   }
 
+  async probeSize(to: number, sizeBytes: number): Promise<ProbeResult> {
+    return this.#sizeProbes?.probe(probeAddress(to), sizeBytes) ?? 'silent';
+  }
+
+  async setMtus(mtus: ReadonlyMap<number, number>): Promise<void> {
+    const settings = this.#settings;
+    if (settings === undefined) throw new ShoalError('unavailable', 'the device is not ready');
+    const before = this.#routeMtus ?? (await readRouteMtus());
+    const wanted = new Map(before);
+    for (const [number, mtu] of mtus) wanted.set(meshAddress(number), mtu);
+    const lines: string[] = [];
+    for (const [address, mtu] of wanted) {
+      const route = `${address}/32 dev ${MESH_LINK}`;
+      if (mtu >= settings.mtu) {
+        wanted.delete(address);
+        if (before.has(address)) lines.push(`route del ${route}`);
+      } else if (mtu !== before.get(address)) {
+        lines.push(`route replace ${route} src ${meshAddress(settings.number)} mtu ${mtu}`);
+      }
+    }
+    this.#routeMtus = undefined;
+    if (lines.length > 0) await runOrThrow('ip', ['-batch', '-'], `${lines.join('\n')}\n`);
+    // `prepare` may have recreated the device in the meantime.
+    if (this.#settings === settings) this.#routeMtus = wanted;
+  }
+
+  close(): void {
+    this.#sizeProbes?.close();
+  }
+
   async measure(): Promise<Map<string, PeerMeasurement>> {
     const deviceMtu = this.#settings?.mtu;
     if (deviceMtu === undefined) return new Map();
@@ -146,11 +187,8 @@ class LinuxMeshDevice implements MeshDevice {
     const pathMtus = await this.#pathMtus(endpoints, deviceMtu + WIREGUARD_FRAME_BYTES);
     return new Map(
       peers.map(({ key, endpoint, handshakeAtMs }) => {
-        const pathMtu = pathMtus.get(endpoint.host) ?? Number.POSITIVE_INFINITY;
-        return [
-          key,
-          { handshakeAtMs, mtu: Math.min(deviceMtu, pathMtu - WIREGUARD_OVERHEAD_BYTES) },
-        ];
+        const pathMtu = pathMtus.get(endpoint.host);
+        return [key, { handshakeAtMs, reportedMtu: pathMtu && pathMtu - WIREGUARD_OVERHEAD_BYTES }];
       }),
     );
   }
@@ -209,6 +247,12 @@ class LinuxMeshDevice implements MeshDevice {
     const found = [...stdout.matchAll(/^(\S+) .* mtu (\d+)/gm)];
     return new Map(found.map(([, address = '', mtu]) => [address, Number(mtu)]));
   }
+}
+
+async function readRouteMtus(): Promise<Map<string, number>> {
+  const listing = await runOrThrow('ip', ['-4', '-oneline', 'route', 'show', 'dev', MESH_LINK]);
+  const found = [...listing.matchAll(/^([\d.]+) .*\bmtu (\d+)/gm)];
+  return new Map(found.map(([, address = '', mtu]) => [address, Number(mtu)]));
 }
 
 /** Parses `wg show dump`. The output contains the private key, which is neither returned nor logged. */

@@ -1,6 +1,7 @@
 import test from 'ava';
 import type { NamedContainer } from '../../../../agent/network/bridge/container-names.ts';
 import { HostNetworkController } from '../../../../agent/network/bridge/host-networks.ts';
+import { parseHostState } from '../../../../agent/network/bridge/state.ts';
 import type { HostNetworkSpec } from '../../../../agent/network/bridge/types.ts';
 import { systemClock, systemRandom } from '../../../../shared/io/system.ts';
 import { silentLog } from '../../../../shared/log.ts';
@@ -48,6 +49,39 @@ test('a corrupt networks file fails only network requests, until it is repaired'
   const { endpoints } = await networks.attach(attachment('one'), soon());
   t.is(endpoints[0]?.address, '172.17.0.2/16');
   await networks.close();
+});
+
+test('a bridge gets the MTU of the default route, up to 1500, unless it has containers', async (t) => {
+  const mtusAfterAttach = async (eth0: number, links: object[] = [], metrics: object[] = []) => {
+    const { kernel, networks } = controller();
+    kernel.state = parseHostState({
+      links: JSON.stringify([
+        { ifname: 'eth0', mtu: eth0 },
+        { ifname: 'vpn', mtu: 1200 },
+        ...links,
+      ]),
+      routes: JSON.stringify([
+        { dst: 'default', dev: 'eth0', metrics },
+        { dst: 'default', dev: 'vpn', table: '52' },
+      ]),
+      ...{ addresses: '', routes6: '', table: '' },
+    });
+    await networks.adopt([]);
+    await networks.attach(attachment('one'), soon());
+    await networks.close();
+    const set = kernel.commands.flatMap((line) => /^link .* mtu (\d+)/.exec(line)?.[1] ?? []);
+    return [...set, networks.get('bridge').options['com.docker.network.driver.mtu']].join();
+  };
+  t.is(await mtusAfterAttach(1460), '1460,1460,1460');
+  t.is(await mtusAfterAttach(9001), '1500,1500,1500');
+  t.is(await mtusAfterAttach(9001, [], [{ mtu: 1400 }]), '1400,1400,1400');
+  const bridge = {
+    ...{ ifname: 'shoal0', mtu: 1500, linkinfo: { info_kind: 'bridge' } },
+    ifalias: `shoal,network,${'b1'.repeat(32)}`,
+  };
+  t.is(await mtusAfterAttach(1460, [bridge]), '1460,1460,1460');
+  const port = { ifname: 'veth0', master: 'shoal0', ifalias: 'shoal,endpoint,c,b1b1b1b1b1b1' };
+  t.is(await mtusAfterAttach(1460, [bridge, port]), '1500,1500');
 });
 
 test('attaching is idempotent, and changes are serialized', async (t) => {

@@ -11,12 +11,16 @@ const EMPTY: HostState = {
   vlans: new Map(),
   devices: new Set(),
   subnets: [],
+  mtu: 1500,
   table: undefined,
 };
 const bridged = (address: string, more: Partial<HostState> = {}): HostState => ({
   ...EMPTY,
   bridges: new Map([
-    ['shoal0', { networkId: BRIDGE, up: true, addresses: [address, 'fe80::1/64'], subnets: [] }],
+    [
+      'shoal0',
+      { networkId: BRIDGE, up: true, mtu: 1500, addresses: [address, 'fe80::1/64'], subnets: [] },
+    ],
   ]),
   ...more,
 });
