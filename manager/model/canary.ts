@@ -7,6 +7,7 @@ import type { CanarySplit } from '../../shared/gen/shoal/v1/ingress.ts';
 import { type Service, TaskState, type UpdateStatus } from '../../shared/gen/shoal/v1/objects.ts';
 import { type CanaryRules, canaryRulesOf } from '../../shared/model/service/rollout-labels.ts';
 import { isTerminal, isWanted } from '../../shared/model/service/task-state.ts';
+import { promotionHint } from '../../shared/model/service/waiting.ts';
 import type { ReadView } from '../store/types.ts';
 import { replicaTasks } from './replica-tasks.ts';
 
@@ -53,8 +54,7 @@ export function analysisStatus(startedAtMs: number, periodMs: number): UpdateSta
 
 /** Returns the status of a canary update that waits for the operator. */
 export function awaitingStatus(service: Service, startedAtMs: number, why: string): UpdateStatus {
-  const name = service.spec?.name ?? '';
-  const message = `${why}: use "shoal service promote ${name}" to update the rest, or "shoal service abort ${name}"`;
+  const message = `${why}: ${promotionHint(service.spec?.name ?? '')}`;
   return { state: 'paused', startedAtMs, completedAtMs: 0, message, heldBy: 'canary' };
 }
 

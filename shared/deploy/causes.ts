@@ -6,12 +6,14 @@ export type Cause = Readonly<{
   remedy?: string;
   /**
    * `permanent` if another attempt cannot succeed. `crash` if the process has failed, which can pass once another service
-   * is up. `temporary` if the node could not prepare the task, as during an outage of the registry.
+   * is up. `node` if the task can start only on another node. `temporary` if the node could not prepare the task, as
+   * during an outage of the registry.
    */
-  kind: 'permanent' | 'crash' | 'temporary';
+  kind: 'permanent' | 'crash' | 'node' | 'temporary';
 }>;
 
 const MISSING_IMAGE = /^No such image: \S+(?: \((.*)\))?$/;
+const MISSING_BIND = /bind source path does not exist/;
 const REGISTRY_REFUSAL = /manifest for \S+ not found|pull access denied/;
 const RATE_LIMIT = /toomanyrequests|rate limit/i;
 const HEALTH_CHECK = /^task: unhealthy container|^its health check fails/;
@@ -60,6 +62,10 @@ function healthCause(error: string, quoted: string | undefined): Cause {
 }
 
 function rejectionCause(reason: string): Cause {
+  if (MISSING_BIND.test(reason)) {
+    const remedy = 'Create the path on the node, or add a constraint for a node that has it.';
+    return { reason, remedy, kind: 'node' };
+  }
   const [isImage, detail] = MISSING_IMAGE.exec(reason) ?? [];
   if (isImage && detail?.includes('no matching manifest'))
     return { reason, remedy: OTHER_PLATFORM, kind: 'permanent' };

@@ -10,12 +10,20 @@ const WARM_UP_MS = 25_000;
 const OBSTACLE_MS = { permanent: 2_000, lasting: 30_000 };
 /** The search for an obstacle evaluates every node. */
 const OBSTACLE_CHECK_MS = 1_000;
+/** The scheduler avoids a node after five failures, so a sixth one shows that no other node can run the replica. */
+const LAST_NODE_FAILURES = 6;
 const NEVER = Number.NEGATIVE_INFINITY;
 
 export type Now = Readonly<{ monotonicMs: number; wallMs: number }>;
 
 /** A failure and when it appeared. A failure that precedes the wait appeared at `NEVER`. */
-type SeenFailure = Readonly<{ taskId: string; atMs: number; count: number }>;
+type SeenFailure = Readonly<{
+  taskId: string;
+  atMs: number;
+  count: number;
+  /** The number of the replica's failures that were observed, by node id. */
+  countByNode: ReadonlyMap<string | undefined, number>;
+}>;
 
 /** What a wait has observed of one service. All times are monotonic. */
 type Observed = Readonly<{
@@ -70,7 +78,10 @@ function observe(given: ServiceState, before: Observed | undefined, now: Now) {
     if (known?.taskId === task.ID) return [slot, known];
     // The task history can be shorter than the crash loop.
     const total = Math.max(count, (known?.count ?? 0) + 1);
-    return [slot, { taskId: task.ID, atMs: before === undefined ? NEVER : nowMs, count: total }];
+    const countByNode = new Map(known?.countByNode);
+    countByNode.set(task.NodeID, (countByNode.get(task.NodeID) ?? 0) + 1);
+    const atMs = before === undefined ? NEVER : nowMs;
+    return [slot, { taskId: task.ID, atMs, count: total, countByNode }];
   });
   const seen: Observed = {
     runningSinceMs,
@@ -105,18 +116,21 @@ type Verdict = Pick<ServiceState, 'failure' | 'failedTask'>;
 function crashLoop(state: ServiceState, seen: Observed, warmAtMs: number): Verdict | undefined {
   // The failure action of an update in progress comes first.
   if (state.isUpdating) return undefined;
-  const isFinal = ({ slot, cause, isDown }: SlotFailure) => {
-    const { atMs = NEVER, count = 0 } = seen.failures.get(slot) ?? {};
+  const isFinal = ({ slot, task, cause, isDown }: SlotFailure) => {
+    const { atMs = NEVER, count = 0, countByNode } = seen.failures.get(slot) ?? {};
     if (!isDown || atMs === NEVER || cause.kind === 'temporary') return false;
+    // The task of a global service has no slot, and cannot move.
+    const canMove = task.Slot && (countByNode?.get(task.NodeID) ?? 0) < LAST_NODE_FAILURES;
+    if (cause.kind === 'node' && canMove) return false;
     return cause.kind === 'permanent' || (count >= state.maxCrashes && atMs >= warmAtMs);
   };
   const final = state.slotFailures.find(isFinal);
   if (final === undefined) return undefined;
   const { slot, cause, task } = final;
   const summary =
-    cause.kind === 'permanent'
-      ? 'a task cannot start'
-      : `a task failed ${seen.failures.get(slot)?.count} times in a row`;
+    cause.kind === 'crash'
+      ? `a task failed ${seen.failures.get(slot)?.count} times in a row`
+      : 'a task cannot start';
   return {
     failure: withRemedy(`${summary}: ${cause.reason}`, cause.remedy),
     failedTask: cause.kind === 'crash' ? task : undefined,

@@ -5,7 +5,7 @@ import { CRON_SCHEDULE_LABEL } from '../labels/names.ts';
 import { routePorts, routesOf } from '../model/http/routes.ts';
 import { completions } from '../model/jobs/completions.ts';
 import { finishesOnSuccess, hasComposeLifecycle } from '../model/service/lifecycle.ts';
-import { updateObstacle } from '../model/service/waiting.ts';
+import { promotionHint, updateObstacle } from '../model/service/waiting.ts';
 import { printable } from '../text/text.ts';
 import { withRemedy } from './causes.ts';
 import {
@@ -49,6 +49,8 @@ export type ServiceState = Readonly<{
   isUnserved: boolean;
   /** Whether an update or a rollback has begun and has not completed. */
   isUpdating: boolean;
+  /** Whether the update is paused because its canary waits for the operator. `failure` then describes how to continue. */
+  awaitsPromotion: boolean;
   /** False while a running task is in its monitor period. Only `monitor` can determine that, from the fields below. */
   isStable: boolean;
   /** The tasks that have to stay up for `monitorMs`, with their start by the clocks of the nodes. */
@@ -202,6 +204,7 @@ export function serviceState(
       (lastError && `a task ${last && hasEnded(last) ? 'failed' : 'is waiting'}: ${lastError}`),
     isUnserved: !job && hasClients && isDone,
     isUpdating: isStopped || isBusy(UpdateStatus?.State),
+    awaitsPromotion: isStopped && !hasGivenUp && message.endsWith(promotionHint(Spec.Name)),
     isStable: true,
     running: (job ? [] : started).map((task) => ({
       id: task.ID,
@@ -261,6 +264,7 @@ export function waitingState(name: string, text: string): ServiceState {
     notice: text,
     isUnserved: false,
     isUpdating: true,
+    awaitsPromotion: false,
     isStable: true,
     running: [],
     monitorMs: 0,

@@ -8,7 +8,7 @@ import { type Cause, taskCause } from './causes.ts';
 /** The latest failure of a replica. */
 export type SlotFailure = Readonly<{
   slot: string;
-  task: Pick<TaskJson, 'ID' | 'Spec'>;
+  task: Pick<TaskJson, 'ID' | 'Spec' | 'Slot' | 'NodeID'>;
   cause: Cause;
   /** The number of failures in a row that the task history shows. */
   count: number;

@@ -11,3 +11,8 @@ export function updateObstacle({ UpdateStatus }: ServiceJson): string | undefine
   const isRunning = State === 'updating' || State === 'rollback_started';
   return isRunning && isAvailabilityReason(Message) ? Message : undefined;
 }
+
+/** Returns the end of the status message of a canary that waits for the operator. Clients recognize that state by it. */
+export function promotionHint(service: string): string {
+  return `use "shoal service promote ${service}" to update the rest, or "shoal service abort ${service}"`;
+}

@@ -12,7 +12,7 @@ for (const [error, kind] of [
   ['No such image: web:1 (pull access denied for web: toomanyrequests)', 'temporary'],
   ['No such image: web:1 (Get "https://registry.test/v2/": connection refused)', 'temporary'],
   [pinned('received unexpected HTTP status: 503 Service Unavailable'), 'temporary'],
-  ['bind source path does not exist: /srv', 'temporary'],
+  ['bind source path does not exist: /srv', 'node'],
 ] as const) {
   test(`a rejection is ${kind}: ${error}`, (t) => {
     t.like(taskCause(error, true), { kind, reason: error });
