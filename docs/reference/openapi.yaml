@@ -2080,6 +2080,10 @@ paths:
                     type: array
                     items:
                       type: string
+                  Requests:
+                    description: The number of the last request for a backup.
+                    type: integer
+                    format: int64
                   Status:
                     type: object
                     properties:
@@ -2207,6 +2211,7 @@ paths:
                 required:
                   - Suspended
                   - Accepted
+                  - Requests
                   - Status
         default:
           $ref: '#/components/responses/Error'
@@ -2313,6 +2318,14 @@ paths:
         role: admin
         scoped: false
         hosts: true
+      parameters:
+        - name: after
+          in: query
+          description: The value of `Requests` in the schedule. If a later request exists, the call returns its number and requests nothing.
+          required: false
+          schema:
+            type: integer
+            format: int64
       responses:
         '200':
           description: The backup has been requested.

@@ -15,8 +15,9 @@ export async function runBackup(
   engine: Pick<Engine, 'get' | 'post'>,
   path: string,
 ): Promise<BackupJson> {
-  // A repeated request causes one more backup at most.
-  const request = () => engine.post<{ Requests: number }>(`${path}/run`);
+  const { Requests: last } = await repeat(() => engine.get<BackupJson>(path), OPERATION);
+  const query = last === undefined ? '' : `?after=${last}`;
+  const request = () => engine.post<{ Requests: number }>(`${path}/run${query}`);
   const { Requests } = await repeat(request, OPERATION);
   let endMs = performance.now() + TIMEOUT_MS;
   const showReasons = reasonPrinter();

@@ -394,6 +394,7 @@ export const CLUSTER: Section = {
         withFields(SCHEDULE, {
           Suspended: boolean('Whether a restore of the cluster has suspended the schedule.'),
           Accepted: array(string(), 'The suspiciously small backups that were accepted.'),
+          Requests: integer('The number of the last request for a backup.'),
           Status: STATUS,
         }),
       ),
@@ -409,6 +410,11 @@ export const CLUSTER: Section = {
       id: 'BackupScheduleRun',
       summary: "Request a backup to the schedule's target",
       role: 'admin',
+      query: {
+        'after?': integer(
+          'The value of `Requests` in the schedule. If a later request exists, the call returns its number and requests nothing.',
+        ),
+      },
       responses: returns(
         'The backup has been requested.',
         object({

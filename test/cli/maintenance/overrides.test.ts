@@ -166,7 +166,9 @@ test('backup now prints the node that delays the backup', async (t) => {
   const backup = (Requests: number, Run?: object) => ({ Status: { Requests, Error: '', Run } });
   const { isSuccess, output } = await shoal(t, 'backup now', {
     'POST /cluster/backup-schedule/run': { Requests: 1 },
-    'GET /cluster/backup-schedule': { inTurn: [backup(0, { AwaitedNode: 'h2' }), backup(1)] },
+    'GET /cluster/backup-schedule': {
+      inTurn: [backup(0), backup(0, { AwaitedNode: 'h2' }), backup(1)],
+    },
   });
   t.true(isSuccess, output);
   t.regex(output, /^waiting for the reboot or upgrade of h2/);

@@ -207,6 +207,7 @@ async function backupSchedule(deps: Deps, call: Call): Promise<Reply> {
     ...(scheduleJson.encode(schedule) as object),
     Suspended: schedule.suspended,
     Accepted: schedule.accepted,
+    Requests: schedule.requests,
     Status: statusJson.encode(status),
   });
 }
@@ -248,12 +249,17 @@ async function resumeBackups(deps: Deps, call: Call): Promise<Reply> {
 
 /**
  * Requests a backup. Returns the sequence number of the request. The `Requests` counter in the backup status reaches
- * that number when the backup has succeeded or failed.
+ * that number when the backup has succeeded or failed. With `after`, a request with a higher number takes the place of
+ * this one, so that a client can repeat the call.
  */
 async function runBackup(deps: Deps, call: Call): Promise<Reply> {
+  const after = call.query.get('after');
+  if (after !== null && !/^\d{1,10}$/.test(after))
+    throw new HttpError(400, `invalid value for "after": "${after}" is not a request number`);
   let requests = 0;
   await changeCluster(deps, call, ({ backupSchedule: before }) => {
-    requests = (before?.requests ?? 0) + 1;
+    const last = before?.requests ?? 0;
+    requests = after !== null && last > Number(after) ? last : last + 1;
     return { backupSchedule: { ...BackupSchedule.fromPartial(before ?? {}), requests } };
   });
   return json({ Requests: requests });
