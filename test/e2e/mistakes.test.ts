@@ -6,6 +6,7 @@ import { dirname, join } from 'node:path';
 import test from 'ava';
 import { Limiter } from '../../shared/async/limiter.ts';
 import type { ProblemsJson } from '../../shared/docker/api/problems.ts';
+import type { TaskJson } from '../../shared/docker/api/swarm.ts';
 import { CLI } from '../support/cli.ts';
 import { FakeRegistry, layer, refuse } from '../support/fake-registry.ts';
 import { IMAGE, TestCluster, until } from './support/cluster.ts';
@@ -115,6 +116,14 @@ async function deploy(
   return shoal(directory, 'stack', 'deploy', '--timeout', '6m', stack);
 }
 
+/** Returns the time of the first failure of the stack's service. */
+async function crashTimeMs(stack: string): Promise<number> {
+  const filters = encodeURIComponent(JSON.stringify({ service: [`${stack}_web`] }));
+  const { text } = await cluster.api(cluster.host(1), 'GET', `/tasks?filters=${filters}`);
+  const failed = (JSON.parse(text) as TaskJson[]).filter(({ Status }) => Status.State === 'failed');
+  return Math.min(...failed.map(({ Status }) => Date.parse(Status.Timestamp)));
+}
+
 /** Waits until `shoal status` has a problem for the stack's service, and returns its cause and its remedy. */
 function problemOf(stack: string): Promise<string> {
   return until(`a problem of ${stack}`, async () => {
@@ -137,6 +146,10 @@ for (const [index, mistake] of MISTAKES.entries()) {
       t.is(code, mistake.code);
       t.notRegex(output, /services not ready after/);
       const report = isLate ? await problemOf(stack) : output;
+      if (isLate) {
+        const delayMs = Date.now() - (await crashTimeMs(stack));
+        t.log(`shoal status showed the problem ${(delayMs / 1000).toFixed(1)} s after the crash`);
+      }
       t.regex(report, cause);
       t.regex(report, fix);
       // A service that keeps restarting would slow down the other rows.
