@@ -15,6 +15,8 @@ import { backupName, type NamedBackup } from '../../shared/backups/names.ts';
 import { digestOfName } from '../../shared/docker/reference.ts';
 import { messageOf } from '../../shared/errors.ts';
 import { type Engine, EngineError } from '../engine/io/engine.ts';
+import { OutageError } from '../follow/io/follow.ts';
+import { transfer } from '../follow/io/transfer.ts';
 import type { BackupSource } from './io/backup-source.ts';
 import { imageLayout } from './io/image-layout.ts';
 import { upload } from './io/restore.ts';
@@ -136,11 +138,15 @@ export async function restoreImages(
   const result: RestoredImages = { loaded: [], present: [], failures: new Map() };
   for (const entry of entries) {
     try {
-      if (entry.kind === 'image') await restoreImage(engine, entry, read);
-      const isNew =
-        entry.kind === 'image' ? absent.includes(entry) : await restoreFiles(engine, entry, read);
+      let isNew = entry.kind === 'image' && absent.includes(entry);
+      const send = async (isRetry: boolean) => {
+        if (entry.kind === 'image') await restoreImage(engine, entry, read);
+        else isNew = (await restoreFiles(engine, entry, read)) || isRetry;
+      };
+      await transfer({ subject: entryTitle(entry), send });
       (isNew ? result.loaded : result.present).push(entryTitle(entry));
     } catch (error) {
+      if (error instanceof OutageError) throw error;
       result.failures.set(entry, messageOf(error));
     }
   }

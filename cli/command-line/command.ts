@@ -66,8 +66,11 @@ export type Command<F extends Flags = Flags> = Readonly<{
    * command line of another program.
    */
   passesAfter?: number;
-  /** Set for a command that waits for an operation in the cluster. Its requests are repeated during an outage. */
-  waits?: true;
+  /**
+   * Set for a command that waits for an operation in the cluster. Its requests are repeated during an outage. With
+   * `on-host`, the command needs one host throughout, and waits for that host's daemon instead of using another manager.
+   */
+  waits?: true | 'on-host';
   /** When the command can use another manager of its context. The default is `any-time` if it waits, else `at-start`. */
   failover?: Failover;
   examples: readonly string[];

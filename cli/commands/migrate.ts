@@ -35,7 +35,7 @@ export const migrate = command({
         'Restart the Docker services and containers that --stop-old stopped, and remove their replacements from Shoal',
     },
   },
-  failover: 'never',
+  waits: 'on-host',
   examples: [
     'shoal migrate --from unix:///var/run/docker.sock --plan',
     'shoal migrate --from unix:///var/run/docker.sock --service web --stop-old',

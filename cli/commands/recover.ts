@@ -66,7 +66,7 @@ export const recover = command({
       about: 'Private key of the root CA, for a cluster with an external CA',
     },
   },
-  failover: 'never',
+  waits: 'on-host',
   examples: [
     'shoal backup recover --from /mnt/backups --plan',
     'shoal backup recover --from s3://backups/shoal --endpoint https://s3.example --credentials-file keys.txt',

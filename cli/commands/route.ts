@@ -1,14 +1,12 @@
 import { addressText } from '../../shared/dashboard/route-text.ts';
-import { type AccessLogLineJson, MAX_ACCESS_LOG_TAIL } from '../../shared/docker/api/access-log.ts';
+import { MAX_ACCESS_LOG_TAIL } from '../../shared/docker/api/access-log.ts';
 import type { RoutesJson } from '../../shared/docker/api/routes.ts';
-import { printable } from '../../shared/text/text.ts';
 import { UsageError } from '../command-line/arguments.ts';
 import { command, type Group } from '../command-line/command.ts';
-import { EngineError } from '../engine/io/engine.ts';
 import { readProblems } from '../engine/io/problems.ts';
-import { accessLine } from '../output/access-lines.ts';
-import { exitWith, printBatch, printLine, printList, warn } from '../output/io/output.ts';
+import { printLine, printList, warn } from '../output/io/output.ts';
 import { routeRows, routeWarnings } from '../output/route-rows.ts';
+import { printAccessLog } from '../route/io/access-log.ts';
 
 const ls = command({
   name: 'ls',
@@ -60,6 +58,7 @@ const logs = command({
     },
     until: { value: 'TIME', about: 'Show requests until a timestamp or a relative time' },
   },
+  waits: true,
   examples: [
     'shoal route logs --follow --tail 20',
     'shoal route logs --since 1h --filter host=shop.example.com --filter status=5xx',
@@ -70,45 +69,10 @@ const logs = command({
     if (format !== 'table' && format !== 'json') {
       throw new UsageError(`invalid --format "${format}": expected table or json`);
     }
-    const query = new URLSearchParams({ follow: follow ? '1' : '0', tail, since, until });
     const filters = filtersOf(filter, 'KEY=VALUE, such as status=5xx');
-    const response = await engine.stream(`/routes/logs?${query}&filters=${filters}`).catch(ifOld);
-    let isComplete = true;
-    for await (const texts of linesOf(response)) {
-      const output: string[] = [];
-      for (const text of texts) {
-        const line = JSON.parse(text) as AccessLogLineJson;
-        if ('Warning' in line) {
-          await printBatch(output.splice(0));
-          warn(printable(line.Warning));
-          isComplete &&= line.Incomplete !== true;
-        } else output.push(format === 'json' ? printable(text) : accessLine(line));
-      }
-      await printBatch(output);
-    }
-    if (!isComplete) exitWith(1);
+    await printAccessLog(engine, { follow: follow === true, tail, since, until, filters, format });
   },
 });
-
-function ifOld(error: unknown): never {
-  const isOld = error instanceof EngineError && error.message.includes('page not found');
-  throw isOld ? new Error('this daemon has no access log: upgrade it') : error;
-}
-
-/** Yields the complete lines of each chunk. */
-async function* linesOf(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<string[]> {
-  const decoder = new TextDecoder();
-  let rest = '';
-  try {
-    for await (const chunk of chunks) {
-      const lines = (rest + decoder.decode(chunk, { stream: true })).split('\n');
-      rest = lines.pop() ?? '';
-      yield lines;
-    }
-  } catch (cause) {
-    throw new Error('the daemon closed the connection before the end of the log', { cause });
-  }
-}
 
 function filtersOf(pairs: readonly string[], expected: string): string {
   const filters = new Map<string, string[]>();

@@ -25,10 +25,10 @@ import {
   rebalanceService,
   updateService,
 } from '../service/io/change-service.ts';
-import { converge, followChange } from '../service/io/converge.ts';
+import { converge, followChange, followScaling } from '../service/io/converge.ts';
 import { plansOfDocker } from '../service/io/docker-plan.ts';
 import { incompleteDataWarnings } from '../service/io/initializing-tasks.ts';
-import { serviceLogs } from '../service/io/service-logs.ts';
+import { serviceLogs } from '../service/io/print-logs.ts';
 import { waitForMove } from '../service/io/wait-for-tasks.ts';
 import { explainPlacement, placementText, plansOutput } from '../service/placement.ts';
 import { dockerArguments, planOfSpec } from '../service/plan.ts';
@@ -162,6 +162,7 @@ const scale = command({
   waits: true,
   examples: ['shoal service scale web=5', 'shoal service scale web=5 worker=20'],
   async run({ engine, flags, rest }) {
+    const scaled = new Map<string, readonly [ServiceJson, number]>();
     for (const { service: name, replicas } of requireArguments(rest, 'SERVICE=REPLICAS').map(
       scalePair,
     )) {
@@ -174,8 +175,10 @@ const scale = command({
       });
       warnings.forEach(warn);
       printLine(`${name} scaled to ${replicas}`);
-      if (!flags.detach) await converge(engine, service.ID);
+      scaled.set(service.ID, [service, replicas]);
     }
+    if (flags.detach) return;
+    for (const [before, replicas] of scaled.values()) await followScaling(engine, before, replicas);
   },
 });
 
@@ -371,6 +374,7 @@ const logs = command({
       about: "Number of lines to show from the end of each task's log (default: all)",
     },
   },
+  waits: true,
   examples: ['shoal service logs --follow --tail 20 web'],
   async run({ engine, flags, rest }) {
     await serviceLogs(engine, flags, oneArgument(rest, 'a service'));

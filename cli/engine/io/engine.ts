@@ -71,6 +71,7 @@ export class Engine {
   #loginOf: ((image: string) => Promise<string | undefined>) | undefined;
   readonly #api: string;
   #retry: RequestRetry | undefined;
+  #retriesOnHost = false;
   #signal: AbortSignal | undefined;
   #hasResponded = false;
 
@@ -119,9 +120,10 @@ export class Engine {
     this.#connector.allowFailover();
   }
 
-  /** Sends later requests with a JSON response through `retry`, unless they are meant for one host. */
-  useRetries(retry: RequestRetry): void {
+  /** Sends later requests with a JSON response through `retry`. Requests for one host are included only with `onHost`. */
+  useRetries(retry: RequestRetry, onHost = false): void {
     this.#retry = retry;
+    this.#retriesOnHost = onHost;
   }
 
   /** Makes later requests, and their responses, fail with the signal's reason as soon as it aborts. */
@@ -286,7 +288,8 @@ export class Engine {
   ): Promise<string> {
     const send = async (maxMisses?: number) =>
       readAll(await this.#send(method, path, headers, body, maxMisses));
-    if (this.#retry === undefined || this.#connector.isForOneHost) return send();
+    const isExempt = this.#connector.isForOneHost && !this.#retriesOnHost;
+    if (this.#retry === undefined || isExempt) return send();
     // A request that is repeated can give up after one missed ping.
     return (await this.#retry(method, path, () => send(1), this.#signal)) ?? '';
   }

@@ -10,7 +10,9 @@ export function engineFor(
   destination: () => Destination,
   staleReads = false,
 ): Engine {
-  const engine = new Engine(new Connector(destination, failover, warn), staleReads);
-  if (waits) engine.useRetries(retryRequest);
+  const isOnHost = waits === 'on-host';
+  const connector = new Connector(destination, isOnHost ? 'never' : failover, warn);
+  const engine = new Engine(connector, staleReads);
+  if (waits) engine.useRetries(retryRequest, isOnHost);
   return engine;
 }

@@ -10,7 +10,7 @@ import { clearStatus, showStatus, warn } from '../../output/io/output.ts';
 const POLL_MS = 250;
 const MAX_RETRY_MS = 4_000;
 /** Covers an election and the restart of a manager. */
-const OUTAGE_MS = 120_000;
+export const OUTAGE_MS = 120_000;
 /** A daemon that is starting can report for a moment that it is not a manager. */
 const NOT_MANAGER_MS = 20_000;
 /** A shorter outage, such as most elections, is not reported. */
@@ -43,6 +43,11 @@ const polls = new AsyncLocalStorage<true>();
 /** Reports whether the caller runs inside a poll, which is repeated as a whole if one of its requests fails. */
 export function isPolling(): boolean {
   return polls.getStore() === true;
+}
+
+/** Runs a part of a poll whose requests are repeated one by one. */
+export function outsidePoll<T>(work: () => Promise<T>): Promise<T> {
+  return polls.exit(work);
 }
 
 /**

@@ -12,6 +12,8 @@ import { follow, isFailure, isPolling, type Operation } from './follow.ts';
 const REQUEST = { subject: 'a response', check: 'shoal status', outageMs: 60_000 };
 /** The POST requests that change nothing. */
 const QUERIES = /^\/(services|stacks\/[^/]+)\/check$|^\/service-images\/missing$/;
+/** The POST requests that have no further effect when they are repeated. */
+const IDEMPOTENT = /^\/cluster\/handover$|^\/containers\/[^/]+\/(start|stop)$/;
 
 type Versioned = Readonly<{ Version: Readonly<{ Index: number }>; Spec: object }>;
 
@@ -36,7 +38,11 @@ export async function repeat<T>(
 ): Promise<T> {
   let attempts = 0;
   const attempt = async () => ({ value: await send(attempts++ > 0) });
-  return (await follow({ ...REQUEST, isTransient: isOutage, ...operation }, attempt)).value;
+  const { isTransient: isExpected = isOutage } = operation;
+  // A daemon that has restarted reports for a moment that it is not a manager.
+  const isTransient = (error: unknown) =>
+    isExpected(error) || (attempts > 1 && error instanceof NotManagerError);
+  return (await follow({ ...REQUEST, ...operation, isTransient }, attempt)).value;
 }
 
 /** Repeats an idempotent call after any server error, including a version conflict. */
@@ -55,7 +61,7 @@ export const retryRequest: RequestRetry = (method, path, send, signal) => {
   if (isPolling()) return send();
   if (method === 'DELETE')
     return repeat((isRetry) => send().catch(ignoring(404, isRetry)), { signal });
-  const isIdempotent = method === 'GET' || QUERIES.test(path);
+  const isIdempotent = method === 'GET' || QUERIES.test(path) || IDEMPOTENT.test(path);
   const isTransient = (error: unknown) => isOutage(error) && (isIdempotent || isUnapplied(error));
   return repeat(send, { isTransient, signal });
 };
@@ -105,7 +111,8 @@ function ignoring(status: number, isRetry: boolean): (error: unknown) => undefin
   };
 }
 
-function isOutage(error: unknown): boolean {
+/** Reports whether a request has failed because its daemon or the managers were unavailable. */
+export function isOutage(error: unknown): boolean {
   if (error instanceof EngineError) return error.isOutage && !(error instanceof NotManagerError);
   return error instanceof ConnectionLostError || error instanceof DaemonGoneError;
 }

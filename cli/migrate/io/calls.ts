@@ -1,10 +1,20 @@
 import type { ServiceJson } from '../../../shared/docker/api/swarm.ts';
 import type { Engine } from '../../engine/io/engine.ts';
+import { updateService } from '../../service/io/change-service.ts';
 import { waitForNoTasks } from '../../service/io/wait-for-tasks.ts';
 import { parkedSpec, restartedSpec, stoppedSpec } from '../labels.ts';
 
-/** Fetches the current spec of a service and updates the service with the result of `change`. */
-export async function changeService(
+/** Replaces the spec of a service in Shoal with the result of `change`, exactly once. */
+export async function changeSuccessor(
+  engine: Engine,
+  id: string,
+  change: (spec: ServiceJson['Spec']) => ServiceJson['Spec'],
+): Promise<void> {
+  await updateService(engine, id, { change: ({ Spec }) => change(Spec), isApplied: () => true });
+}
+
+/** Replaces the spec of a service in Docker with the result of `change`. */
+async function changeService(
   engine: Engine,
   id: string,
   change: (spec: ServiceJson['Spec']) => ServiceJson['Spec'],
@@ -35,7 +45,7 @@ export async function stopService(
  * service can run again.
  */
 export async function parkService(engine: Engine, id: string): Promise<void> {
-  await changeService(engine, id, parkedSpec);
+  await changeSuccessor(engine, id, parkedSpec);
   await waitForNoTasks(engine, id);
 }
 

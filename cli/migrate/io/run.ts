@@ -1,6 +1,9 @@
 import { addAbortSignal } from 'node:stream';
-import type { NodeJson } from '../../../shared/docker/api/swarm.ts';
+import type { NodeJson, ServiceJson } from '../../../shared/docker/api/swarm.ts';
 import type { Engine } from '../../engine/io/engine.ts';
+import { OutageError } from '../../follow/io/follow.ts';
+import { createOnce, repeat, updateOnce } from '../../follow/io/repeat.ts';
+import { transfer } from '../../follow/io/transfer.ts';
 import { clearProgress, printLine, showBytes, warn } from '../../output/io/output.ts';
 import { converge } from '../../service/io/converge.ts';
 import type { ContainerBody } from '../differences.ts';
@@ -17,7 +20,7 @@ import type {
 } from '../plan-types.ts';
 import type { DockerSnapshot } from '../snapshots.ts';
 import {
-  changeService,
+  changeSuccessor,
   parkService,
   removeContainer,
   restartService,
@@ -66,12 +69,18 @@ export class Migration {
       for (const item of todo(plan.nodes))
         await this.#attempt(item, () => this.#updateNode(item.job));
       for (const item of todo(plan.images))
-        await this.#attempt(item, () => this.#copyImage(item.job));
+        await this.#attempt(item, () =>
+          transfer({
+            subject: `image ${item.name}`,
+            send: () => this.#copyImage(item.job),
+            signal: this.#signal,
+          }),
+        );
       for (const item of todo(plan.networks)) {
-        await this.#attempt(item, () => this.#engine.post('/networks/create', item.job.body));
+        await this.#attempt(item, () => this.#create('/networks/create', item.job.body));
       }
       for (const item of todo(plan.configs)) {
-        await this.#attempt(item, () => this.#engine.post('/configs/create', item.job.spec));
+        await this.#attempt(item, () => this.#create('/configs/create', item.job.spec));
       }
       await this.#copySecrets(todo(plan.secrets));
       for (const group of plan.groups) await this.#migrateGroup(group);
@@ -96,6 +105,8 @@ export class Migration {
   }
 
   #recordFailure({ kind, name }: Item, error: unknown): void {
+    // Each of the remaining items would wait for the same outage.
+    if (error instanceof OutageError) throw error;
     this.#failures++;
     warn(`${kind} ${name}: ${error instanceof Error ? error.message : error}`);
   }
@@ -106,9 +117,9 @@ export class Migration {
   }
 
   async #updateNode({ id, labels, availability }: NodeJob): Promise<void> {
-    const { Spec, Version } = await this.#engine.get<NodeJson>(`/nodes/${id}`);
-    const spec = { ...Spec, Labels: labels, Availability: availability };
-    await this.#engine.post(`/nodes/${id}/update?version=${Version.Index}`, spec);
+    await updateOnce<NodeJson>(this.#engine, `/nodes/${id}`, {
+      change: ({ Spec }) => ({ ...Spec, Labels: labels, Availability: availability }),
+    });
   }
 
   async #copyImage({ names }: ImageJob): Promise<void> {
@@ -120,7 +131,9 @@ export class Migration {
       bytes += chunk.length;
       progress(bytes);
     });
-    const answer = await this.#engine.upload('/images/load?quiet=1', tar);
+    const answer = await this.#engine
+      .upload('/images/load?quiet=1', tar)
+      .finally(() => tar.destroy());
     clearProgress();
     for (const line of answer.split('\n').filter(Boolean)) {
       const { error } = JSON.parse(line) as { error?: string };
@@ -143,9 +156,7 @@ export class Migration {
     }
     for (const item of items) {
       const Data = contents.get(item.job.id)?.toString('base64') ?? '';
-      await this.#attempt(item, () =>
-        this.#engine.post('/secrets/create', { ...item.job.spec, Data }),
-      );
+      await this.#attempt(item, () => this.#create('/secrets/create', { ...item.job.spec, Data }));
     }
   }
 
@@ -176,7 +187,7 @@ export class Migration {
       await each(services, async (item) => {
         const { make } = item.job;
         if (make === undefined) return;
-        const id = make.update ?? (await this.#create('/services/create', parkedSpec(make.body)));
+        const id = make.update ?? (await this.#createService(parkedSpec(make.body)));
         created.set(item, id);
         if (make.update === undefined) await verifyService(this.#engine, id, parkedSpec(make.body));
       });
@@ -235,14 +246,23 @@ export class Migration {
     }
   }
 
-  async #create(path: string, body: object): Promise<string> {
-    const { ID, Id = ID } = await this.#engine.post<{ ID?: string; Id?: string }>(path, body);
-    return Id ?? '';
+  /** Creates an object that the plan has found missing. Returns undefined if the response was lost. */
+  #create<T>(path: string, body: object): Promise<T | undefined> {
+    return createOnce(() => this.#engine.post<T>(path, body));
+  }
+
+  async #createService(spec: ServiceJson['Spec']): Promise<string> {
+    const created = await this.#create<{ ID: string }>('/services/create', spec);
+    const path = `/services/${encodeURIComponent(spec.Name)}`;
+    return (created ?? (await this.#engine.get<ServiceJson>(path))).ID;
   }
 
   /** Creates a container and compares it with its original. A container that fails the comparison is removed. */
   async #createContainer(name: string, body: object): Promise<string> {
-    const id = await this.#create(`/containers/create?name=${encodeURIComponent(name)}`, body);
+    const encoded = encodeURIComponent(name);
+    const { Id: id } =
+      (await this.#create<{ Id: string }>(`/containers/create?name=${encoded}`, body)) ??
+      (await this.#engine.get<{ Id: string }>(`/containers/${encoded}/json`));
     try {
       await verifyContainer(this.#from, this.#engine, id, body as ContainerBody);
     } catch (error) {
@@ -258,7 +278,7 @@ export class Migration {
    */
   async #createVolume({ spec, replaces }: VolumeJob): Promise<void> {
     if (replaces) await this.#engine.remove(`/volumes/${encodeURIComponent(spec.Name)}`);
-    await this.#engine.post('/volumes/create', spec);
+    await repeat(() => this.#engine.post('/volumes/create', spec));
   }
 
   async #fillVolume({ name, job }: Todo<VolumeJob>): Promise<void> {
@@ -277,7 +297,7 @@ export class Migration {
       return;
     }
     const { body } = job.make;
-    await changeService(this.#engine, id, () => body);
+    await changeSuccessor(this.#engine, id, () => body);
     await verifyService(this.#engine, id, body);
     if (job.stops !== undefined) await converge(this.#engine, id, this.#signal);
     printLine(`service ${name}: done`);

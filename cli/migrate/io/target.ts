@@ -8,6 +8,7 @@ import type {
 } from '../../../shared/docker/api/engine.ts';
 import type { FileJson, NodeJson, ServiceJson } from '../../../shared/docker/api/swarm.ts';
 import type { Engine } from '../../engine/io/engine.ts';
+import { repeat } from '../../follow/io/repeat.ts';
 import { volumePath } from '../../volume/io/volume-file.ts';
 import { namesOf } from '../image-names.ts';
 import type { ShoalSnapshot, ShoalVolume } from '../snapshots.ts';
@@ -53,7 +54,7 @@ async function readVolumes(
     // A cluster volume is not a copy of the Docker volume. Creating the copy then fails because the name is taken.
     if (!names.has(Name) || ClusterVolume !== undefined) continue;
     const isDirectory = Driver === 'local' && Object.keys(Options ?? {}).length === 0;
-    const isEmpty = isDirectory && (await hasNoFiles(engine, Name));
+    const isEmpty = isDirectory && (await repeat(() => hasNoFiles(engine, Name)));
     found.set(Name, { labels: Labels ?? {}, isEmpty, isUsed: !free.has(Name), createdAt });
   }
   return found;
@@ -66,6 +67,7 @@ async function readVolumes(
 async function hasNoFiles(engine: Engine, name: string): Promise<boolean> {
   const answer = await engine.stream(volumePath(name));
   const entries = answer.pipe(extract());
+  answer.on('error', (error) => entries.destroy(error));
   let count = 0;
   try {
     for await (const entry of entries) {

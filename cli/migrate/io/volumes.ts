@@ -2,8 +2,9 @@ import { once } from 'node:events';
 import { addAbortSignal, PassThrough } from 'node:stream';
 import { MIGRATE_HELPER_LABEL } from '../../../shared/labels/names.ts';
 import type { Engine } from '../../engine/io/engine.ts';
-import { countBytes, TAR, volumePath } from '../../volume/io/volume-file.ts';
-import { changedPaths, indexArchive } from './archive-index.ts';
+import { transfer } from '../../follow/io/transfer.ts';
+import { countBytes, hasUploadedFiles, TAR, volumePath } from '../../volume/io/volume-file.ts';
+import { type ArchiveIndex, changedPaths, indexArchive } from './archive-index.ts';
 import { SLEEP } from './helper-image.ts';
 import { MismatchError } from './verify.ts';
 
@@ -42,25 +43,42 @@ export async function copyVolume(
     },
   });
   try {
-    const tar = await from.stream(`/containers/${Id}/archive?path=${DATA_DIRECTORY}`);
-    const indexed = new PassThrough();
-    const counted = countBytes(copyingTo(indexed, addAbortSignal(signal, tar)), progress);
-    const [original] = await Promise.all([
-      indexArchive(indexed),
-      engine.send(volumePath(name), counted, TAR),
-    ]).finally(() => {
-      tar.destroy();
-      indexed.destroy();
-    });
+    const read = async () =>
+      addAbortSignal(signal, await from.stream(`/containers/${Id}/archive?path=${DATA_DIRECTORY}`));
+    const path = `/volumes/${encodeURIComponent(name)}`;
+    const subject = `the copy of volume ${name}`;
+    let sent: ArchiveIndex | undefined;
+    let bytes = 0;
+    const count = (total: number) => {
+      bytes = total;
+      progress(total);
+    };
+    const send = async () => {
+      const tar = await read();
+      const indexed = new PassThrough();
+      [sent] = await Promise.all([
+        indexArchive(indexed),
+        engine.send(volumePath(name), countBytes(copyingTo(indexed, tar), count), TAR),
+      ]).finally(() => {
+        tar.destroy();
+        indexed.destroy();
+      });
+    };
+    await transfer({ subject, send, hasArrived: () => hasUploadedFiles(engine, path), signal });
     try {
-      const copy = addAbortSignal(signal, await engine.stream(volumePath(name)));
-      const changed = changedPaths(original, await indexArchive(copy));
-      if (changed.length > 0) throw new MismatchError(changed);
+      // An attempt without a response has left no index.
+      const original = sent ?? (await indexArchive(await read()));
+      const verify = async () => {
+        const copy = addAbortSignal(signal, await engine.stream(volumePath(name)));
+        const changed = changedPaths(original, await indexArchive(copy));
+        if (changed.length > 0) throw new MismatchError(changed);
+      };
+      await transfer({ subject, send: verify, signal });
     } catch (error) {
-      await engine.remove(`/volumes/${encodeURIComponent(name)}`);
+      await engine.remove(path);
       throw error;
     }
-    return counted.bytes();
+    return bytes;
   } finally {
     await from.remove(`/containers/${Id}?force=1`);
   }

@@ -1,7 +1,6 @@
 import { isSettled, unreadyWarnings } from '../../../shared/deploy/order.ts';
-import { serviceState } from '../../../shared/deploy/service-state.ts';
+import { type ServiceStates, serviceState } from '../../../shared/deploy/service-state.ts';
 import type { ServiceJson, TaskJson } from '../../../shared/docker/api/swarm.ts';
-import { messageOf } from '../../../shared/errors.ts';
 import { CRON_SCHEDULE_LABEL } from '../../../shared/labels/names.ts';
 import { completions } from '../../../shared/model/jobs/completions.ts';
 import type { Engine } from '../../engine/io/engine.ts';
@@ -31,15 +30,33 @@ export async function followChange(
   const updated = new Set(change === 'update' ? [Name] : []);
   const { signal = new AbortController().signal } = engine;
   const options = { withinMs: TIMEOUTS_MS[change], updated, signal };
-  try {
-    const states = await watchServices(engine, [Name], options, (all) => isSettled(all, new Set()));
-    unreadyWarnings(states).forEach(warn);
-    return undefined;
-  } catch (error) {
-    const [hint] = /paused: .*use "shoal service promote .*/.exec(messageOf(error)) ?? [];
-    if (hint === undefined) throw error;
-    return `the update of ${Name} is ${hint}`;
-  }
+  const isOver = (all: ServiceStates) =>
+    all.get(Name)?.awaitsPromotion === true || isSettled(all, new Set());
+  const states = await watchServices(engine, [Name], options, isOver);
+  if (states.get(Name)?.awaitsPromotion) return `${Name}: ${states.get(Name)?.failure}`;
+  unreadyWarnings(states).forEach(warn);
+  return undefined;
+}
+
+/**
+ * Waits until a service has `replicas` tasks. `before` is the service before it was scaled. New tasks must survive the
+ * monitor period, so this throws if they keep failing.
+ */
+export async function followScaling(
+  engine: Engine,
+  before: ServiceJson,
+  replicas: number,
+): Promise<void> {
+  const { ID, Spec, PreStartStatus } = before;
+  const { Replicated } = Spec.Mode;
+  const addsTasks = Replicated && replicas >= Math.max(1, Replicated.Replicas ?? 1);
+  if (!addsTasks || PreStartStatus !== undefined) return converge(engine, ID);
+  const { signal = new AbortController().signal } = engine;
+  const rules = { withinMs: CONVERGE_TIMEOUT_MS, updated: new Set<string>(), ignoresUpdates: true };
+  const isOver = (all: ServiceStates) => isSettled(all, new Set());
+  unreadyWarnings(await watchServices(engine, [Spec.Name], { ...rules, signal }, isOver)).forEach(
+    warn,
+  );
 }
 
 /** Waits until the desired number of tasks is running, or until a job completes. Shows progress on a terminal. */

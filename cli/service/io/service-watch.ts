@@ -7,7 +7,12 @@ import { follow } from '../../follow/io/follow.ts';
 import { ProgressDisplay } from './progress-display.ts';
 import { lastOutput } from './service-logs.ts';
 
-export type WatchOptions = WaitRules & Readonly<{ signal: AbortSignal }>;
+export type WatchOptions = WaitRules &
+  Readonly<{
+    signal: AbortSignal;
+    /** If true, the tasks of all specs count, and an update in progress is neither awaited nor a failure. */
+    ignoresUpdates?: boolean;
+  }>;
 
 /**
  * Polls the services until `isOver` returns true, shows their progress on a terminal, and returns their last states.
@@ -24,7 +29,7 @@ export function watchServices(
   let times = beginWait(performance.now());
   let observed: Observations = new Map();
   return follow({ subject, check: 'shoal service ls', signal: options.signal }, async (show) => {
-    const found = await statesOf(engine, names);
+    const found = await statesOf(engine, names, options.ignoresUpdates === true);
     const now = { monotonicMs: performance.now(), wallMs: Date.now() };
     const { states, observations } = monitor(found, observed, now);
     observed = observations;
@@ -40,7 +45,11 @@ export function watchServices(
   });
 }
 
-async function statesOf(engine: Engine, names: readonly string[]): Promise<ServiceStates> {
+async function statesOf(
+  engine: Engine,
+  names: readonly string[],
+  ignoresUpdates: boolean,
+): Promise<ServiceStates> {
   if (names.length === 0) return new Map();
   const all = await engine.get<ServiceJson[]>('/services?status=true', { name: names });
   // The API's `name` filter also matches prefixes, so keep only exact matches.
@@ -50,7 +59,9 @@ async function statesOf(engine: Engine, names: readonly string[]): Promise<Servi
     throw new Error(`service ${gone} was removed while waiting for its tasks`);
   const tasks = await engine.get<TaskJson[]>('/tasks', {
     service: services.map(({ ID }) => ID),
-    '_up-to-date': ['true'],
+    ...(!ignoresUpdates && { '_up-to-date': ['true'] }),
   });
-  return new Map(services.map((service) => [service.Spec.Name, serviceState(service, tasks)]));
+  const stateOf = (service: ServiceJson) =>
+    serviceState(ignoresUpdates ? { ...service, UpdateStatus: {} } : service, tasks);
+  return new Map(services.map((service) => [service.Spec.Name, stateOf(service)]));
 }

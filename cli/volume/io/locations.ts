@@ -2,6 +2,7 @@ import type { InfoJson } from '../../../shared/docker/api/engine.ts';
 import type { VolumeLocationJson } from '../../../shared/docker/api/volume-location.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import { type Engine, EngineError } from '../../engine/io/engine.ts';
+import { repeat } from '../../follow/io/repeat.ts';
 import { warn } from '../../output/io/output.ts';
 
 const PATH = '/cluster/volume-locations';
@@ -50,7 +51,13 @@ export async function recordCopy(engine: Engine, volume: string, node?: string):
   }
   try {
     const change = { Action: 'restored', Node: node ?? Swarm.NodeID } as const;
-    if ((await changeLocation(engine, volume, change)).length > 0) return;
+    const isRecorded = await repeat(async (isRetry) => {
+      if ((await changeLocation(engine, volume, change)).length > 0) return true;
+      // Tasks can have started on this copy since an attempt without a response.
+      const records = isRetry ? await readLocations(engine, { volume }) : [];
+      return records.some(({ NodeID, NodeName }) => [NodeID, NodeName].includes(change.Node));
+    });
+    if (isRecorded) return;
     warn(`running tasks use another copy of volume ${volume}: to switch to this one, ${advice}`);
   } catch (error) {
     // Managers of an earlier release keep no records.

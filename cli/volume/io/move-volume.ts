@@ -1,9 +1,11 @@
 import { addAbortSignal } from 'node:stream';
 import type { NodeJson, ServiceJson, TaskJson } from '../../../shared/docker/api/swarm.ts';
 import { type Engine, EngineError } from '../../engine/io/engine.ts';
-import { follow } from '../../follow/io/follow.ts';
+import { follow, OutageError } from '../../follow/io/follow.ts';
+import { isOutage } from '../../follow/io/repeat.ts';
+import { transfer } from '../../follow/io/transfer.ts';
 import { hostnameOf } from '../../output/hostname.ts';
-import { printNote, reasonPrinter } from '../../output/io/output.ts';
+import { reasonPrinter } from '../../output/io/output.ts';
 import {
   checkMove,
   chooseRecord,
@@ -15,18 +17,14 @@ import {
   type VolumeQueryResult,
   type VolumeStateJson,
 } from '../volume-move.ts';
+import { type Route, whileHeld } from './hold.ts';
 import { readLocations, recordCopy } from './locations.ts';
 import { moveRecorded } from './managed-move.ts';
-import { countBytes, TAR } from './volume-file.ts';
+import { countBytes, hasUploadedFiles, pathAt, TAR } from './volume-file.ts';
 
 /** Time to wait for tasks to stop. Their stop grace period can be long. */
 const STOP_TIMEOUT_MS = 300_000;
 const NOT_FOUND = 404;
-/**
- * Interval for renewing the hold that keeps the volume's tasks stopped. A minute after the last renewal, the cluster
- * restarts them on the source node.
- */
-const RENEW_MS = 15_000;
 /** Number of nodes that are queried concurrently to find the volume. */
 const QUERY_CONCURRENCY = 16;
 
@@ -47,8 +45,6 @@ export type Moved = Readonly<{
   /** Names of the services that mount the volume but have no tasks. They can later start on any node. */
   idle: readonly string[];
 }>;
-
-type Route = Readonly<{ volume: string; from: NodeJson; to: NodeJson; allowDowntime: boolean }>;
 
 /**
  * Copies a volume to another node and restarts the tasks that use it there. If the move fails or `signal` aborts, the
@@ -113,9 +109,6 @@ export async function moveVolume(
   };
 }
 
-const pathAt = ({ ID }: Pick<NodeJson, 'ID'>, volume: string) =>
-  `/nodes/${ID}/volumes/${encodeURIComponent(volume)}`;
-
 async function sourceOf(
   engine: Engine,
   nodes: readonly NodeJson[],
@@ -146,6 +139,7 @@ export async function queryVolume(
   try {
     return { node, state: await engine.get<VolumeStateJson>(`${pathAt(node, volume)}/state`) };
   } catch (error) {
+    if (isOutage(error) || error instanceof OutageError) throw error;
     // This endpoint does not return 404 for a missing volume, so 404 means that the node runs an older version without
     // the endpoint.
     const isOld = error instanceof EngineError && error.status === NOT_FOUND;
@@ -169,49 +163,6 @@ async function checkPlacement(
   const refusal = Nodes.find(({ NodeID }) => NodeID === to.ID)?.Refusal;
   if (refusal === undefined) return;
   throw new Error(`node ${hostnameOf(to)} cannot run tasks of service ${Spec.Name}: ${refusal}`);
-}
-
-/**
- * Stops the tasks of `services` that use the volume while `copyTo` runs. The tasks then resume on the destination node,
- * or on the source node if any step failed.
- */
-async function whileHeld(
-  engine: Engine,
-  { volume, from, to, allowDowntime }: Route,
-  services: readonly ServiceJson[],
-  signal: AbortSignal,
-  copyTo: (signal: AbortSignal) => Promise<void>,
-): Promise<void> {
-  const query = new URLSearchParams({ volume, from: from.ID, to: to.ID });
-  if (allowDowntime) query.set('allowDowntime', '1');
-  const step = async (word: string, done: string[] = []) => {
-    for (const { ID } of services) {
-      await engine.post(`/services/${ID}/volume-move?step=${word}&${query}`);
-      done.push(ID);
-    }
-  };
-  const lost = new AbortController();
-  const renewal = setInterval(() => {
-    step('renew').catch((error: unknown) => lost.abort(error));
-  }, RENEW_MS);
-  const placed: string[] = [];
-  let isCopied = false;
-  try {
-    await step('hold');
-    await copyTo(AbortSignal.any([signal, lost.signal]));
-    isCopied = true;
-    clearInterval(renewal);
-    await step('place', placed);
-  } catch (error) {
-    await step('release').catch(() => {
-      // The managers resume the tasks automatically when the volume move is no longer renewed.
-      printNote('the stopped tasks will resume within a minute\n');
-    });
-    if (isCopied && placed.length === 0) await engine.remove(pathAt(to, volume));
-    throw error;
-  } finally {
-    clearInterval(renewal);
-  }
 }
 
 async function untilUnused(engine: Engine, route: Route, signal: AbortSignal): Promise<void> {
@@ -257,14 +208,18 @@ async function copy(
   const query = new URLSearchParams(
     Object.entries(labels).map(([key, value]): [string, string] => ['label', `${key}=${value}`]),
   );
-  const files = await engine.stream(`${pathAt(from, volume)}/archive`);
-  addAbortSignal(signal, files);
-  try {
-    const path = `${pathAt(to, volume)}/archive?${query}`;
-    await engine.send(path, countBytes(files, progress), TAR);
-  } catch (error) {
-    files.destroy();
-    signal.throwIfAborted();
-    throw error;
-  }
+  const send = async () => {
+    const files = await engine.stream(`${pathAt(from, volume)}/archive`);
+    addAbortSignal(signal, files);
+    try {
+      const path = `${pathAt(to, volume)}/archive?${query}`;
+      await engine.send(path, countBytes(files, progress), TAR);
+    } catch (error) {
+      files.destroy();
+      signal.throwIfAborted();
+      throw error;
+    }
+  };
+  const hasArrived = () => hasUploadedFiles(engine, pathAt(to, volume));
+  await transfer({ subject: `the copy of volume ${volume}`, send, hasArrived, signal });
 }

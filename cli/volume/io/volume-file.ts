@@ -9,6 +9,7 @@ import { type Engine, EngineError } from '../../engine/io/engine.ts';
 import { createFileAtomically } from '../../files/io/atomic-file.ts';
 import { inputStream } from '../../files/io/input-file.ts';
 import { clearProgress, warn } from '../../output/io/output.ts';
+import type { VolumeStateJson } from '../volume-move.ts';
 
 type Progress = (bytes: number) => void;
 
@@ -17,6 +18,18 @@ const GZIP_LEVEL = 1;
 export const TAR = 'application/x-tar';
 
 export const volumePath = (volume: string) => `/volumes/${encodeURIComponent(volume)}/archive`;
+
+export const pathAt = ({ ID }: Readonly<{ ID: string }>, volume: string) =>
+  `/nodes/${ID}/volumes/${encodeURIComponent(volume)}`;
+
+/**
+ * Reports whether an upload into the empty volume at `path` has succeeded. Its files appear all at once. Files that a
+ * container may have written do not count.
+ */
+export async function hasUploadedFiles(engine: Engine, path: string): Promise<boolean> {
+  const { Empty, Users } = await engine.get<VolumeStateJson>(`${path}/state`);
+  return !Empty && Users.length === 0;
+}
 
 /**
  * Writes the contents of a volume to an archive, which is compressed unless `path` ends in `.tar`. Returns the

@@ -1,5 +1,6 @@
 // Runs every command that waits while its requests fail, and checks that no command waits in another way.
 import { globSync, readFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import test, { type ExecutionContext } from 'ava';
 import { readCommandLine } from '../../../cli/command-line/io/command-line.ts';
@@ -11,10 +12,21 @@ import { retryConflicts } from '../../../shared/async/retry-conflicts.ts';
 import { EngineHost } from '../../support/engine-host.ts';
 import { FailingManagers, type Fault } from '../../support/failing-managers.ts';
 import { until } from '../../support/until.ts';
-import { SCENARIOS, type Scenario } from './waiting-commands.ts';
+import { COPYING_SCENARIOS } from './copying-commands.ts';
+import { SCENARIOS as OTHER_SCENARIOS, type Scenario } from './waiting-commands.ts';
 
 const CLI_DIRECTORY = fileURLToPath(new URL('../../../cli/', import.meta.url));
 const FAULTS: readonly Fault[] = ['election', 'lost-leader', 'lost-manager', 'isolated-manager'];
+/** A command that needs one host cannot outlast that host's loss. */
+const HOST_FAULTS: readonly Fault[] = ['election', 'lost-leader', 'restarted-manager'];
+const SCENARIOS = [...COPYING_SCENARIOS, ...OTHER_SCENARIOS];
+/** The commands that follow a log. `resumed-logs.test.ts` tests them. */
+const STREAMS = ['service logs', 'route logs'];
+const ALL_COMMANDS = COMMANDS.flatMap((entry) =>
+  'commands' in entry
+    ? entry.commands.map((command) => ({ ...command, name: `${entry.name} ${command.name}` }))
+    : entry,
+);
 const OUTPUTS = [process.stdout, process.stderr];
 const limiter = new Limiter(16);
 
@@ -36,12 +48,17 @@ async function shoal(line: string, host: EngineHost, addresses: readonly string[
 
 async function survives(t: ExecutionContext, scenario: Scenario, fault: Fault): Promise<void> {
   const host = await EngineHost.start();
-  const script = scenario.script?.() ?? (() => undefined);
+  const script = scenario.script?.(host) ?? (() => undefined);
   const managers = await FailingManagers.start(host, fault, script);
   try {
     const own = `unix://${host.socketPath}`;
     const engine = new Engine(own);
-    await scenario.prepare?.({ host, engine, shoal: (line) => shoal(line, host, [own]) });
+    await scenario.prepare?.({
+      host,
+      engine,
+      shoal: (line) => shoal(line, host, [own]),
+      teardown: (close) => t.teardown(close),
+    });
     const { addresses, writes } = managers;
     const run = async () => {
       await (scenario.run?.(engineFor({ waits: true }, () => ({ addresses }))) ??
@@ -67,24 +84,59 @@ for (const scenario of SCENARIOS.filter(({ line }) => line === 'stack rollback s
   test(`${scenario.line} survives: silent-manager`, (t) => survives(t, scenario, 'silent-manager'));
 
 for (const scenario of SCENARIOS) {
-  for (const fault of FAULTS) {
-    test(`${scenario.line} survives: ${fault}`, (t) =>
+  const { line, variant } = scenario;
+  const command = ALL_COMMANDS.find(({ name }) => `${line} `.startsWith(`${name} `));
+  for (const fault of command?.waits === 'on-host' ? HOST_FAULTS : FAULTS) {
+    test(`${line}${variant ? ` (${variant})` : ''} survives: ${fault}`, (t) =>
       limiter.run(() => survives(t, scenario, fault)));
   }
 }
 
 test('every command that waits declares it, and has a scenario', (t) => {
-  const commands = COMMANDS.flatMap((entry) =>
-    'commands' in entry
-      ? entry.commands.map((command) => ({ ...command, name: `${entry.name} ${command.name}` }))
-      : entry,
-  );
-  for (const { name, waits, flags = {} } of commands) {
+  for (const { name, waits, flags = {} } of ALL_COMMANDS) {
     const hasScenario = SCENARIOS.some(({ line }) => `${line} `.startsWith(`${name} `));
-    t.is(hasScenario, waits === true, name);
+    t.is(hasScenario || STREAMS.includes(name), waits !== undefined, name);
     // The flag --detach of exec leaves a process running.
-    if (name !== 'exec' && ('wait' in flags || 'detach' in flags)) t.true(waits, name);
+    if (name !== 'exec' && ['wait', 'detach', 'follow'].some((flag) => flag in flags))
+      t.truthy(waits, name);
   }
+});
+
+/** The commands that call `follow()` without declaring that they wait, and their reasons. */
+const UNLISTED = {
+  'commands/provision.ts clusterInit': 'its server is the only manager',
+};
+
+/** Returns the top-level declarations of the client, with the names that each one uses. */
+function declarations() {
+  const start = /^(?=(?:export )?(?:async )?(?:function|class|const|type)\b)/m;
+  return globSync('**/*.ts', { cwd: CLI_DIRECTORY }).flatMap((file) => {
+    const source = readFileSync(`${CLI_DIRECTORY}${file}`, 'utf8');
+    const imports = [...source.matchAll(/(?:from |import\()'(\.[^']+)'/g)];
+    const visible = [file, ...imports.map(([, path = '']) => join(dirname(file), path))];
+    return source.split(start).flatMap((text) => {
+      const name = /^(?:export )?(?:async )?(?:function\*?|class|const) (\w+)/.exec(text)?.[1];
+      const calls = new Set(text.match(/(?<![.\w])\w+(?=(<[^(]*>)?\()/g));
+      return name === undefined ? [] : { file, name, text, visible, calls };
+    });
+  });
+}
+
+test('a command that reaches follow() declares that it waits', (t) => {
+  // These files repeat single requests.
+  const all = declarations().filter(({ file }) => !/^follow\/io\/(repeat|transfer)/.test(file));
+  const waiting = new Set(
+    all.filter(({ file, name }) => file === 'follow/io/follow.ts' && name === 'follow'),
+  );
+  for (const { file, name } of waiting)
+    for (const one of all) if (one.visible.includes(file) && one.calls.has(name)) waiting.add(one);
+  const commands = [...waiting].filter(({ text }) => /\bcommand\(\{/.test(text));
+  t.true(commands.some(({ name }) => name === 'migrate'));
+  const undeclared = commands.filter(({ text }) => !/^ +waits: /m.test(text));
+  t.deepEqual(
+    undeclared.map(({ file, name }) => `${file} ${name}`),
+    Object.keys(UNLISTED),
+  );
 });
 
 /** The files that use a timer, and their reasons. A wait for the cluster belongs in `follow()` instead. */
@@ -97,7 +149,7 @@ const TIMERS = {
   'migrate/io/verify.ts': 'gives a container time to fail',
   'provision/io/server.ts': 'prints the progress of an installation',
   'terminal/io/live.ts': 'redraws a live view',
-  'volume/io/move-volume.ts': 'renews a hold',
+  'volume/io/hold.ts': 'renews a hold',
 };
 
 test('only follow() polls', (t) => {

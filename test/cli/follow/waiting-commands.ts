@@ -6,9 +6,9 @@ import type { Engine } from '../../../cli/engine/io/engine.ts';
 import { updateNode, waitFor } from '../../../cli/provision/io/nodes.ts';
 import { sha256 } from '../../../cli/provision/io/package-files.ts';
 import { converge } from '../../../cli/service/io/converge.ts';
-import { removeAction } from '../../../manager/store/tables.ts';
+import { removeAction, updateAction } from '../../../manager/store/tables.ts';
 import type { NodeJson } from '../../../shared/docker/api/swarm.ts';
-import { TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
+import { BackupStatus, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { EngineHost } from '../../support/engine-host.ts';
 import type { Script } from '../../support/failing-managers.ts';
 import { provision, publishOn, storedVolume } from '../../support/volumes.ts';
@@ -18,15 +18,18 @@ export type Setting = Readonly<{
   host: EngineHost;
   engine: Engine;
   shoal: (line: string) => Promise<void>;
+  teardown: (close: () => Promise<void>) => void;
 }>;
 
 export type Scenario = Readonly<{
   line: string;
+  /** Distinguishes the scenarios of one command line. */
+  variant?: string;
   prepare?(setting: Setting): Promise<unknown>;
   /** Runs instead of the command line. */
   run?(engine: Engine): Promise<unknown>;
-  script?(): Script;
-  /** Does the work of a volume driver. It is called once, after the first write. */
+  script?(host: EngineHost): Script;
+  /** Does the work of a volume driver or of the leader. It is called once, after the first write. */
   drive?(host: EngineHost): Promise<unknown>;
   /** The request that must be applied exactly once. */
   once?: RegExp;
@@ -254,8 +257,31 @@ export const SCENARIOS: readonly Scenario[] = [
     },
     isDone: shows('GET /nodes', /"ready"}/),
   },
-  { line: 'backup now', script: backups, isDone: shows(SCHEDULE, /"Requests":[1-9]/) },
-  { line: 'cluster reboot --force', script: plans, isDone: shows(MAINTENANCE, /completed/) },
+  {
+    line: 'backup now',
+    async prepare({ engine }) {
+      await engine.post('/secrets/create', { Name: 'pass', Data: btoa('correct horse') });
+      const schedule = { Schedule: '@daily', Target: '/backups', PassphraseSecret: 'pass' };
+      await engine.post('/cluster/backup-schedule', schedule);
+    },
+    drive: ({ store, writer }) =>
+      writer.write(
+        [...store.all('cluster')].map((cluster) =>
+          updateAction('cluster', {
+            ...cluster,
+            backupStatus: BackupStatus.fromPartial({ requests: 1, name: 'b' }),
+          }),
+        ),
+      ),
+    isDone: ({ store }) =>
+      store.cluster()?.spec?.backupSchedule?.requests === 1 &&
+      store.cluster()?.backupStatus?.requests === 1,
+  },
+  {
+    line: 'cluster reboot --force',
+    script: () => plans(),
+    isDone: shows(MAINTENANCE, /completed/),
+  },
   {
     line: `cluster upgrade DIR/${PACKAGE}`,
     async prepare({ host }) {
@@ -263,7 +289,7 @@ export const SCENARIOS: readonly Scenario[] = [
       const sum = `${sha256(Buffer.from('package'))}  ${PACKAGE}\n`;
       await writeFile(join(host.folder, 'SHA256SUMS'), sum);
     },
-    script: plans,
+    script: () => plans(),
     isDone: shows(MAINTENANCE, /completed/),
   },
   {

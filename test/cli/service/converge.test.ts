@@ -48,6 +48,22 @@ test('service update succeeds when a canary waits for the operator, and says so'
   const { stdout } = await shoal('service update web --image web:2');
   t.regex(
     stdout,
-    /^the update of web is paused: 1 of 2 tasks are updated: use "shoal service promote web"/,
+    /^web: the update is paused: 1 of 2 tasks are updated: use "shoal service promote web"/,
   );
+});
+
+test('service scale fails if the new tasks cannot start', async (t) => {
+  const spec = { Mode: { Replicated: { Replicas: 0 } } };
+  const shoal = await start(t, 'missing:1', spec, { RestartPolicy: { Condition: 'none' } });
+  await t.throwsAsync(shoal('service scale web=1'), { code: 1, message: /web: a task failed/ });
+});
+
+test('service scale is not failed by a paused update', async (t) => {
+  const shoal = await start(t, 'web:1', {
+    Labels: { 'shoal.update-canary': '1' },
+    Mode: { Replicated: { Replicas: 2 } },
+    UpdateConfig: { Parallelism: 1, Monitor: 1 },
+  });
+  await shoal('service update web --image web:2');
+  t.like(await shoal('service scale web=3'), { stdout: 'web scaled to 3\n' });
 });

@@ -40,6 +40,7 @@ const NO_MARKS: Required<CopyMarks> = {
 };
 const UNFINISHED = '.restore-';
 const DISCARD_TIMEOUT_MS = 60_000;
+const COMMIT_TIMEOUT_MS = 3600_000;
 
 /**
  * Exports and restores volumes as tar streams. The helper binary in `native/file-tool` chroots into the volume
@@ -143,7 +144,9 @@ export class VolumeArchives {
       await tool.feed(['restore', path, 'stage'], requireCompleteArchive(tar), signal, (text) =>
         warnings.push(text),
       );
-      await tool.read(['restore', path, 'commit'], signal);
+      signal.throwIfAborted();
+      // A client that disconnects now must not leave the volume with only some of the files.
+      await tool.read(['restore', path, 'commit'], AbortSignal.timeout(COMMIT_TIMEOUT_MS));
       return warnings;
     } catch (error) {
       // The volume can be unmounted already. The next restore then removes the staged files.

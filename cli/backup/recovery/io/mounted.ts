@@ -3,6 +3,7 @@ import { RECOVERY_MOUNT_LABEL } from '../../../../shared/labels/names.ts';
 import { printable } from '../../../../shared/text/text.ts';
 import type { Engine } from '../../../engine/io/engine.ts';
 import { printLine } from '../../../output/io/output.ts';
+import { createService } from '../../../service/io/change-service.ts';
 import { waitFor } from './progress.ts';
 
 /** A new replicated volume is filled with zeros before its first task starts. */
@@ -24,8 +25,9 @@ export async function whileMounted<T>(
   image: string,
   use: () => Promise<T>,
 ): Promise<T> {
-  const { ID } = await engine.post<{ ID: string }>('/services/create', {
-    Name: `shoal-recover-${Date.now()}`,
+  const Name = `shoal-recover-${Date.now()}`;
+  const spec = {
+    Name,
     Labels: { [RECOVERY_MOUNT_LABEL]: volume },
     TaskTemplate: {
       ContainerSpec: {
@@ -39,7 +41,8 @@ export async function whileMounted<T>(
       LogDriver: { Name: 'none' },
       RestartPolicy: { Condition: 'none' },
     },
-  });
+  };
+  const { ID } = await createService(engine, spec, Name, image);
   try {
     let shown = '';
     await waitFor('the volume to be mounted', MOUNT_TIMEOUT_MS, async () => {

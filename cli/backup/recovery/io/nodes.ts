@@ -7,6 +7,7 @@ import { messageOf } from '../../../../shared/errors.ts';
 import { NodeRole, NodeState } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { printable } from '../../../../shared/text/text.ts';
 import type { Engine } from '../../../engine/io/engine.ts';
+import { updateOnce } from '../../../follow/io/repeat.ts';
 import { hostnameOf } from '../../../output/hostname.ts';
 import { printLine, warn } from '../../../output/io/output.ts';
 import { type Host, type LostHost, managerCount, type Pair } from '../replacements.ts';
@@ -97,10 +98,8 @@ export async function promoteManagers(engine: Engine, pairs: readonly Pair[]): P
     const { ID } = worker;
     const name = printable(hostnameOf(worker));
     try {
-      const { Spec, Version } = await engine.get<NodeJson>(`/nodes/${ID}`);
-      await engine.post(`/nodes/${ID}/update?version=${Version.Index}`, {
-        ...Spec,
-        Role: 'manager',
+      await updateOnce<NodeJson>(engine, `/nodes/${ID}`, {
+        change: ({ Spec }) => ({ ...Spec, Role: 'manager' }),
       });
       await waitFor('its manager to start', PROMOTION_TIMEOUT_MS, async () => {
         const { ManagerStatus } = await engine.get<NodeJson>(`/nodes/${ID}`);

@@ -1,6 +1,7 @@
 import type { NodeReplacementJson, RecoveryJson } from '../../../../shared/docker/api/recovery.ts';
 import type { Engine } from '../../../engine/io/engine.ts';
 import { follow } from '../../../follow/io/follow.ts';
+import { repeat } from '../../../follow/io/repeat.ts';
 
 const PATH = '/cluster/recovery';
 const POLL_MS = 500;
@@ -16,8 +17,12 @@ export function readRecovery(engine: Engine): Promise<RecoveryJson> {
   return engine.get<RecoveryJson>(PATH);
 }
 
+/** Performs a step, and repeats it during an outage. Every step is idempotent until the recovery has finished. */
 export async function changeRecovery(engine: Engine, change: RecoveryChange): Promise<void> {
-  await engine.post(PATH, change);
+  await repeat(async (isRetry) => {
+    if (isRetry && change.Action === 'finish' && (await readRecovery(engine)).Finished) return;
+    await engine.post(PATH, change);
+  });
 }
 
 /** Polls until `check` returns a value. */

@@ -6,6 +6,7 @@ import { SHIPPED_BLOB_LABEL } from '../../../../shared/labels/names.ts';
 import { printable } from '../../../../shared/text/text.ts';
 import { ConnectionLostError, NoDaemonError } from '../../../engine/io/connection.ts';
 import type { Engine } from '../../../engine/io/engine.ts';
+import { OutageError } from '../../../follow/io/follow.ts';
 import { printLine, warn } from '../../../output/io/output.ts';
 import { type Plan, shortImage } from '../plan-text.ts';
 import { serviceName } from '../state.ts';
@@ -87,7 +88,8 @@ export async function restoreServices(
     try {
       await restore(volume);
     } catch (error) {
-      if (error instanceof NoDaemonError || error instanceof ConnectionLostError) throw error;
+      if ([NoDaemonError, ConnectionLostError, OutageError].some((type) => error instanceof type))
+        throw error;
       const problem = `cannot restore volume ${volumeTitle(plan.state, volume)}: ${messageOf(error)}`;
       const hasBackup = volume.backups.length > 0;
       const reasons = hasBackup ? failures : problems;

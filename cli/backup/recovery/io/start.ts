@@ -9,6 +9,8 @@ import { formatJoinToken } from '../../../../shared/pki/join-token.ts';
 import { CONTROL_PORT, type RecoveryStart } from '../../../../shared/process/manager-start.ts';
 import { UsageError } from '../../../command-line/arguments.ts';
 import { type Engine, EngineError } from '../../../engine/io/engine.ts';
+import { repeat } from '../../../follow/io/repeat.ts';
+import { transfer } from '../../../follow/io/transfer.ts';
 import { hostnameOf } from '../../../output/hostname.ts';
 import { clusterRestore, type RestoreOptions } from '../../cluster.ts';
 import type { Passphrase } from '../../passphrase-variants.ts';
@@ -70,11 +72,22 @@ export async function beginRecovery(
       secret: workerSecret,
     });
     await engine.post('/cluster/handover', { RemoteAddr: address, JoinToken });
-    await engine.post('/swarm/leave?force=1');
+    await repeat(async (isRetry) => {
+      if (!isRetry || !(await isAlone(engine))) await engine.post('/swarm/leave?force=1');
+    });
     const { host, port } = splitHostPort(address, CONTROL_PORT);
     const listenAddress = `${host.includes(':') ? '[::]' : '0.0.0.0'}:${port}`;
     addresses = { advertiseAddress: address, listenAddress };
   }
   const secret = async () => passphrase;
-  await clusterRestore(engine, file, secret, { ...options, ...addresses }, () => undefined);
+  await transfer({
+    subject: 'the restored cluster',
+    send: () => clusterRestore(engine, file, secret, { ...options, ...addresses }, () => undefined),
+    hasArrived: async () =>
+      !(await isAlone(engine)) && (await readRecovery(engine)).Backup === options.recovery.backup,
+  });
+}
+
+async function isAlone(engine: Engine): Promise<boolean> {
+  return (await engine.get<InfoJson>('/info')).Swarm.LocalNodeState === 'inactive';
 }

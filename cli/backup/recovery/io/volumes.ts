@@ -1,9 +1,11 @@
 import { BackupFileError } from '../../../../shared/backups/format.ts';
 import { printable } from '../../../../shared/text/text.ts';
 import { type Engine, EngineError } from '../../../engine/io/engine.ts';
-import { follow } from '../../../follow/io/follow.ts';
+import { repeat } from '../../../follow/io/repeat.ts';
+import { transfer } from '../../../follow/io/transfer.ts';
 import { clearProgress, printLine, showBytes, warn } from '../../../output/io/output.ts';
 import { changeLocation } from '../../../volume/io/locations.ts';
+import { hasUploadedFiles, pathAt } from '../../../volume/io/volume-file.ts';
 import type { VolumeStateJson } from '../../../volume/volume-move.ts';
 import type { BackupSource } from '../../io/backup-source.ts';
 import { restoreVolumeBackup } from '../../io/restore.ts';
@@ -11,9 +13,6 @@ import type { Host } from '../replacements.ts';
 import type { PlannedVolume } from '../volume-plan.ts';
 import { whileMounted } from './mounted.ts';
 import { changeRecovery } from './progress.ts';
-
-/** After an aborted restore, a node rejects the next one until it has discarded the files. */
-const DISCARD_MS = 120_000;
 
 export type VolumeContext = Readonly<{
   engine: Engine;
@@ -34,7 +33,7 @@ export async function restoreLocalVolume(
   const key = `${name} ${volume.nodeId} ${node.id}`;
   if (marks.includes(`restored ${key}`)) return;
   if (volume.backups.length === 0) throw new Error('it has no backup');
-  const path = `/nodes/${node.id}/volumes/${encodeURIComponent(name)}/state`;
+  const path = `${pathAt({ ID: node.id }, name)}/state`;
   if ((await engine.get<VolumeStateJson>(path)).Empty) {
     await changeRecovery(engine, { Action: 'mark', Name: `started ${key}` });
     await upload(context, volume, node);
@@ -42,7 +41,8 @@ export async function restoreLocalVolume(
     // The files of a restore appear all at once, so those in a volume that was found empty are complete.
     throw new Error(`${node.name} already has a volume with that name and with files: remove it`);
   }
-  if (volume.needsRecord) await changeLocation(engine, name, { Action: 'restored', Node: node.id });
+  if (volume.needsRecord)
+    await repeat(() => changeLocation(engine, name, { Action: 'restored', Node: node.id }));
   await changeRecovery(engine, { Action: 'mark', Name: `restored ${key}` });
 }
 
@@ -81,32 +81,29 @@ async function upload(
   node: Host | undefined,
 ): Promise<void> {
   const to = { volume, node: node?.id, mustExist: node === undefined, keepsRecords: true };
-  let busyUntilMs = 0;
   for (const { name } of backups) {
+    const from = { source, name, volume, passphrase };
+    let result = `restored volume ${volume} from ${name}`;
+    const send = async (isRetry: boolean) => {
+      try {
+        result = await restoreVolumeBackup(engine, from, to, showBytes(`of ${volume} read`));
+      } catch (error) {
+        // A cluster volume was just created, so only the attempt without a response can have filled it.
+        const isFull = error instanceof EngineError && error.message.includes('is not empty');
+        if (!(isRetry && isFull && node === undefined)) throw error;
+      }
+    };
+    const hasArrived = async () =>
+      node !== undefined && (await hasUploadedFiles(engine, pathAt({ ID: node.id }, volume)));
     try {
-      const from = { source, name, volume, passphrase };
-      const result = await retryUntil(busyUntilMs, () =>
-        restoreVolumeBackup(engine, from, to, showBytes(`of ${volume} read`)),
-      );
+      await transfer({ subject: `the restore of volume ${volume}`, send, hasArrived });
       clearProgress();
       printLine(printable(node === undefined ? result : `${result} on ${node.name}`));
       return;
     } catch (error) {
-      clearProgress();
       if (!(error instanceof BackupFileError)) throw error;
       warn(`skipping ${name}: ${error.message}`);
-      busyUntilMs = performance.now() + DISCARD_MS;
     }
   }
   throw new Error('all of its backups are damaged');
-}
-
-function retryUntil(endMs: number, request: () => Promise<string>): Promise<string> {
-  const operation = { subject: 'the volume', check: 'shoal volume ls', intervalMs: 1_000 };
-  return follow({ ...operation, isTransient: () => false }, () =>
-    request().catch((error: unknown) => {
-      if (!(error instanceof EngineError) || performance.now() > endMs) throw error;
-      return undefined;
-    }),
-  );
 }
