@@ -28,7 +28,7 @@ compare('container requests in the form that SDKs send match Docker', async (eng
     '"cmd":["true"],"hostConfig":{"memory":67108864,"readonlyRootfs":true,"mounts":[{"type":"tmpfs","target":"/t"}]},"networkingconfig":{"endpointsconfig":{"bridge":{"gwpriority":3}}}',
     '"HostConfig":{"Ulimits":[{"Name":"memlock","Soft":9223372036854775807,"Hard":9223372036854775807}],"PidsLimit":-1}',
     '"Cmd":"true","Entrypoint":[""],"Env":["A","B=1","B=2"],"Labels":null,"Volumes":{"/v":{}},"Shell":["/bin/sh","-c"],"OnBuild":["RUN true"]',
-    '"Env":[],"Volumes":{},"ExposedPorts":{"53/udp":{}},"HostConfig":{"Binds":[],"Dns":[],"CapAdd":["chown","CAP_KILL"],"Devices":[],"PortBindings":{"53/udp":[{}]},"RestartPolicy":{"Name":""},"LogConfig":{"Type":"","Config":null}}',
+    '"Entrypoint":[],"Env":[],"Volumes":{},"ExposedPorts":{"53/udp":{}},"HostConfig":{"Binds":[],"Dns":[],"CapAdd":["chown","CAP_KILL"],"Devices":[],"PortBindings":{"53/udp":[{}]},"RestartPolicy":{"Name":""},"LogConfig":{"Type":"","Config":null}}',
     '"HostConfig":{"Binds":["named:/a:ro,z","/tmp:/b:rw,rprivate","named2:/c:nocopy"],"Mounts":[{"Type":"volume","Target":"/d"},{"Type":"volume","Source":"named3","Target":"/e","ReadOnly":true},{"Type":"bind","Source":"/tmp","Target":"/f"}],"VolumeDriver":"local"}',
     '"NetworkDisabled":true,"Healthcheck":{"Test":["CMD","true"],"Interval":1000000000}',
   ];

@@ -19,6 +19,7 @@ import type { ContainerDevices, ContainerNamespaces } from '../../runtime/option
 import { withImageDefaults, withImageHealthcheck } from '../../runtime/spec/image-defaults.ts';
 import type { ContainerConfig, ContainerNetwork } from '../../runtime/types.ts';
 import type { HostConfigRequest } from './host-config.ts';
+import { sentField } from './json.ts';
 import { limitsOf } from './limits.ts';
 import { mountsOf, plannedMounts, type VolumeRequest } from './mounts.ts';
 import {
@@ -98,7 +99,7 @@ function containerConfigOf(
   const { containerId, name, image, host, find } = context;
   const hostConfig = withHostDefaults(request.hostConfig, host.defaults);
   const { resources, warnings } = limitsOf(hostConfig, host.limits);
-  const merged = mergedWith(image, config);
+  const merged = mergedWith(image, request);
   const network = networkOf(request);
   const sharesName = network.mode === 'host' || hostConfig.utsMode === 'host';
   const [, other = ''] = /^container:(.+)$/.exec(hostConfig.networkMode) ?? [];
@@ -213,9 +214,14 @@ function withHostDefaults(requested: HostConfigRequest, defaults: TaskDefaults):
   };
 }
 
-/** Applies the image's defaults. `--entrypoint ''` clears both the image's entrypoint and its command. */
-function mergedWith(image: Image, config: CreateRequest['config']) {
-  const merged = withImageDefaults(config, image.config);
+/**
+ * Applies the image's defaults. `--entrypoint ''` clears both the image's entrypoint and its command. An empty list, which
+ * Compose sends, clears only the entrypoint.
+ */
+function mergedWith(image: Image, { config, sent }: CreateRequest) {
+  const isCleared = Array.isArray(sentField(sent?.config, 'Entrypoint'));
+  const defaults = isCleared ? { ...image.config, entrypoint: [] } : image.config;
+  const merged = withImageDefaults(config, defaults);
   const entrypoint = merged.entrypoint.join() === '' ? [] : merged.entrypoint;
   if (entrypoint.length + merged.cmd.length === 0) {
     throw new ShoalError('invalid-argument', 'no command specified');

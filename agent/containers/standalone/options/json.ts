@@ -43,6 +43,12 @@ export function nullable<T>(item: Codec<T>): Codec<T[]> {
   };
 }
 
+/** Returns a field of a request's original JSON. As in Go, the name is case-insensitive and the last field wins. */
+export function sentField(sent: unknown, name: string): unknown {
+  const fields = Object.entries(isObject(sent) ? sent : {});
+  return fields.findLast(([each]) => each.toLowerCase() === name.toLowerCase())?.[1];
+}
+
 /**
  * Returns `encoded` with its empty lists and maps in the form that the client used. Each empty field in `names` becomes
  * `[]` or `{}` if the original request `sent` had it that way, and null otherwise.
@@ -53,11 +59,9 @@ export function withEmptiesOf(
   names: readonly string[],
 ): DockerJson {
   const isEmpty = (value: unknown) => Object.keys(value ?? {}).length === 0;
-  const fields = Object.entries(isObject(sent) ? sent : {});
-  const given = new Map(fields.map(([name, value]) => [name.toLowerCase(), value]));
   const result = { ...(encoded as DockerJson) };
   for (const name of names.filter((each) => isEmpty(result[each]))) {
-    const value = given.get(name.toLowerCase());
+    const value = sentField(sent, name);
     result[name] = typeof value === 'object' && isEmpty(value) ? value : null;
   }
   return result;

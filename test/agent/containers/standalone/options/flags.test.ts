@@ -215,6 +215,24 @@ test("an empty entrypoint clears the image's entrypoint", async (t) => {
   t.deepEqual([config.entrypoint, config.cmd], [[], ['true']]);
 });
 
+test("an empty list clears the image's entrypoint and keeps its command, unlike null", (t) => {
+  const base = imageFixture();
+  const image = { ...base, config: { ...base.config, entrypoint: ['init'], cmd: ['serve'] } };
+  for (const [fields, expected] of [
+    [{ Entrypoint: [], Cmd: ['ls'] }, ['ls']],
+    [{ entrypoint: [] }, ['serve']],
+    [{ Entrypoint: null, Cmd: [] }, ['init', 'serve']],
+    [{ Entrypoint: ['sh'] }, ['sh']],
+  ] as const) {
+    const body = { Image: 'web:1', HostConfig: { NetworkMode: 'none' }, ...fields };
+    const { entrypoint, cmd } = planContainer(checkRequest(body), {
+      ...{ containerId: 'a'.repeat(64), name: 'web', nowMs: 0, image, host: OPTIONS_HOST },
+      ...{ find: () => undefined, mountedImages: new Map() },
+    }).configWith([]);
+    t.deepEqual([...entrypoint, ...cmd], [...expected]);
+  }
+});
+
 test('a variable without a value is unset but still shown', async (t) => {
   const body = { Image: 'web:1', Env: ['GONE', 'KEPT='], HostConfig: { NetworkMode: 'none' } };
   const image = imageFixture();
