@@ -51,7 +51,8 @@ export interface Volumes {
   get(name: string): Promise<Volume>;
   /**
    * Returns the volume, creating it if necessary. An empty name creates an anonymous volume. If `options` is omitted,
-   * an existing volume matches regardless of its options. Existing options are never changed.
+   * an existing volume matches regardless of its options. Existing options are never changed, unless the volume's plugin has
+   * lost the volume and creates it again.
    */
   ensure(
     name: string,

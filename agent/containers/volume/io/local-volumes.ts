@@ -325,7 +325,7 @@ export class LocalVolumes implements Volumes, VolumeMounts {
   async #create(requested: Stored): Promise<Volume> {
     const { name, options = {} } = requested;
     const existing = await this.#read(name);
-    if (existing !== undefined) return existing;
+    if (existing !== undefined) return this.#confirm(existing, requested);
     const theirs = requested.anonymous ? undefined : await this.#plugins?.find(name);
     const driver = theirs?.driver ?? (requested.driver || LOCAL_DRIVER);
     let isGlobal = theirs?.isGlobal;
@@ -347,6 +347,36 @@ export class LocalVolumes implements Volumes, VolumeMounts {
     const volume = this.#volume(stored);
     this.#onChange?.({ action: 'create', volume });
     return volume;
+  }
+
+  /**
+   * Returns a recorded volume. If its plugin has lost it, the volume is created again, but only by a request that names the
+   * plugin. Otherwise, a container would get an empty volume without notice.
+   */
+  async #confirm(volume: Volume, requested: Stored): Promise<Volume> {
+    const { name, driver } = volume;
+    const plugins = this.#plugins;
+    if (driver === LOCAL_DRIVER || plugins === undefined) return volume;
+    if ((await this.#mountedNames()).has(name)) return volume;
+    const reason = await plugins.whyMissing(driver, name);
+    if (reason === undefined) return volume;
+    if (requested.driver !== driver && requested.driver !== this.#driverName(driver)) {
+      throw new ShoalError(
+        'failed-precondition',
+        `create ${name}: the volume is missing in its plugin (${reason}): run "docker volume create --driver ${driver} ${name}" to create it again, or "docker volume rm --force ${name}"`,
+      );
+    }
+    const { options = {}, labels, createdAtMs } = requested;
+    const created = {
+      ...volume,
+      createdAtMs,
+      ...(Object.keys(options).length > 0 && { options }),
+      ...(Object.keys(labels).length > 0 && { labels }),
+    };
+    await plugins.create(driver, name, created.options);
+    await writeMetadata(join(this.#directory, name), created);
+    this.#onChange?.({ action: 'create', volume: created });
+    return created;
   }
 
   async #read(name: string): Promise<Volume | undefined> {

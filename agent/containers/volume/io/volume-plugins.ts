@@ -183,6 +183,16 @@ export class VolumePlugins {
     return { volumes: lists.flat(), drivers, warnings };
   }
 
+  /** Returns the plugin's error if it does not have the volume. A plugin that does not respond can still have it. */
+  async whyMissing(driver: string, name: string): Promise<string | undefined> {
+    try {
+      await this.#call(driver, 'Get', { Name: name }, SHORT_TIMEOUT_MS);
+      return undefined;
+    } catch (error) {
+      return error instanceof PluginRejection ? error.message : undefined;
+    }
+  }
+
   /** Returns the volume with this name from any plugin. */
   async find(name: string): Promise<PluginVolume | undefined> {
     const found = await Promise.all(

@@ -148,6 +148,33 @@ test('plugin volumes that were created externally are found by name', async (t) 
   });
 });
 
+test('a volume that its plugin has lost is created again, if the request names the plugin', async (t) => {
+  const { plugin, open, volumes } = await host(t);
+  await volumes.ensure('data', { driver: 'disks', options: { size: '1g' }, labels: { a: 'b' } });
+  await volumes.ensure('data', { driver: 'disks' });
+  t.is(plugin.calls.filter((call) => call === 'Create data').length, 1);
+  plugin.options.clear();
+  for (const driver of ['', 'local']) {
+    await t.throwsAsync(volumes.ensure('data', { driver }), {
+      message:
+        /missing in its plugin \(.*no volume data\): run "docker volume create --driver disks/,
+    });
+  }
+  t.like(await volumes.ensure('data', { driver: 'disks' }), { labels: { a: 'b' } });
+  t.deepEqual(plugin.options.get('data'), { size: '1g' });
+  plugin.options.clear();
+  await volumes.ensure('data', { driver: 'disks', options: { size: '2g' } });
+  t.deepEqual(
+    [plugin.options.get('data'), (await open().get('data')).options],
+    [{ size: '2g' }, { size: '2g' }],
+  );
+  await t.notThrowsAsync(volumes.mount('data'));
+  await volumes.unmount('data');
+  // A plugin that does not respond can still have the volume.
+  await plugin.close();
+  t.is((await volumes.ensure('data')).driver, 'disks');
+});
+
 test('the error for a failing, stopped or missing plugin names it, and no volume is left', async (t) => {
   const { at, plugin, volumes } = await host(t);
   const make = (driver: string, options = {}) => volumes.ensure('data', { driver, options });
