@@ -1,7 +1,7 @@
 // Converts the proxy's lines to entries that contain no credentials and only printable ASCII.
 
 import type { AccessEntryJson } from '../../../shared/docker/api/access-log.ts';
-import type { RequestLine } from '../../network/proxy/haproxy/access-log.ts';
+import { type RequestLine, VALUE_MARK } from '../../network/proxy/haproxy/access-log.ts';
 import { failureOf } from './failure.ts';
 
 export type Names = Readonly<{
@@ -87,8 +87,9 @@ function safePath(path: string): string {
 function safeQuery(query: string): string {
   if (query === '') return '';
   const safe = (parameter: string) => {
-    const name = parameter.slice(0, Math.max(parameter.indexOf('='), 0));
-    return PARAMETER_NAME.test(name) ? `${name}=${OMITTED}` : OMITTED;
+    // Without a value, the name could be a token with base64 padding.
+    const [name = '', value] = parameter.split('=');
+    return value === VALUE_MARK && PARAMETER_NAME.test(name) ? `${name}=${OMITTED}` : OMITTED;
   };
   return query.split('&').map(safe).join('&');
 }

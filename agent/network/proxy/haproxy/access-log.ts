@@ -10,6 +10,8 @@ export const ACCESS_LOG_KEY = 'access-log';
 /** A write to a pipe is atomic up to this size, so the lines of several workers never mix. */
 const MAX_LINE_BYTES = 4096;
 const MARKER = 'request1';
+/** Replaces each value in a line's query that is not empty. */
+export const VALUE_MARK = 'v';
 
 /** The text that a client sends, with its limits in bytes. In base64, all of it fits into one line. */
 const CLIENT_TEXT = {
@@ -17,8 +19,8 @@ const CLIENT_TEXT = {
   // User information precedes the last at sign.
   host: 'req.fhdr(host),field(-1,@),bytes(0,260)',
   path: 'path,bytes(0,1400)',
-  // The values never leave HAProxy.
-  query: 'query,bytes(0,400),regsub(=[^&]*,=,g)',
+  // The values never leave HAProxy. Equals signs at the end of a parameter stay, because they can be a token's padding.
+  query: `query,bytes(0,400),regsub(=[^&=][^&]*,=${VALUE_MARK},g)`,
   userAgent: 'req.fhdr(user-agent),bytes(0,256)',
   referer: 'req.fhdr(referer),field(1,?),bytes(0,256)',
   version: 'req.ver',

@@ -16,10 +16,11 @@ function entryFor(text: string) {
 test('values and unusual names of query parameters are omitted', (t) => {
   for (const [query, expected] of [
     ['', undefined],
-    ['a=1&items[0]=2', 'a=***&items[0]=***'],
+    ['a=v&items[0]=v', 'a=***&items[0]=***'],
     ['hunter2', '***'],
-    [`${'hunter2'.repeat(5)}=`, '***'],
-    ['a=1;token=hunter2&=x&&b', 'a=***&***&***&***'],
+    ['hunter2=&hunter==&hunter==v', '***&***&***'],
+    [`${'hunter2'.repeat(5)}=v`, '***'],
+    ['a=v&=v&&b', 'a=***&***&***&***'],
   ] as const) {
     t.is(entryFor(requestLine(0, '/', { query }))?.Query, expected, query);
   }

@@ -75,11 +75,15 @@ for (const version of HAPROXY_VERSIONS) {
       referer: 'https://ann:hunter2@b.test/from?key=hunter2',
       'user-agent': 'curl "8"\t\u009b2J',
     };
-    await real.send('a.test', '/cart;jsessionid=hunter2?token=hunter2&page=2', { headers });
+    await real.send(
+      'a.test',
+      '/cart;jsessionid=hunter2?token=hunter2==&hunter2=&hunter2==&page=2',
+      { headers },
+    );
     const first = await next();
     t.like(first, {
       ...{ Node: 'h1', Client: '127.0.0.1', Scheme: 'http', Protocol: 'HTTP/1.1', Method: 'GET' },
-      ...{ Host: 'a.test', Path: '/cart;***', Query: 'token=***&page=***', Status: 200 },
+      ...{ Host: 'a.test', Path: '/cart;***', Query: 'token=***&***&***&page=***', Status: 200 },
       ...{ ServiceID: 'web', Service: 'shop_web', Route: 'default', TaskID: 't1' },
       ...{ UserAgent: 'curl %228%22%09%9B2J', Referer: 'https://b.test/from', Error: undefined },
     });
