@@ -145,4 +145,8 @@ if [ "$wanted" != "$(cat "$unit" 2>/dev/null)" ]; then
   systemctl daemon-reload
   echo "setup: installed $unit"
 fi
+# The Debian package ships these settings as shoal.conf.
+if [ -d /etc/needrestart/conf.d ] && [ ! -e /etc/needrestart/conf.d/shoal.conf ]; then
+  install -m 644 deploy/systemd/needrestart.conf /etc/needrestart/conf.d/shoal-setup.conf
+fi
 systemctl is-active --quiet shoald || echo "setup: to start Shoal now and at boot, run: systemctl enable --now shoald"

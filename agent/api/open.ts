@@ -319,6 +319,7 @@ async function engineDeps(
   const { address, namespace } = resolve(CONTAINERD);
   const namedRoutes = async () => ({ ...(await hostRoutes()), hostname: flags.hostname });
   const doctor: ExamineDeps = {
+    processPaths: paths,
     stateDir: paths.stateDir,
     imagePort: flags.imagePort,
     membership: node.membership,

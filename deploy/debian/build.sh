@@ -22,7 +22,7 @@ need_node
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 tree=$work/tree lib=$work/tree/usr/lib/shoal
-mkdir -p "$lib" "$tree"/{DEBIAN,usr/bin,etc/shoal,lib/systemd/system,usr/share/{doc/shoal,man/man1,man/man8}}
+mkdir -p "$lib" "$tree"/{DEBIAN,usr/bin,etc/{shoal,needrestart/conf.d},lib/systemd/system,usr/share/{doc/shoal,man/man1,man/man8}}
 
 # Start from the contents of the npm package, and remove the files that only an npm installation needs.
 [ -n "${SHOAL_DEB_TARBALL:-}" ] || npm pack --loglevel=error --pack-destination "$work" >/dev/null
@@ -44,6 +44,7 @@ for name in shoal shoald; do ln -s "../lib/shoal/deploy/$name" "$tree/usr/bin/$n
 
 sh deploy/systemd/unit.sh /usr/lib/shoal >"$tree/lib/systemd/system/shoald.service"
 cp deploy/debian/shoald.yaml "$tree/etc/shoal/shoald.yaml"
+cp deploy/systemd/needrestart.conf "$tree/etc/needrestart/conf.d/shoal.conf"
 "$node" --disable-warning=ExperimentalWarning deploy/debian/manual.ts "$tree/usr/share"
 gzip -9n "$tree"/usr/share/man/man*/*
 gzip -9nc CHANGELOG.md >"$tree/usr/share/doc/shoal/changelog.gz"
@@ -59,7 +60,7 @@ gzip -9nc CHANGELOG.md >"$tree/usr/share/doc/shoal/changelog.gz"
 
 size=$(du -sk "$tree" | cut -f1)
 sed -e "s/@VERSION@/$version/; s/@ARCH@/$arch/; s/@SIZE@/$size/" deploy/debian/control >"$tree/DEBIAN/control"
-echo /etc/shoal/shoald.yaml >"$tree/DEBIAN/conffiles"
+printf '%s\n' /etc/shoal/shoald.yaml /etc/needrestart/conf.d/shoal.conf >"$tree/DEBIAN/conffiles"
 for script in preinst postinst prerm postrm; do install -m 755 "deploy/debian/$script" "$tree/DEBIAN/$script"; done
 chmod -R u=rwX,go=rX "$tree"
 dpkg-deb --root-owner-group "-Z${SHOAL_DEB_COMPRESSION:-xz}" --build "$tree" "$out" | sed 's/^dpkg-deb: //'

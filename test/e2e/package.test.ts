@@ -153,6 +153,7 @@ test.serial(
     const files = await run('find', [unpacked, '-type', 'f', '-printf', '/%P\\n']);
     for (const path of [
       '/etc/shoal/shoald.yaml',
+      '/etc/needrestart/conf.d/shoal.conf',
       '/lib/systemd/system/shoald.service',
       '/usr/share/doc/shoal/changelog.gz',
       '/usr/lib/shoal/CHANGELOG.md',

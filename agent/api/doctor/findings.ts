@@ -2,6 +2,7 @@ import { PROXY_CHANGES_PREFIX, PROXY_PROBLEM_PREFIX } from '../../network/proxy/
 import { ok, problem, warning } from './finding.ts';
 import { withFirewallFindings } from './firewall-findings.ts';
 import { kernelFindings } from './kernel-findings.ts';
+import { libraryFindings } from './library-findings.ts';
 import { networkFindings } from './network-findings.ts';
 import type { ClusterNode, Finding, HostCheck, OverlayPath, ReachedManager } from './types.ts';
 
@@ -20,6 +21,7 @@ export function findings(check: HostCheck): Finding[] {
     ...kernelFindings(check.kernelFeatures),
     ...disk(check),
     clock(check),
+    ...libraryFindings(check.outdatedProcesses ?? []),
     ...check.warnings.map(hostWarning),
     ...haproxyFindings('this host', check.haproxyProblem, check.warnings),
     ...(check.cluster === undefined

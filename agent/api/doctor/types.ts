@@ -1,5 +1,6 @@
 import type { NamedHostRoutes } from '../../../shared/model/network/host-routes.ts';
 import type { CgroupSupport } from '../../containers/runtime/cgroups/cgroup-limits.ts';
+import type { OutdatedProcess } from '../../host/process/io/outdated-processes.ts';
 import type { MeshPeerStatus } from '../../network/model/mesh.ts';
 
 /** The result of contacting a manager from this host. */
@@ -79,6 +80,7 @@ export type HostCheck = Readonly<{
   kernelFeatures: KernelCheck;
   /** Why this host's HAProxy is unusable. */
   haproxyProblem?: string | undefined;
+  outdatedProcesses?: readonly OutdatedProcess[];
   disk: Readonly<{ path: string; freeBytes: number; totalBytes: number; freeFilesRatio: number }>;
   /** The NTP status from `timedatectl`, or undefined if it is not available. */
   isClockSynchronized: boolean | undefined;

@@ -7,6 +7,10 @@ import type { NamedHostRoutes } from '../../../../shared/model/network/host-rout
 import type { TlsIdentity } from '../../../../shared/pki/identity.ts';
 import { CONTROL_PORT } from '../../../../shared/process/manager-start.ts';
 import { shoalVersionOf } from '../../../../shared/version-gates/support.ts';
+import {
+  outdatedProcesses,
+  type ProcessPaths,
+} from '../../../host/process/io/outdated-processes.ts';
 import type { ForwardingSettings } from '../../../network/kernel/forwarding.ts';
 import type { MeshPeerStatus } from '../../../network/model/mesh.ts';
 import { InstalledHaproxy } from '../../../network/proxy/io/installed-haproxy.ts';
@@ -35,6 +39,7 @@ type ClusterObjects = Readonly<{ nodes: readonly Node[]; networks: readonly Netw
 export type ExamineDeps = Readonly<{
   stateDir: string;
   imagePort: number;
+  processPaths: ProcessPaths;
   forwarding: ForwardingSettings;
   /** The daemon's `dns` setting, which replaces the host's DNS servers for containers. */
   dnsServers: readonly string[];
@@ -83,6 +88,7 @@ export async function examineHost(deps: ExamineDeps, signal: AbortSignal): Promi
     kernelVersion: release(),
     kernelFeatures: kernelFeatures(),
     haproxyProblem: await new InstalledHaproxy().problem(),
+    outdatedProcesses: outdatedProcesses(deps.processPaths),
     disk,
     isClockSynchronized: isSynchronized,
     warnings: [...warnings, ...deps.networks.warnings, ...failures],

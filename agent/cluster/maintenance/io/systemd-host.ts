@@ -1,6 +1,7 @@
 import { statSync } from 'node:fs';
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import type { Clock } from '../../../../shared/clock.ts';
 import { messageOf } from '../../../../shared/errors.ts';
 import type { NodeMaintenance } from '../../../../shared/gen/shoal/v1/maintenance.ts';
 import { replaceFile } from '../../../../shared/io/replace-file.ts';
@@ -14,6 +15,7 @@ import {
 } from '../../../../shared/maintenance/upgrade-script.ts';
 import { hasSystemd } from '../../../containers/runtime/io/systemd.ts';
 import type { PackageStore } from '../../../host/packages/io/package-store.ts';
+import { type OutdatedProcess, replacedAtMs } from '../../../host/process/io/outdated-processes.ts';
 import { readTextOrEmpty } from '../../../host/process/io/processes.ts';
 import type { HostState, Installation, MaintainedHost } from '../follower.ts';
 
@@ -24,6 +26,9 @@ export type SystemdHostOptions = Readonly<{
   packages: PackageStore;
   apiSocket: string;
   isManager(): boolean;
+  /** Returns the processes that keep a replaced library. */
+  outdatedProcesses(): readonly OutdatedProcess[];
+  clock: Pick<Clock, 'monotonicMs'>;
   /** Returns why the state disk is under pressure, if it is. */
   diskPressure(): string | undefined;
   /** Streams a package from another node. */
@@ -31,12 +36,15 @@ export type SystemdHostOptions = Readonly<{
 }>;
 
 const UNIT = 'shoal-upgrade.service';
+/** The search for outdated processes reads the command line of every process. */
+const SCAN_PERIOD_MS = 300_000;
 const ARCHITECTURES: Readonly<Record<string, string>> = { x64: 'amd64' };
 
 /** Upgrades and reboots a host on which systemd runs shoald. */
 export class SystemdHost implements MaintainedHost {
   readonly #options: SystemdHostOptions;
   #isService: boolean | undefined;
+  #scan: Readonly<{ atMs: number; processes: readonly OutdatedProcess[] }> | undefined;
 
   constructor(options: SystemdHostOptions) {
     this.#options = options;
@@ -54,7 +62,7 @@ export class SystemdHost implements MaintainedHost {
     }
     // Debian's and Ubuntu's packages create this file.
     const marker = statSync('/run/reboot-required', { throwIfNoEntry: false });
-    if (marker === undefined) return { bootId, needsReboot: false, refusals };
+    if (marker === undefined) return { bootId, ...this.#libraryState(), refusals };
     // Each further update touches the file. Older kernels do not record its creation.
     const needsRebootSinceMs = Math.floor(marker.birthtimeMs || marker.mtimeMs);
     return { bootId, needsReboot: true, needsRebootSinceMs, refusals };
@@ -123,6 +131,16 @@ export class SystemdHost implements MaintainedHost {
     return this.#options.packages.removeUntil(
       ageMs === 0 ? Number.POSITIVE_INFINITY : Date.now() - ageMs,
     );
+  }
+
+  /** A library update need not create the marker, and only a reboot replaces every process that uses the library. */
+  #libraryState(): Pick<HostState, 'needsReboot' | 'needsRebootSinceMs'> {
+    const atMs = this.#options.clock.monotonicMs();
+    if (this.#scan === undefined || atMs - this.#scan.atMs >= SCAN_PERIOD_MS)
+      this.#scan = { atMs, processes: this.#options.outdatedProcesses() };
+    const { processes } = this.#scan;
+    if (processes.length === 0) return { needsReboot: false };
+    return { needsReboot: true, needsRebootSinceMs: replacedAtMs(processes) };
   }
 
   #pathsOf({ attempt }: NodeMaintenance) {

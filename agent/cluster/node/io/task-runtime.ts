@@ -56,6 +56,8 @@ export type HostParts = Readonly<{
   flags: AgentFlags;
   paths: Pick<
     HostPaths,
+    | 'containerdSocket'
+    | 'managerPidFile'
     | 'csiRun'
     | 'csiState'
     | 'watchdogProgram'

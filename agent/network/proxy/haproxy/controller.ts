@@ -160,7 +160,7 @@ export class HaproxyController implements Haproxy {
     const { layout, digest, log } = this.#options;
     this.#target = await this.#installedTarget();
     const isSilent = () => this.#master.isSilent();
-    // The slow work also notices a new binary, and repeats a failed reload.
+    // The slow work also notices a new binary or library, and repeats a failed reload.
     const onPassed = () => void this.#startSlowWork();
     this.#watchdog ??= watchWorker({ ...this.#options, isSilent, onPassed }, this.#closing.signal);
     const worker = (await this.#master.hasWorker())

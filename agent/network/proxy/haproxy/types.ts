@@ -1,7 +1,7 @@
 import type { HttpProxy } from '../types.ts';
 import type { HaproxyVersion } from './version.ts';
 
-/** `id` changes when the file is replaced. */
+/** `id` changes when the file or one of its shared libraries is replaced. */
 export type HaproxyBinary = Readonly<{ id: string; version: HaproxyVersion }>;
 
 /** The ID of the master process, and the time that it and its newest worker have used or waited for a CPU. */

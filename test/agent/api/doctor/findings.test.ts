@@ -46,6 +46,23 @@ const CASES: readonly [
   text: RegExp,
   remedy: RegExp,
 ][] = [
+  [
+    { outdatedProcesses: [{ kind: 'shoald', libraries: ['/usr/lib/libstdc++.so.6'] }] },
+    'warning',
+    /replaced libstdc\+\+.so.6, but the old version is still in use by shoald$/,
+    /^restart shoald/,
+  ],
+  [
+    {
+      outdatedProcesses: (['manager', 'shim', 'shim'] as const).map((kind) => ({
+        kind,
+        libraries: ['/usr/lib/libc.so.6'],
+      })),
+    },
+    'warning',
+    /replaced libc.so.6, but .* by the manager, containerd's shims$/,
+    /shoal cluster reboot/,
+  ],
   [{ kernelVersion: '4.9.0-1' }, 'problem', /Linux 4.9.0-1 is older than 4.18/, /upgrade/],
   [{ disk: { ...WELL.disk, freeBytes: 5e8 } }, 'problem', /only 0.5 GiB free/, /prune/],
   [{ disk: { ...WELL.disk, freeBytes: 5e9 } }, 'warning', /only 4.7 GiB free/, /prune/],

@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
@@ -9,6 +9,7 @@ import {
   type SystemdHostOptions,
 } from '../../../../agent/cluster/maintenance/io/systemd-host.ts';
 import { PackageStore } from '../../../../agent/host/packages/io/package-store.ts';
+import type { OutdatedProcess } from '../../../../agent/host/process/io/outdated-processes.ts';
 import { NodeMaintenance } from '../../../../shared/gen/shoal/v1/maintenance.ts';
 import { fakePackage, fakePrograms } from '../../../support/fake-system.ts';
 
@@ -27,6 +28,8 @@ function hostWith(options: Partial<SystemdHostOptions> = {}) {
     packages,
     apiSocket: join(root, 'api.sock'),
     isManager: () => false,
+    outdatedProcesses: () => [],
+    clock: { monotonicMs: () => 0 },
     diskPressure: () => undefined,
     fetch: () => Readable.from([]),
     ...options,
@@ -37,6 +40,20 @@ function hostWith(options: Partial<SystemdHostOptions> = {}) {
 test('a process that is not shoald.service refuses every plan', async (t) => {
   const reason = 'shoald does not run as the systemd unit shoald.service';
   t.deepEqual((await hostWith().host.state()).refusals, { upgrade: reason, reboot: reason });
+});
+
+test('a host needs a reboot while a process keeps a replaced library', async (t) => {
+  let nowMs = 0;
+  const processes: OutdatedProcess[] = [];
+  const { host } = hostWith({
+    outdatedProcesses: () => [...processes],
+    clock: { monotonicMs: () => nowMs },
+  });
+  t.is((await host.state()).needsReboot, existsSync('/run/reboot-required'));
+  processes.push({ kind: 'shim', libraries: [join(root, 'pid')] });
+  nowMs += 300_000;
+  const { needsReboot, needsRebootSinceMs = 0 } = await host.state();
+  t.true(needsReboot && needsRebootSinceMs > 0);
 });
 
 test('the setting refuses a kind of plan', async (t) => {

@@ -5,6 +5,7 @@ import { acceptsConnections } from '../../../../../shared/io/unix-socket.ts';
 import type { Log } from '../../../../../shared/log.ts';
 import type { ContainerdClient } from '../../../../host/containerd/io/containerd.ts';
 import { cpuDemandMs } from '../../../../host/process/io/cpu-demand.ts';
+import { replacedLibraries } from '../../../../host/process/io/outdated-processes.ts';
 import { linkOf, readTextOrEmpty } from '../../../../host/process/io/processes.ts';
 import { Supervisor } from '../../../../host/process/io/supervisor.ts';
 import { containersParent, inContainersScope } from '../../cgroups/containers-scope.ts';
@@ -82,8 +83,8 @@ export class ContainerdProcess {
   }
 
   /**
-   * Restarts containerd after a package update has replaced its binary, at a moment when the client has no call in
-   * progress. Containers keep running. The old process stays if the new binary cannot take them over.
+   * Restarts containerd after a package update has replaced its binary or a library, at a moment when the client has no
+   * call in progress. Containers keep running. The old process stays if the new binary cannot take them over.
    */
   async followUpdates(
     client: Pick<ContainerdClient, 'whileIdle'>,
@@ -95,7 +96,9 @@ export class ContainerdProcess {
     for (;;) {
       await sleepOrAbort(clock, UPDATE_CHECK_MS, signal);
       if (signal.aborted) return;
-      const isReplaced = linkOf(`/proc/${this.#pid}/exe`).endsWith(' (deleted)');
+      const isReplaced =
+        linkOf(`/proc/${this.#pid}/exe`).endsWith(' (deleted)') ||
+        replacedLibraries(this.#pid).length > 0;
       // The second check gives the package manager time to replace the shim too.
       const isDue = isReplaced && wasReplaced;
       wasReplaced = isReplaced;
@@ -107,7 +110,7 @@ export class ContainerdProcess {
         });
         await checkTakeover(paths.containerdRun, this.#searchPath);
         await client.whileIdle(async () => {
-          log.info('restarting containerd, because its binary was updated');
+          log.info('restarting containerd, because its binary or a library was updated');
           await this.#supervisor?.restart(STOP_MS);
           await waitReady(
             paths.containerdSocket,

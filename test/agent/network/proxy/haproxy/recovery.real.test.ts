@@ -2,6 +2,7 @@ import { setMaxListeners } from 'node:events';
 import { existsSync, mkdtempSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import test, { type ExecutionContext } from 'ava';
+import { replacedLibraries } from '../../../../../agent/host/process/io/outdated-processes.ts';
 import { unixSockets } from '../../../../../agent/network/proxy/haproxy/io/sockets.ts';
 import { layoutOf } from '../../../../../agent/network/proxy/haproxy/layout.ts';
 import { Master } from '../../../../../agent/network/proxy/haproxy/master.ts';
@@ -9,6 +10,7 @@ import { childrenOf } from '../../../../../agent/network/proxy/io/process-tree.t
 import { systemClock } from '../../../../../shared/io/system.ts';
 import { silentLog } from '../../../../../shared/log.ts';
 import { HAPROXY_VERSIONS, haproxyBinary } from '../../../../support/haproxy.ts';
+import { updatableLibrary } from '../../../../support/library.ts';
 import { suspend } from '../../../../support/suspend.ts';
 import { until } from '../../../../support/until.ts';
 import { echoes, echoOf, fixture, issue, openWebSocket, SECRET_HASH } from './fixture.ts';
@@ -33,6 +35,13 @@ function replaceable(t: ExecutionContext, target: string) {
       : `lib=${binary.replace(/haproxy$/, 'lib')}\nexec $lib/ld-linux-*.so.? --argv0 "$0" --library-path $lib $lib/haproxy "$@"`;
   install(run(target));
   return { path, install, run };
+}
+
+/** Returns a program that runs HAProxy 2.6 with the libraries in a directory. It is static, so the linker reports only HAProxy's. */
+function withLibraries(directory: string): string {
+  const script = `export LD_LIBRARY_PATH=${directory}\nexec -a "$0" ${haproxyBinary('2.6')} "$@"`;
+  writeFileSync(`${directory}/haproxy`, `#!/bin/busybox sh\n${script}\n`, { mode: 0o755 });
+  return `${directory}/haproxy`;
 }
 
 const taskOf = async (real: RealProxy, host = 'a.test') => echoOf(await real.send(host)).task;
@@ -142,6 +151,32 @@ test.serial(
     t.is(real.problem, undefined);
   },
 );
+
+test.serial('moves to an updated library without dropping a request', async (t) => {
+  const library = updatableLibrary(t, haproxyBinary('2.6'), 'libssl.so.3');
+  const { real, port } = await fixture(t, withLibraries(library.directory));
+  const site = serviceOf([routeOf('a.test', port)]);
+  await real.proxy.apply(updateOf({ site }, { complete: true }));
+  const socket = await openWebSocket(real, 'a.test');
+  const master = real.activity()?.pid ?? 0;
+  library.update();
+  t.deepEqual(replacedLibraries(master), [library.path]);
+  const statuses = new Set<number>();
+  await until('the reload', async () => {
+    await real.proxy.apply(updateOf({}), 'tasks');
+    statuses.add((await real.send('a.test')).status);
+    return (await real.processes()).reloads > 0;
+  });
+  await real.proxy.apply(updateOf({}));
+  t.deepEqual([...statuses], [200]);
+  t.true(await echoes(socket));
+  socket.terminate();
+  await until('the exit of the old worker', async () => childrenOf(master).length === 1);
+  t.deepEqual([master, ...childrenOf(master)].flatMap(replacedLibraries), []);
+  await real.reopen();
+  await real.proxy.apply(updateOf({ site }, { complete: true }));
+  t.like(await real.processes(), { reloads: 1 });
+});
 
 test.serial(
   'only a worker that accepts connections and does not respond counts as silent',

@@ -12,9 +12,10 @@ import { VersionService } from '../../../../../../shared/gen/containerd/version.
 import { systemClock } from '../../../../../../shared/io/system.ts';
 import { silentLog } from '../../../../../../shared/log.ts';
 import { containerdFolder } from '../../../../../support/containerd.ts';
+import { updatableLibrary } from '../../../../../support/library.ts';
 import { until } from '../../../../../support/until.ts';
 
-test('an updated containerd takes over without failing a call', async (t) => {
+test('containerd moves to an updated binary or library without failing a call', async (t) => {
   const directory = mkdtempSync(`${tmpdir()}/shoal-`);
   const install = (version: string) => {
     copyFileSync(`${containerdFolder(version)}/containerd`, `${directory}/bin/new`);
@@ -23,6 +24,8 @@ test('an updated containerd takes over without failing a call', async (t) => {
   mkdirSync(`${directory}/bin`);
   install('1.7');
   process.env.PATH = `${directory}/bin:${process.env.PATH}`;
+  const library = updatableLibrary(t, `${directory}/bin/containerd`, 'libc.so.6');
+  process.env.LD_LIBRARY_PATH = library.directory;
   const paths = {
     containerdLog: `${directory}/log`,
     containerdPidFile: `${directory}/pid`,
@@ -55,13 +58,19 @@ test('an updated containerd takes over without failing a call', async (t) => {
   });
   t.regex(await waitReady(paths.containerdSocket, stop.signal), /^v?1\.7/);
 
-  install('2');
   const failures: unknown[] = [];
-  await until('the new version', async () => {
-    const reply = await client
-      .call(VersionService.version, {})
-      .catch((error) => void failures.push(error));
-    return /^v?2/.test(reply?.version ?? '');
+  const version = () =>
+    client.call(VersionService.version, {}).then(
+      (reply) => reply.version,
+      (error) => void failures.push(error),
+    );
+  const first = readPid(paths.containerdPidFile);
+  library.update();
+  await until('a new process', async () => {
+    await version();
+    return ![0, first].includes(readPid(paths.containerdPidFile));
   });
+  install('2');
+  await until('the new version', async () => /^v?2/.test((await version()) ?? ''));
   t.deepEqual(failures, []);
 });
