@@ -1,4 +1,5 @@
 import type { RequestLine } from '../../network/proxy/haproxy/access-log.ts';
+import { CLIENT_LEFT } from '../../network/proxy/haproxy/response-rules.ts';
 
 /** By HAProxy's termination state, whose letters name the side that failed and the stage of the request. */
 const STATES: Readonly<Record<string, string>> = {
@@ -47,6 +48,7 @@ const REJECTIONS: Readonly<Record<string, string>> = {
   414: 'the URL is too long',
   429: 'the client sent too many requests or failed logins',
   431: 'the request headers are too large',
+  [CLIENT_LEFT]: 'the client disconnected before a task received the request',
   503: 'the route has too many requests in progress',
 };
 

@@ -82,6 +82,8 @@ export function baseConfig(
       'timeout client-fin 30s',
       'option clitcpka',
       'option idle-close-on-response',
+      // HAProxy 2.6.12 reads this option before it has chosen a backend, so the frontends must inherit it too.
+      ...(isAtLeast(haproxy, '2.8') ? [] : ['option abortonclose']),
       ...responseOptions(haproxy),
       ...ERROR_PAGES,
     ]),

@@ -2,6 +2,7 @@ import type { RouteOption } from '../../../../shared/model/http/route-options.ts
 import { ALLOW } from './allow-rules.ts';
 import { TIMEOUT } from './backend-rules.ts';
 import { MAX_BODY } from './body-rules.ts';
+import { COMPRESS } from './compression-rules.ts';
 import {
   CORS_CREDENTIALS,
   CORS_EXPOSE_HEADERS,
@@ -27,7 +28,6 @@ export const EFFECTS: Readonly<Record<RouteOption, Effect>> = {
   port: { kind: 'selection', file: 'route-entries.ts' },
   protocol: { kind: 'selection', file: 'route-entries.ts', value: ({ protocol }) => protocol },
   certificate: { kind: 'selection', file: 'certificates.ts' },
-  compress: { kind: 'selection', file: 'compression-rules.ts' },
   hsts: HSTS,
   redirect: REDIRECT,
   allow: ALLOW,
@@ -49,6 +49,8 @@ export const EFFECTS: Readonly<Record<RouteOption, Effect>> = {
   'strip-prefix': STRIP_PREFIX,
   'request-headers': REQUEST_HEADERS,
   'response-headers': RESPONSE_HEADERS,
+  // A `Vary` or an `ETag` in `response-headers` needs the same changes as the task's.
+  compress: COMPRESS,
 };
 
 /** Returns the rules of all options for one stage. A comment names each option. */

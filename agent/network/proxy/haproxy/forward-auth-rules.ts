@@ -12,6 +12,7 @@ import type { RuleEffect } from './effect.ts';
 import { AUTH_COOKIE_VARIABLES, forwardAuthScript, TARGET_HEADER } from './forward-auth-script.ts';
 import { holdRules } from './hold-rules.ts';
 import type { Layout } from './layout.ts';
+import { abandonedRule } from './response-rules.ts';
 import { field, found, has, reject } from './rule-syntax.ts';
 import type { Entry } from './tables.ts';
 import { canaryRules } from './task-rules.ts';
@@ -62,6 +63,7 @@ export const FORWARD_AUTH: RuleEffect = {
     guard: () => [
       `http-request set-var(txn.auth) ${field('forward-auth')} if ${has('forward-auth')}`,
       `http-request lua.authenticate if ${has('forward-auth')}`,
+      abandonedRule(`${has('forward-auth')} !${found('var(txn.authenticated)')}`),
       // After a reload, the request is relayed to the next worker, which authenticates it again.
       ...failRules(`${has('forward-auth')} !${found('var(txn.authenticated)')} !{ stopping }`),
     ],

@@ -1,5 +1,5 @@
 import type { Layout } from './layout.ts';
-import { DEFAULT_TIMEOUT_MS } from './response-rules.ts';
+import { abandonedRule, DEFAULT_TIMEOUT_MS } from './response-rules.ts';
 import { field, has } from './rule-syntax.ts';
 
 const MAX_HELD_PER_ROUTE = 1000;
@@ -12,6 +12,7 @@ export function holdRules(): string[] {
     `http-request set-var(txn.patience) int(${DEFAULT_TIMEOUT_MS}) if ${has('hold')}`,
     `http-request set-var(txn.patience) ${field('timeout')} if ${has('hold')} ${has('timeout')}`,
     `http-request lua.hold if ${has('hold')} { sc2_conn_cur le ${MAX_HELD_PER_ROUTE} }`,
+    abandonedRule(`${has('hold')} { var(txn.backend),nbsrv eq 0 }`),
   ];
 }
 

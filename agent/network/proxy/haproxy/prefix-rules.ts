@@ -4,7 +4,7 @@ import { field, has } from './rule-syntax.ts';
 export const STRIP_PREFIX: RuleEffect = {
   kind: 'rules',
   encode: ({ stripPrefix }) => (stripPrefix === '' ? undefined : { value: stripPrefix }),
-  rules: { request: stripRules },
+  rules: { guard: slashRules, request: stripRules },
 };
 
 /**
@@ -15,6 +15,18 @@ export function restRules(prefix: string, condition: string): string[] {
   return [
     `http-request set-var(txn.rest) pathq if ${condition}`,
     `http-request set-var(txn.rest) '${prefix},concat(|,txn.rest),regsub("^([^|]*?)/?[|]\\1",)' if ${condition}`,
+  ];
+}
+
+/**
+ * Redirects a browser from `/app` to `/app/`, against which the page's relative links resolve. Other clients may not
+ * follow redirects. The location is relative, because another proxy can have removed a prefix of its own.
+ */
+function slashRules(): string[] {
+  const isBarePrefix = `${has('strip-prefix')} { ${field('strip-prefix')},strcmp(txn.path) eq 0 }`;
+  const isPage = '{ method GET HEAD } { req.hdr(accept) -m beg text/html }';
+  return [
+    `http-request redirect location ./%[path,word(-1,/)]/%[pathq,regsub(^[^?]*,)] code 307 if ${isBarePrefix} ${isPage}`,
   ];
 }
 

@@ -82,6 +82,15 @@ function timeoutRulesByRequest(): string[] {
 export const responseOptions = (haproxy: HaproxyVersion) =>
   canExtendTimeouts(haproxy) ? [] : ['option contstats'];
 
+/** The status in the access log of a request whose client left while it waited in the proxy. nginx uses the same. */
+export const CLIENT_LEFT = 499;
+/** A request of this size cannot have filled its buffer, which also stops the input. */
+const SMALL_REQUEST_BYTES = 16_384;
+
+/** HAProxy aborts a waiting Lua action when the client leaves. This rule keeps that from counting as the route's error. */
+export const abandonedRule = (condition: string) =>
+  `http-request lua.end-if-abandoned if ${condition}`;
+
 /** Every backend needs its own copy, because HAProxy skips a rule of the defaults that has waited for data once. */
 export const NO_RESPONSE_RULE = 'tcp-response content lua.no-response unless { status -m found }';
 
@@ -102,6 +111,9 @@ core.register_action("no-response", { "tcp-res" }, function(txn)
   local elapsed = txn.f:date(0, "ms") - txn:get_var("txn.start")
   if elapsed + ${CLOCK_SLACK_MS} >= timeout_of(txn) then return fail(txn, 504, "${GATEWAY_TIMEOUT}") end
   fail(txn, 502, "${BAD_GATEWAY}")
+end)
+core.register_action("end-if-abandoned", { "http-req" }, function(txn)
+  if not txn.req:may_recv() and txn.req:input() < ${SMALL_REQUEST_BYTES} then txn:done({ status = ${CLIENT_LEFT} }) end
 end)
 core.register_action("await-response", { "tcp-res" }, function(txn)
   if txn.f:status() or not txn.res:may_recv() then return act.CONTINUE end

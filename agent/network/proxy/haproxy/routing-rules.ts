@@ -31,8 +31,11 @@ export function routingRules(layout: Layout): string[] {
     `http-request set-var(txn.suspect) var(txn.site),concat(/),${guards} if { path -m reg '[^a-z0-9/_.-]|/[/.]' } || { var(txn.site),concat(,txn.path,/),${guards} -m reg [A-Z] }`,
     `http-request set-var(txn.decoded) path,url_dec if ${suspect}`,
     `${ambiguous} if ${suspect} !${found('var(txn.decoded)')} || ${suspect} { path -i -m reg '%00|;[^/]*(%2f|%5c|\\x5c)' }`,
-    `http-request set-var(txn.decoded) 'var(txn.decoded),lower,concat(/),regsub("\\x5c",/,g),regsub("[;?#][^/]*",,g),regsub(/+,/,g)' if ${suspect}`,
-    `${ambiguous} if ${suspect} { var(txn.decoded) -m sub /./ /../ }`,
+    `http-request set-var(txn.decoded) 'var(txn.decoded),lower,concat(/),regsub("\\x5c",/,g)' if ${suspect}`,
+    // Some servers ignore the rest of a segment after one of `;?#`. For them, `..;x` leaves the directory.
+    `${ambiguous} if ${suspect} { var(txn.decoded) -m reg '/[.](/|[.][/;?#])' }`,
+    // A name such as `.#notes` is at worst the same directory, which matters only if a guarded prefix follows.
+    `http-request set-var(txn.decoded) 'var(txn.decoded),regsub("[;?#][^/]*",,g),regsub("/([.]?/)+",/,g)' if ${suspect}`,
     // The path as sent must start with one of the spellings of the guarded prefix that the decoded path has.
     `${ambiguous} if ${suspect} !{ 'var(txn.site),concat(,txn.decoded),${guards},concat(|,txn.path,/)' -m reg '^([^|]*,)?(?<prefix>/[^,|]*)(,[^|]*)?[|]\\k<prefix>' }`,
 

@@ -1,5 +1,11 @@
 import { once } from 'node:events';
-import { createServer, type IncomingMessage, type RequestListener, request } from 'node:http';
+import {
+  createServer,
+  type IncomingMessage,
+  type RequestListener,
+  request,
+  type ServerResponse,
+} from 'node:http';
 import { connect as connectHttp2, createServer as createHttp2Server } from 'node:http2';
 import { connect } from 'node:net';
 import { buffer } from 'node:stream/consumers';
@@ -517,6 +523,120 @@ test('compresses text but no stream, and only on the routes that ask for it', as
   t.is(await encodingOf('a.test', '/text/html'), undefined);
   t.is((await real.processes()).reloads, 0);
 });
+
+for (const version of HAPROXY_VERSIONS) {
+  test(`${version}: compression keeps conditional requests, ranges and caches correct`, async (t) => {
+    const { real } = await fixture(t, haproxyBinary(version));
+    let received: IncomingMessage['headers'] = {};
+    // The query has the task's response headers.
+    const port = await serve(t, ({ url = '', headers }, response) => {
+      received = headers;
+      const own = Object.fromEntries(new URLSearchParams(url.slice(2)));
+      const { etag = '"v1"' } = own;
+      response
+        .writeHead(headers['if-none-match']?.includes(etag) ? 304 : 200, {
+          ...{ etag, 'content-type': 'text/plain', 'accept-ranges': 'bytes' },
+          ...{ 'repr-digest': 'sha-256=:AA==:', 'content-digest': 'sha-256=:AA==:', ...own },
+        })
+        .end('text '.repeat(500));
+    });
+    await real.proxy.apply(
+      updateOf({ a: service(port, { compress: 'true' }, { host: 'b.test' }) }),
+    );
+    const send = async (headers: Options, path = '/', host = 'a.test') => {
+      const reply = await real.send(host, path, { headers });
+      return { status: reply.status, ...reply.headers };
+    };
+    const gzip = { 'accept-encoding': 'gzip' };
+    const tag = 'W/"v1-shoal-gzip"';
+    const vary = 'Accept-Encoding';
+    const noBytes = {
+      'accept-ranges': undefined,
+      'repr-digest': undefined,
+      'content-digest': undefined,
+    };
+    t.like(await send(gzip), { 'content-encoding': 'gzip', etag: tag, vary, ...noBytes });
+    t.like(await send(gzip, '/?etag=W/"v1"'), { 'content-encoding': 'gzip', etag: 'W/"v1"' });
+    t.like(await send({}), { etag: '"v1"', vary, 'accept-ranges': 'bytes' });
+    t.like(await send({}, '/?vary=Cookie'), { vary: `Cookie, ${vary}` });
+    t.like(await send({}, '/?vary=Cookie,accept-encoding'), { vary: 'Cookie,accept-encoding' });
+    t.like(await send(gzip, '/?content-type=image/png'), { etag: '"v1"', vary: undefined });
+    t.like(await send({ 'if-none-match': tag }), { status: 304, etag: tag, vary, ...noBytes });
+    t.like(await send({ 'if-none-match': 'W/"v0-shoal-gzip", "v1"' }), {
+      status: 304,
+      etag: '"v1"',
+    });
+
+    const range = 'bytes=9-';
+    for (const [sent, expected] of [
+      [{ 'if-match': tag }, { 'if-match': '"v1"' }],
+      [{ 'if-match': 'W/"v1"' }, { 'if-match': 'W/"v1"' }],
+      [{ 'if-match': `W/"a", ${tag}, "b,c-shoal-gzip"` }, { 'if-match': 'W/"a","v1","b,c"' }],
+      [{ if: `(<urn:a> [${tag}]) (["b"] [${tag}])` }, { if: '(<urn:a> ["v1"]) (["b"] ["v1"])' }],
+      [{ range, 'if-range': '"v1"' }, { range }],
+      [{ range, 'if-range': tag }, { range: undefined }],
+      [{ range, 'if-match': tag }, { range: undefined }],
+    ] as const) {
+      await send(sent);
+      t.like(received, expected);
+    }
+    t.like(await send({ ...gzip, 'if-match': tag }, '/', 'b.test'), { vary: undefined });
+    t.is(received['if-match'], tag);
+  });
+
+  test(`${version}: a browser is redirected from a stripped prefix to its directory`, async (t) => {
+    const { real, port } = await fixture(t, haproxyBinary(version));
+    const routes = service(
+      port,
+      { path: '/a/app', 'strip-prefix': '/a/app' },
+      { path: '/b/page', 'strip-prefix': '/b' },
+    );
+    await real.proxy.apply(updateOf({ a: routes }));
+    const headers = { accept: 'text/html,*/*;q=0.8' };
+    const locationOf = async (path: string, method = 'GET') => {
+      const reply = await real.send('a.test', path, { method, headers });
+      t.is(reply.status, reply.headers.location ? 307 : 200);
+      return reply.headers.location;
+    };
+    t.is(await locationOf('/a/app'), './app/');
+    t.is(await locationOf('/a/app?b=/c?d'), './app/?b=/c?d');
+    t.is(await locationOf('/a/app', 'POST'), undefined);
+    for (const path of ['/a/app/', '/a/app/x', '/b/page']) t.is(await locationOf(path), undefined);
+  });
+
+  test(`${version}: a client that leaves a waiting request causes no error`, async (t) => {
+    const { real, port } = await fixture(t, haproxyBinary(version));
+    const asked: ServerResponse[] = [];
+    const authPort = await serve(t, (_, response) => asked.push(response));
+    const { routes } = service(port, {}).routes;
+    const auth = service(authPort, { host: 'auth.test' }).routes.routes;
+    await real.proxy.apply(
+      updateOf({
+        a: serviceOf(routes, [], { hold: true }),
+        b: service(port, { host: 'b.test', 'forward-auth': `http://sso:${authPort}/` }),
+        sso: serviceOf(auth, [1], { serviceName: 'sso' }),
+      }),
+    );
+    const sockets = ['a.test', 'b.test'].map((host) => {
+      const socket = connect(real.httpPort, '127.0.0.1').resume();
+      socket.write(`GET /hang HTTP/1.1\r\nhost: ${host}\r\n\r\n`);
+      return socket;
+    });
+    await until('both requests', async () => real.heldSignals > 0 && asked.length > 0);
+    const closed = Promise.all(sockets.map((socket) => once(socket.end(), 'close')));
+    // Later versions notice that the client has left only once the request has stopped waiting.
+    if (version === '2.6') await closed;
+    asked[0]?.end();
+    await real.proxy.apply(updateOf({ a: serviceOf(routes) }));
+    await closed;
+    await real.settle();
+    const { routes: samples } = await real.proxy.sample();
+    t.deepEqual(
+      samples.filter(({ errors }) => errors > 0),
+      [],
+    );
+  });
+}
 
 test('a WebSocket and a gRPC stream pass a route with all options that change messages', async (t) => {
   const { real, port } = await fixture(t);

@@ -80,8 +80,10 @@ test.serial('no spelling of a path bypasses the guards of its route', async (t) 
     ),
   );
   const expected = {
-    200: ['/administrator', '/admin/open/A', '/a%2Fb', '/x//admin', '/.hidden'],
-    403: ['/admin', '/admin/', '/admin/X', '/admin/%6fpen', '/Mixed/x'],
+    200: ['/administrator', '/admin/open/A', '/a%2Fb', '/x//admin', '/.hidden'].concat(
+      ['.%23notes', '.%3F', '.;1/a', '...', '..a', 'a..;1'].map((name) => `/files/${name}`),
+    ),
+    403: ['/admin', '/admin/', '/admin/X', '/admin/%6fpen', '/Mixed/x', '/admin/.%23notes'],
     400: [
       ...[
         '/a/../admin',
@@ -102,6 +104,7 @@ test.serial('no spelling of a path bypasses the guards of its route', async (t) 
         '/%zz',
       ],
       ...['/;x%2fy/admin', '/%61dmin/open', '/admin%3f'],
+      ...['/.;x/admin', '/.%23/.%3f//admin', '/admin/open/..%23', '/admin/open/..%3f', '/a/.'],
     ],
   };
   for (const [status, paths] of Object.entries(expected)) {

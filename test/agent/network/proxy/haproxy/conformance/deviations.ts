@@ -80,14 +80,6 @@ const DEVIATIONS: readonly Deviation[] = [
     only: { client: 'h1' },
     problems: /got aborted/,
   },
-  // The proxy notices that the client has left only when the task sends something.
-  {
-    versions: ['2.6'],
-    scenarios: /^client: .* (after|in the response)|whose client leaves/,
-    only: { client: 'h1' },
-    problems: /request is complete/,
-    hangs: true,
-  },
   // The task receives the request with a length of 0, or with the byte.
   {
     versions: ['2.6'],
