@@ -15,7 +15,7 @@ import {
 import { COMPRESSION_DIRECTIVES } from './compression-rules.ts';
 import { authFrontendRules } from './forward-auth-rules.ts';
 import type { Layout } from './layout.ts';
-import { DEFAULT_TIMEOUT_MS, NO_RESPONSE_RULE, responseOptions } from './response-rules.ts';
+import { DEFAULT_TIMEOUT_MS, noResponseRule, responseOptions } from './response-rules.ts';
 import { ERROR_PAGES, frontendRules, luaScript } from './rules.ts';
 import { MAX_FILES, shareRule } from './share-rules.ts';
 import { MAPS, type Tables } from './tables.ts';
@@ -184,17 +184,17 @@ export function renderFiles(
     .set(
       layout.config,
       baseConfig(options, fallback !== undefined, hasAccessLog) +
-        backendSections(tables, backends) +
+        backendSections(tables, backends, options.haproxy) +
         userList(tables),
     );
 }
 
-function backendSections(tables: Tables, count: number): string {
+function backendSections(tables: Tables, count: number, haproxy: HaproxyVersion): string {
   const servers = Map.groupBy(tables.of('servers'), ([key]) => key.slice(0, key.indexOf('/')));
   return backendNames(count)
     .map((name) => {
       return section(`backend ${name}`, [
-        NO_RESPONSE_RULE,
+        noResponseRule(haproxy),
         'use-server %[var(txn.task)] if { var(txn.task) -m found }',
         ...(isCompressing(name) ? COMPRESSION_DIRECTIVES : []),
         ...(servers.get(name) ?? []).map(

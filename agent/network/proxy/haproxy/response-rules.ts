@@ -13,18 +13,22 @@ const STREAM_TIMEOUT = '24h';
 const CLOCK_SLACK_MS = 10;
 const ACCEPTS_EVENTS = '{ req.fhdr(accept) -m sub text/event-stream }';
 const IS_STREAM = found('var(txn.stream)');
+const IS_REPLAYABLE = found('var(txn.attempt)');
+const IS_BROKEN = '{ bc_err gt 0 }';
 
 export const BAD_GATEWAY = 'The service closed the connection or sent an invalid response.';
 export const GATEWAY_TIMEOUT = 'The service did not respond in time.';
 
 /** Older versions cannot change a timeout once the request has been sent. */
 const canExtendTimeouts = (haproxy: HaproxyVersion) => isAtLeast(haproxy, '2.9');
+const hasEarlyErrors = (haproxy: HaproxyVersion) => isAtLeast(haproxy, '3.2');
 
 /** Returns rules for every route's backend. They need the variable `txn.rate`. */
 export function responseRules(haproxy: HaproxyVersion): string[] {
   return [
     'http-request set-var(txn.start) date(0,ms)',
     ...replayRules(),
+    ...earlyErrorRules(haproxy),
     // A GET on the direct path needs no further request rule.
     `http-request allow if { method GET } !${found('var(txn.route)')} !${found('req.hdr(content-length)')}${canExtendTimeouts(haproxy) ? '' : ` !${ACCEPTS_EVENTS}`}`,
     // `no-response` does not run after an interim response of the task, so the proxy sends 100 Continue itself.
@@ -47,12 +51,22 @@ function replayRules(): string[] {
     found('req.hdr(transfer-encoding)'),
     '{ be_name,nbsrv eq 2 }',
   ];
-  const isReplayable = found('var(txn.attempt)');
   return [
     `http-request set-var(txn.attempt) int(0) unless ${exceptions.join(' || ')}`,
-    `http-request disable-l7-retry unless ${isReplayable}`,
+    `http-request disable-l7-retry unless ${IS_REPLAYABLE}`,
     'tcp-response content accept if { var(txn.attempt),add(1),set-var(txn.attempt) -m int eq 1 }',
   ];
+}
+
+/**
+ * If a new connection breaks before HAProxy 3.2 has noticed that it is established, a rule that waits for the response
+ * never resumes, and the client gets no reply. Without such a rule, HAProxy sends status 502, or the response if the
+ * task has sent one. It would also replay a request again, so `noResponseRule` ends those requests.
+ */
+function earlyErrorRules(haproxy: HaproxyVersion): string[] {
+  return hasEarlyErrors(haproxy)
+    ? [`tcp-response content accept if ${IS_BROKEN} !${IS_REPLAYABLE} !{ bc_reused }`]
+    : [];
 }
 
 function timeoutRulesByResponse(): string[] {
@@ -92,7 +106,8 @@ export const abandonedRule = (condition: string) =>
   `http-request lua.end-if-abandoned if ${condition}`;
 
 /** Every backend needs its own copy, because HAProxy skips a rule of the defaults that has waited for data once. */
-export const NO_RESPONSE_RULE = 'tcp-response content lua.no-response unless { status -m found }';
+export const noResponseRule = (haproxy: HaproxyVersion) =>
+  `tcp-response content lua.no-response if ${hasEarlyErrors(haproxy) ? `${IS_BROKEN} ${IS_REPLAYABLE} || ` : ''}!${found('status')}`;
 
 /**
  * `no-response` runs if the task's connection ends without a response. On a reused connection, HAProxy would close the
@@ -107,7 +122,7 @@ local function timeout_of(txn)
 end
 core.register_action("no-response", { "tcp-res" }, function(txn)
   local has_client_left = not txn.req:may_recv() and txn.req:input() + txn.req:output() == 0
-  if has_client_left then return act.CONTINUE end
+  if has_client_left or txn.f:status() then return act.CONTINUE end
   local elapsed = txn.f:date(0, "ms") - txn:get_var("txn.start")
   if elapsed + ${CLOCK_SLACK_MS} >= timeout_of(txn) then return fail(txn, 504, "${GATEWAY_TIMEOUT}") end
   fail(txn, 502, "${BAD_GATEWAY}")

@@ -26,13 +26,6 @@ const DEVIATIONS: readonly Deviation[] = [
     only: { client: 'h2', body: 'unsized' },
     problems: /got (aborted|refused)|told to repeat|^0 errors/,
   },
-  // On a busy machine, about 2 % of these rows end without a reply. The cause in HAProxy is unknown.
-  {
-    versions: ['3.2'],
-    scenarios: /^task: reset (before the request body|after a GET)/,
-    only: { client: 'h1', task: 'http' },
-    problems: /got aborted|^0 errors/,
-  },
   // Only a malformed response of an h2c task has these effects.
   {
     versions: ['2.6', '3.0'],
