@@ -37,7 +37,7 @@ import { readCdiSpecs } from '../containers/runtime/spec/io/devices.ts';
 import { BlobStore } from '../containers/shipped/io/blob-store.ts';
 import type { VolumeSpace } from '../containers/volume/cluster-mounts.ts';
 import { VolumeUsage } from '../containers/volume/io/volume-usage.ts';
-import { CONTAINERD, FILE_TOOL } from '../host/open.ts';
+import { CONTAINERD, FILE_TOOL, FREE_SPACE } from '../host/open.ts';
 import { PackageStore } from '../host/packages/io/package-store.ts';
 import { IMAGES, TRUST } from '../image/open.ts';
 import { hostRoutes } from '../network/host-routes/io/host-routes.ts';
@@ -60,6 +60,8 @@ import { BuildkitServer } from './buildkit/io/server.ts';
 import { Sessions } from './buildkit/sessions.ts';
 import { openHostDashboard, openTokenApi } from './dashboard/io/host-dashboard.ts';
 import { followTokenApi, type TokenApiSetting } from './dashboard/token-port.ts';
+import { HostUsage } from './disk-usage/io/host-usage.ts';
+import { diskUsageRoutes, nodeDiskUsageRoutes } from './disk-usage/routes.ts';
 import { type ExamineDeps, examineHost } from './doctor/io/examine.ts';
 import { ControlAccess } from './engine/control-access.ts';
 import type { EngineDeps } from './engine/deps.ts';
@@ -95,6 +97,8 @@ export const ACCESS_LOG = token<AccessLog>('AccessLog');
 export const VOLUME_SENDER = token<VolumeSender>('VolumeSender');
 export const TASK_SERVER = token<TaskServer>('TaskServer');
 const CONTEXT_CACHE = token<ContextCache>('KeptContexts');
+
+const LIST_TIMEOUT_MS = 5_000;
 
 /** The dependencies of the API subsystem that the cluster subsystem provides. */
 export type NodePorts = Readonly<{
@@ -150,7 +154,8 @@ export function openApi(context: DaemonContext) {
   );
   provide(
     CONTEXT_CACHE,
-    () => new ContextCache(paths.keptContexts, clock, paths.keptContextsMarker),
+    () =>
+      new ContextCache(paths.keptContexts, clock, resolve(FREE_SPACE), paths.keptContextsMarker),
   );
   return {
     waitForWritableDisk: (): Promise<void> =>
@@ -181,7 +186,11 @@ export function openApi(context: DaemonContext) {
       }),
 
     pruneCachedContexts(): void {
-      lifetime.background(resolve(CONTEXT_CACHE).sweep(), 'cannot prune cached build contexts');
+      const cache = resolve(CONTEXT_CACHE);
+      resolve(FREE_SPACE).addCollector('buildx contexts', paths.keptContexts, () =>
+        cache.removeIdle(),
+      );
+      lifetime.background(cache.sweep(), 'cannot prune cached build contexts');
     },
 
     serve: (options: ServeOptions) => serve(context, options),
@@ -214,7 +223,8 @@ async function serve(context: DaemonContext, options: ServeOptions): Promise<voi
   const usage = resolve(USAGE);
 
   const probe = new SourceProbe(deps.volumes, clock);
-  const blobs = new BlobStore(paths.shippedBlobs);
+  const space = resolve(FREE_SPACE);
+  const blobs = new BlobStore(paths.shippedBlobs, space);
   const replicas = new BlobReplicas({
     blobs,
     manager: () => access.controlIfManager(SOCKET_CALLER),
@@ -224,7 +234,22 @@ async function serve(context: DaemonContext, options: ServeOptions): Promise<voi
     clock,
     log,
   });
+  space.addCollector('unused shipped files', paths.shippedBlobs, async () => {
+    // Without a leader, the list of secrets must not delay the other collectors.
+    if (blobs.names().length > 0) await replicas.removeUnused(AbortSignal.timeout(LIST_TIMEOUT_MS));
+  });
   lifetime.background(replicas.run(lifetime.signal), 'cannot reconcile shipped files');
+
+  const diskUsage = new HostUsage({
+    paths,
+    space,
+    images: resolve(IMAGES),
+    builder: resolve(BUILDER),
+    runtime,
+    volumeUsage: deps.volumeUsage,
+    clock,
+    log,
+  });
 
   const taskServer = resolve(TASK_SERVER);
   taskServer.open(
@@ -235,6 +260,7 @@ async function serve(context: DaemonContext, options: ServeOptions): Promise<voi
       ...nodeAccessLogRoutes(resolve(ACCESS_LOG)),
       ...nodeBindSourceRoutes(probe),
       ...nodeHandoverRoutes(membership),
+      ...nodeDiskUsageRoutes(diskUsage),
       ...replicas.nodeRoutes(),
       ...nodeVolumeRoutes({ ...deps, pausedUsers }),
       ...volumeCopyRoutes({
@@ -259,8 +285,9 @@ async function serve(context: DaemonContext, options: ServeOptions): Promise<voi
     ...volumeRoutesOfNodes(routes, relay),
     ...volumeRestoreRoutes({ ...deps, ...relay, pausedUsers }),
     ...bindSourceRoutes({ ...relay, access, probe, clock }),
+    ...diskUsageRoutes({ ...deps, ...relay, usage: diskUsage, hostname: flags.hostname }),
     ...recoveryRoutes({ access }),
-    ...maintenanceRoutes({ ...relay, access, packages: new PackageStore(paths.upgrade) }),
+    ...maintenanceRoutes({ ...relay, access, packages: new PackageStore(paths.upgrade, space) }),
     ...handoverRoutes({ ...relay, access, clock }),
     ...blobRoutes({ access, blobs, replicas }),
     ...recommendationRoutes({ ...relay, access, usage, clock }),

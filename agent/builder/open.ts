@@ -6,7 +6,7 @@ import { provide, resolve, token } from '../../shared/process/open.ts';
 import type { TaskDefaults } from '../containers/common/task-defaults.ts';
 import { CONTAINERD_PROCESS } from '../containers/open.ts';
 import type { OciRuntimeName } from '../containers/runtime/options.ts';
-import { CONTAINERD, FILE_TOOL, type OpenContext } from '../host/open.ts';
+import { CONTAINERD, FILE_TOOL, FREE_SPACE, type OpenContext } from '../host/open.ts';
 import { IMAGES, TRUST } from '../image/open.ts';
 import { HOST_NETWORKS } from '../network/open.ts';
 import { ContextChunks } from './context/io/context-chunks.ts';
@@ -31,6 +31,7 @@ type Context = OpenContext<
   | 'buildContexts'
   | 'buildRun'
   | 'buildState'
+  | 'containerdRoot'
   | 'fileTool'
   | 'logger'
   | 'packageMounts'
@@ -39,7 +40,7 @@ type Context = OpenContext<
 const listPackages: ImagePackages['document'] = (...args) => resolve(PACKAGES).document(...args);
 
 export function openBuilder(context: Context) {
-  const { lifetime } = context;
+  const { paths, lifetime } = context;
   register(context);
   return {
     listPackages,
@@ -51,10 +52,18 @@ export function openBuilder(context: Context) {
       resolve(BUILDER);
     },
 
-    /** Removes the containers and mounts of builds that a crash interrupted. Call it after the networks are ready. */
+    /** Cleans up after interrupted builds, and starts limiting the caches. Call it after the networks are ready. */
     start(): void {
       const builder = resolve(BUILDER);
       lifetime.defer(() => builder.close());
+      lifetime.defer(resolve(IMAGES).holds.onImagesChanged(() => builder.scheduleCleanup()));
+      const space = resolve(FREE_SPACE);
+      space.addCollector('context chunks', paths.buildChunks, () =>
+        resolve(CONTEXT_CHUNKS).removeIdle(),
+      );
+      space.addCollector('build cache', paths.containerdRoot, (missingBytes) =>
+        builder.freeSpace(missingBytes()),
+      );
       lifetime.background(builder.begin(), 'cannot clean up after interrupted builds');
     },
   };
@@ -71,7 +80,7 @@ function register({ flags, paths, log }: Context): void {
         clock,
       }),
   );
-  provide(CONTEXT_CHUNKS, () => new ContextChunks(paths.buildChunks, clock));
+  provide(CONTEXT_CHUNKS, () => new ContextChunks(paths.buildChunks, clock, resolve(FREE_SPACE)));
   provide(CONTEXTS, () => {
     const images = resolve(IMAGES);
     return new FetchedContexts({
@@ -79,7 +88,7 @@ function register({ flags, paths, log }: Context): void {
       tool: resolve(FILE_TOOL),
       download: (url, signal) => images.download(url, signal),
       proxies: flags.proxies,
-      clock,
+      space: resolve(FREE_SPACE),
     });
   });
   provide(BUILDER, () => {
@@ -99,6 +108,7 @@ function register({ flags, paths, log }: Context): void {
       hostGateway: flags.hostGateway,
       proxies: flags.proxies,
       defaults: flags.taskDefaults,
+      space: resolve(FREE_SPACE),
       clock,
       random,
       log: log.with({ part: 'builds' }),

@@ -21,6 +21,7 @@ import {
   VOLUME_COPIES,
   VOLUMES,
 } from '../containers/open.ts';
+import { FREE_SPACE } from '../host/open.ts';
 import { Supervisor } from '../host/process/io/supervisor.ts';
 import { IMAGES, TRUST } from '../image/open.ts';
 import { enableTcpMtuProbing } from '../network/kernel/io/mtu-probing.ts';
@@ -120,6 +121,7 @@ function createMembership(context: DaemonContext): NodeMembership {
     detachedCommand: (argv) => resolve(CONTAINERD_PROCESS).detachedCommand(argv),
     accessLog: resolve(ACCESS_LOG),
     images: resolve(IMAGES),
+    space: resolve(FREE_SPACE),
     gate: trust,
     plugins: resolve(PLUGINS),
     volumes: resolve(VOLUMES),

@@ -1,6 +1,5 @@
 // Registers the container runtime, volumes and standalone containers, and starts them in phases.
 
-import { existsSync } from 'node:fs';
 import { within } from '../../shared/async/within.ts';
 import { messageOf } from '../../shared/errors.ts';
 import { newId } from '../../shared/ids.ts';
@@ -11,7 +10,8 @@ import type { ProxySettings } from '../../shared/model/network/http-proxy.ts';
 import { DOCKER_PLUGIN_DIRECTORIES, PluginClient } from '../../shared/plugins/io/plugin-client.ts';
 import { provide, resolve, token } from '../../shared/process/open.ts';
 import { ContainerdClient } from '../host/containerd/io/containerd.ts';
-import { CONTAINERD, FILE_TOOL, type OpenContext } from '../host/open.ts';
+import type { PressureSettings } from '../host/disk/pressure.ts';
+import { CONTAINERD, FILE_TOOL, FREE_SPACE, type OpenContext } from '../host/open.ts';
 import { cpuDemandMs } from '../host/process/io/cpu-demand.ts';
 import { StartLimit } from '../host/process/start-limit.ts';
 import { IMAGES, REGISTRIES, TRUST } from '../image/open.ts';
@@ -23,9 +23,8 @@ import { hostNameFiles } from './common/io/name-files.ts';
 import type { TaskDefaults } from './common/task-defaults.ts';
 import { VolumeClaims } from './common/volume-claims.ts';
 import { DiskReserve } from './disk/io/reserve.ts';
-import { diskUsage, stateDisks } from './disk/io/usage.ts';
+import { stateDisks } from './disk/io/usage.ts';
 import { DiskMonitor } from './disk/monitor.ts';
-import { keptFree, type PressureSettings } from './disk/pressure.ts';
 import { publishHealth, publishLifecycleEvents } from './events/container-events.ts';
 import { eventedRuntime } from './events/evented-runtime.ts';
 import { type EventBus, LocalEventBus } from './events/events.ts';
@@ -402,6 +401,7 @@ function registerStorage({ flags, paths, log }: Context): void {
         read: () => stateDisks(paths.stateDir),
         settings: flags.diskPressure ?? {},
         reserve: new DiskReserve(paths.stateDir, clock),
+        space: resolve(FREE_SPACE),
         events: resolve(EVENTS),
         hostname: flags.hostname,
         clock,
@@ -483,10 +483,7 @@ function registerStorage({ flags, paths, log }: Context): void {
         containers: () => resolve(RUNTIME).list(),
         isUnwritten: (volume) => resolve(UNWRITTEN_VOLUMES).isUnwritten(volume),
         isClaimed: (name) => resolve(VOLUME_CLAIMS).usersOf(name).length > 0,
-        space() {
-          const disk = diskUsage(existsSync(paths.volumes) ? paths.volumes : paths.stateDir);
-          return { freeBytes: disk.freeBytes, ...keptFree(disk, flags.diskPressure ?? {}) };
-        },
+        space: () => resolve(FREE_SPACE).of(paths.volumes),
         clock,
         log,
       }),

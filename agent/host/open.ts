@@ -1,8 +1,12 @@
-// Registers the containerd client and the helper for container files as components.
+// Registers the containerd client, the helper for container files and the check of free space as components.
 
+import { systemClock as clock } from '../../shared/io/system.ts';
 import type { Log } from '../../shared/log.ts';
 import { provide, token } from '../../shared/process/open.ts';
 import { ContainerdClient } from './containerd/io/containerd.ts';
+import { FreeSpace } from './disk/free-space.ts';
+import { diskSpace } from './disk/io/disk-space.ts';
+import type { PressureSettings } from './disk/pressure.ts';
 import { FileTool } from './file-tool/io/file-tool.ts';
 import type { Lifetime } from './process/lifetime.ts';
 
@@ -16,13 +20,23 @@ export type OpenContext<Flags, PathName extends string> = Readonly<{
 
 export const CONTAINERD = token<ContainerdClient>('Containerd');
 export const FILE_TOOL = token<FileTool>('FileTool');
+export const FREE_SPACE = token<FreeSpace>('FreeSpace');
 
 const NAMESPACE = 'shoal';
 
-export function openHost({ paths }: OpenContext<unknown, 'containerdSocket' | 'fileTool'>): void {
+type Context = OpenContext<
+  { diskPressure: PressureSettings | undefined },
+  'containerdSocket' | 'fileTool'
+>;
+
+export function openHost({ flags, paths, log }: Context): void {
   provide(
     CONTAINERD,
     () => new ContainerdClient({ address: paths.containerdSocket, namespace: NAMESPACE }),
   );
   provide(FILE_TOOL, () => new FileTool(paths.fileTool));
+  provide(
+    FREE_SPACE,
+    () => new FreeSpace({ read: diskSpace, settings: flags.diskPressure ?? {}, clock, log }),
+  );
 }

@@ -12,7 +12,8 @@ export interface LastUsesFile {
 
 export type ImageCollectorDeps = Readonly<{
   images: Pick<Images, 'list' | 'remove' | 'get'>;
-  settings: GarbageSettings;
+  /** The `image-gc` setting. */
+  settings: GarbageSettings | undefined;
   /** Returns a function that finds a container that uses an image. */
   users(): Promise<(imageId: string) => ImageUser | undefined>;
   /** Returns when the image was last requested, for example as the base image of a build. */
@@ -29,7 +30,10 @@ const MIN_INTERVAL_MS = 1_000;
 /** Number of collection runs per `unusedForMs` period. */
 const CHECKS_PER_PERIOD = 10;
 
-/** Removes images that have been unused for a long time while the total image size exceeds the limit. */
+/** The rule for a nearly full disk. The time covers the gap between a pull and the creation of its container. */
+const NEARLY_FULL: GarbageSettings = { keepBytes: 0, unusedForMs: 300_000 };
+
+/** Removes pulled images that nothing uses, according to `image-gc` or when the disk is nearly full. */
 export class ImageCollector {
   readonly #deps: ImageCollectorDeps;
   readonly #steps: ClockSteps;
@@ -39,8 +43,10 @@ export class ImageCollector {
     this.#steps = new ClockSteps(deps.clock);
   }
 
+  /** Applies `image-gc` periodically. Returns at once without that setting. */
   async run(signal: AbortSignal): Promise<void> {
     const { settings, clock, log } = this.#deps;
+    if (settings === undefined) return;
     const periodMs = Math.min(
       MAX_INTERVAL_MS,
       Math.max(MIN_INTERVAL_MS, settings.unusedForMs / CHECKS_PER_PERIOD),
@@ -53,8 +59,22 @@ export class ImageCollector {
     }
   }
 
+  /** Removes the least recently used images until `missingBytes` returns 0. With `image-gc`, only its rules apply. */
+  async freeSpace(missingBytes: () => number): Promise<void> {
+    const { images, settings, lastUsedAtMs, clock } = this.#deps;
+    if (settings !== undefined) return this.collect();
+    const all = await images.list();
+    const usedAtMs = ({ id, isHeld }: Image) => (isHeld ? clock.now() : (lastUsedAtMs(id) ?? 0));
+    const uses = new Map(all.map((image) => [image.id, usedAtMs(image)]));
+    for (const image of garbage(all, uses, clock.now(), NEARLY_FULL)) {
+      if (missingBytes() === 0) return;
+      if (usedAtMs(image) === uses.get(image.id)) await this.#removeIfUnused(image);
+    }
+  }
+
   async collect(): Promise<void> {
-    const { images, settings, users, file, clock, log } = this.#deps;
+    const { images, settings, users, file, clock } = this.#deps;
+    if (settings === undefined) return;
     const all = await images.list();
     const wanted = await this.#wanted();
     const inUse = await users();
@@ -70,14 +90,17 @@ export class ImageCollector {
     };
     const uses = usesAt(all, usedAtMs, before, nowMs);
     await file.save(uses);
-    for (const image of garbage(all, uses, nowMs, settings)) {
-      // Check again that each image is unused, because new containers and tasks can appear during the removals.
-      const now = await users();
-      if (now(image.id) !== undefined || (await this.#wanted()).has(image.id)) continue;
-      await images.remove(image.id, { force: true, inUse: now });
-      const name = image.tags[0] ?? image.repoDigests[0] ?? '';
-      log.info('removed an unused image', { image: name, id: image.id, bytes: image.sizeBytes });
-    }
+    for (const image of garbage(all, uses, nowMs, settings)) await this.#removeIfUnused(image);
+  }
+
+  /** Checks the users of each image anew, because containers and tasks can appear during the removals. */
+  async #removeIfUnused(image: Image): Promise<void> {
+    const { images, users, log } = this.#deps;
+    const inUse = await users();
+    if (inUse(image.id) !== undefined || (await this.#wanted()).has(image.id)) return;
+    await images.remove(image.id, { force: true, inUse });
+    const name = image.tags[0] ?? image.repoDigests[0] ?? '';
+    log.info('removed an unused image', { image: name, id: image.id, bytes: image.sizeBytes });
   }
 
   async #wanted(): Promise<ReadonlySet<string>> {

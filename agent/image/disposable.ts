@@ -41,6 +41,8 @@ export class DisposableImages {
   readonly #lock = new Limiter(1);
   /** See `planDisposal`. A restart of shoald only delays the removals. */
   #unneededSinceMs = new Map<string, number>();
+  #submitted = new Set<string>();
+  #isDiskLow = false;
 
   constructor(deps: DisposableImagesDeps) {
     this.#deps = deps;
@@ -66,7 +68,16 @@ export class DisposableImages {
 
   /** Records that a deployment with these digests has been submitted, also if the cluster already needed them. */
   submitted(digests: readonly string[]): void {
-    for (const digest of digests) this.#unneededSinceMs.set(digest, this.#deps.clock.monotonicMs());
+    for (const digest of digests) {
+      this.#unneededSinceMs.set(digest, this.#deps.clock.monotonicMs());
+      this.#submitted.add(digest);
+    }
+    this.#deps.names.changed();
+  }
+
+  /** Requests a collection in which the images of unsubmitted deployments are due sooner. */
+  shortenWait(): void {
+    this.#isDiskLow = true;
     this.#deps.names.changed();
   }
 
@@ -90,7 +101,17 @@ export class DisposableImages {
       this.#lock.run(async () => {
         const { named, contents } = await names.read();
         const nowMs = clock.monotonicMs();
-        const plan = planDisposal(named, reported, this.#unneededSinceMs, { nowMs, confirmedAtMs });
+        const facts = {
+          nowMs,
+          confirmedAtMs,
+          submitted: this.#submitted,
+          isDiskLow: this.#isDiskLow,
+        };
+        const plan = planDisposal(named, reported, this.#unneededSinceMs, facts);
+        this.#isDiskLow = false;
+        this.#submitted = new Set(
+          [...this.#submitted].filter((digest) => plan.unneededSinceMs.has(digest)),
+        );
         this.#unneededSinceMs = new Map(plan.unneededSinceMs);
         for (const each of plan.deployed) {
           const target = contents.get(each.targetDigest)?.target;
@@ -126,6 +147,7 @@ export class DisposableImages {
     const { names, holds, clock } = this.#deps;
     const labels = labelsOf(wanted.pulled, wanted.isDisposable ? 'pending' : undefined);
     await names.set(normalizedName(parseReference(wanted.name)), target, labels, lease);
+    this.#submitted.delete(target.digest);
     if (holds.isNeeded(target.digest)) this.#unneededSinceMs.delete(target.digest);
     else this.#unneededSinceMs.set(target.digest, clock.monotonicMs());
   }
@@ -133,7 +155,8 @@ export class DisposableImages {
   async #remove({ targetDigest, imageId, names: own }: DisposableImage): Promise<void> {
     const { store, names, unpacker, log } = this.#deps;
     try {
-      for (const { name } of own) await store.removeName(name, false);
+      // containerd would otherwise keep the files until its next garbage collection, which only later changes start.
+      for (const each of own) await store.removeName(each.name, each === own.at(-1));
     } finally {
       store.forget(targetDigest);
       unpacker.forget(imageId);

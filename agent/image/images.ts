@@ -2,6 +2,7 @@ import { Limiter } from '../../shared/async/limiter.ts';
 import type { Clock } from '../../shared/clock.ts';
 import type { Log } from '../../shared/log.ts';
 import type { ContainerdClient } from '../host/containerd/io/containerd.ts';
+import type { FreeSpace } from '../host/disk/free-space.ts';
 import { ImageArchives } from './archives.ts';
 import { ImageCreator } from './creator.ts';
 import { DisposableImages } from './disposable.ts';
@@ -36,6 +37,7 @@ export type ImagesOptions = Readonly<{
   maxDownloads?: number | undefined;
   /** Maximum number of concurrent layer uploads across all pushes. Defaults to 5, as in Docker. */
   maxUploads?: number | undefined;
+  space: FreeSpace;
   clock: Clock;
   log: Log;
 }>;
@@ -64,7 +66,7 @@ export class ContainerdImages implements Images {
     const { client, snapshotter = 'overlayfs', maxDownloads, maxUploads = 5, clock, log } = options;
     const platform: Platform = { os: 'linux', architecture: toOci(hostArchitecture()) };
     const content = new ContentStore(client);
-    const store = new ImageStore(client, content, { snapshotter, platform });
+    const store = new ImageStore(client, content, { snapshotter, platform, space: options.space });
     const names = new ImageNames({ store, clock, log });
     const local = new LocalImages({ store, names, platform, clock });
     const common = { store, names, local, platform, clock, log };

@@ -59,15 +59,19 @@ export class LocalImages {
     const catalog = await this.#names.read();
     const found = findImage(nameOrId, catalog.named);
     if (found === undefined) throw noSuchImage(nameOrId);
-    this.#lastUsedAtMs.delete(found.imageId);
-    this.#lastUsedAtMs.set(found.imageId, this.#clock.now());
-    const [oldest] = this.#lastUsedAtMs.keys();
-    if (this.#lastUsedAtMs.size > MAX_TRACKED_USES && oldest !== undefined)
-      this.#lastUsedAtMs.delete(oldest);
+    this.markUsed(found.imageId);
     return this.#image(found, catalog);
   }
 
-  /** Returns when `get` last returned the image, or undefined if it has not since the daemon started. */
+  markUsed(imageId: string): void {
+    this.#lastUsedAtMs.delete(imageId);
+    this.#lastUsedAtMs.set(imageId, this.#clock.now());
+    const [oldest] = this.#lastUsedAtMs.keys();
+    if (this.#lastUsedAtMs.size > MAX_TRACKED_USES && oldest !== undefined)
+      this.#lastUsedAtMs.delete(oldest);
+  }
+
+  /** Returns when the image was last pulled or returned by `get`, or undefined if that has not happened since the daemon started. */
   lastUsedAtMs(imageId: string): number | undefined {
     return this.#lastUsedAtMs.get(imageId);
   }

@@ -6,7 +6,7 @@ import { readUserFile } from '../../shared/io/user-paths.ts';
 import type { ProxySettings } from '../../shared/model/network/http-proxy.ts';
 import { provide, resolve, token } from '../../shared/process/open.ts';
 import type { SbomJson } from '../../shared/scan/scan.ts';
-import { CONTAINERD, type OpenContext } from '../host/open.ts';
+import { CONTAINERD, FREE_SPACE, type OpenContext } from '../host/open.ts';
 import { ImageCollector, type ImageCollectorDeps } from './collector.ts';
 import type { CredentialHelper } from './credentials.ts';
 import type { GarbageSettings } from './garbage.ts';
@@ -39,7 +39,7 @@ type Context = OpenContext<
     imageGarbage: GarbageSettings | undefined;
     imagePolicy: ImagePolicy | undefined;
   },
-  'signatures' | 'imageUses'
+  'containerdRoot' | 'signatures' | 'imageUses'
 >;
 
 /** Callbacks into higher-level subsystems, which this module cannot import. */
@@ -63,9 +63,8 @@ export function openImage(context: Context, ports: ImagePorts) {
       );
     },
 
-    /** Starts removing unused images, if that is configured. Call it after the node has loaded its tasks. */
+    /** Starts removing unused images. Call it after the node has loaded its tasks. */
     startGarbageCollection(): void {
-      if (flags.imageGarbage === undefined) return;
       const images = resolve(IMAGES);
       const collector = new ImageCollector({
         images,
@@ -77,6 +76,13 @@ export function openImage(context: Context, ports: ImagePorts) {
         clock,
         log: log.with({ part: 'image gc' }),
       });
+      const space = resolve(FREE_SPACE);
+      space.addCollector('unused images', paths.containerdRoot, (missingBytes) =>
+        collector.freeSpace(missingBytes),
+      );
+      space.addCollector('unsubmitted images', paths.containerdRoot, async () =>
+        images.disposable.shortenWait(),
+      );
       lifetime.background(collector.run(lifetime.signal), 'image garbage collection has stopped');
     },
   };
@@ -99,6 +105,7 @@ function register({ flags, paths, log }: Context, ports: ImagePorts): void {
         registries,
         maxDownloads: flags.maxDownloads,
         maxUploads: flags.maxUploads,
+        space: resolve(FREE_SPACE),
         clock,
         log,
       }),

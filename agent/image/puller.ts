@@ -10,6 +10,7 @@ import {
 import { isShoalError, messageOf, ShoalError } from '../../shared/errors.ts';
 import { PULLED_LABEL } from '../../shared/labels/names.ts';
 import type { Log } from '../../shared/log.ts';
+import { DiskSpaceError } from '../host/disk/free-space.ts';
 import { noSuchImage } from './catalog.ts';
 import type { ImageNames } from './image-names.ts';
 import type { ImageStore } from './io/image-store.ts';
@@ -96,6 +97,7 @@ export class ImagePuller {
             onProgress: () => undefined,
             signal: shared,
             neighbours: peers,
+            keepsFreeSpace: true,
           }),
         signal,
       );
@@ -108,6 +110,7 @@ export class ImagePuller {
         await this.#unpacker.unpack(untagged, signal);
         return untagged;
       }
+      if (error instanceof DiskSpaceError) throw error;
       const missing = noSuchImage(reference, error);
       // If other nodes were asked for the image, keep the detailed error message, which includes the result of that
       // search.
@@ -125,6 +128,7 @@ export class ImagePuller {
       onProgress: (line: ImageProgress) => void;
       signal: AbortSignal;
       neighbours?: ImagePeers | undefined;
+      keepsFreeSpace?: boolean | undefined;
     }>,
   ): Promise<Image> {
     const reference = parseReference(raw);
@@ -153,6 +157,7 @@ export class ImagePuller {
         lease,
         platform,
         downloads: this.#downloads,
+        keepsFreeSpace: options.keepsFreeSpace,
         onFound,
         onProgress: onLayer,
         signal,
@@ -170,6 +175,9 @@ export class ImagePuller {
             });
       // Discard the cached description of the image, which may be for a different platform of the same index.
       this.#store.forget(pulled.target.digest);
+      // A new image must not look unused to a collection that starts before its container exists.
+      const described = await this.#store.describe(pulled.target);
+      if (described !== undefined) this.#local.markUsed(described.id);
       await this.#names.set(name, pulled.target, { [PULLED_LABEL]: 'true' }, lease);
       if (neighbours !== undefined)
         await this.#updateTag(reference, registry, pulled.target, signal);

@@ -173,6 +173,8 @@ export interface Images {
     options: {
       auth?: RegistryAuth;
       platform?: string;
+      /** Whether the pull fails before the disk becomes too full. */
+      keepsFreeSpace?: boolean;
       onProgress: (line: ImageProgress) => void;
       signal: AbortSignal;
     },

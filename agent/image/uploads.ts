@@ -78,7 +78,7 @@ export class ImageUploads {
     signal: AbortSignal,
   ): Promise<StoredImage> {
     const { store, disposable } = this.#deps;
-    const content = store.content.keepingFreeSpace();
+    const content = store.checkedContent();
     return store.content.withLease('load', async (lease) => {
       const files = await storeArchive(tar, content, lease, signal);
       const file = files.get(CONFIG_FILE);
@@ -132,7 +132,7 @@ export class ImageUploads {
     const known = await disposable.reuse(wanted);
     if (known !== undefined) return { image: await local.byTarget(known), digest };
     const config = await withRetries(() => documentFrom(source, id, signal), signal);
-    const content = store.content.keepingFreeSpace();
+    const content = store.checkedContent();
     const target = await store.content.withLease('pull', async (lease) => {
       const newLayer = async (diffId: string, index: number) => {
         const layer = manifest.layers[index];

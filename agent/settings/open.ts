@@ -6,6 +6,9 @@ import { consoleLog } from '../../shared/io/console-log.ts';
 import { LIB_DIRECTORY } from '../../shared/io/lib-directory.ts';
 import type { Log } from '../../shared/log.ts';
 import { proxiesOfEnvironment } from '../../shared/model/network/http-proxy.ts';
+import { withLogLimit } from '../containers/common/task-defaults.ts';
+import { diskSpace } from '../host/disk/io/disk-space.ts';
+import { limitBytes } from '../host/disk/limits.ts';
 import { Lifetime } from '../host/process/lifetime.ts';
 import { type AgentFlags, agentFlags } from './flags.ts';
 import { lockDirectories } from './io/directory-locks.ts';
@@ -45,5 +48,12 @@ export async function openSettings(values: RawFlags): Promise<DaemonContext> {
     const keys = config.ignored.join(', ');
     log.warn('ignoring configuration keys that have no effect in Shoal', { path, keys });
   }
-  return { flags, paths: hostPaths(flags, LIB_DIRECTORY), lifetime, log };
+  const logBytes = limitBytes('container-log', diskSpace(flags.stateDir).totalBytes);
+  const taskDefaults = withLogLimit(flags.taskDefaults, logBytes);
+  return {
+    flags: { ...flags, taskDefaults },
+    paths: hostPaths(flags, LIB_DIRECTORY),
+    lifetime,
+    log,
+  };
 }

@@ -130,14 +130,24 @@ export const rm = command({
       about:
         'Forget a CSI volume, or a replicated volume whose removal is stuck, without deleting its data',
     },
+    node: {
+      value: 'NODE',
+      about: 'Remove a local volume from this node instead of the connected host',
+    },
     ...WAIT_FLAGS,
   },
   waits: true,
   failover: 'never',
-  examples: ['shoal volume rm pgdata'],
+  examples: ['shoal volume rm pgdata', 'shoal volume rm --node h2 shop-pr-12_data'],
   async run({ engine, flags, rest }) {
     const wait = waiter(engine, flags);
     for (const name of requireArguments(rest, 'a volume')) {
+      if (flags.node !== undefined) {
+        if (flags.force) throw new UsageError('--force cannot be combined with --node');
+        await engine.remove(`/nodes/${encodeURIComponent(flags.node)}${volumePath(name)}?unused=1`);
+        printLine(name);
+        continue;
+      }
       const { Driver, Labels, ClusterVolume } = await repeat(() => read(engine, name));
       const id = ClusterVolume?.ID;
       // The name of a later argument could refer to another local volume on the next manager.

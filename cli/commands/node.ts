@@ -13,6 +13,7 @@ import { waitForDrain, waitForMovedTasks } from '../service/io/wait-for-tasks.ts
 import { waitForVolumes } from '../volume/io/follow-moves.ts';
 import { readLocations } from '../volume/io/locations.ts';
 import { stayingLine } from '../volume/move-progress.ts';
+import { nodeDf } from './node-df.ts';
 import { nodeAdd } from './provision.ts';
 
 const ls = command({
@@ -144,5 +145,5 @@ const remove = command({
 export const node: Group = {
   name: 'node',
   about: 'Manage nodes',
-  commands: [ls, nodeAdd, drain, remove],
+  commands: [ls, nodeDf, nodeAdd, drain, remove],
 };

@@ -27,6 +27,7 @@ import {
   cancelRelease,
   cancelText,
   historyText,
+  pruneReleases,
   releasesOf,
   requireReleases,
   rollbackDifference,
@@ -298,6 +299,30 @@ const cancel = command({
   },
 });
 
+const prune = command({
+  name: 'prune',
+  about:
+    'Remove old releases of a stack to free their images and shipped files. You cannot roll back to them afterwards',
+  takes: 'STACK',
+  flags: {
+    keep: {
+      value: 'NUMBER',
+      about: 'Number of successful releases to keep, including the current one (default: 2)',
+    },
+  },
+  examples: ['shoal stack prune shop', 'shoal stack prune --keep 5 shop'],
+  async run({ engine, flags, rest }) {
+    const stack = oneArgument(rest, 'a stack name');
+    const { keep = '2' } = flags;
+    if (!/^[1-9]\d{0,5}$/.test(keep))
+      throw new UsageError(`invalid --keep "${keep}": expected a positive number`);
+    await requireReleases(engine, '"stack prune"');
+    const json = await pruneReleases(engine, stack, Number(keep));
+    const count = `${json.Removed} ${json.Removed === 1 ? 'release' : 'releases'}`;
+    printOutput(flags, { json, text: `removed ${count} of stack ${stack}\n` });
+  },
+});
+
 const ofStack = (stack: string) => ({ label: [`${STACK_LABEL}=${stack}`] });
 
 async function servicesOf(engine: Engine, stack: string): Promise<readonly ServiceJson[]> {
@@ -384,5 +409,5 @@ const rm = command({
 export const stack: Group = {
   name: 'stack',
   about: 'Manage stacks',
-  commands: [deploy, diff, history, rollback, cancel, ls, services, ps, rm],
+  commands: [deploy, diff, history, rollback, cancel, prune, ls, services, ps, rm],
 };

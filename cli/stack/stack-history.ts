@@ -28,18 +28,34 @@ export function releasesOf(engine: Engine, stack: string): Promise<ReleaseJson[]
 }
 
 /** Ends the release in progress, and returns it. */
-export async function cancelRelease(engine: Engine, stack: string): Promise<ReleaseJson> {
-  try {
-    return await engine.post<ReleaseJson>(`${stackPath(stack)}/cancel`, {});
-  } catch (error) {
+export function cancelRelease(engine: Engine, stack: string): Promise<ReleaseJson> {
+  return engine
+    .post<ReleaseJson>(`${stackPath(stack)}/cancel`, {})
+    .catch(
+      ifOutdated(
+        'cannot use "stack cancel": upgrade all managers first, or end the release with another deployment or a rollback',
+      ),
+    );
+}
+
+/** Removes all but the newest `keep` releases and successful releases. */
+export function pruneReleases(
+  engine: Engine,
+  stack: string,
+  keep: number,
+): Promise<Readonly<{ Removed: number }>> {
+  return engine
+    .post<{ Removed: number }>(`${stackPath(stack)}/prune?keep=${keep}`, {})
+    .catch(ifOutdated('cannot use "stack prune": upgrade all managers first'));
+}
+
+/** Returns an error handler that throws `message` if the daemon or the leader lacks a call. */
+function ifOutdated(message: string): (error: unknown) => never {
+  return (error) => {
     const isOutdated =
       error instanceof EngineError && (error.status === 501 || error.message === 'page not found');
-    if (!isOutdated) throw error;
-    throw new Error(
-      'cannot use "stack cancel": upgrade all managers first, or end the release with another deployment or a rollback',
-      { cause: error },
-    );
-  }
+    throw isOutdated ? new Error(message, { cause: error }) : error;
+  };
 }
 
 /** Formats the output of `stack cancel`. */

@@ -96,7 +96,7 @@ export const FILE_KEYS: Readonly<Record<string, KeyInfo>> = {
   'image-gc': {
     default: 'disabled',
     description:
-      '`{"keep-storage": "20g", "unused-for": "168h"}` removes pulled images while all images together use more than 20 GiB. Shoal removes only images that no container, task or build on this host has used for a week, starting with the least recently used. Images that were built, loaded or committed on this host are kept, and so are the images that services name. Shoal only.',
+      '`{"keep-storage": "20g", "unused-for": "168h"}` removes pulled images while all images together use more than 20 GiB. Shoal removes only images that no container, task or build on this host has used for a week, starting with the least recently used. Images that were built, loaded or committed on this host are kept, and so are the images that services name. Without this key, unused pulled images are removed only from a [nearly full disk](disk-usage.md#when-free-space-is-low). Shoal only.',
   },
   'disk-pressure': {
     default: '5%, but at most 2 GiB and 50,000 inodes',

@@ -55,6 +55,8 @@ tags:
     description: CSI volumes and replicated volumes.
   - name: Binds
     description: The routes with which a stack provides its binds. See docs/reference/compose.md.
+  - name: Disk usage
+    description: The route of `shoal node df`. See docs/reference/disk-usage.md.
   - name: Host
     description: Monitoring of one host, and access to containers.
   - name: Docker
@@ -812,6 +814,47 @@ paths:
             application/json:
               schema:
                 $ref: '#/components/schemas/Release'
+        default:
+          $ref: '#/components/responses/Error'
+  /stacks/{name}/prune:
+    post:
+      operationId: ReleasePrune
+      tags:
+        - Releases
+      summary: Remove the old releases of a stack
+      description: The images and shipped files that only these releases use are removed soon afterwards.
+      x-shoal-permission:
+        role: operator
+        scoped: true
+        hosts: false
+      parameters:
+        - name: name
+          in: path
+          description: Name of the stack.
+          required: true
+          schema:
+            type: string
+        - name: keep
+          in: query
+          description: Number of releases, and of successful releases, to keep. At least 1.
+          required: true
+          schema:
+            type: integer
+            format: int64
+      responses:
+        '200':
+          description: The releases were removed.
+          content:
+            application/json:
+              schema:
+                type: object
+                properties:
+                  Removed:
+                    description: Number of releases.
+                    type: integer
+                    format: int64
+                required:
+                  - Removed
         default:
           $ref: '#/components/responses/Error'
   /autoscale:
@@ -4513,10 +4556,11 @@ paths:
       tags:
         - Volumes
       summary: Remove a volume, on any node
+      description: Without the hosts permission, `unused` is always set and the other parameters are ignored.
       x-shoal-permission:
-        role: viewer
-        scoped: false
-        hosts: true
+        role: operator
+        scoped: true
+        hosts: false
       parameters:
         - name: node
           in: path
@@ -4925,6 +4969,123 @@ paths:
                     items:
                       type: string
                 required:
+                  - Warnings
+        default:
+          $ref: '#/components/responses/Error'
+  /cluster/disk-usage:
+    get:
+      operationId: ClusterDiskUsage
+      tags:
+        - Disk usage
+      summary: Measure what uses each node's disk
+      description: A host that is not a manager reports only itself, and requires the hosts permission.
+      x-shoal-permission:
+        role: viewer
+        scoped: false
+        hosts: false
+      parameters:
+        - name: node
+          in: query
+          description: Host names or IDs. The default is all nodes.
+          required: false
+          schema:
+            type: array
+            items:
+              type: string
+      responses:
+        '200':
+          description: The result of each node.
+          content:
+            application/json:
+              schema:
+                type: object
+                properties:
+                  Nodes:
+                    type: array
+                    items:
+                      type: object
+                      properties:
+                        ID:
+                          type: string
+                        Hostname:
+                          type: string
+                        Usage:
+                          type: object
+                          properties:
+                            Disks:
+                              type: array
+                              items:
+                                type: object
+                                properties:
+                                  Path:
+                                    type: string
+                                  SizeBytes:
+                                    type: integer
+                                    format: int64
+                                  FreeBytes:
+                                    type: integer
+                                    format: int64
+                                  KeptBytes:
+                                    description: The free space at which Shoal stops writing.
+                                    type: integer
+                                    format: int64
+                                required:
+                                  - Path
+                                  - SizeBytes
+                                  - FreeBytes
+                                  - KeptBytes
+                            Stores:
+                              description: Empty if the caller lacks the hosts permission.
+                              type: array
+                              items:
+                                type: object
+                                properties:
+                                  Name:
+                                    description: One of container-images, service-images, unused-images, build-cache, build-contexts, build-history, shipped-files, container-files, container-logs, access-log, volumes, cluster-state, restic-cache, packages, plugins. Later versions can add names.
+                                    type: string
+                                  UsedBytes:
+                                    description: Absent if the size could not be measured in time.
+                                    type: integer
+                                    format: int64
+                                  LimitBytes:
+                                    type: integer
+                                    format: int64
+                                required:
+                                  - Name
+                            Volumes:
+                              description: The local volumes. Without the hosts permission, only those in the caller's scope.
+                              type: array
+                              items:
+                                type: object
+                                properties:
+                                  Name:
+                                    type: string
+                                  UsedBytes:
+                                    description: Absent if the size could not be measured in time.
+                                    type: integer
+                                    format: int64
+                                  Unused:
+                                    description: True if it is known that no container or service uses it.
+                                    type: boolean
+                                required:
+                                  - Name
+                                  - Unused
+                          required:
+                            - Disks
+                            - Stores
+                            - Volumes
+                        Problem:
+                          description: Why the usage is unknown.
+                          type: string
+                      required:
+                        - ID
+                        - Hostname
+                  Warnings:
+                    type: array
+                    items:
+                      type: string
+                required:
+                  - Nodes
                   - Warnings
         default:
           $ref: '#/components/responses/Error'

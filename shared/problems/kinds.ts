@@ -176,7 +176,7 @@ const TABLE = {
     condition:
       'A state disk has less than three times the free space or inodes at which disk pressure starts. By default, that is 15% and at most 6 GiB.',
     delayMs: 0,
-    remedy: 'run "docker system prune" on NAME, or enlarge the disk',
+    remedy: 'run "shoal node df NAME" to see what uses the disk, or enlarge it',
   },
   'disk-pressure': {
     subject: 'node',

@@ -101,14 +101,17 @@ test.serial('an import that does not fit names the disk and releases its space',
 });
 
 test.serial(
-  'a build whose layer does not fit names the disk and leaves no partial layer',
+  'a build whose layer does not fit stops before disk pressure and leaves no partial layer',
   async (t) => {
     const before = await freeBytes();
     // The files fit on the disk once, but not a second time as a layer.
     const step = `RUN head -c ${Math.floor(before * 0.7)} /dev/zero >/large`;
     const context = await mkdtemp(join(scratch, 'context-'));
     await writeFile(join(context, 'Dockerfile'), `FROM ${IMAGE}\n${step}\n`);
-    t.regex((await cluster.docker(cluster.host(1), 'build -q', context)).stderr, REMEDY);
+    t.regex(
+      (await cluster.docker(cluster.host(1), 'build -q', context)).stderr,
+      /not enough disk space for the build: .* to avoid disk pressure/,
+    );
     t.deepEqual(
       await readdir(join(STATE, 'containerd/io.containerd.content.v1.content/ingest')),
       [],

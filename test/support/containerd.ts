@@ -18,6 +18,7 @@ import type { RegistryOptions } from '../../agent/image/io/registry-host.ts';
 import { systemClock } from '../../shared/io/system.ts';
 import { silentLog } from '../../shared/log.ts';
 import { sanitized } from './c-programs.ts';
+import { fakeSpace } from './disk.ts';
 
 /** Returns the directory in which `containerd-versions.sh` installed containerd `1.7` or `2`. */
 export function containerdFolder(version: string): string {
@@ -108,8 +109,12 @@ export class TestContainerd {
     return client;
   }
 
-  images(registries: RegistryOptions = {}, client = this.client()): ContainerdImages {
-    return new ContainerdImages({ client, registries, clock: systemClock, log: silentLog });
+  images(
+    registries: RegistryOptions = {},
+    client = this.client(),
+    space = fakeSpace(),
+  ): ContainerdImages {
+    return new ContainerdImages({ client, registries, space, clock: systemClock, log: silentLog });
   }
 
   async runtime(options: Partial<RuntimeOptions> = {}): Promise<ContainerdRuntime> {

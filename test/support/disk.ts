@@ -1,4 +1,8 @@
-import type { DiskUsage } from '../../agent/containers/disk/pressure.ts';
+import { FreeSpace } from '../../agent/host/disk/free-space.ts';
+import type { DiskSpace, DiskUsage } from '../../agent/host/disk/pressure.ts';
+import type { Clock } from '../../shared/clock.ts';
+import { systemClock } from '../../shared/io/system.ts';
+import { silentLog } from '../../shared/log.ts';
 
 export const HEALTHY_DISK: DiskUsage = {
   path: '/var/lib/shoal',
@@ -8,3 +12,12 @@ export const HEALTHY_DISK: DiskUsage = {
   totalInodes: 1e6,
   isWritable: true,
 };
+
+/** Returns a check of free space that sees a large, empty disk, with the changes that `disk` returns. */
+export function fakeSpace(
+  disk: () => Partial<DiskSpace> = () => ({}),
+  clock: Clock = systemClock,
+): FreeSpace {
+  const read = () => ({ ...HEALTHY_DISK, ...disk(), device: 1 });
+  return new FreeSpace({ read, settings: {}, clock, log: silentLog });
+}

@@ -15,6 +15,7 @@ import { ContextCache } from '../../agent/api/buildkit/io/context-cache.ts';
 import { openSessionInputs } from '../../agent/api/buildkit/io/open-session-inputs.ts';
 import { BuildkitServer } from '../../agent/api/buildkit/io/server.ts';
 import { Sessions } from '../../agent/api/buildkit/sessions.ts';
+import { diskUsageRoutes, nodeDiskUsageRoutes } from '../../agent/api/disk-usage/routes.ts';
 import type { HostCheck } from '../../agent/api/doctor/types.ts';
 import { ControlAccess } from '../../agent/api/engine/control-access.ts';
 import type { EngineDeps } from '../../agent/api/engine/deps.ts';
@@ -51,7 +52,6 @@ import type { Inventory } from '../../agent/builder/sbom/types.ts';
 import { HealthStore } from '../../agent/containers/common/health-store.ts';
 import { VolumeClaims } from '../../agent/containers/common/volume-claims.ts';
 import { DiskMonitor } from '../../agent/containers/disk/monitor.ts';
-import type { DiskUsage } from '../../agent/containers/disk/pressure.ts';
 import { eventedRuntime } from '../../agent/containers/events/evented-runtime.ts';
 import { LocalEventBus } from '../../agent/containers/events/events.ts';
 import { networkEvent } from '../../agent/containers/events/network-events.ts';
@@ -66,6 +66,7 @@ import type { UsageProfiles } from '../../agent/containers/usage/recorder.ts';
 import { LocalVolumes } from '../../agent/containers/volume/io/local-volumes.ts';
 import { kernelMounter } from '../../agent/containers/volume/io/mounter.ts';
 import { VolumeUsage } from '../../agent/containers/volume/io/volume-usage.ts';
+import type { DiskUsage } from '../../agent/host/disk/pressure.ts';
 import { FileTool } from '../../agent/host/file-tool/io/file-tool.ts';
 import { PackageStore } from '../../agent/host/packages/io/package-store.ts';
 import type { FoundImage } from '../../agent/image/found-image.ts';
@@ -95,6 +96,7 @@ import { createAction, taskStatusAction } from '../../manager/store/tables.ts';
 import { StoreWriter } from '../../manager/store/writer.ts';
 import { type Caller, SOCKET_CALLER } from '../../shared/access/caller.ts';
 import type { SourceState } from '../../shared/docker/api/bind-sources.ts';
+import type { HostDiskUsageJson } from '../../shared/docker/api/disk-usage.ts';
 import { ShoalError } from '../../shared/errors.ts';
 import {
   type GetAutoscalingRequest,
@@ -125,7 +127,7 @@ import { isTerminal, isWanted } from '../../shared/model/service/task-state.ts';
 import { usesOfVolume } from '../../shared/model/volume/service-volumes.ts';
 import { FEATURES } from '../../shared/version-gates/table.ts';
 import { containerConfig } from './container-config.ts';
-import { HEALTHY_DISK } from './disk.ts';
+import { fakeSpace, HEALTHY_DISK } from './disk.ts';
 import { fakeHostNetworks } from './fake-bridge-kernel.ts';
 import { FakeBuilder } from './fake-builder.ts';
 import { FakeImages, FakeRuntime, imageFixture } from './fake-host.ts';
@@ -231,6 +233,8 @@ export class EngineHost {
     warnings: [],
     cluster: undefined,
   };
+  /** What both hosts report to `shoal node df`. */
+  storeUsage: HostDiskUsageJson = { Disks: [], Stores: [], Volumes: [] };
   diskUsage: DiskUsage = HEALTHY_DISK;
   readonly self: Node;
   /** The host's cluster status. Tests replace it to simulate a worker or a host outside a cluster. */
@@ -357,7 +361,7 @@ export class EngineHost {
       tool,
       download: (url) => this.images.download(url),
       proxies: NO_PROXIES,
-      clock: systemClock,
+      space: fakeSpace(),
     });
     const archivesOf = (name: string, volumes: LocalVolumes, runtime: EngineDeps['runtime']) =>
       volumeBackupDeps({ directory: join(folder, name), volumes, runtime, tool });
@@ -401,9 +405,10 @@ export class EngineHost {
       }),
       builder: this.builder,
       contexts,
-      contextChunks: new ContextChunks(join(folder, 'chunks'), systemClock),
+      contextChunks: new ContextChunks(join(folder, 'chunks'), systemClock, fakeSpace()),
       events: this.events,
       disk: new DiskMonitor({
+        space: fakeSpace(),
         read: () => [this.diskUsage],
         settings: {},
         reserve: { replenish: async () => undefined, ensureHeadroom: () => undefined },
@@ -423,7 +428,7 @@ export class EngineHost {
       examine: async () => this.check,
       sessionInputs: openSessionInputs({
         contexts,
-        folders: new ContextCache(join(folder, 'kept-contexts'), systemClock),
+        folders: new ContextCache(join(folder, 'kept-contexts'), systemClock, fakeSpace()),
         runDir: join(folder, 'build'),
         clock: systemClock,
         log: silentLog,
@@ -459,6 +464,7 @@ export class EngineHost {
       ...usageRoutes({ profiles: () => this.usage.far }),
       ...nodeAccessLogRoutes(accessLog('far')),
       ...nodeBindSourceRoutes(probe('far')),
+      ...nodeDiskUsageRoutes({ report: async () => this.storeUsage }),
       ...nodeHandoverRoutes(farDeps.membership),
     ]);
     const { runtime, access } = deps;
@@ -468,22 +474,32 @@ export class EngineHost {
       hosts: { send: (_place: unknown, call: RelayedCall) => sendTo(far, call) },
       nodeId: () => this.self.id,
     };
+    const blobs = new BlobStore(join(folder, 'shipped'), fakeSpace());
     const served = [
       ...relayedRoutes(routes, { ...relay, runtime, log: silentLog }),
       ...volumeRoutesOfNodes(routes, relay),
       ...volumeRestoreRoutes({ ...deps, ...relay, ...ownArchives }),
       ...bindSourceRoutes({ ...relay, ...deps, probe: probe('own') }),
+      ...diskUsageRoutes({
+        ...deps,
+        ...relay,
+        usage: { report: async () => this.storeUsage },
+        hostname: FACTS.hostname,
+      }),
       ...recoveryRoutes(deps),
       ...maintenanceRoutes({
         ...relay,
         access,
-        packages: new PackageStore(join(folder, 'upgrade')),
+        packages: new PackageStore(join(folder, 'upgrade'), fakeSpace()),
       }),
       ...handoverRoutes({ ...relay, ...deps }),
       ...blobRoutes({
         access,
-        blobs: new BlobStore(join(folder, 'shipped')),
-        replicas: { replicate: async () => [] },
+        blobs,
+        replicas: {
+          store: (digest, chunks) => blobs.write(digest, chunks),
+          replicate: async () => [],
+        },
       }),
       ...recommendationRoutes({ ...relay, ...deps, usage: { profiles: () => this.usage.own } }),
       ...accessLogRoutes({ ...relay, ...deps, accessLog: accessLog('own') }),
@@ -720,6 +736,7 @@ export class EngineHost {
       listReleases: (request) => releases.list(request),
       checkDeployment: (request) => releases.check(request),
       cancelRelease: (stack) => releases.cancel({ stack }),
+      pruneReleases: (request) => releases.prune(request),
       removeReleases: (stack) => releases.remove({ stack }),
       planService: (change) => this.control.planService({ change }),
       nodeLoads: async () => ({ [this.self.id]: { cpu: 0.25, memory: 0.5 } }),

@@ -49,12 +49,22 @@ export class BlobReplicas {
       ],
       [
         `POST ${NODE_PATH}/{digest}`,
-        async ({ params: { digest = '' }, body }) => {
-          await blobs.write(digest, body());
+        async ({ params: { digest = '' }, body, signal }) => {
+          await this.store(digest, body(), signal);
           return empty(204);
         },
       ],
     ];
+  }
+
+  /** Stores a blob. The unused blobs are removed first, so that they do not count toward the limit. */
+  async store(
+    digest: string,
+    chunks: AsyncIterable<Uint8Array>,
+    signal: AbortSignal,
+  ): Promise<void> {
+    await this.removeUnused(signal);
+    await this.#deps.blobs.write(digest, chunks);
   }
 
   /** Sends a stored blob to the other managers, and returns a warning for each manager that did not store it. */
@@ -84,18 +94,24 @@ export class BlobReplicas {
 
   /** Removes the blobs that no secret refers to, and fetches the missing ones from other managers. */
   async reconcile(signal: AbortSignal): Promise<void> {
+    for (const digest of await this.removeUnused(signal)) {
+      if (/^[0-9a-f]{64}$/.test(digest) && !this.#deps.blobs.has(digest))
+        await this.#fetch(digest, signal);
+    }
+  }
+
+  /** Removes the blobs that no secret refers to. Returns the digests that secrets refer to. */
+  async removeUnused(signal: AbortSignal): Promise<ReadonlySet<string>> {
     const { blobs, manager, hasLeft } = this.#deps;
     // List the blobs first. A blob is uploaded after its secret is created, so a new blob never looks unused.
     const stored = blobs.names();
     const secrets = await manager()?.list('secret', { labels: [SHIPPED_BLOB_LABEL] }, signal);
-    if (secrets === undefined && !hasLeft()) return;
+    if (secrets === undefined && !hasLeft()) return new Set();
     const wanted = new Set(
       secrets?.objects.map(({ spec }) => spec?.labels[SHIPPED_BLOB_LABEL] ?? ''),
     );
     for (const name of stored) if (!wanted.has(name)) await blobs.remove(name);
-    for (const digest of wanted) {
-      if (/^[0-9a-f]{64}$/.test(digest) && !blobs.has(digest)) await this.#fetch(digest, signal);
-    }
+    return wanted;
   }
 
   async #fetch(digest: string, signal: AbortSignal): Promise<void> {

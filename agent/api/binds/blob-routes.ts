@@ -8,8 +8,8 @@ import type { BlobReplicas } from './blob-replicas.ts';
 
 export type BlobRouteDeps = Readonly<{
   access: Pick<ControlAccess, 'control'>;
-  blobs: Blobs;
-  replicas: Pick<BlobReplicas, 'replicate'>;
+  blobs: Pick<Blobs, 'has'>;
+  replicas: Pick<BlobReplicas, 'store' | 'replicate'>;
 }>;
 
 /** Returns the routes with which clients upload the blob of a secret. No route returns a blob to a client. */
@@ -29,7 +29,7 @@ export function blobRoutes({ access, blobs, replicas }: BlobRouteDeps): Route[] 
       'POST /secrets/{id}/blob',
       async (call) => {
         const digest = await digestOf(call);
-        await blobs.write(digest, call.body());
+        await replicas.store(digest, call.body(), call.signal);
         return json({ Warnings: await replicas.replicate(digest, call.signal) });
       },
     ],

@@ -52,6 +52,17 @@ export function readVolumeLocations(deps: ClusterVolumeDeps, call: Call) {
   });
 }
 
+/** Returns the nodes and the status of all records of local volumes, or undefined if this host is not a manager. */
+export function readNodesWithLocations(deps: ClusterVolumeDeps, call: Call) {
+  return read(deps, call, async (control, signal) => {
+    const [{ objects: nodes }, { locations }] = await Promise.all([
+      control.list('node', {}, signal),
+      control.listVolumeLocations({ volume: '', nodeId: '' }, signal),
+    ]);
+    return { nodes, locations };
+  });
+}
+
 /** Returns what decides which volumes are backed up, or undefined if this host is not a manager. */
 export function readBackupFacts(deps: ClusterVolumeDeps, call: Call) {
   return read(deps, call, async (control, signal) => {

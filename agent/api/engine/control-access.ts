@@ -133,6 +133,7 @@ function withRpcErrors(client: ControlClient, by: Reads | undefined): ControlCli
     listReleases: (request, signal) => client.listReleases(request, signal).catch(raise),
     checkDeployment: (request, signal) => client.checkDeployment(request, signal).catch(raise),
     cancelRelease: (stack, signal) => client.cancelRelease(stack, signal).catch(raise),
+    pruneReleases: (request, signal) => client.pruneReleases(request, signal).catch(raise),
     removeReleases: (stack, signal) => client.removeReleases(stack, signal).catch(raise),
     planService: (change, signal) => client.planService(change, signal).catch(raise),
     metrics: (signal) => client.metrics(signal).catch(raise),

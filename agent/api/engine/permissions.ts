@@ -23,6 +23,8 @@ export const UNRESTRICTED_ROUTES: ReadonlySet<string> = new Set([
   'GET /cluster/load',
   // The handler looks up paths only for a caller that `usesHosts`.
   'GET /cluster/bind-sources',
+  // The handler returns only the caller's volumes, unless the caller `usesHosts`.
+  'GET /cluster/disk-usage',
   'GET /cluster/task-summary',
   'GET /cluster/task-page',
   'GET /cluster/image-policy',
@@ -77,6 +79,7 @@ export const UNRESTRICTED_ROUTES: ReadonlySet<string> = new Set([
   'POST /stacks/{name}/check',
   'POST /stacks/{name}/rollback',
   'POST /stacks/{name}/cancel',
+  'POST /stacks/{name}/prune',
   'DELETE /stacks/{name}/releases',
   'GET /autoscale',
   'GET /routes',
@@ -105,6 +108,7 @@ export const UNRESTRICTED_ROUTES: ReadonlySet<string> = new Set([
   'GET /volumes/{name}',
   'PUT /volumes/{name}',
   'DELETE /volumes/{name}',
+  'DELETE /nodes/{node}/volumes/{name}',
   'POST /volumes/{name}/expand',
   'POST /volumes/{name}/snapshots',
   'DELETE /volumes/{name}/snapshots/{snapshot}',

@@ -68,6 +68,7 @@ import type {
   CreateReleaseResponse,
   ListReleasesRequest,
   ListReleasesResponse,
+  PruneReleasesRequest,
   RemoveReleasesResponse,
 } from '../../../shared/gen/shoal/v1/releases.ts';
 import type {
@@ -292,6 +293,10 @@ export interface ControlClient {
     signal?: AbortSignal,
   ): Promise<CheckDeploymentResponse>;
   cancelRelease(stack: string, signal?: AbortSignal): Promise<CancelReleaseResponse>;
+  pruneReleases(
+    request: PruneReleasesRequest,
+    signal?: AbortSignal,
+  ): Promise<RemoveReleasesResponse>;
   removeReleases(stack: string, signal?: AbortSignal): Promise<RemoveReleasesResponse>;
   /** Dry run that returns the effect that creating or updating a service would have on its tasks. */
   planService(

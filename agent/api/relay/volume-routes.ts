@@ -1,21 +1,27 @@
+import { SOCKET_CALLER } from '../../../shared/access/caller.ts';
+import { denialReason } from '../../../shared/access/can.ts';
 import type { TaskContainer } from '../../../shared/gen/shoal/v1/control.ts';
+import { usesHosts } from '../engine/permissions.ts';
 import type { ControlClient } from '../engine/types.ts';
 import type { Call, Handler, Reply } from '../http/http.ts';
-import { HttpError } from '../http/http.ts';
+import { HttpError, isTrue } from '../http/http.ts';
 import type { Route } from '../http/router.ts';
 import { type RelayDeps, toRelayedCall } from './relayed-routes.ts';
 
+const REMOVAL = 'DELETE /volumes/{name}';
 /** The volume calls that managers can relay to a host, mapped to their audit log action. */
 const VOLUME_CALLS: Readonly<Record<string, string>> = {
   'GET /volumes/{name}/state': '',
   'GET /volumes/{name}/archive': 'copy-from',
   'POST /volumes/{name}/archive': 'copy-to',
-  'DELETE /volumes/{name}': 'remove',
+  [REMOVAL]: 'remove',
 };
 
 export type VolumeRelayDeps = Pick<RelayDeps, 'hosts'> &
   Readonly<{
-    control: (caller: Call['caller']) => Pick<ControlClient, 'findVolumeHost'> | undefined;
+    control: (
+      caller: Call['caller'],
+    ) => Pick<ControlClient, 'findVolumeHost' | 'listVolumeLocations'> | undefined;
     /** Returns the id of this node, or '' if it is not in a cluster. */
     nodeId: () => string;
   }>;
@@ -38,22 +44,52 @@ async function atNode(
   { control, hosts, nodeId }: VolumeRelayDeps,
   pattern: string,
   handler: Handler,
-  call: Call,
+  given: Call,
 ): Promise<Reply> {
-  const manager = control(call.caller);
+  const manager = control(given.caller);
   if (manager === undefined) {
     throw new HttpError(
       503,
       'this host is not a manager: volumes on other hosts can only be accessed through a manager',
     );
   }
-  const { node = '', name: volume = '' } = call.params;
+  const { node = '', name: volume = '' } = given.params;
   const request = { node, volume, action: VOLUME_CALLS[pattern] ?? '' };
-  const location: TaskContainer = await manager.findVolumeHost(request, call.signal);
+  const location: TaskContainer = await manager.findVolumeHost(request, given.signal);
+  const call = pattern === REMOVAL ? asOwner(given) : given;
   if (location.nodeId === nodeId()) return handler(call);
+  if (pattern === REMOVAL && isTrue(call.query.get('unused'))) {
+    // A node before 0.4.0 ignores this parameter.
+    const filter = { volume, nodeId: location.nodeId };
+    const found = await control(SOCKET_CALLER)?.listVolumeLocations(filter, call.signal);
+    if (found?.locations.some(({ services }) => services.length > 0))
+      throw new HttpError(
+        409,
+        `volume ${volume} is in use by a service: remove the service or the mount first`,
+      );
+  }
   const path = call.path.replace(/^\/nodes\/[^/]+/, '');
   const body = pattern.startsWith('POST ') ? call.body : undefined;
   return hosts.send(location, toRelayedCall(call, pattern, path, body));
+}
+
+/**
+ * Lets an operator without the hosts permission remove a volume of their scope, whose files they can already delete
+ * with a service. The request loses its parameters, so that it fails while any container or service uses the volume.
+ */
+function asOwner(call: Call): Call {
+  if (usesHosts(call.caller)) return call;
+  const denial = denialReason(call.caller, 'change', {
+    kind: 'volume',
+    name: call.params.name ?? '',
+    labels: {},
+  });
+  if (denial !== undefined) throw new HttpError(403, denial);
+  return {
+    ...call,
+    caller: { ...call.caller, mayUseHosts: true },
+    query: new URLSearchParams({ unused: '1' }),
+  };
 }
 
 /** A request for one node's volume must never reach a cluster volume with the same name. */

@@ -258,7 +258,12 @@ export class BuildImages {
     try {
       const auth = await this.#request.client.credentials(parsed.domain, signal);
       const wanted = { ...(auth && { auth }), ...(platform && { platform }) };
-      const image = await images.pull(reference, { ...wanted, onProgress, signal });
+      const image = await images.pull(reference, {
+        ...wanted,
+        keepsFreeSpace: true,
+        onProgress,
+        signal,
+      });
       this.#onEvent({ kind: 'vertex', vertex: { ...vertex, startedMs, completedMs: clock.now() } });
       // For a multi-platform image, pull() returns the host's variant. Look up the requested platform.
       return (await this.#findLocal({ reference, platform })) ?? image;

@@ -2,6 +2,7 @@ import type { Limiter } from '../../../shared/async/limiter.ts';
 import type { Clock, Timer } from '../../../shared/clock.ts';
 import { messageOf, ShoalError } from '../../../shared/errors.ts';
 import type { Log } from '../../../shared/log.ts';
+import { chainIds } from '../../image/io/digest.ts';
 import { platformText } from '../../image/variants.ts';
 import type { ImageName } from '../language/base-images.ts';
 import type { Plan } from '../plan-types.ts';
@@ -16,7 +17,13 @@ import type {
 import { BuildImages } from './build-images.ts';
 import { type BuiltDeps, BuiltImage } from './built.ts';
 import { BuiltIndex, type BuiltIndexDeps } from './built-index.ts';
-import { type CacheEntry, cacheRecord, isPrunable, pruneTargetBytes } from './cache-table.ts';
+import {
+  type CacheEntry,
+  cacheRecord,
+  isPrunable,
+  ownBytes,
+  pruneTargetBytes,
+} from './cache-table.ts';
 import type { BuildMarker } from './io/build-marker.ts';
 import type { BuildSteps } from './io/build-steps.ts';
 import type { CacheMounts } from './io/cache-mounts.ts';
@@ -63,6 +70,7 @@ export class EngineBuilder implements Builder {
   /** Timer for the next cleanup after a build. */
   #cleanupTimer: Timer | undefined;
   #pruning: Promise<void> | undefined;
+  #isClosed = false;
 
   constructor(deps: EngineBuilderDeps) {
     this.#deps = deps;
@@ -89,10 +97,7 @@ export class EngineBuilder implements Builder {
       await remote.releaseBuild(request);
       cache.releaseBuild(build);
       this.#open.delete(build);
-      this.#cleanupTimer ??= clock.after(CLEANUP_DELAY_MS, () => {
-        this.#cleanupTimer = undefined;
-        this.#pruneToLimit();
-      });
+      this.scheduleCleanup();
     };
     try {
       const job = {
@@ -151,6 +156,7 @@ export class EngineBuilder implements Builder {
 
   /** Flushes the cache and stops any build steps that are still running. */
   async close(): Promise<void> {
+    this.#isClosed = true;
     this.#cleanupTimer?.cancel();
     await this.#pruning;
     this.#deps.cache.writeUses();
@@ -182,6 +188,28 @@ export class EngineBuilder implements Builder {
     await cache.flush();
     if (gone.length > 0) await snapshots.collect();
     return records;
+  }
+
+  /** Returns the disk space that the cache uses in addition to the images. */
+  async ownBytes(): Promise<number> {
+    await this.#sweep();
+    await this.#measure();
+    const shared = await this.#imageSnapshots();
+    return this.#deps.cache.table.all.reduce((sum, entry) => sum + ownBytes(entry, shared), 0);
+  }
+
+  /** Removes the least recently used entries that free `bytes` of disk space, or all that can be removed. */
+  async freeSpace(bytes: number): Promise<void> {
+    await this.#shrink(Math.max(0, (await this.ownBytes()) - bytes));
+  }
+
+  /** Applies the size limit soon. Call it when images change, because their layers do not count toward the limit. */
+  scheduleCleanup(): void {
+    if (this.#ready === undefined || this.#isClosed) return;
+    this.#cleanupTimer ??= this.#deps.clock.after(CLEANUP_DELAY_MS, () => {
+      this.#cleanupTimer = undefined;
+      this.#pruneToLimit();
+    });
   }
 
   /** Removes leftovers and loads the cache. Runs once and is deferred until needed, because most hosts never build. */
@@ -225,8 +253,7 @@ export class EngineBuilder implements Builder {
   /** Returns the names of the snapshots that images use. */
   async #imageSnapshots(): Promise<ReadonlySet<string>> {
     const images = await this.#deps.images.list();
-    const chains = await Promise.all(images.map(({ id }) => this.#deps.images.content(id)));
-    return new Set(chains.flatMap(({ chainIds }) => chainIds));
+    return new Set(images.flatMap(({ diffIds }) => chainIds(diffIds)));
   }
 
   #record(result: CacheEntry, shared: ReadonlySet<string>): CacheRecord {
@@ -240,20 +267,37 @@ export class EngineBuilder implements Builder {
     await cache.remove(result);
   }
 
+  /** Evicts entries until the cache uses at most `keepBytes` in addition to the images. */
+  async #shrink(keepBytes: number): Promise<void> {
+    const { cache, snapshots } = this.#deps;
+    const shared = await this.#imageSnapshots();
+    const hasTooMany = cache.table.all.length > MAX_RESULTS;
+    const gone = cache.table.evictionCandidates(
+      keepBytes,
+      (result) => this.#isInUse(result),
+      (result) => hasTooMany || !shared.has(result.snapshot),
+      MAX_RESULTS,
+      (result) => ownBytes(result, shared),
+    );
+    // A build can start to use an entry during the removals.
+    for (const result of gone) if (!this.#isInUse(result)) await this.#remove(result);
+    if (gone.length === 0) return;
+    await cache.flush();
+    await snapshots.collect();
+  }
+
   /**
    * Releases unneeded resources and shrinks the cache in the background. One run covers all builds of the last few
    * seconds, because builds come in bursts.
    */
   #pruneToLimit(): void {
     this.#pruning ??= (async () => {
-      const { cache, mark, mostBytes, log } = this.#deps;
+      const { mark, mostBytes, log } = this.#deps;
       try {
         await this.#releaseUnneeded();
         if (this.#open.size === 0) mark.clear();
         await this.#measure();
-        const isInUse = (result: CacheEntry) => this.#isInUse(result);
-        const gone = cache.table.evictionCandidates(mostBytes(), isInUse, undefined, MAX_RESULTS);
-        for (const result of gone) await this.#remove(result);
+        await this.#shrink(mostBytes());
       } catch (error) {
         log.warn('failed to prune the build cache', { error: messageOf(error) });
       } finally {

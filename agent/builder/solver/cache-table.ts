@@ -61,11 +61,12 @@ export class CacheTable {
     isProtected: (result: CacheEntry) => boolean,
     isWanted: (result: CacheEntry) => boolean = () => true,
     keepCount = Number.POSITIVE_INFINITY,
+    bytesOf: (result: CacheEntry) => number = ({ sizeBytes = 0 }) => sizeBytes,
   ): readonly CacheEntry[] {
     const left = new Map(this.#byKey);
     const above = new Map<string, number>();
     for (const { base } of left.values()) above.set(base, (above.get(base) ?? 0) + 1);
-    let bytes = [...left.values()].reduce((sum, { sizeBytes = 0 }) => sum + sizeBytes, 0);
+    let bytes = [...left.values()].reduce((sum, result) => sum + bytesOf(result), 0);
     const gone: CacheEntry[] = [];
     const oldestFirst = [...left.values()].sort((a, b) => a.lastUsedMs - b.lastUsedMs);
     // Evicting an entry can make its parent evictable. The parent may come earlier in `oldestFirst`, so repeat the
@@ -79,13 +80,21 @@ export class CacheTable {
         if (isProtected(result) || !isWanted(result)) continue;
         left.delete(result.key);
         above.set(result.base, (above.get(result.base) ?? 1) - 1);
-        bytes -= result.sizeBytes ?? 0;
+        bytes -= bytesOf(result);
         gone.push(result);
         found = true;
       }
     }
     return gone;
   }
+}
+
+/** Returns the disk space that only the cache uses for an entry. A step of an image is stored as files and as a layer. */
+export function ownBytes(
+  { snapshot, sizeBytes = 0, layer }: CacheEntry,
+  imageSnapshots: ReadonlySet<string>,
+): number {
+  return imageSnapshots.has(snapshot) ? 0 : sizeBytes + (layer?.sizeBytes ?? 0);
 }
 
 /** Converts an entry to the record that `docker system df` and `docker buildx du` show. */

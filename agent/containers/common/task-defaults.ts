@@ -1,5 +1,9 @@
 import type { Task, Ulimit } from '../../../shared/gen/shoal/v1/objects.ts';
-import type { LogDriverName } from '../../../shared/model/logging/log-driver.ts';
+import {
+  isCachedLog,
+  type LogDriverName,
+  logRetention,
+} from '../../../shared/model/logging/log-driver.ts';
 import type { ContainerDefaults } from '../runtime/options.ts';
 
 /** The daemon's defaults for settings that a service does not specify. */
@@ -24,6 +28,16 @@ export const NO_TASK_DEFAULTS: TaskDefaults = {
   logDriver: 'json-file',
   logOptions: {},
 };
+
+/** Returns defaults with which a container's log has at most `maxBytes`, unless `log-opts` sets a size. */
+export function withLogLimit(defaults: TaskDefaults, maxBytes: number): TaskDefaults {
+  const { logDriver, logOptions } = defaults;
+  const option = isCachedLog(logDriver) ? 'cache-max-size' : 'max-size';
+  const { logMaxBytes, logMaxFiles } = logRetention(logDriver, logOptions);
+  if (option in logOptions || logMaxBytes * logMaxFiles <= maxBytes) return defaults;
+  const fileKib = Math.max(1, Math.floor(maxBytes / logMaxFiles / 1024));
+  return { ...defaults, logOptions: { ...logOptions, [option]: `${fileKib}k` } };
+}
 
 /** Returns the task with the daemon's defaults applied. Ulimits and log options are merged by name. */
 export function withTaskDefaults(task: Task, defaults: TaskDefaults): Task {

@@ -2,7 +2,7 @@ import { type Clock, sleep } from '../../../shared/clock.ts';
 import { isDiskFault, isOutOfSpace } from '../../../shared/disk-errors.ts';
 import { messageOf, ShoalError } from '../../../shared/errors.ts';
 import type { Log } from '../../../shared/log.ts';
-import type { EventBus } from '../events/events.ts';
+import type { FreeSpace } from '../../host/disk/free-space.ts';
 import {
   type DiskStatus,
   type DiskUsage,
@@ -12,7 +12,8 @@ import {
   pressureReason,
   remedyFor,
   usageText,
-} from './pressure.ts';
+} from '../../host/disk/pressure.ts';
+import type { EventBus } from '../events/events.ts';
 
 /** Space that is set aside, so that containers and images can be removed from a full disk. */
 export interface Reserve {
@@ -27,6 +28,7 @@ export type DiskMonitorDeps = Readonly<{
   read: () => readonly DiskUsage[];
   settings: PressureSettings;
   reserve: Reserve;
+  space: Pick<FreeSpace, 'collectIfLow'>;
   events: Pick<EventBus, 'publish'>;
   hostname: string;
   clock: Clock;
@@ -65,11 +67,12 @@ export class DiskMonitor {
     return () => this.#listeners.delete(listener);
   }
 
-  /** Periodically checks the disks and replenishes the emergency reserve of disk space, until the signal aborts. */
+  /** Periodically checks the disks, starts collections and replenishes the emergency reserve, until the signal aborts. */
   async run(signal: AbortSignal): Promise<void> {
-    const { reserve, clock, log } = this.#deps;
+    const { reserve, space, clock, log } = this.#deps;
     while (!signal.aborted) {
-      this.check();
+      for (const { path, isWritable } of this.check())
+        if (isWritable) void space.collectIfLow(path);
       await reserve.replenish().catch((error: unknown) => {
         log.warn('failed to reserve emergency disk space for removing containers and images', {
           error: messageOf(error),

@@ -1,11 +1,10 @@
-import { rm, stat, statfs } from 'node:fs/promises';
+import { rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { ShoalError } from '../../../shared/errors.ts';
 import { IntrospectionService } from '../../../shared/gen/containerd/introspection.ts';
 import { syncDirectory } from '../../../shared/io/disk-sync.ts';
 import { ifNotFound } from '../../../shared/io/if-not-found.ts';
 import type { ContainerdClient } from '../../host/containerd/io/containerd.ts';
-import { isNearlyFull } from '../../host/disk/free-space.ts';
 
 /**
  * The files behind containerd's content store. containerd syncs the content of a blob and its own record of it. Older versions do
@@ -21,17 +20,9 @@ export class BlobFiles {
 
   /** Makes all committed blobs survive a power loss. */
   async sync(): Promise<void> {
-    const root = await this.#rootDirectory();
+    const root = await this.rootDirectory();
     const directories = [root, join(root, 'blobs'), join(root, 'blobs', 'sha256')];
     await Promise.all(directories.map((path) => syncDirectory(path).catch(ifNotFound(undefined))));
-  }
-
-  /** Throws `resource-exhausted` if the disk is nearly full. */
-  async checkFreeSpace(): Promise<void> {
-    const root = await this.#rootDirectory();
-    if (isNearlyFull(await statfs(root))) {
-      throw new ShoalError('resource-exhausted', `not enough disk space for the image in ${root}`);
-    }
   }
 
   /** Returns undefined if the blob has no file. */
@@ -48,10 +39,10 @@ export class BlobFiles {
     if (algorithm === undefined || hex === undefined) {
       throw new ShoalError('invalid-argument', `invalid digest: ${digest}`);
     }
-    return join(await this.#rootDirectory(), 'blobs', algorithm, hex);
+    return join(await this.rootDirectory(), 'blobs', algorithm, hex);
   }
 
-  async #rootDirectory(): Promise<string> {
+  async rootDirectory(): Promise<string> {
     if (this.#root !== undefined) return this.#root;
     const filters = ['type==io.containerd.content.v1'];
     const { plugins } = await this.#client.call(IntrospectionService.plugins, { filters });

@@ -1,4 +1,5 @@
 import { createHash } from 'node:crypto';
+import { dirname } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { isShoalError, ShoalError } from '../../../shared/errors.ts';
 import {
@@ -9,6 +10,7 @@ import {
 } from '../../../shared/gen/containerd/content.ts';
 import { LeasesService } from '../../../shared/gen/containerd/leases.ts';
 import { type ContainerdClient, containerdError } from '../../host/containerd/io/containerd.ts';
+import type { FreeSpace } from '../../host/disk/free-space.ts';
 import { MAX_DOCUMENT_BYTES } from '../manifest.ts';
 import { BlobFiles } from './blob-files.ts';
 import { withLease } from './leases.ts';
@@ -18,8 +20,6 @@ const CHUNK_BYTES = 1 << 20;
 /** Maximum time to wait for another writer of the same blob. */
 const LOCKED_MAX_MS = 600_000;
 const LOCKED_BACKOFF_MS = [20, 50, 100, 250, 500] as const;
-/** A disk that writes 2 GB/s receives 40 MB between two checks. */
-const FREE_SPACE_CHECK_MS = 20;
 
 export type Blob = Readonly<{ digest: string; sizeBytes: number }>;
 export type NewBlob = Readonly<{
@@ -48,19 +48,16 @@ export class ContentStore {
   }
 
   /** Returns a view of the store whose `write` throws `resource-exhausted` when the disk becomes nearly full. */
-  keepingFreeSpace(): Pick<ContentStore, 'write' | 'writeBytes' | 'document' | 'label' | 'read'> {
-    const files = this.#files;
-    async function* checked(data: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
-      for await (const chunk of coalesceChunks(data, CHUNK_BYTES)) {
-        await files.checkFreeSpace();
-        yield chunk;
-      }
-    }
+  keepingFreeSpace(
+    space: FreeSpace,
+  ): Pick<ContentStore, 'write' | 'writeBytes' | 'document' | 'label' | 'read'> {
+    const checked = async (data: AsyncIterable<Uint8Array>) =>
+      space.checked(await this.directory(), 'the image', coalesceChunks(data, CHUNK_BYTES));
     return {
       write: (blob, open, onOffset) => {
         const openChecked = async (offset: number) => {
           const { from, data } = await open(offset);
-          return { from, data: checked(data) };
+          return { from, data: await checked(data) };
         };
         return this.write(blob, openChecked, onOffset);
       },
@@ -71,24 +68,9 @@ export class ContentStore {
     };
   }
 
-  /**
-   * Runs work that writes an unknown amount of data to containerd's disk. Aborts the work and throws
-   * `resource-exhausted` if the disk is or becomes nearly full.
-   */
-  async whileSpaceIsFree<T>(work: (signal: AbortSignal) => Promise<T>): Promise<T> {
-    await this.#files.checkFreeSpace();
-    const full = new AbortController();
-    const check = () => this.#files.checkFreeSpace().catch((error: unknown) => full.abort(error));
-    const timer = setInterval(check, FREE_SPACE_CHECK_MS);
-    try {
-      const result = await work(full.signal);
-      await this.#files.checkFreeSpace();
-      return result;
-    } catch (error) {
-      throw full.signal.aborted ? full.signal.reason : error;
-    } finally {
-      clearInterval(timer);
-    }
+  /** Returns containerd's root directory, which has the blobs and the snapshots. */
+  async directory(): Promise<string> {
+    return dirname(await this.#files.rootDirectory());
   }
 
   /** Reports whether the store has a blob. If the blob's file was lost or truncated, deletes its record so that it can be stored again. */

@@ -7,6 +7,7 @@ import { type ImageRecord, ImagesService } from '../../../shared/gen/containerd/
 import { SnapshotsService } from '../../../shared/gen/containerd/snapshots.ts';
 import type { ContainerdClient } from '../../host/containerd/io/containerd.ts';
 import { layerDirectories, syncLayer } from '../../host/containerd/io/snapshot-files.ts';
+import type { FreeSpace } from '../../host/disk/free-space.ts';
 import {
   type ConfigDocument,
   choosePlatform,
@@ -65,14 +66,16 @@ export class ImageStore {
   readonly content: ContentStore;
   readonly #client: ContainerdClient;
   readonly #platform: Platform;
+  readonly #space: FreeSpace;
   readonly #byTarget = new Map<string, ImageContent>();
   readonly #inProgress = new Map<string, Limiter>();
 
   constructor(
     client: ContainerdClient,
     content: ContentStore,
-    options: Readonly<{ snapshotter: string; platform: Platform }>,
+    options: Readonly<{ snapshotter: string; platform: Platform; space: FreeSpace }>,
   ) {
+    this.#space = options.space;
     this.#client = client;
     this.content = content;
     this.snapshotter = options.snapshotter;
@@ -172,6 +175,11 @@ export class ImageStore {
 
   forget(targetDigest: string): void {
     this.#byTarget.delete(targetDigest);
+  }
+
+  /** Returns a view of the content store whose writes fail before the disk becomes too full. */
+  checkedContent(): ReturnType<ContentStore['keepingFreeSpace']> {
+    return this.content.keepingFreeSpace(this.#space);
   }
 
   /** Returns a view of the store whose `unpack` throws `resource-exhausted` when the disk becomes nearly full. */
@@ -328,7 +336,7 @@ export class ImageStore {
         );
       // The size of a blob does not limit the space of its files, which can be compressed, sparse or tiny.
       const { applied } = await (work.keepsFreeSpace
-        ? this.content.whileSpaceIsFree(apply)
+        ? this.#space.watch(await this.content.directory(), 'the image', undefined, apply)
         : apply());
       if (applied?.digest !== diffId) {
         throw new ShoalError(

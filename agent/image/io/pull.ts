@@ -1,5 +1,6 @@
 import { Limiter } from '../../../shared/async/limiter.ts';
 import { ShoalError } from '../../../shared/errors.ts';
+import { DiskSpaceError } from '../../host/disk/free-space.ts';
 import { configLabels, indexLabels, manifestLabels } from '../gc-labels.ts';
 import {
   type ConfigDocument,
@@ -42,14 +43,16 @@ export async function pullImage(
     downloads?: Limiter | undefined;
     /** Publishes progress to other nodes that are waiting for the image, if any. */
     transfer?: Transfer | undefined;
+    /** Whether the pull fails before the disk becomes too full. */
+    keepsFreeSpace?: boolean | undefined;
     /** Called once the manifest has been found, before any progress is reported. */
     onFound: (digest: string) => void;
     onProgress: (line: ImageProgress) => void;
     signal: AbortSignal;
   }>,
 ): Promise<Pulled> {
-  const { lease, platform, transfer, onProgress, signal } = options;
-  const { content } = store;
+  const { lease, platform, transfer, keepsFreeSpace, onProgress, signal } = options;
+  const content = keepsFreeSpace ? store.checkedContent() : store.content;
   const top = await withRetries(() => source.top(signal), signal);
   const { manifest, fetched, index } = await chooseManifest(source, top, platform, signal);
   options.onFound(top.descriptor.digest);
@@ -93,6 +96,7 @@ export async function pullImage(
         } catch (error) {
           // If a mirror or peer sent corrupt or truncated data, try the next source. An error from the registry itself
           // is rethrown.
+          if (error instanceof DiskSpaceError) throw error;
           if (opened?.giveUp === undefined || signal.aborted || sources === MAX_SOURCES)
             throw error;
           opened.giveUp();
@@ -120,7 +124,8 @@ export async function pullImage(
   );
   const done = new Set(manifest.layers.slice(0, unpacked));
   await store.repair(manifest, document.diffIds, lease, signal);
-  await store.unpack(manifest, document.diffIds, lease, signal, (layer, step) => {
+  const unpacker = keepsFreeSpace ? store.keepingFreeSpace() : store;
+  await unpacker.unpack(manifest, document.diffIds, lease, signal, (layer, step) => {
     if (done.has(layer)) return;
     const status = step === 'extracting' ? 'Extracting' : 'Pull complete';
     onProgress({ id: shortId(layer.digest), status });

@@ -1,6 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { doubledMs } from '../../../shared/async/backoff.ts';
 import { isShoalError } from '../../../shared/errors.ts';
+import { DiskSpaceError } from '../../host/disk/free-space.ts';
 import { isFinal } from '../../host/http/io/http.ts';
 
 const TRIES = 5;
@@ -29,7 +30,8 @@ export async function withRetries<T>(
         tries = 1;
         reachedBytes = reached();
       }
-      if (!transient || tries === TRIES || isFinal(error)) throw error;
+      if (!transient || tries === TRIES || isFinal(error) || error instanceof DiskSpaceError)
+        throw error;
     }
     await delay(doubledMs(tries, RETRY), undefined, { signal });
   }

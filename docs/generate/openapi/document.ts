@@ -9,6 +9,7 @@ import { BINDS } from './binds.ts';
 import { CERTIFICATES } from './certificates.ts';
 import { CLUSTER } from './cluster.ts';
 import { CLUSTER_VOLUMES } from './cluster-volumes.ts';
+import { DISK_USAGE } from './disk-usage.ts';
 import { DOCKER_ADDITIONS } from './docker-additions.ts';
 import { HOST } from './host.ts';
 import { HTTP_ROUTES } from './http-routes.ts';
@@ -34,6 +35,7 @@ const SECTIONS: readonly Section[] = [
   VOLUMES,
   CLUSTER_VOLUMES,
   BINDS,
+  DISK_USAGE,
   HOST,
   DOCKER_ADDITIONS,
 ];

@@ -146,6 +146,20 @@ export const RELEASES: Section = {
       ...CHANGES,
       responses: returns('The cancelled release.', ref('Release')),
     },
+    'POST /stacks/{name}/prune': {
+      id: 'ReleasePrune',
+      summary: 'Remove the old releases of a stack',
+      description:
+        'The images and shipped files that only these releases use are removed soon afterwards.',
+      ...CHANGES,
+      query: {
+        keep: integer('Number of releases, and of successful releases, to keep. At least 1.'),
+      },
+      responses: returns(
+        'The releases were removed.',
+        object({ Removed: integer('Number of releases.') }),
+      ),
+    },
     'DELETE /stacks/{name}/releases': {
       id: 'ReleaseDeleteAll',
       summary: 'Remove the history of a stack',

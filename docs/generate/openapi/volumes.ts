@@ -72,10 +72,23 @@ const ON_THIS_HOST: Readonly<Record<string, Operation>> = {
   'DELETE /volumes/{name}': REMOVE,
 };
 
+const OF_OWNER = {
+  role: 'operator',
+  isScoped: true,
+  description:
+    'Without the hosts permission, `unused` is always set and the other parameters are ignored.',
+} as const;
+
 /** A manager relays each of the routes above to any node. */
 const ON_ANY_NODE = Object.entries(ON_THIS_HOST).map(([pattern, each]): [string, Operation] => [
   pattern.replace(' ', ' /nodes/{node}'),
-  { ...each, id: `Node${each.id}`, summary: `${each.summary}, on any node`, extendsDocker: false },
+  {
+    ...each,
+    ...(each === REMOVE && OF_OWNER),
+    id: `Node${each.id}`,
+    summary: `${each.summary}, on any node`,
+    extendsDocker: false,
+  },
 ]);
 
 export const VOLUMES: Section = {

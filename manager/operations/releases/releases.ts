@@ -13,6 +13,7 @@ import {
   Deployment,
   type ListReleasesRequest,
   type ListReleasesResponse,
+  type PruneReleasesRequest,
   type RemoveReleasesRequest,
   type RemoveReleasesResponse,
   Rollback,
@@ -49,7 +50,7 @@ import {
 } from './history.ts';
 import { type Entry, keptEntry, type Plan, refusalText } from './plan.ts';
 import { Recorder } from './record.ts';
-import { historyRemoval } from './retention.ts';
+import { collect, historyRemoval } from './retention.ts';
 import { planRollback, type RollbackRequest } from './rollback.ts';
 import { type FoundSources, lookUpSources, type SourceDeps } from './sources.ts';
 import { statusOf } from './status.ts';
@@ -162,6 +163,36 @@ export class Releases {
       caller,
       () => ({ action: 'cancel', kind: 'stack', name: stack, id: '' }),
       () => control.exclusively(cancel, signal),
+    );
+  }
+
+  /** Removes the releases that a history of `keep` releases would not retain. Requires the same permission as `remove`. */
+  async prune(
+    { stack, keep }: PruneReleasesRequest,
+    signal?: AbortSignal,
+  ): Promise<RemoveReleasesResponse> {
+    const { store, control, consensus, audit } = this.#deps;
+    if (keep < 1) throw invalid('a stack must keep at least one release');
+    await consensus.readBarrier(signal);
+    const prune = async (deps: ControlDeps) => {
+      const [newest] = readableHistory(store, this.#caller, stack);
+      if (newest === undefined)
+        throw precondition(`stack ${stack} has no releases: see "shoal stack ls"`);
+      checkOwner(store, this.#caller, newest);
+      if (isRunning(newest))
+        throw precondition(
+          `stack ${stack} has a release in progress: wait for it, or run "shoal stack cancel ${stack}"`,
+        );
+      const draft = draftOf(deps);
+      await collect(draft, stack, keep);
+      const removed = historyOf(store, stack).length - historyOf(draft.store, stack).length;
+      if (draft.actions.length > 0) await deps.writer.write(draft.actions);
+      return { removed };
+    };
+    return audit.follow(
+      this.#caller,
+      () => ({ action: 'prune', kind: 'stack', name: stack, id: '' }),
+      () => control.exclusively(prune, signal),
     );
   }
 

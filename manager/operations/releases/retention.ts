@@ -34,7 +34,11 @@ export function historyRemoval(view: ReadView, stack: string): StoreAction[] {
  * and shipped files that only they used. The history of a removed stack is dropped, but its files are left to the
  * client that removes the stack.
  */
-export async function collect(draft: Draft, stack: string): Promise<void> {
+export async function collect(
+  draft: Draft,
+  stack: string,
+  keep = RETAINED_RELEASES,
+): Promise<void> {
   const { store, writer } = draft;
   const history = historyOf(store, stack);
   const [newest] = history;
@@ -42,7 +46,7 @@ export async function collect(draft: Draft, stack: string): Promise<void> {
     await writer.write(historyRemoval(store, stack));
     return;
   }
-  const retained = retainedReleases(store, history);
+  const retained = retainedReleases(store, history, keep);
   const dropped = history.filter((release) => !retained.has(release));
   const used = recordsOf(
     store,
@@ -73,22 +77,17 @@ export async function collect(draft: Draft, stack: string): Promise<void> {
   }
 }
 
-/** Returns the newest ten releases and the newest ten successful ones, so that failures displace no rollback target. */
-function retainedReleases(view: ReadView, history: readonly Release[]): Set<Release> {
+/** Returns the newest `keep` releases and as many successful ones, so that failures displace no rollback target. */
+function retainedReleases(view: ReadView, history: readonly Release[], keep: number): Set<Release> {
   const successful = history.filter((one) => stateOf(one) === 'deployed');
-  const targets = successful.filter((one) => kindOf(one) !== 'undo').slice(0, RETAINED_RELEASES);
+  const targets = successful.filter((one) => kindOf(one) !== 'undo').slice(0, keep);
   // A rollback removes the services that the releases after its target have created.
   const creators = history.filter(
     ({ number, services }) =>
       number > (targets.at(-1)?.number ?? Number.POSITIVE_INFINITY) &&
       services.some((one) => one.action === 'create' && view.get('service', one.serviceId)),
   );
-  return new Set([
-    ...history.slice(0, RETAINED_RELEASES),
-    ...successful.slice(0, 1),
-    ...targets,
-    ...creators,
-  ]);
+  return new Set([...history.slice(0, keep), ...successful.slice(0, 1), ...targets, ...creators]);
 }
 
 /** Returns the ids of the records that the releases use. */

@@ -75,6 +75,7 @@ export const ACCESS: Readonly<Record<MethodPath, readonly CallerKind[]>> = {
   '/shoal.v1.Control/CheckDeployment': ADMINISTRATORS,
   '/shoal.v1.Control/CancelRelease': ADMINISTRATORS,
   '/shoal.v1.Control/RemoveReleases': ADMINISTRATORS,
+  '/shoal.v1.Control/PruneReleases': ADMINISTRATORS,
   '/shoal.v1.Control/ListCertificates': ADMINISTRATORS,
   '/shoal.v1.Control/RenewCertificate': ADMINISTRATORS,
   '/shoal.v1.Control/ListVolumeLocations': ADMINISTRATORS,

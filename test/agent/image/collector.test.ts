@@ -22,7 +22,7 @@ function pulled(id: string, bytes: number, fields: Partial<Image> = {}): Image {
   });
 }
 
-function start(keepBytes: number, ...images: Image[]) {
+function start(keepBytes: number | undefined, ...images: Image[]) {
   const host = new FakeImages(...images);
   const clock = new ManualClock();
   const users = new Map<string, ImageUser>();
@@ -31,7 +31,7 @@ function start(keepBytes: number, ...images: Image[]) {
   let saved: LastUses = new Map();
   const collector = new ImageCollector({
     images: host,
-    settings: { keepBytes, unusedForMs: 10 * HOUR_MS },
+    settings: keepBytes === undefined ? undefined : { keepBytes, unusedForMs: 10 * HOUR_MS },
     users: async () => (id) => users.get(id),
     lastUsedAtMs: (id) => asked.get(id),
     wanted: () => wanted,
@@ -50,7 +50,15 @@ function start(keepBytes: number, ...images: Image[]) {
     await collector.collect();
     return left();
   };
-  return { clock, after, users, wanted, ask: (id: string) => asked.set(id, clock.now()) };
+  return {
+    collector,
+    left,
+    clock,
+    after,
+    users,
+    wanted,
+    ask: (id: string) => asked.set(id, clock.now()),
+  };
 }
 
 test('image GC removes long-unused images above the size limit, least recently used first', async (t) => {
@@ -116,3 +124,27 @@ for (const hours of [1_000, -1_000]) {
     t.deepEqual([await after(4), await after(1)], [['a'], []]);
   });
 }
+
+test('a nearly full disk loses only pulled images that nothing needs, and only as many as necessary', async (t) => {
+  const { collector, left, clock, users, wanted, ask } = start(
+    undefined,
+    ...['recent', 'old', 'older', 'container', 'task'].map((id) => pulled(id, 10)),
+    pulled('release', 10, { isHeld: true }),
+    pulled('built', 10, { isLocallyCreated: true }),
+  );
+  users.set('sha256:container', { id: 'box', isRunning: false });
+  wanted.push('task:1');
+  ask('sha256:old');
+  await clock.advance(HOUR_MS);
+  ask('sha256:recent');
+  await collector.freeSpace(() => left().length - 6);
+  t.deepEqual(left(), ['recent', 'old', 'container', 'task', 'release', 'built']);
+  await collector.freeSpace(() => 1);
+  t.deepEqual(left(), ['recent', 'container', 'task', 'release', 'built']);
+});
+
+test('a nearly full disk does not override image-gc', async (t) => {
+  const { collector, left } = start(100, pulled('a', 10));
+  await collector.freeSpace(() => 1);
+  t.deepEqual(left(), ['a']);
+});

@@ -20,6 +20,7 @@ import { LeasesService } from '../../../shared/gen/containerd/leases.ts';
 import { containerConfig } from '../../support/container-config.ts';
 import { soon } from '../../support/container-host.ts';
 import { busyboxRootfs, TestContainerd } from '../../support/containerd.ts';
+import { fakeSpace } from '../../support/disk.ts';
 import { FakeRegistry, layer, sha256 } from '../../support/fake-registry.ts';
 import { partialFake } from '../../support/partial-fake.ts';
 
@@ -443,6 +444,7 @@ test.serial('a load holds the content that it reuses from another load', async (
   const client = daemon.client();
   const content = new ContentStore(client);
   const store = new ImageStore(client, content, {
+    space: fakeSpace(),
     snapshotter: 'overlayfs',
     platform: { os: 'linux', architecture: 'amd64' },
   });

@@ -1,4 +1,5 @@
 // Tests uploads of missing layers and the base images of scoped builds on a private containerd.
+
 import { globSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
@@ -7,15 +8,14 @@ import anyTest, { type TestFn } from 'ava';
 import { type Pack, pack } from 'tar-stream';
 import { BuildImages } from '../../../agent/builder/solver/build-images.ts';
 import type { ContainerdImages } from '../../../agent/image/images.ts';
-import { BlobFiles } from '../../../agent/image/io/blob-files.ts';
 import { ownedRepository } from '../../../agent/image/owner.ts';
 import { ImageTrust } from '../../../agent/image/trust/image-trust.ts';
 import { RegistrySignatures } from '../../../agent/image/trust/io/registry-signatures.ts';
-import { ShoalError } from '../../../shared/errors.ts';
 import { systemClock } from '../../../shared/io/system.ts';
 import { buildRequest } from '../../support/build-plans.ts';
 import { soon } from '../../support/container-host.ts';
 import { TestContainerd } from '../../support/containerd.ts';
+import { fakeSpace } from '../../support/disk.ts';
 import { FakeRegistry, layer, sha256 } from '../../support/fake-registry.ts';
 import { TrustParts } from '../../support/trust-parts.ts';
 import { until } from '../../support/until.ts';
@@ -29,9 +29,12 @@ let daemon: TestContainerd;
 let registry: FakeRegistry;
 let images: ContainerdImages;
 
+let isDiskFull = () => false;
+const space = fakeSpace(() => (isDiskFull() ? { freeBytes: 0 } : {}));
+
 test.before(async () => {
   daemon = await TestContainerd.start();
-  images = daemon.images({ credentials: async () => HOST_LOGIN });
+  images = daemon.images({ credentials: async () => HOST_LOGIN }, undefined, space);
 });
 test.beforeEach(async () => {
   registry = await new FakeRegistry().start();
@@ -215,15 +218,10 @@ test.serial('an upload has limits for paths, layers and its configuration', asyn
 });
 
 test.serial('an upload stops when the disk becomes nearly full', async (t) => {
-  const { checkFreeSpace } = BlobFiles.prototype;
   t.teardown(() => {
-    BlobFiles.prototype.checkFreeSpace = checkFreeSpace;
+    isDiskFull = () => false;
   });
-  let checks = 0;
-  BlobFiles.prototype.checkFreeSpace = async () => {
-    // The first two checks are for the configuration and the start of the layer.
-    if (++checks > 2) throw new ShoalError('resource-exhausted', 'the disk is full');
-  };
+  isDiskFull = () => true;
   const large = await layer('large', 'x'.repeat(3 << 20));
   const tar = pack();
   tar.entry({ name: 'config.json' }, '{}');
@@ -235,10 +233,23 @@ test.serial('an upload stops when the disk becomes nearly full', async (t) => {
   await t.throwsAsync(uploading, { code: 'resource-exhausted' });
 });
 
-test.serial('unpacking an upload stops when the disk becomes nearly full', async (t) => {
-  const { checkFreeSpace } = BlobFiles.prototype;
+test.serial("a nearly full disk stops the pull for a task, but not a user's pull", async (t) => {
   t.teardown(() => {
-    BlobFiles.prototype.checkFreeSpace = checkFreeSpace;
+    isDiskFull = () => false;
+  });
+  registry.image('task', [await layer('task', 'data')]);
+  const name = `${registry.host}/base:task`;
+  isDiskFull = () => true;
+  await t.throwsAsync(images.ensure(name, undefined, soon()), {
+    message: /^not enough disk space for the image/,
+  });
+  const { id } = await images.pull(name, { onProgress: () => undefined, signal: soon() });
+  t.not(images.lastUsedAtMs(id), undefined);
+});
+
+test.serial('unpacking an upload stops when the disk becomes nearly full', async (t) => {
+  t.teardown(() => {
+    isDiskFull = () => false;
   });
   const files = pack();
   for (let count = 0; count < 20_000; count++) files.entry({ name: `tiny-${count}` }, 'x');
@@ -250,9 +261,9 @@ test.serial('unpacking an upload stops when the disk becomes nearly full', async
     readdirSync(snapshots).flatMap((id) => globSync('fs/tiny-*', { cwd: join(snapshots, id) }))
       .length;
   let unpackedWhenFull = 0;
-  BlobFiles.prototype.checkFreeSpace = async () => {
+  isDiskFull = () => {
     unpackedWhenFull ||= unpacked();
-    if (unpackedWhenFull > 0) throw new ShoalError('resource-exhausted', 'the disk is full');
+    return unpackedWhenFull > 0;
   };
   await t.throwsAsync(upload(SHOP, [tiny], [tiny.gzip]), { code: 'resource-exhausted' });
   t.true(unpackedWhenFull < 20_000, 'the space is checked during the unpacking');

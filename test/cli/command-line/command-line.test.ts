@@ -87,6 +87,9 @@ service abort --detach -d | web
 service plan --file=F
 service plan | create
 service rebalance --budget=1 --detach -d | web
+node df | h2
+stack prune --keep=3 | shop
+volume rm --node=h2 | data
 node drain --deadline=1m --allow-downtime --wait | h2
 user add --role=R --prefix=P --label=a=b -l=a=b --use-hosts --password-file=F | ann
 user ls
@@ -231,7 +234,7 @@ for (const [line, message] of [
   ['srvice ls', 'unknown command "srvice ls": did you mean "shoal service"?'],
   ['service creat', 'unknown command "service creat": did you mean "shoal service create"?'],
   ['zebra', 'unknown command "zebra"'],
-  ['node', '"shoal node" requires a subcommand: ls, add, drain, remove'],
+  ['node', '"shoal node" requires a subcommand: ls, df, add, drain, remove'],
 ] as const) {
   test(`the parser rejects "${line}"`, (t) => {
     t.throws(() => read(line), { message });

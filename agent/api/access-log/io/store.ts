@@ -1,7 +1,8 @@
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { AccessEntryJson } from '../../../../shared/docker/api/access-log.ts';
-import { MIB } from '../../../../shared/docker/units.ts';
+import { diskSpace } from '../../../host/disk/io/disk-space.ts';
+import { limitBytes } from '../../../host/disk/limits.ts';
 import { type AccessQuery, entryFilter } from '../query.ts';
 import {
   type AccessRecord,
@@ -15,7 +16,11 @@ import { linesOf, RotatedLog } from './rotated-log.ts';
 
 export type StoreLimits = Readonly<{ totalBytes: number; minFileBytes: number; logs: number }>;
 
-const LIMITS: StoreLimits = { totalBytes: 256 * MIB, minFileBytes: 64 << 10, logs: 2048 };
+const limitsOf = (directory: string): StoreLimits => ({
+  totalBytes: limitBytes('access-log', diskSpace(directory).totalBytes),
+  minFileBytes: 64 << 10,
+  logs: 2048,
+});
 /** The directories for requests without a route and for records of lost lines. No service ID has an underscore. */
 const UNROUTED = '_unrouted';
 const DROPS = '_drops';
@@ -43,7 +48,7 @@ export class AccessStore {
     this.#limits = limits;
   }
 
-  static async open(directory: string, limits = LIMITS): Promise<AccessStore> {
+  static async open(directory: string, limits = limitsOf(directory)): Promise<AccessStore> {
     const store = new AccessStore(directory, limits);
     for (const key of await readdir(directory).catch(() => [])) {
       const log = await store.#logOf(key);

@@ -57,6 +57,8 @@ export type FinishedBuild = Readonly<{
 
 type Deps = Readonly<{
   files: HistoryFiles;
+  /** Returns the maximum total size of the records' blobs. */
+  maxBytes: () => number;
   /** Hashes `bytes` and returns the digest as `sha256:...`. */
   digest: (bytes: Uint8Array) => string;
   clock: Clock;
@@ -198,6 +200,7 @@ export class BuildHistory {
       [...records.values()],
       this.#deps.clock.now(),
       this.#steps.adjust,
+      this.#deps.maxBytes(),
     )) {
       await this.#remove(records, ref);
     }

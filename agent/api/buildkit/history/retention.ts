@@ -4,7 +4,6 @@ import { msOf } from './filters.ts';
 
 const MAX_BUILDS = 100;
 const MAX_AGE_MS = 30 * 24 * 3_600_000;
-const MAX_BYTES = 128 * 1024 * 1024;
 
 /**
  * Returns the records that exceed the retention limits. The oldest records are evicted first. Pinned records never
@@ -14,6 +13,7 @@ export function expiredRecords(
   records: readonly BuildHistoryRecord[],
   nowMs: number,
   adjust: AdjustTime,
+  maxBytes: number,
 ): readonly BuildHistoryRecord[] {
   const completedMs = ({ completedAt }: BuildHistoryRecord) => adjust(msOf(completedAt));
   const ordered = records.toSorted(
@@ -23,7 +23,7 @@ export function expiredRecords(
   return ordered.filter((record, i) => {
     bytes += blobsOf(record).reduce((sum, { size }) => sum + size, 0);
     const isOld = !record.pinned && nowMs - completedMs(record) > MAX_AGE_MS;
-    return isOld || i >= MAX_BUILDS || bytes > MAX_BYTES;
+    return isOld || i >= MAX_BUILDS || bytes > maxBytes;
   });
 }
 

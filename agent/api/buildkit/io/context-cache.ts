@@ -1,13 +1,12 @@
 import { createHash } from 'node:crypto';
 import { existsSync } from 'node:fs';
-import { mkdir, readdir, rename, rm, stat, statfs, utimes, writeFile } from 'node:fs/promises';
+import { mkdir, readdir, rename, rm, stat, utimes, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Clock } from '../../../../shared/clock.ts';
 import type { CacheRecord } from '../../../builder/types.ts';
+import type { FreeSpace } from '../../../host/disk/free-space.ts';
 import { hasIndex } from './received-tree.ts';
 
-/** Maximum fraction of the disk that idle contexts can use. */
-const MAX_DISK_SHARE = 0.1;
 const MAX_DIRECTORIES = 32;
 
 type CacheEntry = Readonly<{
@@ -26,6 +25,7 @@ type CacheEntry = Readonly<{
 export class ContextCache {
   readonly #root: string;
   readonly #clock: Clock;
+  readonly #space: FreeSpace;
   readonly #bootMarker: string | undefined;
   #idle: Promise<Map<string, CacheEntry>> | undefined;
   #number = 0;
@@ -35,7 +35,8 @@ export class ContextCache {
    * host has rebooted. All contexts are then discarded, because they are not synced to disk and a power loss can leave
    * their files empty.
    */
-  constructor(root: string, clock: Clock, bootMarker?: string) {
+  constructor(root: string, clock: Clock, space: FreeSpace, bootMarker?: string) {
+    this.#space = space;
     this.#bootMarker = bootMarker;
     this.#root = root;
     this.#clock = clock;
@@ -100,9 +101,17 @@ export class ContextCache {
   }
 
   async diskFreeBytes(): Promise<number> {
-    await this.#open();
-    const { bavail, bsize } = await statfs(this.#root);
-    return bavail * bsize;
+    return this.#space.of(this.#root).freeBytes;
+  }
+
+  /** Runs a transfer into a directory of this cache, and aborts it before the disk becomes too full. */
+  whileSpaceIsFree<T>(signal: AbortSignal, work: (signal: AbortSignal) => Promise<T>): Promise<T> {
+    return this.#space.watch(this.#root, 'the build context', signal, work);
+  }
+
+  /** Removes the contexts that no build is using. */
+  async removeIdle(): Promise<void> {
+    await this.remove((await this.usage()).map(({ id }) => id));
   }
 
   async #remove(entry: CacheEntry): Promise<void> {
@@ -112,9 +121,8 @@ export class ContextCache {
 
   async #trim(): Promise<void> {
     const idle = await this.#open();
-    const { blocks, bsize } = await statfs(this.#root);
     const all = [...idle.values()].sort((a, b) => b.lastUsedMs - a.lastUsedMs);
-    let left = blocks * bsize * MAX_DISK_SHARE;
+    let left = this.#space.limitBytes('buildx-contexts', this.#root);
     for (const [i, entry] of all.entries()) {
       left -= entry.bytes;
       if (left < 0 || i >= MAX_DIRECTORIES) await this.#remove(entry);

@@ -9,7 +9,6 @@ import {
   openSync,
   renameSync,
   rmSync,
-  statfsSync,
   symlinkSync,
   utimesSync,
   writeSync,
@@ -28,9 +27,6 @@ const MAX_IN_FLIGHT = 128;
  * file count.
  */
 const MAX_REMEMBERED = 4_096;
-/** Fraction of the disk that must stay free. Free space is checked after every `SPACE_CHECK_INTERVAL_BYTES` written. */
-const MIN_FREE_SHARE = 0.02;
-const SPACE_CHECK_INTERVAL_BYTES = 64 * 1024 * 1024;
 
 const INDEX = 'index';
 const FILES = 'files';
@@ -62,7 +58,6 @@ export class ReceivedTree {
   #rest: IndexReader | undefined;
   readonly #inFlight = new Map<number, { stat: Stat; file: number | undefined }>();
   #isListed = false;
-  #uncheckedBytes = SPACE_CHECK_INTERVAL_BYTES;
   isDone = false;
   /** Files and bytes received in this transfer. */
   files = 0;
@@ -234,7 +229,7 @@ export class ReceivedTree {
     receiving.file ??= openSync(join(this.#root, stat.path), 'wx', permissions);
     const { file } = receiving;
     if (data.length > 0) {
-      this.#countBytes(data.length);
+      this.bytes += data.length;
       for (let at = 0; at < data.length; ) at += writeSync(file, data, at);
       return;
     }
@@ -245,19 +240,6 @@ export class ReceivedTree {
     closeSync(file);
     this.#inFlight.delete(id);
     this.files += 1;
-  }
-
-  #countBytes(length: number): void {
-    this.bytes += length;
-    this.#uncheckedBytes += length;
-    if (this.#uncheckedBytes < SPACE_CHECK_INTERVAL_BYTES) return;
-    this.#uncheckedBytes = 0;
-    const { blocks, bavail } = statfsSync(this.#root);
-    if (bavail >= blocks * MIN_FREE_SHARE) return;
-    throw new ShoalError(
-      'resource-exhausted',
-      `not enough free space for the build context: the disk that holds ${this.#root} is nearly full`,
-    );
   }
 
   #finish(): void {

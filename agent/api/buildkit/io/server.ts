@@ -9,6 +9,8 @@ import { SHOAL_VERSION } from '../../../../shared/version.ts';
 import type { Builder } from '../../../builder/types.ts';
 import type { DiskMonitor } from '../../../containers/disk/monitor.ts';
 import type { EventBus } from '../../../containers/events/events.ts';
+import { diskSpace } from '../../../host/disk/io/disk-space.ts';
+import { limitBytes } from '../../../host/disk/limits.ts';
 import type { FileTool } from '../../../host/file-tool/io/file-tool.ts';
 import { sha256 } from '../../../image/io/digest.ts';
 import type { Images } from '../../../image/types.ts';
@@ -59,7 +61,8 @@ export class BuildkitServer implements Http2Handler {
     this.#options = options;
     const { clock, log } = options.deps;
     const files = new HistoryDirectory(options.historyDir);
-    this.#history = new BuildHistory({ files, digest: sha256, clock, log });
+    const maxBytes = () => limitBytes('build-history', diskSpace(options.historyDir).totalBytes);
+    this.#history = new BuildHistory({ files, maxBytes, digest: sha256, clock, log });
   }
 
   serves(path: string): boolean {

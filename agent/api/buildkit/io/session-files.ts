@@ -104,8 +104,10 @@ export class SessionFiles implements FetchedContext {
     for (const path of missing) this.#paths.add(path);
     this.#isComplete = false;
     const open = (stop: AbortSignal) => this.#call(stop);
-    const options = { onlyAdds: !isFirst, signal };
-    const received = await thread.receive(open, this.#directory, options);
+    const directory = this.#directory;
+    const received = await folders.whileSpaceIsFree(signal, (limited) =>
+      thread.receive(open, directory, { onlyAdds: !isFirst, signal: limited }),
+    );
     this.#isComplete = true;
     this.#bytes = received.allBytes;
     if (key !== undefined) await this.#updateVersion(this.#directory, received);

@@ -150,6 +150,8 @@ function controlClient(
       link.unary(ControlService.checkDeployment, request, read(signal)),
     cancelRelease: (stack, signal) =>
       link.unary(ControlService.cancelRelease, { stack }, write(signal)),
+    pruneReleases: (request, signal) =>
+      link.unary(ControlService.pruneReleases, request, write(signal)),
     removeReleases: (stack, signal) =>
       link.unary(ControlService.removeReleases, { stack }, write(signal)),
     planService: (change, signal) =>

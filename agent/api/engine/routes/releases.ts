@@ -30,6 +30,7 @@ export function releaseRoutes(deps: Deps): Route[] {
     ['POST /stacks/{name}/check', (call) => check(deps, call)],
     ['POST /stacks/{name}/rollback', (call) => rollBack(deps, call)],
     ['POST /stacks/{name}/cancel', (call) => cancel(deps, call)],
+    ['POST /stacks/{name}/prune', (call) => prune(deps, call)],
     ['DELETE /stacks/{name}/releases', (call) => remove(deps, call)],
   ];
 }
@@ -137,6 +138,14 @@ async function check({ access }: Deps, call: Call): Promise<Reply> {
 async function cancel({ access }: Deps, { caller, params, signal }: Call): Promise<Reply> {
   const { release } = await access.control(caller).cancelRelease(params.name ?? '', signal);
   return json(releaseJson(release ?? ReleaseStatus.create()));
+}
+
+async function prune({ access }: Deps, { caller, params, query, signal }: Call): Promise<Reply> {
+  const keep = query.get('keep') ?? '';
+  if (!/^[1-9]\d{0,5}$/.test(keep))
+    throw new HttpError(400, `invalid parameter keep "${keep}": expected a positive number`);
+  const request = { stack: params.name ?? '', keep: Number(keep) };
+  return json({ Removed: (await access.control(caller).pruneReleases(request, signal)).removed });
 }
 
 const created = (body: CreatedReleaseJson): Reply => json(body);

@@ -14,16 +14,16 @@ import { join } from 'node:path';
 import type { Clock } from '../../../../shared/clock.ts';
 import { ShoalError } from '../../../../shared/errors.ts';
 import { ifNotFound } from '../../../../shared/io/if-not-found.ts';
-import { isNearlyFull } from '../../../host/disk/free-space.ts';
+import type { FreeSpace } from '../../../host/disk/free-space.ts';
 import { sha256 } from '../../../image/io/digest.ts';
+
+type Space = Pick<FreeSpace, 'require' | 'limitBytes'>;
 
 const DIGEST = /^sha256:([0-9a-f]{64})$/;
 const HOUR_MS = 3_600_000;
 /** A chunk that was used within this time is never evicted, because its build may not have started yet. */
 const IN_USE_MS = HOUR_MS;
 const UNUSED_MS = 30 * 24 * HOUR_MS;
-/** Maximum fraction of the disk for chunks. */
-const MAX_DISK_RATIO = 0.02;
 /** Fraction of the limit to which eviction reduces the chunks, so that the next chunk does not start another eviction. */
 const EVICTED_RATIO = 0.9;
 
@@ -34,13 +34,13 @@ const EVICTED_RATIO = 0.9;
 export class ContextChunks {
   readonly #directory: string;
   readonly #clock: Pick<Clock, 'now'>;
-  readonly #maxDiskRatio: number;
+  readonly #space: Space;
   /** Blocks that the last eviction left, plus those written since. */
   #usedBlocks = 0;
   #evictedAtMs = Number.NEGATIVE_INFINITY;
 
-  constructor(directory: string, clock: Pick<Clock, 'now'>, maxDiskRatio = MAX_DISK_RATIO) {
-    this.#maxDiskRatio = maxDiskRatio;
+  constructor(directory: string, clock: Pick<Clock, 'now'>, space: Space) {
+    this.#space = space;
     this.#directory = directory;
     this.#clock = clock;
   }
@@ -62,17 +62,15 @@ export class ContextChunks {
   async store(chunks: AsyncIterable<Uint8Array>, owner: string | undefined): Promise<void> {
     await mkdir(this.#directory, { recursive: true, mode: 0o700 });
     if (Math.abs(this.#clock.now() - this.#evictedAtMs) >= HOUR_MS) await this.#evict();
+    const { bsize } = await statfs(this.#directory);
+    const maxBlocks = this.#space.limitBytes('context-chunks', this.#directory) / bsize;
     let isFull = false;
     for await (const chunk of chunks) {
       // Read the rest of the upload, so that the client receives the error and can send the context as an archive.
       if (isFull) continue;
-      const disk = await statfs(this.#directory);
-      if (isNearlyFull(disk)) {
-        const message = `not enough disk space for the build context in ${this.#directory}`;
-        throw new ShoalError('resource-exhausted', message);
-      }
-      const needed = blocksOf(chunk.length, disk.bsize);
-      const fits = () => this.#usedBlocks + needed <= disk.blocks * this.#maxDiskRatio;
+      await this.#space.require(this.#directory, 'the build context', chunk.length);
+      const needed = blocksOf(chunk.length, bsize);
+      const fits = () => this.#usedBlocks + needed <= maxBlocks;
       if (!fits()) await this.#evict();
       isFull = !fits();
       if (isFull) continue;
@@ -99,6 +97,11 @@ export class ContextChunks {
     }
   }
 
+  /** Removes the chunks that no build can be using. */
+  async removeIdle(): Promise<void> {
+    await this.#evict(0).catch(ifNotFound(undefined));
+  }
+
   /** Removes all chunks. */
   clear(): Promise<void> {
     return rm(this.#directory, { recursive: true, force: true, maxRetries: 3 });
@@ -121,7 +124,9 @@ export class ContextChunks {
   }
 
   /** Removes old chunks, and the least recently used chunks that exceed the limit. */
-  async #evict(): Promise<void> {
+  async #evict(
+    keepBytes = this.#space.limitBytes('context-chunks', this.#directory),
+  ): Promise<void> {
     const nowMs = this.#clock.now();
     this.#evictedAtMs = nowMs;
     const files: { path: string; size: number; ageMs: number }[] = [];
@@ -130,8 +135,8 @@ export class ContextChunks {
       const file = await stat(path).catch(ifNotFound(undefined));
       if (file !== undefined) files.push({ path, size: file.size, ageMs: nowMs - file.mtimeMs });
     }
-    const { blocks, bsize } = await statfs(this.#directory);
-    let leftBlocks = blocks * this.#maxDiskRatio * EVICTED_RATIO;
+    const { bsize } = await statfs(this.#directory);
+    let leftBlocks = (keepBytes / bsize) * EVICTED_RATIO;
     let keptBlocks = 0;
     for (const { path, size, ageMs } of files.sort((a, b) => a.ageMs - b.ageMs)) {
       leftBlocks -= blocksOf(size, bsize);

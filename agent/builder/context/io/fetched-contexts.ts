@@ -1,9 +1,8 @@
-import { mkdir, mkdtemp, readdir, readFile, rm, stat, statfs } from 'node:fs/promises';
+import { mkdir, mkdtemp, readdir, readFile, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { Clock, Timer } from '../../../../shared/clock.ts';
 import { ShoalError } from '../../../../shared/errors.ts';
 import type { ProxySettings } from '../../../../shared/model/network/http-proxy.ts';
-import { isNearlyFull } from '../../../host/disk/free-space.ts';
+import type { FreeSpace } from '../../../host/disk/free-space.ts';
 import type { FileTool } from '../../../host/file-tool/io/file-tool.ts';
 import { compressionOf, decompressed, peek } from '../../../image/io/decompress.ts';
 import type { ClientSecrets } from '../../types.ts';
@@ -14,7 +13,6 @@ import { fetchRepository } from './git.ts';
 
 /** Maximum size of a Dockerfile or ignore file. Real files are far smaller. */
 const MAX_TEXT_BYTES = 8 * 1024 * 1024;
-const FREE_SPACE_CHECK_MS = 500;
 const TAR_HEADER_BYTES = 512;
 /** All files in a context are owned by root, regardless of their original owner. */
 const OWNER = '0:0';
@@ -26,7 +24,7 @@ export type FetchedContextsOptions = Readonly<{
   /** Downloads a file over HTTP. */
   download: (url: string, signal: AbortSignal) => AsyncIterable<Uint8Array>;
   proxies: ProxySettings;
-  clock: Clock;
+  space: Pick<FreeSpace, 'watch'>;
 }>;
 
 /** Stores build contexts in local directories. */
@@ -104,40 +102,17 @@ export class FetchedContexts implements Contexts {
     await this.open();
     signal.throwIfAborted();
     const directory = await mkdtemp(join(this.#options.folder, 'context-'));
-    const full = new AbortController();
-    const watch = this.#watchFreeSpace(directory, full);
     try {
-      return await fill(directory, AbortSignal.any([signal, full.signal]));
+      return await this.#options.space.watch(
+        this.#options.folder,
+        'the build context',
+        signal,
+        (limited) => fill(directory, limited),
+      );
     } catch (error) {
       await removeTree(directory);
-      throw full.signal.aborted ? full.signal.reason : error;
-    } finally {
-      watch.stop();
+      throw error;
     }
-  }
-
-  #watchFreeSpace(directory: string, full: AbortController): { stop: () => void } {
-    const { clock } = this.#options;
-    let timer: Timer | undefined;
-    let isOver = false;
-    const check = async () => {
-      if (isNearlyFull(await statfs(directory))) {
-        const message = `not enough disk space for the build context in ${this.#options.folder}`;
-        full.abort(new ShoalError('resource-exhausted', message));
-      } else if (!isOver) scheduleCheck();
-    };
-    const scheduleCheck = () => {
-      timer = clock.after(FREE_SPACE_CHECK_MS, () => {
-        check().catch((error: unknown) => full.abort(error));
-      });
-    };
-    scheduleCheck();
-    return {
-      stop: () => {
-        isOver = true;
-        timer?.cancel();
-      },
-    };
   }
 }
 

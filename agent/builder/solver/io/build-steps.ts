@@ -51,6 +51,8 @@ export type BuildStepsDeps = Readonly<{
   runtime: StepRuntime;
   mounts: StepMounter;
   remote: RemoteSources;
+  /** Runs work that writes snapshots and layers, and aborts it before the disk becomes too full. */
+  whileSpaceIsFree<T>(signal: AbortSignal, work: (signal: AbortSignal) => Promise<T>): Promise<T>;
   /** On-disk directory for the exclusive use of `BuildSteps`. */
   folder: string;
   random: Random;
@@ -110,7 +112,13 @@ export class BuildSteps implements Steps {
     });
   }
 
-  async run(step: Step, key: StepKey, work: StepWork): Promise<Files> {
+  run(step: Step, key: StepKey, work: StepWork): Promise<Files> {
+    return this.#deps.whileSpaceIsFree(work.signal, (signal) =>
+      this.#run(step, key, { ...work, signal }),
+    );
+  }
+
+  async #run(step: Step, key: StepKey, work: StepWork): Promise<Files> {
     if (step.work.kind === 'copy' && isIndependentOfBase(step.work) && work.base.snapshot !== '') {
       return this.#runLinked(step, key, work);
     }
@@ -129,7 +137,7 @@ export class BuildSteps implements Steps {
     const ownKey = await this.key(step, standaloneWork);
     const own =
       (!step.ignoresCache && cache.find(ownKey.text)) ||
-      (await this.run(step, ownKey, standaloneWork));
+      (await this.#run(step, ownKey, standaloneWork));
     const [from = ''] = await snapshots.directories(own.snapshot);
     return this.#createSnapshot(step, key, work, ({ folders: [to = ''] }) =>
       files.clone(from, to, work.signal),

@@ -1,4 +1,4 @@
-import { mkdirSync, statfsSync } from 'node:fs';
+import { mkdirSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import { Limiter } from '../../../../shared/async/limiter.ts';
@@ -9,6 +9,7 @@ import type { Random } from '../../../../shared/random.ts';
 import { StoppedRoots } from '../../../containers/runtime/mounts/io/container-root.ts';
 import type { OciRuntimeName } from '../../../containers/runtime/options.ts';
 import type { ContainerdClient } from '../../../host/containerd/io/containerd.ts';
+import type { FreeSpace } from '../../../host/disk/free-space.ts';
 import { FileTool } from '../../../host/file-tool/io/file-tool.ts';
 import type { ContainerdImages } from '../../../image/images.ts';
 import { ContentStore } from '../../../image/io/content.ts';
@@ -50,8 +51,7 @@ export type BuilderOptions = Readonly<{
   defaults: StepRuntimeOptions['defaults'];
   /** Must match the snapshotter of the image store. Defaults to `overlayfs`. */
   snapshotter?: string;
-  /** Maximum size of the cache. Defaults to a tenth of the disk. */
-  maxCacheBytes?: number;
+  space: FreeSpace;
   clock: Clock;
   random: Random;
   log: Log;
@@ -59,11 +59,10 @@ export type BuilderOptions = Readonly<{
 
 const STEPS_PER_CORE = 2;
 const MAX_CONFIGS = 16;
-const CACHE_DISK_RATIO = 0.1;
 
 /** Assembles a builder. The builder does no work until it is first used. */
 export function openBuilder(options: BuilderOptions): EngineBuilder {
-  const { client, stateDir, runDir, snapshotter = 'overlayfs', clock, random } = options;
+  const { client, stateDir, runDir, snapshotter = 'overlayfs', space, clock, random } = options;
   for (const directory of [stateDir, runDir])
     mkdirSync(directory, { recursive: true, mode: 0o711 });
   const content = new ContentStore(client);
@@ -80,10 +79,6 @@ export function openBuilder(options: BuilderOptions): EngineBuilder {
   const runtime = new StepRuntime({ ...options, runDir, stateDir });
   const mounter = new StepMounter(directories, files, join(stateDir, 'written'));
   const remote = new RemoteSources(join(stateDir, 'remote'), options.images, options.proxies);
-  const diskBytes = () => {
-    const { blocks, bsize } = statfsSync(stateDir);
-    return blocks * bsize;
-  };
   return new EngineBuilder({
     ...options,
     steps: new BuildSteps({
@@ -94,6 +89,8 @@ export function openBuilder(options: BuilderOptions): EngineBuilder {
       runtime,
       mounts: mounter,
       remote,
+      whileSpaceIsFree: async (signal, work) =>
+        space.watch(await content.directory(), 'the build', signal, work),
       folder: join(stateDir, 'texts'),
       random,
     }),
@@ -109,10 +106,7 @@ export function openBuilder(options: BuilderOptions): EngineBuilder {
     configs: new RecentCache(MAX_CONFIGS),
     platform: { os: 'linux', architecture: toOci(hostArchitecture()) },
     limiter: new Limiter(STEPS_PER_CORE * availableParallelism()),
-    diskFreeBytes: () => {
-      const { bavail, bsize } = statfsSync(stateDir);
-      return bavail * bsize;
-    },
-    mostBytes: () => options.maxCacheBytes ?? diskBytes() * CACHE_DISK_RATIO,
+    diskFreeBytes: () => space.of(stateDir).freeBytes,
+    mostBytes: () => space.limitBytes('build-cache', stateDir),
   });
 }

@@ -154,8 +154,8 @@ export async function startMember(
     log: log.with({ part: 'csi' }),
   });
   await csi.adopt();
-  const blobs = new BlobStore(parts.paths.shippedBlobs);
-  const packages = new PackageStore(parts.paths.upgrade);
+  const blobs = new BlobStore(parts.paths.shippedBlobs, parts.space);
+  const packages = new PackageStore(parts.paths.upgrade, parts.space);
   const sharing = new ImageSharing({
     packages: (digest) => packages.read(digest),
     shipped: (digest) => blobs.read(digest),

@@ -22,6 +22,7 @@ import {
 import type { LocalVolumes } from '../../../containers/volume/io/local-volumes.ts';
 import type { UnwrittenVolumes } from '../../../containers/volume/io/unwritten-volumes.ts';
 import type { VolumeCopies } from '../../../containers/volume/io/volume-copies.ts';
+import type { FreeSpace } from '../../../host/disk/free-space.ts';
 import type { ContainerdImages } from '../../../image/images.ts';
 import type { ImagePeers } from '../../../image/peers/types.ts';
 import type { ImageGate } from '../../../image/trust/types.ts';
@@ -77,6 +78,7 @@ export type HostParts = Readonly<{
   detachedCommand: ProxyLauncherOptions['place'];
   accessLog: ProxyControllerDeps['accessLog'];
   images: ContainerdImages;
+  space: FreeSpace;
   gate: ImageGate;
   plugins: ManagedPlugins;
   volumes: LocalVolumes;

@@ -6,6 +6,7 @@ import { ShoalError } from '../../../../shared/errors.ts';
 import { syncDirectory } from '../../../../shared/io/disk-sync.ts';
 import { writeStreamToFile } from '../../../../shared/io/write-stream.ts';
 import { namesIn } from '../../process/io/processes.ts';
+import type { FreeSpace } from '../free-space.ts';
 
 const DIGEST = /^[0-9a-f]{64}$/;
 
@@ -26,9 +27,11 @@ export type FileKind = Readonly<{
 export class DigestStore {
   readonly directory: string;
   readonly #kind: FileKind;
+  readonly #space: Pick<FreeSpace, 'checked'>;
   readonly #writing = new Set<string>();
 
-  constructor(directory: string, kind: FileKind) {
+  constructor(directory: string, kind: FileKind, space: Pick<FreeSpace, 'checked'>) {
+    this.#space = space;
     this.directory = directory;
     this.#kind = kind;
   }
@@ -55,19 +58,24 @@ export class DigestStore {
   }
 
   /**
-   * Stores a file durably. Throws ShoalError `invalid-argument` if it is too large or has another digest. A failed call
-   * leaves no file.
+   * Stores a file durably. Throws ShoalError `invalid-argument` if it is too large or has another digest, and
+   * `resource-exhausted` if the disk is nearly full. A failed call leaves no file.
    */
   async write(digest: string, chunks: Chunks): Promise<void> {
     const path = this.pathOf(digest);
-    const { isPrivate } = this.#kind;
+    const { isPrivate, noun } = this.#kind;
     const name = `partial-${randomUUID()}`;
     const partial = join(this.directory, name);
     this.#writing.add(name);
     try {
       await mkdir(this.directory, { recursive: true, mode: isPrivate ? 0o700 : 0o777 });
       const options = { mode: isPrivate ? 0o600 : 0o666, flush: true };
-      await writeStreamToFile(partial, verified(this.#kind, digest, chunks), options);
+      const data = this.#space.checked(
+        this.directory,
+        `the ${noun}`,
+        verified(this.#kind, digest, chunks),
+      );
+      await writeStreamToFile(partial, data, options);
       await rename(partial, path);
       await Promise.all([this.directory, dirname(this.directory)].map((it) => syncDirectory(it)));
     } finally {
@@ -80,10 +88,9 @@ export class DigestStore {
     return rm(join(this.directory, name), { recursive: true, force: true });
   }
 
-  /** Returns the size of the stored files, plus the maximum size of each write in progress. */
-  reservedBytes(): number {
-    const stored = this.names().reduce((sum, name) => sum + sizeOf(join(this.directory, name)), 0);
-    return stored + this.#writing.size * this.#kind.maxBytes;
+  /** Returns the size of the stored files, without the writes in progress. */
+  storedBytes(): number {
+    return this.names().reduce((sum, name) => sum + sizeOf(join(this.directory, name)), 0);
   }
 }
 

@@ -1,12 +1,17 @@
 import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { ifNotFound } from '../../../../shared/io/if-not-found.ts';
+import type { FreeSpace } from '../../disk/free-space.ts';
 import { DigestStore } from '../../disk/io/digest-store.ts';
 
 /** Stores the Debian packages of a cluster upgrade. */
 export class PackageStore extends DigestStore {
-  constructor(directory: string) {
-    super(directory, { noun: 'package', extension: '.deb', maxBytes: 2 ** 30, isPrivate: false });
+  constructor(directory: string, space: Pick<FreeSpace, 'checked'>) {
+    super(
+      directory,
+      { noun: 'package', extension: '.deb', maxBytes: 2 ** 30, isPrivate: false },
+      space,
+    );
   }
 
   /** Removes the packages and installer files that were last changed at or before the given time. */

@@ -50,6 +50,7 @@ export const METHOD_PERMISSIONS: Readonly<Record<AuthorizedPath, Rule>> = {
   '/shoal.v1.Control/CheckDeployment': 'by-object',
   '/shoal.v1.Control/CancelRelease': 'by-object',
   '/shoal.v1.Control/RemoveReleases': 'by-object',
+  '/shoal.v1.Control/PruneReleases': 'by-object',
   '/shoal.v1.Control/GetTaskSummary': 'by-object',
   '/shoal.v1.Control/GetTaskPage': 'by-object',
   '/shoal.v1.Control/ListCertificates': 'by-object',

@@ -1,4 +1,5 @@
 import type { Caller } from '../../../../shared/access/caller.ts';
+import { can } from '../../../../shared/access/can.ts';
 import type {
   FindVolumeHostRequest,
   TaskContainer,
@@ -10,8 +11,9 @@ import type { AuditTrail } from '../../audit/audit-log.ts';
 import { checkPermission, nameless } from '../permissions/method-permissions.ts';
 
 /**
- * Finds the address at which a node serves its volumes. Requires the permission to use hosts. Records the action in the
- * audit log, even if it is denied. Throws ShoalError `not-found` or `permission-denied`.
+ * Finds the address at which a node serves its volumes. Requires the permission to use hosts, or for a removal
+ * the permission to change the volume. Records the action in the audit log, even if it is denied. Throws
+ * ShoalError `not-found` or `permission-denied`.
  */
 export async function findVolumeHost(
   { store, audit }: Readonly<{ store: ReadView; audit: AuditTrail }>,
@@ -19,7 +21,10 @@ export async function findVolumeHost(
   { node, volume, action }: FindVolumeHostRequest,
 ): Promise<TaskContainer> {
   const place = async () => {
-    checkPermission(caller, 'use', nameless('host'));
+    const host = nameless('host');
+    if (action === 'remove' && !can(caller, 'use', host))
+      checkPermission(caller, 'change', { kind: 'volume', name: volume, labels: {} });
+    else checkPermission(caller, 'use', host);
     return { containerId: '', ...serverOf(find(store, 'node', node)) };
   };
   if (action === '') return place();

@@ -268,6 +268,11 @@ export function controlHandlers(methods: Methods, deps: ControlHandlerDeps) {
         deps.releasesFor(caller).cancel(request, signal),
       ),
     ),
+    pruneReleases: handleUnary(
+      methods.onLeader(ControlService.pruneReleases, (request, signal, caller) =>
+        deps.releasesFor(caller).prune(request, signal),
+      ),
+    ),
     removeReleases: handleUnary(
       methods.onLeader(ControlService.removeReleases, (request, signal, caller) =>
         deps.releasesFor(caller).remove(request, signal),

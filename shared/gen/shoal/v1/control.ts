@@ -54,6 +54,7 @@ import {
   CreateReleaseResponse,
   ListReleasesRequest,
   ListReleasesResponse,
+  PruneReleasesRequest,
   RemoveReleasesRequest,
   RemoveReleasesResponse,
 } from "./releases.ts";
@@ -6323,6 +6324,17 @@ export const ControlService = {
       Buffer.from(RemoveReleasesResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): RemoveReleasesResponse => RemoveReleasesResponse.decode(value),
   },
+  /** Removes the older releases of a stack, with the files that only they use. */
+  pruneReleases: {
+    path: "/shoal.v1.Control/PruneReleases" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: PruneReleasesRequest): Buffer => Buffer.from(PruneReleasesRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): PruneReleasesRequest => PruneReleasesRequest.decode(value),
+    responseSerialize: (value: RemoveReleasesResponse): Buffer =>
+      Buffer.from(RemoveReleasesResponse.encode(value).finish()),
+    responseDeserialize: (value: Buffer): RemoveReleasesResponse => RemoveReleasesResponse.decode(value),
+  },
   /** Returns the node that runs a task's container, and records the action in the audit log. Called by the local shoald. */
   findTaskContainer: {
     path: "/shoal.v1.Control/FindTaskContainer" as const,
@@ -6480,6 +6492,8 @@ export interface ControlServer extends UntypedServiceImplementation {
   cancelRelease: handleUnaryCall<CancelReleaseRequest, CancelReleaseResponse>;
   /** Removes the history of a stack, which also stops a release in progress. */
   removeReleases: handleUnaryCall<RemoveReleasesRequest, RemoveReleasesResponse>;
+  /** Removes the older releases of a stack, with the files that only they use. */
+  pruneReleases: handleUnaryCall<PruneReleasesRequest, RemoveReleasesResponse>;
   /** Returns the node that runs a task's container, and records the action in the audit log. Called by the local shoald. */
   findTaskContainer: handleUnaryCall<FindTaskContainerRequest, TaskContainer>;
   /**
@@ -7013,6 +7027,22 @@ export interface ControlClient extends Client {
   ): ClientUnaryCall;
   removeReleases(
     request: RemoveReleasesRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: RemoveReleasesResponse) => void,
+  ): ClientUnaryCall;
+  /** Removes the older releases of a stack, with the files that only they use. */
+  pruneReleases(
+    request: PruneReleasesRequest,
+    callback: (error: ServiceError | null, response: RemoveReleasesResponse) => void,
+  ): ClientUnaryCall;
+  pruneReleases(
+    request: PruneReleasesRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: RemoveReleasesResponse) => void,
+  ): ClientUnaryCall;
+  pruneReleases(
+    request: PruneReleasesRequest,
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: RemoveReleasesResponse) => void,

@@ -116,6 +116,12 @@ export interface RemoveReleasesRequest {
   stack: string;
 }
 
+export interface PruneReleasesRequest {
+  stack: string;
+  /** Replaces the usual number of retained releases for this call. At least 1. */
+  keep: number;
+}
+
 export interface RemoveReleasesResponse {
   removed: number;
 }
@@ -1254,6 +1260,73 @@ export const RemoveReleasesRequest: MessageFns<RemoveReleasesRequest> = {
   fromPartial(object: DeepPartial<RemoveReleasesRequest>): RemoveReleasesRequest {
     const message = createBaseRemoveReleasesRequest();
     message.stack = object.stack ?? "";
+    return message;
+  },
+};
+
+function createBasePruneReleasesRequest(): PruneReleasesRequest {
+  return { stack: "", keep: 0 };
+}
+
+export const PruneReleasesRequest: MessageFns<PruneReleasesRequest> = {
+  encode(message: PruneReleasesRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.stack !== "") {
+      writer.uint32(10).string(message.stack);
+    }
+    if (message.keep !== 0) {
+      writer.uint32(16).uint32(message.keep);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): PruneReleasesRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBasePruneReleasesRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.stack = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.keep = reader.uint32();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<PruneReleasesRequest>): PruneReleasesRequest {
+    return PruneReleasesRequest.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<PruneReleasesRequest>): PruneReleasesRequest {
+    const message = createBasePruneReleasesRequest();
+    message.stack = object.stack ?? "";
+    message.keep = object.keep ?? 0;
     return message;
   },
 };

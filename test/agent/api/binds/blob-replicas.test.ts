@@ -12,6 +12,7 @@ import { type Caller, SOCKET_CALLER } from '../../../../shared/access/caller.ts'
 import { Node, Secret } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { silentLog } from '../../../../shared/log.ts';
 import { digestOf } from '../../../../shared/shipped/io/package.ts';
+import { fakeSpace } from '../../../support/disk.ts';
 import { ManualClock } from '../../../support/manual-clock.ts';
 
 const DATA = Buffer.from('encrypted files');
@@ -33,7 +34,7 @@ function managers(t: ExecutionContext) {
   const reachable = new Map<string, Dispatch>();
   const base = { headers: {}, hold: () => undefined, signal };
   const manager = (id: string) => {
-    const blobs = new BlobStore(join(directory, id));
+    const blobs = new BlobStore(join(directory, id), fakeSpace());
     const replicas = new BlobReplicas({
       blobs,
       manager: () => control,

@@ -12,6 +12,7 @@ import { EngineServer } from '../../../../agent/api/engine/io/server.ts';
 import { systemClock } from '../../../../shared/io/system.ts';
 import { silentLog } from '../../../../shared/log.ts';
 import { BuildClient } from '../../../support/build-client.ts';
+import { fakeSpace } from '../../../support/disk.ts';
 import { FileSender } from '../../../support/file-sender.ts';
 
 const never = new AbortController().signal;
@@ -48,7 +49,7 @@ async function setUp(t: ExecutionContext) {
     kept,
     sender,
     session: await sessions.wait('s', never),
-    folders: new ContextCache(kept, systemClock),
+    folders: new ContextCache(kept, systemClock, fakeSpace()),
     thread: new TreeThread(),
   };
 }
@@ -74,7 +75,10 @@ test('a second build fetches only what has changed, also after a restart', async
   t.is((await folders.usage())[0]?.sizeBytes, 100_012);
 
   await writeFile(join(client, 'b'), 'bb');
-  const later = new SessionFiles({ ...options, folders: new ContextCache(kept, systemClock) });
+  const later = new SessionFiles({
+    ...options,
+    folders: new ContextCache(kept, systemClock, fakeSpace()),
+  });
   t.is(await readFile(join(await later.directory(['.'], never), 'b'), 'utf8'), 'bb');
   t.is(sender.transfers[1]?.bytes, 2);
   await later.close();

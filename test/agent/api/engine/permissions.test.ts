@@ -2,6 +2,7 @@ import test from 'ava';
 import { accessLogRoutes } from '../../../../agent/api/access-log/routes.ts';
 import { blobRoutes } from '../../../../agent/api/binds/blob-routes.ts';
 import { bindSourceRoutes } from '../../../../agent/api/binds/source-routes.ts';
+import { diskUsageRoutes } from '../../../../agent/api/disk-usage/routes.ts';
 import type { EngineDeps } from '../../../../agent/api/engine/deps.ts';
 import { engineDispatch, type RawRequest } from '../../../../agent/api/engine/dispatch.ts';
 import { checkRoute, UNRESTRICTED_ROUTES } from '../../../../agent/api/engine/permissions.ts';
@@ -9,6 +10,7 @@ import { engineRoutes } from '../../../../agent/api/engine/routes/all.ts';
 import { empty } from '../../../../agent/api/http/http.ts';
 import { maintenanceRoutes } from '../../../../agent/api/maintenance/routes.ts';
 import { recommendationRoutes } from '../../../../agent/api/recommend/routes.ts';
+import { volumeRoutesOfNodes } from '../../../../agent/api/relay/volume-routes.ts';
 import { type Caller, SOCKET_CALLER } from '../../../../shared/access/caller.ts';
 import { isShoalError } from '../../../../shared/errors.ts';
 
@@ -17,6 +19,8 @@ const ROUTES = [
   ...recommendationRoutes({} as never),
   ...bindSourceRoutes({} as never),
   ...accessLogRoutes({} as never),
+  ...diskUsageRoutes({} as never),
+  ...volumeRoutesOfNodes(engineRoutes({} as EngineDeps), {} as never),
   ...blobRoutes({} as never),
   ...maintenanceRoutes({} as never),
 ].map(([pattern]) => pattern);
@@ -47,7 +51,7 @@ test('every unrestricted route exists in the route table', (t) => {
 
 test('checkRoute() denies routes that reach the host to callers without host access', (t) => {
   const reachesHost =
-    /^\w+ \/(containers|exec|images|build|commit|volumes\/(prune|\{name\}\/(state|archive))|system|session|grpc|doctor|metrics|cluster\/(backup|restore)|swarm\/(init|join|leave|unlock$)|networks\/(prune|\{id\}\/))/;
+    /^\w+ \/(nodes\/\{node\}\/volumes\/\{name\}\/|containers|exec|images|build|commit|volumes\/(prune|\{name\}\/(state|archive))|system|session|grpc|doctor|metrics|cluster\/(backup|restore)|swarm\/(init|join|leave|unlock$)|networks\/(prune|\{id\}\/))/;
   for (const role of ['viewer', 'operator'] as const) {
     const open = ROUTES.filter((route) => isOpen(caller({ role }), route));
     t.true(open.length > 40);

@@ -10,6 +10,7 @@ import {
 import { ContextChunks } from '../../../../agent/builder/context/io/context-chunks.ts';
 import { sha256 } from '../../../../agent/image/io/digest.ts';
 import { isShoalError } from '../../../../shared/errors.ts';
+import { fakeSpace } from '../../../support/disk.ts';
 import fc from '../../../support/properties.ts';
 
 const DAY_MS = 86_400_000;
@@ -20,7 +21,11 @@ function openChunks(t: ExecutionContext) {
   const directory = mkdtempSync(join(tmpdir(), 'shoal-chunks-'));
   t.teardown(() => rmSync(directory, { recursive: true, force: true }));
   const time = { nowMs: Date.now() };
-  return { chunks: new ContextChunks(directory, { now: () => time.nowMs }), directory, time };
+  return {
+    chunks: new ContextChunks(directory, { now: () => time.nowMs }, fakeSpace()),
+    directory,
+    time,
+  };
 }
 
 test('a chunk is stored for its owner only, and a damaged chunk is missing', async (t) => {
@@ -53,7 +58,7 @@ test('chunks that no build has used for 30 days are evicted', async (t) => {
 
 test('tiny chunks count one block each, and only chunks that are not in use are evicted for them', async (t) => {
   const { directory, time } = openChunks(t);
-  const tenBlocks = 10.5 / statfsSync(directory).blocks;
+  const tenBlocks = fakeSpace(() => ({ totalBytes: 50 * 10.5 * statfsSync(directory).bsize }));
   const chunks = new ContextChunks(directory, { now: () => time.nowMs }, tenBlocks);
   const upload = stream(...'abcdefghijklmnop');
   await t.throwsAsync(chunks.store(upload, 'shop'), { code: 'resource-exhausted' });

@@ -20,9 +20,9 @@ import type { FetchedContext } from '../../../../agent/builder/context/types.ts'
 import type { ClientSecrets } from '../../../../agent/builder/types.ts';
 import { FileTool } from '../../../../agent/host/file-tool/io/file-tool.ts';
 import { isShoalError, ShoalError } from '../../../../shared/errors.ts';
-import { systemClock } from '../../../../shared/io/system.ts';
 import { NO_PROXIES } from '../../../../shared/model/network/http-proxy.ts';
 import { sanitized } from '../../../support/c-programs.ts';
+import { fakeSpace } from '../../../support/disk.ts';
 
 const test = anyTest as TestFn;
 const root = mkdtempSync(join(tmpdir(), 'shoal-context-'));
@@ -42,7 +42,7 @@ const contexts = new FetchedContexts({
     yield found.subarray(3);
   },
   proxies: NO_PROXIES,
-  clock: systemClock,
+  space: fakeSpace(),
 });
 let server: Server;
 

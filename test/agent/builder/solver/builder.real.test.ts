@@ -1,4 +1,5 @@
 // Tests the build engine on a private containerd, covering steps, the cache, and running the built images immediately.
+
 import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
 import {
@@ -33,6 +34,7 @@ import { silentLog } from '../../../../shared/log.ts';
 import { NO_PROXIES } from '../../../../shared/model/network/http-proxy.ts';
 import { buildRequest, folderContext } from '../../../support/build-plans.ts';
 import { soon, TestHost } from '../../../support/container-host.ts';
+import { fakeSpace, HEALTHY_DISK } from '../../../support/disk.ts';
 import { startDockerRegistry } from '../../../support/docker-registry.ts';
 
 const test = anyTest as TestFn;
@@ -40,9 +42,12 @@ let host: TestHost;
 let builder: EngineBuilder;
 const builders: EngineBuilder[] = [];
 
+const disk = { freeBytes: HEALTHY_DISK.freeBytes };
+
 function open(): EngineBuilder {
   const { folder, name, cgroupParent } = host.daemon;
   const made = openBuilder({
+    space: fakeSpace(() => disk),
     gate: { admit: async () => undefined },
     client: host.daemon.client(),
     images: host.images,
@@ -751,4 +756,28 @@ test.serial('a build can copy from an image that was removed and loaded again', 
     const { output } = await build('FROM box:1\nCOPY --from=back:1 /back /copy\nRUN cat /copy');
     t.is(output, 'back\n');
   }
+});
+
+test.serial('the cache counts files and layers, and frees only what no image has', async (t) => {
+  await builder.prune({ all: true, filters: {} });
+  const dockerfile = `FROM box:1\nRUN head -c 1000000 /dev/zero >/kept`;
+  await build(dockerfile, {}, ['kept:1']);
+  await build(`FROM box:1\nRUN head -c 1000000 /dev/zero >/gone`, {}, ['gone:1']);
+  t.is(await builder.ownBytes(), 0);
+  await host.images.remove('gone:1', { force: true, inUse: () => undefined });
+  t.is(Math.round((await builder.ownBytes()) / 1e6), 2);
+  await builder.freeSpace(Number.POSITIVE_INFINITY);
+  t.deepEqual(
+    (await builder.usage()).map(({ isShared }) => isShared),
+    [true],
+  );
+
+  t.teardown(() => {
+    disk.freeBytes = HEALTHY_DISK.freeBytes;
+  });
+  disk.freeBytes = 0;
+  await t.notThrowsAsync(build(dockerfile, {}, ['kept:1']), 'a cached build needs no space');
+  await t.throwsAsync(build(`${dockerfile}\nRUN true`), {
+    message: /not enough disk space for the build/,
+  });
 });

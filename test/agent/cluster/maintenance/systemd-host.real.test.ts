@@ -11,6 +11,7 @@ import {
 import { PackageStore } from '../../../../agent/host/packages/io/package-store.ts';
 import type { OutdatedProcess } from '../../../../agent/host/process/io/outdated-processes.ts';
 import { NodeMaintenance } from '../../../../shared/gen/shoal/v1/maintenance.ts';
+import { fakeSpace } from '../../../support/disk.ts';
 import { fakePackage, fakePrograms } from '../../../support/fake-system.ts';
 
 const root = mkdtempSync(join(tmpdir(), 'shoal-host-'));
@@ -21,7 +22,7 @@ writeFileSync(join(root, 'pid'), '1');
 test.after.always(() => rmSync(root, { recursive: true }));
 
 function hostWith(options: Partial<SystemdHostOptions> = {}) {
-  const packages = new PackageStore(mkdtempSync(join(root, 'packages-')));
+  const packages = new PackageStore(mkdtempSync(join(root, 'packages-')), fakeSpace());
   const host = new SystemdHost({
     allowed: ['upgrade', 'reboot'],
     bootId: 'boot',

@@ -1,6 +1,7 @@
 import test from 'ava';
 import {
   NO_TASK_DEFAULTS,
+  withLogLimit,
   withTaskDefaults,
 } from '../../../../agent/containers/common/task-defaults.ts';
 import { Task } from '../../../../shared/gen/shoal/v1/objects.ts';
@@ -54,4 +55,14 @@ test("the host's log options apply only to the host's log driver", (t) => {
   };
   t.deepEqual(logDriver({}), { name: 'local', options: DEFAULTS.logOptions });
   t.deepEqual(logDriver({ logDriver: { name: 'none' } }), { name: 'none', options: {} });
+});
+
+test('withLogLimit() lowers only a default size that is too large for the disk', (t) => {
+  const options = (mib: number, given: Partial<typeof NO_TASK_DEFAULTS> = {}) =>
+    withLogLimit({ ...NO_TASK_DEFAULTS, ...given }, mib << 20).logOptions;
+  t.deepEqual(options(30), {});
+  t.deepEqual(options(15), { 'max-size': '5120k' });
+  t.deepEqual(options(15, { logDriver: 'syslog' }), { 'cache-max-size': '3072k' });
+  t.deepEqual(options(15, { logDriver: 'none' }), {});
+  t.deepEqual(options(15, { logOptions: { 'max-size': '1g' } }), { 'max-size': '1g' });
 });

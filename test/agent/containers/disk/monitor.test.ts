@@ -2,11 +2,11 @@ import test from 'ava';
 import { withDiskGuard } from '../../../../agent/api/engine/disk-guard.ts';
 import type { Call } from '../../../../agent/api/http/http.ts';
 import { DiskMonitor } from '../../../../agent/containers/disk/monitor.ts';
-import type { DiskUsage } from '../../../../agent/containers/disk/pressure.ts';
 import { LocalEventBus } from '../../../../agent/containers/events/events.ts';
+import type { DiskUsage } from '../../../../agent/host/disk/pressure.ts';
 import { DISK_FULL_MESSAGE } from '../../../../manager/raft/node/full-disk.ts';
 import { silentLog } from '../../../../shared/log.ts';
-import { HEALTHY_DISK } from '../../../support/disk.ts';
+import { fakeSpace, HEALTHY_DISK } from '../../../support/disk.ts';
 import { ManualClock } from '../../../support/manual-clock.ts';
 
 class Host {
@@ -15,6 +15,7 @@ class Host {
   usage: Partial<DiskUsage> = {};
   releases = 0;
   readonly disk = new DiskMonitor({
+    space: fakeSpace(),
     read: () => [{ ...HEALTHY_DISK, ...this.usage }],
     settings: {},
     reserve: { replenish: async () => undefined, ensureHeadroom: () => void this.releases++ },

@@ -7,6 +7,7 @@ import { PassThrough, Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import test, { type ExecutionContext } from 'ava';
 import { DigestStore } from '../../../../agent/host/disk/io/digest-store.ts';
+import { fakeSpace } from '../../../support/disk.ts';
 
 const digestOf = (content: string) => createHash('sha256').update(content).digest('hex');
 
@@ -14,20 +15,20 @@ async function openStore(t: ExecutionContext): Promise<DigestStore> {
   const root = await mkdtemp(join(tmpdir(), 'shoal-digests-'));
   t.teardown(() => rm(root, { recursive: true }));
   const kind = { noun: 'package', extension: '.deb', maxBytes: 2 ** 20, isPrivate: true };
-  return new DigestStore(join(root, 'store'), kind);
+  return new DigestStore(join(root, 'store'), kind, fakeSpace());
 }
 
-test('a file reserves the maximum size while it is written, and is then listed', async (t) => {
+test('a file is listed only when it is complete', async (t) => {
   const store = await openStore(t);
   const digest = digestOf('content');
   const upload = new PassThrough();
   const written = store.write(digest, upload);
-  t.deepEqual([store.has(digest), store.names(), store.reservedBytes()], [false, [], 2 ** 20]);
+  t.deepEqual([store.has(digest), store.names(), store.storedBytes()], [false, [], 0]);
   t.throws(() => store.read(digest), { code: 'not-found' });
   upload.end('content');
   await written;
   t.deepEqual(
-    [store.has(digest), store.names(), store.reservedBytes()],
+    [store.has(digest), store.names(), store.storedBytes()],
     [true, [`${digest}.deb`], 7],
   );
   t.is(await text(store.read(digest)), 'content');
@@ -46,5 +47,5 @@ test('rejected writes leave no file', async (t) => {
   await rejects('../other', 'content', /invalid SHA-256 digest/);
   await rejects(digestOf('other'), 'content', /wrong digest/);
   t.deepEqual(readdirSync(store.directory), []);
-  t.is(store.reservedBytes(), 0);
+  t.is(store.storedBytes(), 0);
 });

@@ -329,6 +329,29 @@ test('configs and shipped files stay with their release, and are collected after
   );
 });
 
+test('pruning removes old releases with their shipped files, and keeps a rollback target', async (t) => {
+  const world = t.context;
+  for (let version = 1; version <= 5; version++) {
+    await create(world, 'secret', `shop_bind.${version}`, { [SHIPPED_LABEL]: './site' });
+    await world.deploy([mounting(version, `shop_bind.${version}`)]);
+  }
+  await world.deploy([spec('web', 'bad:6')]);
+  world.cluster.rollbackTargets = 2;
+  const prune = (keep: number, caller?: Caller) => world.api(caller).prune({ stack: STACK, keep });
+  await t.throwsAsync(prune(2, user('viewer', 'shop')), { code: 'permission-denied' });
+  await t.throwsAsync(prune(2, user('operator', 'blog')));
+  await t.throwsAsync(prune(0), { code: 'invalid-argument' });
+  t.deepEqual(await prune(2, user('operator', 'shop')), { removed: 3 });
+  t.deepEqual(
+    [world.history().map(({ number }) => number), world.store.count('secret')],
+    [[6, 5, 4], 2],
+  );
+  await world.rollBack(4);
+  t.is(containerOf(world)?.secrets[0]?.secretName, 'shop_bind.4');
+  await world.submit([web(8)]);
+  await t.throwsAsync(prune(1), { message: /has a release in progress/ });
+});
+
 test('failed releases push no successful one out of the history', async (t) => {
   const world = t.context;
   await world.deploy([web(1)]);

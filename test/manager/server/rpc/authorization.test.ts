@@ -64,6 +64,7 @@ const EXPECTED: Readonly<Record<string, string>> = {
   'Control/CheckDeployment': '                        no  no  yes yes',
   'Control/CancelRelease': '                          no  no  yes yes',
   'Control/RemoveReleases': '                         no  no  yes yes',
+  'Control/PruneReleases': '                          no  no  yes yes',
   'Control/PlanService': '                            no  no  yes yes',
   'Control/ListCertificates': '                       no  no  yes yes',
   'Control/ListVolumeLocations': '                    no  no  yes yes',

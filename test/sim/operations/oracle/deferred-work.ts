@@ -4,7 +4,6 @@ import type { Observer } from '../world/environment.ts';
 import type { World } from '../world/world.ts';
 
 /** Number of successful releases that the history keeps. */
-const ROLLBACK_TARGETS = 10;
 
 /** The settings that the operator changes both manually and with releases. */
 const SETTINGS: Readonly<Record<string, (spec: ServiceSpec | undefined) => unknown>> = {
@@ -70,7 +69,7 @@ export function deferredWorkRule(world: World): Observer {
         const successful = kept.filter(
           ({ state, kind }) => state === 'deployed' && kind !== 'undo',
         );
-        if (kept.length > 0 && successful.length < ROLLBACK_TARGETS)
+        if (kept.length > 0 && successful.length < world.rollbackTargets)
           fail(`failed releases have pushed release ${object.number} out of the history`);
       }
     },

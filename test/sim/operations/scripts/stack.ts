@@ -12,7 +12,7 @@ import { type SpecOptions, stackSpec } from '../specs.ts';
 import type { Code } from '../world/environment.ts';
 import type { World } from '../world/world.ts';
 
-type Api = Pick<Releases, 'create' | 'list' | 'check' | 'cancel' | 'remove'>;
+type Api = Pick<Releases, 'create' | 'list' | 'check' | 'cancel' | 'prune' | 'remove'>;
 
 const MONITOR_NS = 100e6;
 const CHECK_MS = 10;
@@ -66,6 +66,7 @@ export class StackFixture {
       list: (request) => call((api) => api.list(request)),
       check: (request) => call((api) => api.check(request)),
       cancel: (request) => call((api) => api.cancel(request)),
+      prune: (request) => call((api) => api.prune(request)),
       remove: (request) => call((api) => api.remove(request)),
     };
   }

@@ -80,6 +80,8 @@ export class World implements Environment {
     error: (text, fields) => this.fail('no errors', `${text} ${JSON.stringify(fields)}`),
     with: () => this.log,
   };
+  /** Number of successful releases that a history must keep. A test that prunes a history lowers it. */
+  rollbackTargets = 10;
   store = new Store();
   managers: Host[] = [];
   term: Term | undefined;

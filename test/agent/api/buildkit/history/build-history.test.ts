@@ -43,7 +43,13 @@ class Parts {
   /** Reopens the history, as after a restart. */
   open(): BuildHistory {
     const files = new HistoryDirectory(join(this.folder, 'history'));
-    this.history = new BuildHistory({ files, digest: sha256, clock: this.clock, log: silentLog });
+    this.history = new BuildHistory({
+      files,
+      maxBytes: () => 128 << 20,
+      digest: sha256,
+      clock: this.clock,
+      log: silentLog,
+    });
     return this.history;
   }
 

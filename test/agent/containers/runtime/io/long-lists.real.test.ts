@@ -1,4 +1,5 @@
 // Tests lists that exceed containerd's maximum response size of 16 MiB.
+
 import { createHash } from 'node:crypto';
 import { rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -18,6 +19,7 @@ import {
   TasksService,
 } from '../../../../../shared/gen/containerd/tasks.ts';
 import { TestContainerd } from '../../../../support/containerd.ts';
+import { fakeSpace } from '../../../../support/disk.ts';
 
 const PLATFORM = { os: 'linux', architecture: 'amd64' };
 
@@ -49,6 +51,7 @@ test('the runtime opens with 24 MiB of records and lists images in parts', async
     const store = new ImageStore(client, new ContentStore(client), {
       snapshotter: 'overlayfs',
       platform: PLATFORM,
+      space: fakeSpace(),
     });
     const digests = ['a', 'b'].map((text) => createHash('sha256').update(text).digest('hex'));
     for (const digest of digests) {
@@ -121,7 +124,7 @@ test("a list that exceeds containerd's message size is fetched in parts", async 
   });
   const ids = Array.from({ length: 100 }, (_, n) => `c${n}`);
   t.deepEqual([...(await containers.tasks([...ids, 'gone'])).keys()].sort(), ids.sort());
-  const options = { snapshotter: 'overlayfs', platform: PLATFORM };
+  const options = { snapshotter: 'overlayfs', platform: PLATFORM, space: fakeSpace() };
   const store = new ImageStore(client, new ContentStore(client), options);
   t.deepEqual(
     (await store.names()).map(({ name }) => name),

@@ -34,4 +34,14 @@ test('volume requests find a node by name, require the permission to use hosts a
   t.true(isShoalError(await t.throwsAsync(find('h9', '')), 'not-found'));
   t.true(isShoalError(await t.throwsAsync(find('h2', 'copy-to', VIEWER)), 'permission-denied'));
   t.deepEqual(noted, [{ action: 'copy-to', kind: 'volume', name: 'data', id: 'h2' }]);
+
+  const owner = (prefix: string) =>
+    ({ ...VIEWER, role: 'operator', scope: [{ prefixes: [prefix], labels: [] }] }) as const;
+  t.like(await find('h2', 'remove', owner('da')), { nodeId: NODE.id });
+  for (const [action, caller] of [
+    ['remove', owner('shop')],
+    ['remove', VIEWER],
+    ['copy-from', owner('da')],
+  ] as const)
+    await t.throwsAsync(find('h2', action, caller), { code: 'permission-denied' });
 });

@@ -5,7 +5,7 @@ import {
   nearlyFullReason,
   type PressureCause,
   type PressureSettings,
-} from '../../../../agent/containers/disk/pressure.ts';
+} from '../../../../agent/host/disk/pressure.ts';
 import { MIB } from '../../../../shared/docker/units.ts';
 import { HEALTHY_DISK } from '../../../support/disk.ts';
 

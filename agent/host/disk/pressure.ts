@@ -11,6 +11,8 @@ export type DiskUsage = Readonly<{
   isWritable: boolean;
 }>;
 
+export type DiskSpace = Omit<DiskUsage, 'path' | 'isWritable'>;
+
 /** A minimum of free bytes or inodes, as an absolute amount or as a percentage of the file system's total. */
 export type Threshold = Readonly<{ amount: number }> | Readonly<{ percent: number }>;
 
@@ -83,17 +85,24 @@ export function nearlyFullReason(
   settings: PressureSettings,
   wasNearlyFull: boolean,
 ): string | undefined {
-  // A threshold that is a large share of the disk must not make an empty disk nearly full.
-  const limitOf = (minimum: number, total: number) =>
-    Math.floor(Math.min(minimum * WARNING_FACTOR, minimum + (total - minimum) / 4));
+  const { bytes, inodes } = nearlyFullLevels(disk, settings);
   const factor = wasNearlyFull ? WARNING_RECOVERY_FACTOR : 1;
-  const bytes = limitOf(minFreeBytes(disk, settings), disk.totalBytes);
   if (disk.freeBytes < bytes * factor)
     return `the disk of ${disk.path} is nearly full (about ${formatBinarySize(bytes, ' ')} or less free)`;
-  const inodes = limitOf(minFreeInodes(disk, settings), disk.totalInodes);
   return disk.freeInodes < inodes * factor
     ? `the disk of ${disk.path} is running out of inodes (about ${inodes} or fewer free)`
     : undefined;
+}
+
+/** Returns the free space and inodes below which a disk is nearly full. */
+export function nearlyFullLevels(disk: DiskSpace, settings: PressureSettings) {
+  // A threshold that is a large share of the disk must not make an empty disk nearly full.
+  const levelOf = (minimum: number, total: number) =>
+    Math.floor(Math.min(minimum * WARNING_FACTOR, minimum + (total - minimum) / 4));
+  return {
+    bytes: levelOf(minFreeBytes(disk, settings), disk.totalBytes),
+    inodes: levelOf(minFreeInodes(disk, settings), disk.totalInodes),
+  };
 }
 
 export function remedyFor({ isWritable }: DiskUsage): string {
@@ -108,18 +117,18 @@ export function usageText(disk: DiskUsage): string {
 }
 
 /** Returns the free space and inodes that optional writes must leave, so that they neither cause nor prolong pressure. */
-export function keptFree(disk: DiskUsage, settings: PressureSettings) {
+export function keptFree(disk: DiskSpace, settings: PressureSettings) {
   return {
     keptBytes: Math.ceil(Math.max(minFreeBytes(disk, settings) * RECOVERY_FACTOR, MIN_KEPT_BYTES)),
     keptInodes: Math.ceil(minFreeInodes(disk, settings) * RECOVERY_FACTOR),
   };
 }
 
-function minFreeBytes({ totalBytes }: DiskUsage, { minFree }: PressureSettings): number {
+function minFreeBytes({ totalBytes }: DiskSpace, { minFree }: PressureSettings): number {
   return minimumOf(minFree, totalBytes, DEFAULT_MAX_BYTES);
 }
 
-function minFreeInodes({ totalInodes }: DiskUsage, settings: PressureSettings): number {
+function minFreeInodes({ totalInodes }: DiskSpace, settings: PressureSettings): number {
   return minimumOf(settings.minFreeInodes, totalInodes, DEFAULT_MAX_INODES);
 }
 

@@ -1,0 +1,23 @@
+import { MIB } from '../../../shared/docker/units.ts';
+
+type Limit = Readonly<{ percent: number; maxBytes?: number }>;
+
+/** The maximum size of each store, as a percentage of its disk. `docs/reference/disk-usage.md` has the same numbers. */
+const LIMITS = {
+  'shipped-files': { percent: 20, maxBytes: 4096 * MIB },
+  'build-cache': { percent: 10 },
+  'buildx-contexts': { percent: 5 },
+  'context-chunks': { percent: 2 },
+  'access-log': { percent: 2, maxBytes: 256 * MIB },
+  'build-history': { percent: 1, maxBytes: 128 * MIB },
+  /** The default for one container. The log driver's own default applies if it is smaller. */
+  'container-log': { percent: 1 },
+} as const satisfies Record<string, Limit>;
+
+export type LimitedStore = keyof typeof LIMITS;
+
+/** Returns the maximum size of a store on a disk of `totalBytes`. */
+export function limitBytes(store: LimitedStore, totalBytes: number): number {
+  const { percent, maxBytes = Number.POSITIVE_INFINITY }: Limit = LIMITS[store];
+  return Math.min(maxBytes, Math.floor((totalBytes * percent) / 100));
+}

@@ -1,0 +1,26 @@
+import { DISK_USAGE_PATH, type DiskUsageJson } from '../../shared/docker/api/disk-usage.ts';
+import { command } from '../command-line/command.ts';
+import { EngineError } from '../engine/io/engine.ts';
+import { diskUsageText } from '../output/disk-usage.ts';
+import { printOutput, warn } from '../output/io/output.ts';
+
+export const nodeDf = command({
+  name: 'df',
+  about: "Show what uses each node's disk, and the commands that free it",
+  takes: '[NODE...]',
+  examples: ['shoal node df', 'shoal node df h2 --format json'],
+  async run({ engine, flags, rest }) {
+    const query = new URLSearchParams(rest.map((name): [string, string] => ['node', name]));
+    const { Nodes, Warnings } = await engine
+      .get<DiskUsageJson>(`${DISK_USAGE_PATH}?${query}`)
+      .catch((cause: unknown) => {
+        if (!(cause instanceof EngineError && cause.message === 'page not found')) throw cause;
+        throw new Error(
+          'this daemon cannot report disk usage: upgrade it, or use "docker system df"',
+          { cause },
+        );
+      });
+    printOutput(flags, { json: Nodes, text: diskUsageText(Nodes) });
+    for (const warning of Warnings) warn(warning);
+  },
+});
