@@ -22,6 +22,8 @@ export type BindSource = Readonly<{
   /** Whether a deployed service already mounts it from its node. */
   isDeployed: boolean;
   existsLocally: boolean;
+  /** Whether it is a relative path that exists on a client which does not share its files with the nodes. */
+  isOnClient: boolean;
 }>;
 
 export type BindDecision = BindRecord &
@@ -68,7 +70,13 @@ export function decideBinds(
   const volumes = [...facts.records.filter(({ kind }) => kind === 'volume'), ...remaining];
   // Directories come before the sources in them.
   for (const each of sources.toSorted((a, b) => a.path.length - b.path.length)) {
-    const decision = decide(each, facts, volumes, [...decisions.values()]);
+    // A node can have the client's path by coincidence. Its copy is used only if it can contain data.
+    const isWritten = sources.some(
+      ({ path, isWritable }) =>
+        isWritable && (isWithin(path, each.path) || isWithin(each.path, path)),
+    );
+    const prefersProject = each.isOnClient && !isWritten;
+    const decision = decide(each, facts, volumes, [...decisions.values()], prefersProject);
     decisions.set(each.source, decision);
     if (decision.kind === 'volume') volumes.push(decision);
   }
@@ -80,6 +88,7 @@ function decide(
   facts: BindFacts,
   volumes: readonly BindRecord[],
   earlier: readonly BindDecision[],
+  prefersProject: boolean,
 ): BindDecision {
   const { source, path } = bind;
   const { directory, records, nodes } = facts;
@@ -100,9 +109,9 @@ function decide(
 
   // An empty directory that stands in for a missing host path holds nothing, so the path replaces it once it exists.
   if (recorded === undefined || !isOfProject(bind)) {
-    if (having.length > 0) return onHost(bind, path, having, nodes);
+    if (having.length > 0 && !prefersProject) return onHost(bind, path, having, nodes);
     if (nodes?.some(({ Outdated }) => Outdated)) return { source, kind: 'host', path };
-    if (recorded === undefined) checkMissing(bind, nodes);
+    if (recorded === undefined && having.length === 0) checkMissing(bind, nodes);
   }
   const isShipped = isOfProject(bind) && bind.existsLocally;
   if (!isShipped && !bind.canCreate) {

@@ -16,6 +16,8 @@ export type SourceInputs = Readonly<{
   services: readonly ServiceSpecJson[];
   live: readonly ServiceSpecJson[];
   existsLocally: (path: string) => boolean;
+  /** Whether the daemon is on another machine. */
+  isRemote: boolean;
 }>;
 
 /** Returns the normalized source of a bind that needs a decision. Nodes expand templates, so those binds need none. */
@@ -57,6 +59,7 @@ export function bindSourcesOf(inputs: SourceInputs): BindSource[] {
       asksForHostPath: all.some(({ mount }) => mount.BindOptions?.CreateMountpoint),
       isDeployed: deployed.has(path),
       existsLocally: existsLocally(path),
+      isOnClient: inputs.isRemote && relativeSources.has(path) && existsLocally(path),
     };
   });
 }

@@ -44,14 +44,14 @@ type Resolved = Omit<StorageChange, 'adoptions'> &
  * several times, so each lookup and each archive is computed once.
  */
 export class StackBinds {
-  readonly #engine: Pick<Engine, 'get'>;
+  readonly #engine: Pick<Engine, 'get' | 'isRemote'>;
   readonly #stack: string;
   readonly #directory: string;
   readonly #lookups = new Map<string, Promise<BindSourcesJson>>();
   readonly #shipments = new Map<string, Promise<Shipment>>();
 
   /** `directory` is the project's directory. */
-  constructor(engine: Pick<Engine, 'get'>, stack: string, directory: string) {
+  constructor(engine: Pick<Engine, 'get' | 'isRemote'>, stack: string, directory: string) {
     this.#engine = engine;
     this.#stack = stack;
     this.#directory = mountPathOf(directory);
@@ -74,7 +74,8 @@ export class StackBinds {
     const existing = await findExistingVolumes(this.#engine, current, live, (names) =>
       this.#lookUp(names),
     );
-    const inputs = { ...project, stack, directory, live, existsLocally };
+    const { isRemote } = this.#engine;
+    const inputs = { ...project, stack, directory, live, existsLocally, isRemote };
     const bound = await this.#binds(bindSourcesOf({ ...inputs, services: current }), current, live);
     const services = read.services.map(
       (spec) => bound.services.find(({ Name }) => Name === spec.Name) ?? spec,
@@ -226,6 +227,8 @@ function summaryOf(bind: BindSource, decision: BindDecision, { stack, nodes }: B
 function notesOf(bind: BindSource, decision: BindDecision, facts: BindFacts): string[] {
   const { source, path } = bind;
   const { kind, creates } = decision;
+  const having = (facts.nodes ?? []).filter(({ Sources }) => Sources[path] === 'present');
+  const holders = having.map(({ Hostname }) => Hostname).join(', ');
   if (kind === 'host') {
     if (decision.path !== undefined && decision.path !== path) {
       return [
@@ -233,8 +236,12 @@ function notesOf(bind: BindSource, decision: BindDecision, facts: BindFacts): st
       ];
     }
     const outdated = (facts.nodes ?? []).filter(({ Outdated }) => Outdated);
-    const isFound = facts.nodes?.some(({ Sources }) => Sources[path] === 'present');
-    if (isFound || creates) return [];
+    if (having.length > 0 && bind.isOnClient) {
+      return [
+        `${source} is the path ${path} on ${holders}, and your local files are not used. To deploy them, remove the service and deploy from a directory that no node has. To keep the node's files without this warning, write the absolute path`,
+      ];
+    }
+    if (having.length > 0 || creates) return [];
     if (outdated.length === 0) {
       return bind.asksForHostPath && bind.holdsData && !bind.isDeployed
         ? [
@@ -247,7 +254,13 @@ function notesOf(bind: BindSource, decision: BindDecision, facts: BindFacts): st
       `${source} stays a host path, because it may exist on nodes that are not upgraded: ${names}`,
     ];
   }
-  if (isOfProject(bind) || facts.records.some((record) => record.source === source)) return [];
+  if (facts.records.some((record) => record.source === source)) return [];
+  if (kind === 'shipped' && bind.isOnClient && having.length > 0) {
+    return [
+      `${source} is shipped from this computer, although ${path} also exists on ${holders}. To mount the node's files, remove the service and write the absolute path`,
+    ];
+  }
+  if (isOfProject(bind)) return [];
   const local = bind.existsLocally ? '. It is outside of the project, so it is not shipped' : '';
   const replacement = kind === 'volume' ? 'a volume' : 'an empty directory';
   return [`no node has the host path ${path}, so ${replacement} replaces it${local}`];

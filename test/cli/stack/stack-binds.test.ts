@@ -19,6 +19,7 @@ type Cluster = Readonly<{
   sources?: Readonly<Record<string, readonly SourceState[]>>;
   live?: readonly ServiceSpecJson[];
   usesHosts?: boolean;
+  isRemote?: boolean;
   features?: readonly string[];
   meaningOf?: MeaningOf;
   singleNode?: true | string;
@@ -64,7 +65,11 @@ function project(t: ExecutionContext, script = '') {
         ...(usesHosts && { Nodes }),
       };
     };
-    const binds = new StackBinds({ get: get as never }, 'app', directory);
+    const binds = new StackBinds(
+      { get: get as never, isRemote: cluster.isRemote === true },
+      'app',
+      directory,
+    );
     const stack = await binds.resolve(
       readStack(loaded.tree, 'app', meaningOf),
       loaded,
@@ -137,6 +142,32 @@ test('each kind of source gets its decision', async (t) => {
   ]);
   t.deepEqual(mounts, [`${DATA} content /data`, '/srv/x /x', '/var/log /log', '/proc /p']);
   t.deepEqual(constraints, [['node.id==n1|n3']]);
+});
+
+test("a remote client's path that a node also has is shipped, or reported if it can hold data", async (t) => {
+  const { resolve, shell } = project(t, 'mkdir conf data own; touch conf/a');
+  const present = ['present', 'missing', 'missing'] as const;
+  const sources = { './conf': present, './data': present, './own': present, './far': present };
+  const absolute = `${shell('pwd').toString().trim()}/own`;
+  const services = mounting('./conf:/c:ro', './data:/d', `${absolute}:/o:ro`, './far:/f:ro');
+  const remote = await resolve(services, { sources, isRemote: true });
+  t.deepEqual(remote.summary, [
+    'bind ./conf: shipped from the project, read-only',
+    'bind ./data: host path ./data on n1',
+    'bind ./own: host path ./own on n1',
+    'bind ./far: host path ./far on n1',
+  ]);
+  t.is(remote.notes.length, 2);
+  t.regex(
+    remote.notes.join('\n'),
+    /conf is shipped .* also exists on n1.*\n.*data on n1, and your local files are not used/,
+  );
+
+  const local = await resolve(services, { sources });
+  t.deepEqual([local.summary[0], local.notes], ['bind ./conf: host path ./conf on n1', []]);
+  const again = await resolve(services, { sources, isRemote: true, live: local.live });
+  t.deepEqual(again.live, local.live);
+  t.regex(again.notes[0] ?? '', /conf on n1, and your local files are not used/);
 });
 
 for (const [title, volumes, cluster, message] of [
