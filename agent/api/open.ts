@@ -63,6 +63,7 @@ import { followTokenApi, type TokenApiSetting } from './dashboard/token-port.ts'
 import { HostUsage } from './disk-usage/io/host-usage.ts';
 import { diskUsageRoutes, nodeDiskUsageRoutes } from './disk-usage/routes.ts';
 import { type ExamineDeps, examineHost } from './doctor/io/examine.ts';
+import { withClusterCheck } from './engine/cluster-check.ts';
 import { ControlAccess } from './engine/control-access.ts';
 import type { EngineDeps } from './engine/deps.ts';
 import { engineDispatch } from './engine/dispatch.ts';
@@ -280,7 +281,7 @@ async function serve(context: DaemonContext, options: ServeOptions): Promise<voi
     hosts: new RemoteTaskHosts(identity),
     nodeId: () => membership.localStatus().nodeId,
   };
-  const api = engineDispatch([
+  const dispatch = engineDispatch([
     ...relayedRoutes(routes, { ...relay, runtime, log }),
     ...volumeRoutesOfNodes(routes, relay),
     ...volumeRestoreRoutes({ ...deps, ...relay, pausedUsers }),
@@ -293,6 +294,7 @@ async function serve(context: DaemonContext, options: ServeOptions): Promise<voi
     ...recommendationRoutes({ ...relay, access, usage, clock }),
     ...accessLogRoutes({ ...relay, access, accessLog: resolve(ACCESS_LOG), clock }),
   ]);
+  const api = withClusterCheck(dispatch, membership);
   const http2 = new BuildkitServer({
     deps,
     tool: resolve(FILE_TOOL),
@@ -311,8 +313,8 @@ async function serve(context: DaemonContext, options: ServeOptions): Promise<voi
   await server.listen();
 
   if (flags.metricsAddress !== undefined) {
-    const dispatch = engineDispatch(metricsRoutes(deps));
-    lifetime.defer(await serveMetrics(dispatch, flags.metricsAddress, log));
+    const metrics = engineDispatch(metricsRoutes(deps));
+    lifetime.defer(await serveMetrics(metrics, flags.metricsAddress, log));
   }
   const https = {
     api,

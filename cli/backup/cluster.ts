@@ -71,6 +71,7 @@ export async function clusterRestore(
       const isUnknown = options.drill && error instanceof EngineError && error.status === 404;
       throw isUnknown ? new Error('this daemon does not support drills: upgrade it') : error;
     });
+    await engine.adoptCluster();
     const { NodeID } = JSON.parse(answer) as { NodeID: string };
     const restored = `restored cluster ${clusterId} as of ${createdAt} (${objects} objects). This node (${NodeID}) is its only manager. To add nodes, use "shoal swarm join-token". To remove nodes that no longer exist, use "docker node rm".`;
     const notes = options.drill ? [`Note: ${DRILL_TEXT}`] : await scheduleWarning(engine);

@@ -14,16 +14,18 @@ const ls = command({
     const { listContexts } = await store();
     const { selectedContext } = await import('../engine/io/destination.ts');
     const current = selectedContext(flags);
-    const contexts = listContexts().map(({ name, managers }) => ({
+    const contexts = listContexts().map(({ name, managers, tie }) => ({
       Name: name,
       Current: name === current,
       Addresses: managers,
+      Cluster: tie?.cluster ?? '',
     }));
-    const rows = contexts.map(({ Name, Current, Addresses }) => [
+    const rows = contexts.map(({ Name, Current, Addresses, Cluster }) => [
       Current ? `${Name} *` : Name,
       Addresses.join(', '),
+      Cluster,
     ]);
-    printList(flags, contexts, { headings: ['NAME', 'ADDRESSES'], rows });
+    printList(flags, contexts, { headings: ['NAME', 'ADDRESSES', 'CLUSTER'], rows });
   },
 });
 
@@ -44,14 +46,22 @@ const create = command({
 
 const update = command({
   name: 'update',
-  about: 'Replace the addresses of a context',
-  takes: 'NAME ADDRESS...',
-  examples: ['shoal context update prod ssh://root@203.0.113.2 ssh://root@203.0.113.3'],
-  async run({ rest }) {
-    const { name, addresses } = nameAndAddresses(rest);
-    const { requireContext, writeContext } = await store();
+  about: 'Replace the addresses or the cluster of a context',
+  takes: 'NAME [ADDRESS...]',
+  flags: {
+    'forget-cluster': { about: 'Tie the context to the cluster that the next command reaches' },
+  },
+  examples: [
+    'shoal context update prod ssh://root@203.0.113.2 ssh://root@203.0.113.3',
+    'shoal context update staging --forget-cluster',
+  ],
+  async run({ rest, flags }) {
+    const forgets = flags['forget-cluster'] === true;
+    const { name, addresses } = nameAndAddresses(rest, !forgets);
+    const { changeContext, requireContext, writeContext } = await store();
     requireContext(name);
-    await writeContext(name, addresses);
+    if (addresses.length > 0) await writeContext(name, addresses);
+    if (forgets) await changeContext(name, ({ managers }) => ({ managers, tie: undefined }));
     printLine(name);
   },
 });
@@ -85,8 +95,8 @@ const rm = command({
   },
 });
 
-function nameAndAddresses([name, ...addresses]: readonly string[]) {
-  if (name === undefined || addresses.length === 0)
+function nameAndAddresses([name, ...addresses]: readonly string[], needsAddress = true) {
+  if (name === undefined || (needsAddress && addresses.length === 0))
     throw new UsageError('this command requires a name and at least one address');
   for (const address of addresses) parseAddress(address);
   return { name, addresses };

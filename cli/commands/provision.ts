@@ -69,10 +69,15 @@ export const nodeAdd = command({
   name: 'add',
   about: 'Install Shoal on servers over SSH, and join them to the cluster',
   takes: '[USER@]HOST[:PORT]...',
-  flags: { manager: { about: 'Add the servers as managers instead of workers' }, ...SETUP_FLAGS },
+  flags: {
+    manager: { about: 'Add the servers as managers instead of workers' },
+    replace: { about: 'Replace the old node of a reinstalled server without prompting' },
+    ...SETUP_FLAGS,
+  },
   waits: true,
   examples: [
     'shoal node add --manager root@203.0.113.2 root@203.0.113.3',
+    'shoal node add --manager --replace root@203.0.113.2',
     'shoal node add ubuntu@203.0.113.4 --advertise-addr 10.0.0.4',
   ],
   async run({ engine, flags, rest }) {
@@ -82,7 +87,8 @@ export const nodeAdd = command({
     }
     const options = { ...(await setupOptions(flags)), isManager: flags.manager === true };
     const { addNodes } = await import('../provision/io/add.ts');
-    await addNodes(engine, targets, { ...options, context: engine.context });
+    const replace = flags.replace === true;
+    await addNodes(engine, targets, { ...options, replace, context: engine.context });
   },
 });
 

@@ -48,6 +48,7 @@ const init = command({
       DataPathPort: positiveInteger('--data-path-port', flags['data-path-port']),
       ...(flags.mesh && { Spec: { Mesh: { Enabled: true } } }),
     });
+    await engine.adoptCluster();
     printLine(
       `This node (${id}) is the first manager of a new cluster. To add nodes, run "shoal swarm join-token worker|manager".`,
     );

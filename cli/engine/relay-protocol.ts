@@ -1,6 +1,12 @@
 // The protocol between `shoal` and `shoal relay`, which ssh starts on a server. The relay prints a marker line, because a
 // shell profile can write to standard output first. Both sides then speak HTTP/2 on the relay's standard streams, and
 // each CONNECT stream is one connection to the daemon's socket.
+import {
+  type DaemonIdentity,
+  identityHeaders,
+  identityIn,
+} from '../../shared/docker/api/identity.ts';
+import { parseJson } from '../../shared/json/fields.ts';
 
 /** Flow control windows. They exceed ssh's own window of 2 MiB, so that they never limit a slow link. */
 export const STREAM_WINDOW_BYTES = 8 << 20;
@@ -8,18 +14,29 @@ export const SESSION_WINDOW_BYTES = 64 << 20;
 /** Node rejects new streams while a session buffers more than this many megabytes. Its default is 10. */
 export const SESSION_MEMORY_MEGABYTES = 1024;
 
-const MARKER = /\nshoal-relay 1 ([^\n]*)\n/;
+/** The identity precedes the marker, where clients before version 0.4.0 ignore it like the output of a profile. */
+const MARKER = /(?:\nshoal-identity ([^\n]*))?\nshoal-relay 1 ([^\n]*)\n/;
 
-/** Returns the marker line. `swarmState` is the `Swarm` header of the daemon's ping response. */
-export function markerLine(swarmState: string): string {
-  return `\nshoal-relay 1 ${swarmState}\n`;
+/** What a daemon reports in its ping response. The relay passes it on, which saves the client a round trip. */
+export type Greeting = Readonly<{
+  /** The `Swarm` header, such as `active/manager`. */
+  swarmState: string;
+  /** Undefined for a daemon before version 0.4.0. */
+  identity: DaemonIdentity | undefined;
+}>;
+
+export function markerLine({ swarmState, identity }: Greeting): string {
+  const before = identity && `\nshoal-identity ${JSON.stringify(identityHeaders(identity))}`;
+  return `${before ?? ''}\nshoal-relay 1 ${swarmState}\n`;
 }
 
 /** Finds a complete marker line in the output so far, and returns the offset of the first byte after it. */
 export function findMarker(
   output: string,
-): Readonly<{ swarmState: string; end: number }> | undefined {
+): Readonly<{ greeting: Greeting; end: number }> | undefined {
   const found = MARKER.exec(output);
   if (found === null) return undefined;
-  return { swarmState: found[1] ?? '', end: found.index + found[0].length };
+  const [line, headers = '', swarmState = ''] = found;
+  const identity = identityIn(Object(parseJson(headers)));
+  return { greeting: { swarmState, identity }, end: found.index + line.length };
 }

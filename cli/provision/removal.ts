@@ -4,6 +4,7 @@ import type { VolumeLocationJson } from '../../shared/docker/api/volume-location
 import type { VolumeOverviewJson } from '../../shared/docker/api/volume-overview.ts';
 import { SSH_ADDRESS_LABEL, TASK_ID_LABEL } from '../../shared/labels/names.ts';
 import { isOnEveryNode, isWithin } from '../../shared/model/volume/bind-paths.ts';
+import { isSsh, type KnownServer } from '../engine/cluster-tie.ts';
 import { hostnameOf } from '../output/hostname.ts';
 import { type DatedTask, slotOf, taskLine } from '../service/replacements.ts';
 
@@ -12,36 +13,63 @@ const RUNTIME_TREES = ['/dev', '/run', '/var/run'];
 /** The states of a task that does not have both a node and its image. */
 const UNPREPARED = ['new', 'allocated', 'pending', 'assigned', 'accepted', 'preparing', 'rejected'];
 
-/** Finds a node by its ID, host name, address or SSH address. Throws unless exactly one node matches. */
-export function findNode(nodes: readonly NodeJson[], reference: string): NodeJson {
-  const host = reference.replace(/^(ssh:\/\/)?(.*@)?/, '');
-  const rules: readonly ((node: NodeJson) => boolean)[] = [
-    ({ ID }) => ID === reference,
-    ({ Description, Spec }) => [Description.Hostname, Spec.Name].includes(reference),
-    ({ Spec }) => Spec.Labels?.[SSH_ADDRESS_LABEL]?.replace(/^ssh:\/\/(.*@)?/, '') === host,
-    ({ Status }) => Status.Addr === host,
-  ];
-  const [node, ...more] =
-    rules.map((rule) => nodes.filter(rule)).find(({ length }) => length) ?? [];
+/**
+ * Finds a node by its ID, host name, address or SSH address. `servers` are the user's own addresses of the nodes, and
+ * `resolved` is the reference without SSH aliases. Throws unless exactly one node matches.
+ */
+export function findNode(
+  nodes: readonly NodeJson[],
+  reference: string,
+  servers: readonly KnownServer[] = [],
+  resolved?: string,
+): NodeJson {
+  const [node, ...more] = matchingNodes(nodes, resolved ?? reference, servers);
   if (node === undefined) throw new Error(`node ${reference} not found: see "shoal node ls"`);
   if (more.length > 0) throw new Error(`several nodes match ${reference}: use the node's ID`);
   return node;
 }
 
-/** Returns the addresses at which the daemon of a node might respond. `managers` are those of the current context. */
+export function hasNode(
+  nodes: readonly NodeJson[],
+  reference: string,
+  servers: readonly KnownServer[],
+): boolean {
+  return matchingNodes(nodes, reference, servers).length > 0;
+}
+
+function matchingNodes(
+  nodes: readonly NodeJson[],
+  reference: string,
+  servers: readonly KnownServer[],
+): NodeJson[] {
+  const hostOf = (address: string) => address.replace(/^(ssh:\/\/)?(.*@)?/, '');
+  const host = hostOf(reference);
+  const rules: readonly ((node: NodeJson) => boolean)[] = [
+    ({ ID }) => ID === reference,
+    ({ Description, Spec }) => [Description.Hostname, Spec.Name].includes(reference),
+    ({ ID, Spec }) =>
+      [
+        ...servers.flatMap(({ nodeId, address }) => (nodeId === ID ? address : [])),
+        Spec.Labels?.[SSH_ADDRESS_LABEL] ?? '',
+      ].some((address) => isSsh(address) && hostOf(address) === host),
+    ({ Status }) => Status.Addr === host,
+  ];
+  return rules.map((rule) => nodes.filter(rule)).find(({ length }) => length) ?? [];
+}
+
+/**
+ * Returns the addresses at which the daemon of a node might respond. `managers` are those of the current context, and `own`
+ * are the user's addresses of this node.
+ */
 export function addressesToTry(
   node: NodeJson,
   reference: string,
   managers: readonly string[],
+  own: readonly string[] = [],
 ): string[] {
   const given = /^ssh:\/\/|@/.test(reference) ? reference.replace(/^(ssh:\/\/)?/, 'ssh://') : '';
-  const ofSsh = [given, node.Spec.Labels?.[SSH_ADDRESS_LABEL] ?? ''];
-  return [
-    ...new Set([
-      ...ofSsh.filter((address) => address.startsWith('ssh://')),
-      ...(node.ManagerStatus ? managers : []),
-    ]),
-  ];
+  const ofSsh = [given, ...own, node.Spec.Labels?.[SSH_ADDRESS_LABEL] ?? ''];
+  return [...new Set([...ofSsh.filter(isSsh), ...(node.ManagerStatus ? managers : [])])];
 }
 
 /** Returns why the cluster cannot do without a node. The managers check the quorum again at the demotion. */

@@ -5925,6 +5925,42 @@ paths:
           description: The request succeeded.
         default:
           $ref: '#/components/responses/Error'
+  /_ping:
+    get:
+      operationId: SystemPing
+      tags:
+        - Docker
+      summary: Ping the daemon, and read its cluster's identity
+      x-shoal-permission:
+        role: viewer
+        scoped: false
+        hosts: false
+      x-shoal-extends-docker: true
+      parameters:
+        - name: Shoal-Identify
+          in: header
+          description: Any value adds the headers below to the response.
+          required: false
+          schema:
+            type: string
+      responses:
+        '200':
+          description: As in Docker's API.
+          headers:
+            Shoal-Cluster:
+              description: The cluster, or empty. If any request has this header, a host of another cluster rejects it with status 421.
+              schema:
+                type: string
+            Shoal-Node:
+              description: The node's ID.
+              schema:
+                type: string
+            Shoal-Managers:
+              description: The node IDs of the managers, separated by commas.
+              schema:
+                type: string
+        default:
+          $ref: '#/components/responses/Error'
   /swarm:
     get:
       operationId: SwarmInspect

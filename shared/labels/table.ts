@@ -703,7 +703,8 @@ export const LABELS: Readonly<Record<LabelName, LabelInfo>> = {
     objects: ['node'],
     setBy: 'Shoal',
     format: 'An address, such as `ssh://root@203.0.113.1`',
-    description: 'Records the address at which `cluster init` or `node add` reached the node.',
+    description:
+      'Records the address at which `cluster init` or `node add` reached the node, without SSH aliases.',
   },
   [names.PRE_START_STEP_LABEL]: {
     topic: 'internal',

@@ -26,8 +26,7 @@ let pebble: Pebble | undefined;
 let servers: readonly Sshd[] = [];
 let init = '';
 
-const contextManagers = async () =>
-  (await laptop.ok('cat "$DOCKER_CONFIG"/contexts/meta/*/meta.json')).match(/(?<=[[,]")ssh:[^"]+/g);
+const contextManagers = async () => (await laptop.ok('shoal context ls')).match(/ssh:[^\s,]+/g);
 const stateOf = (index: number) =>
   cluster.ok(cluster.host(index), 'info --format {{.Swarm.LocalNodeState}}');
 
@@ -168,8 +167,10 @@ test.serial(
   'node remove needs --force for anonymous volumes and unchecked containers',
   async (t) => {
     const [manager, worker] = [cluster.host(2), cluster.host(4)];
-    const refusal = async () => {
-      const { code, stdout } = await laptop.run('shoal node remove h4');
+    // Unlike the context, this has no address of h4.
+    const colleague = 'shoal --host ssh://root@203.0.113.2';
+    const refusal = async (shoal = colleague) => {
+      const { code, stdout } = await laptop.run(`${shoal} node remove h4`);
       t.is(code, 1);
       t.is(await cluster.ok(manager, 'node inspect -f {{.Spec.Availability}} h4'), 'active');
       return stdout;
@@ -186,10 +187,11 @@ test.serial(
 
     await cluster.ok(manager, 'node update --label-rm', SSH_ADDRESS_LABEL, 'h4');
     t.regex(await refusal(), /containers cannot be checked for data:\n.*no known SSH address/);
+    t.regex(await refusal('shoal'), /belongs to container solo/);
     await cluster.ok(manager, `node update --label-add ${SSH_ADDRESS_LABEL}=${CLOSED_PORT} h4`);
     t.regex(await refusal(), /containers cannot be checked for data:\n.*:23: ssh failed/);
 
-    const forced = await laptop.ok('shoal node remove --force --deadline 3s h4');
+    const forced = await laptop.ok(`${colleague} node remove --force --deadline 3s h4`);
     t.log(forced);
     t.regex(forced, /check the standalone containers on h4.*anonymous volume.*h4 was removed/s);
     t.regex(forced, /task cache\.1 is pending/);
@@ -204,4 +206,31 @@ test.serial('node remove needs --force for a node that is down', async (t) => {
   t.regex((await laptop.run('shoal node remove h5')).stdout, /it is down/);
   t.regex(await laptop.ok('shoal node remove --force h5'), /h5 was removed/);
   t.is((await cluster.nodes(cluster.host(2))).length, 2);
+});
+
+test.serial('a reused server replaces its old node, and its old context refuses it', async (t) => {
+  const [server, manager] = [cluster.host(1), cluster.host(2)];
+  laptop.ssh.configure('Host first', 'HostName 203.0.113.1', 'User root');
+  await laptop.ok('shoal context create colleague ssh://root@203.0.113.3');
+  await laptop.ok('shoal node add first');
+  await cluster.ok(manager, 'node update --label-add zone=a h1');
+  await cluster.ok(server, 'swarm leave');
+  await cluster.ok(server, 'swarm init --advertise-addr', server.address);
+  await laptop.ok('shoal context create staging ssh://first && shoal --context staging node ls');
+  await cluster.ok(server, 'swarm leave --force');
+  await until('h1 to be down', async () => / h1 .* Down /.test(await laptop.ok('shoal node ls')));
+
+  t.regex(await laptop.ok('shoal node add --manager --replace first'), /was the worker h1/);
+  const nodes = await cluster.nodes(manager);
+  t.is(nodes.length, 3);
+  const labels = JSON.parse(await cluster.ok(manager, 'node inspect h1'))[0].Spec.Labels;
+  t.like(labels, { zone: 'a', [SSH_ADDRESS_LABEL]: 'ssh://root@203.0.113.1' });
+  const refused = await laptop.run('shoal --context staging stack rm shop');
+  t.is(refused.code, 1);
+  t.regex(refused.stdout, /ssh:\/\/first belongs to another cluster/);
+  await until("the colleague's context to list the new manager", async () =>
+    /^colleague .*ssh:\/\/root@203\.0\.113\.1/m.test(
+      await laptop.ok('shoal --context colleague node ls && shoal context ls'),
+    ),
+  );
 });

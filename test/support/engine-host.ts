@@ -17,6 +17,7 @@ import { BuildkitServer } from '../../agent/api/buildkit/io/server.ts';
 import { Sessions } from '../../agent/api/buildkit/sessions.ts';
 import { diskUsageRoutes, nodeDiskUsageRoutes } from '../../agent/api/disk-usage/routes.ts';
 import type { HostCheck } from '../../agent/api/doctor/types.ts';
+import { withClusterCheck } from '../../agent/api/engine/cluster-check.ts';
 import { ControlAccess } from '../../agent/api/engine/control-access.ts';
 import type { EngineDeps } from '../../agent/api/engine/deps.ts';
 import { type Dispatch, engineDispatch } from '../../agent/api/engine/dispatch.ts';
@@ -505,7 +506,7 @@ export class EngineHost {
       ...accessLogRoutes({ ...relay, ...deps, accessLog: accessLog('own') }),
     ];
     this.routePatterns = served.map(([pattern]) => pattern);
-    this.dispatch = engineDispatch(served);
+    this.dispatch = withClusterCheck(engineDispatch(served), deps.membership);
     this.buildkit = new BuildkitServer({
       deps,
       tool,

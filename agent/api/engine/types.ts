@@ -92,6 +92,7 @@ export type LocalNodeStatus = Readonly<{
   isManager: boolean;
   remoteManagers: readonly Readonly<{ nodeId: string; address: string }>[];
   clusterId: string;
+  isDrill?: boolean | undefined;
   description: NodeDescription;
   /** Problems that need the attention of this host's administrator. */
   warnings: readonly string[];

@@ -133,6 +133,7 @@ export class NodeMembership implements Membership {
       isManager: record?.role === 'manager',
       remoteManagers: this.#member?.managers() ?? [],
       clusterId: record?.clusterId ?? '',
+      isDrill: record?.isDrill,
       warnings: this.#member?.warnings() ?? [],
       rebootProblem: this.#member?.rebootProblem(),
       // Compute this lazily. It lists CPUs and interfaces, and every API request reads the other fields.
@@ -231,6 +232,7 @@ export class NodeMembership implements Membership {
         clusterId,
         role: 'manager',
         dataPathPort: dataPathPort || DATA_PATH_PORT,
+        ...(request.isDrill && { isDrill: true }),
         managers: [{ nodeId: founding.nodeId, address: where.advertiseAddress }],
       };
       await this.#enter(record, founding.identity, signal, {

@@ -2,6 +2,7 @@ import { existsSync } from 'node:fs';
 import { dirname } from 'node:path';
 import type { Duplex, Readable } from 'node:stream';
 import type { HttpRoute } from '../../../shared/io/http-request.ts';
+import type { Greeting } from '../relay-protocol.ts';
 
 export const DEFAULT_SOCKET = '/run/shoal/shoal.sock';
 /** Timeout for reaching one daemon when another one can be tried, and for a daemon's response to a ping. */
@@ -20,8 +21,7 @@ export interface Connection {
   readonly headers?: Readonly<Record<string, string>>;
   /** False after the connection has failed. */
   readonly isOpen: boolean;
-  /** Returns the `Swarm` header of the daemon's ping response, such as `active/manager`. */
-  swarmState(): Promise<string>;
+  ping(): Promise<Greeting>;
   /** Opens a byte stream to the daemon's HTTP server. */
   dial(): Promise<Duplex>;
   /** Returns the error to report for a request that received no response, if the daemon has never responded. */

@@ -1,6 +1,8 @@
 import { messageOf } from '../../../shared/errors.ts';
+import { OtherClusterError } from '../cluster-tie.ts';
 import { isRemoteAddress, parseAddress } from './address.ts';
 import { type Connection, NoDaemonError, PROBE_TIMEOUT_MS } from './connection.ts';
+import type { ContextGuard } from './context-guard.ts';
 import { DirectConnection, type TlsSettings } from './direct-connection.ts';
 
 /** The daemons that a command can use, in the order in which they are tried. */
@@ -8,6 +10,8 @@ export type Destination = Readonly<{
   addresses: readonly string[];
   /** The name of the context that lists the addresses. */
   context?: string;
+  /** Refuses the daemons that are not in the context's cluster. */
+  guard?: ContextGuard;
   /** Loads the TLS settings for a `tcp://` address. Returns undefined for an unencrypted connection. */
   tls?: () => TlsSettings | undefined;
 }>;
@@ -91,6 +95,13 @@ export class Connector {
     if (connection === this.#current?.connection) this.#failures += 1;
   }
 
+  /** Accepts the cluster that the command has just created or restored on the selected daemon. */
+  async adoptCluster(): Promise<void> {
+    if (this.#current === undefined) return;
+    const { url, connection } = this.#current;
+    await this.destination.guard?.adopt(url, connection, this.#warn);
+  }
+
   async connection(): Promise<Connection> {
     const isFailing = this.canFailOver && this.#failures >= MAX_FAILURES;
     if (this.#current?.connection.isOpen && !isFailing) return this.#current.connection;
@@ -101,25 +112,30 @@ export class Connector {
   }
 
   async #select(): Promise<Connection> {
-    const { addresses } = this.destination;
+    const { addresses, guard } = this.destination;
     const canChoose =
       this.#failover === 'any-time' ||
       (this.#failover === 'at-start' && this.#current === undefined);
-    this.#current =
+    const { url, connection } =
       canChoose && addresses.length > 1
         ? await this.#findManager(addresses)
-        : {
-            url: this.url,
-            connection: await this.#open(this.url).catch((error: unknown) =>
-              this.#explainFailover(error),
-            ),
-          };
+        : await this.#useOnly(this.url).catch((error: unknown) => this.#explainFailover(error));
+    const open = (other: string) => this.#open(other, PROBE_TIMEOUT_MS / 1_000);
+    await guard?.learn(url, connection, open, this.#warn);
+    this.#current = { url, connection };
     this.#failures = 0;
-    return this.#current.connection;
+    return connection;
+  }
+
+  async #useOnly(url: string) {
+    const connection = await this.#open(url);
+    await this.destination.guard?.check(url, connection);
+    return { url, connection };
   }
 
   #explainFailover(error: unknown): never {
     if (this.#failover !== 'never' || this.destination.addresses.length === 1) throw error;
+    if (error instanceof OtherClusterError) throw error;
     const hint =
       'This command changes a single host, so it does not use another manager: select one with --host';
     throw new NoDaemonError(`${messageOf(error)}. ${hint}`, { cause: error });
@@ -132,12 +148,14 @@ export class Connector {
   async #findManager(addresses: readonly string[]) {
     const skipped: { url: string; connection: Connection }[] = [];
     let found: (typeof skipped)[number] | undefined;
+    const refusals: OtherClusterError[] = [];
     const previous = this.#current?.url;
     const next = previous === undefined ? 0 : addresses.indexOf(previous) + 1;
     for (const url of [...addresses.slice(next), ...addresses.slice(0, next)]) {
       try {
         const connection = await this.#open(url, PROBE_TIMEOUT_MS / 1_000);
-        const state = await connection.swarmState();
+        const { guard } = this.destination;
+        const state = await (guard?.check(url, connection) ?? swarmStateOf(connection));
         if (state === 'active/manager') {
           found = { url, connection };
           break;
@@ -145,12 +163,17 @@ export class Connector {
         skipped.push({ url, connection });
         this.#warnOnce(`${url} is not an active manager (${state})`);
       } catch (error) {
-        this.#warnOnce(messageOf(error));
+        const isRefusal = error instanceof OtherClusterError;
+        if (isRefusal) refusals.push(error);
+        this.#warnOnce(isRefusal ? `${url} belongs to another cluster` : messageOf(error));
       }
     }
     this.#hasFoundManager ||= found !== undefined;
     if (this.#current === undefined) found ??= skipped.shift();
     for (const { connection } of skipped) connection.close();
+    // A running command keeps waiting for the managers that are only unreachable.
+    const isFinal = previous === undefined || refusals.length === addresses.length;
+    if (found === undefined && isFinal && refusals[0] !== undefined) throw refusals[0];
     if (found === undefined)
       throw new NoDaemonError(
         `cannot connect to any manager of context "${this.destination.context}"`,
@@ -190,4 +213,8 @@ export class Connector {
     ]);
     return new SshConnection(url, relay);
   }
+}
+
+async function swarmStateOf(connection: Connection): Promise<string> {
+  return (await connection.ping()).swarmState;
 }

@@ -1,30 +1,59 @@
-// Reads and writes the docker CLI's contexts. A context has one host, so Shoal keeps its list of managers in the context's
+// Reads and writes the docker CLI's contexts. A context has one host, so Shoal keeps its managers and its cluster's identity in the
 // metadata, which the docker CLI preserves and otherwise ignores. Each client has its own current context, so
 // that selecting a cluster for `shoal` does not redirect `docker compose down` to it.
+
 import { createHash } from 'node:crypto';
-import { existsSync, mkdirSync, readdirSync, readFileSync, realpathSync, rmSync } from 'node:fs';
+import {
+  accessSync,
+  constants,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  realpathSync,
+  rmSync,
+  statSync,
+} from 'node:fs';
 import { homedir } from 'node:os';
 import { dirname, join } from 'node:path';
+import { Limiter } from '../../../shared/async/limiter.ts';
+import { retryConflicts } from '../../../shared/async/retry-conflicts.ts';
 import { isTree, type Tree } from '../../../shared/compose/reader.ts';
 import { replaceFile } from '../../../shared/io/replace-file.ts';
+import { arrayOf, isString, objectWith } from '../../../shared/json/shape.ts';
+import type { ClusterTie, ContextState } from '../cluster-tie.ts';
 
 /** The name that selects no stored context. */
 export const DEFAULT_CONTEXT = 'default';
 const DOCKER_CONFIG = 'config.json';
 const SHOAL_CONFIG = 'shoal-context.json';
 const MANAGERS_KEY = 'ShoalManagers';
+const CLUSTER_KEY = 'ShoalCluster';
 const NAME = /^[a-zA-Z0-9][a-zA-Z0-9_.+-]+$/;
 
-export type Context = Readonly<{
-  name: string;
-  /** The addresses in the order in which they are tried. The docker CLI uses only the first. */
-  managers: readonly string[];
-  /** Whether Shoal wrote the context. */
-  isShoal: boolean;
-  skipTlsVerify: boolean;
-  /** The directory of `ca.pem`, `cert.pem` and `key.pem`. Each of them is optional. */
-  tlsDirectory: string;
-}>;
+/** `addresses` are those of the context at the time of writing. */
+type StoredTie = ClusterTie & Readonly<{ addresses: readonly string[] }>;
+
+const isStoredTie = objectWith({
+  cluster: (value) => typeof value === 'string' && /^[\w-]+$/.test(value),
+  managerIds: arrayOf(isString),
+  servers: arrayOf(objectWith({ address: isString, nodeId: isString, advertised: isString })),
+  addresses: arrayOf(isString),
+});
+const changes = new Limiter(1);
+
+/** Another process has changed a context since it was read. */
+class ConcurrentChangeError extends Error {}
+
+export type Context = ContextState &
+  Readonly<{
+    name: string;
+    /** Whether Shoal wrote the context. */
+    isShoal: boolean;
+    skipTlsVerify: boolean;
+    /** The directory of `ca.pem`, `cert.pem` and `key.pem`. Each of them is optional. */
+    tlsDirectory: string;
+  }>;
 
 /** Returns the directory of the docker CLI's configuration. */
 export function dockerDirectory(): string {
@@ -70,22 +99,66 @@ export function validateContextName(name: string): void {
   );
 }
 
-/** Creates a context or replaces its managers. Its other settings and the current context stay unchanged. */
+/**
+ * Creates a context or replaces its managers. It stays tied to its cluster if it keeps one of its addresses. Its other
+ * settings and the current context stay unchanged.
+ */
 export async function writeContext(
   name: string,
   managers: readonly string[],
   directory = dockerDirectory(),
 ): Promise<void> {
   validateContextName(name);
-  const [Host] = managers;
-  if (Host === undefined) throw new Error(`context "${name}" needs at least one address`);
   const path = metaPath(directory, idOf(name));
   const stored = readObject(path) ?? {};
-  const endpoints = treeAt(stored, 'Endpoints');
-  const docker = { SkipTLSVerify: false, ...treeAt(endpoints, 'docker'), Host };
-  const Metadata = { ...treeAt(stored, 'Metadata'), [MANAGERS_KEY]: [...new Set(managers)] };
-  const meta = { ...stored, Name: name, Metadata, Endpoints: { ...endpoints, docker } };
-  await writeFile(path, JSON.stringify(meta));
+  await writeFile(path, metaText(stored, name, { managers, tie: tieIn(stored, managers) }, true));
+}
+
+/**
+ * Changes a context without overwriting the change of another process. Returns false if the context no longer exists, or
+ * if `change` returns undefined.
+ */
+export function changeContext(
+  name: string,
+  change: (context: Context) => ContextState | undefined,
+  directory = dockerDirectory(),
+): Promise<boolean> {
+  const path = metaPath(directory, idOf(name));
+  const read = () => JSON.stringify(readObject(path) ?? {});
+  const attempt = async () => {
+    const before = read();
+    const context = readContext(name, directory);
+    const next = context && change(context);
+    if (context === undefined || next === undefined) return false;
+    const listsManagers = context.isShoal || next.managers.length > 1;
+    const text = metaText(JSON.parse(before), name, next, listsManagers);
+    if (text === before) return true;
+    if (!isContextWritable(name, directory)) throw new Error(`${path} is read-only`);
+    const { mode } = statSync(path);
+    await replaceFile(realpathSync(path), async (file) => {
+      await file.writeFile(text);
+      await file.chmod(mode);
+      // Compare after the slow step, immediately before the rename.
+      await file.sync();
+      if (read() !== before) throw new ConcurrentChangeError(`${path} keeps changing`);
+    });
+    return true;
+  };
+  const isConflict = (error: unknown) => error instanceof ConcurrentChangeError;
+  return changes.run(() => retryConflicts(attempt, { isConflict }));
+}
+
+/** Reports whether a context can be replaced. A file of another user, as under sudo, would change its owner. */
+export function isContextWritable(name: string, directory = dockerDirectory()): boolean {
+  try {
+    const path = realpathSync(metaPath(directory, idOf(name)));
+    for (const each of [path, dirname(path)]) accessSync(each, constants.W_OK);
+    const { uid, mode } = statSync(path);
+    return (mode & 0o200) !== 0 && uid === (process.geteuid?.() ?? uid);
+  } catch {
+    // The file is missing, or its permissions or its file system allow no change.
+    return false;
+  }
 }
 
 /** Sets the current context of `shoal`. The current context of `docker` stays unchanged. */
@@ -126,10 +199,36 @@ function contextAt(directory: string, id: string): Context | undefined {
   return {
     name: meta.Name,
     managers: [...new Set([Host, ...(isShoal ? listed.map(String) : [])])],
+    tie: tieIn(meta, [Host]),
     isShoal,
     skipTlsVerify: SkipTLSVerify === true,
     tlsDirectory: join(directory, 'contexts', 'tls', id, 'docker'),
   };
+}
+
+/** Returns the stored cluster, unless all addresses have been replaced since, for example by `docker context update`. */
+function tieIn(meta: Tree, addresses: readonly string[]): ClusterTie | undefined {
+  const stored: unknown = treeAt(meta, 'Metadata')[CLUSTER_KEY];
+  if (!isStoredTie(stored)) return undefined;
+  const { addresses: before, cluster, managerIds, servers } = stored as StoredTie;
+  return addresses.some((one) => before.includes(one))
+    ? { cluster, managerIds, servers }
+    : undefined;
+}
+
+/** Returns the content of `meta.json`. A context of Docker becomes one of Shoal only with `listsManagers`. */
+function metaText(stored: Tree, Name: string, state: ContextState, listsManagers: boolean): string {
+  const addresses = [...new Set(state.managers)];
+  const [Host] = addresses;
+  if (Host === undefined) throw new Error(`context "${Name}" needs at least one address`);
+  const endpoints = treeAt(stored, 'Endpoints');
+  const docker = { SkipTLSVerify: false, ...treeAt(endpoints, 'docker'), Host };
+  const Metadata = {
+    ...treeAt(stored, 'Metadata'),
+    ...(listsManagers && { [MANAGERS_KEY]: addresses }),
+    [CLUSTER_KEY]: state.tie && { ...state.tie, addresses },
+  };
+  return JSON.stringify({ ...stored, Name, Metadata, Endpoints: { ...endpoints, docker } });
 }
 
 function idOf(name: string): string {

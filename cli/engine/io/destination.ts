@@ -3,6 +3,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { DEFAULT_SOCKET, isShoalHost } from './connection.ts';
 import type { Destination } from './connector.ts';
+import { ContextGuard } from './context-guard.ts';
 import {
   type Context,
   DEFAULT_CONTEXT,
@@ -40,7 +41,8 @@ export function destinationOf(flags: ConnectionFlags, client = thisClient()): De
     return { addresses: [host], tls: () => flagTls(flags, client) };
   }
   const context = requireContext(name, client.directory);
-  return { addresses: context.managers, context: name, tls: () => contextTls(context) };
+  const guard = new ContextGuard(context, client.directory);
+  return { addresses: context.managers, context: name, guard, tls: () => contextTls(context) };
 }
 
 /** Returns the name of the context that a command uses. That context might not exist. */

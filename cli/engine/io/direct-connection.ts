@@ -4,6 +4,7 @@ import type { Duplex } from 'node:stream';
 import type { ConnectionOptions } from 'node:tls';
 import { messageOf } from '../../../shared/errors.ts';
 import { createAgent, type HttpRoute } from '../../../shared/io/http-request.ts';
+import type { Greeting } from '../relay-protocol.ts';
 import type { Address } from './address.ts';
 import { type Connection, DEFAULT_SOCKET, isShoalHost, NoDaemonError } from './connection.ts';
 import { pingDaemon } from './ping.ts';
@@ -39,7 +40,7 @@ export class DirectConnection implements Connection {
     this.route = { ...this.#target, ...(agent && { secure: true, agent }) };
   }
 
-  async swarmState(): Promise<string> {
+  async ping(): Promise<Greeting> {
     try {
       return await pingDaemon(this.route);
     } catch (error) {

@@ -1,6 +1,7 @@
 import type { IncomingMessage } from 'node:http';
 import { createInterface } from 'node:readline';
 import { type Duplex, Readable } from 'node:stream';
+import { CLUSTER_HEADER, MISDIRECTED } from '../../../shared/docker/api/identity.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import {
   type HttpRequest,
@@ -10,6 +11,7 @@ import {
 } from '../../../shared/io/http-request.ts';
 import { systemClock } from '../../../shared/io/system.ts';
 import { exactInteger, parseExactJson } from '../../../shared/json/integers.ts';
+import { type ClusterTie, OtherClusterError } from '../cluster-tie.ts';
 import { imageOfCall } from '../registry-login.ts';
 import {
   type Connection,
@@ -96,6 +98,11 @@ export class Engine {
     return this.#connector.destination.context;
   }
 
+  /** What the context has learned about its cluster, if the command uses one. */
+  get tie(): ClusterTie | undefined {
+    return this.#connector.destination.guard?.tie;
+  }
+
   /** Whether the daemon is on another machine. */
   get isRemote(): boolean {
     return this.#connector.isRemote;
@@ -113,6 +120,11 @@ export class Engine {
     engine.#retry = this.#retry;
     engine.#signal = this.#signal;
     return engine;
+  }
+
+  /** Lets later requests reach the cluster that the command has just created or restored on the daemon. */
+  adoptCluster(): Promise<void> {
+    return this.#connector.adoptCluster();
   }
 
   /** Lets later requests go to another manager of the context. */
@@ -229,7 +241,7 @@ export class Engine {
   /** Opens a raw connection to the daemon and writes a GET request. The caller reads the response. */
   async connect(target: string, headers: Readonly<Record<string, string>>): Promise<Duplex> {
     const connection = await this.#connector.connection();
-    const all = Object.entries({ host: 'shoal', ...headers, ...connection.headers });
+    const all = Object.entries({ host: 'shoal', ...headers, ...this.#headersOf(connection) });
     const lines = all.map(([name, value]) => `${name}: ${value}\r\n`).join('');
     const socket = await connection.dial();
     socket.write(`GET ${connection.pathPrefix ?? ''}${target} HTTP/1.1\r\n${lines}\r\n`);
@@ -325,6 +337,12 @@ export class Engine {
       throw this.#afterContact(error);
     });
     const { url } = this;
+    const { guard } = this.#connector.destination;
+    if (method !== 'GET' && method !== 'HEAD') {
+      await guard?.recheck(url, connection).catch((error: unknown) => {
+        throw this.#refused(error, url);
+      });
+    }
     const [silent, ended] = [new AbortController(), new AbortController()];
     void untilSilent(connection, maxMisses, systemClock, ended.signal).then((isSilent) => {
       if (!isSilent) return;
@@ -341,11 +359,18 @@ export class Engine {
         method,
         path: `${connection.pathPrefix ?? ''}${this.#api}${path}`,
         ...request,
-        headers: { ...request.headers, ...connection.headers },
+        headers: { ...request.headers, ...this.#headersOf(connection) },
         signal: request.signal ? AbortSignal.any([cancel, request.signal]) : cancel,
       });
-      this.#hasResponded = true;
       const { upgraded, body } = response;
+      const cluster = String(response.headers[CLUSTER_HEADER] ?? '');
+      const refusal = response.status === MISDIRECTED && guard?.refusal(url, cluster);
+      if (refusal) {
+        body.destroy();
+        connection.close();
+        throw refusal;
+      }
+      this.#hasResponded = true;
       // A stream through ssh is not a TCP socket.
       (upgraded ?? body.socket).setKeepAlive?.(true, KEEPALIVE_MS);
       if (upgraded !== undefined) ended.abort();
@@ -353,8 +378,20 @@ export class Engine {
       return { ...response, connection };
     } catch (error) {
       ended.abort();
+      if (error instanceof OtherClusterError) throw this.#refused(error, url);
       throw this.#explain(error, connection, url);
     }
+  }
+
+  #headersOf(connection: Connection): Readonly<Record<string, string>> {
+    return { ...connection.headers, ...this.#connector.destination.guard?.headers };
+  }
+
+  /** Returns the error for a request that was not applied, because the daemon's cluster is another one or is unknown. */
+  #refused(error: unknown, url: string): unknown {
+    if (error instanceof OtherClusterError && this.#connector.canFailOver)
+      return new DaemonGoneError(`${url} has joined another cluster`, { cause: error });
+    return this.#afterContact(error);
   }
 
   /** Returns the error to report for a request that received no response. */

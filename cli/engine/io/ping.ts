@@ -1,15 +1,30 @@
-import { type HttpRoute, sendRequest } from '../../../shared/io/http-request.ts';
+import { IDENTIFY_HEADER, identityIn } from '../../../shared/docker/api/identity.ts';
+import { fetchText, type HttpRoute, sendRequest } from '../../../shared/io/http-request.ts';
+import type { Greeting } from '../relay-protocol.ts';
 import { type Connection, PROBE_TIMEOUT_MS } from './connection.ts';
 
-/** Pings a daemon, and returns the `Swarm` header of its response. */
+const MAX_QUERY_BYTES = 4 << 20;
+
+/** Pings a daemon, and returns what the headers of its response report. */
 export async function pingDaemon(
   route: HttpRoute,
-  { pathPrefix = '', headers: sent = {} }: Pick<Connection, 'pathPrefix' | 'headers'> = {},
+  { pathPrefix = '', headers: own = {} }: Pick<Connection, 'pathPrefix' | 'headers'> = {},
   signal?: AbortSignal,
-): Promise<string> {
+): Promise<Greeting> {
   const timeouts = { responseMs: PROBE_TIMEOUT_MS, idleMs: PROBE_TIMEOUT_MS };
   const path = `${pathPrefix}/_ping`;
+  const sent = { ...own, [IDENTIFY_HEADER]: '1' };
   const { headers, body } = await sendRequest({ ...route, path, headers: sent, timeouts, signal });
   body.resume();
-  return String(headers.swarm ?? '');
+  return { swarmState: String(headers.swarm ?? ''), identity: identityIn(headers) };
+}
+
+/** Sends a GET request over a connection that no command uses yet. */
+export function query(
+  { route, pathPrefix = '', headers = {} }: Connection,
+  path: string,
+  timeoutMs: number,
+): Promise<Readonly<{ status: number; text: string }>> {
+  const signal = AbortSignal.timeout(timeoutMs);
+  return fetchText({ ...route, path: `${pathPrefix}${path}`, headers, signal }, MAX_QUERY_BYTES);
 }

@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process';
 import { connect } from 'node:net';
 import { pipeline } from 'node:stream/promises';
 import { messageOf } from '../../../shared/errors.ts';
-import { markerLine } from '../relay-protocol.ts';
+import { type Greeting, markerLine } from '../relay-protocol.ts';
 import { DEFAULT_SOCKET } from './connection.ts';
 import { pingDaemon } from './ping.ts';
 
@@ -18,9 +18,9 @@ export async function runRelay(args: readonly string[]): Promise<void> {
     throw new Error(
       '"shoal relay" is the server side of ssh:// addresses: use "shoal --host ssh://HOST"',
     );
-  let swarmState: string;
+  let greeting: Greeting;
   try {
-    swarmState = await pingDaemon({ socketPath, agent: false });
+    greeting = await pingDaemon({ socketPath, agent: false });
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException;
     if (code === 'EACCES' && process.getuid?.() !== 0) return relayWithSudo(socketPath, args);
@@ -29,7 +29,7 @@ export async function runRelay(args: readonly string[]): Promise<void> {
     throw new Error(`cannot connect to ${socketPath} on the server: ${reason}`, { cause: error });
   }
   if (isRaw) return relayRaw(socketPath);
-  process.stdout.write(markerLine(swarmState));
+  process.stdout.write(markerLine(greeting));
   // Load HTTP/2 while the marker travels to the client.
   const { serveSession } = await import('./relay-session.ts');
   await serveSession(socketPath);

@@ -8,11 +8,13 @@ import type { Socket } from 'node:net';
 import { Duplex, type Readable } from 'node:stream';
 import { createAgent, type HttpRoute } from '../../../shared/io/http-request.ts';
 import {
+  type Greeting,
   SESSION_MEMORY_MEGABYTES,
   SESSION_WINDOW_BYTES,
   STREAM_WINDOW_BYTES,
 } from '../relay-protocol.ts';
 import { type Connection, ConnectionLostError } from './connection.ts';
+import { pingDaemon } from './ping.ts';
 import { RelayedSocket } from './relayed-socket.ts';
 import type { RelayProcess } from './ssh-process.ts';
 
@@ -26,6 +28,7 @@ export class SshConnection implements Connection {
   readonly #relay: RelayProcess;
   readonly #session: ClientHttp2Session;
   readonly #sockets = new Set<RelayedSocket>();
+  #hasGreeted = false;
 
   constructor(url: string, relay: RelayProcess) {
     this.#url = url;
@@ -59,8 +62,11 @@ export class SshConnection implements Connection {
     this.#updateReferences();
   }
 
-  async swarmState(): Promise<string> {
-    return this.#relay.swarmState;
+  /** The relay has sent the first ping. */
+  async ping(): Promise<Greeting> {
+    if (this.#hasGreeted) return pingDaemon(this.route);
+    this.#hasGreeted = true;
+    return this.#relay.greeting;
   }
 
   async dial(): Promise<Duplex> {

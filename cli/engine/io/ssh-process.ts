@@ -1,5 +1,5 @@
 import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process';
-import { findMarker } from '../relay-protocol.ts';
+import { findMarker, type Greeting } from '../relay-protocol.ts';
 import type { Address } from './address.ts';
 import { NoDaemonError } from './connection.ts';
 import { sshArguments } from './ssh.ts';
@@ -7,7 +7,7 @@ import { sshArguments } from './ssh.ts';
 export type SshAddress = Extract<Address, { kind: 'ssh' }>;
 
 /** A running `ssh` whose standard output is positioned after the relay's marker. */
-export type RelayProcess = Readonly<{ ssh: ChildProcessWithoutNullStreams; swarmState: string }>;
+export type RelayProcess = Readonly<{ ssh: ChildProcessWithoutNullStreams; greeting: Greeting }>;
 
 const SSH_MISSING = 125;
 /**
@@ -56,7 +56,7 @@ export async function startRelay(
   process.once('exit', stop);
   for (const signal of EXIT_SIGNALS) process.prependOnceListener(signal, interrupt);
   try {
-    return { ssh, swarmState: await readMarker(ssh, url) };
+    return { ssh, greeting: await readMarker(ssh, url) };
   } catch (error) {
     stop();
     for (const pipe of [ssh.stdin, ssh.stdout, ssh.stderr]) pipe.destroy();
@@ -67,7 +67,7 @@ export async function startRelay(
   }
 }
 
-function readMarker(ssh: ChildProcessWithoutNullStreams, url: string): Promise<string> {
+function readMarker(ssh: ChildProcessWithoutNullStreams, url: string): Promise<Greeting> {
   return new Promise((resolve, reject) => {
     const fail = (reason: string) =>
       reject(new NoDaemonError(`cannot connect to the daemon at ${url}: ${reason}`));
@@ -87,7 +87,7 @@ function readMarker(ssh: ChildProcessWithoutNullStreams, url: string): Promise<s
         return;
       }
       ssh.stdout.off('data', read).pause().unshift(output.slice(marker.end), 'latin1');
-      resolve(marker.swarmState);
+      resolve(marker.greeting);
     };
     ssh.stdout.on('data', read);
     ssh.on('error', (error: NodeJS.ErrnoException) =>

@@ -1,4 +1,5 @@
 // Connects to the HTTPS port of a manager with an API token.
+
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { isIP } from 'node:net';
@@ -16,6 +17,7 @@ import { rootDigest } from '../../../shared/pki/io/x509.ts';
 import { fromPem, toPem } from '../../../shared/pki/pem.ts';
 import { holderOf } from '../../../shared/pki/roles.ts';
 import { decodeText } from '../../../shared/text/text.ts';
+import type { Greeting } from '../relay-protocol.ts';
 import { type Connection, NoDaemonError, PROBE_TIMEOUT_MS } from './connection.ts';
 import { pingDaemon } from './ping.ts';
 
@@ -96,7 +98,7 @@ export class TokenConnection implements Connection {
     this.route = { ...server, agent };
   }
 
-  swarmState(): Promise<string> {
+  ping(): Promise<Greeting> {
     return pingDaemon(this.route, this);
   }
 

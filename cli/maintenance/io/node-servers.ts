@@ -1,6 +1,8 @@
 import type { NodeJson } from '../../../shared/docker/api/swarm.ts';
 import { messageOf } from '../../../shared/errors.ts';
-import { type SshTarget, sshAddress } from '../../engine/io/ssh.ts';
+import { SSH_ADDRESS_LABEL } from '../../../shared/labels/names.ts';
+import { addressesOfNode, type ClusterTie, isSsh } from '../../engine/cluster-tie.ts';
+import { parseSshTarget, type SshTarget, sshAddress } from '../../engine/io/ssh.ts';
 import { hostnameOf } from '../../output/hostname.ts';
 import { callApi, connect, inspect, report, type Server } from '../../provision/io/server.ts';
 import type { Shell } from '../../provision/io/shell.ts';
@@ -11,9 +13,14 @@ export class NodeServers {
   readonly #shells: Shell[] = [];
   readonly #given: SshTarget[];
   readonly #user: string | undefined;
+  readonly #tie: ClusterTie | undefined;
 
-  /** A node that is not among the `given` servers is reached at its advertised address, as the first user of those. */
-  constructor(given: readonly SshTarget[]) {
+  /**
+   * A node that is not among the `given` servers is reached at the address that the context or its label has, or at its
+   * advertised address, as the first user of the `given` servers.
+   */
+  constructor(given: readonly SshTarget[], tie: ClusterTie | undefined) {
+    this.#tie = tie;
     this.#given = [...given];
     this.#user = given.find(({ user }) => user !== undefined)?.user;
   }
@@ -46,17 +53,24 @@ export class NodeServers {
       if (target === undefined) break;
       await this.open(target);
     }
-    const advice = `name the server of ${hostnameOf(node)} with --ssh`;
-    if (!this.#byNodeId.has(ID)) {
-      await this.open({ host: Status.Addr ?? '', ...(this.#user && { user: this.#user }) }).catch(
-        (cause: unknown) => {
-          throw new Error(`${messageOf(cause)}\n${advice}`, { cause });
-        },
-      );
+    const stored = [...addressesOfNode(this.#tie, ID), node.Spec.Labels?.[SSH_ADDRESS_LABEL] ?? ''];
+    const advertised = sshAddress({
+      host: Status.Addr ?? '',
+      ...(this.#user && { user: this.#user }),
+    });
+    const failures: string[] = [];
+    for (const address of new Set([...stored.filter(isSsh), advertised])) {
+      if (this.#byNodeId.has(ID)) break;
+      try {
+        await this.open(parseSshTarget(address.replace(/(?<!\/)\/[^/].*/, '')));
+        failures.push(`${address} is another host`);
+      } catch (error) {
+        failures.push(messageOf(error));
+      }
     }
     const server = this.#byNodeId.get(ID);
-    if (server === undefined) throw new Error(`${Status.Addr} is another host: ${advice}`);
-    return server;
+    if (server !== undefined) return server;
+    throw new Error([...failures, `name the server of ${hostnameOf(node)} with --ssh`].join('\n'));
   }
 
   close(): void {

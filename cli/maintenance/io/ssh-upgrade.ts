@@ -1,6 +1,7 @@
 // Upgrades nodes whose version cannot follow a maintenance plan, in the same order as a plan.
 
 import { randomUUID } from 'node:crypto';
+import type { InfoJson } from '../../../shared/docker/api/engine.ts';
 import { MAINTENANCE_PATH } from '../../../shared/docker/api/maintenance.ts';
 import type { NodeJson } from '../../../shared/docker/api/swarm.ts';
 import { messageOf } from '../../../shared/errors.ts';
@@ -118,6 +119,9 @@ async function upgradeNode(
   const directory = `${WORK_DIRECTORY}/${randomUUID()}`;
   const rollsBack = !before.ManagerStatus;
   const script = upgradeScript({ directory, packagePath, socket: SOCKET, timeoutMs, rollsBack });
+  // The login can be hours old, and the shell logs in again after a lost connection.
+  if ((await callApi<InfoJson>(server, '/info')).Swarm.NodeID !== node.ID)
+    throw new Error('its server is no longer this node');
   await step(server, 'installing the package', () => install(server.shell, script, directory));
   await server.shell.run(`rm -rf ${WORK_DIRECTORY}`);
   report(server, 'verifying');

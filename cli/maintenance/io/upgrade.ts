@@ -1,5 +1,6 @@
 import { basename } from 'node:path';
 import { Readable } from 'node:stream';
+import type { InfoJson } from '../../../shared/docker/api/engine.ts';
 import type { NodeJson } from '../../../shared/docker/api/swarm.ts';
 import { compareVersions, debianArchitecture } from '../../../shared/maintenance/selection.ts';
 import { printable } from '../../../shared/text/text.ts';
@@ -9,6 +10,7 @@ import { clusterBackup } from '../../backup/cluster.ts';
 import { passphrase } from '../../backup/io/passphrase.ts';
 import { runBackup } from '../../backup/io/run-backup.ts';
 import { UsageError } from '../../command-line/arguments.ts';
+import { identityOfInfo, isForeign, otherClusterError } from '../../engine/cluster-tie.ts';
 import { parseAddress } from '../../engine/io/address.ts';
 import { NoDaemonError } from '../../engine/io/connection.ts';
 import type { Engine } from '../../engine/io/engine.ts';
@@ -60,11 +62,19 @@ export async function upgradeCluster(engine: Engine, options: UpgradeOptions): P
   const packages = new Map<string, Uint8Array>();
   for (const [architecture, location] of locations)
     packages.set(architecture, await readPackage(location, options.checksums));
+  // The first request selects a manager of the context's cluster.
+  const failure = await engine.get('/version').then(
+    () => undefined,
+    (error: unknown) => {
+      if (error instanceof NoDaemonError) return error;
+      throw error;
+    },
+  );
   const address = parseAddress(engine.url);
   const own = address.kind === 'ssh' ? address.target : undefined;
-  const servers = new NodeServers([...(own ? [own] : []), ...options.ssh]);
+  const servers = new NodeServers([...(own ? [own] : []), ...options.ssh], engine.tie);
   try {
-    const api = await clusterApi(engine, own, servers);
+    const api = failure ? await shellApi(engine, own, servers, failure) : engine;
     const { old, planned, skipped } = await survey(api, servers, version, options.force);
     if (old.length === 0) await restoreHeartbeat(api);
     if (old.length + planned.length === 0) {
@@ -149,24 +159,20 @@ function versionOf(packages: readonly string[]): string {
   return versions[0] ?? SHOAL_VERSION;
 }
 
-/** Returns the engine, or the API behind a shell if the manager is too old for `ssh://` addresses. */
-async function clusterApi(
-  engine: Engine,
+/** Returns the API behind a shell if the manager is too old for `ssh://` addresses. Otherwise throws `failure`. */
+async function shellApi(
+  { url, context = '', tie }: Engine,
   own: SshTarget | undefined,
   servers: NodeServers,
+  failure: NoDaemonError,
 ): Promise<ClusterApi> {
-  try {
-    await engine.get('/version');
-    return engine;
-  } catch (error) {
-    if (own === undefined || !(error instanceof NoDaemonError)) throw error;
-    const server = await servers.open(own);
-    if (server.facts.hasRelay) throw error;
-    return {
-      ...apiOf(server),
-      stream: async (path) => Readable.from([await downloadFromApi(server, path)]),
-    };
-  }
+  if (own === undefined) throw failure;
+  const server = await servers.open(own);
+  if (server.facts.hasRelay) throw failure;
+  const api = apiOf(server);
+  const daemon = identityOfInfo(await api.get<InfoJson>('/info'));
+  if (tie && isForeign(tie, daemon)) throw otherClusterError(context, tie, url, daemon.cluster);
+  return { ...api, stream: async (path) => Readable.from([await downloadFromApi(server, path)]) };
 }
 
 async function survey(

@@ -6,30 +6,34 @@ import { SSH_ADDRESS_LABEL } from '../../../shared/labels/names.ts';
 import { joinHostPort } from '../../../shared/model/network/host-port.ts';
 import { parseAddress } from '../../../shared/net/address.ts';
 import { CONTROL_PORT } from '../../../shared/process/manager-start.ts';
-import { requireContext, writeContext } from '../../engine/io/contexts.ts';
-import { type SshTarget, sshAddress } from '../../engine/io/ssh.ts';
+import type { Engine } from '../../engine/io/engine.ts';
+import type { SshTarget } from '../../engine/io/ssh.ts';
 import { hostnameOf } from '../../output/hostname.ts';
 import { printLine } from '../../output/io/output.ts';
 import { type Facts, isMember } from '../facts.ts';
 import { nodePorts } from '../ports.ts';
 import { install, needsPackage, type SetupOptions } from './install.ts';
-import { type Api, examine, updateNode, waitFor, warnAboutQuorum } from './nodes.ts';
+import { examine, updateNode, waitFor, warnAboutQuorum } from './nodes.ts';
 import { preparePackages } from './packages.ts';
 import { withCheckedServers } from './preflight.ts';
+import { offerReplacements, type Replacements, replaceNodes } from './replace.ts';
 import { callApi, nameOf, report, type Server, step } from './server.ts';
+import { rememberServer, sharedAddress, warnAboutOtherContexts } from './stored-addresses.ts';
 
 const READY_TIMEOUT_MS = 180_000;
 
 export type AddOptions = SetupOptions &
   Readonly<{
     isManager: boolean;
-    /** The context that receives the addresses of new managers. */
+    /** Whether a reinstalled server replaces its old node without a prompt. */
+    replace: boolean;
+    /** The context that receives the addresses of the new nodes. */
     context: string | undefined;
   }>;
 
 /** Installs Shoal on the servers in parallel, and joins them to the cluster. A failure on one does not stop the others. */
 export async function addNodes(
-  api: Api,
+  api: Engine,
   targets: readonly SshTarget[],
   options: AddOptions,
 ): Promise<void> {
@@ -51,6 +55,9 @@ export async function addNodes(
     isOwn: ({ membership }: Facts) => nodes.some(({ ID }) => ID === membership?.NodeID),
   };
   await withCheckedServers(targets, preflight, async (servers) => {
+    const replacements = await offerReplacements(api, servers, nodes, options.replace);
+    for (const server of servers.filter(({ facts }) => !isMember(facts)))
+      warnAboutOtherContexts(server, options.context);
     const packageOf = await preparePackages(servers.filter(needsPackage), options.packages);
     // Raft changes its membership by one manager at a time.
     const joins = new Limiter(isManager ? 1 : servers.length);
@@ -59,7 +66,7 @@ export async function addNodes(
       const remotes = managers
         .filter(({ host }) => server.facts.reachableManagers.includes(host))
         .map(({ host, port }) => joinHostPort(host, port));
-      await joins.run(() => enroll(api, server, remotes, options));
+      await joins.run(() => enroll(api, server, remotes, replacements, options));
     });
     const healthy = await eachServer(added, async (server) => {
       // A repeated command can name the only node of the cluster.
@@ -100,9 +107,10 @@ function joinToken({ JoinTokens }: SwarmJson, isManager: boolean): string {
 }
 
 async function enroll(
-  api: Api,
+  api: Engine,
   server: Server,
   remotes: readonly string[],
+  replacements: Replacements,
   { isManager, context }: AddOptions,
 ): Promise<void> {
   const role = isManager ? 'manager' : 'worker';
@@ -115,8 +123,9 @@ async function enroll(
       await callApi(server, '/swarm/join', request);
     });
   }
-  const address = sshAddress(server.target);
+  const address = await sharedAddress(server);
   const id = (await callApi<InfoJson>(server, '/info')).Swarm.NodeID;
+  await replaceNodes(api, server, id, replacements);
   await updateNode(api, id, (spec) => ({
     ...spec,
     ...(isManager && { Role: role }),
@@ -126,6 +135,5 @@ async function enroll(
     const { Status, ManagerStatus } = await api.get<NodeJson>(`/nodes/${id}`);
     return Status.State === 'ready' && (!isManager || ManagerStatus?.Reachability === 'reachable');
   });
-  if (!isManager || context === undefined) return;
-  await writeContext(context, [...requireContext(context).managers, address]);
+  await rememberServer(context, server, await api.get<NodeJson>(`/nodes/${id}`));
 }

@@ -1,6 +1,7 @@
 import type { InfoJson } from '../../../shared/docker/api/engine.ts';
 import type { ClusterJson, NodeJson } from '../../../shared/docker/api/swarm.ts';
 import { SSH_ADDRESS_LABEL } from '../../../shared/labels/names.ts';
+import { type ClusterTie, identityOfInfo, isForeign } from '../../engine/cluster-tie.ts';
 import {
   readContext,
   useContext,
@@ -17,6 +18,7 @@ import { apiOf, examine, updateNode } from './nodes.ts';
 import { preparePackages } from './packages.ts';
 import { withCheckedServers } from './preflight.ts';
 import { callApi, nameOf, report, type Server, step } from './server.ts';
+import { sharedAddress, updateContext, warnAboutOtherContexts } from './stored-addresses.ts';
 
 const ACME_PATH = '/cluster/ingress/acme';
 
@@ -30,7 +32,7 @@ export async function initCluster(target: SshTarget, options: InitOptions): Prom
   const address = sshAddress(target);
   const name = options.name ?? `shoal-${nameOf(target).replace(/[^\w.+-]/g, '-')}`;
   validateContextName(name);
-  const listed = readContext(name)?.managers;
+  const { managers: listed, tie } = readContext(name) ?? {};
   const isListed = listed?.includes(address) === true;
   if (listed !== undefined && !isListed && options.name !== undefined) {
     throw new Error(`context "${name}" exists and does not list ${address}: choose another --name`);
@@ -53,17 +55,25 @@ export async function initCluster(target: SshTarget, options: InitOptions): Prom
         `context "${name}" lists the managers of another cluster: choose another --name`,
       );
     }
+    if (!isNew && tie !== undefined) await checkCluster(server, name, tie);
     if (!isNew) await checkAdoption(server, options.hasMesh);
+    else warnAboutOtherContexts(server, name);
     const packageOf = await preparePackages([server].filter(needsPackage), options.packages);
     await install(server, packageOf, options.hasMesh);
-    if (isNew) await createCluster(server, options.hasMesh);
-    else report(server, 'the cluster already exists');
-    const { Swarm } = await callApi<InfoJson>(server, '/info');
+    if (isNew) {
+      // A repeated command must not take the new cluster for another one.
+      await updateContext(name, ({ managers }) => ({ managers, tie: undefined }));
+      await createCluster(server, options.hasMesh);
+    } else report(server, 'the cluster already exists');
+    const info = await callApi<InfoJson>(server, '/info');
+    const { Swarm } = info;
+    const label = await sharedAddress(server);
     await updateNode(apiOf(server), Swarm.NodeID, (spec) => ({
       ...spec,
-      Labels: { ...spec.Labels, [SSH_ADDRESS_LABEL]: address },
+      Labels: { ...spec.Labels, [SSH_ADDRESS_LABEL]: label },
     }));
     await writeContext(name, listed ?? [address]);
+    if (listed === undefined || listed.length === 1) await tieContext(name, address, info);
     await useContext(name);
     if (options.acme !== undefined) await enableAcme(server, options.acme);
     const problem = await examine(server, false);
@@ -75,6 +85,24 @@ export async function initCluster(target: SshTarget, options: InitOptions): Prom
     }
     if (problem !== undefined) throw new Error(problem);
   });
+}
+
+async function checkCluster(server: Server, context: string, tie: ClusterTie): Promise<void> {
+  if (!isForeign(tie, identityOfInfo(await callApi<InfoJson>(server, '/info')))) return;
+  throw new Error(
+    `context "${context}" is for cluster ${tie.cluster}, but ${nameOf(server.target)} belongs to another cluster: choose another --name, or run "shoal context rm ${context}"`,
+  );
+}
+
+/** Ties a context whose only address is `address` to the cluster of that manager. */
+async function tieContext(name: string, address: string, info: InfoJson): Promise<void> {
+  const { cluster, nodeId } = identityOfInfo(info);
+  if (cluster === '') return;
+  const servers = [{ address, nodeId, advertised: info.Swarm.NodeAddr }];
+  await updateContext(name, ({ managers, tie }) => ({
+    managers,
+    tie: tie?.cluster === cluster ? tie : { cluster, managerIds: [nodeId], servers },
+  }));
 }
 
 async function checkAdoption(server: Server, needsMesh: boolean): Promise<void> {

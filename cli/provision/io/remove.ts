@@ -4,10 +4,12 @@ import type { NodeJson, ServiceJson, TaskJson } from '../../../shared/docker/api
 import type { VolumeLocationJson } from '../../../shared/docker/api/volume-location.ts';
 import type { VolumeOverviewJson } from '../../../shared/docker/api/volume-overview.ts';
 import { messageOf } from '../../../shared/errors.ts';
-import { SSH_ADDRESS_LABEL } from '../../../shared/labels/names.ts';
 import { isAvailabilityReason } from '../../../shared/model/service/waiting.ts';
-import { requireContext, writeContext } from '../../engine/io/contexts.ts';
+import { addressesOfNode, OtherClusterError, withoutNode } from '../../engine/cluster-tie.ts';
+import { requireContext } from '../../engine/io/contexts.ts';
 import type { Engine } from '../../engine/io/engine.ts';
+import { resolveTarget } from '../../engine/io/resolve-target.ts';
+import { parseSshTarget, sshAddress } from '../../engine/io/ssh.ts';
 import { unsupportedFlag } from '../../engine/io/unsupported-flag.ts';
 import { hostnameOf } from '../../output/hostname.ts';
 import { printLine, printNote, reasonPrinter, warn } from '../../output/io/output.ts';
@@ -18,14 +20,17 @@ import { readLocations } from '../../volume/io/locations.ts';
 import {
   addressesToTry,
   findNode,
+  hasNode,
   quorumProblem,
   slotsToReplace,
   stayingBinds,
   stayingVolumes,
   waitingReplacements,
 } from '../removal.ts';
+import { sharedTarget } from '../shared-target.ts';
 import { updateNode, waitFor, warnAboutQuorum } from './nodes.ts';
 import { previewRemoval } from './preview.ts';
+import { updateContext } from './stored-addresses.ts';
 
 const DEMOTION_TIMEOUT_MS = 120_000;
 /** A replacement that has waited for this long is reported, because the wait can last until the drain's deadline. */
@@ -48,7 +53,11 @@ export async function removeNode(
 ): Promise<void> {
   const { force, withinMs, context } = options;
   const nodes = await connected.get<NodeJson[]>('/nodes');
-  const node = findNode(nodes, reference);
+  const { managers: listed = [], tie } = context === undefined ? {} : requireContext(context);
+  const servers = tie?.servers ?? [];
+  const alias = hasNode(nodes, reference, servers) ? undefined : await resolveAlias(reference);
+  const node = findNode(nodes, reference, servers, alias?.shared);
+  const own = addressesOfNode(tie, node.ID);
   const { ID, Status } = node;
   const name = hostnameOf(node);
   const problem = quorumProblem(nodes, node);
@@ -59,15 +68,14 @@ export async function removeNode(
       `cannot remove ${name}: it is down, so its data cannot move. Start it, or power it off permanently and use --force`,
     );
   }
-  const listed = context === undefined ? [] : requireContext(context).managers;
-  const { engine, addresses } = await otherManager(connected, nodes, node, listed);
+  const { engine, addresses } = await otherManager(connected, nodes, node, listed, own);
 
   if (isUp) {
     // A daemon of an earlier release would ignore the field.
     if (options.allowDowntime && !(await previewRemoval(engine, ID)))
       throw unsupportedFlag('--allow-downtime');
     const tasks = await engine.get<TaskJson[]>('/tasks', { node: [ID] });
-    const candidates = addressesToTry(node, reference, listed);
+    const candidates = addressesToTry(node, alias?.given ?? reference, listed, own);
     const containers = await containersOf(connected, node, candidates, force);
     const staying = async (moving: readonly VolumeLocationJson[]) => {
       const overview = await engine.get<VolumeOverviewJson>('/cluster/volumes');
@@ -86,12 +94,7 @@ export async function removeNode(
     const after = (await staying([])).filter((line) => !before.includes(line));
     checkData(name, after, force);
   }
-  if (context !== undefined) {
-    // Another command can have changed the context during the drain.
-    const { managers } = requireContext(context);
-    const others = managers.filter((address) => !addresses.includes(address));
-    if (others.length < managers.length && others.length > 0) await writeContext(context, others);
-  }
+  await updateContext(context, (state) => withoutNode(state, ID, addresses));
   const wasManager = node.Spec.Role === 'manager' || node.ManagerStatus !== undefined;
   if (wasManager) await demote(engine, node);
   // The managers require `force` for a running node. The node then deletes its membership, and keeps its volumes.
@@ -100,14 +103,27 @@ export async function removeNode(
   if (wasManager) await warnAboutQuorum(engine);
 }
 
-/** Returns a connection to a manager other than `node`, and the known addresses of `node`. */
+/** Returns a reference as an SSH address, both as it is written and as `node add` would store it. */
+async function resolveAlias(reference: string) {
+  try {
+    const target = parseSshTarget(reference);
+    const shared = sharedTarget(await resolveTarget(target), undefined);
+    return { given: sshAddress(target), shared: sshAddress(shared) };
+  } catch {
+    // The reference is no SSH address, or ssh is not installed. The caller reports that no node matches.
+    return undefined;
+  }
+}
+
+/** Returns a connection to a manager other than `node`, and the addresses of `node`, starting with the `known` ones. */
 async function otherManager(
   connected: Engine,
   nodes: readonly NodeJson[],
   node: NodeJson,
   listed: readonly string[],
+  known: readonly string[],
 ): Promise<{ engine: Engine; addresses: readonly string[] }> {
-  const addresses = [node.Spec.Labels?.[SSH_ADDRESS_LABEL] ?? ''];
+  const addresses = [...known];
   const { Swarm } = await connected.get<InfoJson>('/info');
   if (Swarm.NodeID !== node.ID) return { engine: connected, addresses };
   const others = (first: string) =>
@@ -144,8 +160,10 @@ async function containersOf(
       const { Swarm } = await engine.get<InfoJson>('/info');
       if (Swarm.NodeID === node.ID)
         return await engine.get<ContainerJson[]>('/containers/json?all=1');
+      if (!Swarm.ControlAvailable) errors.push(`${address} is no longer this node`);
     } catch (error) {
-      errors.push(messageOf(error));
+      const isForeign = error instanceof OtherClusterError;
+      errors.push(isForeign ? `${address} belongs to another cluster` : messageOf(error));
     }
   }
   const name = hostnameOf(node);
@@ -256,7 +274,7 @@ async function waitForReplacements(
   return waiting;
 }
 
-async function demote(engine: Engine, node: NodeJson): Promise<void> {
+export async function demote(engine: Engine, node: NodeJson): Promise<void> {
   const { ID } = node;
   printNote(`demoting ${hostnameOf(node)}\n`);
   await updateNode(engine, ID, (spec) => ({ ...spec, Role: 'worker' }));

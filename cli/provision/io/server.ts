@@ -1,11 +1,9 @@
-import { execFile } from 'node:child_process';
-import { lookup } from 'node:dns/promises';
-import { promisify } from 'node:util';
 import { messageOf } from '../../../shared/errors.ts';
 import { apiRequest, parseApiResponse } from '../../../shared/maintenance/api-request.ts';
 import type { Address } from '../../../shared/net/address.ts';
 import { printable } from '../../../shared/text/text.ts';
 import { EngineError } from '../../engine/io/engine.ts';
+import { resolveTarget } from '../../engine/io/resolve-target.ts';
 import { type SshTarget, sshAddress, sshArguments } from '../../engine/io/ssh.ts';
 import { printNote } from '../../output/io/output.ts';
 import { advertiseAddress, type Dialed } from '../address.ts';
@@ -53,13 +51,9 @@ export async function inspect(
   return { target, shell, facts, advertise };
 }
 
-/** Resolves a target as `ssh` does, including the aliases in the user's configuration. */
 async function dialed(target: SshTarget): Promise<Dialed> {
-  const { stdout } = await promisify(execFile)('ssh', ['-G', ...sshArguments(target, 'sh')]);
-  const setting = (name: string) => new RegExp(`^${name} (\\S+)`, 'm').exec(stdout)?.[1];
-  // Behind a jump host, a name can be unknown to the client.
-  const found = await lookup(setting('hostname') ?? target.host, 4).catch(() => undefined);
-  return { address: found?.address ?? '', port: Number(setting('port')) };
+  const { ip, port } = await resolveTarget(target);
+  return { address: ip, port };
 }
 
 /** Calls the server's Engine API as root. The body is sent on standard input, so it can contain a token. */

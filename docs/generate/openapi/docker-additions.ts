@@ -218,6 +218,25 @@ export const DOCKER_ADDITIONS: Section = {
       body: { schema: ref('NodeSpec') },
       responses: DONE,
     },
+    'GET /_ping': {
+      id: 'SystemPing',
+      summary: "Ping the daemon, and read its cluster's identity",
+      role: 'viewer',
+      extendsDocker: true,
+      headers: { 'Shoal-Identify?': string('Any value adds the headers below to the response.') },
+      responses: {
+        200: {
+          description: "As in Docker's API.",
+          headers: {
+            'Shoal-Cluster': string(
+              'The cluster, or empty. If any request has this header, a host of another cluster rejects it with status 421.',
+            ),
+            'Shoal-Node': string("The node's ID."),
+            'Shoal-Managers': string('The node IDs of the managers, separated by commas.'),
+          },
+        },
+      },
+    },
     'GET /swarm': {
       id: 'SwarmInspect',
       summary: 'Inspect the cluster',

@@ -12,7 +12,7 @@ import {
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { NodeReplacement } from '../../../shared/gen/shoal/v1/recovery.ts';
 import type { StoreAction } from '../../../shared/gen/shoal/v1/store.ts';
-import { BINDS_LABEL } from '../../../shared/labels/names.ts';
+import { BINDS_LABEL, SSH_ADDRESS_LABEL } from '../../../shared/labels/names.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
 import { hostnameOf, isLost } from '../../model/claims.ts';
 import { invalid, precondition } from '../../model/errors.ts';
@@ -58,11 +58,12 @@ export function replacementsOf(view: ReadView, pairs: readonly NodeReplacement[]
   });
 }
 
-/** Adds the labels of the lost node. A label that the new node already has keeps its value. */
+/** Adds the labels of the lost node, except for its server's address. A label that the new node already has keeps its value. */
 export function labelActions(view: ReadView, { lost, next }: Replacement): StoreAction[] {
   const node = view.get('node', next.id);
   if (node?.spec === undefined) return [];
-  const labels = { ...lost.spec?.labels, ...node.spec.labels };
+  const { [SSH_ADDRESS_LABEL]: _, ...inherited } = lost.spec?.labels ?? {};
+  const labels = { ...inherited, ...node.spec.labels };
   if (sameValue(labels, node.spec.labels)) return [];
   return [updateAction('node', { ...node, spec: { ...node.spec, labels } })];
 }

@@ -17,7 +17,10 @@ export type InfoJson = Readonly<{
     ControlAvailable: boolean;
     Nodes?: number;
     Managers?: number;
+    RemoteManagers?: readonly Readonly<{ NodeID: string }>[] | null;
+    Cluster?: Readonly<{ ID: string }>;
   }>;
+  Warnings?: readonly string[] | null;
 }>;
 
 export type NetworkJson = Readonly<{

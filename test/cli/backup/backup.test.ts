@@ -176,7 +176,7 @@ test('a restore sends the external CA key in the header, and the state unchanged
   };
   const restore = (caKeyPem: string) =>
     clusterRestore(
-      partialFake<Engine>({ send }),
+      partialFake<Engine>({ send, adoptCluster: async () => undefined }),
       path,
       async () => ({ value: 'pass', legacyVariants: [] }),
       { advertiseAddress: '', caKeyPem },

@@ -44,7 +44,7 @@ async function open(t: ExecutionContext) {
     ...dashboard,
     received,
     ping: async (token = TOKEN) =>
-      (await TokenConnection.open('https://h1', server, token, t.log)).swarmState(),
+      (await (await TokenConnection.open('https://h1', server, token, t.log)).ping()).swarmState,
     /** Describes a request of another client, which trusts the dashboard's own certificate. */
     request: (path: string, headers: Record<string, string>): HttpRequest => ({
       ...{ ...server, path, headers, secure: true, agent: false },

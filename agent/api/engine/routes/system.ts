@@ -1,4 +1,5 @@
 import { DRILL_TEXT } from '../../../../shared/backups/messages.ts';
+import { IDENTIFY_HEADER, identityHeaders } from '../../../../shared/docker/api/identity.ts';
 import { messageOf } from '../../../../shared/errors.ts';
 import type { ClusterInfo } from '../../../../shared/gen/shoal/v1/control.ts';
 import { LOG_DRIVERS } from '../../../../shared/model/logging/log-driver.ts';
@@ -11,6 +12,7 @@ import type { Volume } from '../../../containers/volume/types.ts';
 import { imageSizes } from '../../../image/sizes.ts';
 import { type Call, HttpError, json, type Reply } from '../../http/http.ts';
 import type { Route } from '../../http/router.ts';
+import { daemonIdentity } from '../cluster-check.ts';
 import { containerSizes } from '../containers/container-sizes.ts';
 import type { EngineDeps } from '../deps.ts';
 import { cacheJson } from '../json/build-cache.ts';
@@ -46,8 +48,8 @@ const CLUSTER_INFO_MS = 3000;
 
 export function systemRoutes(deps: Deps): Route[] {
   return [
-    ['GET /_ping', () => ping(deps.membership.localStatus(), 'OK')],
-    ['HEAD /_ping', () => ping(deps.membership.localStatus(), '')],
+    ['GET /_ping', (call) => ping(deps.membership.localStatus(), call, 'OK')],
+    ['HEAD /_ping', (call) => ping(deps.membership.localStatus(), call, '')],
     ['GET /version', () => json(versionJson(deps))],
     ['GET /info', async (call) => json(await infoJson(deps, call))],
     ['GET /system/df', async (call) => json(await diskUsageJson(deps, call))],
@@ -61,7 +63,7 @@ export function swarmHeader(localStatus: LocalNodeStatus): string {
   return localStatus.isManager ? 'active/manager' : 'active/worker';
 }
 
-function ping(localStatus: LocalNodeStatus, body: string): Reply {
+function ping(localStatus: LocalNodeStatus, call: Call, body: string): Reply {
   return {
     kind: 'text',
     status: 200,
@@ -71,6 +73,7 @@ function ping(localStatus: LocalNodeStatus, body: string): Reply {
       // Docker CLIs up to version 22 use this header to select BuildKit.
       'Builder-Version': '2',
       Swarm: swarmHeader(localStatus),
+      ...(IDENTIFY_HEADER in call.headers && identityHeaders(daemonIdentity(localStatus))),
       'Cache-Control': 'no-cache, no-store, must-revalidate',
       Pragma: 'no-cache',
     },

@@ -5,6 +5,7 @@ import type { RecoveryJson } from '../../../../shared/docker/api/recovery.ts';
 import type { NodeJson, SwarmJson } from '../../../../shared/docker/api/swarm.ts';
 import { messageOf } from '../../../../shared/errors.ts';
 import { NodeRole, NodeState } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { SSH_ADDRESS_LABEL } from '../../../../shared/labels/names.ts';
 import { printable } from '../../../../shared/text/text.ts';
 import type { Engine } from '../../../engine/io/engine.ts';
 import { updateOnce } from '../../../follow/io/repeat.ts';
@@ -80,6 +81,22 @@ export async function waitForHosts(
     }
     return undefined;
   });
+}
+
+/** Gives the nodes the SSH addresses that their servers had in the empty cluster. A failure is only a warning. */
+export async function keepSshAddresses(engine: Engine, before: readonly NodeJson[]): Promise<void> {
+  for (const node of await engine.get<NodeJson[]>('/nodes')) {
+    const [old, ...twins] = before.filter(
+      (other) => other.Status.Addr === node.Status.Addr && hostnameOf(other) === hostnameOf(node),
+    );
+    const address = old?.Spec.Labels?.[SSH_ADDRESS_LABEL];
+    if (address === undefined || twins.length > 0) continue;
+    await updateOnce<NodeJson>(engine, `/nodes/${node.ID}`, {
+      change: ({ Spec }) => ({ ...Spec, Labels: { ...Spec.Labels, [SSH_ADDRESS_LABEL]: address } }),
+    }).catch((error: unknown) =>
+      warn(printable(`cannot label node ${hostnameOf(node)}: ${messageOf(error)}`)),
+    );
+  }
 }
 
 /** Promotes nodes one at a time, starting with the replacements of managers. A failure is only a warning. */

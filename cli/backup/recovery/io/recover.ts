@@ -15,7 +15,13 @@ import { withoutUnwritten } from '../unwritten.ts';
 import { collisionsOf } from '../volume-placement.ts';
 import { planVolumes, type StoredBackup, volumeTitle } from '../volume-plan.ts';
 import { loadImages, missingImagesOf, storedImages } from './images.ts';
-import { lostHosts, promoteManagers, recordedPairs, waitForHosts } from './nodes.ts';
+import {
+  keepSshAddresses,
+  lostHosts,
+  promoteManagers,
+  recordedPairs,
+  waitForHosts,
+} from './nodes.ts';
 import { changeRecovery, readRecovery } from './progress.ts';
 import { type OpenedState, withIntactState } from './read-state.ts';
 import { restoreServices, type ServiceOptions } from './services.ts';
@@ -180,6 +186,7 @@ async function carryOut(run: Run, plan: Plan): Promise<void> {
     printLine('\nrestored the cluster, with all services held');
   }
   const pairs = await replaceNodes(run, plan);
+  if (situation.kind === 'empty') await keepSshAddresses(engine, situation.nodes);
   await promoteManagers(engine, pairs);
   const failures = await loadImages(engine, options.source, plan.images);
   const missingImages = new Map([...plan.missingImages, ...failures]);

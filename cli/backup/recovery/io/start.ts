@@ -22,7 +22,7 @@ import type { OpenedState } from './read-state.ts';
 export type Situation =
   | Readonly<{ kind: 'alone' }>
   /** The host is a manager of an empty cluster, whose nodes become those of the restored one. */
-  | Readonly<{ kind: 'empty'; hosts: readonly Host[]; address: string }>
+  | Readonly<{ kind: 'empty'; hosts: readonly Host[]; address: string; nodes: readonly NodeJson[] }>
   | Readonly<{ kind: 'begun'; recovery: RecoveryJson }>;
 
 /** Throws if a recovery cannot begin or continue on the daemon's host. */
@@ -50,7 +50,7 @@ export async function situationOf(engine: Engine): Promise<Situation> {
     );
   }
   const address = nodes.find(({ ID }) => ID === Swarm.NodeID)?.ManagerStatus?.Addr ?? '';
-  return { kind: 'empty', hosts: readyHosts(nodes, Swarm.NodeID), address };
+  return { kind: 'empty', hosts: readyHosts(nodes, Swarm.NodeID), address, nodes };
 }
 
 /** Restores the cluster with all of its services held. The other nodes of an empty cluster then switch to it. */

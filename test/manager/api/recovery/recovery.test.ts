@@ -1,4 +1,5 @@
 // Runs a recovery on a simulated leader, with the real orchestrator and scheduler.
+
 import test, { type ExecutionContext } from 'ava';
 import { changeRecovery } from '../../../../manager/api/control/backups/recovery.ts';
 import { restoredObjects } from '../../../../manager/api/control/backups/restored.ts';
@@ -17,6 +18,7 @@ import {
 } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { ChangeRecoveryRequest } from '../../../../shared/gen/shoal/v1/recovery.ts';
 import { newId } from '../../../../shared/ids.ts';
+import { SSH_ADDRESS_LABEL } from '../../../../shared/labels/names.ts';
 import { FEATURES } from '../../../../shared/version-gates/table.ts';
 import { SimulatedCluster } from '../../../support/leader.ts';
 import { nodeFixture, serviceFixture, taskOf } from '../../../support/objects.ts';
@@ -52,7 +54,7 @@ async function restored(t: ExecutionContext, specs: readonly Spec[], hasRecords 
   const { store, writer, random, consensus, clock } = cluster.fixture;
   await cluster.changeNode(LOST[1], (node) => ({
     ...node,
-    spec: node.spec && { ...node.spec, labels: { disk: 'ssd' } },
+    spec: node.spec && { ...node.spec, labels: { disk: 'ssd', [SSH_ADDRESS_LABEL]: 'ssh://lost' } },
   }));
   const ids = await Promise.all(specs.map((spec) => cluster.create(serviceFixture({ spec }))));
   await cluster.run(2000);
@@ -128,6 +130,7 @@ for (const hasRecords of [true, false]) {
       [...store.sorted('node')].map(({ id }) => id),
       ['a', 'b'],
     );
+    t.false([...store.all('node')].some(({ spec }) => spec?.labels[SSH_ADDRESS_LABEL]));
     const [task] = explainService(cluster.fixture, ids[0] ?? '').tasks;
     t.regex(task?.reason ?? '', /^held for recovery: volume data is not restored/);
     await t.throwsAsync(change({ action: 'finish' }), { message: /is still held/ });
