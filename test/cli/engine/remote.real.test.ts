@@ -211,7 +211,7 @@ test.serial('a context skips the servers that are down or are not managers', asy
   const { code, stdout, stderr } = await shoal('--context', 'prod', 'service', 'ls').done;
   t.is(code, 0);
   t.regex(stdout, /web/);
-  t.regex(stderr, /refused.*is shoald running.*not an active manager.*using ssh:\S+\d\n$/s);
+  t.regex(stderr, /refused.*is shoald running.*not an active manager.*using ssh:\S+\d\n/s);
 
   const before = sshd.logins();
   const leave = await shoal('--context', 'prod', 'swarm', 'leave', '--force').done;

@@ -18,6 +18,7 @@ test.after.always(() => rmSync(directory, { recursive: true }));
 function engineWith(responses: Readonly<Record<string, unknown>>): Engine {
   return partialFake<Engine>({
     url: 'unix:///shoal.sock',
+    tie: undefined,
     async get<T>(path: string) {
       if (path in responses) return responses[path] as T;
       throw new EngineError(404, 'page not found');
