@@ -227,7 +227,8 @@ test.serial('a reused server replaces its old node, and its old context refuses 
   t.like(labels, { zone: 'a', [SSH_ADDRESS_LABEL]: 'ssh://root@203.0.113.1' });
   const refused = await laptop.run('shoal --context staging stack rm shop');
   t.is(refused.code, 1);
-  t.regex(refused.stdout, /ssh:\/\/first belongs to another cluster/);
+  t.regex(refused.stdout, /ssh:\/\/first belongs to another cluster.*--forget-cluster"$/ms);
+  t.notRegex(refused.stdout, /Error/);
   await until("the colleague's context to list the new manager", async () =>
     /^colleague .*ssh:\/\/root@203\.0\.113\.1/m.test(
       await laptop.ok('shoal --context colleague node ls && shoal context ls'),

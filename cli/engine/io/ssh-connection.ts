@@ -47,7 +47,10 @@ export class SshConnection implements Connection {
       settings: { initialWindowSize: STREAM_WINDOW_BYTES },
       maxSessionMemory: SESSION_MEMORY_MEGABYTES,
     });
-    this.#session.once('connect', () => this.#session.setLocalWindowSize(SESSION_WINDOW_BYTES));
+    this.#session.once('connect', () => {
+      // The connection to another cluster is closed before it is used.
+      if (this.isOpen) this.#session.setLocalWindowSize(SESSION_WINDOW_BYTES);
+    });
     const close = () => this.close();
     this.#session.on('error', close).once('goaway', close);
     stdout.on('error', close).once('end', close);
