@@ -49,5 +49,19 @@ node -e '
   manifest.devDependencies = { esbuild: manifest.devDependencies.esbuild };
   fs.writeFileSync("package.json", JSON.stringify(manifest, null, 2));'
 step "Downloading Node and the npm packages" npm ci --include=dev --include=optional --ignore-scripts=false --fetch-retries=5 --no-audit --no-fund
-# xz would take minutes on a small server.
-SHOAL_DEB_COMPRESSION=gzip step "Compiling and packaging Shoal" bash deploy/debian/build.sh '' "$out"
+step "Compiling Shoal" bash deploy/package.sh
+
+# Collects the same files as `npm pack`, which would need longer than the compilation.
+pack() {
+  node -e '
+    const { files } = require("./package.json");
+    const bundled = Object.entries(require("./package-lock.json").packages).filter(([, { inBundle }]) => inBundle);
+    const excluded = files.filter((path) => path.startsWith("!")).map((path) => `--exclude=${path.slice(1)}`);
+    const included = ["LICENSE", "README.md", "package.json", ...files.filter((path) => !path.startsWith("!"))];
+    const nested = "--exclude=node_modules/*/node_modules/.bin";
+    for (const word of [nested, ...excluded, ...included, ...bundled.map(([path]) => path)]) console.log(word.replace(/\/$/, ""));' |
+    xargs -d '\n' tar -cf "$TMPDIR/shoal.tar" --hard-dereference --anchored --transform 's|^|package/|' || return
+  # xz and gzip would take minutes on a small server.
+  SHOAL_DEB_TARBALL=$TMPDIR/shoal.tar SHOAL_DEB_COMPRESSION=zstd bash deploy/debian/build.sh '' "$out"
+}
+step "Packaging Shoal" pack
