@@ -12,7 +12,8 @@
 #   reboot SERVER...       Reboot through systemd, and wait for sshd
 #   cut SERVER...          Cut the power
 #   boot SERVER...         Power on with the same disk, and wait for sshd
-#   down                   Remove the servers, their disks and their network
+#   directory              Print the directory that holds the servers' files until `down`
+#   down                   Remove the servers, their disks and their network, and stop the client's processes
 # Environment: VM_NAME (name of this set of servers, default: servers), VM_SUITE (default: bookworm), VM_MEMORY (default: 1536M),
 # VM_KVM=no (emulate the CPU), VM_NICE (the servers' nice value, default: 0).
 set -euo pipefail
@@ -87,7 +88,10 @@ TEXT
 
 down() {
   each power_off $(guests)
-  [ ! -e "/run/netns/$switch" ] || ip netns delete "$switch"
+  if [ -e "/run/netns/$switch" ]; then
+    ip netns pids "$switch" | xargs -r kill 2>/dev/null || true
+    ip netns delete "$switch"
+  fi
   rm -rf "$dir"
 }
 
@@ -101,6 +105,7 @@ console) cat "$dir/$1/console" ;;
 reboot) each reboot "$@" ;;
 cut) each power_off "$@" ;;
 boot) each boot "$@" ;;
+directory) echo "$dir" ;;
 down) down ;;
 *) sed -n '2,/^set /s/^# \{0,1\}//p' "$0" >&2; exit 2 ;;
 esac
