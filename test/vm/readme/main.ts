@@ -1,5 +1,5 @@
 /**
- * `main.ts [--keep] [--reuse] [STEP...]`
+ * `main.ts [--slow-heartbeats] [--keep] [--reuse] [STEP...]`
  * Runs the commands of the project's README.md on three empty servers. See ../README.md.
  */
 import { parseArgs } from 'node:util';
@@ -7,12 +7,18 @@ import { runScenario, SCENARIO_OPTIONS } from '../scenario.ts';
 import { servers } from '../servers.ts';
 import { SERVERS, STEPS } from './steps.ts';
 
-const { values, positionals } = parseArgs({ allowPositionals: true, options: SCENARIO_OPTIONS });
+const { values, positionals } = parseArgs({
+  allowPositionals: true,
+  options: { ...SCENARIO_OPTIONS, 'slow-heartbeats': { type: 'boolean', default: false } },
+});
 
 await runScenario({
   ...values,
   servers: SERVERS,
   steps: STEPS,
   names: positionals,
-  prepare: () => servers('directory'),
+  prepare: async () => ({
+    directory: await servers('directory'),
+    hasSlowHeartbeats: values['slow-heartbeats'],
+  }),
 });

@@ -1,10 +1,25 @@
-// The steps of the scenario, in order. Each step receives the directory of servers.sh, which lasts as long as the servers.
+// The steps of the scenario, in order. Each step returns a summary of what it has verified.
 import assert from 'node:assert/strict';
 import { copyFile, mkdir, readFile, rm, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { ADD, COMPOSE, DEPLOY, INIT, STATUS } from '../../support/readme.ts';
-import { addressOf, nodes, on, run, type Server, servers, waitFor } from '../servers.ts';
+import {
+  addressOf,
+  nodes,
+  on,
+  run,
+  type Server,
+  servers,
+  slowHeartbeats,
+  waitFor,
+} from '../servers.ts';
 import { fillMirror } from './npm-mirror.ts';
+
+type Scenario = Readonly<{
+  /** The directory of servers.sh, which lasts as long as the servers. */
+  directory: string;
+  hasSlowHeartbeats: boolean;
+}>;
 
 export const SERVERS: readonly Server[] = ['s1', 's2', 's3'];
 
@@ -19,10 +34,10 @@ const BUILD_TOOLS = ['gcc', 'libc6-dev', 'nodejs', 'npm'];
 const DEPENDENCIES = ['containerd', 'crun', 'haproxy', 'nftables', 'wireguard-tools'];
 
 /** Runs a line of the README in the project's directory. */
-const type = (directory: string, line: string) =>
+const runLine = (directory: string, line: string) =>
   servers('client', 'env', '-C', join(directory, 'shop'), 'sh', '-c', line);
 
-export const STEPS: Readonly<Record<string, (directory: string) => Promise<string>>> = {
+export const STEPS: Readonly<Record<string, (scenario: Scenario) => Promise<string>>> = {
   async empty() {
     for (const server of SERVERS) {
       assert.deepEqual(await installed(server, ['shoal', ...DEPENDENCIES, ...BUILD_TOOLS]), []);
@@ -33,7 +48,7 @@ export const STEPS: Readonly<Record<string, (directory: string) => Promise<strin
     return `${system}, without Node, a compiler, a resolver or a route to other networks`;
   },
 
-  async services(directory) {
+  async services({ directory }) {
     await run('bash', 'test/support/pebble.sh');
     await fillMirror(join(directory, 'npm'));
     const program = [process.execPath, join(import.meta.dirname, 'services.ts')];
@@ -44,7 +59,7 @@ export const STEPS: Readonly<Record<string, (directory: string) => Promise<strin
     return `an npm mirror at ${REGISTRY}, and an ACME server at ${acme}`;
   },
 
-  async client(directory) {
+  async client({ directory }) {
     const [client, project] = [join(directory, 'client'), join(directory, 'shop')];
     await run(process.execPath, 'deploy/client/build.ts', client);
     const programs = { shoal: join(client, 'deploy/shoal'), node: process.execPath };
@@ -56,19 +71,20 @@ export const STEPS: Readonly<Record<string, (directory: string) => Promise<strin
     await copyFile(await run('sh', '-c', 'command -v busybox'), join(project, 'busybox'));
     const files = { 'compose.yaml': COMPOSE, Dockerfile: DOCKERFILE, 'index.html': PAGE };
     for (const [name, text] of Object.entries(files)) await writeFile(join(project, name), text);
-    return `the client package of ${await type(directory, 'shoal --version')}, and the project`;
+    return `the client package of ${await runLine(directory, 'shoal --version')}, and the project`;
   },
 
-  async init(directory) {
+  async init({ directory }) {
     const acme = `--acme-directory ${await acmeDirectory(directory)} --acme-ca-root ../acme.pem`;
-    await type(directory, `${INIT} ${acme}`);
+    await runLine(directory, `${INIT} ${acme}`);
     assert.deepEqual(await installed('s1', ['shoal', ...BUILD_TOOLS]), ['shoal']);
     await on('s1', '[ ! -e /var/cache/shoal-setup ] && [ -z "$(dpkg --audit)" ]');
     return 's1 built and installed the package, and has no build tools left';
   },
 
-  async add(directory) {
-    assert.doesNotMatch(await type(directory, ADD), /building the package/);
+  async add({ directory, hasSlowHeartbeats }) {
+    if (hasSlowHeartbeats) await waitFor('a longer heartbeat period', slowHeartbeats);
+    assert.doesNotMatch(await runLine(directory, ADD), /building the package/);
     await waitFor('three reachable managers', async () => {
       const managers = (await nodes()).filter(
         ({ Status, ManagerStatus }) =>
@@ -79,12 +95,12 @@ export const STEPS: Readonly<Record<string, (directory: string) => Promise<strin
     return 'three managers, with the package that s1 built';
   },
 
-  async deploy(directory) {
-    await type(directory, DEPLOY);
+  async deploy({ directory }) {
+    await runLine(directory, DEPLOY);
     return 'built the image in the cluster, and deployed the stack';
   },
 
-  async https(directory) {
+  async https({ directory }) {
     const flags = ['-q', '-fsS', '-m120', '--noproxy', '*', '--cacert', `${directory}/issuer.pem`];
     for (const server of SERVERS) {
       const target = ['--resolve', `${HOST}:443:${addressOf(server)}`, `https://${HOST}/`];
@@ -94,8 +110,8 @@ export const STEPS: Readonly<Record<string, (directory: string) => Promise<strin
     return "every server serves the site with the ACME server's certificate";
   },
 
-  async status(directory) {
-    const output = await waitFor('a status without problems', () => type(directory, STATUS));
+  async status({ directory }) {
+    const output = await waitFor('a status without problems', () => runLine(directory, STATUS));
     assert.ok(output.includes(`https://${HOST}`), output);
     return `shows the site's URL:\n${output}`;
   },
