@@ -120,6 +120,7 @@ else
   bash test/support/pebble.sh
   bash test/support/prometheus.sh
   bash test/support/restic.sh
+  bash test/support/uutils.sh
   printf '%s\n' faa161a b03e9246 2ad154a9 16ae15a1 | xargs -n 1 -P 4 bash test/support/released-version.sh
 fi
 [ -n "$is_host" ] || exit 0

@@ -25,7 +25,7 @@ apt_install wireguard-tools`;
 
 /**
  * Runs `script` in a session of its own, and prints its output. The script continues if the connection is lost, so that
- * dpkg is not interrupted. A second job waits for the first one.
+ * dpkg is not interrupted. A second job waits for the first one. `tail --pid` of uutils 0.8 would drop the last lines.
  */
 export function jobScript(script: string): string {
   return `mkdir -p ${WORK_DIRECTORY}
@@ -33,7 +33,7 @@ cd ${WORK_DIRECTORY}
 flock -n lock true || echo 'waiting for an earlier setup to finish'
 log=$(mktemp log.XXXXXX)
 setsid flock -o -w 3600 lock sh -ec ${quote(script)} >"$log" 2>&1 </dev/null &
-tail -n +1 -s 0.2 -f --pid=$! "$log"
+{ while kill -0 $! 2>/dev/null; do cat; sleep 1; done; cat; } <"$log"
 rm -f "$log"
 wait $!`;
 }

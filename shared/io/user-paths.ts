@@ -4,6 +4,7 @@ import { createReadStream } from 'node:fs';
 import { mkdir, realpath, stat } from 'node:fs/promises';
 import { buffer } from 'node:stream/consumers';
 import { readTextFile, TEXT_MAX_BYTES } from '../text/io/text-file.ts';
+import { errorCause } from './coreutils.ts';
 import { canHang, hangableMountsIn } from './file-systems.ts';
 import { type PathOptions, runCheckedOnPath, runOnPath } from './run-on-path.ts';
 import { exitReason, type ProgramResult } from './run-program.ts';
@@ -102,7 +103,7 @@ export async function requireTreeResponding(path: string, options?: PathOptions)
 
 /** Returns the error code, such as ENOENT, that a program of coreutils has reported last. */
 export function errorCodeOf({ stderr }: Pick<ProgramResult, 'stderr'>): string | undefined {
-  return ERROR_CODES[stderr.slice(stderr.lastIndexOf(': ') + 2).trim()];
+  return ERROR_CODES[errorCause(stderr)];
 }
 
 const spaceArguments = (path: string) => ['-f', '-c', '%S %b %f %a', '--', path];

@@ -37,7 +37,7 @@ repack() {
     dpkg-query --control-show shoal "$name" >"tree/DEBIAN/$name" || return
     case $name in pre* | post*) chmod 755 "tree/DEBIAN/$name" ;; esac
   done
-  dpkg-deb -Znone --build tree previous.part && sync previous.part && mv previous.part previous.deb
+  dpkg-deb -Znone --build tree previous.part && sync -d previous.part && mv previous.part previous.deb
 }`;
 
 /**
@@ -53,7 +53,7 @@ mkdir -p ${quote(directory)} && cd ${quote(directory)} || exit
 marker=${quote(sessionMarker ?? '')}
 finish() {
   rm -rf tree files.tar
-  printf '%s\\n' "$1" >result.part && sync result.part && mv result.part ${RESULT_FILE}
+  printf '%s\\n' "$1" >result.part && sync -d result.part && mv result.part ${RESULT_FILE}
   [ "$1" != ${RESULT_OK} ] || exit 0
   echo "$1"
   exit 1

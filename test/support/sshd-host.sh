@@ -1,11 +1,12 @@
 #!/usr/bin/env bash
-# sshd-host.sh KEYS SOCKET ADDRESS PORT [CHECKOUT]
+# sshd-host.sh KEYS SOCKET ADDRESS PORT [CHECKOUT [uutils]]
 # Turns the current mount namespace into a server and runs sshd in it. /etc and /usr become overlays, so the users, sudo and
 # anything that a test installs there stay private. The namespace must have its own /run. `shoal` runs from CHECKOUT, and
-# is not installed without it.
+# is not installed without it. With "uutils", uutils and sudo-rs replace GNU's coreutils and sudo.
 set -euo pipefail
 keys=$1 socket=$2 address=$3 port=$4 checkout=${5:-}
 packages=${SHOAL_TEST_CACHE:-/var/cache/shoal}/openssh
+layers=${6:+${packages%/*}/uutils/usr:}$packages/usr
 own=/run/test-server
 [ "$(stat -c %d /run)" != "$(cat "$keys/machine-run-device")" ] || { echo "sshd-host: /run is not private" >&2; exit 1; }
 
@@ -14,7 +15,7 @@ if [ ! -d $own ]; then
   # An overlay does not show the files that are mounted below it.
   cp -L /etc/resolv.conf /etc/hosts $own/etc/upper/
   mount -t overlay -o "lowerdir=/etc,upperdir=$own/etc/upper,workdir=$own/etc/work" overlay /etc
-  mount -t overlay -o "lowerdir=$packages/usr:/usr,upperdir=$own/usr/upper,workdir=$own/usr/work" overlay /usr
+  mount -t overlay -o "lowerdir=$layers:/usr,upperdir=$own/usr/upper,workdir=$own/usr/work" overlay /usr
 
   getent group docker >/dev/null || echo 'docker:x:61000:' >>/etc/group
   sed -i -E '/^(root|sshd|member|admin|guest):/d' /etc/passwd /etc/shadow

@@ -28,6 +28,8 @@ export type Sshd = Readonly<{
 export type SshdOptions = Readonly<{
   /** The checkout that provides `shoal` on the server. The default is this one. With `false`, `shoal` is not installed. */
   checkout?: string | false;
+  /** Whether the server has uutils and sudo-rs, like Ubuntu 26.04. */
+  hasUutils?: boolean;
 }>;
 
 /** An SSH client and the servers that accept its key. Call `close` in `test.after.always`. */
@@ -120,9 +122,10 @@ export class SshFixture {
     socket: string,
     address: string,
     port: number,
-    { checkout = ROOT }: SshdOptions,
+    { checkout = ROOT, hasUutils }: SshdOptions,
   ): Promise<Sshd> {
     const args = [HOST_SCRIPT, this.home, socket, address, String(port), checkout || ''];
+    if (hasUutils) args.push('uutils');
     const child = spawn(program, [...enter, 'bash', ...args], {
       stdio: ['ignore', 'ignore', 'pipe'],
     });

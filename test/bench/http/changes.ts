@@ -14,7 +14,10 @@ const [routes = 1000, repetitions = 9] = process.argv.slice(2).map(Number);
 const RUNNING = 50;
 const PLAIN = '--label shoal.http.redirect=false';
 
-const cluster = new TestCluster('bench-hc', { HTTPS_PROXY: 'http://127.0.0.1:9', SHOAL_LOCAL_RESOLVER: '127.0.0.1' });
+const cluster = new TestCluster('bench-hc', {
+  HTTPS_PROXY: 'http://127.0.0.1:9',
+  SHOAL_LOCAL_RESOLVER: '127.0.0.1',
+});
 const agent = new Agent({ keepAlive: true });
 
 function ask(service: string): Promise<AppAnswer> {

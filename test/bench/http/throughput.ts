@@ -17,7 +17,10 @@ const TIMEOUTS = 'timeout connect 5s\n  timeout client 60s\n  timeout server 60s
 type Proxy = Readonly<{ name: string; http: number; https: number; pids(): Promise<number[]> }>;
 
 const [traefikPath] = process.argv.slice(2);
-const cluster = new TestCluster('bench-ht', { HTTPS_PROXY: 'http://127.0.0.1:9', SHOAL_LOCAL_RESOLVER: '127.0.0.1' });
+const cluster = new TestCluster('bench-ht', {
+  HTTPS_PROXY: 'http://127.0.0.1:9',
+  SHOAL_LOCAL_RESOLVER: '127.0.0.1',
+});
 const directory = await mkdtemp(join(tmpdir(), 'shoal-bench-'));
 
 async function file(name: string, content: string): Promise<string> {

@@ -1,5 +1,6 @@
 import { readFile } from 'node:fs/promises';
 import { isShoalError } from '../../../../shared/errors.ts';
+import { errorCause } from '../../../../shared/io/coreutils.ts';
 import { runProgram } from '../../../../shared/io/run-program.ts';
 import { mountKind } from '../../../../shared/linux/mountinfo.ts';
 
@@ -44,9 +45,9 @@ async function query(path: string, timeoutMs: number): Promise<ProbeResult> {
       env: { PATH: process.env.PATH, LC_ALL: 'C' },
       onGone: () => queueMicrotask(forget),
     });
-    if (DEAD.test(stderr)) return 'dead';
+    if (DEAD.test(errorCause(stderr))) return 'dead';
     // Other errors do not show a fault. A FUSE server can reject the query, for example.
-    return FAILING.test(stderr) ? 'unresponsive' : 'mounted';
+    return FAILING.test(errorCause(stderr)) ? 'unresponsive' : 'mounted';
   } catch (error) {
     if (isShoalError(error, 'deadline-exceeded')) return 'unresponsive';
     throw error;

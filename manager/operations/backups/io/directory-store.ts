@@ -1,6 +1,7 @@
 import { join } from 'node:path';
 import { isSameOrEarlierBackup, type StoredFile } from '../../../../shared/backups/names.ts';
 import { isShoalError, messageOf, ShoalError } from '../../../../shared/errors.ts';
+import { SYNC_DIRECTORIES } from '../../../../shared/io/coreutils.ts';
 import { temporaryPath } from '../../../../shared/io/replace-file.ts';
 import {
   runCheckedOnPath,
@@ -23,8 +24,8 @@ const MISSING = 'does not exist: create or mount it on each manager';
 const CHILDREN = ['-ignore_readdir_race', '-mindepth', '1', '-maxdepth', '1'];
 const TEMPORARY = ['(', '-name', '*.tmp', '-o', '-name', '*.new', ')'];
 const EXISTS = 17;
-/** Writes stdin to the new file `$1`. */
-const WRITE = 'umask 077; exec dd of="$1" bs=1M conv=excl,fsync status=none';
+/** Writes stdin to the new file `$1`. Without `fullblock`, uutils ignores a short write to a full disk. */
+const WRITE = 'umask 077; exec dd of="$1" bs=1M iflag=fullblock conv=excl,fsync status=none';
 /** Renames `$1` to `$2` unless that exists. Without hard links, the check and the rename are two steps. */
 const PUBLISH = `if ln -T -- "$1" "$2" 2>/dev/null; then exec rm -f -- "$1"; fi
 if [ -e "$2" ] || [ -L "$2" ]; then exit ${EXISTS}; fi
@@ -150,7 +151,11 @@ export class DirectoryStore implements BackupStore {
   }
 
   async #sync(): Promise<void> {
-    const result = await runOnPath(this.#path, 'sync', ['--', this.#path], { timeoutMs: STALL_MS });
+    const args = ['-c', `${SYNC_DIRECTORIES}\nsync_directories "$1"`, 'sh', this.#path];
+    const result = await runOnPath(this.#path, 'sh', args, {
+      timeoutMs: STALL_MS,
+      killsGroup: true,
+    });
     // Some network and FUSE file systems cannot sync a directory.
     if (result.status !== 0 && !['EINVAL', 'ENOTSUP'].includes(errorCodeOf(result) ?? ''))
       throw new ProgramError('sync', result);

@@ -96,7 +96,7 @@ export class FileStore implements BackingStore {
 
 async function preallocate(file: string, sizeBytes: number): Promise<void> {
   await tool('fallocate', ['--length', sizeBytes, file], { untimed: true });
-  await tool('sync', [file], { untimed: true });
+  await tool('sync', ['-d', file], { untimed: true });
 }
 
 async function loopDevices(file: string): Promise<string[]> {

@@ -133,7 +133,7 @@ export class LvmStore implements BackingStore {
   async #zero(name: string, offset: number, length: number): Promise<void> {
     // The lock waits for a command that outlived the previous shoald, and that could otherwise zero the range later.
     const script =
-      'exec 3<"$0" && flock 3 && blkdiscard --zeroout --force -o "$1" -l "$2" "$0" && sync "$0"';
+      'exec 3<"$0" && flock 3 && blkdiscard --zeroout --force -o "$1" -l "$2" "$0" && sync -d "$0"';
     await tool('sh', ['-c', script, this.#path(name), offset, length], { untimed: true });
   }
 

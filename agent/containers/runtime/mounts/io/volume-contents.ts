@@ -4,6 +4,7 @@ import { dirname, join, relative } from 'node:path';
 import { Limiter } from '../../../../../shared/async/limiter.ts';
 import { messageOf, ShoalError } from '../../../../../shared/errors.ts';
 import type { Mount } from '../../../../../shared/gen/containerd/types.ts';
+import { SYNC_DIRECTORIES } from '../../../../../shared/io/coreutils.ts';
 import { runCheckedOnPath } from '../../../../../shared/io/run-on-path.ts';
 import { layerDirectories } from '../../../../host/containerd/io/snapshot-files.ts';
 import { resolveDirectoryIn } from '../../spec/io/user-files.ts';
@@ -31,6 +32,7 @@ const COPY_TIMEOUT_MS = 3_600_000;
  * is never populated again. Some network and FUSE file systems cannot sync a directory, so they are synced as a whole.
  */
 const COPY = `set -e
+${SYNC_DIRECTORIES}
 cd "$1"
 case $2 in
 *:*) mount -t overlay overlay -o "ro,lowerdir=$2" "$3"; root=$3 ;;
@@ -50,7 +52,7 @@ fi
 find "$6" -mindepth 1 -delete
 cp -a --attributes-only "$6/." "$5/"
 rm -rf "$6"
-sync "$5" "\${6%/*}" 2>/dev/null || sync -f "$5" "\${6%/*}"`;
+sync_directories "$5" "\${6%/*}" 2>/dev/null || sync -f "$5" "\${6%/*}"`;
 
 /** Script that prints nothing if the staging directory `$2` exists or the volume `$1` has at most the empty directory `$3`. */
 const PROBE =

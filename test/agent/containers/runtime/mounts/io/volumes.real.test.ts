@@ -41,7 +41,7 @@ test.serial('a volume is populated on a file system that cannot sync a directory
   const layer = join(directory, 'snapshots/1/fs');
   mkdirSync(join(layer, 'v'), { recursive: true });
   writeFileSync(join(layer, 'v/file'), 'content');
-  script('sync', '[ "$1" = -f ]');
+  script('sync', 'echo GNU; [ "$1" = -f ]');
   const { PATH } = process.env;
   process.env.PATH = `${directory}:${PATH}`;
   t.teardown(() => {
