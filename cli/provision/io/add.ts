@@ -51,7 +51,8 @@ export async function addNodes(
     ...options,
     ports: nodePorts(isManager, hasMesh, cluster.DataPathPort || undefined),
     managers,
-    hostnames: nodes.map(hostnameOf),
+    // A node that is down can be the server's own earlier node.
+    hostnames: nodes.filter(({ Status }) => Status.State !== 'down').map(hostnameOf),
     isOwn: ({ membership }: Facts) => nodes.some(({ ID }) => ID === membership?.NodeID),
   };
   await withCheckedServers(targets, preflight, async (servers) => {
