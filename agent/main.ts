@@ -40,6 +40,7 @@ async function run(context: DaemonContext): Promise<void> {
   });
   const network = openNetwork(context, {
     overlaySubnets: cluster.overlaySubnets,
+    addressRanges: cluster.addressRanges,
     publishChange: containers.publishNetworkChange,
   });
   openHost(context);

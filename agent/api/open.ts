@@ -107,6 +107,7 @@ export type NodePorts = Readonly<{
   /** Returns the cluster's users. Throws if they cannot be read. */
   hostUsers: () => HostUsers | undefined;
   tokenApi: TokenApiSetting;
+  addressRanges: ExamineDeps['addressRanges'];
   /** Returns the node's certificate and key while it is an active member. */
   identity: () => IdentitySource | undefined;
   /** Reads the node's certificate and key from disk. */
@@ -358,6 +359,7 @@ async function engineDeps(
     hostRoutes: namedRoutes,
     inboundProblem: node.inboundProblem,
     meshPeers: node.meshPeers,
+    addressRanges: node.addressRanges,
     objects: async (signal) => {
       const control = access.controlIfManager(SOCKET_CALLER);
       return (

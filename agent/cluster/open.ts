@@ -24,6 +24,7 @@ import {
 import { FREE_SPACE } from '../host/open.ts';
 import { Supervisor } from '../host/process/io/supervisor.ts';
 import { IMAGES, TRUST } from '../image/open.ts';
+import { hostRoutes } from '../network/host-routes/io/host-routes.ts';
 import { enableTcpMtuProbing } from '../network/kernel/io/mtu-probing.ts';
 import {
   CLUSTER_LINKS,
@@ -38,7 +39,7 @@ import { hostInterfaces } from './node/io/description.ts';
 import { createClusterIdentity, enroll, restoreClusterIdentity } from './node/io/enroll.ts';
 import { NodeStore } from './node/io/node-store.ts';
 import { startMember } from './node/io/start-member.ts';
-import { describeNode, type HostParts, removeTasks } from './node/io/task-runtime.ts';
+import { describeNode, type HostParts, nodeRanges, removeTasks } from './node/io/task-runtime.ts';
 import { NodeMembership } from './node/membership.ts';
 import { nodeLocalAttachment } from './task/attach.ts';
 
@@ -56,6 +57,10 @@ export function openCluster(context: DaemonContext) {
   provide(MEMBERSHIP, () => createMembership(context));
   return {
     imagePolicy: () => resolve(NODE_STORE).imagePolicy,
+    addressRanges: {
+      current: () => nodeRanges(context.flags, resolve(NODE_STORE).addressRanges),
+      onChange: (listener: () => void) => resolve(NODE_STORE).onChange(listener),
+    },
     overlaySubnets: () =>
       resolve(MEMBERSHIP)
         .networks()
@@ -95,6 +100,7 @@ async function resume(context: DaemonContext, saved: SavedMembership): Promise<N
     membership,
     hostUsers: () => store.hostUsers,
     tokenApi: store,
+    addressRanges: () => store.addressRanges && nodeRanges(context.flags, store.addressRanges),
     identity: () => membership.member?.identity,
     volumeUsage: async (volumeId) => membership.member?.volumeUsage(volumeId),
     storedIdentity: async () => (await store.load())?.identity,
@@ -147,6 +153,11 @@ function createMembership(context: DaemonContext): NodeMembership {
     advertiseAddress: flags.advertiseAddress,
     interfaces: hostInterfaces,
     describe: () => describeNode(flags, ''),
+    async occupiedAddresses() {
+      const { routes, dnsServers } = await hostRoutes();
+      const local = host.networks.list().flatMap(({ pools }) => pools.map(({ subnet }) => subnet));
+      return { routes: [...routes, ...local], dnsServers };
+    },
     found: (validityMs) => createClusterIdentity(random, clock.now(), validityMs),
     restoreIdentity: (root, validityMs) =>
       restoreClusterIdentity(root, random, clock.now(), validityMs),

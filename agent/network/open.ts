@@ -1,6 +1,7 @@
 // Registers the networks that exist with or without a cluster. The cluster subsystem creates the overlay data plane.
 
 import { systemClock as clock, systemRandom as random } from '../../shared/io/system.ts';
+import type { AddressRanges } from '../../shared/model/network/address-ranges.ts';
 import { provide, resolve, token } from '../../shared/process/open.ts';
 import type { OpenContext } from '../host/open.ts';
 import { ContainerNames } from './bridge/container-names.ts';
@@ -33,6 +34,8 @@ type Context = OpenContext<
 type NetworkPorts = Readonly<{
   /** Returns the subnets of the overlay networks on this host, which a new bridge must avoid. */
   overlaySubnets: () => readonly string[];
+  /** The address ranges of this host. They change when it enters or leaves a cluster. */
+  addressRanges: Readonly<{ current(): AddressRanges; onChange(listener: () => void): void }>;
   /** Publishes a change for `docker events`. */
   publishChange: (change: NamedNetworkChange) => void;
 }>;
@@ -86,6 +89,7 @@ function register({ flags, paths, log }: Context, ports: NetworkPorts): void {
       log: log.with({ part: 'local networks' }),
       settings: flags.networks,
       overlaySubnets: ports.overlaySubnets,
+      ranges: ports.addressRanges.current,
       forwarding: new HostForwarding(flags.forwarding, paths.runDir),
       ports: resolve(HOST_PORTS),
       rules: resolve(RULE_WATCH),
@@ -93,6 +97,7 @@ function register({ flags, paths, log }: Context, ports: NetworkPorts): void {
       names: resolve(CONTAINER_NAMES),
       onChange: ports.publishChange,
     });
+    ports.addressRanges.onChange(() => own.rangesChanged());
     return new ContainerNetworks({
       own,
       links,

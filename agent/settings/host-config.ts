@@ -6,6 +6,7 @@ import { isObject } from '../../shared/json/fields.ts';
 import { isImagePattern } from '../../shared/model/image/image-pattern.ts';
 import { isLogDriver } from '../../shared/model/logging/log-driver.ts';
 import { isForwardingOption } from '../../shared/model/logging/log-options.ts';
+import { parseRangeSettings } from '../../shared/model/network/address-ranges.ts';
 import { cidrsOverlap, parseCidr, parseIp } from '../../shared/model/network/cidr.ts';
 import type { ProxySettings } from '../../shared/model/network/http-proxy.ts';
 import { severityNamed } from '../../shared/scan/scan.ts';
@@ -143,6 +144,9 @@ const COMMON: Readonly<Record<string, Reader>> = {
     return undefined;
   },
   bip: (value) => ({ networks: { bridgeAddress: subnet(value, 4) } }),
+  'task-address-pool': (value) => ({
+    networks: { taskPool: parseRangeSettings({ tasks: text(value) }).tasks },
+  }),
   'fixed-cidr': (value) => ({ networks: { bridgeRange: subnet(value, 4) } }),
   'fixed-cidr-v6': (value) => ({ networks: { bridgeSubnet6: subnet(value, 6) } }),
   'default-address-pools': (value) => ({ networks: { pools: list(value).map(poolRange) } }),

@@ -1,4 +1,5 @@
 // `cluster init` and `node add`. Their implementation is imported lazily, so that other commands do not load it.
+
 import { checkAcmeSettings, directoryUrl } from '../../shared/model/http/acme.ts';
 import { parseIp } from '../../shared/model/network/cidr.ts';
 import { oneArgument, requireArguments, UsageError } from '../command-line/arguments.ts';
@@ -8,6 +9,7 @@ import { inputFile } from '../files/io/input-file.ts';
 import { SKIPPABLE } from '../provision/checks.ts';
 import type { AcmeRequest } from '../provision/io/init.ts';
 import type { SetupOptions } from '../provision/io/install.ts';
+import { ADDRESS_RANGE_FLAG, addressRangesOf } from './address-ranges.ts';
 
 const SETUP_FLAGS = {
   package: {
@@ -51,6 +53,7 @@ export const clusterInit = command({
     ...ACME_FLAGS,
     name: { value: 'NAME', about: 'Name of the context (default: shoal-HOST)' },
     'no-mesh': { about: 'Do not connect the nodes with WireGuard' },
+    ...ADDRESS_RANGE_FLAG,
     ...SETUP_FLAGS,
   },
   examples: [
@@ -59,7 +62,11 @@ export const clusterInit = command({
   ],
   async run({ flags, rest }) {
     const target = parseSshTarget(oneArgument(rest, 'a server'));
-    const options = { ...(await setupOptions(flags)), acme: await acmeRequest(flags) };
+    const options = {
+      ...(await setupOptions(flags)),
+      acme: await acmeRequest(flags),
+      ranges: addressRangesOf(flags['address-range']),
+    };
     const { initCluster } = await import('../provision/io/init.ts');
     await initCluster(target, { ...options, name: flags.name, hasMesh: !flags['no-mesh'] });
   },

@@ -1,10 +1,14 @@
+import { type ClusterJson } from '../../shared/docker/api/swarm.ts';
+import { checkNewRanges } from '../provision/adoption.ts';
 import type { SwarmJson } from '../../shared/docker/api/swarm.ts';
+import { initialSpec } from '../../shared/docker/api/swarm.ts';
 import { labelledToken } from '../../shared/pki/io/labelled-token.ts';
 import { formatJoinToken, parseJoinToken } from '../../shared/pki/join-token.ts';
 import { oneArgument, positiveInteger, UsageError } from '../command-line/arguments.ts';
 import { command, type Flags, type Group } from '../command-line/command.ts';
 import { readToken } from '../files/io/input-file.ts';
 import { printLine, warn } from '../output/io/output.ts';
+import { ADDRESS_RANGE_FLAG, addressRangesOf } from './address-ranges.ts';
 import { update } from './swarm-update.ts';
 
 const ADVERTISE = {
@@ -32,6 +36,7 @@ const init = command({
       value: 'PORT',
       about: 'UDP port for overlay network (VXLAN) traffic (default: 4789)',
     },
+    ...ADDRESS_RANGE_FLAG,
     mesh: { about: 'Encrypt the traffic between nodes with a WireGuard mesh' },
   },
   failover: 'never',
@@ -42,12 +47,14 @@ const init = command({
     'shoal swarm init --listen-addr 0.0.0.0:3377 --data-path-port 4790',
   ],
   async run({ engine, flags }) {
+    const ranges = addressRangesOf(flags['address-range']);
     const id = await engine.post<string>('/swarm/init', {
       ListenAddr: flags['listen-addr'] ?? LISTEN_ADDRESS,
       AdvertiseAddr: flags['advertise-addr'] ?? '',
       DataPathPort: positiveInteger('--data-path-port', flags['data-path-port']),
-      ...(flags.mesh && { Spec: { Mesh: { Enabled: true } } }),
+      ...initialSpec(flags.mesh === true, ranges),
     });
+    await checkNewRanges(ranges, () => engine.get<ClusterJson>('/swarm'));
     await engine.adoptCluster();
     printLine(
       `This node (${id}) is the first manager of a new cluster. To add nodes, run "shoal swarm join-token worker|manager".`,

@@ -1,17 +1,53 @@
+import { type ClusterJson } from '../../shared/docker/api/swarm.ts';
+import {
+  type RangeSettings,
+  withDefaultRanges,
+} from '../../shared/model/network/address-ranges.ts';
+
 export type ExistingCluster = Readonly<{
   /** Whether `cluster init` or `node add` has set up the manager. */
   isProvisioned: boolean;
   hasServices: boolean;
   hasMesh: boolean;
+  ranges?: RangeSettings;
 }>;
 
 /** Returns why `cluster init` cannot continue with the cluster that a server already manages. */
-export function adoptionProblem(cluster: ExistingCluster, needsMesh: boolean): string | undefined {
+export function adoptionProblem(
+  cluster: ExistingCluster,
+  needsMesh: boolean,
+  ranges: RangeSettings = {},
+): string | undefined {
   if (cluster.hasServices && !cluster.isProvisioned) {
     return 'its cluster has services, and "shoal cluster init" did not create it. To manage that cluster, use "shoal context create"';
+  }
+  const other = differingRange(cluster.ranges, ranges);
+  if (other !== undefined) {
+    return `its cluster has another address range "${other}", which cannot be changed. Repeat this command without that --address-range, or remove the cluster with "shoal swarm leave --force" on the server`;
   }
   if (cluster.hasMesh === needsMesh) return undefined;
   return needsMesh
     ? 'its cluster does not use the mesh. Run "shoal swarm update --mesh" on the server, or repeat this command with --no-mesh'
     : 'its cluster uses the mesh. Run "shoal swarm update --no-mesh" on the server, or repeat this command without --no-mesh';
+}
+
+export function rangesOf({ Spec, DefaultAddrPool = [] }: ClusterJson): RangeSettings {
+  return { ...Spec.AddressRanges, overlays: DefaultAddrPool.join() };
+}
+
+/** Throws if a new cluster lacks a requested range. A daemon before version 0.4.0 ignores that part of the request. */
+export async function checkNewRanges(
+  ranges: RangeSettings,
+  readCluster: () => Promise<ClusterJson>,
+): Promise<void> {
+  if (Object.keys(ranges).length === 0) return;
+  if (differingRange(rangesOf(await readCluster()), ranges) === undefined) return;
+  throw new Error(
+    'the cluster was created without --address-range, which requires Shoal 0.4.0 on the host: run "shoal swarm leave --force" there, upgrade it, and repeat this command',
+  );
+}
+
+function differingRange(actual: RangeSettings | undefined, wanted: RangeSettings): string | undefined {
+  const all: RangeSettings = withDefaultRanges(actual);
+  return Object.keys(wanted).find((name) => all[name] !== wanted[name]);
 }

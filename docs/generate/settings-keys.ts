@@ -135,6 +135,11 @@ export const FILE_KEYS: Readonly<Record<string, KeyInfo>> = {
     description:
       '`[{"base": "10.10.0.0/16", "size": 24}]` sets the pools for bridge networks that are created without a subnet.',
   },
+  'task-address-pool': {
+    default: 'the [address range](address-ranges.md) `tasks`',
+    description:
+      'The subnet for the tasks of this host that have no network. Running tasks keep their addresses.',
+  },
   bip: {
     description:
       "The host's address on the network `bridge`, such as `192.168.1.1/24`. A change takes effect when no container is running on the network.",

@@ -190,7 +190,7 @@ export function hostOf(node: Node): Host | undefined {
   const { hasDuplicateAddress, ...member } = node.mesh;
   return {
     ...host,
-    ...(hasDuplicateAddress && { dataPathAddress: meshAddress(member.number) }),
+    ...(hasDuplicateAddress && { dataPathAddress: meshAddress(member) }),
     overlayMtu: Math.max(0, description.overlayMtu - MESH_OVERHEAD_BYTES),
     mesh: {
       ...member,

@@ -31,6 +31,8 @@ const SECOND = 1_000;
 const MINUTE = 60 * SECOND;
 const HOUR = 60 * MINUTE;
 
+export const ADDRESS_COLLISION_REMEDY =
+  'on the host, set "task-address-pool" for the range "tasks" or "bip" for the default bridge; recreate a network with another --subnet; for other ranges, change the route';
 const EXPLAIN = 'run "shoal service explain NAME"';
 const BACKUP_STATUS = 'run "shoal backup status"';
 const RESUME_PLAN = 'run "shoal cluster maintenance", and then resume or cancel the plan';
@@ -200,6 +202,14 @@ const TABLE = {
       'The node has neither a direct nor a relayed path to another node, or keeps the mesh from being switched on or off.',
     delayMs: MINUTE,
     remedy: 'run "shoal doctor" on NAME, and allow the mesh\'s UDP port between the hosts',
+  },
+  'address-collision': {
+    subject: 'node',
+    severity: 'warning',
+    condition:
+      'An [address range](address-ranges.md#collisions), a bridge, or an overlay subnet that Shoal has chosen overlaps a route or DNS server of the node.',
+    delayMs: MINUTE,
+    remedy: ADDRESS_COLLISION_REMEDY,
   },
   'reboot-overdue': {
     subject: 'node',

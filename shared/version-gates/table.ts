@@ -581,6 +581,15 @@ const TABLE = {
     // An older node would send its traffic in clear text.
     requiresAllNodes: true,
   },
+  'address-ranges': {
+    title: 'other address ranges than the defaults',
+    usage:
+      '`--address-range` of `shoal cluster init`, or a default that collides with the first node. The managers then reject the sessions of older nodes.',
+    since: '0.4.0',
+    detect: { cluster: ({ addressRanges }) => addressRanges },
+    requiredInLog: true,
+    requiresAllNodes: true,
+  },
 } satisfies Record<string, VersionGate>;
 
 export type Feature = keyof typeof TABLE;

@@ -1,5 +1,6 @@
 // A cluster with the encrypted mesh in the site of `local-cluster up --site`. The managers h1 and h2 are in two zones, and
-// h3 is behind the link with MTU 1280. The workers h4 and h5 join later, behind two separate NATs.
+// h3 is behind the link with MTU 1280. The workers h4 and h5 join later, behind two separate NATs. The cluster
+// has its own address ranges.
 import { spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
@@ -20,6 +21,7 @@ const SERVE = `{ head -c ${LARGE_BYTES} /dev/zero; echo $NODE; } >/www/large; nc
 const HOLD = `for fd in {10..25}; do eval "exec $fd<>/dev/tcp/$0/8081"; echo x >&$fd; read -u $fd; done
   echo ready; read
   for fd in {10..25}; do printf x%3000s'\\n' >&$fd; read -t 30 -u $fd && printf $REPLY; done; echo`;
+const RANGES = ['mesh=10.240.0.0/18', 'internal=10.241.0.0/18'];
 const NO_LOSS = { failed: [], replies: 'x'.repeat(16) };
 
 const cluster = new TestCluster('e2e-mesh');
@@ -96,7 +98,8 @@ async function switchUnderLoad(isEnabled: boolean) {
 }
 
 test.before(async () => {
-  await cluster.up(3, 2, '--site', '--mesh', '--zone', 'h3=slow');
+  const ranges = RANGES.flatMap((range) => ['--address-range', range]);
+  await cluster.up(3, 2, '--site', '--mesh', '--zone', 'h3=slow', ...ranges);
   await cluster.local('loss', '--to', '0');
   const flags =
     '-d --no-resolve-image --mode global -p 8080:80 -p 8081:81 -e NODE={{.Node.Hostname}}';
@@ -111,6 +114,14 @@ test.serial('large responses cross the slow link, and no request is in clear tex
   const findings = await meshFindings(cluster.host(1));
   t.regex(findings, /^ok h2: direct to 10\.0\.2\.2, last handshake \d+ s ago, MTU 1420$/m);
   t.regex(findings, /^warning h3: direct to 10\.0\.4\.3, .*MTU 12(16|20); .* are fragmented$/m);
+});
+
+test.serial("a worker uses the cluster's address ranges instead of the defaults", async (t) => {
+  const listing = `ip -4 address; ip -4 route; ${NFT} list table ip swi`;
+  const { stdout } = await cluster.exec(cluster.host(3), 'sh', '-c', listing);
+  for (const expected of ['inet 10.241.0.1/32', '10.240.0.0/18 dev', '\n10.241.'])
+    t.true(stdout.includes(expected), expected);
+  t.notRegex(stdout, /169\.254\./);
 });
 
 test.serial('large responses cross a path that silently drops large packets', async (t) => {

@@ -1,6 +1,7 @@
 import { overlapWarnings } from '../../../shared/model/network/host-routes.ts';
 import { MESH_PORT } from '../../../shared/model/network/mesh.ts';
 import { SLOW_ROUND_TRIP_MS } from '../../../shared/net/round-trip.ts';
+import { ADDRESS_COLLISION_REMEDY } from '../../../shared/problems/kinds.ts';
 import { VXLAN_OVERHEAD_BYTES, WIREGUARD_OVERHEAD_BYTES } from '../../network/model/encryption.ts';
 import type { MeshPeerStatus } from '../../network/model/mesh.ts';
 import { ok, problem, warning } from './finding.ts';
@@ -32,6 +33,7 @@ export function networkFindings(check: NetworkCheck): Finding[] {
           'create the network again with a --subnet that your site does not use',
         ),
       ),
+    ...(check.collisions ?? []).map((text) => warning('subnets', text, ADDRESS_COLLISION_REMEDY)),
     ...inboundFindings(check),
     ...(check.mesh ?? []).flatMap((peer) =>
       meshFindings(peer, check.overlayMtu + VXLAN_OVERHEAD_BYTES),

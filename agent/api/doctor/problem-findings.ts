@@ -41,6 +41,7 @@ const HOST_CHECKS: Readonly<Record<string, readonly string[]>> = {
   'proxy-failing': ['proxy'],
   'node-unreachable': ['inbound', 'mesh'],
   'mesh-path-failing': ['mesh'],
+  'address-collision': ['subnets'],
 } satisfies Partial<Record<ProblemKind, readonly string[]>>;
 
 /** Converts the managers' list of problems, most severe first, to findings. */

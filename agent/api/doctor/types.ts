@@ -39,6 +39,8 @@ export type NetworkCheck = Readonly<{
   /** The routes of this host and, on a manager, of all other nodes. */
   hosts: readonly NamedHostRoutes[];
   networks: readonly Readonly<{ name: string; subnets: readonly string[] }>[];
+  /** The addresses of Shoal on this host that overlap its routes or DNS servers, apart from those of `networks`. */
+  collisions?: readonly string[];
   /** Present if the managers cannot connect to this node. */
   outwardOnly?: Readonly<{ hostname: string; address: string; problem: string }> | undefined;
   /** The paths to the other nodes. Absent in a cluster without the mesh. */

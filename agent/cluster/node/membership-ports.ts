@@ -7,6 +7,7 @@ import type {
   NodeDescription,
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { Log } from '../../../shared/log.ts';
+import type { HostRoutes } from '../../../shared/model/network/host-routes.ts';
 import type { IdentitySource, TlsIdentity } from '../../../shared/pki/identity.ts';
 import type { ManagerMode } from '../../../shared/process/manager-start.ts';
 import type { ClusterVolumePresence } from '../../api/engine/types.ts';
@@ -102,6 +103,7 @@ export type Enrolment = Readonly<{
   role: NodeRecord['role'];
   identity: TlsIdentity;
   managers: NodeRecord['managers'];
+  addressRanges?: NodeRecord['addressRanges'];
 }>;
 
 export type MembershipDeps = Readonly<{
@@ -113,6 +115,8 @@ export type MembershipDeps = Readonly<{
   advertiseAddress: string;
   interfaces(): readonly InterfaceAddress[];
   describe(): NodeDescription;
+  /** Reads the host's routes and DNS servers. The routes include the subnets of its local networks. */
+  occupiedAddresses(): Promise<HostRoutes>;
   found(validityMs: number): InitialIdentity;
   /** Issues a first manager's certificate from an existing cluster's root CA, for restoring a backup. */
   restoreIdentity(

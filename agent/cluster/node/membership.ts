@@ -10,6 +10,10 @@ import {
   newClusterSpec,
   newDataPathPort,
 } from '../../../shared/model/cluster/cluster-spec.ts';
+import {
+  chooseClusterRanges,
+  chooseNodeRanges,
+} from '../../../shared/model/network/address-ranges.ts';
 import { joinHostPort, splitHostPort } from '../../../shared/model/network/host-port.ts';
 import type { TlsIdentity } from '../../../shared/pki/identity.ts';
 import { parseUnlockKey } from '../../../shared/pki/unlock-key.ts';
@@ -156,8 +160,18 @@ export class NodeMembership implements Membership {
       // Validate the whole init request before the manager process starts. On invalid input, that process would only
       // exit and be restarted.
       const autolockManagers = request.spec.autolockManagers || request.autoLock;
-      const spec = newClusterSpec({ ...request.spec, autolockManagers });
-      const pools = newAddressPools(request);
+      const { overlays, ...ranges } = chooseClusterRanges(
+        request.spec.addressRanges?.ranges ?? {},
+        request.defaultAddressPools,
+        await this.#deps.occupiedAddresses(),
+      );
+      const addressRanges = Object.keys(ranges).length > 0 ? { ranges } : undefined;
+      const spec = newClusterSpec({ ...request.spec, autolockManagers, addressRanges });
+      // Docker's API has its own field for the range of overlay networks.
+      const pools = newAddressPools({
+        ...request,
+        ...(overlays && { defaultAddressPools: [overlays] }),
+      });
       const dataPathPort = newDataPathPort(request.dataPathPort);
       const founding = this.#deps.found(certExpiryMs(spec));
       const record: NodeRecord = {
@@ -166,6 +180,7 @@ export class NodeMembership implements Membership {
         clusterId: founding.clusterId,
         role: 'manager',
         dataPathPort,
+        addressRanges: ranges,
         managers: [{ nodeId: founding.nodeId, address: where.advertiseAddress }],
       };
       await this.#enter(record, founding.identity, signal, {
@@ -233,6 +248,7 @@ export class NodeMembership implements Membership {
         role: 'manager',
         dataPathPort: dataPathPort || DATA_PATH_PORT,
         ...(request.isDrill && { isDrill: true }),
+        addressRanges: header.addressRanges?.ranges,
         managers: [{ nodeId: founding.nodeId, address: where.advertiseAddress }],
       };
       await this.#enter(record, founding.identity, signal, {
@@ -424,6 +440,7 @@ export class NodeMembership implements Membership {
       clusterId: enrolment.clusterId,
       role: enrolment.role,
       dataPathPort: DATA_PATH_PORT,
+      addressRanges: enrolment.addressRanges,
       managers:
         enrolment.managers.length > 0
           ? enrolment.managers
@@ -443,7 +460,9 @@ export class NodeMembership implements Membership {
     mode: ManagerMode,
   ): Promise<void> {
     const { store } = this.#deps;
-    const record = { ...given, guardsListeners: true };
+    const occupied = await this.#deps.occupiedAddresses();
+    const addressRanges = chooseNodeRanges(given.addressRanges ?? {}, occupied);
+    const record = { ...given, addressRanges, guardsListeners: true };
     let member: Member | undefined;
     try {
       await store.saveIdentity(identity);

@@ -1,5 +1,6 @@
 import type { HostUsers } from '../../../shared/gen/shoal/v1/dispatcher.ts';
 import type { ImagePolicy } from '../../../shared/gen/shoal/v1/objects.ts';
+import type { RangeSettings } from '../../../shared/model/network/address-ranges.ts';
 import type { CertificateRole } from '../../../shared/pki/roles.ts';
 
 /** A placeholder for an unreadable `node.json`, so that the node's tasks and networks can still be removed. */
@@ -30,6 +31,8 @@ export type NodeRecord = Readonly<{
   /** The IP address at which this node receives VXLAN packets. */
   dataPathAddress: string;
   dataPathPort: number;
+  /** The address ranges that differ from the defaults. They are chosen when the node enters the cluster. */
+  addressRanges?: RangeSettings | undefined;
   /** The last known managers, with addresses in the form host:port. */
   managers: readonly Readonly<{ nodeId: string; address: string }>[];
   /** The cluster's last known image policy, which also applies while no manager is reachable. */

@@ -26,6 +26,8 @@ export type ProxyInstanceDeps = Readonly<{
     onHeld: () => void,
     onProblem: (problem: string | undefined) => void,
   ): Promise<Haproxy>;
+  /** The proxy's address on the ingress network. */
+  address: string;
   dataPlane: Pick<DataPlane, 'attach' | 'detach' | 'expect'>;
   /** Collects the proxy's lines. `stop` leaves the stored log readable, and `remove` deletes it. */
   accessLog: Readonly<{
@@ -81,7 +83,7 @@ export class ProxyInstance {
     const { launcher, dataPlane } = this.#deps;
     this.#binding = await launcher.running();
     if (this.#binding === undefined) await launcher.remove();
-    else dataPlane.expect([proxyAttachment(this.#binding.networkId)]);
+    else dataPlane.expect([proxyAttachment(this.#binding.networkId, this.#deps.address)]);
   }
 
   /** Reports whether the proxy accepts an incremental update. */
@@ -144,7 +146,10 @@ export class ProxyInstance {
       late.abort(new ShoalError('unavailable', 'the ingress network is not set up on this host')),
     );
     const { netnsPath } = await dataPlane
-      .attach(proxyAttachment(binding.networkId), AbortSignal.any([signal, late.signal]))
+      .attach(
+        proxyAttachment(binding.networkId, this.#deps.address),
+        AbortSignal.any([signal, late.signal]),
+      )
       .finally(() => timer.cancel());
     return open(
       await launcher.prepare(binding, netnsPath),

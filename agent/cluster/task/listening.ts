@@ -4,7 +4,6 @@ import type { Task } from '../../../shared/gen/shoal/v1/objects.ts';
 import { routePorts } from '../../../shared/model/http/routes.ts';
 import { routesOfTask } from '../../../shared/model/http/service-routes.ts';
 import { usesHostNetwork } from '../../../shared/model/network/host-network.ts';
-import { PROXY_ADDRESS } from '../../network/model/names.ts';
 
 /** Returns the ports that a process listens on, such as "80/tcp". The set is empty if the process has exited. */
 export type ReadPorts = (scope?: PortScope) => Promise<ReadonlySet<string>>;
@@ -54,11 +53,11 @@ const UNCONNECTED = '07';
  */
 const OWN_ADDRESS = /^(.{6}7F|0{24}01000000|0{16}FFFF0000.{6}7F)$/;
 
-/** Matches the HTTP proxy's address in the same format, and its IPv4-mapped form. */
-const FROM_PROXY = new RegExp(
-  `^(0{16}FFFF0000)?${Buffer.from(PROXY_ADDRESS.split('.').map(Number)).reverse().toString('hex')}:`,
-  'i',
-);
+/** Returns a pattern for an IPv4 address in the same format, and for its IPv4-mapped form. */
+function addressPattern(address: string): RegExp {
+  const hex = Buffer.from(address.split('.').map(Number)).reverse().toString('hex');
+  return new RegExp(`^(0{16}FFFF0000)?${hex}:`, 'i');
+}
 
 /**
  * Returns the ports that a task should listen on. `exposed` uses the image format, "80/tcp" or "80". Returns undefined
@@ -121,15 +120,15 @@ const isTcp = (port: string) => port.endsWith('/tcp');
  * connections are ignored, because they end with the process. A connection from an HTTP proxy counts even without
  * unread input. The proxy closes its idle connections to a draining task, so a request is probably in progress.
  */
-export function pendingInputOf(table: string): PendingInput {
+export function pendingInputOf(table: string, proxyAddress: string): PendingInput {
+  const fromProxy = addressPattern(proxyAddress);
   const sockets = table.split('\n').map((line) => {
     const [, local = '', remote = '', state, queues = ''] = line.trim().split(/\s+/);
     // For a listening socket, the receive queue counts connections that are waiting to be accepted.
     return { port: local.split(':')[1], remote, state, isUnread: /:0*[1-9A-F]/.test(queues) };
   });
   const isProxied = sockets.some(
-    ({ remote, state }) =>
-      (state === ESTABLISHED || state === FIN_WAIT1) && FROM_PROXY.test(remote),
+    ({ remote, state }) => (state === ESTABLISHED || state === FIN_WAIT1) && fromProxy.test(remote),
   );
   if (isProxied) return 'proxied';
   const listening = new Set(

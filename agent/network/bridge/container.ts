@@ -11,7 +11,7 @@ import type { PortReservation } from '../kernel/ports.ts';
 import { CONTAINER_NAMESERVER } from '../model/names.ts';
 import { freeAddress, isHostAddress, macOf, withPrefixOf } from './addresses.ts';
 import type { NamedContainer } from './container-names.ts';
-import { BRIDGE_ID, HIDDEN_EGRESS_NETWORK, isHidden } from './definitions.ts';
+import { BRIDGE_ID, isHidden } from './definitions.ts';
 import { aliasOf, type BridgePlan, type InterfacePlan, type LinkPlan } from './links.ts';
 import { ETHERNET_MTU } from './mtu.ts';
 import { bridgeOf, hostLinkOf, namespaceOf } from './names.ts';
@@ -136,15 +136,15 @@ export function gatewayOf(
 }
 
 /**
- * Returns the hidden bridge network that provides egress, if the container needs it. That is the case if the
- * container's cluster networks allow egress and none of its other networks provides it.
+ * Reports whether a container needs the hidden bridge network that provides egress. That is the case if the container's
+ * cluster networks allow egress and none of its other networks provides it.
  */
-export function hiddenNetworksFor(
+export function needsHiddenEgress(
   endpoints: readonly BridgeEndpoint[],
   cluster: HostAttachment['cluster'],
-): HostNetwork | undefined {
+): boolean {
   const shown = endpoints.filter(({ network }) => !isHidden(network));
-  return cluster === 'open' && gatewayOf(shown) === undefined ? HIDDEN_EGRESS_NETWORK : undefined;
+  return cluster === 'open' && gatewayOf(shown) === undefined;
 }
 
 /**

@@ -1,5 +1,6 @@
 import { ShoalError } from '../../../shared/errors.ts';
 import { isId } from '../../../shared/ids.ts';
+import type { AddressRanges } from '../../../shared/model/network/address-ranges.ts';
 import {
   type Cidr,
   cidrContains,
@@ -9,6 +10,7 @@ import {
   parseIp,
   withoutPrefix,
 } from '../../../shared/model/network/cidr.ts';
+import { hiddenEgressSubnet } from '../model/internal-addresses.ts';
 import { DEFAULT_POOLS, firstAddress, freeSubnet, type PoolRange } from './addresses.ts';
 import { ETHERNET_MTU } from './mtu.ts';
 import { BRIDGE_PREFIX, DEFAULT_BRIDGE } from './names.ts';
@@ -19,6 +21,7 @@ import type { AddressPool, HostNetwork, HostNetworkSpec } from './types.ts';
 export const BRIDGE_ID = 'b1'.repeat(32);
 const HOST_ID = 'b2'.repeat(32);
 const NONE_ID = 'b3'.repeat(32);
+export const HIDDEN_EGRESS_ID = 'b5'.repeat(32);
 /** The ids of the networks that stand for the network modes `host` and `none`. */
 export const MODE_NETWORK_IDS = { host: HOST_ID, none: NONE_ID } as const;
 
@@ -36,6 +39,8 @@ export type NetworkSettings = Readonly<{
   defaultOptions: Readonly<Record<string, string>>;
   /** Address pools for networks that do not specify a subnet. */
   pools: readonly PoolRange[];
+  /** Replaces the address range `tasks` on this host. */
+  taskPool?: string | undefined;
   /** Whether other machines can reach published ports at the container's own address. */
   allowDirectRouting: boolean;
 }>;
@@ -120,22 +125,25 @@ export const DNS_NETWORK: HostNetwork = {
  * Hidden network that provides egress and published ports for containers that are only on cluster networks. Containers
  * cannot reach each other on it, and it is not listed in the API.
  */
-export const HIDDEN_EGRESS_NETWORK: HostNetwork = {
+const HIDDEN_EGRESS_NETWORK: HostNetwork = {
   ...DNS_NETWORK,
-  id: 'b5'.repeat(32),
+  id: HIDDEN_EGRESS_ID,
   options: {
     'com.docker.network.bridge.name': `${BRIDGE_PREFIX}exit`,
     'com.docker.network.bridge.enable_icc': 'false',
     'com.docker.network.container_iface_prefix': 'exit',
   },
   internal: false,
-  pools: [{ subnet: '169.254.72.0/21', gateway: '169.254.72.1', range: '', auxAddresses: {} }],
 };
 
-export const HIDDEN_NETWORKS: readonly HostNetwork[] = [DNS_NETWORK, HIDDEN_EGRESS_NETWORK];
+export function hiddenEgressNetwork(ranges: AddressRanges): HostNetwork {
+  const subnet = hiddenEgressSubnet(ranges);
+  const pools = [{ subnet, gateway: firstAddress(subnet), range: '', auxAddresses: {} }];
+  return { ...HIDDEN_EGRESS_NETWORK, pools };
+}
 
 export function isHidden({ id }: Pick<HostNetwork, 'id'>): boolean {
-  return HIDDEN_NETWORKS.some((network) => network.id === id);
+  return id === DNS_NETWORK.id || id === HIDDEN_EGRESS_ID;
 }
 
 export function isPredefined({ id }: Pick<HostNetwork, 'id'>): boolean {

@@ -3,6 +3,11 @@ import type { Clock, Timer } from '../../../shared/clock.ts';
 import { isShoalError, messageOf, ShoalError } from '../../../shared/errors.ts';
 import { newHexId } from '../../../shared/ids.ts';
 import type { Log } from '../../../shared/log.ts';
+import { sameValue } from '../../../shared/model/equal.ts';
+import {
+  type AddressRanges,
+  DEFAULT_RANGES,
+} from '../../../shared/model/network/address-ranges.ts';
 import type { Random } from '../../../shared/random.ts';
 import type { PortReserver } from '../kernel/ports.ts';
 import type { RuleChange } from '../kernel/rule-changes.ts';
@@ -10,8 +15,8 @@ import { BridgeConfigurator } from './configurator.ts';
 import {
   type AttachedContainer,
   type BridgeEndpoint,
-  hiddenNetworksFor,
   namesOf,
+  needsHiddenEgress,
   networkStatusOf,
   withContainerName,
   withoutLinkAlias,
@@ -22,8 +27,8 @@ import {
   BRIDGE_ID,
   DNS_NETWORK,
   findNetwork,
-  HIDDEN_EGRESS_NETWORK,
-  HIDDEN_NETWORKS,
+  HIDDEN_EGRESS_ID,
+  hiddenEgressNetwork,
   isClusterScoped,
   isHidden,
   isPredefined,
@@ -62,6 +67,8 @@ export type HostNetworksDeps = Readonly<{
   settings?: NetworkSettings | undefined;
   /** Returns the subnets of the overlays on this host. A new bridge avoids them, so that a container can join both. */
   overlaySubnets?: (() => readonly string[]) | undefined;
+  /** Returns this host's address ranges. Call `rangesChanged` when they may have changed. */
+  ranges?: (() => AddressRanges) | undefined;
   /** Updates the DNS servers with the current containers. */
   onNames: (containers: readonly NamedContainer[]) => Promise<void>;
   onChange: (change: NetworkChange) => void;
@@ -82,11 +89,12 @@ export class HostNetworkController implements HostNetworks {
   /** Running containers that have not been adopted yet. Undefined once adoption has succeeded. */
   #unadopted: readonly HostAttachment[] | undefined = [];
   #closed = false;
+  #ranges = DEFAULT_RANGES;
 
   constructor(deps: HostNetworksDeps) {
     this.#deps = deps;
     const { settings = NO_NETWORK_SETTINGS } = deps;
-    this.#networks = new NetworkTable(deps.store, settings);
+    this.#networks = new NetworkTable(deps.store, settings, () => this.#ranges);
     this.#containers = new ContainerTable(deps);
     this.#configurator = new BridgeConfigurator(deps.kernel, deps.log, settings.allowDirectRouting);
   }
@@ -221,7 +229,7 @@ export class HostNetworkController implements HostNetworks {
         await this.#configurator.join(container, hidden);
         if (container.ports.length === 0) await this.#containers.publish(container);
       }
-      const exit = container.places.find(({ network }) => network.id === HIDDEN_EGRESS_NETWORK.id);
+      const exit = container.places.find(({ network }) => network.id === HIDDEN_EGRESS_ID);
       const isOver = exit !== undefined && cluster !== 'open';
       if (isOver) container.places = container.places.filter((endpoint) => endpoint !== exit);
       await this.#syncRulesAndNames();
@@ -337,6 +345,18 @@ export class HostNetworkController implements HostNetworks {
     else void this.#queue.run(() => this.#configurator.allowInFirewalls());
   }
 
+  /** Moves the bridges that Shoal creates on demand into the current ranges. The default bridge moves only if it is unused. */
+  rangesChanged(): void {
+    const ranges = this.#deps.ranges?.() ?? DEFAULT_RANGES;
+    if (sameValue(ranges, this.#ranges)) return;
+    this.#ranges = ranges;
+    if (this.#unadopted === undefined) void this.#verifyNow(true);
+  }
+
+  #withHidden(): HostNetwork[] {
+    return [...this.list(), DNS_NETWORK, hiddenEgressNetwork(this.#ranges)];
+  }
+
   async close(): Promise<void> {
     this.#closed = true;
     this.#verifyTimer?.cancel();
@@ -352,6 +372,7 @@ export class HostNetworkController implements HostNetworks {
     if (this.#unadopted === undefined) return;
     const { kernel, log } = this.#deps;
     const state = await kernel.read();
+    this.#ranges = this.#deps.ranges?.() ?? DEFAULT_RANGES;
     await this.#networks.load(state);
     for (const attachment of this.#unadopted) {
       const { containerId, name } = attachment;
@@ -377,7 +398,7 @@ export class HostNetworkController implements HostNetworks {
   }
 
   async #adoptOne(attachment: HostAttachment, state: HostState): Promise<void> {
-    const networks = [...this.list(), ...HIDDEN_NETWORKS];
+    const networks = this.#withHidden();
     const isInside = attachment.endpoints.some(({ network }) =>
       isOnParent(findNetwork(networks, network) ?? DNS_NETWORK),
     );
@@ -409,10 +430,9 @@ export class HostNetworkController implements HostNetworks {
   async #addHidden(container: AttachedContainer): Promise<BridgeEndpoint | undefined> {
     const { places, attachment } = container;
     if (attachment.sharedNamespace !== undefined) return undefined;
-    const network = hiddenNetworksFor(places, attachment.cluster);
-    if (network === undefined || places.some((endpoint) => endpoint.network.id === network.id)) {
-      return undefined;
-    }
+    const isAttached = places.some(({ network }) => network.id === HIDDEN_EGRESS_ID);
+    if (isAttached || !needsHiddenEgress(places, attachment.cluster)) return undefined;
+    const network = hiddenEgressNetwork(this.#ranges);
     await this.#ensureBridge(network);
     const allocated = this.#containers.allocateEndpoint(
       network,
@@ -492,7 +512,7 @@ export class HostNetworkController implements HostNetworks {
       if (id === BRIDGE_ID) return used.has(id) || present.has(id);
       return !isHidden({ id }) || used.has(id);
     };
-    const networks = [...this.list(), ...HIDDEN_NETWORKS].filter(isWanted);
+    const networks = this.#withHidden().filter(isWanted);
     await this.#reconcileParents(state);
     await this.#configurator.reconcile(state, networks, containers);
     await this.#publishNames();
@@ -532,11 +552,13 @@ export class HostNetworkController implements HostNetworks {
     this.#verifyTimer = this.#deps.clock.after(VERIFY_MS, () => void this.#verifyNow());
   }
 
-  #verifyNow(): Promise<void> {
+  #verifyNow(haveRangesChanged = false): Promise<void> {
     return this.#queue.run(async () => {
       if (this.#closed) return;
       try {
-        await this.#reconcile(await this.#deps.kernel.read());
+        const state = await this.#deps.kernel.read();
+        if (haveRangesChanged) this.#networks.updateDefault(state);
+        await this.#reconcile(state);
       } catch (error) {
         const reason = messageOf(error);
         this.#deps.log.error('failed to repair local networks', { error: reason });

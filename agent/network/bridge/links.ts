@@ -53,7 +53,7 @@ export type HostState = Readonly<{
   vlans: ReadonlyMap<string, string>;
   /** Names of all links. */
   devices: ReadonlySet<string>;
-  /** Destinations of the host's routes, except those through Shoal's bridges. */
+  /** Destinations of the host's routes, except those through Shoal's bridges, and the host's DNS servers. */
   subnets: readonly string[];
   /** The smallest MTU of the host's IPv4 default routes, or Infinity if it has none. */
   mtu: number;

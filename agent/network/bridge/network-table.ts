@@ -1,7 +1,16 @@
 import { ShoalError } from '../../../shared/errors.ts';
-import { subnetsOverlap } from '../../../shared/model/network/cidr.ts';
-import { EGRESS_POOL } from '../model/names.ts';
-import { firstAddress, freeSubnet, withPrefixOf } from './addresses.ts';
+import {
+  type AddressRanges,
+  DEFAULT_RANGES,
+} from '../../../shared/model/network/address-ranges.ts';
+import { formatCidr, parseCidr, subnetsOverlap } from '../../../shared/model/network/cidr.ts';
+import {
+  DEFAULT_POOLS,
+  firstAddress,
+  freeSubnet,
+  type PoolRange,
+  withPrefixOf,
+} from './addresses.ts';
 import {
   applyConfigFrom,
   BRIDGE_ID,
@@ -31,9 +40,11 @@ export interface DefinitionStore {
 export class NetworkTable {
   readonly #store: DefinitionStore;
   readonly #settings: NetworkSettings;
+  readonly #ranges: () => AddressRanges;
   #networks: readonly HostNetwork[] = predefinedNetworks('');
 
-  constructor(store: DefinitionStore, settings: NetworkSettings) {
+  constructor(store: DefinitionStore, settings: NetworkSettings, ranges = () => DEFAULT_RANGES) {
+    this.#ranges = ranges;
     this.#store = store;
     this.#settings = settings;
   }
@@ -92,9 +103,10 @@ export class NetworkTable {
         id: context.id,
         nowMs: context.nowMs,
         networks: this.#networks,
-        pools: this.#settings.pools,
-        used: [...context.state.subnets, EGRESS_POOL],
-        reserved: [EGRESS_POOL],
+        pools: this.#pools(),
+        used: [...context.state.subnets, ...this.#reserved()],
+        // Macvlan networks can have link-local subnets.
+        reserved: this.#reserved().filter((range) => !range.startsWith('169.254.')),
       },
     );
     await this.#replace([...this.#networks, network]);
@@ -103,6 +115,20 @@ export class NetworkTable {
 
   remove({ id }: HostNetwork): Promise<void> {
     return this.#replace(this.#networks.filter((network) => network.id !== id));
+  }
+
+  /** The host's own setting takes precedence over the cluster's range. */
+  #pools(): readonly PoolRange[] {
+    const { pools } = this.#settings;
+    const range = parseCidr(this.#ranges().bridges);
+    if (pools !== DEFAULT_POOLS || range === undefined) return pools;
+    return [{ base: formatCidr(range), size: Math.min(24, range.prefix + 8) }];
+  }
+
+  /** Returns the ranges for which the host has routes of its own. */
+  #reserved(): string[] {
+    const { tasks, internal, mesh, replication } = this.#ranges();
+    return [tasks, internal, mesh, replication];
   }
 
   async #replace(networks: readonly HostNetwork[]): Promise<void> {
@@ -115,18 +141,22 @@ export class NetworkTable {
    * containers use, the configured address, the bridge's current address, `previous`, or a free address.
    */
   #chooseDefault(state: HostState, previous = ''): void {
-    const { bridgeAddress, pools } = this.#settings;
+    const { bridgeAddress } = this.#settings;
+    const pools = this.#pools();
     const bridge = [...state.bridges.values()].find(({ networkId }) => networkId === BRIDGE_ID);
     const found = bridge?.addresses.find((each) => !each.includes(':'));
     const isUsed = state.links.some(({ networkId }) => BRIDGE_ID.startsWith(networkId));
     const others = this.#networks.filter((network) => !isPredefined(network));
     const own = others.flatMap((network) => network.pools.map(({ subnet }) => subnet));
     const free = () => {
-      const subnet = freeSubnet(pools, [...state.subnets, EGRESS_POOL, ...own]);
+      const subnet = freeSubnet(pools, [...state.subnets, ...this.#reserved(), ...own]);
       if (subnet === undefined) throw subnetsExhaustedError();
       return withPrefixOf(firstAddress(subnet), subnet);
     };
-    const address = (isUsed && found) || bridgeAddress || found || previous || free();
+    // An unused bridge follows the cluster's range, but not a change of the host's own pools.
+    const range = this.#settings.pools === DEFAULT_POOLS ? this.#ranges().bridges : '';
+    const kept = [found, previous].find((each) => each && (!range || subnetsOverlap(range, each)));
+    const address = (isUsed && found) || bridgeAddress || kept || free();
     const mtu = defaultMtu(state, DEFAULT_BRIDGE, this.#settings.bridgeSubnet6 !== '');
     this.#networks = [...predefinedNetworks(address, this.#settings, mtu), ...others];
   }

@@ -16,6 +16,7 @@ export type HostDump = Readonly<{
   routes6: string;
   /** nft -j list table; empty when there is none */
   table: string;
+  dnsServers?: readonly string[];
 }>;
 
 type Link = { ifname: string; flags?: string[]; master?: string; ifalias?: string } & {
@@ -69,12 +70,16 @@ export function parseHostState(dump: HostDump): HostState {
     const subnets = subnetsBy((device) => device === ifname);
     bridges.set(ifname, { networkId, up, mtu, addresses: addresses.get(ifname) ?? [], subnets });
   }
+  // A host can name the gateway of Docker's default bridge as its DNS server, and the bridge must then get that address.
+  const dnsServers = (dump.dnsServers ?? [])
+    .filter((address) => address !== '172.17.0.1')
+    .map((address) => `${address}/${address.includes(':') ? 128 : 32}`);
   return {
     bridges,
     links: parseLinks(dump.links),
     vlans,
     devices: new Set(links.map(({ ifname }) => ifname)),
-    subnets: subnetsBy((device) => !own.has(device)),
+    subnets: [...subnetsBy((device) => !own.has(device)), ...dnsServers],
     mtu: defaultRouteMtu(routes4, links),
     table: parseTable(dump.table, ruleCount(BRIDGE_SHAPE)),
   };

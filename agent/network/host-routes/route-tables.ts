@@ -1,6 +1,11 @@
 import { formatCidr } from '../../../shared/model/network/cidr.ts';
 import { isOwnBridge } from '../bridge/names.ts';
-import { HOST_LINK_PREFIX } from '../model/names.ts';
+import {
+  HOST_LINK_PREFIX,
+  MESH_FALLBACK_METRIC,
+  MESH_LINK,
+  REPLICATION_LINK_PREFIX,
+} from '../model/names.ts';
 
 /**
  * Routes with a shorter prefix are treated as default routes. For example, VPN clients split the default route into two
@@ -8,17 +13,24 @@ import { HOST_LINK_PREFIX } from '../model/names.ts';
  */
 const MIN_PREFIX = 8;
 const MAX_ROUTES = 128;
+const OWN_LINKS = [HOST_LINK_PREFIX, MESH_LINK, REPLICATION_LINK_PREFIX];
 
 /**
- * Returns the destinations in the texts of /proc/net/route and /proc/net/ipv6_route, without default routes, link-local and
- * multicast routes, single IPv6 addresses, and the routes of Shoal's own links.
+ * Returns the destinations in the texts of /proc/net/route and /proc/net/ipv6_route, without default routes, routes for
+ * all link-local or multicast addresses, single IPv6 addresses, and Shoal's own routes.
  */
 export function parseRoutes(ipv4: string, ipv6: string): string[] {
   const found = [
-    ...ipv4.matchAll(/^(\S+)\t([\dA-F]{8})(?:\t\S+){5}\t([\dA-F]{8})\t/gm).map((match) => {
-      const [, link = '', address = '', mask = ''] = match;
+    ...ipv4.matchAll(/^(\S+)\t([\dA-F]{8})(?:\t\S+){4}\t(\S+)\t([\dA-F]{8})\t/gm).map((match) => {
+      const [, link = '', address = '', metric, mask = ''] = match;
+      const isFallback = link === '*' && Number(metric) === MESH_FALLBACK_METRIC;
       const prefix = littleEndian(mask).toString(2).replaceAll('0', '').length;
-      return { link, family: 4 as const, base: littleEndian(address), prefix };
+      return {
+        link: isFallback ? MESH_LINK : link,
+        family: 4 as const,
+        base: littleEndian(address),
+        prefix,
+      };
     }),
     ...ipv6.matchAll(/^([\da-f]{32}) ([0-7][\da-f])(?: \S+){7} +(\S+)$/gm).map((match) => {
       const [, address, prefix = '', link = ''] = match;
@@ -27,10 +39,10 @@ export function parseRoutes(ipv4: string, ipv6: string): string[] {
     }),
   ];
   const routes = found
-    .filter(({ link }) => !link.startsWith(HOST_LINK_PREFIX) && !isOwnBridge(link))
+    .filter(({ link }) => !OWN_LINKS.some((own) => link.startsWith(own)) && !isOwnBridge(link))
     .filter(({ prefix }) => prefix >= MIN_PREFIX)
     .map(formatCidr)
-    .filter((route) => !/^(169\.254\.|fe80:|ff[\da-f]{2}:)/.test(route));
+    .filter((route) => !/^(169\.254\.0\.0\/16|fe80:|ff[\da-f]{2}:)/.test(route));
   return [...new Set(routes)].slice(0, MAX_ROUTES);
 }
 

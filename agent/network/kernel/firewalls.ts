@@ -1,6 +1,5 @@
 import {
   BRIDGE_TABLE,
-  HOST_INNER_ADDRESS,
   HOST_LINK_PREFIX,
   HOST_TABLE,
   MESH_LINK,
@@ -48,7 +47,7 @@ export type ManagedLinks = Readonly<{
 /** The links of the cluster's overlay networks. */
 export const OVERLAY_LINKS: ManagedLinks = {
   patterns: [`${HOST_LINK_PREFIX}*`],
-  legacyDnsAddress: HOST_INNER_ADDRESS,
+  legacyDnsAddress: '169.254.64.1',
   output: [
     { link: `${HOST_LINK_PREFIX}*` },
     { link: `${REPLICATION_LINK_PREFIX}*` },

@@ -1,5 +1,5 @@
 import { asArray, asObject, type JsonFields } from '../../../shared/json/fields.ts';
-import { IPV4, IPV6 } from '../model/family.ts';
+import { type Families, IPV4, IPV6 } from '../model/family.ts';
 import { GATEWAY_LINK, HOST_LINK_PREFIX, VXLAN_LINK } from '../model/names.ts';
 import { LEGACY_RULE } from './legacy-flows.ts';
 import { LARGE_RANGE } from './slots.ts';
@@ -32,9 +32,13 @@ export function parseNetwork(dump: Dump, rules: number): NamespaceState {
 }
 
 /** Parses Shoal's part of the host's namespace, which is its links and the state attached to them. */
-export function parseHost(dump: Dump, rules: number): NamespaceState {
+export function parseHost(
+  dump: Dump,
+  rules: number,
+  families: Families = [IPV4, IPV6],
+): NamespaceState {
   const state = parse(dump, rules, (device) => device.startsWith(HOST_LINK_PREFIX));
-  const inner = [IPV4, IPV6].flatMap(({ hostInner, bits }) =>
+  const inner = families.flatMap(({ hostInner, bits }) =>
     dump.addresses.includes(`"${hostInner}"`) ? [`lo ${hostInner}/${bits}`] : [],
   );
   return {

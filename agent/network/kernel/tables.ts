@@ -11,7 +11,6 @@ import {
   NETWORK_LINK_PREFIX,
   NETWORK_TABLE,
   PROBE_PORT,
-  PROXY_ADDRESS,
   PROXY_TASK_ID,
   VXLAN_LINK,
 } from '../model/names.ts';
@@ -168,7 +167,7 @@ export function networkTable(kind: {
         rules: [
           // Tasks trust the headers of the HTTP proxy, so a client of a published port must not have its address.
           ...(ingress && family.version === 4
-            ? [`${FROM_HOST} ip saddr ${PROXY_ADDRESS} drop`]
+            ? [`${FROM_HOST} ip saddr ${family.proxy} drop`]
             : []),
           `${published} dnat ${ip} to ${protocol} . th dport map @ports`,
           ...(ingress ? [`${published} ${protocol} . th dport vmap @pub`] : []),
@@ -224,10 +223,10 @@ function ingressSets({ ip, addressType, protocol, version }: Family): string[] {
 }
 
 /** Lets the HTTP proxy connect only to the tasks of services with routes, and lets no task connect to the proxy. */
-const PROXY_RULES = [
+const proxyRules = ({ proxy }: Family) => [
   `${FROM_PROXY} meta l4proto tcp ip daddr @routed return`,
   `${FROM_PROXY} goto refuse`,
-  `ip daddr ${PROXY_ADDRESS} goto refuse`,
+  `ip daddr ${proxy} goto refuse`,
 ];
 
 function ingressChains(family: Family, ranges: readonly number[]): TableShape['chains'] {
@@ -241,7 +240,7 @@ function ingressChains(family: Family, ranges: readonly number[]): TableShape['c
       // ingress network implicitly, so its subnet must not hide external servers that use the same addresses.
       name: 'outside',
       rules: [
-        ...(family.version === 4 ? PROXY_RULES : []),
+        ...(family.version === 4 ? proxyRules(family) : []),
         `${ip} daddr != @subnets return`,
         `${ip} daddr . ${protocol} . th dport @targets return`,
         `tcp dport ${PROBE_PORT} return`,

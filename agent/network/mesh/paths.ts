@@ -50,12 +50,12 @@ export function planPeers(own: MeshHost, others: readonly MeshHost[]): Map<strin
   for (const { key, endpoint, number, isDown } of others) {
     const peer = peers.get(key) ?? { endpoint, addresses: [] };
     if (!isDown) peer.endpoint = endpoint;
-    peer.addresses.push(probeAddress(number));
+    peer.addresses.push(probeAddress({ number, subnet: own.subnet }));
     peers.set(key, peer);
   }
   for (const host of others) {
     const { key } = relayBetween(own, host, relays) ?? host;
-    peers.get(key)?.addresses.push(meshAddress(host.number));
+    peers.get(key)?.addresses.push(meshAddress(host));
   }
   return new Map(
     [...peers].map(([key, { endpoint, addresses }]) => [

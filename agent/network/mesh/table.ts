@@ -1,5 +1,5 @@
 import { MeshPhase } from '../../../shared/gen/shoal/v1/objects.ts';
-import { MESH_SUBNET, meshAddress } from '../../../shared/model/network/mesh.ts';
+import { meshAddress } from '../../../shared/model/network/mesh.ts';
 import { PROBE_UDP_LENGTH } from '../../../shared/model/network/overlay-probe.ts';
 import { shape, tableText } from '../kernel/tables.ts';
 import { isIpv4, MESH_LINK, MESH_TABLE, PROBE_PORT } from '../model/names.ts';
@@ -15,11 +15,12 @@ const REPLICATION_PORTS = '7900-8899';
 export function meshTable(
   { number, phase, dataPathPort }: DeviceSettings,
   listener: PeerListener | undefined,
+  subnet: string,
 ): string {
   const link = `"${MESH_LINK}"`;
   const outside = `!= { ${link}, "lo" }`;
   const vxlan = `udp dport ${dataPathPort}`;
-  const address = meshAddress(number);
+  const address = meshAddress({ number, subnet });
   // Connections that were opened before the switch to the mesh continue.
   const closePort =
     phase === MeshPhase.ENFORCED && listener !== undefined
@@ -32,8 +33,8 @@ export function meshTable(
       // This runs before other firewalls, so that they cannot drop probes.
       hook,
       rules: [
-        `iifname ${outside} ip saddr ${MESH_SUBNET} drop`,
-        `iifname ${outside} ip daddr ${MESH_SUBNET} drop`,
+        `iifname ${outside} ip saddr ${subnet} drop`,
+        `iifname ${outside} ip daddr ${subnet} drop`,
         // The managers' probes of the underlay are too short to be VXLAN packets.
         ...(phase === MeshPhase.ENFORCED
           ? [`iifname != ${link} ${vxlan} udp length != ${PROBE_UDP_LENGTH} drop`]
@@ -59,7 +60,7 @@ export function meshTable(
       name: 'out',
       hook: 'type filter hook output priority -290',
       rules: [
-        `oifname ${outside} ip daddr ${MESH_SUBNET} drop`,
+        `oifname ${outside} ip daddr ${subnet} drop`,
         // The VXLAN devices stay bound to the underlay address, because recreating them would interrupt traffic.
         `oifname ${link} ${vxlan} ip saddr set ${address}`,
         `oifname ${link} icmp type redirect drop`,

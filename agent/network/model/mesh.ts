@@ -63,7 +63,7 @@ export type MeshLoader = Readonly<{
  */
 export function packetDestination(ownPhase: MeshPhase | undefined, host: Host): string | undefined {
   const phase = ownPhase ?? MeshPhase.OFF;
-  if (phase >= MeshPhase.SENDING) return host.mesh && meshAddress(host.mesh.number);
+  if (phase >= MeshPhase.SENDING) return host.mesh && meshAddress(host.mesh);
   const isNew = phase === MeshPhase.OFF && host.mesh?.phase === MeshPhase.ENFORCED;
   return isNew ? undefined : host.dataPathAddress;
 }

@@ -22,6 +22,8 @@ export const HOST_TABLE = 'swi';
 /** The WireGuard device of the mesh in the host's namespace, and its nftables table. */
 export const MESH_LINK = 'wg-shoal-mesh';
 export const MESH_TABLE = 'shoal_mesh';
+/** The metric of the blackhole route for the addresses of the mesh. */
+export const MESH_FALLBACK_METRIC = 4096;
 /** Name prefix of the WireGuard devices of replicated volumes. */
 export const REPLICATION_LINK_PREFIX = 'wg-drbd';
 /** The nftables table for this host's bridge networks. */
@@ -31,23 +33,10 @@ export const BRIDGE_TABLE = 'shoal_bridge';
 export const CONTAINER_GATEWAY = '169.254.1.1';
 export const CONTAINER_GATEWAY6 = 'fe80::1';
 export const CONTAINER_GATEWAY_MAC = 'ee:ee:ee:ee:ee:ee';
-/** The address at which network namespaces reach the host. It is assigned to the host's `lo`. */
-export const HOST_INNER_ADDRESS = '169.254.64.1';
 /** Network name for the direct link between a container and its host. This is Docker's name for such a network. */
 export const EGRESS_NETWORK = 'bridge';
-/** Address pool for tasks on direct links to the host. */
-export const EGRESS_POOL = '172.26.0.0/16';
-/**
- * The address at which the host reaches a network's namespace. All namespaces can use the same address, because each
- * route on the host also specifies the device.
- */
-export const NETWORK_INNER_ADDRESS = '169.254.64.2';
-/**
- * The HTTP proxy is attached to the ingress network like a task with this ID and address. All hosts use the same
- * address, because replies are routed by conntrack mark.
- */
+/** The HTTP proxy is attached to the ingress network like a task with this ID. */
 export const PROXY_TASK_ID = 'proxy';
-export const PROXY_ADDRESS = '169.254.64.3';
 /**
  * The packet mark, conntrack mark and routing table ID for traffic from a network's namespace to the host. Traffic to a
  * peer host uses that host's IPv4 address as its mark and table ID instead.

@@ -2,6 +2,7 @@ import { doubledMs } from '../../../shared/async/backoff.ts';
 import type { Clock, Timer } from '../../../shared/clock.ts';
 import { messageOf, ShoalError } from '../../../shared/errors.ts';
 import type { Log } from '../../../shared/log.ts';
+import type { HostRoutes } from '../../../shared/model/network/host-routes.ts';
 import { meshAddress } from '../../../shared/model/network/mesh.ts';
 import { MESH_LINKS } from '../kernel/firewalls.ts';
 import type { Kernel } from '../kernel/kernel.ts';
@@ -9,6 +10,7 @@ import type { PortReserver } from '../kernel/ports.ts';
 import type { RuleChange } from '../kernel/rule-changes.ts';
 import { type EncryptedTunnel, planTunnel } from '../model/encryption.ts';
 import type { AttachedTask } from '../model/facts.ts';
+import { type Families, IPV4, IPV6 } from '../model/family.ts';
 import type { Mesh, MeshLoader } from '../model/mesh.ts';
 import {
   isIpv4,
@@ -71,6 +73,10 @@ export type DataPlaneDeps = Readonly<{
   log: Log;
   /** Host-local subnet for containers that have no networks. */
   egressPool: string;
+  /** The addresses of the links to the host. By default, they are in the default ranges. */
+  families?: Families;
+  /** Reads the routes and DNS servers that the addresses from `egressPool` must avoid. */
+  hostRoutes?: () => Promise<HostRoutes>;
   /** Identifies the host's network namespace for `ip link … netns`, as the ID of a process in it. */
   hostNamespace: string;
   netnsDir: string;
@@ -513,10 +519,11 @@ export class NetworkController implements DataPlane, TrafficMeter {
     const dataPathPort = view?.dataPathPort || DEFAULT_DATA_PATH_PORT;
     return {
       nodeId,
-      hostAddress: isReplaced ? meshAddress(mesh.number) : this.#deps.hostAddress,
+      hostAddress: isReplaced ? meshAddress(mesh) : this.#deps.hostAddress,
       meshPhase: mesh?.phase,
       isBehindNat: this.#isBehindNat,
       dataPathPort,
+      families: this.#deps.families ?? [IPV4, IPV6],
       blocksEgress: view?.blocksEgress ?? false,
       keptPorts: this.#keptPorts,
       mtu: this.#view.mtu,

@@ -1,12 +1,13 @@
 import type { Host, ServiceVip } from '../../../shared/gen/shoal/v1/dispatcher.ts';
 import type { Network } from '../../../shared/gen/shoal/v1/objects.ts';
+import { subnetsOverlap } from '../../../shared/model/network/cidr.ts';
 import { meshAddress } from '../../../shared/model/network/mesh.ts';
 import { LEGACY_BACKENDS, LEGACY_RULE, LEGACY_TABLE } from '../kernel/legacy-flows.ts';
 import type { LinkState } from '../kernel/state.ts';
 import { ADDRESS_PORTS } from '../kernel/tables.ts';
 import { TASK_COUNTERS, WAKEUP_SET } from '../kernel/traffic-rules.ts';
 import { disjoint, type EgressLink, type HostPort, hasIpv6, subnetsOf } from '../model/facts.ts';
-import { type Family, familiesOf, IPV4, IPV6 } from '../model/family.ts';
+import { type Family, familiesOf, IPV4 } from '../model/family.ts';
 import {
   containerMac,
   EGRESS_NETWORK,
@@ -69,11 +70,13 @@ export class HostPlan implements Plan<HostInputs> {
   constructor(settings: HostSettings, inputs: HostInputs) {
     const { ingress, hosts, hasTable6, networks } = inputs;
     const isDualStack = hasTable6 || networks.some(hasIpv6);
+    const [ipv4, ipv6] = settings.families;
     const shape = hostTableOf(settings);
-    this.desired = new DesiredState(isDualStack ? [shape, hostTableOf(settings, IPV6)] : [shape]);
+    this.desired = new DesiredState(isDualStack ? [shape, hostTableOf(settings, ipv6)] : [shape]);
     this.#ingress = ingress;
-    this.#families = isDualStack ? [IPV4, IPV6] : [IPV4];
-    this.#ingressFamilies = ingress === undefined ? [] : familiesOf(ingress.network);
+    this.#families = isDualStack ? [ipv4, ipv6] : [ipv4];
+    this.#ingressFamilies =
+      ingress === undefined ? [] : familiesOf(ingress.network, settings.families);
     this.#basis = basisOf(settings, inputs);
     this.#nodes = new Set(hosts.keys());
     this.#services = new Set(ingress?.vips.keys());
@@ -105,7 +108,7 @@ export class HostPlan implements Plan<HostInputs> {
       const { dataPathAddress: address = '', mesh } = inputs.hosts.get(id) ?? {};
       desired.setPart(`node ${id}`, (part) => {
         if (isIpv4(address)) part.element(IPV4, 'nodes', address);
-        if (mesh !== undefined) part.element(IPV4, 'nodes', meshAddress(mesh.number));
+        if (mesh !== undefined) part.element(IPV4, 'nodes', meshAddress(mesh));
       });
     }
     for (const id of this.#services) {
@@ -162,14 +165,14 @@ function writeEgressLinks(part: PartWriter, egressLinks: readonly EgressLink[]):
 
 function writeNetworks(part: PartWriter, family: Family, inputs: HostInputs): void {
   const { hostInner, networkInner, bits, version, rulePrefix } = family;
-  const egress = version === 4 ? [inputs.egressPool] : [];
+  const egress = version === 4 ? egressSources(inputs) : [];
   const legacy: string[] = [];
   const onAllAddresses = inputs.hostPorts.filter(({ binding }) => binding === undefined);
   part.address(`lo ${hostInner}/${bits}`);
   for (const [key, target] of hostPortTargets(portsOn(onAllAddresses, EGRESS_NETWORK), family)) {
     part.element(family, 'ports', key, target);
   }
-  if (version === 4) writeBindings(part, inputs);
+  if (version === 4) writeBindings(part, family, inputs);
   for (const network of inputs.networks) {
     const subnets = subnetsOf(network, version);
     const natIndex = inputs.natIndexes.get(network.id);
@@ -196,8 +199,18 @@ function writeNetworks(part: PartWriter, family: Family, inputs: HostInputs): vo
   for (const subnet of disjoint(legacy)) part.element(family, 'legacy', subnet);
 }
 
+/** A task keeps its address if the host gets another pool while the task runs. */
+function egressSources({ egressPool, egressLinks }: HostInputs): string[] {
+  const addresses = egressLinks.map(({ address }) => `${address}/32`);
+  return [egressPool, ...addresses.filter((address) => !subnetsOverlap(egressPool, address))];
+}
+
 /** Forwards the host-mode ports that are published on one address. */
-function writeBindings(part: PartWriter, { hostPorts, natIndexes }: HostInputs): void {
+function writeBindings(
+  part: PartWriter,
+  ipv4: Family,
+  { hostPorts, natIndexes }: HostInputs,
+): void {
   for (const { binding, networkId, protocol, published, address, target } of hostPorts) {
     if (binding === undefined || address === '') continue;
     const key = `${protocol} . ${binding}`;
@@ -205,7 +218,7 @@ function writeBindings(part: PartWriter, { hostPorts, natIndexes }: HostInputs):
     if (networkId === EGRESS_NETWORK) {
       part.element(IPV4, ADDRESS_PORTS, key, `${address} . ${target}`);
     } else if (natIndex !== undefined) {
-      part.element(IPV4, ADDRESS_PORTS, key, `${natAddress(IPV4, natIndex)} . ${published}`);
+      part.element(IPV4, ADDRESS_PORTS, key, `${natAddress(ipv4, natIndex)} . ${published}`);
     }
   }
 }

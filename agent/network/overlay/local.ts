@@ -1,6 +1,7 @@
 import { ShoalError } from '../../../shared/errors.ts';
 import type { Network, PortConfig } from '../../../shared/gen/shoal/v1/objects.ts';
 import {
+  type Cidr,
   cidrContains,
   formatIp,
   parseCidr,
@@ -243,15 +244,24 @@ export function taskNetworkingOf(
   };
 }
 
-/** Returns the first free address in the pool, skipping the first two. Returns undefined if the pool is exhausted. */
-export function freeEgressAddress(pool: string, taken: ReadonlySet<string>): string | undefined {
+/**
+ * Returns the first free address in the pool that is in none of the `avoided` subnets, skipping the first two. Returns
+ * undefined if the pool is exhausted.
+ */
+export function freeEgressAddress(
+  pool: string,
+  taken: ReadonlySet<string>,
+  avoided: readonly Cidr[] = [],
+): string | undefined {
   const cidr = parseCidr(pool);
   if (cidr?.family !== 4) return undefined;
   for (let value = cidr.base + 2n; ; value++) {
     const ip = { family: 4 as const, value };
     // The last address is the subnet's broadcast address.
     if (!cidrContains(cidr, { family: 4, value: value + 1n })) return undefined;
-    const address = formatIp(ip);
-    if (!taken.has(address)) return address;
+    const subnet = avoided.find((each) => cidrContains(each, ip));
+    // Continue after the subnet's last address.
+    if (subnet !== undefined) value = subnet.base + (1n << BigInt(32 - subnet.prefix)) - 1n;
+    else if (!taken.has(formatIp(ip))) return formatIp(ip);
   }
 }

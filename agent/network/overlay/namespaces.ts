@@ -14,7 +14,7 @@ import {
   isEncryptedNetwork,
   type LocalLink,
 } from '../model/facts.ts';
-import { IPV6 } from '../model/family.ts';
+import type { Families } from '../model/family.ts';
 import {
   ENCRYPTED_NAMESPACE,
   GATEWAY_LINK,
@@ -194,14 +194,14 @@ export class Namespaces {
       this.#host.state = await this.#kernel.dump(
         undefined,
         hostTableOf(settings),
-        hostTableOf(settings, IPV6),
+        hostTableOf(settings, settings.families[1]),
       );
     }
     await this.#checkNext();
     const unknown = [...this.#networks].filter(([, { state }]) => state === undefined);
     if (unknown.length > 0) {
       const found = existing ?? new Set(await this.#kernel.namespaces());
-      await this.#read(unknown, found);
+      await this.#read(unknown, found, settings.families);
     }
     await this.#createDevices(settings, canEncrypt);
     await this.#tune();
@@ -219,7 +219,7 @@ export class Namespaces {
     // table keeps working, and migrating it requires that state.
     if (view === undefined && hasLegacyTable(host)) return true;
     const networks = this.slices().map(({ network }) => network);
-    const natIndexes = assignNatIndexes(networks, host.routes);
+    const natIndexes = assignNatIndexes(networks, host.routes, settings.families[0]);
     const applyNetworks = async (deferred: ReadonlySet<string>) => {
       let good = true;
       await inParallel([...this.#networks], async ([id, space]) => {
@@ -296,6 +296,7 @@ export class Namespaces {
   async #read(
     unknown: readonly [string, CachedNetworkNamespace][],
     found: ReadonlySet<string>,
+    families: Families,
   ): Promise<void> {
     // A new namespace is known to be empty. An existing one must be read.
     const fresh = unknown.filter(([id]) => !found.has(networkNamespace(id)));
@@ -303,7 +304,10 @@ export class Namespaces {
     for (const [, space] of fresh) space.state = EMPTY_NAMESPACE;
     await inParallel(unknown, async ([id, space]) => {
       space.tuned = false;
-      space.state ??= await this.#readOrRecreate(networkNamespace(id), networkShapes(space.slice));
+      space.state ??= await this.#readOrRecreate(
+        networkNamespace(id),
+        networkShapes(space.slice, families),
+      );
     });
   }
 

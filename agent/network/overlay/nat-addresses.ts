@@ -1,6 +1,6 @@
 import { ShoalError } from '../../../shared/errors.ts';
 import type { Network } from '../../../shared/gen/shoal/v1/objects.ts';
-import { formatIp } from '../../../shared/model/network/cidr.ts';
+import { addressInRange } from '../../../shared/model/network/address-ranges.ts';
 import type { NamespaceState } from '../kernel/state.ts';
 import type { Family } from '../model/family.ts';
 import { ipv4Number, isIpv4, networkLink } from '../model/names.ts';
@@ -8,16 +8,11 @@ import { ipv4Number, isIpv4, networkLink } from '../model/names.ts';
 // The host sees each overlay network as one address. The network's namespace translates between that address and its tasks, so
 // the host needs no route to the subnet, and the subnet can overlap anything that the host reaches.
 
-/** 169.254.96.0/19, which contains none of the link-local addresses that cloud providers use. */
-const FIRST_IPV4 = ipv4Number('169.254.96.0');
 const COUNT = 8192;
-/** fd53:686f:6100::1:0, which has the same prefix as `hostInner` and `networkInner` in `../model/family.ts`. */
-const FIRST_IPV6 = (0xfd53_686f_6100n << 80n) | 0x1_0000n;
 
 /** Returns the NAT address with the given index. */
-export function natAddress({ version }: Family, index: number): string {
-  const first = version === 4 ? BigInt(FIRST_IPV4) : FIRST_IPV6;
-  return formatIp({ family: version, value: first + BigInt(index) });
+export function natAddress({ natRange }: Family, index: number): string {
+  return addressInRange(natRange, index);
 }
 
 /**
@@ -27,11 +22,13 @@ export function natAddress({ version }: Family, index: number): string {
 export function assignNatIndexes(
   networks: readonly Network[],
   hostRoutes: NamespaceState['routes'],
+  ipv4: Family,
 ): Map<string, number> {
+  const first = ipv4Number(natAddress(ipv4, 0));
   const byLink = new Map<string, number>();
   for (const [key, route] of hostRoutes) {
     const address = key.slice('main '.length);
-    const index = isIpv4(address) ? ipv4Number(address) - FIRST_IPV4 : -1;
+    const index = isIpv4(address) ? ipv4Number(address) - first : -1;
     if (index >= 0 && index < COUNT) byLink.set(/\bdev (\S+)/.exec(route)?.[1] ?? '', index);
   }
   const taken = new Set(byLink.values());

@@ -74,11 +74,11 @@ export class NetworkPlan implements Plan<NetworkInputs> {
   /** Plans the whole namespace. */
   constructor(settings: HostSettings, inputs: NetworkInputs) {
     const { slice, hosts } = inputs;
-    this.desired = new DesiredState(networkShapes(slice));
+    this.desired = new DesiredState(networkShapes(slice, settings.families));
     this.#settings = settings;
     this.#slice = slice;
     this.#hosts = hosts;
-    this.#families = familiesOf(slice.network);
+    this.#families = familiesOf(slice.network, settings.families);
     this.#maxHashRange = maxHashRange(slice.network);
     this.#basis = basisOf(settings, inputs);
     this.#services = new Set(slice.vips.keys());

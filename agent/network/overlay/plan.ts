@@ -3,7 +3,7 @@ import { maxHashRange } from '../kernel/slots.ts';
 import type { LinkState } from '../kernel/state.ts';
 import { hostTable, networkTable, type TableShape } from '../kernel/tables.ts';
 import { type HostPort, hasIpv6, isEncryptedNetwork, networkMtu } from '../model/facts.ts';
-import { addressIn, type Family, IPV4, IPV6 } from '../model/family.ts';
+import { addressIn, type Families, type Family } from '../model/family.ts';
 import { GATEWAY_LINK, gatewayMac, VXLAN_LINK, vtepMac } from '../model/names.ts';
 import type { NetworkSlice } from '../model/slice.ts';
 import type { ViewDiff } from '../model/view-index.ts';
@@ -20,6 +20,7 @@ export type HostSettings = Readonly<{
    */
   isBehindNat?: boolean;
   dataPathPort: number;
+  families: Families;
   blocksEgress?: boolean;
   /** Ingress ports that this host does not forward, such as `tcp . 22`. */
   keptPorts?: ReadonlySet<string> | undefined;
@@ -41,20 +42,23 @@ export interface Plan<Inputs> {
   update(settings: HostSettings, inputs: Inputs): boolean;
 }
 
-export function networkShapes({ network, isIngress, isGuarded }: NetworkSlice): Shapes {
+export function networkShapes(
+  { network, isIngress, isGuarded }: NetworkSlice,
+  [ipv4, ipv6]: Families,
+): Shapes {
   const kind = {
     internal: network.spec?.internal === true,
     ingress: isIngress,
     guarded: isGuarded,
     maxHashRange: maxHashRange(network),
   };
-  const shape = networkTable(kind);
-  return hasIpv6(network) ? [shape, networkTable({ ...kind, family: IPV6 })] : [shape];
+  const shape = networkTable({ ...kind, family: ipv4 });
+  return hasIpv6(network) ? [shape, networkTable({ ...kind, family: ipv6 })] : [shape];
 }
 
 export function hostTableOf(
-  settings: Pick<HostSettings, 'dataPathPort' | 'blocksEgress'>,
-  family = IPV4,
+  settings: Pick<HostSettings, 'dataPathPort' | 'blocksEgress' | 'families'>,
+  family = settings.families[0],
 ): TableShape {
   return hostTable({ ...settings, family });
 }

@@ -1,6 +1,7 @@
 import { ShoalError } from '../../../shared/errors.ts';
 import type { Network, PortConfig } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { Log } from '../../../shared/log.ts';
+import { destinationsOf, type HostRoutes } from '../../../shared/model/network/host-routes.ts';
 import { addressesOverlap, hostAddressesOf } from '../../../shared/model/network/port-address.ts';
 import { portKey } from '../../../shared/model/network/port-key.ts';
 import type { PortReservation, PortReserver } from '../kernel/ports.ts';
@@ -56,6 +57,7 @@ export type TaskTableDeps = Readonly<{
   ports: PortReserver;
   log: Log;
   egressPool: string;
+  hostRoutes?: () => Promise<HostRoutes>;
   netnsDir: string;
 }>;
 
@@ -118,7 +120,8 @@ export class TaskTable {
   async plan(entry: Entry, context: AttachContext): Promise<void> {
     const { task } = entry;
     if (task.attachments.length === 0 || task.isBridged) {
-      entry.egressAddress ??= this.#egressAddress(task.taskId, context.host);
+      const routes = this.#deps.hostRoutes && (await this.#deps.hostRoutes());
+      entry.egressAddress ??= this.#egressAddress(task.taskId, context.host, routes);
     }
     const networks = new Map<string, Network>();
     for (const { network } of context.slices) networks.set(network.id, network);
@@ -209,7 +212,11 @@ export class TaskTable {
    * Returns a container's egress address. An existing route to its link determines the address. Otherwise, a free one
    * is allocated.
    */
-  #egressAddress(taskId: string, host: NamespaceState | undefined): string {
+  #egressAddress(
+    taskId: string,
+    host: NamespaceState | undefined,
+    routes: HostRoutes | undefined,
+  ): string {
     const { egressPool } = this.#deps;
     const taken = new Set<string>();
     for (const [key, value] of host?.routes ?? []) {
@@ -220,11 +227,15 @@ export class TaskTable {
     for (const { egressAddress } of this.#entries.values()) {
       if (egressAddress !== undefined) taken.add(egressAddress);
     }
-    const address = freeEgressAddress(egressPool, taken);
+    const avoided = routes === undefined ? [] : destinationsOf(routes).map(({ cidr }) => cidr);
+    // If routes cover the whole pool, avoid at least the single addresses, which include the DNS servers.
+    const single = avoided.filter(({ prefix }) => prefix === 32);
+    const address =
+      freeEgressAddress(egressPool, taken, avoided) ?? freeEgressAddress(egressPool, taken, single);
     if (address !== undefined) return address;
     throw new ShoalError(
       'resource-exhausted',
-      `all addresses of the egress pool ${egressPool} are in use on this host: configure a larger pool`,
+      `all addresses of the egress pool ${egressPool} are in use on this host: set a larger "task-address-pool"`,
     );
   }
 

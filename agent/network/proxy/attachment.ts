@@ -1,4 +1,4 @@
-import { PROXY_ADDRESS, PROXY_TASK_ID } from '../model/names.ts';
+import { PROXY_TASK_ID } from '../model/names.ts';
 import type { LocalTask } from '../model/types.ts';
 
 /** The start of the warning for a node whose proxy does not work. */
@@ -10,12 +10,12 @@ export const PROXY_CHANGES_PREFIX = 'cannot update its HTTP proxy: ';
 export type ProxyBinding = Readonly<{ networkId: string; httpPort: number; httpsPort: number }>;
 
 /** Describes the proxy as a task, so that the data plane creates, adopts and repairs its link to the ingress network. */
-export function proxyAttachment(networkId: string): LocalTask {
+export function proxyAttachment(networkId: string, address: string): LocalTask {
   return {
     taskId: PROXY_TASK_ID,
     serviceId: '',
     hostname: '',
-    attachments: [{ networkId, address: `${PROXY_ADDRESS}/32` }],
+    attachments: [{ networkId, address: `${address}/32` }],
     hostPorts: [],
   };
 }

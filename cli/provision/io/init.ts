@@ -1,7 +1,9 @@
 import type { InfoJson } from '../../../shared/docker/api/engine.ts';
 import type { ClusterJson, NodeJson } from '../../../shared/docker/api/swarm.ts';
+import { initialSpec } from '../../../shared/docker/api/swarm.ts';
 import { SSH_ADDRESS_LABEL } from '../../../shared/labels/names.ts';
 import { type ClusterTie, identityOfInfo, isForeign } from '../../engine/cluster-tie.ts';
+import type { RangeSettings } from '../../../shared/model/network/address-ranges.ts';
 import {
   readContext,
   useContext,
@@ -10,7 +12,7 @@ import {
 } from '../../engine/io/contexts.ts';
 import { type SshTarget, sshAddress } from '../../engine/io/ssh.ts';
 import { printLine, warn } from '../../output/io/output.ts';
-import { adoptionProblem } from '../adoption.ts';
+import { adoptionProblem, checkNewRanges, rangesOf } from '../adoption.ts';
 import { type Facts, isMember } from '../facts.ts';
 import { nodePorts } from '../ports.ts';
 import { install, needsPackage, type SetupOptions } from './install.ts';
@@ -25,7 +27,12 @@ const ACME_PATH = '/cluster/ingress/acme';
 export type AcmeRequest = Readonly<{ Directory: string; Email: string; CARoot: string }>;
 
 export type InitOptions = SetupOptions &
-  Readonly<{ name: string | undefined; hasMesh: boolean; acme: AcmeRequest | undefined }>;
+  Readonly<{
+    name: string | undefined;
+    hasMesh: boolean;
+    ranges: RangeSettings;
+    acme: AcmeRequest | undefined;
+  }>;
 
 /** Creates a cluster on a server, and makes it the current context. Continues the work of an interrupted call. */
 export async function initCluster(target: SshTarget, options: InitOptions): Promise<void> {
@@ -56,14 +63,14 @@ export async function initCluster(target: SshTarget, options: InitOptions): Prom
       );
     }
     if (!isNew && tie !== undefined) await checkCluster(server, name, tie);
-    if (!isNew) await checkAdoption(server, options.hasMesh);
+    if (!isNew) await checkAdoption(server, options);
     else warnAboutOtherContexts(server, name);
     const packageOf = await preparePackages([server].filter(needsPackage), options.packages);
     await install(server, packageOf, options.hasMesh);
     if (isNew) {
       // A repeated command must not take the new cluster for another one.
       await updateContext(name, ({ managers }) => ({ managers, tie: undefined }));
-      await createCluster(server, options.hasMesh);
+      await createCluster(server, options);
     } else report(server, 'the cluster already exists');
     const info = await callApi<InfoJson>(server, '/info');
     const { Swarm } = info;
@@ -105,27 +112,29 @@ async function tieContext(name: string, address: string, info: InfoJson): Promis
   }));
 }
 
-async function checkAdoption(server: Server, needsMesh: boolean): Promise<void> {
-  const { Spec } = await callApi<ClusterJson>(server, '/swarm');
+async function checkAdoption(server: Server, { hasMesh, ranges }: InitOptions): Promise<void> {
+  const swarm = await callApi<ClusterJson>(server, '/swarm');
   const node = await callApi<NodeJson>(server, `/nodes/${server.facts.membership?.NodeID}`);
   const services = await callApi<readonly unknown[]>(server, '/services');
   const cluster = {
     isProvisioned: node.Spec.Labels?.[SSH_ADDRESS_LABEL] !== undefined,
     hasServices: services.length > 0,
-    hasMesh: Spec.Mesh?.Enabled === true,
+    hasMesh: swarm.Spec.Mesh?.Enabled === true,
+    ranges: rangesOf(swarm),
   };
-  const problem = adoptionProblem(cluster, needsMesh);
+  const problem = adoptionProblem(cluster, hasMesh, ranges);
   if (problem !== undefined)
     throw new Error(`${nameOf(server.target)} was not changed, because ${problem}`);
 }
 
-function createCluster(server: Server, hasMesh: boolean): Promise<unknown> {
-  return step(server, `creating the cluster at ${server.advertise}`, () =>
+async function createCluster(server: Server, { hasMesh, ranges }: InitOptions): Promise<void> {
+  await step(server, `creating the cluster at ${server.advertise}`, () =>
     callApi(server, '/swarm/init', {
       AdvertiseAddr: server.advertise,
-      ...(hasMesh && { Spec: { Mesh: { Enabled: true } } }),
+      ...initialSpec(hasMesh, ranges),
     }),
   );
+  await checkNewRanges(ranges, () => callApi<ClusterJson>(server, '/swarm'));
 }
 
 async function enableAcme(server: Server, request: AcmeRequest): Promise<void> {

@@ -64,6 +64,7 @@ function reportedFindings(facts: Facts, node: Node): Findings {
     'node-unreachable': unlessRestarting(nodeUnreachable(node)),
     'mesh-path-failing': unlessRestarting(meshPathFailing(facts, node)),
     'proxy-failing': unlessRestarting(proxyProblem ? { cause: proxyProblem } : facts.ifConfirmed),
+    'address-collision': causeIf(description?.addressCollision),
     'reboot-overdue': rebootOverdue(facts, node),
     'drain-stalled': isDrained(node) ? drainStalled(facts, node) : {},
   };

@@ -325,6 +325,7 @@ export class CertificateAuthority {
       clusterId: cluster.id,
       certificatePem,
       rootCaPem: trustedRootsPem(root),
+      addressRanges: cluster.spec?.addressRanges,
       managers: [...agentClusterInfo(this.#deps.store).managers],
     };
   }

@@ -283,11 +283,18 @@ export class Dispatcher {
     }
   }
 
-  /** An older agent would send its traffic in clear text, and cannot decode the hosts of a mesh. */
-  #lacksMesh(nodeId: string, features: readonly string[] | undefined): boolean {
+  /**
+   * Returns why a node is too old for this cluster. An older agent would send the traffic of a mesh in clear text, or use
+   * other addresses than its peers.
+   */
+  #versionProblem(nodeId: string, features: readonly string[] | undefined): string | undefined {
     const { store } = this.#deps;
     const usesMesh = store.cluster()?.spec?.mesh || store.get('node', nodeId)?.mesh !== undefined;
-    return usesMesh && !supports(features, 'mesh');
+    if (store.cluster()?.spec?.addressRanges && !supports(features, 'address-ranges'))
+      return 'this cluster has its own address ranges, which require Shoal 0.4.0: upgrade this node, and join it again';
+    return usesMesh && !supports(features, 'mesh')
+      ? 'this cluster uses the encrypted mesh, which requires Shoal 0.3.0: upgrade this node'
+      : undefined;
   }
 
   #received(session: DispatcherSession, message: NonNullable<AgentMessage['message']>): void {
@@ -298,10 +305,9 @@ export class Dispatcher {
       return;
     }
     switch (message.$case) {
-      case 'hello':
-        if (this.#lacksMesh(session.nodeId, message.value.description?.features)) {
-          const why =
-            'this cluster uses the encrypted mesh, which requires Shoal 0.3.0: upgrade this node';
+      case 'hello': {
+        const why = this.#versionProblem(session.nodeId, message.value.description?.features);
+        if (why !== undefined) {
           session.close(new ShoalError('failed-precondition', why));
           return;
         }
@@ -310,6 +316,7 @@ export class Dispatcher {
         this.#notifySessionListeners(session.nodeId, true);
         this.#liveness.reportSoon(session);
         return;
+      }
       case 'heartbeat':
         // Report the node's applied revision promptly. The leader may be waiting for this node, because any manager may
         // be draining a task.

@@ -13,11 +13,11 @@ type Members = Map<string, MeshMember>;
 
 /**
  * Returns the nodes whose `mesh` must change. It numbers new nodes, advances a switch by one phase, and records which
- * pairs of nodes have no direct path.
+ * pairs of nodes have no direct path. `subnet` is the address range of the mesh, unless that is the default.
  */
-export function planMesh(isEnabled: boolean, nodes: readonly Node[]): Node[] {
+export function planMesh(isEnabled: boolean, nodes: readonly Node[], subnet?: string): Node[] {
   const phase = nextPhase(isEnabled, nodes);
-  const members: Members = phase === MeshPhase.OFF ? new Map() : numbered(nodes, phase);
+  const members: Members = phase === MeshPhase.OFF ? new Map() : numbered(nodes, phase, subnet);
   markDuplicates(nodes, members);
   updateBlocked(nodes, members);
   return nodes.flatMap((node) => {
@@ -53,7 +53,7 @@ function nextPhase(isEnabled: boolean, nodes: readonly Node[]): MeshPhase {
 }
 
 /** Gives each new node the lowest free number. If none is free, the node stays outside the mesh and gets no traffic. */
-function numbered(nodes: readonly Node[], phase: MeshPhase): Members {
+function numbered(nodes: readonly Node[], phase: MeshPhase, subnet?: string): Members {
   const taken = new Set(nodes.map(({ mesh }) => mesh?.number));
   const members: Members = new Map();
   let free = 1;
@@ -61,7 +61,13 @@ function numbered(nodes: readonly Node[], phase: MeshPhase): Members {
     while (taken.has(free)) free += 1;
     if (mesh !== undefined) members.set(id, { ...mesh, phase });
     else if (free <= MAX_MESH_NUMBER)
-      members.set(id, { number: free++, phase, blocked: [], hasDuplicateAddress: false });
+      members.set(id, {
+        number: free++,
+        phase,
+        blocked: [],
+        hasDuplicateAddress: false,
+        ...(subnet && { subnet }),
+      });
   }
   return members;
 }

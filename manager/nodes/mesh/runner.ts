@@ -9,6 +9,7 @@ import { isLive, planMesh } from './plan.ts';
 export function runMesh(deps: LeaderDeps, signal: AbortSignal): Promise<void> {
   const { store } = deps;
   const isEnabled = () => store.cluster()?.spec?.mesh === true;
+  const subnet = () => store.cluster()?.spec?.addressRanges?.ranges.mesh;
   const isRelevant = (change: Change) => {
     if (change.table === 'cluster') return change.object.spec?.mesh !== change.previous?.spec?.mesh;
     if (change.table !== 'node' || !(isEnabled() || change.object.mesh)) return false;
@@ -22,7 +23,7 @@ export function runMesh(deps: LeaderDeps, signal: AbortSignal): Promise<void> {
       start: () => undefined,
       onCommit: ({ changes }) => changes.some(isRelevant),
       decide: () => ({
-        units: planMesh(isEnabled(), [...store.all('node')]).map((node) => [
+        units: planMesh(isEnabled(), [...store.all('node')], subnet()).map((node) => [
           updateAction('node', node),
         ]),
       }),

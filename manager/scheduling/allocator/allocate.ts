@@ -10,6 +10,7 @@ import {
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
 import { routesOfSpec, routesOfTask } from '../../../shared/model/http/service-routes.ts';
+import { addressInRange, withDefaultRanges } from '../../../shared/model/network/address-ranges.ts';
 import {
   ADDRESS_OPTION,
   ADDRESS6_OPTION,
@@ -81,7 +82,7 @@ export function allocateNetwork(
   const vni = requested ?? nextVni(ledger);
   if (vni === undefined)
     return new AllocationFailure('no VXLAN ID is available: remove an unused network');
-  const wanted = wantedIpam(network, vni);
+  const wanted = wantedIpam(network, vni, context);
   // The ingress network may overlap the hosts' routes, because it does not stop containers from reaching addresses in
   // its subnet.
   const around = network.spec?.ingress ? { ...context, hostRoutes: [] } : context;
@@ -105,21 +106,18 @@ export function allocateNetwork(
  * Returns the spec's IPAM configs. Adds an IPv4 subnet from the pools if there is none, and likewise an IPv6 subnet if
  * enabled.
  */
-function wantedIpam({ spec }: Network, vni: number): IpamConfig[] {
+function wantedIpam({ spec }: Network, vni: number, { cluster }: AllocationContext): IpamConfig[] {
   const wanted = [...(spec?.ipam ?? [])];
   const isIpv6 = ({ subnet }: IpamConfig) => parseCidr(subnet)?.family === 6;
   if (wanted.every(isIpv6)) wanted.unshift(emptyIpam(''));
-  if (spec?.ipv6 && !wanted.some(isIpv6)) wanted.push(emptyIpam(uniqueLocalSubnet(vni)));
+  const { ipv6 } = withDefaultRanges(cluster?.spec?.addressRanges?.ranges);
+  if (spec?.ipv6 && !wanted.some(isIpv6)) wanted.push(emptyIpam(ipv6Subnet(ipv6, vni)));
   return wanted;
 }
 
-/**
- * Returns a unique local IPv6 /64 (RFC 4193). The prefix is fd53:686f:61 followed by the 24-bit VNI, which makes it
- * unique within the cluster.
- */
-function uniqueLocalSubnet(vni: number): string {
-  const base = (0xfd53686f61n << 88n) | (BigInt(vni) << 64n);
-  return `${formatIp({ family: 6, value: base })}/64`;
+/** Returns the /64 whose prefix is the cluster's /40 followed by the 24-bit VNI, which is unique within the cluster. */
+function ipv6Subnet(range: string, vni: number): string {
+  return `${addressInRange(range, BigInt(vni) << 64n)}/64`;
 }
 
 function emptyIpam(subnet: string): IpamConfig {

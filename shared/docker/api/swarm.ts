@@ -5,7 +5,14 @@ import type { PortJson, ResourcesJson, ServiceSpecJson, TaskSpecJson } from './s
 export type SwarmJson = Readonly<{ JoinTokens: Readonly<{ Worker: string; Manager: string }> }>;
 
 export type ClusterJson = SwarmJson &
-  Readonly<{ DataPathPort?: number; Spec: Readonly<{ Mesh?: Readonly<{ Enabled: boolean }> }> }>;
+  Readonly<{
+    DataPathPort?: number;
+    DefaultAddrPool?: readonly string[];
+    Spec: Readonly<{
+      Mesh?: Readonly<{ Enabled: boolean }>;
+      AddressRanges?: Readonly<Record<string, string>>;
+    }>;
+  }>;
 
 export type NodeJson = SwarmObjectJson &
   Readonly<{
@@ -96,3 +103,12 @@ export type FileJson = SwarmObjectJson &
       Templating?: DriverJson;
     }>;
   }>;
+
+/** Returns the field `Spec` of a request to create a cluster, or no field if the defaults apply. */
+export function initialSpec(hasMesh: boolean, ranges: Readonly<Record<string, string>>) {
+  const Spec = {
+    ...(hasMesh && { Mesh: { Enabled: true } }),
+    ...(Object.keys(ranges).length > 0 && { AddressRanges: ranges }),
+  };
+  return Object.keys(Spec).length > 0 ? { Spec } : {};
+}

@@ -2,12 +2,14 @@ import { NS_PER_MS, NS_PER_SECOND } from '../../docker/units.ts';
 import { ShoalError } from '../../errors.ts';
 import { ClusterSpec, type ImagePolicy } from '../../gen/shoal/v1/objects.ts';
 import { DATA_PATH_PORT } from '../../process/manager-start.ts';
+import { sameValue } from '../equal.ts';
 import { checkAcmeSettings } from '../http/acme.ts';
 import { checkIngressSettings } from '../http/ingress-settings.ts';
 import { isImagePattern } from '../image/image-pattern.ts';
 import { checkLabels } from '../labels.ts';
 import { checkLogDriver } from '../logging/log-driver.ts';
 import { checkLogPatterns } from '../logging/log-patterns.ts';
+import { DEFAULT_RANGES } from '../network/address-ranges.ts';
 import { cidrsOverlap, formatCidr, parseCidr } from '../network/cidr.ts';
 import { checkHostPool } from './host-pool.ts';
 
@@ -21,7 +23,7 @@ const MAX_EXTERNAL_CAS = 4;
 const MAX_POLICY_ITEMS = 64;
 
 /** The default address pools and prefix length for overlay subnets. They match Docker's. */
-export const DEFAULT_ADDRESS_POOLS: readonly string[] = ['10.0.0.0/8'];
+export const DEFAULT_ADDRESS_POOLS: readonly string[] = [DEFAULT_RANGES.overlays];
 export const DEFAULT_SUBNET_SIZE = 24;
 
 /** The default cluster spec. It matches Swarm's, except that heartbeats are five times as frequent. */
@@ -61,6 +63,7 @@ export function completeClusterSpec(given: ClusterSpec, before: ClusterSpec): Cl
     httpIngress: given.httpIngress ?? before.httpIngress,
     acme: given.acme ?? before.acme,
     drill: before.drill,
+    addressRanges: given.addressRanges ?? before.addressRanges,
     mesh: (given.mesh ?? before.mesh) || undefined,
     tokenApi: (given.tokenApi ?? before.tokenApi) || undefined,
   };
@@ -74,6 +77,8 @@ export function certExpiryMs(spec: ClusterSpec | undefined): number {
 /** Validates a completed spec. `before` is the spec that it replaces, or the defaults for a new cluster. */
 export function checkClusterSpec(spec: ClusterSpec, before: ClusterSpec): void {
   if (spec.name !== before.name) throw invalid('cluster name is immutable');
+  if (!sameValue(spec.addressRanges, before.addressRanges))
+    throw invalid('the address ranges cannot be changed after the cluster has been created');
   checkLabels('labels', spec.labels);
   if (spec.dispatcherHeartbeatNs < 0) {
     throw invalid('heartbeat time period cannot be a negative duration');
@@ -169,7 +174,7 @@ export function newClusterSpec(given: ClusterSpec): ClusterSpec {
     );
   }
   const spec = completeClusterSpec(given, DEFAULT_CLUSTER_SPEC);
-  checkClusterSpec(spec, DEFAULT_CLUSTER_SPEC);
+  checkClusterSpec(spec, { ...DEFAULT_CLUSTER_SPEC, addressRanges: spec.addressRanges });
   return spec;
 }
 

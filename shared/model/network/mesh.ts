@@ -1,11 +1,10 @@
 import { ShoalError } from '../../errors.ts';
 import { MeshPhase, type Node } from '../../gen/shoal/v1/objects.ts';
+import { addressInRange, DEFAULT_RANGES } from './address-ranges.ts';
 
 /** The UDP port of the WireGuard mesh on every node. It is not WireGuard's usual port, which another VPN may use. */
 export const MESH_PORT = 4788;
-/** The addresses inside the mesh. They are link-local, so they collide with no site's routes and no overlay subnet. */
-export const MESH_SUBNET = '169.254.192.0/18';
-/** The highest node number. Each node has two addresses in `MESH_SUBNET`. */
+/** The highest node number. Each node has two addresses in the address range `mesh`. */
 export const MAX_MESH_NUMBER = 8_190;
 /** The MTU that the mesh takes from the underlay. This is WireGuard's usual allowance, which also covers PPPoE. */
 export const MESH_OVERHEAD_BYTES = 80;
@@ -17,20 +16,23 @@ export function checkMeshPort(dataPathPort: number): void {
   throw new ShoalError('failed-precondition', `cannot enable the mesh: ${why}`);
 }
 
+/** The position of a node in the mesh. `subnet` is undefined if the cluster has the default range. */
+export type MeshPosition = Readonly<{ number: number; subnet?: string | undefined }>;
+
 /** Returns the address at which other nodes reach a node, directly or through a relay. */
-export function meshAddress(number: number): string {
-  return `169.254.${192 + (number >> 8)}.${number & 0xff}`;
+export function meshAddress({ number, subnet = DEFAULT_RANGES.mesh }: MeshPosition): string {
+  return addressInRange(subnet, number);
 }
 
 /** Returns a node's second address, which is never relayed. Probes use it to test the direct path. */
-export function probeAddress(number: number): string {
-  return `169.254.${224 + (number >> 8)}.${number & 0xff}`;
+export function probeAddress({ number, subnet = DEFAULT_RANGES.mesh }: MeshPosition): string {
+  return addressInRange(subnet, 0x2000 + number);
 }
 
 /** Returns a node's mesh address if the cluster's traffic uses the mesh. */
 export function activeMeshAddress(node: Pick<Node, 'mesh'> | undefined): string | undefined {
-  const { phase = MeshPhase.OFF, number = 0 } = node?.mesh ?? {};
-  return phase >= MeshPhase.SENDING ? meshAddress(number) : undefined;
+  const mesh = node?.mesh;
+  return mesh !== undefined && mesh.phase >= MeshPhase.SENDING ? meshAddress(mesh) : undefined;
 }
 
 /** Returns the address at which other nodes connect to a node's image port, or an empty string if it is unknown. */

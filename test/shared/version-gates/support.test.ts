@@ -53,6 +53,7 @@ test('every name that was ever announced is still announced', (t) => {
     'restic-targets',
     'token-api',
     'mesh',
+    'address-ranges',
   ];
   const of020 = ['scheduled-jobs', 'event-sinks', 'backup-schedules', 'image-policy'];
   t.deepEqual([...FEATURES].sort(), [...B03E9246_FEATURES, ...later, ...of020].sort());
@@ -100,6 +101,7 @@ test('supports() accepts commit b03e9246 for the features that it has, and faa16
       'existing-volumes',
       'token-api',
       'mesh',
+      'address-ranges',
     ],
   );
   t.false(FEATURES.some((feature) => supports([], feature)));

@@ -128,7 +128,7 @@ export class World {
     if (destination === undefined) return undefined;
     if (!destination.startsWith('169.254.'))
       return this.phaseOf(to) === MeshPhase.ENFORCED ? undefined : 'clear text';
-    const source = meshAddress(from.hosts.get(from.id)?.mesh?.number ?? 0);
+    const source = meshAddress(from.hosts.get(from.id)?.mesh ?? { number: 0 });
     const forward = (sender: Machine) => {
       const next = this.#peerFor(sender, destination);
       return next && this.hasLink(sender, next) && this.#peerFor(next, source) === sender

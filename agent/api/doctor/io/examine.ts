@@ -2,6 +2,7 @@ import { networkInterfaces, release } from 'node:os';
 import { type Clock, sleep } from '../../../../shared/clock.ts';
 import { messageOf } from '../../../../shared/errors.ts';
 import { type Network, type Node, NodeRole } from '../../../../shared/gen/shoal/v1/objects.ts';
+import type { AddressRanges } from '../../../../shared/model/network/address-ranges.ts';
 import { splitHostPort } from '../../../../shared/model/network/host-port.ts';
 import type { NamedHostRoutes } from '../../../../shared/model/network/host-routes.ts';
 import type { TlsIdentity } from '../../../../shared/pki/identity.ts';
@@ -11,6 +12,7 @@ import {
   outdatedProcesses,
   type ProcessPaths,
 } from '../../../host/process/io/outdated-processes.ts';
+import { hostCollisions } from '../../../network/host-routes/io/host-routes.ts';
 import type { ForwardingSettings } from '../../../network/kernel/forwarding.ts';
 import type { MeshPeerStatus } from '../../../network/model/mesh.ts';
 import { InstalledHaproxy } from '../../../network/proxy/io/installed-haproxy.ts';
@@ -43,6 +45,8 @@ export type ExamineDeps = Readonly<{
   forwarding: ForwardingSettings;
   /** The daemon's `dns` setting, which replaces the host's DNS servers for containers. */
   dnsServers: readonly string[];
+  /** Returns this node's address ranges, or undefined outside a cluster. */
+  addressRanges: () => AddressRanges | undefined;
   hostRoutes: () => Promise<NamedHostRoutes>;
   membership: Readonly<{ localStatus: () => LocalStatus; networks: () => readonly Network[] }>;
   /** Checks whether a manager can connect to this node, and returns the problem if not. */
@@ -179,6 +183,7 @@ async function networkCheck(
         name: spec?.name ?? '',
         subnets: ipam.map(({ subnet }) => subnet),
       })),
+    collisions: hostCollisions(deps.addressRanges(), [], here),
     outwardOnly:
       inboundProblem === undefined
         ? undefined

@@ -45,6 +45,7 @@ type WireSpec = {
   encryption: { autolock: boolean };
   mesh: Switch | undefined;
   tokenApi: Switch | undefined;
+  ranges: { [key: string]: string } | undefined;
 };
 type Switch = { enabled: boolean };
 
@@ -123,8 +124,21 @@ export const clusterSpec: Codec<ClusterSpec> = via(
     // Not in Docker's API.
     mesh: ['Mesh', optionalSwitch],
     tokenApi: ['TokenAPI', optionalSwitch],
+    ranges: ['AddressRanges', maybe(textMap)],
   }),
-  ({ name, labels, orchestration, raft, dispatcher, ca, tasks, encryption, mesh, tokenApi }) => ({
+  ({
+    name,
+    labels,
+    orchestration,
+    raft,
+    dispatcher,
+    ca,
+    tasks,
+    encryption,
+    mesh,
+    tokenApi,
+    ranges = {},
+  }) => ({
     name,
     labels,
     taskHistoryLimit: orchestration.taskHistoryLimit ?? DEFAULT_TASK_HISTORY,
@@ -137,6 +151,7 @@ export const clusterSpec: Codec<ClusterSpec> = via(
     defaultLogDriver: tasks.logDriver,
     ...(mesh && { mesh: mesh.enabled }),
     ...(tokenApi && { tokenApi: tokenApi.enabled }),
+    ...(Object.keys(ranges).length > 0 && { addressRanges: { ranges } }),
   }),
   (spec) => ({
     name: spec.name,
@@ -153,6 +168,7 @@ export const clusterSpec: Codec<ClusterSpec> = via(
     encryption: { autolock: spec.autolockManagers },
     mesh: spec.mesh ? { enabled: true } : undefined,
     tokenApi: spec.tokenApi ? { enabled: true } : undefined,
+    ranges: spec.addressRanges?.ranges,
   }),
 );
 

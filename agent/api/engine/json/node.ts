@@ -147,9 +147,9 @@ function pluginJson(plugin: string) {
 const MESH_PHASES = ['off', 'prepared', 'sending', 'enforced'] as const;
 
 /** `Phase` is the phase that the node has applied. */
-function meshJson({ number }: MeshMember, report: MeshReport | undefined) {
+function meshJson(member: MeshMember, report: MeshReport | undefined) {
   return {
-    Addr: meshAddress(number),
+    Addr: meshAddress(member),
     Phase: MESH_PHASES[report?.phase ?? 0],
     ...(report?.meshProblem && { MeshProblem: report.meshProblem }),
     ...(report?.underlayProblem && { UnderlayProblem: report.underlayProblem }),

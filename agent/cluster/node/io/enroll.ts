@@ -5,6 +5,7 @@ import {
 } from '../../../../shared/gen/shoal/v1/ca.ts';
 import { type NodeAvailability, NodeRole } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { newId } from '../../../../shared/ids.ts';
+import type { RangeSettings } from '../../../../shared/model/network/address-ranges.ts';
 import type { TlsIdentity } from '../../../../shared/pki/identity.ts';
 import { checkRoot } from '../../../../shared/pki/io/trust.ts';
 import {
@@ -69,6 +70,7 @@ export type Enrolled = Readonly<{
   role: 'manager' | 'worker';
   identity: TlsIdentity;
   managers: readonly Readonly<{ nodeId: string; address: string }>[];
+  addressRanges: RangeSettings | undefined;
 }>;
 
 /**
@@ -117,6 +119,7 @@ async function enrollAt(
       role: answer.role === NodeRole.MANAGER ? 'manager' : 'worker',
       identity: createIdentity(answer.certificatePem, keyPem, answer.rootCaPem || rootsPem),
       managers: answer.managers.map(({ nodeId, address }) => ({ nodeId, address })),
+      addressRanges: answer.addressRanges?.ranges,
     };
   } finally {
     channel.close();

@@ -15,7 +15,9 @@ import {
   isString,
   objectWith,
   optional,
+  recordOf,
 } from '../../../../shared/json/shape.ts';
+import type { RangeSettings } from '../../../../shared/model/network/address-ranges.ts';
 import type { TlsIdentity } from '../../../../shared/pki/identity.ts';
 import {
   IDENTITY_FILE,
@@ -42,6 +44,7 @@ const RECORD = objectWith({
   advertise: optional(objectWith({ asked: isString, flag: isString })),
   dataPathAddress: isString,
   dataPathPort: isNumber,
+  addressRanges: optional(recordOf(isString)),
   managers: arrayOf(objectWith({ nodeId: isString, address: isString })),
   imagePolicy: optional(POLICY),
   hostUsers: optional(
@@ -59,6 +62,7 @@ export class NodeStore {
   #imagePolicy: ImagePolicy | undefined;
   #hostUsers: HostUsers | undefined;
   #servesTokenApi = false;
+  #addressRanges: RangeSettings | undefined;
   /** Set while `node.json` is damaged. */
   #damage: DamagedFileError | undefined;
   #isLoaded = false;
@@ -88,6 +92,11 @@ export class NodeStore {
   get hostUsers(): HostUsers | undefined {
     if (this.#damage !== undefined) throw this.#damage;
     return this.#hostUsers;
+  }
+
+  /** The address ranges that differ from the defaults, or undefined if this host is not in a cluster. */
+  get addressRanges(): RangeSettings | undefined {
+    return this.#addressRanges;
   }
 
   get servesTokenApi(): boolean {
@@ -179,7 +188,9 @@ export class NodeStore {
     }
   }
 
-  #remember({ imagePolicy, hostUsers, servesTokenApi }: Partial<NodeRecord>): void {
+  #remember(record: Partial<NodeRecord>): void {
+    const { nodeId, addressRanges = {}, imagePolicy, hostUsers, servesTokenApi } = record;
+    this.#addressRanges = nodeId === undefined ? undefined : addressRanges;
     this.#imagePolicy = imagePolicy;
     this.#hostUsers = hostUsers;
     this.#servesTokenApi = servesTokenApi === true;

@@ -31,7 +31,7 @@ import { outdatedProcesses } from '../../../host/process/io/outdated-processes.t
 import type { PeerSignature } from '../../../image/peers/types.ts';
 import type { ImageTrust } from '../../../image/trust/image-trust.ts';
 import { ListenerFollower } from '../../../network/host-listeners/follow.ts';
-import { hostRoutes } from '../../../network/host-routes/io/host-routes.ts';
+import { hostCollisions, hostRoutes } from '../../../network/host-routes/io/host-routes.ts';
 import { enableTcpMtuProbing } from '../../../network/kernel/io/mtu-probing.ts';
 import { networkFeatures } from '../../../network/kernel/io/network-features.ts';
 import { InstalledHaproxy } from '../../../network/proxy/io/installed-haproxy.ts';
@@ -64,7 +64,7 @@ import { readInventory, withGpus } from './inventory.ts';
 import { localManager } from './local-manager.ts';
 import type { NodeStore } from './node-store.ts';
 import { renewCertificate } from './renew.ts';
-import { createTaskRuntime, describeNode, type HostParts } from './task-runtime.ts';
+import { createTaskRuntime, describeNode, type HostParts, nodeRanges } from './task-runtime.ts';
 import { clusterVolumeNames, servicesOfVolume } from './volume-queries.ts';
 
 /** Interval at which volume plugins, routes and the reboot marker are checked for changes. */
@@ -219,7 +219,9 @@ export async function startMember(
   const hostListeners = new ListenerFollower(parts.listeners, clock, log);
   await hostListeners.refresh();
   const areGuarded = record.guardsListeners ?? false;
+  const ranges = nodeRanges(flags, record.addressRanges);
   let routes = await hostRoutes();
+  let collisions = hostCollisions(ranges, [], routes);
   const haproxy = new InstalledHaproxy();
   let haproxyProblem = await haproxy.problem();
   let inventory = readInventory(log);
@@ -241,6 +243,7 @@ export async function startMember(
   });
   const replication = new HostReplication({
     nodeId: record.nodeId,
+    tunnelRange: ranges.replication,
     settings: flags.replication,
     paths: parts.paths,
     identity,
@@ -269,6 +272,7 @@ export async function startMember(
     NodeDescription.fromPartial({
       ...host,
       ...routes,
+      addressCollision: collisions.join('; ') || undefined,
       inventory,
       resources: withGpus(host.resources, inventory),
       plugins,
@@ -301,18 +305,23 @@ export async function startMember(
       ];
       const now = [...new Set([...host.plugins, ...drivers])];
       const routesNow = await hostRoutes();
+      const collisionsNow = hostCollisions(ranges, tasks.networks(), routesNow);
       // Problems with CDI files were logged at startup, and are logged again when a container uses the files.
       const inventoryNow = readInventory(silentLog);
       const problemNow = await haproxy.problem();
       if (
         (await maintenance.refresh()) ||
         problemNow !== haproxyProblem ||
-        !sameValue([now, routesNow, inventoryNow], [plugins, routes, inventory])
+        !sameValue(
+          [now, routesNow, collisionsNow, inventoryNow],
+          [plugins, routes, collisions, inventory],
+        )
       ) {
         haproxyProblem = problemNow;
         inventory = inventoryNow;
         plugins = now;
         routes = routesNow;
+        collisions = collisionsNow;
         session.describe(description());
       }
       const wake = () => changed.abort();

@@ -5,6 +5,11 @@ import type { NodeDescription, TaskStatus } from '../../../../shared/gen/shoal/v
 import { newHexId } from '../../../../shared/ids.ts';
 import { systemClock, systemRandom } from '../../../../shared/io/system.ts';
 import type { Log } from '../../../../shared/log.ts';
+import {
+  type AddressRanges,
+  type RangeSettings,
+  withDefaultRanges,
+} from '../../../../shared/model/network/address-ranges.ts';
 import type { IdentitySource } from '../../../../shared/pki/identity.ts';
 import { registryAuth } from '../../../api/engine/images/registry-auth.ts';
 import type { HealthStore } from '../../../containers/common/health-store.ts';
@@ -34,6 +39,7 @@ import { HostForwarding } from '../../../network/kernel/io/forwarding.ts';
 import type { SocketPortReserver } from '../../../network/kernel/io/host-ports.ts';
 import type { RuleChanges } from '../../../network/kernel/rule-changes.ts';
 import type { PeerListener } from '../../../network/mesh/table.ts';
+import { linkAddresses } from '../../../network/model/internal-addresses.ts';
 import { taskNamespace } from '../../../network/model/names.ts';
 import { LinuxDataPlane } from '../../../network/overlay/io/linux-data-plane.ts';
 import { ProxyLauncher, type ProxyLauncherOptions } from '../../../network/proxy/io/launcher.ts';
@@ -118,7 +124,10 @@ export function createTaskRuntime(
   }>,
 ) {
   const { flags } = parts;
+  const ranges = nodeRanges(flags, record.addressRanges);
+  const { proxy: proxyAddress } = linkAddresses(ranges, 4);
   const dataPlane = new LinuxDataPlane({
+    ranges,
     nodeId: record.nodeId,
     hostAddress: record.dataPathAddress,
     clock: systemClock,
@@ -135,6 +144,7 @@ export function createTaskRuntime(
   const { proxyLauncher: program, proxyRun: directory } = parts.paths;
   const proxy = new ProxyController({
     ...proxyDeps,
+    address: proxyAddress,
     dataPlane,
     accessLog: parts.accessLog,
     launcher: new ProxyLauncher({ ...proxyDeps, program, directory, place: parts.detachedCommand }),
@@ -165,7 +175,7 @@ export function createTaskRuntime(
     }),
     health: parts.health,
     portReader: (pid) => portReader(pid, systemClock),
-    pendingInput,
+    pendingInput: (pid) => pendingInput(pid, proxyAddress),
     host: {
       nodeId: record.nodeId,
       hostname: flags.hostname,
@@ -207,6 +217,7 @@ export async function removeTasks(parts: HostParts, record: NodeRecord): Promise
   const replication = new HostReplication({
     ...offline,
     nodeId: record.nodeId,
+    tunnelRange: nodeRanges(flags, record.addressRanges).replication,
     settings: flags.replication,
     pull: async () => undefined,
   });
@@ -225,6 +236,14 @@ export async function removeTasks(parts: HostParts, record: NodeRecord): Promise
   } finally {
     await dataPlane.close();
   }
+}
+
+/** Returns the address ranges of this host. Its own settings take precedence over those of its membership. */
+export function nodeRanges(
+  { networks }: AgentFlags,
+  stored: RangeSettings | undefined,
+): AddressRanges {
+  return withDefaultRanges({ ...stored, ...(networks.taskPool && { tasks: networks.taskPool }) });
 }
 
 /** Returns this host's description, with the hostname, labels and resources from the daemon's flags. */

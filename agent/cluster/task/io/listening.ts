@@ -1,7 +1,7 @@
 import { readFile } from 'node:fs/promises';
 import type { Clock } from '../../../../shared/clock.ts';
 import { socketCounts } from '../../../../shared/io/listening-ports.ts';
-import { openPorts, pendingInputOf, type ReadPendingInput, type ReadPorts } from '../listening.ts';
+import { openPorts, type PendingInput, pendingInputOf, type ReadPorts } from '../listening.ts';
 
 const TCP_TABLES = ['tcp', 'tcp6'] as const;
 const TABLES = [...TCP_TABLES, 'udp', 'udp6'] as const;
@@ -40,10 +40,10 @@ export function portReader(pid: number, clock: Pick<Clock, 'monotonicMs'>): Read
   };
 }
 
-export const pendingInput: ReadPendingInput = async (pid) => {
+export async function pendingInput(pid: number, proxyAddress: string): Promise<PendingInput> {
   const tables = await Promise.all(TCP_TABLES.map((table) => read(pid, table)));
-  return pendingInputOf(tables.join('\n'));
-};
+  return pendingInputOf(tables.join('\n'), proxyAddress);
+}
 
 /** Reads a socket table. Returns '' if the process has exited or if the table is missing because IPv6 is disabled. */
 function read(pid: number, table: Table): Promise<string> {

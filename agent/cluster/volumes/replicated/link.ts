@@ -1,5 +1,6 @@
 import { ShoalError } from '../../../../shared/errors.ts';
 import type { Replication } from '../../../../shared/gen/shoal/v1/replication.ts';
+import { addressInRange } from '../../../../shared/model/network/address-ranges.ts';
 import { joinHostPort } from '../../../../shared/model/network/host-port.ts';
 import { peerOf } from '../../../../shared/replication/record.ts';
 
@@ -13,10 +14,10 @@ export type Link = Readonly<{
   remoteAddress: string;
 }>;
 
-/** Tunnel addresses are in 169.254.128.0/19, which has room for this number of pairs. */
+/** Number of pairs of tunnel addresses in the address range `replication`. */
 const MAX_TUNNELS = 4096;
 
-export function linkOf(record: Replication, nodeId: string): Link {
+export function linkOf(record: Replication, nodeId: string, tunnelRange: string): Link {
   const peerId = peerOf(record, nodeId) ?? '';
   const [own = '', peer = ''] = [record.addresses[nodeId], record.addresses[peerId]];
   if (![own, peer].every((address) => /^[\da-f.:]+$/i.test(address))) {
@@ -27,10 +28,8 @@ export function linkOf(record: Replication, nodeId: string): Link {
   if (record.minor >= MAX_TUNNELS) {
     throw new ShoalError('invalid-argument', `DRBD minor ${record.minor} has no tunnel address`);
   }
-  const address = (isSecond: boolean) => {
-    const index = record.minor * 2 + Number(isSecond);
-    return `169.254.${128 + (index >> 8)}.${index & 255}`;
-  };
+  const address = (isSecond: boolean) =>
+    addressInRange(tunnelRange, record.minor * 2 + Number(isSecond));
   return {
     peerId,
     endpoint,

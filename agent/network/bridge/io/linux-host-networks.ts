@@ -1,3 +1,4 @@
+import type { AddressRanges } from '../../../../shared/model/network/address-ranges.ts';
 import { DnsResolvers, type DnsResolversOptions } from '../../dns/io/dns-resolvers.ts';
 import type { HostForwarding } from '../../kernel/io/forwarding.ts';
 import { SocketPortReserver } from '../../kernel/io/host-ports.ts';
@@ -20,6 +21,7 @@ export type LinuxHostNetworksOptions = DnsResolversOptions &
     rules?: RuleChanges | undefined;
     settings?: NetworkSettings | undefined;
     overlaySubnets?: (() => readonly string[]) | undefined;
+    ranges?: (() => AddressRanges) | undefined;
     /** Path of the file that stores user-defined networks. */
     definitionFile: string;
     /** Stores the DNS names of the containers on host-local networks. The overlay data plane also reads these names. */
@@ -46,6 +48,7 @@ export class LinuxHostNetworks extends HostNetworkController {
       log,
       settings: options.settings,
       overlaySubnets: options.overlaySubnets,
+      ranges: options.ranges,
       onChange: options.onChange,
       onNames: async (containers) => {
         names.update(containers);

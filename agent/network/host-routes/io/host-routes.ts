@@ -1,7 +1,11 @@
 import { closeSync, existsSync, openSync, readSync } from 'node:fs';
+import { networkInterfaces } from 'node:os';
+import type { Network } from '../../../../shared/gen/shoal/v1/objects.ts';
+import type { AddressRanges } from '../../../../shared/model/network/address-ranges.ts';
 import type { HostRoutes } from '../../../../shared/model/network/host-routes.ts';
 import { hostResolvers } from '../../dns/io/host-resolvers.ts';
 import { parseResolvConf } from '../../dns/resolv-conf.ts';
+import { addressCollisions } from '../collisions.ts';
 import { parseRoutes } from '../route-tables.ts';
 
 /** Maximum amount to read from a routing table. A host that takes part in BGP can have a million routes. */
@@ -14,6 +18,21 @@ export async function hostRoutes(): Promise<HostRoutes> {
     routes: parseRoutes(head('/proc/self/net/route'), head('/proc/self/net/ipv6_route')),
     dnsServers: [...parseResolvConf(upstreamResolvConf || resolvConf).nameservers],
   };
+}
+
+/** Describes the collisions between this host's routes and the addresses that Shoal uses on it. */
+export function hostCollisions(
+  ranges: AddressRanges | undefined,
+  overlays: readonly Network[],
+  routes: HostRoutes,
+): string[] {
+  const links = new Map(
+    Object.entries(networkInterfaces()).map(([link, addresses = []]) => [
+      link,
+      addresses.flatMap(({ cidr }) => cidr ?? []),
+    ]),
+  );
+  return addressCollisions({ ranges, links, overlays }, routes);
 }
 
 function head(path: string): string {

@@ -2,7 +2,7 @@ import { readdir, readFile, statfs, unlink, writeFile } from 'node:fs/promises';
 import type { Clock } from '../../../../shared/clock.ts';
 import { messageOf, ShoalError } from '../../../../shared/errors.ts';
 import type { Log } from '../../../../shared/log.ts';
-import { IPV4, IPV6 } from '../../model/family.ts';
+import { type Families, IPV4, IPV6 } from '../../model/family.ts';
 import {
   GATEWAY_LINK,
   HOST_LINK_PREFIX,
@@ -54,6 +54,7 @@ export class LinuxKernel implements Kernel {
   readonly #clock: Clock;
   readonly #log: Log;
   readonly #forwarding: HostForwarding;
+  readonly #families: Families;
   readonly #shells = new Map<Namespace, Shells>();
   readonly #baselines = new Map<string, Baseline>();
   readonly #scripts: ScriptShell;
@@ -61,7 +62,8 @@ export class LinuxKernel implements Kernel {
   #cleanedUp: Promise<void> | undefined;
   #conntrackMissing = false;
 
-  constructor(deps: { clock: Clock; log: Log; forwarding: HostForwarding }) {
+  constructor(deps: { clock: Clock; log: Log; forwarding: HostForwarding; families?: Families }) {
+    this.#families = deps.families ?? [IPV4, IPV6];
     this.#forwarding = deps.forwarding;
     this.#clock = deps.clock;
     this.#log = deps.log;
@@ -149,7 +151,7 @@ export class LinuxKernel implements Kernel {
     if (namespace !== undefined) this.#resetBaseline(namespace);
     const dump = await readNamespace(namespace, table6 !== undefined, { table, table6 });
     return namespace === undefined
-      ? parseHost(dump, ruleCount(table))
+      ? parseHost(dump, ruleCount(table), this.#families)
       : parseNetwork(dump, ruleCount(table));
   }
 
@@ -318,7 +320,7 @@ export class LinuxKernel implements Kernel {
     const { ip } = this.#shellsOf(undefined);
     const lines = [
       ...links.map((name) => `link del ${name}`),
-      ...[IPV4, IPV6].map(({ hostInner, bits }) => `addr del ${hostInner}/${bits} dev lo`),
+      ...this.#families.map(({ hostInner, bits }) => `addr del ${hostInner}/${bits} dev lo`),
     ];
     check(lines, await ip.run(lines), NOT_FOUND_PATTERN);
     // Remove the routing rule and table that an upgrade may have added (see ../legacy-flows.ts). Most hosts have

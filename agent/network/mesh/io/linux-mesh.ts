@@ -7,7 +7,6 @@ import { sameValue } from '../../../../shared/model/equal.ts';
 import { splitHostPort } from '../../../../shared/model/network/host-port.ts';
 import {
   MESH_PORT,
-  MESH_SUBNET,
   meshAddress,
   probeAddress,
 } from '../../../../shared/model/network/mesh.ts';
@@ -24,14 +23,14 @@ import {
 } from '../../kernel/io/wireguard-device.ts';
 import { KEEPALIVE_SECONDS, WIREGUARD_OVERHEAD_BYTES } from '../../model/encryption.ts';
 import type { Mesh, MeshHooks } from '../../model/mesh.ts';
-import { MESH_LINK, MESH_TABLE, PROBE_PORT } from '../../model/names.ts';
+import { MESH_FALLBACK_METRIC, MESH_LINK, MESH_TABLE, PROBE_PORT } from '../../model/names.ts';
 import { type DeviceSettings, type MeshDevice, MeshNode, type PeerMeasurement } from '../mesh.ts';
 import type { ProbeResult } from '../mtu.ts';
 import type { Peer } from '../paths.ts';
 import { meshTable, type PeerListener } from '../table.ts';
 import { SizeProbeSocket } from './size-probes.ts';
 
-type Options = Readonly<{ listener: PeerListener | undefined; clock: Clock; log: Log }>;
+type Options = Readonly<{ listener: PeerListener | undefined; subnet: string; clock: Clock; log: Log }>;
 /** A peer as it was configured. `endpoint` is undefined if WireGuard has an endpoint that this process did not set. */
 type Configured = Readonly<{
   endpoint: string | undefined;
@@ -43,7 +42,7 @@ type Configured = Readonly<{
  * Without the device, this route keeps packets for the mesh off the default route, even if nftables is flushed.
  * systemd-networkd deletes other programs' routes that have no device, unless their protocol is `kernel`.
  */
-const FALLBACK_ROUTE = `blackhole ${MESH_SUBNET} metric 4096`;
+const fallbackRoute = (subnet: string) => `blackhole ${subnet} metric ${MESH_FALLBACK_METRIC}`;
 const REMOVALS_PER_COMMAND = 100;
 /** WireGuard's header and authentication tag. */
 const WIREGUARD_FRAME_BYTES = 32;
@@ -74,10 +73,10 @@ class LinuxMeshDevice implements MeshDevice {
 
   async prepare(settings: DeviceSettings, verify: boolean): Promise<string> {
     if (!verify && sameValue(settings, this.#settings)) return this.#publicKey;
-    const { listener, clock, log } = this.#options;
+    const { listener, subnet, clock, log } = this.#options;
     this.#settings = undefined;
-    await runOrThrow('ip', ['route', 'replace', ...FALLBACK_ROUTE.split(' '), 'proto', 'kernel']);
-    await runOrThrow('nft', ['-f', '-'], meshTable(settings, listener));
+    await runOrThrow('ip', ['route', 'replace', ...fallbackRoute(subnet).split(' '), 'proto', 'kernel']);
+    await runOrThrow('nft', ['-f', '-'], meshTable(settings, listener, subnet));
     if (!hasTool('wg')) throw new ShoalError('failed-precondition', 'install wireguard-tools');
     if (!this.exists()) {
       await untilExited(MESH_LINK, clock);
@@ -85,7 +84,7 @@ class LinuxMeshDevice implements MeshDevice {
     }
     await this.#setAddresses(settings);
     this.#routeMtus = undefined;
-    const address = probeAddress(settings.number);
+    const address = this.#probeAddress(settings.number);
     if (this.#sizeProbes?.address !== address || this.#sizeProbes.isClosed) {
       this.close();
       this.#sizeProbes = new SizeProbeSocket({ address, port: PROBE_PORT, clock, log });
@@ -133,8 +132,8 @@ class LinuxMeshDevice implements MeshDevice {
   /** The peer's kernel refuses the connection, so a path also counts as working while the peer's shoald restarts. */
   probe(from: number, to: number, timeoutMs: number): Promise<boolean> {
     return new Promise((resolve) => {
-      const localAddress = probeAddress(from);
-      const socket = connect({ localAddress, host: probeAddress(to), port: PROBE_PORT });
+      const localAddress = this.#probeAddress(from);
+      const socket = connect({ localAddress, host: this.#probeAddress(to), port: PROBE_PORT });
       const finish = (isAnswered: boolean) => {
         timer.cancel();
         socket.destroy();
@@ -148,7 +147,7 @@ class LinuxMeshDevice implements MeshDevice {
   }
 
   async probeSize(to: number, sizeBytes: number): Promise<ProbeResult> {
-    return this.#sizeProbes?.probe(probeAddress(to), sizeBytes) ?? 'silent';
+    return this.#sizeProbes?.probe(this.#probeAddress(to), sizeBytes) ?? 'silent';
   }
 
   async setMtus(mtus: ReadonlyMap<number, number>): Promise<void> {
@@ -156,7 +155,7 @@ class LinuxMeshDevice implements MeshDevice {
     if (settings === undefined) throw new ShoalError('unavailable', 'the device is not ready');
     const before = this.#routeMtus ?? (await readRouteMtus());
     const wanted = new Map(before);
-    for (const [number, mtu] of mtus) wanted.set(meshAddress(number), mtu);
+    for (const [number, mtu] of mtus) wanted.set(this.#meshAddress(number), mtu);
     const lines: string[] = [];
     for (const [address, mtu] of wanted) {
       const route = `${address}/32 dev ${MESH_LINK}`;
@@ -164,7 +163,7 @@ class LinuxMeshDevice implements MeshDevice {
         wanted.delete(address);
         if (before.has(address)) lines.push(`route del ${route}`);
       } else if (mtu !== before.get(address)) {
-        lines.push(`route replace ${route} src ${meshAddress(settings.number)} mtu ${mtu}`);
+        lines.push(`route replace ${route} src ${this.#meshAddress(settings.number)} mtu ${mtu}`);
       }
     }
     this.#routeMtus = undefined;
@@ -203,13 +202,21 @@ class LinuxMeshDevice implements MeshDevice {
     await run(
       'ip',
       ['-force', '-batch', '-'],
-      `route del ${FALLBACK_ROUTE}\nlink del ${MESH_LINK}\n`,
+      `route del ${fallbackRoute(this.#options.subnet)}\nlink del ${MESH_LINK}\n`,
     );
     await untilExited(MESH_LINK, this.#options.clock);
   }
 
+  #meshAddress(number: number): string {
+    return meshAddress({ number, subnet: this.#options.subnet });
+  }
+
+  #probeAddress(number: number): string {
+    return probeAddress({ number, subnet: this.#options.subnet });
+  }
+
   async #setAddresses({ number, mtu }: DeviceSettings): Promise<void> {
-    const wanted = [meshAddress(number), probeAddress(number)].map((address) => `${address}/32`);
+    const wanted = [this.#meshAddress(number), this.#probeAddress(number)].map((address) => `${address}/32`);
     const listing = await runOrThrow('ip', ['-4', '-brief', 'address', 'show', 'dev', MESH_LINK]);
     const stale = listing
       .split(/\s+/)
@@ -218,7 +225,7 @@ class LinuxMeshDevice implements MeshDevice {
       `link set ${MESH_LINK} mtu ${mtu} up`,
       ...wanted.map((address) => `address replace ${address} dev ${MESH_LINK}`),
       ...stale.map((address) => `address del ${address} dev ${MESH_LINK}`),
-      `route replace ${MESH_SUBNET} dev ${MESH_LINK} src ${meshAddress(number)}`,
+      `route replace ${this.#options.subnet} dev ${MESH_LINK} src ${this.#meshAddress(number)}`,
     ];
     await runOrThrow('ip', ['-batch', '-'], `${lines.join('\n')}\n`);
   }

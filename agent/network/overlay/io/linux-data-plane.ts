@@ -1,12 +1,18 @@
+import {
+  type AddressRanges,
+  DEFAULT_RANGES,
+} from '../../../../shared/model/network/address-ranges.ts';
 import { Directory, type DnsAnswer, type LocalNames } from '../../dns/directory.ts';
 import { DnsResolvers, type DnsResolversOptions } from '../../dns/io/dns-resolvers.ts';
+import { hostRoutes } from '../../host-routes/io/host-routes.ts';
 import type { HostForwarding } from '../../kernel/io/forwarding.ts';
 import { SocketPortReserver } from '../../kernel/io/host-ports.ts';
 import { LinuxKernel } from '../../kernel/io/linux-kernel.ts';
 import { hasIpv6, hasLink } from '../../kernel/io/network-features.ts';
 import type { RuleChanges } from '../../kernel/rule-changes.ts';
 import type { PeerListener } from '../../mesh/table.ts';
-import { EGRESS_POOL, MESH_LINK, PROXY_TASK_ID, taskNamespace } from '../../model/names.ts';
+import { familiesIn } from '../../model/family.ts';
+import { MESH_LINK, PROXY_TASK_ID, taskNamespace } from '../../model/names.ts';
 import type { LocalTask, NetworkView, TaskNetworking, ViewUpdate } from '../../model/types.ts';
 import { taskWithoutIpv6, withoutIpv6 } from '../../model/without-ipv6.ts';
 import { NetworkController } from '../data-plane.ts';
@@ -25,8 +31,7 @@ export type LinuxDataPlaneOptions = DnsResolversOptions &
     /** The listener for other nodes, which the mesh must admit. */
     peerListener?: PeerListener | undefined;
     localNames?: LocalNames | undefined;
-    /** Subnet for containers without networks. It is host-local, so all hosts can use the same one. */
-    egressPool?: string | undefined;
+    ranges?: AddressRanges | undefined;
   }>;
 
 /**
@@ -46,6 +51,8 @@ export class LinuxDataPlane extends NetworkController {
     const directory = new Directory(options.localNames);
     const dns = new DnsResolvers(directory, options);
     const encryption = new WireGuard({ clock, log });
+    const { ranges = DEFAULT_RANGES } = options;
+    const families = familiesIn(ranges);
     super({
       nodeId,
       hostAddress,
@@ -54,14 +61,19 @@ export class LinuxDataPlane extends NetworkController {
         hasDevice: () => hasLink(MESH_LINK),
         open: async (hooks) => {
           const { openMesh } = await import('../../mesh/io/linux-mesh.ts');
-          return openMesh({ listener: options.peerListener, clock, log }, hooks);
+          return openMesh(
+            { listener: options.peerListener, subnet: ranges.mesh, clock, log },
+            hooks,
+          );
         },
       },
-      kernel: new LinuxKernel({ forwarding: options.forwarding, clock, log }),
+      kernel: new LinuxKernel({ forwarding: options.forwarding, families, clock, log }),
       ports,
       clock,
       log,
-      egressPool: options.egressPool ?? EGRESS_POOL,
+      egressPool: ranges.tasks,
+      families,
+      hostRoutes,
       hostNamespace: String(process.pid),
       netnsDir: '/run/netns',
       onNames: async (view, tasks, diff) => {

@@ -36,6 +36,7 @@ export async function* backup(
     rootCertificatePem: certificatePem,
     rootKeyPem: keyPem,
     dataPathPort: cluster.dataPathPort,
+    addressRanges: cluster.spec?.addressRanges,
   };
   const chunks = store.snapshot(); // Taken at `header.index`, because there is no await in between.
   yield { message: { $case: 'header', value: header } };

@@ -16,7 +16,7 @@ import {
   type UntypedServiceImplementation,
 } from "@grpc/grpc-js";
 import { ManagerPeer } from "./dispatcher.ts";
-import { NodeAvailability, NodeRole } from "./objects.ts";
+import { AddressRangeSettings, NodeAvailability, NodeRole } from "./objects.ts";
 
 export interface GetRootCertificateRequest {
 }
@@ -55,6 +55,7 @@ export interface NodeCertificate {
   certificatePem: string;
   rootCaPem: string;
   managers: ManagerPeer[];
+  addressRanges?: AddressRangeSettings | undefined;
 }
 
 function createBaseGetRootCertificateRequest(): GetRootCertificateRequest {
@@ -381,7 +382,15 @@ export const RecoverNodeCertificateRequest: MessageFns<RecoverNodeCertificateReq
 };
 
 function createBaseNodeCertificate(): NodeCertificate {
-  return { nodeId: "", role: 0, clusterId: "", certificatePem: "", rootCaPem: "", managers: [] };
+  return {
+    nodeId: "",
+    role: 0,
+    clusterId: "",
+    certificatePem: "",
+    rootCaPem: "",
+    managers: [],
+    addressRanges: undefined,
+  };
 }
 
 export const NodeCertificate: MessageFns<NodeCertificate> = {
@@ -403,6 +412,9 @@ export const NodeCertificate: MessageFns<NodeCertificate> = {
     }
     for (const v of message.managers) {
       ManagerPeer.encode(v!, writer.uint32(50).fork()).join();
+    }
+    if (message.addressRanges !== undefined) {
+      AddressRangeSettings.encode(message.addressRanges, writer.uint32(82).fork()).join();
     }
     return writer;
   },
@@ -468,6 +480,14 @@ export const NodeCertificate: MessageFns<NodeCertificate> = {
             message.managers.push(ManagerPeer.decode(reader, reader.uint32()));
             continue;
           }
+          case 10: {
+            if (tag !== 82) {
+              break;
+            }
+
+            message.addressRanges = AddressRangeSettings.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -491,6 +511,9 @@ export const NodeCertificate: MessageFns<NodeCertificate> = {
     message.certificatePem = object.certificatePem ?? "";
     message.rootCaPem = object.rootCaPem ?? "";
     message.managers = object.managers?.map((e) => ManagerPeer.fromPartial(e)) || [];
+    message.addressRanges = (object.addressRanges !== undefined && object.addressRanges !== null)
+      ? AddressRangeSettings.fromPartial(object.addressRanges)
+      : undefined;
     return message;
   },
 };

@@ -42,7 +42,17 @@ import {
 } from "./locations.ts";
 import { LogMessage, LogSubscription } from "./logs.ts";
 import { ChangeMaintenanceRequest, ChangeMaintenanceResponse } from "./maintenance.ts";
-import { Alert, Cluster, ClusterSpec, NodeRole, StoreObject, Task, TaskState, VolumeMove } from "./objects.ts";
+import {
+  AddressRangeSettings,
+  Alert,
+  Cluster,
+  ClusterSpec,
+  NodeRole,
+  StoreObject,
+  Task,
+  TaskState,
+  VolumeMove,
+} from "./objects.ts";
 import { ListOperationsRequest, ListOperationsResponse } from "./operations.ts";
 import { ChangeRecoveryRequest, ChangeRecoveryResponse } from "./recovery.ts";
 import {
@@ -343,6 +353,7 @@ export interface BackupHeader {
   rootCertificatePem: string;
   rootKeyPem: string;
   dataPathPort: number;
+  addressRanges?: AddressRangeSettings | undefined;
 }
 
 export interface BackupMessage {
@@ -3413,6 +3424,7 @@ function createBaseBackupHeader(): BackupHeader {
     rootCertificatePem: "",
     rootKeyPem: "",
     dataPathPort: 0,
+    addressRanges: undefined,
   };
 }
 
@@ -3441,6 +3453,9 @@ export const BackupHeader: MessageFns<BackupHeader> = {
     }
     if (message.dataPathPort !== 0) {
       writer.uint32(64).uint32(message.dataPathPort);
+    }
+    if (message.addressRanges !== undefined) {
+      AddressRangeSettings.encode(message.addressRanges, writer.uint32(74).fork()).join();
     }
     return writer;
   },
@@ -3522,6 +3537,14 @@ export const BackupHeader: MessageFns<BackupHeader> = {
             message.dataPathPort = reader.uint32();
             continue;
           }
+          case 9: {
+            if (tag !== 74) {
+              break;
+            }
+
+            message.addressRanges = AddressRangeSettings.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -3547,6 +3570,9 @@ export const BackupHeader: MessageFns<BackupHeader> = {
     message.rootCertificatePem = object.rootCertificatePem ?? "";
     message.rootKeyPem = object.rootKeyPem ?? "";
     message.dataPathPort = object.dataPathPort ?? 0;
+    message.addressRanges = (object.addressRanges !== undefined && object.addressRanges !== null)
+      ? AddressRangeSettings.fromPartial(object.addressRanges)
+      : undefined;
     return message;
   },
 };

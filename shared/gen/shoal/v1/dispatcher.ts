@@ -626,6 +626,7 @@ export interface MeshHost {
   /** Whether the node forwards traffic between nodes that have no direct path. */
   isRelay: boolean;
   isDown: boolean;
+  subnet?: string | undefined;
 }
 
 export interface LogSubscriptionChange {
@@ -5460,7 +5461,7 @@ export const Host: MessageFns<Host> = {
 };
 
 function createBaseMeshHost(): MeshHost {
-  return { number: 0, phase: 0, blocked: [], key: "", endpoint: "", isRelay: false, isDown: false };
+  return { number: 0, phase: 0, blocked: [], key: "", endpoint: "", isRelay: false, isDown: false, subnet: undefined };
 }
 
 export const MeshHost: MessageFns<MeshHost> = {
@@ -5489,6 +5490,9 @@ export const MeshHost: MessageFns<MeshHost> = {
     }
     if (message.isDown !== false) {
       writer.uint32(56).bool(message.isDown);
+    }
+    if (message.subnet !== undefined) {
+      writer.uint32(82).string(message.subnet);
     }
     return writer;
   },
@@ -5572,6 +5576,14 @@ export const MeshHost: MessageFns<MeshHost> = {
             message.isDown = reader.bool();
             continue;
           }
+          case 10: {
+            if (tag !== 82) {
+              break;
+            }
+
+            message.subnet = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -5596,6 +5608,7 @@ export const MeshHost: MessageFns<MeshHost> = {
     message.endpoint = object.endpoint ?? "";
     message.isRelay = object.isRelay ?? false;
     message.isDown = object.isDown ?? false;
+    message.subnet = object.subnet ?? undefined;
     return message;
   },
 };

@@ -929,6 +929,10 @@ export interface NodeDescription {
   mesh?:
     | MeshReport
     | undefined;
+  /** Set while addresses that Shoal uses overlap the host's routes or DNS servers. The value is a message for the administrator. */
+  addressCollision?:
+    | string
+    | undefined;
   /** Absent before version 0.3.0. */
   maintenance?: MaintenanceReport | undefined;
 }
@@ -949,6 +953,8 @@ export interface MeshMember {
    * by its mesh address.
    */
   hasDuplicateAddress: boolean;
+  /** The cluster's address range `mesh`. Absent if it is the default. */
+  subnet?: string | undefined;
 }
 
 export interface MeshReport {
@@ -1363,10 +1369,24 @@ export interface ClusterSpec {
     | boolean
     | undefined;
   /** Whether the managers serve the Engine API over HTTPS to API tokens. If absent in a request, the stored value is kept. */
-  tokenApi?: boolean | undefined;
+  tokenApi?:
+    | boolean
+    | undefined;
+  /** Set when the cluster is created, and never changed. Absent if all ranges have their defaults. */
+  addressRanges?: AddressRangeSettings | undefined;
 }
 
 export interface ClusterSpec_LabelsEntry {
+  key: string;
+  value: string;
+}
+
+export interface AddressRangeSettings {
+  /** The ranges that differ from their defaults, in CIDR notation. See shared/model/network/address-ranges.ts. */
+  ranges: { [key: string]: string };
+}
+
+export interface AddressRangeSettings_RangesEntry {
   key: string;
   value: string;
 }
@@ -8673,6 +8693,7 @@ function createBaseNodeDescription(): NodeDescription {
     inventory: undefined,
     overlayReach: undefined,
     mesh: undefined,
+    addressCollision: undefined,
     maintenance: undefined,
   };
 }
@@ -8765,6 +8786,9 @@ export const NodeDescription: MessageFns<NodeDescription> = {
     }
     if (message.mesh !== undefined) {
       MeshReport.encode(message.mesh, writer.uint32(178).fork()).join();
+    }
+    if (message.addressCollision !== undefined) {
+      writer.uint32(642).string(message.addressCollision);
     }
     if (message.maintenance !== undefined) {
       MaintenanceReport.encode(message.maintenance, writer.uint32(562).fork()).join();
@@ -9020,6 +9044,14 @@ export const NodeDescription: MessageFns<NodeDescription> = {
             message.mesh = MeshReport.decode(reader, reader.uint32());
             continue;
           }
+          case 80: {
+            if (tag !== 642) {
+              break;
+            }
+
+            message.addressCollision = reader.string();
+            continue;
+          }
           case 70: {
             if (tag !== 562) {
               break;
@@ -9098,6 +9130,7 @@ export const NodeDescription: MessageFns<NodeDescription> = {
     message.mesh = (object.mesh !== undefined && object.mesh !== null)
       ? MeshReport.fromPartial(object.mesh)
       : undefined;
+    message.addressCollision = object.addressCollision ?? undefined;
     message.maintenance = (object.maintenance !== undefined && object.maintenance !== null)
       ? MaintenanceReport.fromPartial(object.maintenance)
       : undefined;
@@ -9173,7 +9206,7 @@ export const NodeDescription_EngineLabelsEntry: MessageFns<NodeDescription_Engin
 };
 
 function createBaseMeshMember(): MeshMember {
-  return { number: 0, phase: 0, blocked: [], hasDuplicateAddress: false };
+  return { number: 0, phase: 0, blocked: [], hasDuplicateAddress: false, subnet: undefined };
 }
 
 export const MeshMember: MessageFns<MeshMember> = {
@@ -9193,6 +9226,9 @@ export const MeshMember: MessageFns<MeshMember> = {
     }
     if (message.hasDuplicateAddress !== false) {
       writer.uint32(32).bool(message.hasDuplicateAddress);
+    }
+    if (message.subnet !== undefined) {
+      writer.uint32(82).string(message.subnet);
     }
     return writer;
   },
@@ -9252,6 +9288,14 @@ export const MeshMember: MessageFns<MeshMember> = {
             message.hasDuplicateAddress = reader.bool();
             continue;
           }
+          case 10: {
+            if (tag !== 82) {
+              break;
+            }
+
+            message.subnet = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -9273,6 +9317,7 @@ export const MeshMember: MessageFns<MeshMember> = {
     message.phase = object.phase ?? 0;
     message.blocked = object.blocked?.map((e) => e) || [];
     message.hasDuplicateAddress = object.hasDuplicateAddress ?? false;
+    message.subnet = object.subnet ?? undefined;
     return message;
   },
 };
@@ -12703,6 +12748,7 @@ function createBaseClusterSpec(): ClusterSpec {
     drill: undefined,
     mesh: undefined,
     tokenApi: undefined,
+    addressRanges: undefined,
   };
 }
 
@@ -12776,6 +12822,9 @@ export const ClusterSpec: MessageFns<ClusterSpec> = {
     }
     if (message.tokenApi !== undefined) {
       writer.uint32(288).bool(message.tokenApi);
+    }
+    if (message.addressRanges !== undefined) {
+      AddressRangeSettings.encode(message.addressRanges, writer.uint32(402).fork()).join();
     }
     return writer;
   },
@@ -12980,6 +13029,14 @@ export const ClusterSpec: MessageFns<ClusterSpec> = {
             message.tokenApi = reader.bool();
             continue;
           }
+          case 50: {
+            if (tag !== 402) {
+              break;
+            }
+
+            message.addressRanges = AddressRangeSettings.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -13040,6 +13097,9 @@ export const ClusterSpec: MessageFns<ClusterSpec> = {
     message.drill = object.drill ?? undefined;
     message.mesh = object.mesh ?? undefined;
     message.tokenApi = object.tokenApi ?? undefined;
+    message.addressRanges = (object.addressRanges !== undefined && object.addressRanges !== null)
+      ? AddressRangeSettings.fromPartial(object.addressRanges)
+      : undefined;
     return message;
   },
 };
@@ -13105,6 +13165,139 @@ export const ClusterSpec_LabelsEntry: MessageFns<ClusterSpec_LabelsEntry> = {
   },
   fromPartial(object: DeepPartial<ClusterSpec_LabelsEntry>): ClusterSpec_LabelsEntry {
     const message = createBaseClusterSpec_LabelsEntry();
+    message.key = object.key ?? "";
+    message.value = object.value ?? "";
+    return message;
+  },
+};
+
+function createBaseAddressRangeSettings(): AddressRangeSettings {
+  return { ranges: {} };
+}
+
+export const AddressRangeSettings: MessageFns<AddressRangeSettings> = {
+  encode(message: AddressRangeSettings, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    globalThis.Object.entries(message.ranges).forEach(([key, value]: [string, string]) => {
+      AddressRangeSettings_RangesEntry.encode({ key: key as any, value }, writer.uint32(10).fork()).join();
+    });
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): AddressRangeSettings {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseAddressRangeSettings();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            const entry1 = AddressRangeSettings_RangesEntry.decode(reader, reader.uint32());
+            if (entry1.value !== undefined) {
+              message.ranges[entry1.key] = entry1.value;
+            }
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<AddressRangeSettings>): AddressRangeSettings {
+    return AddressRangeSettings.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<AddressRangeSettings>): AddressRangeSettings {
+    const message = createBaseAddressRangeSettings();
+    message.ranges = (globalThis.Object.entries(object.ranges ?? {}) as [string, string][]).reduce(
+      (acc: { [key: string]: string }, [key, value]: [string, string]) => {
+        if (value !== undefined) {
+          acc[key] = globalThis.String(value);
+        }
+        return acc;
+      },
+      {},
+    );
+    return message;
+  },
+};
+
+function createBaseAddressRangeSettings_RangesEntry(): AddressRangeSettings_RangesEntry {
+  return { key: "", value: "" };
+}
+
+export const AddressRangeSettings_RangesEntry: MessageFns<AddressRangeSettings_RangesEntry> = {
+  encode(message: AddressRangeSettings_RangesEntry, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.key !== "") {
+      writer.uint32(10).string(message.key);
+    }
+    if (message.value !== "") {
+      writer.uint32(18).string(message.value);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): AddressRangeSettings_RangesEntry {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseAddressRangeSettings_RangesEntry();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.key = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.value = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<AddressRangeSettings_RangesEntry>): AddressRangeSettings_RangesEntry {
+    return AddressRangeSettings_RangesEntry.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<AddressRangeSettings_RangesEntry>): AddressRangeSettings_RangesEntry {
+    const message = createBaseAddressRangeSettings_RangesEntry();
     message.key = object.key ?? "";
     message.value = object.value ?? "";
     return message;

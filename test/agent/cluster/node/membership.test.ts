@@ -52,6 +52,7 @@ function newNode(member: Partial<Member> = {}, more: Partial<MembershipDeps> = {
     advertiseAddress: '10.0.0.1',
     interfaces: () => [],
     describe: () => NodeDescription.fromPartial({}),
+    occupiedAddresses: async () => ({ routes: ['172.26.0.0/20'], dnsServers: [] }),
     found: () => {
       done.push('found');
       throw new Error('founds a cluster');
@@ -115,6 +116,10 @@ test('a locked node rejects init, join, restore and an unforced leave', async (t
 for (const [message, fields] of [
   ['heartbeat time period', { spec: { ...DEFAULT_CLUSTER_SPEC, dispatcherHeartbeatNs: 5e7 } }],
   ['invalid mask length 30', { defaultAddressPools: ['10.0.0.0/8'], subnetSize: 30 }],
+  [
+    'overlaps the route',
+    { spec: { ...DEFAULT_CLUSTER_SPEC, addressRanges: { ranges: { mesh: '172.26.0.0/18' } } } },
+  ],
   ['Datapath port number', { dataPathPort: 80 }],
 ] as const) {
   test(`init rejects invalid options before it creates anything: ${message}`, async (t) => {
@@ -125,6 +130,23 @@ for (const [message, fields] of [
     t.deepEqual(done, []);
   });
 }
+
+test("a joining node gets the cluster's address ranges, and its own range for tasks", async (t) => {
+  const identity = partialFake<TlsIdentity>({});
+  let started: NodeRecord | undefined;
+  const { node } = newNode(
+    {},
+    {
+      enroll: async () => ({ ...RECORD, identity, addressRanges: { mesh: '10.9.0.0/18' } }),
+      startMember: async (record) => {
+        started = record;
+        throw new Error('no member');
+      },
+    },
+  );
+  await t.throwsAsync(node.join(JOIN, signal));
+  t.deepEqual(started?.addressRanges, { mesh: '10.9.0.0/18', tasks: '172.27.0.0/16' });
+});
 
 test('a forced leave on a locked node stops its containers, then clears the cluster state', async (t) => {
   const { node, done } = lockedNode();

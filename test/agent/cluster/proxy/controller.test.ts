@@ -72,6 +72,7 @@ async function createHost(running?: ProxyBinding) {
         close: async () => undefined,
       };
     },
+    address: '169.254.64.3',
     dataPlane: {
       get appliedRevision() {
         return host.kernelRevision;

@@ -15,6 +15,7 @@ import { ManualClock, settle } from '../../../support/manual-clock.ts';
 import { taskFixture } from '../../../support/objects.ts';
 import { suspend } from '../../../support/suspend.ts';
 
+const PROXY = '169.254.64.3';
 const HEAD =
   '  sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   uid  timeout inode\n';
 const line = (local: string, state: string) =>
@@ -187,7 +188,7 @@ for (const [remote, state, isPending] of [
   test(`a connection from ${remote} in state ${state} delays a stop: ${isPending}`, (t) => {
     const connection = line('0B01500A:0050', state).replace('00000000:0000', `${remote}:8000`);
     t.is(
-      pendingInputOf(HEAD + line('00000000:0050', '0A') + connection),
+      pendingInputOf(HEAD + line('00000000:0050', '0A') + connection, PROXY),
       isPending ? 'proxied' : 'none',
     );
   });
@@ -272,7 +273,7 @@ test('a process has unread input while a connection is unaccepted or has unread 
   t.teardown(() => child.kill('SIGKILL'));
   const port = String(await new Promise((resolve) => child.stdout.once('data', resolve)));
   const pid = child.pid ?? 0;
-  t.is(await pendingInput(pid), 'none');
+  t.is(await pendingInput(pid, PROXY), 'none');
   await suspend(pid);
   const client = spawn('nsenter', [
     ...['--target', String(pid), '--net', process.execPath, '-e'],
@@ -280,9 +281,9 @@ test('a process has unread input while a connection is unaccepted or has unread 
   ]);
   t.teardown(() => client.kill('SIGKILL'));
   await new Promise((resolve) => client.stdout.once('data', resolve));
-  t.is(await pendingInput(pid), 'unread');
+  t.is(await pendingInput(pid, PROXY), 'unread');
   child.kill('SIGCONT');
   await new Promise((resolve) => client.once('exit', resolve));
-  t.is(await pendingInput(pid), 'none');
-  t.is(await pendingInput(0x7fffffff), 'none');
+  t.is(await pendingInput(pid, PROXY), 'none');
+  t.is(await pendingInput(0x7fffffff, PROXY), 'none');
 });

@@ -3,6 +3,7 @@ import { NO_NETWORK_SETTINGS } from '../../../../agent/network/bridge/definition
 import type { HostState } from '../../../../agent/network/bridge/links.ts';
 import { NetworkTable } from '../../../../agent/network/bridge/network-table.ts';
 import type { HostNetwork } from '../../../../agent/network/bridge/types.ts';
+import { withDefaultRanges } from '../../../../shared/model/network/address-ranges.ts';
 
 const BRIDGE = 'b1'.repeat(32);
 const EMPTY: HostState = {
@@ -56,6 +57,19 @@ test('the default bridge keeps its address while in use, and otherwise follows t
   t.is(await gatewayWith(found, '10.1.0.9/24'), '10.1.0.9 in 10.1.0.0/24');
   const used = { ...found, links: [LINK] };
   t.is(await gatewayWith(used, '10.1.0.9/24'), '172.20.0.1 in 172.20.0.0/16');
+});
+
+test("an unused default bridge moves into the cluster's range, and avoids the other ranges", async (t) => {
+  const store = { load: async () => [], save: async () => undefined };
+  const ranges = withDefaultRanges({ bridges: '10.9.0.0/16', tasks: '10.9.0.0/23' });
+  const table = new NetworkTable(store, NO_NETWORK_SETTINGS, () => ranges);
+  const subnetWith = async (state: HostState) => {
+    await table.load(state);
+    return table.get('bridge').pools[0]?.subnet;
+  };
+  t.is(await subnetWith(bridged('172.17.0.1/16')), '10.9.2.0/24');
+  t.is(await subnetWith(bridged('10.9.7.1/24')), '10.9.7.0/24');
+  t.is(await subnetWith(bridged('172.17.0.1/16', { links: [LINK] })), '172.17.0.0/16');
 });
 
 test('a network is visible only after it is saved to disk', async (t) => {

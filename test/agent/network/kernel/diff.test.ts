@@ -9,7 +9,7 @@ import {
   networkTable,
   type TableShape,
 } from '../../../../agent/network/kernel/tables.ts';
-import { IPV6 } from '../../../../agent/network/model/family.ts';
+import { IPV4, IPV6 } from '../../../../agent/network/model/family.ts';
 import fc from '../../../support/properties.ts';
 import { ModelNamespace } from '../support/model-kernel.ts';
 import { planHost, planNetwork } from '../support/plans.ts';
@@ -20,6 +20,7 @@ const SETTINGS = {
   hostAddress: '192.0.2.1',
   dataPathPort: 4789,
   mtu: 1450,
+  families: [IPV4, IPV6] as const,
 };
 const INGRESS = 'netingress';
 const NAT_INDEXES = new Map([[INGRESS, 0]]);

@@ -1,7 +1,10 @@
 import test from 'ava';
 import type { PortReservation, PortReserver } from '../../../../agent/network/kernel/ports.ts';
 import type { LocalTask } from '../../../../agent/network/model/types.ts';
-import { NetworkController } from '../../../../agent/network/overlay/data-plane.ts';
+import {
+  type DataPlaneDeps,
+  NetworkController,
+} from '../../../../agent/network/overlay/data-plane.ts';
 import { silentLog } from '../../../../shared/log.ts';
 import { ManualClock, settle } from '../../../support/manual-clock.ts';
 import { ModelKernel, ModelNamespace, NO_ENCRYPTION } from '../support/model-kernel.ts';
@@ -63,6 +66,7 @@ async function make(
   kernel = new ModelKernel(),
   adopted: LocalTask[] | null = [],
   hostAddress = '192.0.2.1',
+  more: Partial<DataPlaneDeps> = {},
 ) {
   const clock = new ManualClock();
   const ports = new FakePorts();
@@ -78,6 +82,7 @@ async function make(
     netnsDir: '/run/netns',
     encryption: NO_ENCRYPTION,
     onNames: () => Promise.resolve(),
+    ...more,
   });
   /** Advances the clock so that due reconciliation rounds run, and lets their promises settle. */
   const run = async (durationMs = 20) => {
@@ -119,6 +124,29 @@ test('applying a view creates its namespaces and reports its revision', async (t
     [...(kernel.space(undefined).sets?.get('nodes')?.keys() ?? [])],
     ['192.0.2.1', '192.0.2.2'],
   );
+});
+
+const isolated = (taskId: string): LocalTask => ({ ...task(taskId, ''), attachments: [] });
+
+test("a task without a network avoids the host's routes, or at least its DNS servers", async (t) => {
+  const addressWith = async (route: string) => {
+    const hostRoutes = async () => ({ routes: [route], dnsServers: ['172.26.0.2'] });
+    const world = await make(new ModelKernel(), [], '192.0.2.1', { hostRoutes });
+    return (await attached(world, isolated('one'))).interfaces[0]?.address;
+  };
+  t.is(await addressWith('172.26.0.0/30'), '172.26.0.4/32');
+  t.is(await addressWith('172.26.0.0/16'), '172.26.0.3/32');
+});
+
+test('a task keeps its address and its egress when the host gets another pool', async (t) => {
+  const before = await make();
+  await attached(before, isolated('old'));
+  const more = { egressPool: '10.9.0.0/16' };
+  const world = await make(before.kernel, [isolated('old')], '192.0.2.1', more);
+  world.plane.setView(view());
+  t.is((await attached(world, isolated('new'))).interfaces[0]?.address, '10.9.0.2/32');
+  const egress = world.kernel.space(undefined).sets?.get('egress');
+  t.true(egress?.has('172.26.0.2') && egress.has('10.9.0.0/16'));
 });
 
 test('a host whose data path has an IPv6 address rejects tasks with advice', async (t) => {

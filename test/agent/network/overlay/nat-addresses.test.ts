@@ -14,12 +14,12 @@ test('natAddress() returns addresses in the reserved ranges', (t) => {
 });
 
 test('assignNatIndexes() gives different addresses to networks whose ids collide', (t) => {
-  const indexes = assignNatIndexes([network('a', 8191), network('b', 16_383)], new Map());
+  const indexes = assignNatIndexes([network('a', 8191), network('b', 16_383)], new Map(), IPV4);
   t.deepEqual(Object.fromEntries(indexes), { a: 8191, b: 0 });
 });
 
 test('assignNatIndexes() keeps routed addresses, and skips that of a removed network', (t) => {
   const routes = new Map([routeTo('169.254.96.5', 'old'), routeTo('169.254.96.6', 'removed')]);
-  const indexes = assignNatIndexes([network('new', 5), network('old', 9)], routes);
+  const indexes = assignNatIndexes([network('new', 5), network('old', 9)], routes, IPV4);
   t.deepEqual(Object.fromEntries(indexes), { new: 7, old: 5 });
 });

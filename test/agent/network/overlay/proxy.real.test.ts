@@ -1,5 +1,4 @@
 import test from 'ava';
-import { PROXY_ADDRESS } from '../../../../agent/network/model/names.ts';
 import { proxyAttachment } from '../../../../agent/network/proxy/attachment.ts';
 import { ask, serve, transfer } from '../support/clients.ts';
 import { sh, UNDERLAY, Underlay } from '../support/underlay.ts';
@@ -8,6 +7,7 @@ import type { PlainView } from '../support/views.ts';
 // Three hosts, each with the network attachment of an HTTP proxy. `web` has a route and a network policy, and runs on
 // host 1. `other` only publishes a port, and runs on host 2. `late` starts on host 2 when the network has grown.
 
+const PROXY_ADDRESS = '169.254.64.3';
 const underlay = new Underlay();
 const INGRESS = 'netingress000000000000001';
 const TASKS = {
@@ -70,7 +70,7 @@ test.before(async () => {
   await underlay.setView(view(false));
   await Promise.all([start('web'), start('other')]);
   for (const [index, host] of underlay.hosts.entries()) {
-    namespaces.set(index + 1, (await host.attach(proxyAttachment(INGRESS))).netns);
+    namespaces.set(index + 1, (await host.attach(proxyAttachment(INGRESS, PROXY_ADDRESS))).netns);
   }
 });
 
@@ -137,7 +137,7 @@ test.serial('a proxy keeps its link while the daemon restarts and the network gr
   await host.crash();
   t.is(await answer(3, TASKS.web.address), `web ${PROXY_ADDRESS}`);
   await host.start();
-  await host.call('adopt', [proxyAttachment(INGRESS)]);
+  await host.call('adopt', [proxyAttachment(INGRESS, PROXY_ADDRESS)]);
   await underlay.setView(view(true));
   await start('late');
   t.is(await answer(3, TASKS.late.address), `late ${PROXY_ADDRESS}`);

@@ -171,6 +171,7 @@ const ROWS: readonly (readonly [title: string, objects: Objects, afterMs: number
   ['a move with an obstacle', { location: [VolumeLocation.fromPartial({ id: 'data', volume: 'data', move: { problem: 'no node has space' } })] }, HOUR, /^move-stalled .*no node has space$/],
   ['a drain that does not finish', { ...web({}, RUNNING), node: [host({}, { spec: { availability: NodeAvailability.DRAIN } })] }, HOUR, /^drain-stalled .*still runs 1 task$/],
   ['a nearly full disk', { node: [host({ diskWarning: 'nearly full' })] }, 2_000, /^disk-nearly-full warning: nearly full$/],
+  ['an address range that overlaps a route', { node: [host({ addressCollision: 'overlaps' })] }, 2 * MINUTE, /^address-collision warning: overlaps$/],
   ['a node behind a firewall', { node: [host({ inboundProblem: 'not reachable' })] }, MINUTE, /^node-unreachable warning: not reachable$/],
   ['a relayed path of the mesh', { node: [meshed('a', 1, [2]), meshed('b', 2, []), meshed('m', 3, [], { managerStatus: {} })] }, HOUR, NONE],
   ['a path of the mesh without a relay', { node: [meshed('a', 1, [2]), meshed('b', 2, [3]), meshed('m', 3, [], { managerStatus: {} })] }, HOUR, /^mesh-path-failing .*leads to b\nmesh-path-failing .*leads to m$/],

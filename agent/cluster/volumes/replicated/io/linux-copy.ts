@@ -22,6 +22,7 @@ import { createTunnel, drbdSecret, removeTunnel } from './tunnel.ts';
 
 type LinuxCopyDeps = Readonly<{
   nodeId: string;
+  tunnelRange: string;
   volumeId: string;
   /** The copy's directory in the run directory. It exists while the kernel may have the resource. */
   directory: string;
@@ -180,7 +181,7 @@ export class LinuxCopy implements CopyDevice {
 
   async #connect(record: Replication, discard: boolean): Promise<void> {
     const { nodeId } = this.#deps;
-    const link = linkOf(record, nodeId);
+    const link = linkOf(record, nodeId, this.#deps.tunnelRange);
     if (record.encrypted) await createTunnel(record, nodeId, link);
     const connection = {
       local: drbdAddress(link.localAddress, record.port),

@@ -32,6 +32,7 @@ export function openCopies(deps: ReplicationDeps, onChange: () => void, onAlloca
     device: (volumeId) =>
       new LinuxCopy({
         nodeId,
+        tunnelRange: deps.tunnelRange,
         volumeId,
         directory: join(paths.replicatedRun, volumeId),
         helper: paths.drbdHelper,

@@ -7,6 +7,8 @@ import type { ReplicationPaths } from './support.ts';
 
 export type ReplicationDeps = Readonly<{
   nodeId: string;
+  /** The address range `replication`. */
+  tunnelRange: string;
   settings: StoreSettings;
   paths: ReplicationPaths;
   identity: IdentitySource;
