@@ -1,13 +1,12 @@
-import { type ClusterJson } from '../../shared/docker/api/swarm.ts';
-import { checkNewRanges } from '../provision/adoption.ts';
 import type { SwarmJson } from '../../shared/docker/api/swarm.ts';
-import { initialSpec } from '../../shared/docker/api/swarm.ts';
+import { type ClusterJson, initialSpec } from '../../shared/docker/api/swarm.ts';
 import { labelledToken } from '../../shared/pki/io/labelled-token.ts';
 import { formatJoinToken, parseJoinToken } from '../../shared/pki/join-token.ts';
 import { oneArgument, positiveInteger, UsageError } from '../command-line/arguments.ts';
 import { command, type Flags, type Group } from '../command-line/command.ts';
 import { readToken } from '../files/io/input-file.ts';
 import { printLine, warn } from '../output/io/output.ts';
+import { checkNewRanges } from '../provision/adoption.ts';
 import { ADDRESS_RANGE_FLAG, addressRangesOf } from './address-ranges.ts';
 import { update } from './swarm-update.ts';
 

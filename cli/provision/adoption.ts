@@ -1,4 +1,4 @@
-import { type ClusterJson } from '../../shared/docker/api/swarm.ts';
+import type { ClusterJson } from '../../shared/docker/api/swarm.ts';
 import {
   type RangeSettings,
   withDefaultRanges,
@@ -47,7 +47,10 @@ export async function checkNewRanges(
   );
 }
 
-function differingRange(actual: RangeSettings | undefined, wanted: RangeSettings): string | undefined {
+function differingRange(
+  actual: RangeSettings | undefined,
+  wanted: RangeSettings,
+): string | undefined {
   const all: RangeSettings = withDefaultRanges(actual);
   return Object.keys(wanted).find((name) => all[name] !== wanted[name]);
 }

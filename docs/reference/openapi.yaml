@@ -8165,6 +8165,11 @@ components:
               type: boolean
           required:
             - Enabled
+        AddressRanges:
+          description: The address ranges that differ from their defaults, by name. They can be set only when the cluster is created.
+          type: object
+          additionalProperties:
+            type: string
         TokenAPI:
           description: Whether the managers serve this API over HTTPS for tokens. Returned only while it is enabled. An update that omits this field keeps the current setting.
           type: object

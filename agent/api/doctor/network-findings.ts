@@ -33,6 +33,9 @@ export function networkFindings(check: NetworkCheck): Finding[] {
           'create the network again with a --subnet that your site does not use',
         ),
       ),
+    ...Object.entries(check.ranges ?? {}).map(([name, range]) =>
+      ok('subnets', `the address range ${name} is ${range}`),
+    ),
     ...(check.collisions ?? []).map((text) => warning('subnets', text, ADDRESS_COLLISION_REMEDY)),
     ...inboundFindings(check),
     ...(check.mesh ?? []).flatMap((peer) =>

@@ -1,3 +1,4 @@
+import type { RangeSettings } from '../../../shared/model/network/address-ranges.ts';
 import type { NamedHostRoutes } from '../../../shared/model/network/host-routes.ts';
 import type { CgroupSupport } from '../../containers/runtime/cgroups/cgroup-limits.ts';
 import type { OutdatedProcess } from '../../host/process/io/outdated-processes.ts';
@@ -39,6 +40,8 @@ export type NetworkCheck = Readonly<{
   /** The routes of this host and, on a manager, of all other nodes. */
   hosts: readonly NamedHostRoutes[];
   networks: readonly Readonly<{ name: string; subnets: readonly string[] }>[];
+  /** This host's address ranges that differ from the defaults. */
+  ranges?: RangeSettings;
   /** The addresses of Shoal on this host that overlap its routes or DNS servers, apart from those of `networks`. */
   collisions?: readonly string[];
   /** Present if the managers cannot connect to this node. */

@@ -1,7 +1,7 @@
 import type { Network } from '../../../shared/gen/shoal/v1/objects.ts';
 import { type Cidr, cidrContains } from '../../../shared/model/network/cidr.ts';
 import { subnetsOf } from '../model/facts.ts';
-import { type Family, familiesOf } from '../model/family.ts';
+import { type Family, familiesOf, IPV4, IPV6 } from '../model/family.ts';
 import { NETWORK_LINK_PREFIX } from '../model/names.ts';
 import type { Connection } from './conntrack.ts';
 import type { NamespaceState } from './state.ts';
@@ -43,7 +43,7 @@ export function isRoutedIn(
   { routes }: NamespaceState,
   network: Network,
 ): boolean {
-  return familiesOf(network).some(({ version }) =>
+  return familiesOf(network, [IPV4, IPV6]).some(({ version }) =>
     subnetsOf(network, version).some((subnet) => routes.has(`${table} ${subnet}`)),
   );
 }

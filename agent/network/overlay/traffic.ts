@@ -108,7 +108,7 @@ function heldLocations(
   const locations: { place: CounterLocation; held: HeldServices }[] = [];
   for (const slice of slices) {
     const { network } = slice;
-    for (const family of familiesOf(network)) {
+    for (const family of familiesOf(network, [IPV4, IPV6])) {
       if (network.spec?.ingress === true) {
         const held = heldServices(slice, heldPortKeys);
         if (held.size > 0) locations.push({ place: hostLocation(family), held });

@@ -2,8 +2,8 @@ import type { InfoJson } from '../../../shared/docker/api/engine.ts';
 import type { ClusterJson, NodeJson } from '../../../shared/docker/api/swarm.ts';
 import { initialSpec } from '../../../shared/docker/api/swarm.ts';
 import { SSH_ADDRESS_LABEL } from '../../../shared/labels/names.ts';
-import { type ClusterTie, identityOfInfo, isForeign } from '../../engine/cluster-tie.ts';
 import type { RangeSettings } from '../../../shared/model/network/address-ranges.ts';
+import { type ClusterTie, identityOfInfo, isForeign } from '../../engine/cluster-tie.ts';
 import {
   readContext,
   useContext,

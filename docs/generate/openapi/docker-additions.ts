@@ -15,6 +15,7 @@ import {
   ref,
   type Schema,
   string,
+  stringMap,
   time,
 } from './schema.ts';
 import { CHANGES, VERSION } from './services.ts';
@@ -127,6 +128,9 @@ export const DOCKER_ADDITIONS: Section = {
     }),
     SwarmSpec: openObject({
       'Mesh?': clusterSwitch('Whether the traffic between nodes uses the WireGuard mesh.'),
+      'AddressRanges?': stringMap(
+        'The address ranges that differ from their defaults, by name. They can be set only when the cluster is created.',
+      ),
       'TokenAPI?': clusterSwitch('Whether the managers serve this API over HTTPS for tokens.'),
     }),
     NodeSpec: openObject({

@@ -171,7 +171,7 @@ function firstFree(
   throw invalid(name, DEFAULT_RANGES[name], 'it overlaps another range, so set it too');
 }
 
-function withoutDefaults(ranges: RangeSettings): RangeSettings {
+export function withoutDefaults(ranges: RangeSettings): RangeSettings {
   const defaults: RangeSettings = DEFAULT_RANGES;
   return Object.fromEntries(
     Object.entries(ranges).filter(([name, range]) => range !== defaults[name]),

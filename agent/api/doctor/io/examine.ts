@@ -3,6 +3,7 @@ import { type Clock, sleep } from '../../../../shared/clock.ts';
 import { messageOf } from '../../../../shared/errors.ts';
 import { type Network, type Node, NodeRole } from '../../../../shared/gen/shoal/v1/objects.ts';
 import type { AddressRanges } from '../../../../shared/model/network/address-ranges.ts';
+import { withoutDefaults } from '../../../../shared/model/network/address-ranges.ts';
 import { splitHostPort } from '../../../../shared/model/network/host-port.ts';
 import type { NamedHostRoutes } from '../../../../shared/model/network/host-routes.ts';
 import type { TlsIdentity } from '../../../../shared/pki/identity.ts';
@@ -183,6 +184,7 @@ async function networkCheck(
         name: spec?.name ?? '',
         subnets: ipam.map(({ subnet }) => subnet),
       })),
+    ranges: withoutDefaults(deps.addressRanges() ?? {}),
     collisions: hostCollisions(deps.addressRanges(), [], here),
     outwardOnly:
       inboundProblem === undefined

@@ -2,7 +2,7 @@ import { readdir } from 'node:fs/promises';
 import type { Clock } from '../../../../shared/clock.ts';
 import { ShoalError } from '../../../../shared/errors.ts';
 import type { Log } from '../../../../shared/log.ts';
-import { hostRoutes } from '../../host-routes/io/host-routes.ts';
+import { hostDnsServers } from '../../dns/io/host-resolvers.ts';
 import type { Changes, StaleFlow } from '../../kernel/diff.ts';
 import type { ManagedLinks } from '../../kernel/firewalls.ts';
 import { allowInFirewalls, removeFromFirewalls } from '../../kernel/io/firewalls.ts';
@@ -63,7 +63,7 @@ export class LinuxBridgeKernel implements BridgeKernel {
       routes: routes ?? '',
       routes6: routes6 ?? '',
       table,
-      dnsServers: (await hostRoutes()).dnsServers,
+      dnsServers: hostDnsServers(),
     });
   }
 

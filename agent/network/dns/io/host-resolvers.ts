@@ -9,3 +9,9 @@ export function hostResolvers(): Readonly<{ resolvConf: string; upstreamResolvCo
   if (parseResolvConf(resolvConf).nameservers.join() !== SYSTEMD_STUB) return { resolvConf };
   return { resolvConf, upstreamResolvConf: readTextOrEmpty('/run/systemd/resolve/resolv.conf') };
 }
+
+/** Returns the addresses of the DNS servers that the host's queries reach. */
+export function hostDnsServers(): string[] {
+  const { resolvConf, upstreamResolvConf } = hostResolvers();
+  return [...parseResolvConf(upstreamResolvConf || resolvConf).nameservers];
+}

@@ -3,8 +3,7 @@ import { networkInterfaces } from 'node:os';
 import type { Network } from '../../../../shared/gen/shoal/v1/objects.ts';
 import type { AddressRanges } from '../../../../shared/model/network/address-ranges.ts';
 import type { HostRoutes } from '../../../../shared/model/network/host-routes.ts';
-import { hostResolvers } from '../../dns/io/host-resolvers.ts';
-import { parseResolvConf } from '../../dns/resolv-conf.ts';
+import { hostDnsServers } from '../../dns/io/host-resolvers.ts';
 import { addressCollisions } from '../collisions.ts';
 import { parseRoutes } from '../route-tables.ts';
 
@@ -13,10 +12,9 @@ const MAX_TABLE_BYTES = 64 * 1024;
 
 /** Reads the routes and DNS servers of this host. */
 export async function hostRoutes(): Promise<HostRoutes> {
-  const { resolvConf, upstreamResolvConf } = hostResolvers();
   return {
     routes: parseRoutes(head('/proc/self/net/route'), head('/proc/self/net/ipv6_route')),
-    dnsServers: [...parseResolvConf(upstreamResolvConf || resolvConf).nameservers],
+    dnsServers: hostDnsServers(),
   };
 }
 

@@ -5,11 +5,7 @@ import { ShoalError } from '../../../../shared/errors.ts';
 import type { Log } from '../../../../shared/log.ts';
 import { sameValue } from '../../../../shared/model/equal.ts';
 import { splitHostPort } from '../../../../shared/model/network/host-port.ts';
-import {
-  MESH_PORT,
-  meshAddress,
-  probeAddress,
-} from '../../../../shared/model/network/mesh.ts';
+import { MESH_PORT, meshAddress, probeAddress } from '../../../../shared/model/network/mesh.ts';
 import { MESH_LINKS } from '../../kernel/firewalls.ts';
 import { removeFromFirewalls } from '../../kernel/io/firewalls.ts';
 import { hasLink, hasTool } from '../../kernel/io/network-features.ts';
@@ -30,7 +26,12 @@ import type { Peer } from '../paths.ts';
 import { meshTable, type PeerListener } from '../table.ts';
 import { SizeProbeSocket } from './size-probes.ts';
 
-type Options = Readonly<{ listener: PeerListener | undefined; subnet: string; clock: Clock; log: Log }>;
+type Options = Readonly<{
+  listener: PeerListener | undefined;
+  subnet: string;
+  clock: Clock;
+  log: Log;
+}>;
 /** A peer as it was configured. `endpoint` is undefined if WireGuard has an endpoint that this process did not set. */
 type Configured = Readonly<{
   endpoint: string | undefined;
@@ -75,7 +76,13 @@ class LinuxMeshDevice implements MeshDevice {
     if (!verify && sameValue(settings, this.#settings)) return this.#publicKey;
     const { listener, subnet, clock, log } = this.#options;
     this.#settings = undefined;
-    await runOrThrow('ip', ['route', 'replace', ...fallbackRoute(subnet).split(' '), 'proto', 'kernel']);
+    await runOrThrow('ip', [
+      'route',
+      'replace',
+      ...fallbackRoute(subnet).split(' '),
+      'proto',
+      'kernel',
+    ]);
     await runOrThrow('nft', ['-f', '-'], meshTable(settings, listener, subnet));
     if (!hasTool('wg')) throw new ShoalError('failed-precondition', 'install wireguard-tools');
     if (!this.exists()) {
@@ -216,7 +223,9 @@ class LinuxMeshDevice implements MeshDevice {
   }
 
   async #setAddresses({ number, mtu }: DeviceSettings): Promise<void> {
-    const wanted = [this.#meshAddress(number), this.#probeAddress(number)].map((address) => `${address}/32`);
+    const wanted = [this.#meshAddress(number), this.#probeAddress(number)].map(
+      (address) => `${address}/32`,
+    );
     const listing = await runOrThrow('ip', ['-4', '-brief', 'address', 'show', 'dev', MESH_LINK]);
     const stale = listing
       .split(/\s+/)

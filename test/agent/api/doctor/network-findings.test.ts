@@ -36,6 +36,10 @@ for (const [check, expected] of [
     { outwardOnly: { hostname: 'h5', address: '10.0.5.5', problem: 'refused' } },
     /^problem: node h5 .* outward/,
   ],
+  [
+    { ranges: { mesh: '10.9.0.0/18' }, collisions: ['it overlaps'] },
+    /^warning: it overlaps -> .*task-address-pool/,
+  ],
   [{ paths: [{ ...PATH, mtu: 1280 }] }, /^warning: .*MTU 1280.* 1500 bytes/],
   [{ paths: [{ ...PATH, roundTripMs: 80.4, lost: 12 }] }, /80 ms and has lost 1.2 %/],
 ] satisfies [Partial<NetworkCheck>, RegExp][]) {

@@ -42,13 +42,16 @@ function policyElements(
     link: `c${i}`,
     counted: false,
   }));
-  const plan = planNetwork(settings, {
-    slice,
-    hosts: new Map(),
-    locals,
-    hostPorts: [],
-    natIndex: 0,
-  });
+  const plan = planNetwork(
+    { ...settings, families: [IPV4, IPV6] },
+    {
+      slice,
+      hosts: new Map(),
+      locals,
+      hostPorts: [],
+      natIndex: 0,
+    },
+  );
   const set = (name: string) =>
     (version === 4 ? plan.table : plan.table6)?.sets.get(name) ?? new Map();
   return { guarded: set('guarded'), allowed: set('allowed'), peers: set('peers') };

@@ -5,7 +5,9 @@ import { MeshPhase } from '../../../../shared/gen/shoal/v1/objects.ts';
 /** Returns the families of the tables that close the listener's port outside the mesh. */
 function closedIn(phase: MeshPhase, host: string): string[] {
   const settings = { number: 1, phase, mtu: 1420, dataPathPort: 4789 };
-  const tables = meshTable(settings, { host, port: 7000 }).split('delete table ');
+  const tables = meshTable(settings, { host, port: 7000 }, '169.254.192.0/18').split(
+    'delete table ',
+  );
   return tables
     .filter((text) => /dport 7000 .* drop/.test(text))
     .map((text) => text.slice(0, 3).trim());

@@ -114,9 +114,9 @@ class FakeAgent {
   }
 }
 
-async function setUp(tasks: readonly Task[] = []) {
+async function setUp(tasks: readonly Task[] = [], cluster = clusterFixture()) {
   const fixture = await storeFixture({
-    cluster: [clusterFixture()],
+    cluster: [cluster],
     node: [nodeFixture({ id: 'n1' }), nodeFixture({ id: 'n2' })],
     service: [serviceFixture({ id: 's1' })],
     task: tasks,
@@ -452,6 +452,17 @@ test('a stream is closed if its hello is missing or is not the first message', a
   t.is(silent.end, 'open');
   await clock.advance(200);
   t.true(isShoalError(silent.end, 'deadline-exceeded'));
+});
+
+test('a cluster with its own address ranges rejects a node that would use the defaults', async (t) => {
+  const spec = { ...clusterFixture().spec, addressRanges: { ranges: { mesh: '10.9.0.0/18' } } };
+  const { dispatcher, clock } = await setUp([], clusterFixture({ spec }));
+  const [old, current] = [new FakeAgent(dispatcher, 'n1'), new FakeAgent(dispatcher, 'n2')];
+  old.hello({ features: ['mesh'] });
+  current.hello({ features: ['address-ranges'] });
+  await clock.advance(100);
+  t.regex(messageOf(old.end), /own address ranges, which require Shoal 0.4.0/);
+  t.is(current.end, 'open');
 });
 
 test('a session without heartbeats is closed some time after its node is down', async (t) => {

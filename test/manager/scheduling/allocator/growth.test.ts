@@ -91,6 +91,19 @@ test('a network gets a larger subnet when three quarters of its addresses are in
   await stop();
 });
 
+test("a network gets its IPv6 subnet from the cluster's range", async (t) => {
+  const network = overlay('app', { ipv6: true });
+  const spec = { addressRanges: { ranges: { ipv6: 'fd12:3456:7800::/40' } } };
+  const service = serviceOn(network);
+  const { store, stop, addTasks } = await allocating(
+    { spec },
+    { network: [network], service: [service] },
+  );
+  await addTasks(service, 1);
+  t.deepEqual(subnetsOf(store, network), ['10.0.0.0/24', 'fd12:3456:7800:1000::/64']);
+  await stop();
+});
+
 test('a released address is not reused while another subnet has unused addresses', async (t) => {
   const network = overlay('app');
   const service = serviceOn(network);
