@@ -21,16 +21,20 @@ wire_host() { attach "$1" "$(host_zone "$1")" "$(host_number "$1")"; }
 
 make_switch() {
   [ ! -e "$site_dir/complete" ] || return 0
-  local tool
-  for tool in dnsmasq busybox cc nft; do
-    command -v "$tool" >/dev/null || die "--site needs $tool: on Debian, install dnsmasq-base, busybox-static, gcc and nftables"
-  done
+  need_tools dnsmasq busybox cc nft
   remove_site # Left by an interrupted run.
   create_routers
   create_slow_link
   translate_addresses
   start_servers
   touch "$site_dir/complete"
+}
+
+need_tools() {
+  local tool
+  for tool in "$@"; do
+    command -v "$tool" >/dev/null || die "the site needs $tool: on Debian, install dnsmasq-base, busybox-static, gcc, iptables and nftables"
+  done
 }
 
 host_zone() {
@@ -164,14 +168,20 @@ start_servers() {
   attach server rack 200
   attach neighbor lan 200
   printf 'nameserver %s\nsearch site.test\n' "$resolver_address" >"$site_dir/resolv.conf"
-  in_machine resolver dnsmasq --conf-file=/dev/null --no-resolv --no-hosts --local=/#/ --pid-file= --user=root \
-    --log-facility="$site_dir/resolver.log" --host-record="resolver.site.test,$resolver_address" \
-    --host-record=server.site.test,10.0.2.200 --host-record=neighbor.site.test,10.0.1.200 </dev/null >/dev/null
-  for machine in resolver server neighbor; do
-    mkdir -p "$site_dir/www/$machine"
-    echo $machine >"$site_dir/www/$machine/index.html"
-    in_machine $machine busybox httpd -h "$site_dir/www/$machine" </dev/null >/dev/null 2>&1
-  done
+  start_resolver resolver --host-record="resolver.site.test,$resolver_address" \
+    --host-record=server.site.test,10.0.2.200 --host-record=neighbor.site.test,10.0.1.200
+  for machine in resolver server neighbor; do start_web_server $machine; done
+}
+
+start_resolver() { # start_resolver MACHINE FLAG...
+  in_machine "$1" dnsmasq --conf-file=/dev/null --no-resolv --no-hosts --local=/#/ --pid-file= --user=root \
+    --log-facility="$site_dir/resolver.log" "${@:2}" </dev/null >/dev/null
+}
+
+start_web_server() { # start_web_server MACHINE
+  mkdir -p "$site_dir/www/$1"
+  echo "$1" >"$site_dir/www/$1/index.html"
+  in_machine "$1" busybox httpd -h "$site_dir/www/$1" </dev/null >/dev/null 2>&1
 }
 
 exec_in_machine() { # exec_in_machine MACHINE COMMAND...

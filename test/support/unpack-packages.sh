@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # unpack-packages.sh DIRECTORY RELEASE PACKAGE...
 # Extracts packages of a Debian release into DIRECTORY without installing them. apt uses private package lists and a private
-# cache inside that directory.
+# cache inside that directory. With UNPACK_DEPENDENCIES=yes, it also extracts the packages that they depend on.
 set -euo pipefail
 work=$1 release=$2; shift 2
 # Use this machine's Debian mirror. The installed keyring also has the signing keys of the next releases.
@@ -19,6 +19,10 @@ options=(
   -o Acquire::Retries=5 -o APT::Sandbox::User=root
 )
 apt-get "${options[@]}" update >/dev/null
+if [ "${UNPACK_DEPENDENCIES:-}" = yes ]; then
+  mapfile -t all < <(apt-get "${options[@]}" --simulate --no-install-recommends install "$@" | awk '$1 == "Inst" {print $2}')
+  set -- "$@" "${all[@]}"
+fi
 (cd "$apt" && apt-get "${options[@]}" download "$@" >/dev/null)
 for package in "$apt"/*.deb; do dpkg-deb -x "$package" "$work"; done
 rm -rf "$apt"
