@@ -49,6 +49,7 @@ const SYNCHRONOUS = [
   'agent/host/process/io/{cpu-demand,processes,supervisor}.ts',
   'agent/image/io/trust.ts',
   'agent/network/dns/io/{dns-redirect,dns-resolvers}.ts',
+  'agent/network/host-managers/io/exclude-links.ts',
   'agent/network/host-routes/io/host-routes.ts',
   'agent/network/kernel/io/{change-detection,forwarding,network-features,pin-flows,wireguard-device}.ts',
   'agent/network/overlay/io/wireguard.ts',

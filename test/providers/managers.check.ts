@@ -34,7 +34,8 @@ async function managedLinks(host: Host): Promise<string[][]> {
 const untilIgnored = (host: Host) =>
   until("Shoal's links to be unmanaged", async () => {
     const links = await managedLinks(host);
-    if (links.some((names) => names.sort().join() !== 'other0,other1')) throw new Error(links.join(' and '));
+    if (links.some((names) => names.sort().join() !== 'other0,other1'))
+      throw new Error(links.join(' and '));
     return true;
   });
 
@@ -74,10 +75,7 @@ test.serial(
 
       // Without the files, both programs take the links, as they would before Shoal's first start.
       await sh(host, `rm ${NETWORKD_FILE.path} ${NETWORK_MANAGER_FILE.path}`);
-      await sh(
-        host,
-        `networkctl reload; nmcli general reload conf; ${addLinks('wg-drbd')}`,
-      );
+      await sh(host, `networkctl reload; nmcli general reload conf; ${addLinks('wg-drbd')}`);
       await until('both programs to manage a new link', async () =>
         (await managedLinks(host)).every((links) => links.includes('wg-drbd0')),
       );

@@ -20,6 +20,8 @@ export type InboundDeps = Readonly<{
   wasUnreachable: boolean;
   /** Returns the status of the mesh, or undefined in a cluster without one. */
   mesh?: () => MeshStatus | undefined;
+  /** Reports whether the mesh is being set up, and has not applied any phase yet. */
+  isMeshStarting?: () => boolean;
   /** Called when `problem`, `overlayReach` or `meshReport` changes. */
   onChange: () => void;
   clock: Clock;
@@ -89,8 +91,9 @@ export class InboundMonitor {
     return status !== undefined && status.report.phase >= MeshPhase.SENDING ? status : undefined;
   }
 
-  /** An enforced mesh closes the tested TCP port, so only the data path port can be tested. */
+  /** An enforced mesh closes the tested TCP port, so only the data path port can be tested. It does so before it reports its phase. */
   get #isMeshEnforced(): boolean {
+    if (this.#deps.isMeshStarting?.()) return true;
     return this.#activeMesh?.report.phase === MeshPhase.ENFORCED;
   }
 

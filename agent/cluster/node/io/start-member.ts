@@ -237,6 +237,7 @@ export async function startMember(
     },
     wasUnreachable: record.isUnreachable ?? false,
     mesh: () => dataPlane.mesh?.status,
+    isMeshStarting: () => dataPlane.mesh !== undefined && !dataPlane.mesh.status?.report.phase,
     onChange: () => session.describe(description()),
     clock,
     log,
