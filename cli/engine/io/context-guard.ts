@@ -47,7 +47,12 @@ export class ContextGuard {
 
   /** Returns the daemon's `Swarm` header. Throws OtherClusterError if the daemon is in another cluster. */
   async check(url: string, connection: Connection): Promise<string> {
-    const { swarmState, identity } = await connection.ping();
+    const { swarmState, identity } = await connection.ping().catch((cause: unknown) => {
+      if (cause instanceof NoDaemonError) throw cause;
+      connection.close();
+      const message = `cannot connect to the daemon at ${url}: ${messageOf(cause)}`;
+      throw new NoDaemonError(message, { cause });
+    });
     if (identity === undefined) this.#unenforced.add(connection);
     if (swarmState === 'active/manager') this.#activeManagers.add(url);
     this.#verify(url, connection, identity ?? (await this.#identityOfOlder(url, connection)));
