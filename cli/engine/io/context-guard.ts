@@ -29,6 +29,8 @@ export class ContextGuard {
   /** The connections to older daemons, which do not check requests. */
   readonly #unenforced = new WeakSet<Connection>();
   #hasLearned = false;
+  /** Whether the command has replaced the context's cluster. */
+  #hasMoved = false;
 
   constructor(context: Context, directory: string) {
     this.#context = context;
@@ -98,7 +100,7 @@ export class ContextGuard {
   }
 
   /**
-   * Accepts the cluster that the command has just created or restored on a daemon. The context follows, unless its other
+   * Accepts the cluster that the command has just created or restored on a daemon, or any if it has none. The context follows, unless its other
    * addresses are those of a cluster that the daemon was not part of.
    */
   async adopt(url: string, connection: Connection, warn: Warn): Promise<void> {
@@ -110,8 +112,8 @@ export class ContextGuard {
     const { saveTie, tieOf } = await import('./learn-cluster.ts');
     const isSame = before !== undefined && before.cluster === daemon?.cluster;
     this.#tie = isSame ? before : daemon?.cluster ? tieOf(url, daemon) : undefined;
-    if (!isSame && (wasMember || this.#context.managers.length === 1))
-      await saveTie(this.#context.name, this.#directory, this.#tie, warn);
+    this.#hasMoved ||= !isSame && (wasMember || this.#context.managers.length === 1);
+    if (this.#hasMoved) await saveTie(this.#context.name, this.#directory, this.#tie, warn);
   }
 
   #isOutdated(url: string, daemon: DaemonIdentity, tie: ClusterTie): boolean {

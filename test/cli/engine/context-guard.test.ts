@@ -264,6 +264,20 @@ for (const [count, cluster] of [
   });
 }
 
+test('a context follows a recovery that replaces its empty cluster', async (t) => {
+  const states = ['n1', 'n2'].map((node) => member('empty', node, ['n1', 'n2']));
+  const { connect, remove, stored } = await setUp(t, ...states);
+  await remove();
+  const engine = connect('never');
+  await remove(engine);
+  Object.assign(states[0] ?? {}, member('', '', []));
+  await engine.adoptCluster();
+  Object.assign(states[0] ?? {}, member('restored', 'n3'));
+  await remove(engine);
+  await engine.adoptCluster();
+  t.is(stored().tie?.cluster, 'restored');
+});
+
 test('the marker of the relay has the identity, and version 0.3.0 can still read it', (t) => {
   for (const identity of [{ cluster: 'a', nodeId: 'n1', managerIds: ['n1', 'n2'] }, undefined]) {
     const greeting = { swarmState: 'active/manager', identity };

@@ -1,6 +1,7 @@
 // Finds out what the daemon's host is part of, and makes it the first manager of the restored cluster.
 
 import type { InfoJson } from '../../../../shared/docker/api/engine.ts';
+import { clusterIdentity } from '../../../../shared/docker/api/identity.ts';
 import type { RecoveryJson } from '../../../../shared/docker/api/recovery.ts';
 import type { NodeJson } from '../../../../shared/docker/api/swarm.ts';
 import { splitHostPort } from '../../../../shared/model/network/host-port.ts';
@@ -79,6 +80,9 @@ export async function beginRecovery(
     const listenAddress = `${host.includes(':') ? '[::]' : '0.0.0.0'}:${port}`;
     addresses = { advertiseAddress: address, listenAddress };
   }
+  // The host is in no cluster now. If the response is lost, the next request must not be refused for the new identity.
+  const restored = clusterIdentity(state.cluster?.id ?? '', options.drill);
+  if (engine.tie !== undefined && engine.tie.cluster !== restored) await engine.adoptCluster();
   const secret = async () => passphrase;
   await transfer({
     subject: 'the restored cluster',
