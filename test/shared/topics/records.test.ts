@@ -42,6 +42,7 @@ const hostFields: Fields<Host> = {
         endpoint: address,
         isRelay: fc.boolean(),
         isDown: fc.boolean(),
+        subnet: fc.option(text, { nil: undefined }),
       },
       { noNullPrototype: true },
     ),
