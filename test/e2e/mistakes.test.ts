@@ -3,7 +3,7 @@ import { execFile } from 'node:child_process';
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
-import test from 'ava';
+import test, { type ExecutionContext } from 'ava';
 import { Limiter } from '../../shared/async/limiter.ts';
 import type { ProblemsJson } from '../../shared/docker/api/problems.ts';
 import type { TaskJson } from '../../shared/docker/api/swarm.ts';
@@ -124,15 +124,24 @@ async function crashTimeMs(stack: string): Promise<number> {
   return Math.min(...failed.map(({ Status }) => Date.parse(Status.Timestamp)));
 }
 
-/** Waits until `shoal status` has a problem for the stack's service, and returns its cause and its remedy. */
-function problemOf(stack: string): Promise<string> {
-  return until(`a problem of ${stack}`, async () => {
-    const { Problems }: ProblemsJson = JSON.parse(
-      (await shoal(projects, 'status', '--format', 'json')).output,
+/** Waits until `shoal status` has a problem for the stack's service, logs the delay, and returns the cause and the remedy. */
+async function problemOf(t: ExecutionContext, stack: string): Promise<string> {
+  const findIn = (text: string) =>
+    (JSON.parse(text) as ProblemsJson).Problems.find(
+      ({ Object: { Name } }) => Name === `${stack}_web`,
     );
-    const found = Problems.find((problem) => problem.Object.Name === `${stack}_web`);
-    return found && `${found.Cause}\n${found.Remedy}`;
-  });
+  await until(`a problem of ${stack}`, async () =>
+    findIn((await cluster.api(cluster.host(1), 'GET', '/problems')).text),
+  );
+  const listedAtMs = Date.now();
+  const crashedAtMs = await crashTimeMs(stack);
+  const found = findIn((await shoal(projects, 'status', '--format', 'json')).output);
+  // The second time includes the start of the client, which is slow on a busy machine.
+  const [listed, shown] = [listedAtMs, Date.now()].map((atMs) => (atMs - crashedAtMs) / 1000);
+  t.log(
+    `after the crash, the API listed the problem in ${listed} s, and shoal status in ${shown} s`,
+  );
+  return `${found?.Cause}\n${found?.Remedy}`;
 }
 
 for (const [index, mistake] of MISTAKES.entries()) {
@@ -145,11 +154,7 @@ for (const [index, mistake] of MISTAKES.entries()) {
       t.log(output);
       t.is(code, mistake.code);
       t.notRegex(output, /services not ready after/);
-      const report = isLate ? await problemOf(stack) : output;
-      if (isLate) {
-        const delayMs = Date.now() - (await crashTimeMs(stack));
-        t.log(`shoal status showed the problem ${(delayMs / 1000).toFixed(1)} s after the crash`);
-      }
+      const report = isLate ? await problemOf(t, stack) : output;
       t.regex(report, cause);
       t.regex(report, fix);
       // A service that keeps restarting would slow down the other rows.
