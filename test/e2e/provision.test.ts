@@ -1,19 +1,17 @@
 // The README's three commands on the routed site. h1, h2 and h3 are behind one-to-one NAT. h4 and h5 are behind two separate
-// masquerading NATs, which forward a port to their sshd. The hosts already have Shoal.
-import { readFile, writeFile } from 'node:fs/promises';
+// masquerading NATs, which forward a port to their sshd. The hosts already have Shoal. h1, h2 and h4 have uutils and sudo-rs.
+import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import test from 'ava';
 import { SSH_ADDRESS_LABEL } from '../../shared/labels/names.ts';
 import { type Pebble, startPebble } from '../support/pebble.ts';
+import { ADD, COMPOSE, DEPLOY, INIT, STATUS } from '../support/readme.ts';
 import type { Sshd } from '../support/sshd.ts';
 import { IMAGE, PAGE, spread, TestCluster, until } from './support/cluster.ts';
 import { Laptop } from './support/laptop.ts';
 
-const README = await readFile(new URL('../../README.md', import.meta.url), 'utf8');
-const [INIT = '', ADD = '', DEPLOY = ''] =
-  /^shoal cluster init .*?(?=\n```)/ms.exec(README)?.[0].split('\n') ?? [];
-const COMPOSE = /^```yaml\n(.*?)^```/ms.exec(README)?.[1] ?? '';
 const WORKERS = 'guest@198.51.100.1:2204 root@198.51.100.2:2205';
+const WITH_UUTILS = ['h1', 'h2', 'h4'];
 const CLOSED_PORT = 'ssh://root@203.0.113.3:23';
 const FORWARD_SSH = `
 add rule ip site pre ip daddr 198.51.100.1 tcp dport 2204 dnat to 10.0.5.4:22
@@ -39,7 +37,9 @@ test.before(async () => {
   cluster.hosts = [first, ...(await Promise.all(added))];
   await cluster.local('exec', '--host', 'router', '--', 'nft', FORWARD_SSH);
   laptop = await Laptop.create(cluster, 'neighbor');
-  servers = await Promise.all(cluster.hosts.map((host) => laptop.trust(host)));
+  servers = await Promise.all(
+    cluster.hosts.map((host) => laptop.trust(host, { hasUutils: WITH_UUTILS.includes(host.name) })),
+  );
   pebble = await startPebble({
     httpPort: 80,
     prefix: ['nsenter', `--net=/run/netns/shoal-${cluster.name}-server`],
@@ -62,6 +62,13 @@ test.after.always(async () => {
   await pebble?.stop();
   await laptop?.close();
   await cluster.down();
+});
+
+test.serial('the servers have both kinds of coreutils and sudo', async (t) => {
+  const versions = (node: number) =>
+    servers[node - 1]?.shell('date --version; sudo --version 2>&1');
+  t.regex((await versions(4)) ?? '', /uutils.*sudo-rs/s);
+  t.regex((await versions(5)) ?? '', /GNU.*Sudo version/s);
 });
 
 test.serial('cluster init creates a cluster at the public address with one login', async (t) => {
@@ -125,6 +132,7 @@ test.serial(
         return answers.size >= tasks.length;
       });
     }
+    t.regex((await laptop.run(STATUS)).stdout, /https:\/\/shop\.example\.com/);
   },
 );
 
