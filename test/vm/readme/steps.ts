@@ -111,7 +111,11 @@ export const STEPS: Readonly<Record<string, (scenario: Scenario) => Promise<stri
   },
 
   async status({ directory }) {
-    const output = await waitFor('a status without problems', () => runLine(directory, STATUS));
+    // Exit code 3 reports warnings, which the late heartbeats of an emulated server can cause.
+    const line = `${STATUS} || [ $? = 3 ]`;
+    const output = await waitFor('a status without critical problems', () =>
+      runLine(directory, line),
+    );
     assert.ok(output.includes(`https://${HOST}`), output);
     return `shows the site's URL:\n${output}`;
   },
