@@ -22,12 +22,19 @@ export function isPublic(address: string): boolean {
 
 /**
  * Returns the IPv4 address at which the other nodes can reach a server, or undefined if it has none. `manager` is the
- * address of the cluster that the server joins.
+ * address of the cluster that the server joins. `isShared` is true if probes pass between the two without NAT. If that
+ * was not measured, they must be on one link.
  */
 export function advertiseAddress(
-  { addresses, ssh, routeSource }: Pick<Facts, 'addresses' | 'ssh' | 'routeSource'>,
+  {
+    addresses,
+    ssh,
+    routeSource,
+    isRouteOnLink,
+  }: Pick<Facts, 'addresses' | 'ssh' | 'routeSource' | 'isRouteOnLink'>,
   dialed: Dialed,
   manager: string | undefined,
+  isShared = isRouteOnLink,
 ): string | undefined {
   // A public address that is on no interface is one-to-one NAT, unless a router forwards another port to sshd.
   const isTranslated =
@@ -39,13 +46,8 @@ export function advertiseAddress(
     return [isTranslated ? dialed.address : ssh.server, routeSource].find(isUsable);
   }
   // A cluster on a private network is joined through that network, if the server has an interface for it.
-  const isOnPrivateNetwork = !isPublic(manager) && isSameSite(routeSource, manager);
+  const isOnPrivateNetwork = !isPublic(manager) && isShared;
   const own = [routeSource, ssh.server];
   const candidates = isTranslated && !isOnPrivateNetwork ? [dialed.address] : own;
   return (isPublic(manager) ? candidates.find(isPublic) : undefined) ?? candidates.find(isUsable);
-}
-
-/** Addresses behind different NATs can come from the same private range, so only a shared /24 counts. */
-function isSameSite(address: string, other: string): boolean {
-  return isInSubnet(address, `${other}/24`);
 }

@@ -2,7 +2,9 @@ import { formatBinarySize } from '../../shared/docker/size.ts';
 import { cidrsOverlap, parseCidr } from '../../shared/model/network/cidr.ts';
 import { isInSubnet, isPublic } from './address.ts';
 import { type Facts, isMember } from './facts.ts';
-import { blockedPorts, type Port, portText, SOURCE_PLACEHOLDER } from './firewall.ts';
+import { allowCommand, blockedPorts, type Port, portText } from './firewall.ts';
+import { nodePorts } from './ports.ts';
+import { LISTENER_NAME } from './probe-scripts.ts';
 
 /** The checks whose problems `--skip-check` turns into warnings. */
 export const SKIPPABLE = ['distribution', 'clock', 'disk', 'ports', 'firewall', 'network'] as const;
@@ -59,15 +61,21 @@ export function checkServer(
 ): Finding[] {
   const { facts } = server;
   const access = [...sudo(facts), ...version(facts)];
-  if (isMember(facts)) return [...access, ...membership(facts, intent)];
-  return [
+  const foreign = isMember(facts) ? membership(facts, intent) : [];
+  if (foreign.length > 0) return [...access, ...foreign];
+  const basic = [
     ...access,
     ...(facts.membership === undefined ? [...distribution(facts), ...architecture(facts)] : []),
     ...clock(facts),
     ...disk(facts),
+  ];
+  // Another user sees neither the firewall, nor the programs that listen, nor whether the server is in a cluster.
+  if (!facts.isRoot) return basic;
+  return [
+    ...basic,
     ...docker(facts),
     ...ports(facts, intent),
-    ...firewall(facts, intent),
+    ...firewall(facts),
     ...network(server, others, intent),
     ...sshRoute(facts),
   ];
@@ -152,9 +160,11 @@ function clock({ clockOffsetMs, isClockSynchronized }: Facts): Finding[] {
   return warning('clock', 'the clock is not synchronized', remedy);
 }
 
-function disk({ freeBytes }: Facts): Finding[] {
+/** The limit includes the installation, so a server that is already a node gets only a warning. */
+function disk(facts: Facts): Finding[] {
+  const { freeBytes } = facts;
   if (freeBytes >= MIN_FREE_BYTES) return [];
-  return problem(
+  return (isMember(facts) ? warning : problem)(
     'disk',
     `/var/lib/shoal has only ${formatBinarySize(freeBytes, ' ')} of free space`,
     `free at least ${formatBinarySize(MIN_FREE_BYTES, ' ')}`,
@@ -177,42 +187,44 @@ function docker({ hasDocker, listeners }: Facts): Finding[] {
   );
 }
 
-function ports({ listeners }: Facts, intent: Intent): Finding[] {
+function ports(facts: Facts, intent: Intent): Finding[] {
+  const isNode = isMember(facts);
+  const ofWorker = nodePorts(false, false).map(({ port }) => port);
+  // A node already has the ports of its role. A worker needs the two TCP ports of a manager for its promotion.
+  const isNeeded = ({ port, protocol }: Port) =>
+    !isNode ||
+    (!facts.membership?.ControlAvailable && protocol === 'tcp' && !ofWorker.includes(port));
+  const isOwn = (program: string) => program === LISTENER_NAME || (isNode && program === 'haproxy');
   const used = (wanted: readonly Port[]) =>
     wanted.flatMap((one) => {
-      const user = listeners.find(
-        ({ port, protocol }) => port === one.port && protocol === one.protocol,
+      const user = facts.listeners.find(
+        ({ port, protocol, program }) =>
+          port === one.port && protocol === one.protocol && !isOwn(program),
       );
       return user
         ? [`port ${portText(one)} is in use${user.program && ` by ${user.program}`}`]
         : [];
     });
   return [
-    ...used(intent.ports).flatMap((text) => problem('ports', text, 'stop that program')),
+    ...used(intent.ports.filter(isNeeded)).flatMap((text) =>
+      problem('ports', text, 'stop that program'),
+    ),
     ...used(HTTP_PORTS).flatMap((text) =>
       warning('ports', text, 'stop that program, or this node cannot serve HTTP routes'),
     ),
   ];
 }
 
-function firewall(facts: Facts, intent: Intent): Finding[] {
-  const blocked = blockedPorts(facts, [...HTTP_PORTS, ...intent.ports]);
+/** The ports between the nodes are measured instead, in `paths.ts`. */
+function firewall(facts: Facts): Finding[] {
+  const blocked = blockedPorts(facts, HTTP_PORTS);
   if (blocked === undefined) return [];
-  const { firewall: name, ports: closed, isCertain, command } = blocked;
-  const isFatal = isCertain && closed.some((port) => intent.ports.includes(port));
-  const remedy =
-    command === undefined ? 'allow these ports in the input chain' : `run "${command}"`;
-  const restricted = closed.find(({ isUnauthenticated }) => isUnauthenticated);
-  const sources =
-    command === undefined
-      ? ''
-      : `, so repeat its rule with each node's address as ${SOURCE_PLACEHOLDER}`;
-  return (isFatal ? problem : warning)(
+  const { firewall: name, ports: closed, isCertain } = blocked;
+  const command = allowCommand(facts, closed);
+  return warning(
     'firewall',
     `${name} ${isCertain ? 'blocks' : 'might block'} ${closed.map(portText).join(', ')}`,
-    restricted
-      ? `${remedy}. Only the other nodes must reach ${portText(restricted)}${sources}`
-      : remedy,
+    command === undefined ? 'allow these ports in the input chain' : `run "${command}"`,
   );
 }
 
@@ -223,25 +235,30 @@ function network(
 ): Finding[] {
   const choose = 'set the address with --advertise-addr';
   if (advertise === undefined) return problem('network', 'the server has no IPv4 address', choose);
-  if (managers.length > 0 && facts.reachableManagers.length === 0) {
+  const isNew = !isMember(facts);
+  if (isNew && managers.length > 0 && facts.reachableManagers.length === 0) {
     return problem(
       'network',
       `the server cannot connect to any manager (${managers.join(', ')})`,
       "open the cluster's ports in the firewalls of the managers and of their provider",
     );
   }
-  if (isManager && managers.length > 0 && managers.every(isPublic) && !isPublic(advertise)) {
+  const becomesManager = isManager && !facts.membership?.ControlAvailable;
+  if (becomesManager && managers.length > 0 && managers.every(isPublic) && !isPublic(advertise)) {
     return problem(
       'network',
       `the other nodes must be able to connect to a manager, but the server has only the private address ${advertise}`,
-      `add the server as a worker, or ${choose}`,
+      isNew
+        ? `add the server as a worker, or ${choose}`
+        : `keep it as a worker, or remove it and ${choose}`,
     );
   }
   const twins = others.filter((other) => other.facts.hostname === facts.hostname);
   if (twins.some((other) => other.advertise === advertise)) {
     return problem('network', 'the command lists this server twice', 'list it once');
   }
-  if (twins.length === 0 && !hostnames.includes(facts.hostname)) return [];
+  const namesakes = hostnames.filter((name) => name === facts.hostname).length - (isNew ? 0 : 1);
+  if (twins.length === 0 && namesakes <= 0) return [];
   return warning(
     'network',
     `another ${twins.length > 0 ? 'server' : 'node'} also has the host name ${facts.hostname}`,

@@ -45,10 +45,14 @@ export type Facts = Readonly<{
   /** The SSH connection as the server sees it. */
   ssh: Readonly<{ client: string; server: string; port: number }>;
   addresses: readonly string[];
+  /** The IPv4 addresses that are on neither a tunnel nor a bridge for containers. */
+  ethernetAddresses: readonly string[];
   /** The destinations of the IPv4 routes, without the default route. */
   routes: readonly string[];
   /** The source address of the route to the cluster's managers, or of the default route. */
   routeSource: string;
+  /** True if that route has no gateway. */
+  isRouteOnLink: boolean;
   reachableManagers: readonly string[];
 }>;
 
@@ -88,6 +92,11 @@ fact state; ls /var/lib/shoal/node.json
 fact info; ${apiRequest({ socket: SOCKET, path: '/info', timeoutSeconds: 30 })}
 fact ssh; echo "$SSH_CONNECTION"
 fact addresses; ip -o address show scope global | awk '{print $4}'
+fact ethernet
+ip -o -4 address show scope global | while read -r _ device _ address _; do
+  case $device in shoal* | sw-* | docker* | br-*) continue ;; esac
+  ip -o link show dev "$device" | grep -q link/ether && echo "$address"
+done
 fact routes; ip -4 route show | awk '$1 ~ /^[0-9]/ {print $1}'
 fact source; ip route get ${quote(managers[0]?.host ?? DOCUMENTATION_ADDRESS)}
 fact managers
@@ -138,8 +147,10 @@ export function parseFacts(output: string, startMs: number, endMs: number): Fact
     membership: membershipIn(parseApiResponse(text('info'))?.body ?? ''),
     ssh: { client, server, port: Number(port) },
     addresses: lines('addresses').map((line) => line.replace(/\/.*/, '')),
+    ethernetAddresses: lines('ethernet').map((line) => line.replace(/\/.*/, '')),
     routes: lines('routes'),
     routeSource: / src (\S+)/.exec(text('source'))?.[1] ?? '',
+    isRouteOnLink: / src /.test(text('source')) && !/ via /.test(text('source')),
     reachableManagers: lines('managers'),
   };
 }

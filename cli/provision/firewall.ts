@@ -5,12 +5,9 @@ export type Port = Readonly<{
   protocol: 'tcp' | 'udp';
   /** The traffic arrives inside the mesh, so the port must be free but needs no firewall rule. */
   isTunneled?: boolean;
-  /** The firewall must allow only the other nodes. */
-  isUnauthenticated?: boolean;
+  /** Workers never connect to the port. */
+  isBetweenManagers?: boolean;
 }>;
-
-/** The placeholder in a command for the source that a rule allows. */
-export const SOURCE_PLACEHOLDER = 'NODE_ADDRESS';
 
 export const portText = ({ port, protocol }: Port): string => `${port}/${protocol}`;
 
@@ -19,8 +16,6 @@ export type Blocked = Readonly<{
   firewall: string;
   ports: readonly Port[];
   isCertain: boolean;
-  /** Only adds rules, so it cannot block SSH. */
-  command: string | undefined;
 }>;
 
 const FIREWALLD_SERVICES: Readonly<Record<string, string>> = {
@@ -56,19 +51,7 @@ function evaluate(
     const ports = without(rules.filter((rule) => rule !== undefined));
     // A rule without a port, such as "Anywhere on eth1", might cover the other nodes.
     const isCertain = !rules.includes(undefined);
-    const open = ports.filter(({ isUnauthenticated }) => !isUnauthenticated);
-    const commands = [
-      ...[...Map.groupBy(open, ({ protocol }) => protocol)].map(
-        ([protocol, group]) => `ufw allow ${group.map(({ port }) => port).join(',')}/${protocol}`,
-      ),
-      ...ports
-        .filter(({ isUnauthenticated }) => isUnauthenticated)
-        .map(
-          ({ port, protocol }) =>
-            `ufw allow from ${SOURCE_PLACEHOLDER} to any port ${port} proto ${protocol}`,
-        ),
-    ];
-    return { firewall: 'ufw', ports, isCertain, command: commands.join(' && ') };
+    return { firewall: 'ufw', ports, isCertain };
   }
   if (firewalld !== '') {
     const words = (key: string) =>
@@ -77,21 +60,44 @@ function evaluate(
       );
     const services = words('services').flatMap((name) => `${FIREWALLD_SERVICES[name]}`.split(' '));
     const ports = without([...words('ports'), ...services]);
-    const flags = ports.map(firewalldFlag).join(' ');
     return {
       firewall: 'firewalld',
       ports,
       isCertain: !/target: ACCEPT|^\s*rule /m.test(firewalld),
-      command: `firewall-cmd ${flags} && firewall-cmd --permanent ${flags}`,
     };
   }
   if (!hasInputDropPolicy) return undefined;
-  return { firewall: 'the packet filter', ports: needed, isCertain: false, command: undefined };
+  return { firewall: 'the packet filter', ports: needed, isCertain: false };
 }
 
-function firewalldFlag(one: Port): string {
-  if (!one.isUnauthenticated) return `--add-port=${portText(one)}`;
-  return `--add-rich-rule='rule family=ipv4 source address=${SOURCE_PLACEHOLDER} port port=${one.port} protocol=${one.protocol} accept'`;
+/**
+ * Returns the command that opens ports in the server's ufw or firewalld, or undefined if it uses neither. Without
+ * `sources`, the ports are opened to everyone. The command only adds rules, so it cannot block SSH.
+ */
+export function allowCommand(
+  { ufw, firewalld }: Pick<Facts, 'ufw' | 'firewalld'>,
+  ports: readonly Port[],
+  sources?: readonly string[],
+): string | undefined {
+  if (/^Status: active/m.test(ufw)) {
+    const rules = [...Map.groupBy(ports, ({ protocol }) => protocol)].flatMap(
+      ([protocol, group]) => {
+        const list = group.map(({ port }) => port).join(',');
+        const from = (source: string) => `from ${source} to any port ${list} proto ${protocol}`;
+        return sources?.map(from) ?? `${list}/${protocol}`;
+      },
+    );
+    return rules.map((rule) => `ufw allow ${rule}`).join(' && ');
+  }
+  if (firewalld === '') return undefined;
+  const flags = ports
+    .flatMap((one) => {
+      const from = (source: string) =>
+        `--add-rich-rule='rule family=ipv4 source address=${source} port port=${one.port} protocol=${one.protocol} accept'`;
+      return sources?.map(from) ?? `--add-port=${portText(one)}`;
+    })
+    .join(' ');
+  return `firewall-cmd ${flags} && firewall-cmd --permanent ${flags}`;
 }
 
 /** `rule` is a list of ports and ranges with an optional protocol, such as `80,7946:7947/tcp`. */

@@ -12,12 +12,21 @@ export function nodePorts(
   isManager: boolean,
   hasMesh: boolean,
   vxlanPort = DATA_PATH_PORT,
+  controlPort = CONTROL_PORT,
 ): Port[] {
-  const managers = isManager ? [CONTROL_PORT, RAFT_PORT] : [];
-  const ports: Port[] = [
-    ...managers.map((port) => ({ port, protocol: 'tcp' as const })),
-    { port: IMAGE_PORT, protocol: 'tcp', isTunneled: hasMesh },
-    { port: vxlanPort, protocol: 'udp', isTunneled: hasMesh, isUnauthenticated: true },
+  const ofManager: Port[] = [
+    { port: controlPort, protocol: 'tcp' },
+    { port: RAFT_PORT, protocol: 'tcp', isBetweenManagers: true },
   ];
-  return hasMesh ? [...ports, { port: MESH_PORT, protocol: 'udp' }] : ports;
+  const ports: Port[] = [
+    ...(isManager ? ofManager : []),
+    { port: IMAGE_PORT, protocol: 'tcp', isTunneled: hasMesh },
+    { port: vxlanPort, protocol: 'udp', isTunneled: hasMesh },
+  ];
+  return hasMesh ? [...ports, dataPort(true)] : ports;
+}
+
+/** Returns the port that carries the traffic of containers between the nodes. */
+export function dataPort(hasMesh: boolean, vxlanPort = DATA_PATH_PORT): Port {
+  return { port: hasMesh ? MESH_PORT : vxlanPort, protocol: 'udp' };
 }

@@ -106,6 +106,8 @@ export const SUPERSEDED_LABEL = 'shoal.superseded';
 
 export const POOL_HOST_LABEL = 'shoal.pool-host';
 export const SSH_ADDRESS_LABEL = 'shoal.ssh-address';
+export const PRIVATE_NETWORK_LABEL = 'shoal.private-network';
+export const PRIVATE_ADDRESS_LABEL = 'shoal.private-address';
 export const RECOVERY_MOUNT_LABEL = 'io.shoal.recovery-mount';
 export const REQUESTED_IMAGE_LABEL = 'io.shoal.requested-image';
 export const PULLED_LABEL = 'shoal.pulled';

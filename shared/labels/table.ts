@@ -698,6 +698,21 @@ export const LABELS: Readonly<Record<LabelName, LabelInfo>> = {
     format: 'The name under which the host was provisioned',
     description: 'Marks a node that node autoscaling provisioned.',
   },
+  [names.PRIVATE_NETWORK_LABEL]: {
+    topic: 'internal',
+    objects: ['node'],
+    setBy: 'Shoal',
+    format: 'Any name',
+    description:
+      'The mesh connects the nodes with the same value at their private addresses. `node add` sets it after it has tested that network.',
+  },
+  [names.PRIVATE_ADDRESS_LABEL]: {
+    topic: 'internal',
+    objects: ['node'],
+    setBy: 'Shoal',
+    format: "An IPv4 address of one of the node's interfaces",
+    description: "The node's address in the network that `shoal.private-network` names.",
+  },
   [names.SSH_ADDRESS_LABEL]: {
     topic: 'internal',
     objects: ['node'],

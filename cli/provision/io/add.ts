@@ -1,26 +1,30 @@
 import { Limiter } from '../../../shared/async/limiter.ts';
-import type { InfoJson } from '../../../shared/docker/api/engine.ts';
-import type { ClusterJson, NodeJson, SwarmJson } from '../../../shared/docker/api/swarm.ts';
+import type { ClusterJson, NodeJson } from '../../../shared/docker/api/swarm.ts';
 import { messageOf } from '../../../shared/errors.ts';
-import { SSH_ADDRESS_LABEL } from '../../../shared/labels/names.ts';
+import {
+  PRIVATE_ADDRESS_LABEL,
+  PRIVATE_NETWORK_LABEL,
+  SSH_ADDRESS_LABEL,
+} from '../../../shared/labels/names.ts';
 import { joinHostPort } from '../../../shared/model/network/host-port.ts';
 import { parseAddress } from '../../../shared/net/address.ts';
 import { CONTROL_PORT } from '../../../shared/process/manager-start.ts';
+import { requireContext } from '../../engine/io/contexts.ts';
 import type { Engine } from '../../engine/io/engine.ts';
 import type { SshTarget } from '../../engine/io/ssh.ts';
 import { hostnameOf } from '../../output/hostname.ts';
 import { printLine } from '../../output/io/output.ts';
 import { type Facts, isMember } from '../facts.ts';
 import { nodePorts } from '../ports.ts';
+import { confirmVoter, joinServer, joinToken, makeVoter } from './enroll.ts';
 import { install, needsPackage, type SetupOptions } from './install.ts';
-import { examine, updateNode, waitFor, warnAboutQuorum } from './nodes.ts';
+import { examine, updateNode, warnAboutQuorum } from './nodes.ts';
 import { preparePackages } from './packages.ts';
 import { withCheckedServers } from './preflight.ts';
+import { nameOf, report, type Server } from './server.ts';
+import { type PrivateMember, testPaths } from './test-paths.ts';
 import { offerReplacements, type Replacements, replaceNodes } from './replace.ts';
-import { callApi, nameOf, report, type Server, step } from './server.ts';
 import { rememberServer, sharedAddress, warnAboutOtherContexts } from './stored-addresses.ts';
-
-const READY_TIMEOUT_MS = 180_000;
 
 export type AddOptions = SetupOptions &
   Readonly<{
@@ -47,13 +51,23 @@ export async function addNodes(
     ManagerStatus?.Addr ? [parseAddress(ManagerStatus.Addr, CONTROL_PORT)] : [],
   );
   const hasMesh = cluster.Spec.Mesh?.Enabled === true;
+  const vxlanPort = cluster.DataPathPort || undefined;
+  let privateMembers: readonly PrivateMember[] = [];
   const preflight = {
     ...options,
-    ports: nodePorts(isManager, hasMesh, cluster.DataPathPort || undefined),
+    ports: nodePorts(isManager, hasMesh, vxlanPort),
     managers,
     // A node that is down can be the server's own earlier node.
     hostnames: nodes.filter(({ Status }) => Status.State !== 'down').map(hostnameOf),
     isOwn: ({ membership }: Facts) => nodes.some(({ ID }) => ID === membership?.NodeID),
+    async examine(servers: readonly Server[]) {
+      const { context } = options;
+      const contextAddresses = context === undefined ? [] : requireContext(context).managers;
+      const test = { ...options, nodes, hasMesh, vxlanPort, contextAddresses };
+      const result = await testPaths(servers, test);
+      privateMembers = result.privateMembers;
+      return result;
+    },
   };
   await withCheckedServers(targets, preflight, async (servers) => {
     const replacements = await offerReplacements(api, servers, nodes, options.replace);
@@ -62,13 +76,17 @@ export async function addNodes(
     const packageOf = await preparePackages(servers.filter(needsPackage), options.packages);
     // Raft changes its membership by one manager at a time.
     const joins = new Limiter(isManager ? 1 : servers.length);
+    const ids = new Map<Server, string>();
     const added = await eachServer(servers, async (server) => {
       await install(server, packageOf, hasMesh);
       const remotes = managers
         .filter(({ host }) => server.facts.reachableManagers.includes(host))
         .map(({ host, port }) => joinHostPort(host, port));
-      await joins.run(() => enroll(api, server, remotes, replacements, options));
+      const id = await joins.run(() => enroll(api, server, remotes, replacements, options));
+      if (isManager) await confirmVoter(api, server, id);
+      ids.set(server, id);
     });
+    await usePrivateNetworks(api, privateMembers, ids);
     const healthy = await eachServer(added, async (server) => {
       // A repeated command can name the only node of the cluster.
       const hasPeers = nodes.some(({ ID }) => ID !== server.facts.membership?.NodeID);
@@ -101,40 +119,43 @@ async function eachServer(
   return (await Promise.all(results)).flat();
 }
 
-function joinToken({ JoinTokens }: SwarmJson, isManager: boolean): string {
-  const token = isManager ? JoinTokens.Manager : JoinTokens.Worker;
-  if (!token) throw new Error('only administrators can add nodes');
-  return token;
-}
-
+/** Returns the ID of the server's node. */
 async function enroll(
   api: Engine,
   server: Server,
   remotes: readonly string[],
   replacements: Replacements,
   { isManager, context }: AddOptions,
+): Promise<string> {
+  // A replacement joins as a worker, so that the old manager is removed before the new one votes.
+  const isReplacement = (replacements.get(server) ?? []).length > 0;
+  const id = await joinServer(api, server, remotes, isManager && !isReplacement);
+  await replaceNodes(api, server, id, replacements);
+  await addLabels(api, id, { [SSH_ADDRESS_LABEL]: await sharedAddress(server) });
+  if (isManager) await makeVoter(api, server, id);
+  await rememberServer(context, server, await api.get<NodeJson>(`/nodes/${id}`));
+  return id;
+}
+
+/** Lets the mesh use the private networks of the servers that have joined. `ids` has their node IDs. */
+async function usePrivateNetworks(
+  api: Engine,
+  members: readonly PrivateMember[],
+  ids: ReadonlyMap<Server, string>,
 ): Promise<void> {
-  const role = isManager ? 'manager' : 'worker';
-  if (isMember(server.facts)) report(server, 'the server is already in the cluster');
-  else {
-    await step(server, `joining as a ${role} at ${server.advertise}`, async () => {
-      // The token can have been rotated during the installation.
-      const JoinToken = joinToken(await api.get<SwarmJson>('/swarm'), isManager);
-      const request = { AdvertiseAddr: server.advertise, RemoteAddrs: remotes, JoinToken };
-      await callApi(server, '/swarm/join', request);
+  const hasJoined = ({ owner }: PrivateMember) => 'target' in owner && ids.has(owner);
+  const used = new Set(members.filter(hasJoined).map(({ network }) => network));
+  for (const { owner, network, address } of members) {
+    const id = 'target' in owner ? ids.get(owner) : owner.ID;
+    if (id === undefined || !used.has(network)) continue;
+    if ('target' in owner) report(owner, `the mesh uses the private network at ${address}`);
+    await addLabels(api, id, {
+      [PRIVATE_NETWORK_LABEL]: network,
+      [PRIVATE_ADDRESS_LABEL]: address,
     });
   }
-  const address = await sharedAddress(server);
-  const id = (await callApi<InfoJson>(server, '/info')).Swarm.NodeID;
-  await replaceNodes(api, server, id, replacements);
-  await updateNode(api, id, (spec) => ({
-    ...spec,
-    ...(isManager && { Role: role }),
-    Labels: { ...spec.Labels, [SSH_ADDRESS_LABEL]: address },
-  }));
-  await waitFor('the node to be ready', READY_TIMEOUT_MS, async () => {
-    const { Status, ManagerStatus } = await api.get<NodeJson>(`/nodes/${id}`);
-    return Status.State === 'ready' && (!isManager || ManagerStatus?.Reachability === 'reachable');
-  });
-  await rememberServer(context, server, await api.get<NodeJson>(`/nodes/${id}`));
+}
+
+function addLabels(api: Engine, id: string, labels: Record<string, string>): Promise<void> {
+  return updateNode(api, id, (spec) => ({ ...spec, Labels: { ...spec.Labels, ...labels } }));
 }

@@ -10,7 +10,15 @@ export type Preflight = Omit<Intent, 'managers'> &
     managers: readonly Address[];
     advertise: string | undefined;
     skipped: readonly string[];
+    /** Runs the checks that involve several machines. */
+    examine?(servers: readonly Server[]): Promise<Examined>;
   }>;
+
+/** `servers` replaces the examined servers, because their addresses can have changed. */
+export type Examined = Readonly<{
+  servers: readonly Server[];
+  findings: readonly (Finding & Readonly<{ target: SshTarget }>)[];
+}>;
 
 /** Connects to the servers and checks them. Runs `work` only if none has a problem, and then closes the connections. */
 export async function withCheckedServers<T>(
@@ -36,11 +44,14 @@ export async function withCheckedServers<T>(
       const { managers, advertise } = preflight;
       inspections.push(inspect(target, shell, managers, advertise).catch(unreachable(target)));
     }
-    const servers = (await Promise.all(inspections)).filter((server) => server !== undefined);
+    const inspected = (await Promise.all(inspections)).filter((server) => server !== undefined);
+    const examined = await preflight.examine?.(inspected);
+    const servers = examined?.servers ?? inspected;
     const intent = { ...preflight, managers: preflight.managers.map(({ host }) => host) };
     for (const server of servers) {
       const others = servers.filter((other) => other !== server);
-      findings.set(server.target, checkServer(server, others, intent));
+      const ofPaths = examined?.findings.filter(({ target }) => target === server.target) ?? [];
+      findings.set(server.target, [...checkServer(server, others, intent), ...ofPaths]);
     }
     const count = targets
       .map((target) => show(target, findings.get(target) ?? [], preflight.skipped))

@@ -21,6 +21,7 @@ export type Server = Readonly<{
   target: SshTarget;
   shell: Shell;
   facts: Facts;
+  dialed: Dialed;
   advertise: string | undefined;
 }>;
 
@@ -47,13 +48,13 @@ export async function inspect(
   const startMs = Date.now();
   const output = await shell.run(factsScript(managers));
   const facts = parseFacts(output, startMs, Date.now());
-  const advertise = requested ?? advertiseAddress(facts, await dialed(target), managers[0]?.host);
-  return { target, shell, facts, advertise };
+  const { ip, port } = await resolveTarget(target);
+  const dialed = { address: ip, port };
+  const advertise =
+    facts.membership?.NodeAddr || (requested ?? advertiseAddress(facts, dialed, managers[0]?.host));
+  return { target, shell, facts, dialed, advertise };
 }
 
-async function dialed(target: SshTarget): Promise<Dialed> {
-  const { ip, port } = await resolveTarget(target);
-  return { address: ip, port };
 }
 
 /** Calls the server's Engine API as root. The body is sent on standard input, so it can contain a token. */

@@ -39,6 +39,8 @@ export type NodeJson = SwarmObjectJson &
       Message?: string;
       DiskPressure?: boolean;
       OutwardOnly?: boolean;
+      /** The node has joined, but receives no task until its paths work. `Message` has the reason. */
+      Joining?: boolean;
       DownRule?: string;
       Mesh?: Readonly<{
         Addr: string;

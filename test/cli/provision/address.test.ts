@@ -33,8 +33,24 @@ const CASES: readonly (readonly [
 for (const [title, addresses, dialed, manager, expected] of CASES) {
   test(`advertiseAddress() chooses ${title}`, (t) => {
     const ssh = { client: '198.51.100.9', server: addresses[0] ?? '', port: 22 };
-    const facts = { addresses, ssh, routeSource: addresses.at(-1) ?? '' };
+    const facts = {
+      addresses,
+      ssh,
+      routeSource: addresses.at(-1) ?? '',
+      isRouteOnLink: manager === '10.0.3.1',
+    };
     const [address = '', port = 22] = dialed.split(':');
     t.is(advertiseAddress(facts, { address, port: Number(port) }, manager), expected);
   });
 }
+
+test('advertiseAddress() prefers a measurement to the route', (t) => {
+  const choose = (isRouteOnLink: boolean, isShared: boolean) => {
+    const own = '172.31.47.2';
+    const ssh = { client: '198.51.100.9', server: own, port: 22 };
+    const facts = { addresses: [own], ssh, routeSource: own, isRouteOnLink };
+    return advertiseAddress(facts, { address: PUBLIC, port: 22 }, '172.31.0.1', isShared);
+  };
+  t.is(choose(false, true), '172.31.47.2');
+  t.is(choose(true, false), PUBLIC);
+});

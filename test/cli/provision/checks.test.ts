@@ -50,8 +50,8 @@ const CASES: readonly (readonly [string, Partial<Facts>, ...string[]])[] = [
   ['another VXLAN device', listens('', 4789, 'udp'), 'problem ports'],
   ['the same port number with another protocol', listens('app', 4789)],
   ['a web server', listens('nginx', 80), 'warning ports'],
-  ['ufw that allows only SSH', { ufw: UFW }, 'problem firewall'],
-  ['ufw that blocks only HTTP', { ufw: `${UFW}2000:8000  ALLOW IN  Anywhere` }, 'warning firewall'],
+  ['ufw that allows only SSH', { ufw: UFW }, 'warning firewall'],
+  ['ufw that allows HTTP', { ufw: `${UFW}80,443/tcp  ALLOW IN  Anywhere` }],
   ['an own ruleset', { hasInputDropPolicy: true }, 'warning firewall'],
   ['unreachable managers', { reachableManagers: [] }, 'problem network'],
   ['a server without IPv4', { routeSource: '' }, 'problem network'],
@@ -61,7 +61,29 @@ const CASES: readonly (readonly [string, Partial<Facts>, ...string[]])[] = [
   ['an interrupted installation', { shoal: 'partial' }],
   ['an old version', { ...daemon('inactive'), hasRelay: false }, 'problem cluster'],
   ['a running daemon on another system', { ...daemon('inactive'), ...os('arch') }],
-  ['a node of this cluster', { ...daemon('active', 'own'), ...listens('node', 2377) }],
+  ['a worker of this cluster', { ...daemon('active', 'own'), ...listens('node', 7947) }],
+  ['a node that serves routes', { ...daemon('active', 'own'), ...listens('haproxy', 80) }],
+  [
+    'a worker without a free Raft port',
+    { ...daemon('active', 'own'), ...listens('serf', 7946) },
+    'problem ports',
+  ],
+  [
+    'the promotion of a worker behind NAT',
+    { ...daemon('active', 'own'), routeSource: '192.168.1.5' },
+    'problem network',
+  ],
+  [
+    'a node with a wrong clock',
+    { ...daemon('active', 'own'), clockOffsetMs: 90_000, isClockSynchronized: false },
+    'problem clock',
+  ],
+  ['the listener of an interrupted command', listens('shoal-probe', 2377)],
+  [
+    'a node whose sudo needs a password',
+    { isRoot: false, hostname: 'h1', ...listens('', 2377) },
+    'problem sudo',
+  ],
   ['a node of another cluster', daemon('active', 'other'), 'problem cluster'],
   ['a locked manager', daemon('locked'), 'problem cluster'],
   ['a stopped node', { hasClusterState: true }, 'problem cluster'],
@@ -72,7 +94,6 @@ const CASES: readonly (readonly [string, Partial<Facts>, ...string[]])[] = [
     'problem distribution',
     'problem architecture',
     'problem disk',
-    'problem firewall',
   ],
 ];
 
@@ -103,24 +124,4 @@ test('checkServer() suggests a context if "cluster init" finds an existing manag
   const manager = server({ ...daemon('active'), membership });
   t.regex(checkServer(manager, [], { ...JOIN, managers: [] })[0]?.remedy ?? '', /context create/);
   t.regex(checkServer(manager, [], JOIN)[0]?.text ?? '', /another cluster/);
-});
-
-const firewallRemedy = (change: Partial<Facts>, hasMesh: boolean) =>
-  checkServer(server(change), [], { ...JOIN, ports: nodePorts(true, hasMesh) })[0]?.remedy ?? '';
-
-test('checkServer() requires no firewall rule for the ports inside the mesh', (t) => {
-  t.is(
-    firewallRemedy({ ufw: UFW }, true),
-    'run "ufw allow 80,443,2377,7946/tcp && ufw allow 4788/udp"',
-  );
-});
-
-test('checkServer() suggests rules that open VXLAN only to the nodes', (t) => {
-  t.regex(
-    firewallRemedy({ ufw: UFW }, false),
-    /7947\/tcp && ufw allow from NODE_ADDRESS to any port 4789 proto udp"\. Only the other nodes/,
-  );
-  const remedy = firewallRemedy({ firewalld: 'public (active)\n  services: ssh' }, false);
-  t.regex(remedy, /source address=NODE_ADDRESS port port=4789 protocol=udp accept/);
-  t.notRegex(remedy, /--add-port=4789/);
 });

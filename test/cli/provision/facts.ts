@@ -23,7 +23,9 @@ export const EMPTY_SERVER: Facts = {
   membership: undefined,
   ssh: { client: '198.51.100.9', server: '203.0.113.2', port: 22 },
   addresses: ['203.0.113.2'],
+  ethernetAddresses: ['203.0.113.2'],
   routes: ['203.0.113.0/24'],
   routeSource: '203.0.113.2',
+  isRouteOnLink: true,
   reachableManagers: ['203.0.113.1'],
 };

@@ -1,5 +1,10 @@
 import test from 'ava';
-import { blockedPorts, type Port, portText } from '../../../cli/provision/firewall.ts';
+import {
+  allowCommand,
+  blockedPorts,
+  type Port,
+  portText,
+} from '../../../cli/provision/firewall.ts';
 import { EMPTY_SERVER } from './facts.ts';
 
 const NEEDED: readonly Port[] = [
@@ -45,11 +50,19 @@ for (const [facts, closed, isCertain] of [
   });
 }
 
-test('blockedPorts() suggests commands that only add rules', (t) => {
-  const command = (facts: object) => blockedPorts({ ...EMPTY_SERVER, ...facts }, NEEDED)?.command;
-  t.is(command(ufw()), 'ufw allow 443,2377,7947/tcp && ufw allow 4789/udp');
+test('allowCommand() only adds rules, and limits them to the sources', (t) => {
+  const command = (facts: object, ports: readonly Port[], sources?: string[]) =>
+    allowCommand({ ...EMPTY_SERVER, ...facts }, ports, sources);
+  t.is(command(ufw(), NEEDED), 'ufw allow 443,2377,7947/tcp && ufw allow 4789/udp');
   t.is(
-    command(zone('https docker-swarm', '')),
-    'firewall-cmd --add-port=7947/tcp && firewall-cmd --permanent --add-port=7947/tcp',
+    command(ufw(), NEEDED.slice(1, 3), ['10.0.0.1', '10.0.0.2']),
+    'ufw allow from 10.0.0.1 to any port 2377,7947 proto tcp && ufw allow from 10.0.0.2 to any port 2377,7947 proto tcp',
   );
+  const rule =
+    "--add-rich-rule='rule family=ipv4 source address=10.0.0.1 port port=4789 protocol=udp accept'";
+  t.is(
+    command(zone('ssh', ''), NEEDED.slice(3), ['10.0.0.1']),
+    `firewall-cmd ${rule} && firewall-cmd --permanent ${rule}`,
+  );
+  t.is(command({ hasInputDropPolicy: true }, NEEDED), undefined);
 });
