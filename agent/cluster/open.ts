@@ -36,7 +36,12 @@ import {
 } from '../network/open.ts';
 import type { DaemonContext } from '../settings/open.ts';
 import { hostInterfaces } from './node/io/description.ts';
-import { createClusterIdentity, enroll, restoreClusterIdentity } from './node/io/enroll.ts';
+import {
+  cancelJoin,
+  createClusterIdentity,
+  enroll,
+  restoreClusterIdentity,
+} from './node/io/enroll.ts';
 import { NodeStore } from './node/io/node-store.ts';
 import { startMember } from './node/io/start-member.ts';
 import { describeNode, type HostParts, nodeRanges, removeTasks } from './node/io/task-runtime.ts';
@@ -165,6 +170,7 @@ function createMembership(context: DaemonContext): NodeMembership {
       await enableTcpMtuProbing(log);
       return enroll(...request);
     },
+    cancelJoin,
     stopManager: () => stopLeftoverManager(context),
     removeTasks: (record) => removeTasks(host, record),
     startMember: (record, identity, mode) =>

@@ -29,7 +29,7 @@ export function nodeRows(nodes: readonly NodeJson[], ownId: string): Listing {
         `${node.ID}${node.ID === ownId ? ' *' : ''}`,
         node.Description.Hostname ?? '',
         node.Status.Addr ?? '',
-        `${capital(node.Status.State)}${node.Status.DiskPressure ? ' (disk pressure)' : ''}${node.Status.OutwardOnly ? ' (outward only)' : ''}`,
+        `${capital(node.Status.State)}${node.Status.DiskPressure ? ' (disk pressure)' : ''}${node.Status.Joining ? ' (joining)' : node.Status.OutwardOnly ? ' (outward only)' : ''}`,
         capital(node.Spec.Availability),
         node.ManagerStatus === undefined
           ? ''

@@ -8,6 +8,7 @@ import { isOpen } from '../../shared/maintenance/plan.ts';
 import { sameValue } from '../../shared/model/equal.ts';
 import type { ChangeBatch, ReadView } from '../store/types.ts';
 import { sessionTiming } from './heartbeat.ts';
+import { awaitsAdmission } from './node-state.ts';
 import { isUnreachable, outwardOnlyNodes } from './outward-only.ts';
 import { signingRoot, trustedRootsPem, validityMsOf } from './trust.ts';
 
@@ -26,6 +27,7 @@ export type AgentClusterInfo = Readonly<{
   hasClusterVolumes: boolean;
   drill: boolean | undefined;
   tokenApi: boolean | undefined;
+  hasMesh: true | undefined;
   unreachableNodeIds: readonly string[];
   isUpgrading: true | undefined;
 }>;
@@ -66,6 +68,7 @@ export function agentClusterInfo(view: ReadView): AgentClusterInfo {
     drill: cluster?.spec?.drill,
     isUpgrading: (isOpen(plan) && plan?.spec?.kind === 'upgrade') || undefined,
     tokenApi: cluster?.spec?.tokenApi,
+    hasMesh: cluster?.spec?.mesh || undefined,
     unreachableNodeIds: outwardOnlyNodes(view)
       .filter(isUnreachable)
       .map(({ id }) => id)
@@ -137,6 +140,8 @@ export function updateFor(node: Node, facts: AgentClusterInfo): SessionUpdate {
     hostUsers: facts.hostUsers,
     hasClusterVolumes: facts.hasClusterVolumes,
     drill: facts.drill,
+    hasMesh: facts.hasMesh,
+    isJoining: awaitsAdmission(node) || undefined,
     isUpgrading: facts.isUpgrading,
     servesTokenApi: certificateRole === NodeRole.MANAGER ? facts.tokenApi : undefined,
     unreachableNodeIds: [...facts.unreachableNodeIds],
@@ -151,6 +156,7 @@ export function sameForAgent(before: Node | undefined, after: Node): boolean {
   return (
     before !== undefined &&
     before.certificateRole === after.certificateRole &&
+    awaitsAdmission(before) === awaitsAdmission(after) &&
     sameValue(before.spec, after.spec) &&
     sameValue(before.maintenance, after.maintenance)
   );

@@ -13,6 +13,7 @@ import {
   type Task,
   TaskState,
 } from '../../shared/gen/shoal/v1/objects.ts';
+import { PRIVATE_ADDRESS_LABEL, PRIVATE_NETWORK_LABEL } from '../../shared/labels/names.ts';
 import { sameValue } from '../../shared/model/equal.ts';
 import { routePorts } from '../../shared/model/http/routes.ts';
 import { routesOfSpec } from '../../shared/model/http/service-routes.ts';
@@ -25,6 +26,7 @@ import { isPreStart } from '../../shared/model/service/pre-start.ts';
 import { taskName } from '../../shared/model/service/task-name.ts';
 import { isTerminal, isWanted } from '../../shared/model/service/task-state.ts';
 import { allowedServices } from './allow-from.ts';
+import { isJoining } from './node-state.ts';
 import { holdsConnections } from './scaling.ts';
 
 /** Length of a short container ID. */
@@ -199,8 +201,18 @@ export function hostOf(node: Node): Host | undefined {
       // A relay sees the traffic in clear text, so only managers relay.
       isRelay: node.managerStatus !== undefined,
       isDown: !takesTraffic(node),
+      ...(isJoining(node) && { isJoining: true }),
+      ...privateLinkOf(node),
     },
   };
+}
+
+/** The labels have no effect once the host no longer has the address. */
+function privateLinkOf({ spec, description }: Node) {
+  const { [PRIVATE_NETWORK_LABEL]: privateNetwork, [PRIVATE_ADDRESS_LABEL]: privateEndpoint = '' } =
+    spec?.labels ?? {};
+  const isUsable = privateNetwork && description?.inventory?.addresses.includes(privateEndpoint);
+  return isUsable ? { privateNetwork, privateEndpoint } : {};
 }
 
 /**

@@ -10,12 +10,23 @@ export function isDrained(node: Node): boolean {
   return node.spec?.availability === NodeAvailability.DRAIN;
 }
 
+/** Reports whether a new node has reported that its paths do not work yet. It receives no task until they do. */
+export function isJoining(node: Node | undefined): boolean {
+  return node?.description?.joinProblem !== undefined;
+}
+
+/** Like `isJoining`, but includes a node that has never opened a session. */
+export function awaitsAdmission(node: Node): boolean {
+  return node.description === undefined || isJoining(node);
+}
+
 /** Reports whether a global service can start a task on the node. */
 export function takesNewTasks(node: Node): boolean {
   return (
     node.status?.state === NodeState.READY &&
     node.spec?.availability === NodeAvailability.ACTIVE &&
-    !isCordoned(node)
+    !isCordoned(node) &&
+    !isJoining(node)
   );
 }
 

@@ -11,6 +11,7 @@ import { routesOfTask } from '../../shared/model/http/service-routes.ts';
 import { isNodeLocal } from '../../shared/model/network/node-local.ts';
 import { meetsConstraints, parseConstraints } from '../../shared/model/service/constraint.ts';
 import type { ReadView } from '../store/types.ts';
+import { isJoining } from './node-state.ts';
 
 type View = Pick<ReadView, 'get' | 'all' | 'byKey'>;
 
@@ -51,7 +52,7 @@ export function needsInbound(view: View, service: Service | undefined, task: Tas
 export function hasReachableNode(view: View, accepts: (node: Node) => boolean): boolean {
   for (const node of view.all('node')) {
     if (isOutwardOnly(node) || node.spec?.availability === NodeAvailability.DRAIN) continue;
-    if (accepts(node)) return true;
+    if (!isJoining(node) && accepts(node)) return true;
   }
   return false;
 }

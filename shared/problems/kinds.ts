@@ -165,6 +165,14 @@ const TABLE = {
     delayMs: 30 * SECOND,
     remedy: 'run "shoal doctor" on NAME, and read the log of its shoald',
   },
+  'join-incomplete': {
+    subject: 'node',
+    severity: 'warning',
+    condition:
+      'A new node receives no task and no vote, because its paths to the managers do not work.',
+    delayMs: 20 * SECOND,
+    remedy: 'open the port that the cause names, or run "shoal node remove NAME"',
+  },
   'node-unreachable': {
     subject: 'node',
     severity: 'warning',

@@ -17,6 +17,9 @@ const FORWARD_SSH = `
 add rule ip site pre ip daddr 198.51.100.1 tcp dport 2204 dnat to 10.0.5.4:22
 add rule ip site pre ip daddr 198.51.100.2 tcp dport 2205 dnat to 10.0.6.5:22
 insert rule ip site transit tcp dport 22 ct status dnat accept`;
+const PROVIDER_FIREWALL = `table ip provider {
+  chain wall { type filter hook forward priority -5; ip daddr 10.0.3.1 udp dport 4788 drop; }
+}`;
 
 const cluster = new TestCluster('e2e-prov');
 let laptop: Laptop;
@@ -81,12 +84,19 @@ test.serial('cluster init creates a cluster at the public address with one login
 test.serial('node add reports the problems of all servers, and changes none', async (t) => {
   const foreign = cluster.host(5);
   await cluster.ok(foreign, 'swarm init --advertise-addr', foreign.address);
+  const router = (rules: string) => cluster.local('exec', '--host', 'router', '--', 'nft', rules);
+  await router(PROVIDER_FIREWALL);
   const { code, stdout } = await laptop.run(
     `shoal node add root@203.0.113.2 root@203.0.113.3:23 ${WORKERS}`,
   );
   t.is(code, 1);
   t.regex(stdout, /\[203\.0\.113\.3:23\] PROBLEM ssh: .*refused/);
-  t.regex(stdout, /\[198\.51\.100\.1:2204\] PROBLEM sudo/);
+  await router('delete table ip provider');
+  t.regex(
+    stdout,
+    /PROBLEM firewall: 203\.0\.113\.2 cannot reach h1 \(203\.0\.113\.1\) on 4788\/udp\n/,
+  );
+  t.deepEqual(stdout.match(/(?<=:2204\] )PROBLEM \w+/g), ['PROBLEM sudo']);
   t.regex(
     stdout,
     /\[198\.51\.100\.2:2205\] PROBLEM cluster: the server belongs to another cluster/,
@@ -111,6 +121,22 @@ test.serial('node add joins managers and workers behind NAT, and can be repeated
     (await contextManagers())?.sort(),
     [1, 2, 3].map((n) => `ssh://root@203.0.113.${n}`),
   );
+});
+
+test.serial(
+  'the mesh uses the private network of the managers, which a worker is not in',
+  async (t) => {
+    const paths = (index: number) => cluster.api(cluster.host(index), 'GET', '/doctor');
+    t.regex((await paths(2)).text, /h1: direct to 10\.0\.3\.1,/);
+    t.regex((await paths(4)).text, /h1: direct to 203\.0\.113\.1,/);
+  },
+);
+
+test.serial('node add does not promote a worker behind NAT', async (t) => {
+  const { code, stdout } = await laptop.run('shoal node add --manager root@198.51.100.2:2205');
+  t.is(code, 1);
+  t.regex(stdout, /PROBLEM network: the other nodes must be able to connect to a manager/);
+  t.is(await cluster.ok(cluster.host(1), 'node inspect -f {{.Spec.Role}} h5'), 'worker');
 });
 
 test.serial(

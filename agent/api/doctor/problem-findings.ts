@@ -42,6 +42,7 @@ const HOST_CHECKS: Readonly<Record<string, readonly string[]>> = {
   'node-unreachable': ['inbound', 'mesh'],
   'mesh-path-failing': ['mesh'],
   'address-collision': ['subnets'],
+  'join-incomplete': ['inbound', 'mesh'],
 } satisfies Partial<Record<ProblemKind, readonly string[]>>;
 
 /** Converts the managers' list of problems, most severe first, to findings. */

@@ -150,7 +150,7 @@ export interface Membership {
    * message if this host already belongs to a cluster.
    */
   init(request: InitRequest, signal: AbortSignal): Promise<string>;
-  /** Resolves to a warning if the node has joined but does not accept inbound connections. */
+  /** Resolves to a warning if the node has joined, but is not admitted yet or does not accept inbound connections. */
   join(request: JoinRequest, signal: AbortSignal): Promise<string | undefined>;
   leave(force: boolean, signal: AbortSignal): Promise<void>;
   /** Makes this node switch to another cluster once that cluster accepts it. Returns at once. */

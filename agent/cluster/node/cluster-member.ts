@@ -22,6 +22,7 @@ import type { ManagerDirectory } from '../session/managers.ts';
 import type { Session, SessionHandler } from '../session/types.ts';
 import type { TaskManager } from '../task/manager.ts';
 import type { ClusterVolumes } from '../volumes/cluster-volumes.ts';
+import type { Admission } from './admission.ts';
 import type { InboundMonitor } from './inbound.ts';
 import type { Member } from './membership-ports.ts';
 import type { MoveImages } from './move-images.ts';
@@ -49,6 +50,7 @@ export interface LocalManager {
   /** Yields the cluster's current unlock key and every later one. An empty key means that autolock is off. */
   followUnlockKey(signal: AbortSignal): AsyncIterable<UnlockKey>;
   quorum(signal: AbortSignal): Promise<QuorumView>;
+  isVoter(signal: AbortSignal): Promise<boolean>;
   backup(signal: AbortSignal): AsyncIterable<BackupMessage>;
   /** Removes this node from the Raft group. */
   resign(signal: AbortSignal): Promise<void>;
@@ -63,7 +65,7 @@ export type ClusterMemberDeps = Readonly<{
   /** The address at which the agent opens a session to the manager that `createManager` creates. */
   localTarget: string;
   identity: IdentityHolder;
-  session: Session & { start(): void };
+  session: Session & { start(): void; moveToLocal(): void };
   managers: ManagerDirectory;
   tasks: TaskManager;
   dataPlane: DataPlane;
@@ -88,7 +90,11 @@ export type ClusterMemberDeps = Readonly<{
   publishLogs(change: LogSubscriptionChange): void;
   /** Reports changes of this host's volume drivers, routes, disk pressure and listening ports to the managers, until the signal aborts. */
   followHost(signal: AbortSignal): Promise<void>;
-  inbound: Pick<InboundMonitor, 'problem' | 'checked' | 'check' | 'run'>;
+  inbound: Pick<InboundMonitor, 'problem' | 'check' | 'run'>;
+  /** Undefined unless the node is new. */
+  admission: Admission | undefined;
+  /** Returns the CPU time that this process has used or waited for. */
+  ownDemandMs(): number;
   meshPeers?: Member['meshPeers'];
   /** Samples the load of tasks, and reports connection attempts to services that are scaled to zero. */
   loadReporter: { refresh(): void; close(): Promise<void> };
@@ -229,7 +235,7 @@ export class ClusterMember implements Member {
         this.#managerStarted.then(() => session.start()),
         this.#managerStarted.then(() => this.#followUnlockKey(signal)),
         this.#deps.followHost(signal),
-        this.#deps.inbound.run(signal),
+        this.#checkPaths(signal),
         this.#deps.serviceImages.run(signal),
       ].map((loop) =>
         loop.catch((error: unknown) => {
@@ -250,11 +256,7 @@ export class ClusterMember implements Member {
       } catch (error) {
         if (!isShoalError(error)) throw error;
         if (signal.aborted) throw error;
-        const end = this.#manager.ended();
-        if (end !== undefined) {
-          const why = `the manager process exited during startup (${end}): see the shoald log for details`;
-          throw new ShoalError('unavailable', why, { cause: error });
-        }
+        this.#throwIfExited(error);
       }
       await sleep(clock, POLL_MS, signal);
     }
@@ -266,8 +268,21 @@ export class ClusterMember implements Member {
     ]);
   }
 
+  async admitted(signal: AbortSignal): Promise<void> {
+    const { admission, clock } = this.#deps;
+    while (admission?.isPending) {
+      this.#throwIfExited(undefined);
+      await sleep(clock, POLL_MS, signal);
+    }
+  }
+
+  joinProblem(): string | undefined {
+    return this.#deps.admission?.problem;
+  }
+
   demandMs(): number {
-    return this.#manager?.demandMs() ?? 0;
+    const ownMs = this.#record.isJoining ? this.#deps.ownDemandMs() : 0;
+    return ownMs + (this.#manager?.demandMs() ?? 0);
   }
 
   async clusterInfo(signal: AbortSignal): Promise<ClusterInfo | undefined> {
@@ -287,8 +302,13 @@ export class ClusterMember implements Member {
   }
 
   warnings(): readonly string[] {
-    const { dataPlane, inbound, proxy } = this.#deps;
-    return [...dataPlane.warnings, ...[inbound, proxy].flatMap(({ problem }) => problem ?? [])];
+    const { dataPlane, admission, inbound, proxy } = this.#deps;
+    return [
+      ...dataPlane.warnings,
+      ...[admission ?? { problem: undefined }, inbound, proxy].flatMap(
+        ({ problem }) => problem ?? [],
+      ),
+    ];
   }
 
   rebootProblem(): string | undefined {
@@ -297,7 +317,7 @@ export class ClusterMember implements Member {
 
   async inboundProblem(recheck?: AbortSignal): Promise<string | undefined> {
     const { inbound } = this.#deps;
-    await (recheck === undefined ? inbound.checked : inbound.check(recheck));
+    if (recheck !== undefined) await inbound.check(recheck);
     return inbound.problem;
   }
 
@@ -408,6 +428,45 @@ export class ClusterMember implements Member {
     }
   }
 
+  #throwIfExited(cause: unknown): void {
+    const end = this.#manager?.ended();
+    if (end === undefined) return;
+    // A manager exits with 0 when the leader has removed it because it never responded.
+    const reason = end.startsWith('code=0 ') ? this.joinProblem() : undefined;
+    const why = `the manager process exited during startup (${end}): see the shoald log for details`;
+    throw new ShoalError('unavailable', reason ?? why, { cause });
+  }
+
+  /** Monitors whether other nodes reach this one, and admits a new node. */
+  async #checkPaths(signal: AbortSignal): Promise<void> {
+    const { admission, inbound, session } = this.#deps;
+    if (admission === undefined) return inbound.run(signal);
+    const hasSettings = Promise.withResolvers<void>();
+    const steps = {
+      startChecks: () => hasSettings.resolve(),
+      takeRole: (update: SessionUpdate) => this.#roles.update(update),
+      isVoter: (until: AbortSignal) => this.#isVoter(until),
+      save: async () => {
+        await this.#remember({ isJoining: undefined });
+        if (this.#manager !== undefined) session.moveToLocal();
+      },
+    };
+    await Promise.all([
+      admission.run(steps, signal),
+      hasSettings.promise.then(() => inbound.run(signal)),
+    ]);
+  }
+
+  async #isVoter(signal: AbortSignal): Promise<boolean> {
+    const manager = this.#manager;
+    // A gRPC channel that tried before the manager listens would back off.
+    if (manager === undefined || !(await manager.isListening())) return false;
+    return manager.isVoter(signal).catch((error: unknown) => {
+      if (isShoalError(error)) return false;
+      throw error;
+    });
+  }
+
   #followUnlockKey(signal: AbortSignal): Promise<void> {
     const { setUnlockKey, clock, log } = this.#deps;
     const follow = (until: AbortSignal) => this.#manager?.followUnlockKey(until);
@@ -441,8 +500,9 @@ export class ClusterMember implements Member {
   }
 
   #update(update: SessionUpdate): void {
-    const { tasks, certificates, log } = this.#deps;
-    this.#roles.update(update);
+    const { tasks, certificates, admission, log } = this.#deps;
+    admission?.update(update);
+    if (admission?.hasPaths !== false) this.#roles.update(update);
     certificates.update(update);
     this.#reboot.update(update.node);
     this.#deps.maintenance.update(update);

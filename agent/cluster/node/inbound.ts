@@ -4,6 +4,7 @@ import type { InboundCheck } from '../../../shared/gen/shoal/v1/dispatcher.ts';
 import { MeshPhase, type MeshReport, OverlayReach } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { Log } from '../../../shared/log.ts';
 import { joinHostPort } from '../../../shared/model/network/host-port.ts';
+import { DATA_PATH_PORT } from '../../../shared/process/manager-start.ts';
 import type { MeshStatus } from '../../network/model/mesh.ts';
 
 export type InboundDeps = Readonly<{
@@ -16,6 +17,9 @@ export type InboundDeps = Readonly<{
   ask: (own: InboundCheck, signal: AbortSignal) => Promise<boolean | undefined>;
   /** Reports whether the managers' probes arrive at the data path port. Resolves to undefined if none were sent. */
   probeOverlay: (signal: AbortSignal) => Promise<boolean | undefined>;
+  /** Returns true if a successful connection is also followed by a test of the data path port. */
+  needsOverlayProbe?: () => boolean;
+  dataPathPort?: () => number;
   /** True if the node was unreachable when shoald stopped. It then stays unreachable until a check succeeds. */
   wasUnreachable: boolean;
   /** Returns the status of the mesh, or undefined in a cluster without one. */
@@ -149,17 +153,20 @@ export class InboundMonitor {
     const isReachable = !wasEnforced && (await ask(own, signal).catch(onError));
     if (isReachable === undefined) return;
     const isBlocked = !isReachable;
-    const hasOverlay = isBlocked ? await probeOverlay(signal).catch(onError) : true;
+    const isProbed = isBlocked || this.#overlayFailures > 0 || this.#deps.needsOverlayProbe?.();
+    const hasArrived = isProbed ? await probeOverlay(signal).catch(onError) : undefined;
+    const hasOverlay = isBlocked ? hasArrived : (hasArrived ?? true);
     if (hasOverlay === false) this.#overlayFailures += 1;
     else if (hasOverlay === true || reach === OverlayReach.SUSPECT) this.#overlayFailures = 0;
     // No manager is left to send probes, so nothing else could clear an earlier failure.
     else if (wasEnforced && !this.#hasFailed) this.#overlayFailures = 0;
     const isClosedByMesh = wasEnforced || this.#isMeshEnforced;
     const address = joinHostPort(own.address, own.port);
-    this.#problem =
-      isBlocked && !isClosedByMesh
-        ? `this node can only connect outward: it is not reachable at ${address}. Overlay networks, the routing mesh, remote exec and promotion need inbound connections. Open the cluster's ports in the firewall or, behind one-to-one NAT, join with the public address as --advertise-addr`
-        : undefined;
+    const cause = isBlocked
+      ? `it is not reachable at ${address}. Overlay networks, the routing mesh, remote exec and promotion need inbound connections. Open the cluster's ports in the firewall or, behind one-to-one NAT, join with the public address as --advertise-addr`
+      : `the managers' probes do not arrive at its UDP port ${this.#deps.dataPathPort?.() ?? DATA_PATH_PORT}, which overlay networks and the routing mesh need. Open that port in the firewall`;
+    const isOutwardOnly = (isBlocked || !hasOverlay) && !isClosedByMesh;
+    this.#problem = isOutwardOnly ? `this node can only connect outward: ${cause}` : undefined;
     if (this.#problem !== problem && this.#activeMesh === undefined) {
       if (this.#problem === undefined) log.info('this node is reachable again', { address });
       else log.warn(this.#problem);

@@ -31,7 +31,13 @@ export interface Member {
    * Resolves when the node has a session and its manager, if any, responds. Throws if the manager process exits first.
    */
   ready(signal: AbortSignal): Promise<void>;
-  /** Returns the CPU time that the manager process has used or waited for, or 0 if there is no manager. */
+  /**
+   * Resolves when a new node is admitted, and the managers have recorded that. Throws if its manager process exits first.
+   */
+  admitted(signal: AbortSignal): Promise<void>;
+  /** Returns why a new node is not admitted yet. */
+  joinProblem(): string | undefined;
+  /** Returns the CPU time that the manager process, and the daemon of a new node, have used or waited for. */
   demandMs(): number;
   clusterInfo(signal: AbortSignal): Promise<ClusterInfo | undefined>;
   /** Returns the cluster's view of its managers, or undefined if this host is not a manager. */
@@ -67,7 +73,7 @@ export interface Member {
   warnings(): readonly string[];
   /** Returns why a planned reboot keeps this node from being ready, if one does. */
   rebootProblem(): string | undefined;
-  /** Why other nodes cannot connect to this one. Waits for the first check or, with `recheck`, runs a new one. */
+  /** Why other nodes cannot connect to this one. With `recheck`, it runs a new check first. */
   inboundProblem(recheck?: AbortSignal): Promise<string | undefined>;
   /** Measures the paths of the mesh. Returns undefined in a cluster without the mesh. */
   meshPeers(): Promise<readonly MeshPeerStatus[]> | undefined;
@@ -129,6 +135,8 @@ export type MembershipDeps = Readonly<{
     availability: NodeAvailability,
     signal: AbortSignal,
   ): Promise<Enrolment>;
+  /** Asks the managers to remove the node of a join that has failed. */
+  cancelJoin(remotes: readonly string[], identity: TlsIdentity): Promise<void>;
   /** Stops a manager process that a previous daemon left running, if there is one. */
   stopManager(): Promise<void>;
   /** Stops and removes the containers of a membership that is not running because it is locked or damaged. */

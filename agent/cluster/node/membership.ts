@@ -216,7 +216,9 @@ export class NodeMembership implements Membership {
         signal,
       );
       await this.#enterEnrolled(where, enrolment, remotes, signal);
-      return this.#member?.inboundProblem();
+      const problem = this.#member?.joinProblem();
+      if (problem === undefined) return this.#member?.inboundProblem();
+      return `this node receives no tasks yet: ${problem}`;
     });
   }
 
@@ -367,14 +369,16 @@ export class NodeMembership implements Membership {
       throw new ShoalError('unavailable', leaveRefusal(counts));
     }
     if (counts !== undefined && counts.reachable + counts.unreachable <= 1) return;
-    await member
-      .resign(AbortSignal.any([signal, AbortSignal.timeout(RESIGN_TIMEOUT_MS)]))
-      .catch((error) => {
-        // The leave is forced, so continue. The other managers keep a dead member, which an operator can remove.
-        this.#deps.log.warn('failed to remove this manager from the Raft group, leaving anyway', {
-          error: messageOf(error),
-        });
+    await this.#resign(member, AbortSignal.any([signal, AbortSignal.timeout(RESIGN_TIMEOUT_MS)]));
+  }
+
+  async #resign(member: Member, signal: AbortSignal): Promise<void> {
+    await member.resign(signal).catch((error) => {
+      // The leave is forced, so continue. The other managers keep a dead member, which an operator can remove.
+      this.#deps.log.warn('failed to remove this manager from the Raft group, leaving anyway', {
+        error: messageOf(error),
       });
+    });
   }
 
   /**
@@ -386,7 +390,7 @@ export class NodeMembership implements Membership {
     const before = this.#member;
     if (before?.record.role !== 'manager') throw new ShoalError('unavailable', NOT_A_MANAGER);
     const where = request.advertiseAddress === '' ? {} : requestedAddresses(request, this.#host());
-    const record: NodeRecord = { ...before.record, ...where };
+    const record: NodeRecord = { ...before.record, ...where, isJoining: undefined };
     const saved = await store.load();
     if (saved?.identity === undefined)
       throw new ShoalError('internal', 'the certificate of this node is missing');
@@ -438,7 +442,9 @@ export class NodeMembership implements Membership {
       ...where,
       nodeId: enrolment.nodeId,
       clusterId: enrolment.clusterId,
-      role: enrolment.role,
+      // A new manager starts its manager process only once its paths work.
+      role: 'worker',
+      isJoining: true,
       dataPathPort: DATA_PATH_PORT,
       addressRanges: enrolment.addressRanges,
       managers:
@@ -446,10 +452,40 @@ export class NodeMembership implements Membership {
           ? enrolment.managers
           : remotes.map((address) => ({ nodeId: '', address })),
     };
-    await this.#enter(record, enrolment.identity, signal, {
-      kind: 'run',
-      remotes: record.managers.map(({ address }) => address),
-    });
+    const managers = record.managers.map(({ address }) => address);
+    try {
+      const admit = (member: Member) => this.#admit(member, enrolment.role, signal);
+      await this.#enter(
+        record,
+        enrolment.identity,
+        signal,
+        { kind: 'run', remotes: managers },
+        admit,
+      );
+    } catch (error) {
+      const targets = [...new Set([...remotes, ...managers])];
+      await this.#deps.cancelJoin(targets, enrolment.identity).catch((cause: unknown) => {
+        const { nodeId } = record;
+        this.#deps.log.warn('cannot cancel the failed join', { nodeId, error: messageOf(cause) });
+        const why = `${messageOf(error)}. To remove the node's entry, run "docker node rm ${nodeId}" on a manager`;
+        throw new ShoalError('unavailable', why, { cause: error });
+      });
+      throw error;
+    }
+  }
+
+  /** Waits for the admission. A worker that is not admitted stays in the cluster, because its paths can still open. */
+  async #admit(member: Member, role: NodeRecord['role'], signal: AbortSignal): Promise<void> {
+    try {
+      await this.#withStartLimit(member, signal, (until) => member.admitted(until));
+    } catch (cause) {
+      const problem = member.joinProblem();
+      if (role === 'worker' || problem === undefined) return;
+      // The manager can have received its vote at the last moment.
+      await this.#resign(member, AbortSignal.timeout(RESIGN_TIMEOUT_MS));
+      const why = isShoalError(cause, 'unavailable') ? cause.message : problem;
+      throw new ShoalError('unavailable', `cannot join as a manager: ${why}`, { cause });
+    }
   }
 
   /** Saves the membership and starts it. On failure, everything is rolled back. */
@@ -458,6 +494,7 @@ export class NodeMembership implements Membership {
     identity: TlsIdentity,
     signal: AbortSignal,
     mode: ManagerMode,
+    complete?: (member: Member) => Promise<void>,
   ): Promise<void> {
     const { store } = this.#deps;
     const occupied = await this.#deps.occupiedAddresses();
@@ -469,22 +506,28 @@ export class NodeMembership implements Membership {
       await store.saveRecord(record);
       member = await this.#deps.startMember(record, identity, mode);
       await this.#ready(member, signal);
+      await complete?.(member);
     } catch (error) {
-      // A manager that the others cannot connect to never becomes ready.
-      const problem = record.role === 'manager' ? await member?.inboundProblem() : undefined;
       await member?.tearDown();
       await store.clear();
-      if (problem === undefined) throw error;
-      throw new ShoalError('unavailable', `cannot join as a manager: ${problem}`, { cause: error });
+      throw error;
     }
     this.#member = member;
     this.#state = 'active';
   }
 
-  async #ready(member: Member, signal: AbortSignal): Promise<void> {
+  #ready(member: Member, signal: AbortSignal): Promise<void> {
+    return this.#withStartLimit(member, signal, (until) => member.ready(until));
+  }
+
+  async #withStartLimit(
+    member: Member,
+    signal: AbortSignal,
+    wait: (signal: AbortSignal) => Promise<void>,
+  ): Promise<void> {
     const limit = new StartLimit(this.#deps.clock, () => member.demandMs());
     try {
-      await member.ready(AbortSignal.any([signal, limit.signal]));
+      await wait(AbortSignal.any([signal, limit.signal]));
     } catch (cause) {
       if (!limit.signal.aborted) throw cause;
       const why = `the cluster components on this host are ${messageOf(limit.signal.reason)}: see the shoald log for details`;

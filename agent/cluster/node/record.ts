@@ -49,6 +49,8 @@ export type NodeRecord = Readonly<{
   isUnreachable?: boolean | undefined;
   /** Whether a planned reboot of this node was in progress at the last contact. */
   isRebooting?: boolean | undefined;
+  /** True from the enrollment of a node until its admission. */
+  isJoining?: boolean | undefined;
   /**
    * Whether the node keeps the ports of sshd and shoald even if a service publishes them. Nodes that joined before
    * version 0.4.0 do not, because the service may already depend on the port there.

@@ -60,6 +60,7 @@ export class AgentSession implements Session {
   #applied = 0;
   #networkFault = '';
   #isLeaving = false;
+  #isMoving = false;
   /** The last connection error of each target since the last successful session. */
   readonly #refusals = new Map<string, string>();
   #current: OpenSession | undefined;
@@ -150,6 +151,14 @@ export class AgentSession implements Session {
     late.abort();
   }
 
+  /** Replaces a session with another manager by one with this host's own manager. */
+  moveToLocal(): void {
+    const current = this.#current;
+    if (current === undefined || current.target === this.#deps.managers.targets()[0]) return;
+    this.#isMoving = true;
+    current.cancel();
+  }
+
   async close(): Promise<void> {
     this.#end.abort(new ShoalError('cancelled', 'the session is closed'));
     this.#current?.cancel();
@@ -190,13 +199,14 @@ export class AgentSession implements Session {
         try {
           await session.run(this.#description, failures, timeouts);
         } catch (error) {
-          if (!this.#isOver()) {
+          if (!this.#isOver() && !this.#isMoving) {
             this.#noteLoss(session, error);
             if (error instanceof NodeRemovedError) handler.onRemoved?.();
             else if (isShoalError(error, 'unauthenticated')) handler.refused?.();
           }
         }
         this.#current = undefined;
+        this.#isMoving = false;
         if (session.hasTimedOut) timeouts++;
         if (!session.wasWelcome) continue;
         timeouts = 0;

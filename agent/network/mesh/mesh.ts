@@ -7,7 +7,7 @@ import { sameValue } from '../../../shared/model/equal.ts';
 import { MESH_PORT } from '../../../shared/model/network/mesh.ts';
 import type { Mesh, MeshHooks, MeshPeerStatus, MeshSettings, MeshStatus } from '../model/mesh.ts';
 import { MtuMonitor, type ProbeResult } from './mtu.ts';
-import { isBlocked, isUsable, type Peer, planPeers, relayBetween } from './paths.ts';
+import { endpointOf, isBlocked, isUsable, type Peer, planPeers, relayBetween } from './paths.ts';
 import { PathMonitor } from './probes.ts';
 
 export type DeviceSettings = Readonly<{
@@ -70,6 +70,8 @@ export class MeshNode implements Mesh {
   /** The other members, and those of them that are configured as peers. */
   #members: readonly Readonly<{ hostname: string; mesh: MeshHost }>[] = [];
   #peers: readonly MeshHost[] = [];
+  /** The keys of the peers whose private endpoints have failed. A peer has a new key after a reboot. */
+  #withoutPrivatePath = new Set<string>();
   #key = '';
   #isKeySpread = false;
   #keyTimer: Timer | undefined;
@@ -115,7 +117,12 @@ export class MeshNode implements Mesh {
       const key = await device.prepare({ number, phase, mtu, dataPathPort }, verify || isBroken);
       this.#followKey(key, own);
       this.#peers = members.flatMap(({ mesh }) => (isUsable(mesh) && mesh.key !== key ? mesh : []));
-      await device.setPeers(planPeers(own, this.#peers), this.#isKeySpread);
+      const peerKeys = this.#peers.map((peer) => peer.key);
+      this.#withoutPrivatePath = new Set(
+        peerKeys.filter((one) => this.#withoutPrivatePath.has(one)),
+      );
+      const planned = planPeers(own, this.#peers, this.#withoutPrivatePath);
+      await device.setPeers(planned, this.#isKeySpread);
       this.#fault = undefined;
     } catch (error) {
       // The tasks of this host do not depend on the mesh, and its traffic cannot leave in clear text.
@@ -148,6 +155,17 @@ export class MeshNode implements Mesh {
     this.#publish();
   }
 
+  /** One manager is enough, because it relays to the nodes that have no direct path. */
+  joinProblem(unknown: string): string | undefined {
+    if (this.#fault !== undefined) return `the node cannot set up the mesh: ${this.#fault}`;
+    const managers = this.#relays().filter(({ isDown }) => !isDown);
+    const states = managers.map(({ number }) => this.#monitor.stateOf(number));
+    if (states.length === 0 || states.includes('unknown')) return unknown;
+    if (states.includes('up')) return undefined;
+    const endpoints = managers.map(({ endpoint }) => endpoint).sort();
+    return `the node reaches no manager through the mesh: allow UDP port ${MESH_PORT} between it and ${endpoints.join(', ')}`;
+  }
+
   async peers(): Promise<MeshPeerStatus[]> {
     const [measured] = await Promise.all([this.#deps.device.measure(), this.#mtus.refresh()]);
     const names = new Map(this.#members.map(({ hostname, mesh }) => [mesh, hostname]));
@@ -159,7 +177,7 @@ export class MeshNode implements Mesh {
       const mtu = this.#mtus.mtuOf(hop.number);
       return {
         hostname,
-        endpoint: mesh.endpoint,
+        endpoint: endpointOf(this.#own, mesh, this.#withoutPrivatePath),
         state: mesh.isDown ? 'node-down' : this.#monitor.stateOf(hop.number),
         relay: relay && names.get(relay),
         handshakeAgeMs: handshakeAtMs && this.#deps.clock.now() - handshakeAtMs,
@@ -248,6 +266,14 @@ export class MeshNode implements Mesh {
     this.#hasNews = true;
     const state = this.#monitor.stateOf(number);
     this.#deps.log.debug('a direct path of the mesh has changed', { number, state });
+    const peer = this.#peers.find((one) => one.number === number);
+    if (state !== 'down' || peer === undefined) return;
+    if (endpointOf(this.#own, peer, this.#withoutPrivatePath) === peer.endpoint) return;
+    this.#deps.log.warn('the private path to a node has failed, using its advertised address', {
+      address: peer.endpoint,
+    });
+    this.#withoutPrivatePath.add(peer.key);
+    this.#deps.requestApply();
   }
 
   #relays(): MeshHost[] {
@@ -256,7 +282,7 @@ export class MeshNode implements Mesh {
 
   /** A manager with a single peer is not isolated, because the fault can be that peer's and one of them must serve. */
   #isIsolated(): boolean {
-    const live = this.#peers.filter(({ isDown }) => !isDown);
+    const live = this.#peers.filter(({ isDown, isJoining }) => !isDown && !isJoining);
     if (live.length < (this.#own?.isRelay ? 2 : 1)) return false;
     return live.every(({ number }) => this.#monitor.stateOf(number) === 'down');
   }

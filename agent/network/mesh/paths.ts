@@ -42,12 +42,29 @@ export function isUsable({ key, endpoint }: MeshHost): boolean {
   return isWireguardKey(key) && parseIp(endpoint) !== undefined;
 }
 
+/** Returns a peer's private address if both nodes are in one private network, unless `excludedKeys` has its key. */
+export function endpointOf(
+  own: MeshHost | undefined,
+  { key, endpoint, privateNetwork, privateEndpoint = '' }: MeshHost,
+  excludedKeys: ReadonlySet<string>,
+): string {
+  const isShared = privateNetwork !== undefined && privateNetwork === own?.privateNetwork;
+  const isValid = isShared && !excludedKeys.has(key) && parseIp(privateEndpoint) !== undefined;
+  return isValid ? privateEndpoint : endpoint;
+}
+
 /** Returns the WireGuard peers of a node, by public key. All of `others` must be usable. */
-export function planPeers(own: MeshHost, others: readonly MeshHost[]): Map<string, Peer> {
+export function planPeers(
+  own: MeshHost,
+  others: readonly MeshHost[],
+  withoutPrivatePath: ReadonlySet<string> = new Set(),
+): Map<string, Peer> {
   const relays = others.filter(({ isRelay }) => isRelay);
   // A host that has rejoined can share its key with its former node. The two are then one peer.
   const peers = new Map<string, { endpoint: string; addresses: string[] }>();
-  for (const { key, endpoint, number, isDown } of others) {
+  for (const other of others) {
+    const { key, number, isDown } = other;
+    const endpoint = endpointOf(own, other, withoutPrivatePath);
     const peer = peers.get(key) ?? { endpoint, addresses: [] };
     if (!isDown) peer.endpoint = endpoint;
     peer.addresses.push(probeAddress({ number, subnet: own.subnet }));

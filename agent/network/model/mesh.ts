@@ -44,6 +44,8 @@ export interface Mesh {
   applied(): void;
   /** Records whether the node has a session with a manager. */
   setConnected(isConnected: boolean): void;
+  /** Returns why a new node cannot use the mesh yet, which is `unknown` until its first probes have results. */
+  joinProblem(unknown: string): string | undefined;
   peers(): Promise<MeshPeerStatus[]>;
   remove(): Promise<void>;
   /** Stops probing. The tunnels keep working. */

@@ -165,7 +165,7 @@ export class NetworkController implements DataPlane, TrafficMeter {
   }
 
   /** Undefined in a cluster without the mesh. */
-  get mesh(): Pick<Mesh, 'status' | 'peers' | 'setConnected'> | undefined {
+  get mesh(): Pick<Mesh, 'status' | 'joinProblem' | 'peers' | 'setConnected'> | undefined {
     return this.#mesh.current;
   }
 

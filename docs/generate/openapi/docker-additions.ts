@@ -148,6 +148,9 @@ export const DOCKER_ADDITIONS: Section = {
         'DiskPressure?': boolean(
           'True if the node receives no new tasks because of disk pressure.',
         ),
+        'Joining?': boolean(
+          'True if a new node receives no tasks, because its paths do not work yet.',
+        ),
         'OutwardOnly?': boolean(
           'True if the node can only connect outward, for example behind NAT.',
         ),

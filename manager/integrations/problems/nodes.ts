@@ -1,7 +1,7 @@
 // The rules about nodes.
 import { MeshPhase, type Node, NodeState } from '../../../shared/gen/shoal/v1/objects.ts';
 import { displayName } from '../../model/find.ts';
-import { isDown, isDrained } from '../../model/node-state.ts';
+import { isDown, isDrained, isJoining } from '../../model/node-state.ts';
 import { isOutwardOnly, isUnreachable } from '../../model/outward-only.ts';
 import type { ReadView } from '../../store/types.ts';
 import {
@@ -61,8 +61,9 @@ function reportedFindings(facts: Facts, node: Node): Findings {
     'manager-unreachable': unlessRestarting(
       isSilent ? { cause: 'the manager does not respond to the leader' } : facts.ifConfirmed,
     ),
-    'node-unreachable': unlessRestarting(nodeUnreachable(node)),
-    'mesh-path-failing': unlessRestarting(meshPathFailing(facts, node)),
+    'join-incomplete': causeIf(description?.joinProblem),
+    'node-unreachable': isJoining(node) ? {} : unlessRestarting(nodeUnreachable(node)),
+    'mesh-path-failing': isJoining(node) ? {} : unlessRestarting(meshPathFailing(facts, node)),
     'proxy-failing': unlessRestarting(proxyProblem ? { cause: proxyProblem } : facts.ifConfirmed),
     'address-collision': causeIf(description?.addressCollision),
     'reboot-overdue': rebootOverdue(facts, node),
@@ -100,8 +101,8 @@ function unrelayedPath(view: ReadView, node: Node): Finding {
   const relays = view
     .byKey('node', 'raft', 'member')
     .filter((relay) => !isDown(relay) && !isBlocked(node, relay));
-  const cutOff = [...view.sorted('node', (peer) => lists(node, peer))].filter((peer) =>
-    relays.every((relay) => isBlocked(peer, relay)),
+  const cutOff = [...view.sorted('node', (peer) => lists(node, peer) && !isJoining(peer))].filter(
+    (peer) => relays.every((relay) => isBlocked(peer, relay)),
   );
   const peer = cutOff.find((one) => !isDown(one));
   if (peer === undefined) return cutOff.length > 0 ? UNOBSERVED : {};

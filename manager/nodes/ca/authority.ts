@@ -29,6 +29,7 @@ import {
 } from '../../model/trust.ts';
 import { createAction, removeAction, updateAction } from '../../store/tables.ts';
 import type { ReadView, Writer } from '../../store/types.ts';
+import { cancelJoin } from '../members/joins.ts';
 
 /** Signs and inspects certificates. Throws ShoalError `invalid-argument` for an invalid request. */
 export interface CertificateSigner {
@@ -127,6 +128,11 @@ export class CertificateAuthority {
     await this.#deps.writer.write(actions, signal);
     this.#deps.log.info('node joined the cluster', { nodeId, role: roleName(role) });
     return this.#response(nodeId, role, certificatePem, cluster, root);
+  }
+
+  /** Undoes `issue` for a node whose join has failed. */
+  cancelJoin(nodeId: string, signal?: AbortSignal): Promise<void> {
+    return cancelJoin(this.#deps, nodeId, signal);
   }
 
   /**

@@ -2,6 +2,7 @@ import { digestOfName, repositoryOf } from '../../../shared/docker/reference.ts'
 import type { ServiceImage } from '../../../shared/gen/shoal/v1/dispatcher.ts';
 import { type Node, NodeAvailability } from '../../../shared/gen/shoal/v1/objects.ts';
 import { takesTraffic } from '../../model/items.ts';
+import { isJoining } from '../../model/node-state.ts';
 import { imagesOfService } from '../../store/image-keys.ts';
 import type { ReadView } from '../../store/types.ts';
 
@@ -61,7 +62,7 @@ function copyTargets(view: ReadView, holders: readonly Node[], count: number): s
 
 function acceptsCopies(node: Node): boolean {
   const { images, diskPressure } = node.description ?? {};
-  return servesImages(node) && images !== undefined && !diskPressure;
+  return servesImages(node) && images !== undefined && !diskPressure && !isJoining(node);
 }
 
 /**

@@ -113,6 +113,7 @@ function emptyHost(
       hostname: '',
       diskPressure: undefined,
       overlayReach: undefined,
+      joinProblem: undefined,
       inventory: { ...description?.inventory, addresses: [] },
     },
     status: { state: NodeState.READY },

@@ -23,6 +23,7 @@ import {
   runLeaderLoop,
   type Unit,
 } from '../../model/loop.ts';
+import { isJoining } from '../../model/node-state.ts';
 import { TaskScan } from '../../model/task-scan.ts';
 import { isReady as isReadyTask } from '../../safety/availability.ts';
 import { Blockers } from '../../safety/blockers.ts';
@@ -369,7 +370,7 @@ function withNote(cluster: Cluster, note: string): Round {
 }
 
 function isReady(node: Node): boolean {
-  return node.status?.state === NodeState.READY;
+  return node.status?.state === NodeState.READY && !isJoining(node);
 }
 
 /**

@@ -7,7 +7,7 @@ import { isCordoned } from '../../../shared/maintenance/plan.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
 import { isLeaving } from '../../model/locations/home.ts';
 import { nameOf, peersOf, setOfLocation } from '../../model/locations/volume-set.ts';
-import { disruptionOf } from '../../model/node-state.ts';
+import { disruptionOf, isJoining } from '../../model/node-state.ts';
 import { WakeSignal } from '../../model/wake-signal.ts';
 import type { Change } from '../../store/types.ts';
 import { cleanUp, forgetIfRemoved } from './cleanup.ts';
@@ -55,7 +55,8 @@ export async function runLocalVolumes(deps: MoverDeps, signal: AbortSignal): Pro
       const own = store.byKey('location', 'node', change.object.id);
       const moving = store.byKey('location', 'state', 'moving');
       // A node that joins or gets a label can take a set whose constraints have kept it on a drained node.
-      const isCandidate = change.object.spec !== change.previous?.spec;
+      const isCandidate =
+        change.object.spec !== change.previous?.spec || isJoining(change.previous);
       const drained = isCandidate
         ? [...store.all('location')].filter(({ nodeId }) => isLeaving(store.get('node', nodeId)))
         : [];
@@ -118,6 +119,7 @@ function isRelevant({ object, previous, action }: Extract<Change, { table: 'node
     action !== 'update' ||
     object.spec !== previous?.spec ||
     disruptionOf(object) !== disruptionOf(previous) ||
+    isJoining(object) !== isJoining(previous) ||
     (isCordoned(object) && !sameValue(rebootInputs(object), rebootInputs(previous))) ||
     object.status?.state !== previous?.status?.state ||
     object.description?.features.length !== previous?.description?.features.length

@@ -16,6 +16,7 @@ import { rolloutOf } from '../../../shared/model/service/rollout-labels.ts';
 import { isWanted } from '../../../shared/model/service/task-state.ts';
 import { printable } from '../../../shared/text/text.ts';
 import { displayName } from '../../model/find.ts';
+import { isJoining } from '../../model/node-state.ts';
 import { filtersOf } from '../../scheduling/scheduler/filters.ts';
 import { isPending } from '../../scheduling/scheduler/mirror.ts';
 import { isOnNode, NO_USAGE } from '../../scheduling/scheduler/usage.ts';
@@ -78,7 +79,11 @@ function idleNode(node: Node): Node {
     ...node,
     spec: { ...(node.spec ?? NodeSpec.create()), availability: NodeAvailability.ACTIVE },
     status: { ...(node.status ?? NodeStatus.create()), state: NodeState.READY },
-    description: node.description && { ...node.description, diskPressure: undefined },
+    description: node.description && {
+      ...node.description,
+      diskPressure: undefined,
+      joinProblem: undefined,
+    },
     maintenance: undefined,
   };
 }
@@ -118,6 +123,7 @@ function capacityObstacle(
   const isAway = (node: Node) =>
     node.status?.state !== NodeState.READY ||
     isCordoned(node) ||
+    isJoining(node) ||
     (needsEachNode && node.spec?.availability !== NodeAvailability.ACTIVE);
   const mayChange = (node: Node) => isAway(node) || [...view.tasksOfNode(node.id)].some(isLeaving);
   if (!isFull || suitable.some(mayChange)) return undefined;

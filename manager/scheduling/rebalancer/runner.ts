@@ -9,6 +9,7 @@ import {
   type Unit,
 } from '../../model/loop.ts';
 import { MOVE_TIMEOUT_MS } from '../../model/move-timeouts.ts';
+import { isJoining } from '../../model/node-state.ts';
 import { type RebalancePolicy, rebalancePolicyOf } from '../../model/rebalance-labels.ts';
 import { TaskScan } from '../../model/task-scan.ts';
 import { updateAction } from '../../store/tables.ts';
@@ -210,6 +211,7 @@ function isNodeChange({ action, object, previous }: Extract<Change, { table: 'no
     action === 'remove' ||
     previous === undefined ||
     previous.spec !== object.spec ||
+    isJoining(previous) !== isJoining(object) ||
     previous.status?.state !== object.status?.state
   );
 }

@@ -25,6 +25,7 @@ import {
   VERSION_GATES,
 } from '../../../shared/version-gates/table.ts';
 import type { StorageView } from '../../model/claims.ts';
+import { isJoining, takesNewTasks } from '../../model/node-state.ts';
 import { isOutwardOnly } from '../../model/outward-only.ts';
 import { type AffinityRule, affinityFilter } from './affinity.ts';
 import type { Filter, NodeInfo } from './filter.ts';
@@ -108,13 +109,11 @@ const readyFilter: Filter = {
   key: 'ready',
   isStatic: true,
   changes: false,
-  passes: ({ node }) =>
-    node.status?.state === NodeState.READY &&
-    node.spec?.availability === NodeAvailability.ACTIVE &&
-    !isCordoned(node),
+  passes: ({ node }) => takesNewTasks(node),
   explain: (count) => `${nodes(count)} not available for new tasks`,
   detail: ({ node }) => {
     if (node.status?.state !== NodeState.READY) return 'not ready';
+    if (isJoining(node)) return `still joining: ${node.description?.joinProblem}`;
     if (isCordoned(node)) return 'being rebooted';
     return node.spec?.availability === NodeAvailability.DRAIN ? 'drained' : 'paused';
   },
@@ -127,7 +126,7 @@ const readyFilter: Filter = {
 const upFilter: Filter = {
   ...readyFilter,
   key: 'up',
-  passes: ({ node }) => node.status?.state === NodeState.READY,
+  passes: ({ node }) => node.status?.state === NodeState.READY && !isJoining(node),
 };
 
 const diskFilter: Filter = {

@@ -7,6 +7,7 @@ import type { TrafficMonitor } from '../../integrations/traffic/monitor.ts';
 import type { LeaderDeps } from '../../model/loop.ts';
 import { runRootRotation } from '../../nodes/ca/rotation.ts';
 import type { LeaderLiveness } from '../../nodes/dispatcher/leader-liveness.ts';
+import { runAbandonedJoins } from '../../nodes/members/joins.ts';
 import { runMembers } from '../../nodes/members/loop.ts';
 import type { Members } from '../../nodes/members/members.ts';
 import { runMesh } from '../../nodes/mesh/runner.ts';
@@ -86,6 +87,7 @@ export function leaderLoops(ports: LeaderPorts): readonly LeaderLoop[] {
         { ...ports, ...ports.certificates, log: log.with({ part: 'certificates' }) },
         signal,
       ),
+    'abandoned-joins': (signal) => runAbandonedJoins(ports, signal),
     problems: (signal) => runProblems(ports, signal),
   };
   return Object.entries(loops).map(([name, run]) => ({ name, run }));

@@ -36,6 +36,7 @@ export const ACCESS: Readonly<Record<MethodPath, readonly CallerKind[]>> = {
   '/shoal.v1.CertificateAuthority/IssueNodeCertificate': ANYONE, // Authorized by the join token.
   '/shoal.v1.CertificateAuthority/RenewNodeCertificate': NODES,
   '/shoal.v1.CertificateAuthority/RecoverNodeCertificate': ANYONE, // Authorized by a former certificate's key.
+  '/shoal.v1.CertificateAuthority/CancelJoin': NODES, // Only removes the caller itself.
 
   '/shoal.v1.Dispatcher/Session': NODES,
   '/shoal.v1.Dispatcher/PublishLogs': NODES,

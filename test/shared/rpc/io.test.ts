@@ -140,6 +140,7 @@ test.beforeEach(async (t) => {
     issueNodeCertificate: handleUnary(() => {
       throw new ShoalError('unimplemented', 'not here');
     }),
+    cancelJoin: handleUnary(() => ({})),
     renewNodeCertificate: handleUnary(() => {
       throw new ShoalError('unimplemented', 'not here');
     }),

@@ -5,6 +5,7 @@ import test from 'ava';
 import { MeshNode } from '../../../agent/network/mesh/mesh.ts';
 import { planMesh } from '../../../manager/nodes/mesh/plan.ts';
 import { MeshPhase, OverlayReach } from '../../../shared/gen/shoal/v1/objects.ts';
+import { PRIVATE_ADDRESS_LABEL, PRIVATE_NETWORK_LABEL } from '../../../shared/labels/names.ts';
 import { loadEdited } from '../mutants.ts';
 import { SeededRandom } from '../random.ts';
 import { type Machine, type Production, pairOf, World } from './world.ts';
@@ -136,6 +137,54 @@ test.serial('the route to a node has the measured MTU of its first hop', async (
   world.pathMtus.clear();
   await world.runFor(2 * REPAIR_MS);
   t.deepEqual(new Set(mtus().flat()), new Set([0, 1420]));
+});
+
+test.serial('new nodes without a path to the manager do not make it isolated', async (t) => {
+  const world = new World({ MeshNode, planMesh }, new SeededRandom(1));
+  world.setEnabled(true);
+  const [manager, a, b] = [world.join(0, true), world.join(0), world.join(0)];
+  for (const machine of [a, b]) {
+    world.change(machine, { description: { joinProblem: 'checking' } });
+    world.cuts.add(pairOf(manager, machine));
+  }
+  await world.runFor(30_000);
+  t.like(manager.mesh?.status, { problem: undefined, reach: undefined });
+  t.regex(
+    a.mesh?.joinProblem('unknown') ?? '',
+    /allow UDP port 4788 between it and 203\.0\.113\.1$/,
+  );
+  world.cuts.clear();
+  await world.runFor(REPAIR_MS);
+  t.is(a.mesh?.joinProblem('unknown'), undefined);
+});
+
+test.serial('nodes in one private network use it until their path fails', async (t) => {
+  const world = new World({ MeshNode, planMesh }, new SeededRandom(1));
+  world.setEnabled(true);
+  const [a, b, elsewhere, moved] = [
+    world.join(0, true),
+    world.join(0),
+    world.join(0),
+    world.join(0),
+  ];
+  for (const [machine, network, address, actual = address] of [
+    [a, 'one', '10.0.0.1'],
+    [b, 'one', '10.0.0.2'],
+    [elsewhere, 'two', '10.0.0.2'],
+    [moved, 'one', '10.0.0.4', '10.0.0.9'],
+  ] as const) {
+    const labels = { [PRIVATE_NETWORK_LABEL]: network, [PRIVATE_ADDRESS_LABEL]: address };
+    world.change(machine, {
+      spec: { labels },
+      description: { inventory: { addresses: [actual] } },
+    });
+  }
+  const endpoints = () => [b, elsewhere, moved].map(({ key }) => a.peers.get(key)?.endpoint);
+  await world.runFor(REPAIR_MS);
+  t.deepEqual(endpoints(), ['10.0.0.2:4788', '203.0.113.3:4788', '203.0.113.4:4788']);
+  world.cuts.add(pairOf(a, b));
+  await world.runFor(REPAIR_MS);
+  t.is(endpoints()[0], '203.0.113.2:4788');
 });
 
 const BUGS = [

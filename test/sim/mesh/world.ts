@@ -88,6 +88,13 @@ export class World {
     return machine;
   }
 
+  /** Changes the stored node of a machine. */
+  change({ id }: Machine, { spec, description }: Parameters<typeof Node.fromPartial>[0]): void {
+    const node = this.#nodes.get(id);
+    const merged = { ...node?.description, ...description };
+    this.#commit(Node.fromPartial({ ...node, spec: spec ?? node?.spec, description: merged }));
+  }
+
   /** The managers can notice the loss before or after the probes do. */
   kill(machine: Machine): void {
     machine.isAlive = false;

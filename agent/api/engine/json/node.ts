@@ -71,6 +71,7 @@ export function nodeJson(node: Node, tls?: ClusterTls) {
   const pressure = node.status?.state === NodeState.READY ? description?.diskPressure : undefined;
   const message =
     node.status?.message ||
+    description?.joinProblem ||
     (pressure && `disk pressure: ${pressure}`) ||
     description?.inboundProblem ||
     description?.proxyProblem;
@@ -89,6 +90,7 @@ export function nodeJson(node: Node, tls?: ClusterTls) {
       // Not in Docker's API. Disk pressure is a separate field and the node's state stays `ready`, because clients
       // compare the state with fixed values.
       ...(pressure && { DiskPressure: true }),
+      ...(description?.joinProblem && { Joining: true }),
       ...(description?.inboundProblem && { OutwardOnly: true }),
       ...(node.status?.downRule && { DownRule: node.status.downRule }),
       ...(node.mesh && { Mesh: meshJson(node.mesh, description?.mesh) }),

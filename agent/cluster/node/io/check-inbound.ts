@@ -59,7 +59,7 @@ export async function checkOverlay(
       (each) => each.status === 'fulfilled' && each.value.probedPort === port,
     );
   });
-  return isProbed ? arrived > 0 : undefined;
+  return arrived > 0 || (isProbed ? false : undefined);
 }
 
 async function ask(

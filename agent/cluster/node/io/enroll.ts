@@ -1,4 +1,4 @@
-import { messageOf, ShoalError } from '../../../../shared/errors.ts';
+import { messageOf, NodeRemovedError, ShoalError } from '../../../../shared/errors.ts';
 import {
   CertificateAuthorityService,
   type NodeCertificate,
@@ -6,7 +6,7 @@ import {
 import { type NodeAvailability, NodeRole } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { newId } from '../../../../shared/ids.ts';
 import type { RangeSettings } from '../../../../shared/model/network/address-ranges.ts';
-import type { TlsIdentity } from '../../../../shared/pki/identity.ts';
+import { IdentityHolder, type TlsIdentity } from '../../../../shared/pki/identity.ts';
 import { checkRoot } from '../../../../shared/pki/io/trust.ts';
 import {
   createIdentity,
@@ -16,11 +16,17 @@ import {
 } from '../../../../shared/pki/io/x509.ts';
 import { parseJoinToken } from '../../../../shared/pki/join-token.ts';
 import type { Random } from '../../../../shared/random.ts';
-import { clusterRootCredentials, openChannel, unary } from '../../../../shared/rpc/io/client.ts';
+import {
+  clusterCredentials,
+  clusterRootCredentials,
+  openChannel,
+  unary,
+} from '../../../../shared/rpc/io/client.ts';
 import type { InitialIdentity } from '../membership-ports.ts';
 import { fetchRootCertificate } from './fetch-root.ts';
 
 const DEADLINE_MS = 20_000; // Docker's timeout for a join.
+const CANCEL_DEADLINE_MS = 10_000;
 
 /** Creates a new cluster's root CA and the certificate of its first manager. */
 export function createClusterIdentity(
@@ -124,4 +130,23 @@ async function enrollAt(
   } finally {
     channel.close();
   }
+}
+
+/** Asks each manager in turn to remove the node that `enroll` has created. Throws the last manager's error. */
+export async function cancelJoin(remotes: readonly string[], identity: TlsIdentity): Promise<void> {
+  let failure: unknown;
+  for (const target of remotes) {
+    const channel = openChannel(target, clusterCredentials(new IdentityHolder(identity)));
+    try {
+      const options = { deadlineMs: CANCEL_DEADLINE_MS };
+      await unary(channel, CertificateAuthorityService.cancelJoin, {}, options);
+      return;
+    } catch (error) {
+      if (error instanceof NodeRemovedError) return;
+      failure = error;
+    } finally {
+      channel.close();
+    }
+  }
+  throw failure;
 }

@@ -1,6 +1,10 @@
 import { type Clock, sleep } from '../../../../shared/clock.ts';
 import { isShoalError } from '../../../../shared/errors.ts';
-import { ControlService, ListRequest } from '../../../../shared/gen/shoal/v1/control.ts';
+import {
+  ControlService,
+  GetRequest,
+  ListRequest,
+} from '../../../../shared/gen/shoal/v1/control.ts';
 import { NodeRole } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { PeerService } from '../../../../shared/gen/shoal/v1/peer.ts';
 import { acceptsConnections } from '../../../../shared/io/unix-socket.ts';
@@ -97,6 +101,12 @@ export function localManager(options: {
         }
       }
       return { reachable, unreachable, isDemoted };
+    },
+    async isVoter(signal) {
+      const request = GetRequest.fromPartial({ kind: 'node', id: start.nodeId });
+      const options = { signal, deadlineMs: CALL_TIMEOUT_MS };
+      const { kind } = (await unary(channel, ControlService.get, request, options)).object ?? {};
+      return kind?.$case === 'node' && kind.value.managerStatus?.reachable === true;
     },
     backup: (signal) => serverStream(channel, ControlService.backup, {}, { signal }),
     async resign(signal) {

@@ -28,6 +28,7 @@ import { bootId } from '../../../containers/runtime/io/boot-id.ts';
 import { BlobStore } from '../../../containers/shipped/io/blob-store.ts';
 import { PackageStore } from '../../../host/packages/io/package-store.ts';
 import { outdatedProcesses } from '../../../host/process/io/outdated-processes.ts';
+import { cpuDemandMs } from '../../../host/process/io/cpu-demand.ts';
 import type { PeerSignature } from '../../../image/peers/types.ts';
 import type { ImageTrust } from '../../../image/trust/image-trust.ts';
 import { ListenerFollower } from '../../../network/host-listeners/follow.ts';
@@ -48,6 +49,7 @@ import { HostCsi } from '../../volumes/csi/io/host-csi.ts';
 import { pluginEndpoints } from '../../volumes/csi/plugin-endpoints.ts';
 import { HostReplication } from '../../volumes/replicated/io/host-replication.ts';
 import { managerCalls } from '../../volumes/replicated/io/managers.ts';
+import { Admission } from '../admission.ts';
 import { ClusterMember } from '../cluster-member.ts';
 import { InboundMonitor } from '../inbound.ts';
 import { MoveImages } from '../move-images.ts';
@@ -235,6 +237,8 @@ export async function startMember(
       };
       return checkOverlay(remotes(), identity, own, signal);
     },
+    needsOverlayProbe: (): boolean => admission?.needsOverlayProbe ?? false,
+    dataPathPort: () => member.record.dataPathPort || DATA_PATH_PORT,
     wasUnreachable: record.isUnreachable ?? false,
     mesh: () => dataPlane.mesh?.status,
     isMeshStarting: () => dataPlane.mesh !== undefined && !dataPlane.mesh.status?.report.phase,
@@ -242,6 +246,16 @@ export async function startMember(
     clock,
     log,
   });
+  const admission: Admission | undefined = record.isJoining
+    ? new Admission({
+        mesh: () => dataPlane.mesh,
+        inbound,
+        raftPort: flags.raftPort,
+        onChange: () => session.describe(description()),
+        clock,
+        log,
+      })
+    : undefined;
   const replication = new HostReplication({
     nodeId: record.nodeId,
     tunnelRange: ranges.replication,
@@ -279,6 +293,7 @@ export async function startMember(
       plugins,
       listeningPorts: listeners,
       listeners: hostListeners.current && { sockets: hostListeners.current, areGuarded },
+      joinProblem: admission?.problem,
       inboundProblem: inbound.problem,
       overlayReach: inbound.overlayReach,
       mesh: inbound.meshReport,
@@ -478,6 +493,8 @@ export async function startMember(
       ]);
     },
     inbound,
+    admission,
+    ownDemandMs: () => cpuDemandMs(process.pid),
     meshPeers: () => dataPlane.mesh?.peers(),
     clusterVolumeNames: (names) => clusterVolumeNames(directory.targets(), identity, names),
     servicesOfVolume: (name) => servicesOfVolume(directory.targets(), identity, name),

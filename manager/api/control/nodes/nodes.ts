@@ -216,7 +216,8 @@ function orphanAction(task: Task, nowMs: number): StoreAction {
 
 /**
  * Adds the leader and reachability flags, which come from Raft and are not stored. A follower only communicates with
- * the leader, so it reports another manager as reachable if that manager's node is READY.
+ * the leader, so it reports another manager as reachable if that manager's node is READY. A manager that has no vote
+ * yet is never reachable.
  */
 export function withManagerState(node: Node, status: ConsensusStatus): Node {
   const { managerStatus } = node;
@@ -224,7 +225,7 @@ export function withManagerState(node: Node, status: ConsensusStatus): Node {
   const leader = managerStatus.raftId !== '' && managerStatus.raftId === status.leaderRaftId;
   const member = status.members.find((one) => one.member.raftId === managerStatus.raftId);
   const active = member?.active ?? false;
-  const reachable =
-    leader || active || (!status.isLeader && node.status?.state === NodeState.READY);
+  const isHeard = active || (!status.isLeader && node.status?.state === NodeState.READY);
+  const reachable = leader || (isHeard && member?.learner !== true);
   return { ...node, managerStatus: { ...managerStatus, leader, reachable } };
 }

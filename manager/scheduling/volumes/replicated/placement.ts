@@ -5,6 +5,7 @@ import { type Node, NodeAvailability, NodeState } from '../../../../shared/gen/s
 import type { VolumeSpec } from '../../../../shared/gen/shoal/v1/storage.ts';
 import { activeMeshAddress } from '../../../../shared/model/network/mesh.ts';
 import { isWithin } from '../../../model/claims.ts';
+import { isJoining } from '../../../model/node-state.ts';
 import type { ReadView } from '../../../store/types.ts';
 
 const ZONE_LABEL = 'zone';
@@ -14,7 +15,7 @@ export type Needs = Readonly<{ spec: VolumeSpec; sizeBytes: number; encrypted: b
 /** Returns why a node cannot get a new copy, or undefined if it can. */
 export function copyRefusal(view: ReadView, node: Node, needs: Needs): string | undefined {
   const support = node.description?.storage?.replication;
-  if (node.status?.state !== NodeState.READY || addressOf(node) === '')
+  if (node.status?.state !== NodeState.READY || isJoining(node) || addressOf(node) === '')
     return 'the node is not ready';
   if (node.spec?.availability !== NodeAvailability.ACTIVE) return 'the node is paused or drained';
   if (support === undefined) return 'the node does not support replicated volumes: upgrade it';

@@ -25,5 +25,11 @@ export function caHandlers(methods: Methods, authority: CertificateAuthority) {
         authority.recover(request, signal),
       ),
     ),
+    cancelJoin: handleUnary(
+      methods.onLeader(service.cancelJoin, async (_request, signal, { nodeId }) => {
+        await authority.cancelJoin(nodeId, signal);
+        return {};
+      }),
+    ),
   } satisfies Parameters<typeof RpcServer.prototype.serve<typeof service>>[1];
 }

@@ -18,6 +18,12 @@ import {
 import { ManagerPeer } from "./dispatcher.ts";
 import { AddressRangeSettings, NodeAvailability, NodeRole } from "./objects.ts";
 
+export interface CancelJoinRequest {
+}
+
+export interface CancelJoinResponse {
+}
+
 export interface GetRootCertificateRequest {
 }
 
@@ -57,6 +63,92 @@ export interface NodeCertificate {
   managers: ManagerPeer[];
   addressRanges?: AddressRangeSettings | undefined;
 }
+
+function createBaseCancelJoinRequest(): CancelJoinRequest {
+  return {};
+}
+
+export const CancelJoinRequest: MessageFns<CancelJoinRequest> = {
+  encode(_: CancelJoinRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): CancelJoinRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseCancelJoinRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<CancelJoinRequest>): CancelJoinRequest {
+    return CancelJoinRequest.fromPartial(base ?? {});
+  },
+  fromPartial(_: DeepPartial<CancelJoinRequest>): CancelJoinRequest {
+    const message = createBaseCancelJoinRequest();
+    return message;
+  },
+};
+
+function createBaseCancelJoinResponse(): CancelJoinResponse {
+  return {};
+}
+
+export const CancelJoinResponse: MessageFns<CancelJoinResponse> = {
+  encode(_: CancelJoinResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): CancelJoinResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseCancelJoinResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<CancelJoinResponse>): CancelJoinResponse {
+    return CancelJoinResponse.fromPartial(base ?? {});
+  },
+  fromPartial(_: DeepPartial<CancelJoinResponse>): CancelJoinResponse {
+    const message = createBaseCancelJoinResponse();
+    return message;
+  },
+};
 
 function createBaseGetRootCertificateRequest(): GetRootCertificateRequest {
   return {};
@@ -565,6 +657,16 @@ export const CertificateAuthorityService = {
     responseSerialize: (value: NodeCertificate): Buffer => Buffer.from(NodeCertificate.encode(value).finish()),
     responseDeserialize: (value: Buffer): NodeCertificate => NodeCertificate.decode(value),
   },
+  /** Removes the calling node after its join has failed. It is rejected once the node has been admitted. */
+  cancelJoin: {
+    path: "/shoal.v1.CertificateAuthority/CancelJoin" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: CancelJoinRequest): Buffer => Buffer.from(CancelJoinRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): CancelJoinRequest => CancelJoinRequest.decode(value),
+    responseSerialize: (value: CancelJoinResponse): Buffer => Buffer.from(CancelJoinResponse.encode(value).finish()),
+    responseDeserialize: (value: Buffer): CancelJoinResponse => CancelJoinResponse.decode(value),
+  },
 } as const;
 
 export interface CertificateAuthorityServer extends UntypedServiceImplementation {
@@ -577,6 +679,8 @@ export interface CertificateAuthorityServer extends UntypedServiceImplementation
    * with that certificate's key, which must be the key that the cluster has recorded for it.
    */
   recoverNodeCertificate: handleUnaryCall<RecoverNodeCertificateRequest, NodeCertificate>;
+  /** Removes the calling node after its join has failed. It is rejected once the node has been admitted. */
+  cancelJoin: handleUnaryCall<CancelJoinRequest, CancelJoinResponse>;
 }
 
 export interface CertificateAuthorityClient extends Client {
@@ -644,6 +748,22 @@ export interface CertificateAuthorityClient extends Client {
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: NodeCertificate) => void,
+  ): ClientUnaryCall;
+  /** Removes the calling node after its join has failed. It is rejected once the node has been admitted. */
+  cancelJoin(
+    request: CancelJoinRequest,
+    callback: (error: ServiceError | null, response: CancelJoinResponse) => void,
+  ): ClientUnaryCall;
+  cancelJoin(
+    request: CancelJoinRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: CancelJoinResponse) => void,
+  ): ClientUnaryCall;
+  cancelJoin(
+    request: CancelJoinRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: CancelJoinResponse) => void,
   ): ClientUnaryCall;
 }
 

@@ -372,7 +372,15 @@ export interface SessionUpdate {
     | boolean
     | undefined;
   /** True if the node is a manager and ClusterSpec.token_api is set. */
-  servesTokenApi?: boolean | undefined;
+  servesTokenApi?:
+    | boolean
+    | undefined;
+  /** True until the managers have stored a description of the node without a `join_problem`. */
+  isJoining?:
+    | boolean
+    | undefined;
+  /** ClusterSpec.mesh. */
+  hasMesh?: boolean | undefined;
 }
 
 /**
@@ -626,7 +634,16 @@ export interface MeshHost {
   /** Whether the node forwards traffic between nodes that have no direct path. */
   isRelay: boolean;
   isDown: boolean;
-  subnet?: string | undefined;
+  subnet?:
+    | string
+    | undefined;
+  /** True until the node is admitted. A missing path to such a node is no fault of the other end. */
+  isJoining?:
+    | boolean
+    | undefined;
+  /** Nodes with the same `private_network` send to each other's `private_endpoint`. */
+  privateNetwork?: string | undefined;
+  privateEndpoint?: string | undefined;
 }
 
 export interface LogSubscriptionChange {
@@ -3474,6 +3491,8 @@ function createBaseSessionUpdate(): SessionUpdate {
     unreachableNodeIds: [],
     isUpgrading: undefined,
     servesTokenApi: undefined,
+    isJoining: undefined,
+    hasMesh: undefined,
   };
 }
 
@@ -3526,6 +3545,12 @@ export const SessionUpdate: MessageFns<SessionUpdate> = {
     }
     if (message.servesTokenApi !== undefined) {
       writer.uint32(288).bool(message.servesTokenApi);
+    }
+    if (message.isJoining !== undefined) {
+      writer.uint32(720).bool(message.isJoining);
+    }
+    if (message.hasMesh !== undefined) {
+      writer.uint32(728).bool(message.hasMesh);
     }
     return writer;
   },
@@ -3671,6 +3696,22 @@ export const SessionUpdate: MessageFns<SessionUpdate> = {
             message.servesTokenApi = reader.bool();
             continue;
           }
+          case 90: {
+            if (tag !== 720) {
+              break;
+            }
+
+            message.isJoining = reader.bool();
+            continue;
+          }
+          case 91: {
+            if (tag !== 728) {
+              break;
+            }
+
+            message.hasMesh = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -3708,6 +3749,8 @@ export const SessionUpdate: MessageFns<SessionUpdate> = {
     message.unreachableNodeIds = object.unreachableNodeIds?.map((e) => e) || [];
     message.isUpgrading = object.isUpgrading ?? undefined;
     message.servesTokenApi = object.servesTokenApi ?? undefined;
+    message.isJoining = object.isJoining ?? undefined;
+    message.hasMesh = object.hasMesh ?? undefined;
     return message;
   },
 };
@@ -5461,7 +5504,19 @@ export const Host: MessageFns<Host> = {
 };
 
 function createBaseMeshHost(): MeshHost {
-  return { number: 0, phase: 0, blocked: [], key: "", endpoint: "", isRelay: false, isDown: false, subnet: undefined };
+  return {
+    number: 0,
+    phase: 0,
+    blocked: [],
+    key: "",
+    endpoint: "",
+    isRelay: false,
+    isDown: false,
+    subnet: undefined,
+    isJoining: undefined,
+    privateNetwork: undefined,
+    privateEndpoint: undefined,
+  };
 }
 
 export const MeshHost: MessageFns<MeshHost> = {
@@ -5493,6 +5548,15 @@ export const MeshHost: MessageFns<MeshHost> = {
     }
     if (message.subnet !== undefined) {
       writer.uint32(82).string(message.subnet);
+    }
+    if (message.isJoining !== undefined) {
+      writer.uint32(160).bool(message.isJoining);
+    }
+    if (message.privateNetwork !== undefined) {
+      writer.uint32(170).string(message.privateNetwork);
+    }
+    if (message.privateEndpoint !== undefined) {
+      writer.uint32(178).string(message.privateEndpoint);
     }
     return writer;
   },
@@ -5584,6 +5648,30 @@ export const MeshHost: MessageFns<MeshHost> = {
             message.subnet = reader.string();
             continue;
           }
+          case 20: {
+            if (tag !== 160) {
+              break;
+            }
+
+            message.isJoining = reader.bool();
+            continue;
+          }
+          case 21: {
+            if (tag !== 170) {
+              break;
+            }
+
+            message.privateNetwork = reader.string();
+            continue;
+          }
+          case 22: {
+            if (tag !== 178) {
+              break;
+            }
+
+            message.privateEndpoint = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -5609,6 +5697,9 @@ export const MeshHost: MessageFns<MeshHost> = {
     message.isRelay = object.isRelay ?? false;
     message.isDown = object.isDown ?? false;
     message.subnet = object.subnet ?? undefined;
+    message.isJoining = object.isJoining ?? undefined;
+    message.privateNetwork = object.privateNetwork ?? undefined;
+    message.privateEndpoint = object.privateEndpoint ?? undefined;
     return message;
   },
 };

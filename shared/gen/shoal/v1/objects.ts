@@ -934,7 +934,11 @@ export interface NodeDescription {
     | string
     | undefined;
   /** Absent before version 0.3.0. */
-  maintenance?: MaintenanceReport | undefined;
+  maintenance?:
+    | MaintenanceReport
+    | undefined;
+  /** Why a new node is not admitted yet. While it is set, the node receives no tasks. Absent before version 0.4.0. */
+  joinProblem?: string | undefined;
 }
 
 export interface NodeDescription_EngineLabelsEntry {
@@ -8695,6 +8699,7 @@ function createBaseNodeDescription(): NodeDescription {
     mesh: undefined,
     addressCollision: undefined,
     maintenance: undefined,
+    joinProblem: undefined,
   };
 }
 
@@ -8792,6 +8797,9 @@ export const NodeDescription: MessageFns<NodeDescription> = {
     }
     if (message.maintenance !== undefined) {
       MaintenanceReport.encode(message.maintenance, writer.uint32(562).fork()).join();
+    }
+    if (message.joinProblem !== undefined) {
+      writer.uint32(722).string(message.joinProblem);
     }
     return writer;
   },
@@ -9060,6 +9068,14 @@ export const NodeDescription: MessageFns<NodeDescription> = {
             message.maintenance = MaintenanceReport.decode(reader, reader.uint32());
             continue;
           }
+          case 90: {
+            if (tag !== 722) {
+              break;
+            }
+
+            message.joinProblem = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -9134,6 +9150,7 @@ export const NodeDescription: MessageFns<NodeDescription> = {
     message.maintenance = (object.maintenance !== undefined && object.maintenance !== null)
       ? MaintenanceReport.fromPartial(object.maintenance)
       : undefined;
+    message.joinProblem = object.joinProblem ?? undefined;
     return message;
   },
 };

@@ -99,6 +99,7 @@ function sideOf(written: Role, certificate: Role) {
     }),
     serviceImages: partialFake({ run: async () => undefined, disconnected: () => undefined }),
     followHost: async () => undefined,
+    admission: undefined,
     inbound: partialFake({ run: async () => undefined }),
     guests: { setAttachments: () => undefined, leave: () => undefined },
     volumes: {

@@ -143,3 +143,27 @@ test('the port that an enforced mesh closes is tested again when the mesh is swi
   await until('the check', async () => monitor.meshReport?.underlayProblem === undefined);
   t.deepEqual(asked, [MeshPhase.SENDING]);
 });
+
+test('a new node with a closed data path port is outward only until a probe arrives', async (t) => {
+  const clock = new ManualClock();
+  const host = { isNew: true, isOpen: false };
+  const monitor = new InboundMonitor({
+    own: { address: '10.0.5.3', port: 7947 },
+    ask: async () => true,
+    probeOverlay: async () => host.isOpen,
+    needsOverlayProbe: () => host.isNew,
+    wasUnreachable: false,
+    onChange: () => undefined,
+    clock,
+    log: silentLog,
+  });
+  void monitor.run(new AbortController().signal);
+  await monitor.checked;
+  host.isNew = false;
+  await clock.advance(3_000);
+  t.is(monitor.overlayReach, SUSPECT);
+  t.regex(monitor.problem ?? '', /UDP port 4789/);
+  host.isOpen = true;
+  await clock.advance(3_000);
+  t.deepEqual([monitor.overlayReach, monitor.problem], [undefined, undefined]);
+});

@@ -61,12 +61,16 @@ function newNode(member: Partial<Member> = {}, more: Partial<MembershipDeps> = {
       throw new Error('founds a cluster');
     },
     enroll: does('enroll', { ...RECORD, identity: partialFake<TlsIdentity>({}) }),
+    cancelJoin: does('cancel join'),
     stopManager: does('end manager'),
     removeTasks: does('end tasks'),
     startMember: does(
       'start',
       partialFake<Member>({
         demandMs: () => 0,
+        admitted: async () => undefined,
+        joinProblem: () => undefined,
+        resign: does('resign'),
         inboundProblem: async () => undefined,
         tearDown: does('tear down'),
         ...member,
@@ -164,7 +168,45 @@ test('a join that times out points to the log and is rolled back', async (t) => 
   for (let i = 0; i < 20; i++) await new Promise((resolve) => setImmediate(resolve));
   await clock.advance(30_000);
   await t.throwsAsync(join, { message: /are not ready after 30 s: see the shoald log/ });
-  t.deepEqual(done.slice(-2), ['tear down', 'clear']);
+  t.deepEqual(done.slice(-3), ['tear down', 'clear', 'cancel join']);
+});
+
+/** Joins with a role, and lets the admission time out. */
+async function joinWithoutPaths(role: NodeRecord['role'], more: Partial<MembershipDeps> = {}) {
+  const member = {
+    record: RECORD,
+    ready: async () => undefined,
+    admitted: (by: AbortSignal) =>
+      new Promise<void>((_, reject) => by.addEventListener('abort', () => reject(by.reason))),
+    joinProblem: () => 'allow UDP port 4788',
+    managers: () => [],
+    warnings: () => [],
+    rebootProblem: () => undefined,
+  };
+  const enroll = async () => ({ ...RECORD, role, identity: partialFake<TlsIdentity>({}) });
+  const { node, done, clock } = newNode(member, { enroll, ...more });
+  const result = node.join(JOIN, signal).catch((error: Error) => `failed: ${error.message}`);
+  for (let i = 0; i < 20; i++) await new Promise((resolve) => setImmediate(resolve));
+  await clock.advance(30_000);
+  return { result: await result, done, state: node.localStatus().localState };
+}
+
+test('a manager without paths names the port, and leaves no entry', async (t) => {
+  const { result, done, state } = await joinWithoutPaths('manager');
+  t.is(result, 'failed: cannot join as a manager: allow UDP port 4788');
+  t.deepEqual(done.slice(-4), ['resign', 'tear down', 'clear', 'cancel join']);
+  t.is(state, 'inactive');
+});
+
+test('a worker without paths stays in the cluster with a warning', async (t) => {
+  const { result, state } = await joinWithoutPaths('worker');
+  t.deepEqual([result, state], ['this node receives no tasks yet: allow UDP port 4788', 'active']);
+});
+
+test('a failed join names the entry that older managers keep', async (t) => {
+  const cancelJoin = () => Promise.reject(new Error('unimplemented'));
+  const { result } = await joinWithoutPaths('manager', { cancelJoin });
+  t.regex(result ?? '', /port 4788\. .*"docker node rm n{25}"/);
 });
 
 const QUORUM = { reachable: 3, unreachable: 0, isDemoted: false };

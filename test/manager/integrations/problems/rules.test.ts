@@ -173,6 +173,7 @@ const ROWS: readonly (readonly [title: string, objects: Objects, afterMs: number
   ['a nearly full disk', { node: [host({ diskWarning: 'nearly full' })] }, 2_000, /^disk-nearly-full warning: nearly full$/],
   ['an address range that overlaps a route', { node: [host({ addressCollision: 'overlaps' })] }, 2 * MINUTE, /^address-collision warning: overlaps$/],
   ['a node behind a firewall', { node: [host({ inboundProblem: 'not reachable' })] }, MINUTE, /^node-unreachable warning: not reachable$/],
+  ['a new node without paths', { node: [host({ joinProblem: 'allow UDP port 4788', inboundProblem: 'not reachable' })] }, MINUTE, /^join-incomplete warning: allow UDP port 4788$/],
   ['a relayed path of the mesh', { node: [meshed('a', 1, [2]), meshed('b', 2, []), meshed('m', 3, [], { managerStatus: {} })] }, HOUR, NONE],
   ['a path of the mesh without a relay', { node: [meshed('a', 1, [2]), meshed('b', 2, [3]), meshed('m', 3, [], { managerStatus: {} })] }, HOUR, /^mesh-path-failing .*leads to b\nmesh-path-failing .*leads to m$/],
   ['a forgotten plan', cluster({ maintenance: { plan: { state: 'paused', spec: { kind: 'reboot' } } } }), 2 * HOUR, /^maintenance-stalled .*reboot is still paused$/],

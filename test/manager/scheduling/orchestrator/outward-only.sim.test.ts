@@ -168,3 +168,28 @@ for (const [what, spec, count, restartsThere] of [
     await cluster.stopLeading();
   });
 }
+
+test('a node gets no task, and attracts none from an unreachable node, until it is admitted', async (t) => {
+  const { cluster, other, create, setReach, spread } = await start();
+  const setProblem = (joinProblem?: string) =>
+    cluster.changeNode(other, (node) => ({
+      ...node,
+      description: NodeDescription.fromPartial({ ...node.description, joinProblem }),
+    }));
+  await setProblem('no path');
+  const site = await create(PUBLISHED);
+  const everywhere = await create({ mode: { $case: 'global', value: {} } });
+  t.deepEqual(await spread(site), [2, 0]);
+  await setReach(UNREACHABLE);
+  t.deepEqual(
+    [await spread(site), await spread(everywhere)],
+    [
+      [2, 0],
+      [1, 0],
+    ],
+  );
+  await setReach(undefined);
+  await setProblem(undefined);
+  t.deepEqual(await spread(everywhere), [1, 1]);
+  await cluster.stopLeading();
+});

@@ -28,6 +28,7 @@ const EXPECTED: Readonly<Record<string, string>> = {
   'CertificateAuthority/IssueNodeCertificate': '      yes yes yes yes',
   'CertificateAuthority/RenewNodeCertificate': '      no  yes yes yes',
   'CertificateAuthority/RecoverNodeCertificate': '    yes yes yes yes',
+  'CertificateAuthority/CancelJoin': '                no  yes yes yes',
   'Dispatcher/Session': '                             no  yes yes yes',
   'Dispatcher/PublishLogs': '                         no  yes yes yes',
   'Dispatcher/AttachNetwork': '                       no  yes yes yes',

@@ -153,6 +153,12 @@ test('nodes are returned with their leader and reachability status', async (t) =
   const heard = members(['1', 'm1', true], ['2', 'm2', true], ['3', 'm3', false]);
   consensus.setStatus({ isLeader: false, members: heard });
   t.deepEqual((await shown())[2], [false, true]);
+  const learners = heard.map((one) => ({ ...one, learner: one.member.raftId !== '1' }));
+  consensus.setStatus({ members: learners });
+  t.deepEqual((await shown()).slice(1), [
+    [false, false],
+    [false, false],
+  ]);
 });
 
 test('a node update is out of sequence only after a change to its spec', async (t) => {
