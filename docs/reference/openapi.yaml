@@ -8204,6 +8204,9 @@ components:
             DiskPressure:
               description: True if the node receives no new tasks because of disk pressure.
               type: boolean
+            Joining:
+              description: True if a new node receives no tasks, because its paths do not work yet.
+              type: boolean
             OutwardOnly:
               description: True if the node can only connect outward, for example behind NAT.
               type: boolean
