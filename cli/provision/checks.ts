@@ -63,9 +63,11 @@ export function checkServer(
   const access = [...sudo(facts), ...version(facts)];
   const foreign = isMember(facts) ? membership(facts, intent) : [];
   if (foreign.length > 0) return [...access, ...foreign];
+  // A user without root cannot ask shoald, so an installed Shoal counts as running.
+  const isRunning = facts.isRoot ? facts.membership !== undefined : facts.shoal === 'installed';
   const basic = [
     ...access,
-    ...(facts.membership === undefined ? [...distribution(facts), ...architecture(facts)] : []),
+    ...(isRunning ? [] : [...distribution(facts), ...architecture(facts)]),
     ...clock(facts),
     ...disk(facts),
   ];
