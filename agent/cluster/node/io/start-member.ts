@@ -27,8 +27,8 @@ import { cgroupMounts } from '../../../containers/runtime/cgroups/io/cgroup-file
 import { bootId } from '../../../containers/runtime/io/boot-id.ts';
 import { BlobStore } from '../../../containers/shipped/io/blob-store.ts';
 import { PackageStore } from '../../../host/packages/io/package-store.ts';
-import { outdatedProcesses } from '../../../host/process/io/outdated-processes.ts';
 import { cpuDemandMs } from '../../../host/process/io/cpu-demand.ts';
+import { outdatedProcesses } from '../../../host/process/io/outdated-processes.ts';
 import type { PeerSignature } from '../../../image/peers/types.ts';
 import type { ImageTrust } from '../../../image/trust/image-trust.ts';
 import { ListenerFollower } from '../../../network/host-listeners/follow.ts';
