@@ -21,10 +21,10 @@ import { install, needsPackage, type SetupOptions } from './install.ts';
 import { examine, updateNode, warnAboutQuorum } from './nodes.ts';
 import { preparePackages } from './packages.ts';
 import { withCheckedServers } from './preflight.ts';
-import { nameOf, report, type Server } from './server.ts';
-import { type PrivateMember, testPaths } from './test-paths.ts';
 import { offerReplacements, type Replacements, replaceNodes } from './replace.ts';
+import { nameOf, report, type Server } from './server.ts';
 import { rememberServer, sharedAddress, warnAboutOtherContexts } from './stored-addresses.ts';
+import { type PrivateMember, testPaths } from './test-paths.ts';
 
 export type AddOptions = SetupOptions &
   Readonly<{

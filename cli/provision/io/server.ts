@@ -55,8 +55,6 @@ export async function inspect(
   return { target, shell, facts, dialed, advertise };
 }
 
-}
-
 /** Calls the server's Engine API as root. The body is sent on standard input, so it can contain a token. */
 export async function callApi<T>({ shell }: Server, path: string, body?: unknown): Promise<T> {
   const request = apiRequest({
