@@ -46,7 +46,7 @@ const SYNCHRONOUS = [
   'agent/containers/volume/io/volume-copies.ts',
   'agent/host/disk/io/{digest-store,disk-space}.ts',
   'agent/host/kernel/io/modules.ts',
-  'agent/host/process/io/{cpu-demand,processes,supervisor}.ts',
+  'agent/host/process/io/{cpu-demand,outdated-processes,processes,supervisor}.ts',
   'agent/image/io/trust.ts',
   'agent/network/dns/io/{dns-redirect,dns-resolvers}.ts',
   'agent/network/host-managers/io/exclude-links.ts',
