@@ -1,6 +1,6 @@
 // Deploys a stack again and again to one node with a 2 GiB disk, each time with a new layer and new shipped files.
 // Fails if a deployment fails, if the node gets disk pressure, if its use still grows, or if a rollback has lost its data.
-// Requires root and about ten minutes.
+// Requires root and up to 15 minutes.
 // Arguments: the number of deployments (default 100), and the MiB of each layer (56) and of the shipped files (4).
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
