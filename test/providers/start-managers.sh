@@ -27,6 +27,7 @@ cat >$root/etc/bus.conf <<END
 </busconfig>
 END
 printf '[Match]\nName=eth0\n[Network]\nAddress=%s/24\nIPv6AcceptRA=no\n' "$address" >/run/systemd/network/10-eth0.network
+printf '[Match]\nName=lo\n[Network]\nKeepConfiguration=yes\n' >/run/systemd/network/10-lo.network
 printf '[Match]\nName=*\n[Network]\nLinkLocalAddressing=no\nIPv6AcceptRA=no\n' >/run/systemd/network/90-all.network
 printf '[main]\nplugins=keyfile\ndns=none\nno-auto-default=*\nauth-polkit=false\n[keyfile]\nunmanaged-devices=interface-name:eth0\n' \
   >$root/etc/NetworkManager/NetworkManager.conf
