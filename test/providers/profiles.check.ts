@@ -146,6 +146,21 @@ async function checkDoctor(): Promise<string> {
   return (await Promise.all(reports))[0] ?? '';
 }
 
+/** Blocks the mesh first at the provider and then on h1, and checks that the doctor of h1 distinguishes the two. */
+async function checkDiagnosis(): Promise<void> {
+  const host = cluster.host(1);
+  const untilReported = (finding: RegExp) =>
+    until(`the finding ${finding}`, async () =>
+      finding.test((await cluster.api(host, 'GET', '/doctor')).text),
+    );
+  await sh(machine('cloud'), 'nft insert rule ip cloud transit udp dport 4788 drop');
+  await untilReported(
+    /UDP port 4788 of h2 leave this host and none return.*your provider's firewall/,
+  );
+  await sh(host, 'iptables -A OUTPUT -p udp --dport 4788 -j REJECT');
+  await untilReported(/a rule on this host blocks outbound UDP port 4788 to h2/);
+}
+
 for (const [name, profile] of Object.entries(PROFILES)) {
   test.serial(`${name}: the README's site works, also after a reboot`, async (t) => {
     t.teardown(() => cluster.down());
@@ -202,5 +217,6 @@ for (const [name, profile] of Object.entries(PROFILES)) {
     await checkTransfers(t, laptop);
     await checkEgress(t);
     t.log(await until('a status without problems', () => laptop.ok(STATUS)));
+    if (profile.initFlag !== undefined) await checkDiagnosis();
   });
 }
