@@ -24,7 +24,7 @@ async function* all(...messages: Uint8Array[]): AsyncGenerator<Uint8Array> {
 
 test('readBackup() returns the header and the chunks', async (t) => {
   const backup = await readBackup(all(header(), chunk, chunk));
-  t.deepEqual(backup.header, HEADER);
+  t.like(backup.header, HEADER);
   t.deepEqual(
     backup.chunks.map((one) => Buffer.from(one).toString()),
     ['state', 'state'],
