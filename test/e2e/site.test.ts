@@ -205,9 +205,11 @@ test.serial('a node whose firewall blocks only port 7947 still gets tasks', asyn
     host,
     `/usr/sbin/nft add table inet site; /usr/sbin/nft 'add chain inet site in ${chain}'`,
   );
-  const faults = await faultsOf(host);
-  t.regex(faults, /^inbound: node h2 can only connect outward/m);
-  t.regex(faults, /^firewall: a rule on this host blocks inbound TCP port 7947$/m);
+  t.regex(await faultsOf(host), /^inbound: node h2 can only connect outward/m);
+  // The doctor can share a periodic check whose connection precedes its packet counters.
+  await until('the doctor to name the local rule', async () =>
+    /^firewall: a rule on this host blocks inbound TCP port 7947$/m.test(await faultsOf(host)),
+  );
   await until('the manager to show the node', async () =>
     /h2 .*outward only/.test(await cluster.shoal(manager, 'node', 'ls')),
   );
