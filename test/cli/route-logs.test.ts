@@ -29,7 +29,7 @@ async function twoNodes(t: ExecutionContext) {
   );
   const [own, far] = [loggingNode(t), loggingNode(t)];
   Object.assign(host.accessLogs, { own: own.log, far: far.log });
-  own.request('/a', { service: 'web', atMs: START_MS, query: 'token=hunter2' });
+  own.request('/a', { service: 'web', atMs: START_MS, query: 'token=v' });
   far.request('/b', { service: 'web', atMs: START_MS + 1000, status: 502 });
   own.request('/c\n\x1b[2J', { atMs: START_MS + 2000, status: 404 });
   const address = `unix://${host.socketPath}`;
