@@ -1,6 +1,10 @@
 // Recognizes a server that is added again after it has lost its membership.
 import type { NodeJson } from '../../shared/docker/api/swarm.ts';
-import { POOL_HOST_LABEL, SSH_ADDRESS_LABEL } from '../../shared/labels/names.ts';
+import {
+  POOL_HOST_LABEL,
+  PRIVATE_ADDRESS_LABEL,
+  SSH_ADDRESS_LABEL,
+} from '../../shared/labels/names.ts';
 import { isPublic } from './address.ts';
 
 export type AddedServer = Readonly<{
@@ -13,7 +17,7 @@ export type AddedServer = Readonly<{
 }>;
 
 /** Labels that describe how one installation was set up. */
-const INSTALLATION_LABELS = [SSH_ADDRESS_LABEL, POOL_HOST_LABEL, 'shoal.private-address'];
+const INSTALLATION_LABELS = [SSH_ADDRESS_LABEL, POOL_HOST_LABEL, PRIVATE_ADDRESS_LABEL];
 
 const serverOf = (address: string) => address.replace(/^ssh:\/\/(.*@)?/, '');
 
