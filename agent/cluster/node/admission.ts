@@ -58,6 +58,11 @@ export class Admission {
     return this.#hasPaths;
   }
 
+  /** True while the checks of the paths have a result, and it is a failure. */
+  get isBlocked(): boolean {
+    return !this.#hasPaths && this.#problem !== CHECKING;
+  }
+
   /** True until the node is admitted and the managers have recorded that. */
   get isPending(): boolean {
     return this.#problem !== undefined || this.#update?.isJoining === true;

@@ -281,7 +281,9 @@ export class ClusterMember implements Member {
   }
 
   demandMs(): number {
-    const ownMs = this.#record.isJoining ? this.#deps.ownDemandMs() : 0;
+    // A blocked node only repeats its probes, which on a busy host would look like work and extend the wait.
+    const isStarting = this.#record.isJoining && !this.#deps.admission?.isBlocked;
+    const ownMs = isStarting ? this.#deps.ownDemandMs() : 0;
     return ownMs + (this.#manager?.demandMs() ?? 0);
   }
 

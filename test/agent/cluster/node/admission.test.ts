@@ -63,15 +63,18 @@ test('with the mesh, a manager starts only once it has a path, and is admitted o
   host.finishCheck();
   await pass();
   t.regex(admission.problem ?? '', /checking/);
+  t.false(admission.isBlocked);
   host.mesh = meshWith('allow UDP port 4788');
   await pass();
   t.is(admission.problem, 'allow UDP port 4788');
+  t.true(admission.isBlocked);
   t.deepEqual(done, ['check']);
 
   host.mesh = meshWith(undefined);
   await pass();
   t.regex(admission.problem ?? '', /no vote yet.* TCP port 7946/);
   t.deepEqual(done, ['check', 'take role']);
+  t.false(admission.isBlocked);
 
   host.isVoter = true;
   await pass();
