@@ -44,3 +44,9 @@ for (const [title, peers, isHealthy] of [
 test('healthProblem() needs no paths on a node without mesh peers', (t) => {
   t.is(healthProblem([], false), undefined);
 });
+
+test("healthProblem() rejects a problem of the node, but not of a service's data", (t) => {
+  const problemIn = (Check: string) => [{ Check, Level: 'problem', Text: '', Remedy: '' }];
+  t.is(healthProblem(problemIn('data'), false), undefined);
+  t.is(healthProblem(problemIn('disk'), false), 'shoal doctor found a problem');
+});
