@@ -4,7 +4,14 @@ import { withFirewallFindings } from './firewall-findings.ts';
 import { kernelFindings } from './kernel-findings.ts';
 import { libraryFindings } from './library-findings.ts';
 import { networkFindings } from './network-findings.ts';
-import type { ClusterNode, Finding, HostCheck, OverlayPath, ReachedManager } from './types.ts';
+import type {
+  ClusterNode,
+  Finding,
+  HostCheck,
+  NetworkCheck,
+  OverlayPath,
+  ReachedManager,
+} from './types.ts';
 
 const GIB = 1024 ** 3;
 const MIN_KERNEL = [4, 18] as const;
@@ -24,9 +31,7 @@ export function findings(check: HostCheck): Finding[] {
     ...libraryFindings(check.outdatedProcesses ?? []),
     ...check.warnings.map(hostWarning),
     ...haproxyFindings('this host', check.haproxyProblem, check.warnings),
-    ...(check.cluster === undefined
-      ? []
-      : clusterFindings(check.cluster, check.network?.mesh !== undefined)),
+    ...(check.cluster === undefined ? [] : clusterFindings(check.cluster, check.network?.mesh)),
     ...(check.network === undefined ? [] : networkFindings(check.network)),
   ];
   return withFirewallFindings(found, check.flows ?? []).sort(byLevel);
@@ -70,7 +75,7 @@ function kernel({ kernelVersion }: HostCheck): Finding {
 
 function disk({ disk: { path, freeBytes, totalBytes, freeFilesRatio } }: HostCheck): Finding[] {
   const free = `${(freeBytes / GIB).toFixed(1)} GiB free at ${path}`;
-  const remedy = 'run "docker system prune", or enlarge the disk';
+  const remedy = 'run "shoal node df" to see what uses the disk, or enlarge it';
   const found: Finding[] = [];
   if (freeBytes < GIB) found.push(problem('disk', `only ${free}`, remedy));
   else if (freeBytes < totalBytes / 10) found.push(warning('disk', `only ${free}`, remedy));
@@ -108,10 +113,16 @@ function minClockSkewMs({ clockAheadMs = 0, errorMs = 0 }: ReachedManager): numb
   return Math.max(0, Math.abs(clockAheadMs) - errorMs);
 }
 
-function clusterFindings(cluster: NonNullable<HostCheck['cluster']>, hasMesh: boolean): Finding[] {
+function clusterFindings(
+  cluster: NonNullable<HostCheck['cluster']>,
+  mesh: NetworkCheck['mesh'],
+): Finding[] {
   if (cluster.isLocked) {
     return [problem('cluster', 'this manager is locked', 'run "docker swarm unlock"')];
   }
+  // The routes to the containers of a node stay while it is down.
+  const down = (mesh ?? []).flatMap(({ downAddresses = [] }) => downAddresses);
+  const paths = cluster.overlay.filter(({ host, isOpen }) => isOpen || !down.includes(host));
   return [
     ...cluster.managers.map(({ address, error }) =>
       error === undefined
@@ -122,7 +133,7 @@ function clusterFindings(cluster: NonNullable<HostCheck['cluster']>, hasMesh: bo
             "open the manager's TCP port between all hosts, and check that shoald is running on the manager",
           ),
     ),
-    ...cluster.overlay.map((path) => overlay(path, hasMesh)),
+    ...paths.map((path) => overlay(path, mesh !== undefined)),
     ...(cluster.nodes === undefined ? [] : nodeFindings(cluster.nodes)),
   ];
 }

@@ -4,7 +4,7 @@ import type { Host, MeshHost } from '../../../shared/gen/shoal/v1/dispatcher.ts'
 import { MeshPhase, type MeshReport, OverlayReach } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { Log } from '../../../shared/log.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
-import { MESH_PORT } from '../../../shared/model/network/mesh.ts';
+import { MESH_PORT, meshAddress } from '../../../shared/model/network/mesh.ts';
 import type { Mesh, MeshHooks, MeshPeerStatus, MeshSettings, MeshStatus } from '../model/mesh.ts';
 import { MtuMonitor, type ProbeResult } from './mtu.ts';
 import { endpointOf, isBlocked, isUsable, type Peer, planPeers, relayBetween } from './paths.ts';
@@ -179,6 +179,7 @@ export class MeshNode implements Mesh {
         hostname,
         endpoint: endpointOf(this.#own, mesh, this.#withoutPrivatePath),
         state: mesh.isDown ? 'node-down' : this.#monitor.stateOf(hop.number),
+        ...(mesh.isDown && { downAddresses: [mesh.endpoint, meshAddress(mesh)] }),
         relay: relay && names.get(relay),
         handshakeAgeMs: handshakeAtMs && this.#deps.clock.now() - handshakeAtMs,
         mtu: mtu && Math.min(mtu, reportedMtu),

@@ -21,6 +21,8 @@ export type MeshPeerStatus = Readonly<{
   hostname: string;
   endpoint: string;
   state: 'unknown' | 'up' | 'down' | 'node-down';
+  /** Set only for a node that is down. These are the addresses under which overlay networks can still list it. */
+  downAddresses?: readonly string[];
   relay: string | undefined;
   handshakeAgeMs: number | undefined;
   /** The largest packet that arrives without fragmentation. Undefined if the peer has answered no probe of the MTU. */

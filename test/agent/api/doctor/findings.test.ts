@@ -64,9 +64,9 @@ const CASES: readonly [
     /shoal cluster reboot/,
   ],
   [{ kernelVersion: '4.9.0-1' }, 'problem', /Linux 4.9.0-1 is older than 4.18/, /upgrade/],
-  [{ disk: { ...WELL.disk, freeBytes: 5e8 } }, 'problem', /only 0.5 GiB free/, /prune/],
-  [{ disk: { ...WELL.disk, freeBytes: 5e9 } }, 'warning', /only 4.7 GiB free/, /prune/],
-  [{ disk: { ...WELL.disk, freeFilesRatio: 0.01 } }, 'warning', /inodes/, /prune/],
+  [{ disk: { ...WELL.disk, freeBytes: 5e8 } }, 'problem', /only 0.5 GiB free/, /node df/],
+  [{ disk: { ...WELL.disk, freeBytes: 5e9 } }, 'warning', /only 4.7 GiB free/, /node df/],
+  [{ disk: { ...WELL.disk, freeFilesRatio: 0.01 } }, 'warning', /inodes/, /node df/],
   [
     {
       kernelFeatures: {
@@ -161,4 +161,24 @@ test('the doctor does not mistake a slow response for clock skew', (t) => {
   const managers = [{ address: 'a:2377', clockAheadMs: 1_500, errorMs: 900 }];
   const found = findings({ ...WELL, ...cluster({ managers }) });
   t.is(found.find(({ check }) => check === 'clock')?.level, 'ok');
+});
+
+test('the doctor does not blame the mesh for the containers of a node that is down', (t) => {
+  const peer = {
+    hostname: 'h2',
+    endpoint: '10.0.0.2',
+    state: 'node-down',
+    downAddresses: ['10.0.0.2'],
+    relay: undefined,
+    handshakeAgeMs: undefined,
+    mtu: undefined,
+  } as const;
+  const empty = { forwarding: [], dnsServers: [], hosts: [], networks: [], paths: [] };
+  const overlay = ['10.0.0.2', '10.0.0.3'].map((host) => ({ host, isOpen: false }));
+  const network = { ...empty, overlayMtu: 0, mesh: [peer] };
+  const found = findings({ ...WELL, ...cluster({ overlay }), network });
+  t.deepEqual(
+    found.flatMap(({ check, text }) => (check === 'overlay' ? text : [])),
+    ['containers on this host cannot reach containers on 10.0.0.3'],
+  );
 });
