@@ -70,7 +70,7 @@ export type ServiceStates = ReadonlyMap<string, ServiceState>;
 export const isOpen = ({ reached, isListening, isStable }: ServiceState): boolean =>
   !(reached.healthy && isListening && isStable);
 
-export const DISK_REMEDY = 'Free disk space on the node, for example with "docker system prune".';
+export const DISK_REMEDY = 'Free disk space on the node. "shoal node df" shows what uses it.';
 /** The longest monitor period of a task outside of a rolling update. */
 export const MAX_MONITOR_MS = 60_000;
 /** Swarm's default for updates. */

@@ -40,7 +40,7 @@ const WARNING_RECOVERY_FACTOR = 1.1;
 const MIN_KEPT_BYTES = 16 * 1024 ** 2;
 
 const FREE_SPACE_REMEDY =
-  'free space with "docker rm", "docker rmi" or "docker system prune", or enlarge the disk';
+  'free space with the commands that "shoal node df" suggests, or enlarge the disk';
 const READ_ONLY_REMEDY =
   'check the kernel log, repair the file system and mount it read-write again';
 
