@@ -1,5 +1,5 @@
-import { mkdir, open, rm } from 'node:fs/promises';
-import { dirname, resolve } from 'node:path';
+import { mkdir, open, readdir, rm } from 'node:fs/promises';
+import { dirname, join, resolve } from 'node:path';
 import { SyncBatches } from '../async/sync-batches.ts';
 
 const directories = new SyncBatches();
@@ -33,5 +33,13 @@ export async function removeDurably(path: string): Promise<void> {
   await rm(path, { recursive: true, force: true });
   await syncDirectory(dirname(path)).catch((error: NodeJS.ErrnoException) => {
     if (error.code !== 'ENOENT') throw error;
+  });
+}
+
+/** Like `removeDurably`, but empties a mount point in the tree, such as a separate disk, instead of failing on it. */
+export async function clearDurably(path: string): Promise<void> {
+  await removeDurably(path).catch(async (error: NodeJS.ErrnoException) => {
+    if (error.code !== 'EBUSY') throw error;
+    for (const name of await readdir(path)) await clearDurably(join(path, name));
   });
 }

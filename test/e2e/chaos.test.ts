@@ -24,7 +24,7 @@ test.serial(
       historyFile,
       tell: (line) => t.log(line),
     }).catch((error: unknown) => {
-      throw new Error(`the run broke: ${again}`, { cause: error });
+      throw new Error(`the run broke: ${again}: ${error}`, { cause: error });
     });
     t.log(summaryOf(result));
     t.deepEqual(result.found, [], again);

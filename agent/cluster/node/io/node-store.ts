@@ -2,7 +2,7 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import type { HostUsers } from '../../../../shared/gen/shoal/v1/dispatcher.ts';
 import type { ImagePolicy } from '../../../../shared/gen/shoal/v1/objects.ts';
-import { createDirectory, removeDurably } from '../../../../shared/io/disk-sync.ts';
+import { clearDurably, createDirectory, removeDurably } from '../../../../shared/io/disk-sync.ts';
 import { replaceFile } from '../../../../shared/io/replace-file.ts';
 import {
   type DamagedFileError,
@@ -173,7 +173,7 @@ export class NodeStore {
 
   /** Deletes the manager's Raft log and snapshots. */
   async clearManager(): Promise<void> {
-    await removeDurably(this.managerDir);
+    await clearDurably(this.managerDir);
   }
 
   /**
@@ -184,7 +184,7 @@ export class NodeStore {
     this.#unlockKey = undefined;
     this.#remember({});
     for (const name of ['node.json', POLICY_MARKER, 'certificates', 'manager', 'tasks']) {
-      await removeDurably(join(this.#dir, name));
+      await clearDurably(join(this.#dir, name));
     }
   }
 
