@@ -154,7 +154,7 @@ const ROWS: readonly Row[] = [
   ['a waiting release writes its whole spec', `${RELEASE}/effects.ts`, 'live && base ?', 'false ?', /reverts a manual change/, story('a service is scaled while its release waits')],
   ['deferred work has no scope', `${RELEASE}/changes.ts`, 'parseRole(role), scope,', 'parseRole(role), scope: [],', /outside its author's scope/, story("a service leaves its author's scope before an undo")],
   ['an undo forgets a superseded removal', `${RELEASE}/deployment.ts`, ', ...removed])', '])', /the stack has/, story('a failing release supersedes a renaming')],
-  ['failed releases displace successful ones', `${RELEASE}/retention.ts`, '    ...targets,', '', /out of the history/, story('many releases fail in a row')],
+  ['failed releases displace successful ones', `${RELEASE}/retention.ts`, ' ...targets,', '', /out of the history/, story('many releases fail in a row')],
   // The steps of a move
   ['the final pass is skipped', MOVER, 'isDone = await isInPlace()', 'isDone = true', LOST, KILLS],
   ['a task starts during the final pass', HOME, 'if (stopping !== undefined)', 'if (0)', /to settle/, KILLS],
@@ -183,7 +183,7 @@ const ROWS: readonly Row[] = [
   // The list of problems
   ['a crash loop ends between two crashes', `${PROBLEMS}/failures.ts`, 'endedMs(last)) + proofMs', 'endedMs(last)) + 3_000', /has ended although .* crashes/, story('a service crashes 8 s after each start')],
   ['the first crash is no problem', `${PROBLEMS}/failures.ts`, '(isRepeated || lifetimeMs(last) < EARLY_EXIT_MS)', 'isRepeated', /no problem within 5 s although .* crashes|waiting for the problem/, story('a service crashes 8 s after each start')],
-  ['a service that has given up loses its problem', `${PROBLEMS}/failures.ts`, 'const [last] = failures;\n  if (last === undefined)', 'const [last] = failures;\n  if (last === undefined || nowMs - changedAtMs(last) > 60_000)', /has ended although .*web/, story('a service and a job give up')],
+  ['a service that has given up loses its problem', `${PROBLEMS}/replicas.ts`, "'crash-loop': crashes,", "'crash-loop': facts.nowMs - (facts.active('crash-loop', service.id)?.sinceMs ?? Infinity) > 60_000 ? {} : crashes,", /has ended although .*web/, story('a service and a job give up')],
   ['a failed job is no problem', `${PROBLEMS}/replicas.ts`, "'job-failed': failed, ", '', /no problem .* of dump has failed/, story('a service and a job give up')],
   ['an unobserved problem ends', `${PROBLEMS}/record.ts`, 'finding.keeps === undefined', "finding.keeps !== 'unchanged'", /has ended although the disk/, story('a node with a full disk and a blocked port goes down')],
   ['a new leader waits for the delay of an active problem', `${PROBLEMS}/record.ts`, 'if (finding.cause === undefined && finding.keeps === undefined)', 'if (finding.cause ? heldMs < PROBLEM_KINDS[kind].delayMs : !finding.keeps)', /has ended although once lacks/, story('a replica is not replaced, and another one fits nowhere')],
