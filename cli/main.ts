@@ -1,7 +1,7 @@
 import { UnknownFlagError, UsageError } from './command-line/arguments.ts';
 import { errorText } from './files/io/file-error.ts';
-import { InterruptedError } from './follow/interrupted-error.ts';
 import { printText, warn } from './output/io/output.ts';
+import { InterruptedError } from './terminal/interrupted-error.ts';
 
 const ENDED_BY_SIGINT = 130;
 const ENDED_BY_SIGPIPE = 141;

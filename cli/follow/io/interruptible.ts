@@ -2,7 +2,7 @@ import { aborted } from '../../../shared/async/abort.ts';
 import { sleep } from '../../../shared/clock.ts';
 import { systemClock } from '../../../shared/io/system.ts';
 import type { Engine } from '../../engine/io/engine.ts';
-import { InterruptedError } from '../interrupted-error.ts';
+import { InterruptedError } from '../../terminal/interrupted-error.ts';
 
 /** Time for an interrupted command to clean up. Work that ignores the signal, such as reading files, is abandoned then. */
 const CLEANUP_MS = 2_000;

@@ -1,5 +1,5 @@
 import { createInterface } from 'node:readline';
-import { InterruptedError } from '../../follow/interrupted-error.ts';
+import { InterruptedError } from '../interrupted-error.ts';
 
 /**
  * Prompts for confirmation on the terminal. If there is no terminal, throws an error that suggests `flag`, which skips
