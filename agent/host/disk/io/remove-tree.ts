@@ -1,5 +1,6 @@
-import { rm } from 'node:fs/promises';
+import { lstat, rm } from 'node:fs/promises';
 import { resolve } from 'node:path';
+import { ifNotFound } from '../../../../shared/io/if-not-found.ts';
 import { runChecked } from '../../../../shared/io/run-program.ts';
 
 const TIMEOUT_MS = 3_600_000;
@@ -10,7 +11,16 @@ export async function removeTree(path: string): Promise<void> {
     await rm(path, { recursive: true, force: true });
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== 'ENAMETOOLONG') throw error;
-    // The `rm` of uutils 0.8 ignores --one-file-system.
-    await runChecked('find', [resolve(path), '-xdev', '-delete'], { timeoutMs: TIMEOUT_MS });
+    await removeWithFind(resolve(path));
+  }
+}
+
+/** The `rm` of uutils 0.8 is no alternative, because it ignores --one-file-system. */
+async function removeWithFind(path: string): Promise<void> {
+  try {
+    await runChecked('find', [path, '-xdev', '-delete'], { timeoutMs: TIMEOUT_MS });
+  } catch (error) {
+    // Node keeps deleting other files after its first error, and `find` fails for each one that disappears.
+    if ((await lstat(path).catch(ifNotFound(undefined))) !== undefined) throw error;
   }
 }
