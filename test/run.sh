@@ -27,7 +27,7 @@ stop() { [ -z "$1" ] || { kill "$1"; wait "$1"; } 2>/dev/null; }
 clean_up() {
   local name path
   stop "$running"
-  stop "$background"
+  [ -e "$out/background-done" ] || stop "$background"
   [ ! -s "$out/selected/clusters" ] && [ ! -s "$out/selected/alone" ] || for name in $(clusters); do
     grep -qxF "$name" <<<"$others" || deploy/local-cluster down --name "$name" >/dev/null
   done
@@ -153,6 +153,7 @@ run_background() {
   fi
   # The other suites can leave no CPU time for many minutes, which must not count as a hang.
   suite simulations 'simulations' --concurrency "$(nproc)" --timeout 30m
+  touch "$out/background-done"
 }
 
 run_background &
@@ -166,7 +167,9 @@ suite clusters 'clusters, four at a time' --config test/e2e/ava.config.js --conc
 # Restore the normal priority, so that other programs on this machine cannot starve the remaining work.
 touch "$out/foreground-done"
 { read -r pid <"$out/low-priority"; } 2>/dev/null && set_nice 0 "$pid"
-wait "$background" || { count 0 1; echo 'FAIL  the checks and simulations did not finish'; }
+# The shell forgets an ended job if a later child gets the same process ID, so the result of `wait` is not reliable.
+[ -e "$out/background-done" ] || wait "$background"
+[ -e "$out/background-done" ] || { count 0 1; echo 'FAIL  the checks and simulations did not finish'; }
 background=''
 
 mkdir -p .cache

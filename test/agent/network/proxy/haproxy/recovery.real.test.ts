@@ -202,7 +202,7 @@ test.serial('a slow route gets only a share of the connections', async (t) => {
   // The proxy has about 200 connections. A route gets 100, or 3 while more than 150 are in use.
   real.maxFiles = 400;
   await real.reopen();
-  const services = ['a', 'b', 'c'].map((name) => [
+  const services = ['a', 'b', 'c', 'd'].map((name) => [
     name,
     serviceOf([routeOf(`${name}.test`, port)]),
   ]);
@@ -222,12 +222,12 @@ test.serial('a slow route gets only a share of the connections', async (t) => {
   });
   t.is((await real.send('b.test')).status, 200);
   await real.settle(100);
-  hang('b.test', 60);
-  await until('the limit of a crowded proxy', async () => {
-    // The probe's own connection can have displaced one of the waiting requests.
-    hang('b.test', 1);
-    return (await real.send('b.test')).status === 503;
-  });
+  // The two earlier connections can still be open. Only requests that are always accepted take the proxy past 150.
+  hang('b.test', 48);
+  await real.settle(148);
+  hang('d.test', 3);
+  await real.settle(151);
+  t.is((await real.send('b.test')).status, 503);
   t.is((await real.send('c.test')).status, 200);
   const { routes } = await real.proxy.sample();
   t.is(routes.find(({ serviceId }) => serviceId === 'a')?.errors, 1);
