@@ -16,11 +16,11 @@ import {
 } from '../../shared/gen/shoal/v1/objects.ts';
 import { until } from '../e2e/support/cluster.ts';
 import { BROWSER_WITHIN_MS, openBrowser } from '../support/browser.ts';
-import { createCrashedService } from '../support/crashed-service.ts';
 import { EngineHost } from '../support/engine-host.ts';
-import { storeProblem } from '../support/stored-problems.ts';
 import { measuredTraffic, routeSample } from '../support/traffic.ts';
 import { provision, publishOn } from '../support/volumes.ts';
+import { createService, MARKUP, opened, row, runJob } from './jobs/job.ts';
+import { JOBS } from './jobs/table.ts';
 
 type Context = {
   host: EngineHost;
@@ -33,8 +33,6 @@ type Context = {
   complaints: string[];
 };
 const test = anyTest as TestFn<Context>;
-
-const MARKUP = '<img src=x onerror="document.title=1">';
 
 test.before(async (t) => {
   const host = await EngineHost.start();
@@ -60,8 +58,8 @@ test.before(async (t) => {
     if (message.type() === 'error' && !isHarmless) complaints.push(text);
   });
   t.context = { host, engine, server, browser, visitor, page, complaints };
-  await create(engine, 'web', 2);
-  await create(engine, 'lost', 1, ['node.labels.zone==b']);
+  await createService(engine, 'web', 2);
+  await createService(engine, 'lost', 1, ['node.labels.zone==b']);
   await page.goto(server.url);
   await row(page, 'services', 'web').waitFor();
 });
@@ -71,25 +69,8 @@ test.after.always(async (t) => {
   await t.context.host?.close();
 });
 
-function create(engine: Engine, Name: string, Replicas: number, Constraints: string[] = []) {
-  return engine.post('/services/create', {
-    Name,
-    Mode: { Replicated: { Replicas } },
-    TaskTemplate: { ContainerSpec: { Image: 'web:1' }, Placement: { Constraints } },
-  });
-}
-
-const row = (page: Page, list: string, name: string) =>
-  page
-    .getByRole('listbox', { name: list })
-    .getByRole('option')
-    .filter({ has: page.locator('.name').getByText(name) });
-
 const serviceNamed = (host: EngineHost, name: string) =>
   [...host.store.all('service')].find(({ spec }) => spec?.name === name);
-
-/** Returns the dialog with this name. */
-const opened = (page: Page, name: string) => page.getByRole('dialog', { name, exact: true });
 
 test.serial(
   'the dashboard shows running and pending tasks and new events without a reload',
@@ -99,7 +80,7 @@ test.serial(
     await services.getByText('2 / 2').waitFor();
     await services.getByText('1 pending: no suitable node').waitFor();
     await page.getByRole('listbox', { name: 'nodes' }).getByText('leader').waitFor();
-    await create(engine, 'new', 1);
+    await createService(engine, 'new', 1);
     await row(page, 'services', 'new').getByText('1 / 1').waitFor();
     await page.getByRole('listbox', { name: 'events' }).getByText('new created').waitFor();
     t.false(page.url().includes('token'));
@@ -369,31 +350,6 @@ test.serial('the routes page shows traffic and problems, and opens the service',
   await engine.remove('/services/routed');
 });
 
-test.serial(
-  'the overview shows the list of problems as text, and links to their objects',
-  async (t) => {
-    const { host, page, complaints } = t.context;
-    const panel = page.getByRole('region', { name: 'Problems' });
-    await panel.getByText('None', { exact: true }).waitFor();
-    const lost = { id: serviceNamed(host, 'lost')?.id ?? '', name: 'lost' };
-    const ends = [
-      await storeProblem(host, 'backup-failed', { id: 'c', name: 'default' }, MARKUP),
-      await storeProblem(host, 'task-pending', lost, 'no node is in zone b'),
-    ];
-    await panel.getByText(MARKUP).waitFor();
-    await panel.getByText('To fix: run "shoal backup status"').waitFor();
-    await page.getByRole('link', { name: 'Overview 2' }).waitFor();
-    await page.getByRole('link', { name: 'Services 1' }).waitFor();
-    await panel.getByRole('link', { name: 'service lost' }).click();
-    await opened(page, 'Service lost').getByText('no node is in zone b').waitFor();
-    await page.keyboard.press('Escape');
-    await opened(page, 'Service lost').waitFor({ state: 'detached' });
-    for (const end of ends) await end();
-    await panel.getByText('None', { exact: true }).waitFor();
-    t.deepEqual(complaints, []);
-  },
-);
-
 test.serial('a node can be drained and reactivated', async (t) => {
   const { host, page } = t.context;
   await row(page, 'nodes', 'h2').click();
@@ -526,21 +482,6 @@ test.serial('only the visible rows of 1,000 services and 10,000 tasks are render
   await page.close();
 });
 
-test.serial('a crashed service shows its exit code, its backoff and its log as text', async (t) => {
-  const { host, engine, server, visitor } = t.context;
-  await createCrashedService(host, engine, 'crashed');
-  const page = await visitor.newPage();
-  await page.goto(server.url);
-  await row(page, 'services', 'crashed').click();
-  const failures = opened(page, 'Service crashed').getByRole('group', { name: 'recent failures' });
-  await failures.getByText(`said ${MARKUP}`).waitFor();
-  t.regex(
-    await failures.innerText(),
-    /exit code 139 \(SIGSEGV\)\s+next attempt in \d+s \(backoff 3600s\)/,
-  );
-  await page.close();
-});
-
 function replicas(host: EngineHost): unknown {
   const mode = serviceNamed(host, 'web')?.spec?.mode;
   return mode?.$case === 'replicated' ? mode.value.replicas : undefined;
@@ -583,3 +524,9 @@ test.serial('the volumes page names the service that prevents a removal', async 
   await page.getByRole('button', { name: 'Remove', exact: true }).click();
   t.regex(await page.locator('dialog.confirm .problem').innerText(), /in use by service asleep/);
 });
+
+for (const job of JOBS) {
+  test.serial(`within four clicks, an operator can ${job.title}`, (t) =>
+    runJob(t, job, { ...t.context, url: t.context.server.url }),
+  );
+}

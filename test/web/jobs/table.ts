@@ -1,0 +1,5 @@
+import type { Job } from './job.ts';
+import { SERVICE_JOBS } from './services.ts';
+
+/** The daily jobs of an operator. `page.test.ts` does each of them, starting from the overview. */
+export const JOBS: readonly Job[] = [...SERVICE_JOBS];
