@@ -3,15 +3,17 @@ import type { ServiceJson } from '../../shared/docker/api/swarm.ts';
 import { STACK_LABEL } from '../../shared/labels/names.ts';
 import type { Engine } from '../engine/io/engine.ts';
 import { warn } from '../output/io/output.ts';
-import type { ProjectFiles } from './io/compose-files.ts';
+import type { ProjectNames } from './io/compose-files.ts';
 
 /**
  * Returns the name of a stack for which the command line has none. The Swarm meaning ignores `COMPOSE_PROJECT_NAME`, so
- * the project may already run under another name. A second stack would start with empty volumes.
+ * the project may already run under another name. A second stack would start with empty volumes. `how` tells
+ * the user how to pass a name instead.
  */
 export async function defaultStack(
-  engine: Engine,
-  { name, fileName }: ProjectFiles,
+  engine: Pick<Engine, 'get'>,
+  { name, fileName }: ProjectNames,
+  how = 'as an argument',
 ): Promise<string> {
   if (name === fileName) return name;
   const servicesOf = (stack: string) =>
@@ -19,10 +21,10 @@ export async function defaultStack(
   const [named, older] = await Promise.all([servicesOf(name), servicesOf(fileName)]);
   const conflict = `COMPOSE_PROJECT_NAME is "${name}", but the project may already run as the stack "${fileName}"`;
   if (older.some(({ Spec }) => meaningOfSpec(Spec) === 'swarm')) {
-    warn(`${conflict}: using "${fileName}". Pass the stack name as an argument to choose one`);
+    warn(`${conflict}: using "${fileName}". Pass the stack name ${how} to choose one`);
     return fileName;
   }
   if (older.length > 0 && named.length === 0)
-    throw new Error(`${conflict}: pass the stack name as an argument`);
+    throw new Error(`${conflict}: pass the stack name ${how}`);
   return name;
 }

@@ -33,6 +33,8 @@ type DotenvOptions = Readonly<{
   earlier?: Variables;
   /** Called for a reference to a variable that has no value and no default. */
   onUnset?: (name: string) => void;
+  /** The substitute for a required variable that is not set. By default, such a reference is an error. */
+  missing?: string | undefined;
 }>;
 
 /**
@@ -42,7 +44,7 @@ type DotenvOptions = Readonly<{
 export function parseDotenv(
   text: string,
   variables: Variables,
-  { meaning = 'compose', earlier = {}, onUnset }: DotenvOptions = {},
+  { meaning = 'compose', earlier = {}, onUnset, missing }: DotenvOptions = {},
 ): Readonly<Record<string, string | undefined>> {
   const found: Record<string, string | undefined> = {};
   let at = 0;
@@ -61,6 +63,7 @@ export function parseDotenv(
     try {
       return expanded(value, { ...earlier, ...found, ...variables }, (name, why) => {
         if (why !== undefined && meaning !== 'swarm') {
+          if (missing !== undefined) return missing;
           reason = `variable ${name} is not set${why === '' ? '' : `: ${why}`}`;
           throw new Error(reason);
         }

@@ -15,6 +15,11 @@ import {
   withEntries,
 } from './node.ts';
 
+/** Returns the key under which a service of the file is deployed, such as `laravel-test` for `laravel.test`. */
+export function validServiceKey(key: string): string {
+  return key.replace(/^[._-]+|[._-]+$/g, '').replaceAll('.', '-');
+}
+
 /**
  * Renames the services whose names the managers would reject, together with the references to them. The name in the
  * file becomes a network alias.
@@ -24,7 +29,7 @@ export function withValidServiceKeys(file: Node, notes: Note[]): Node {
   const taken = new Set(entriesOf(services).map(([key]) => key));
   const renamed = new Map<string, string>();
   for (const [key, { place }] of entriesOf(services)) {
-    const valid = key.replace(/^[._-]+|[._-]+$/g, '').replaceAll('.', '-');
+    const valid = validServiceKey(key);
     if (valid === key || !/^[\w-]+$/.test(valid)) continue;
     if (taken.has(valid))
       throw errorAt(

@@ -15,17 +15,26 @@ import { inputFile } from '../../files/io/input-file.ts';
 export type Project = Loaded &
   Readonly<{ variables: Readonly<Record<string, string | undefined>> }>;
 
-/** The parsed Compose files of a project, before their variables are resolved. */
-export type ProjectFiles = Readonly<{
+export type ProjectNames = Readonly<{
   /** `COMPOSE_PROJECT_NAME`, or else `fileName`. */
   name: string;
   /** The project name from the file, or the directory name if the file has none. */
   fileName: string;
-  /** The absolute path against which relative paths are resolved. */
-  directory: string;
-  /** `stack` is the value of `COMPOSE_PROJECT_NAME` in the files. */
-  load(meaningOf?: MeaningOf, stack?: string): Project;
 }>;
+
+/** The parsed Compose files of a project, before their variables are resolved. */
+export type ProjectFiles = ProjectNames &
+  Readonly<{
+    /** The absolute path against which relative paths are resolved. */
+    directory: string;
+    /** `stack` is the value of `COMPOSE_PROJECT_NAME` in the files. */
+    load(meaningOf?: MeaningOf, stack?: string): Project;
+  }>;
+
+type Parsed = Readonly<{ roots: readonly Node[]; directory: string }>;
+
+/** Stands for a required variable that is not set. No variable of the environment can contain this character. */
+const MISSING = '\0';
 
 /** The default Compose file names, each paired with the name of its override file. */
 const DEFAULT_FILES = ['compose', 'docker-compose'].flatMap((name) =>
@@ -52,31 +61,13 @@ export async function readProject(
       `no Compose file found in the current directory: specify one with -c, or create ${DEFAULT_FILES[0]?.[0]}`,
     );
   }
-  // Imported lazily, because most commands do not read YAML.
-  const { parseYaml, parseYamlDocuments } = await import('../../../shared/compose/io/yaml.ts');
-  const parsed = async (all: readonly string[]) => {
-    const [first = '-'] = all;
-    const directory = first === '-' ? process.cwd() : dirname(resolve(first));
-    const roots: Node[] = [];
-    for (const path of all) {
-      const { text } = await inputFile(path);
-      // As in Compose, each document of a file overrides the previous one.
-      roots.push(...parseYamlDocuments(text, path === '-' ? 'standard input' : path, directory));
-    }
-    return { roots, directory };
-  };
+  const { parseYaml } = await yaml();
   const own = await parsed(paths);
   // The Swarm meaning ignores COMPOSE_FILE.
   const older = listed.length > 0 && defaultFiles().length > 0 ? await parsed(defaultFiles()) : own;
   const swarm = { roots: older.roots, variables: variablesIn(older.directory, envFiles, 'swarm') };
   const project = variablesIn(own.directory, envFiles, 'compose');
-  const named = own.roots
-    .map((root) => childOf(root, 'name'))
-    .findLast((node) => node !== undefined);
-  const written = named && interpolated(named, project, () => '').value;
-  const fileName =
-    typeof written === 'string' && written !== '' ? written : projectName(own.directory);
-  const name = project.COMPOSE_PROJECT_NAME || fileName;
+  const { name, fileName } = namesOf(own, project);
 
   const load = (meaningOf: MeaningOf = ALL_COMPOSE, stack = name): Project => {
     const variables: Variables = { ...project, COMPOSE_PROJECT_NAME: stack };
@@ -108,12 +99,62 @@ export async function readProject(
   return { name, fileName, directory: own.directory, load };
 }
 
+/**
+ * Returns the names that `readProject` would, or undefined if there is no Compose file. A required variable that is not
+ * set is an error only if a name depends on it.
+ */
+export async function readProjectNames(
+  given: readonly string[],
+): Promise<ProjectNames | undefined> {
+  const variablesOf = (directory: string) => variablesIn(directory, [], 'compose', MISSING);
+  const listed = given.length > 0 ? given : listedFiles(variablesOf(process.cwd()));
+  const paths = listed.length > 0 ? listed : defaultFiles();
+  if (paths.length === 0) return undefined;
+  const requireKnown = (values: readonly string[]) => {
+    if (values.some((value) => value.includes(MISSING)))
+      throw new Error("the project's name depends on a required variable that is not set");
+  };
+  requireKnown(paths);
+  const own = await parsed(paths);
+  const names = namesOf(own, variablesOf(own.directory));
+  requireKnown([names.name, names.fileName]);
+  return names;
+}
+
+// Imported lazily, because most commands do not read YAML.
+const yaml = () => import('../../../shared/compose/io/yaml.ts');
+
+async function parsed(paths: readonly string[]): Promise<Parsed> {
+  const { parseYamlDocuments } = await yaml();
+  const [first = '-'] = paths;
+  const directory = first === '-' ? process.cwd() : dirname(resolve(first));
+  const roots: Node[] = [];
+  for (const path of paths) {
+    const { text } = await inputFile(path);
+    // As in Compose, each document of a file overrides the previous one.
+    roots.push(...parseYamlDocuments(text, path === '-' ? 'standard input' : path, directory));
+  }
+  return { roots, directory };
+}
+
+function namesOf({ roots, directory }: Parsed, variables: Variables): ProjectNames {
+  const named = roots.map((root) => childOf(root, 'name')).findLast((node) => node !== undefined);
+  const written = named && interpolated(named, variables, () => '').value;
+  const fileName = typeof written === 'string' && written !== '' ? written : projectName(directory);
+  return { name: variables.COMPOSE_PROJECT_NAME || fileName, fileName };
+}
+
 function listedFiles({ COMPOSE_FILE = '', COMPOSE_PATH_SEPARATOR }: Variables): string[] {
   return COMPOSE_FILE.split(COMPOSE_PATH_SEPARATOR || delimiter).filter(Boolean);
 }
 
 /** Returns the variables of a project. The environment overrides the files, and a later file overrides an earlier one. */
-function variablesIn(directory: string, envFiles: readonly string[], meaning: Meaning): Variables {
+function variablesIn(
+  directory: string,
+  envFiles: readonly string[],
+  meaning: Meaning,
+  missing?: string,
+): Variables {
   const { COMPOSE_ENV_FILES = '', COMPOSE_DISABLE_ENV_FILE = '' } =
     meaning === 'swarm' ? {} : process.env;
   const named = envFiles.length > 0 ? envFiles : COMPOSE_ENV_FILES.split(',').filter(Boolean);
@@ -127,7 +168,7 @@ function variablesIn(directory: string, envFiles: readonly string[], meaning: Me
     const earlier = found;
     found = {
       ...found,
-      ...atFile(path, () => parseDotenv(text, process.env, { meaning, earlier })),
+      ...atFile(path, () => parseDotenv(text, process.env, { meaning, earlier, missing })),
     };
   }
   return { ...found, ...process.env };

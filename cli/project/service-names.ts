@@ -1,0 +1,26 @@
+// Converts between the name of a service in the cluster, such as `shop_web`, and its name in the Compose file.
+import { validServiceKey } from '../../shared/compose/service-keys.ts';
+import type { ServiceJson } from '../../shared/docker/api/swarm.ts';
+import { STACK_LABEL } from '../../shared/labels/names.ts';
+
+type Named = Pick<ServiceJson, 'Spec'>;
+
+/** Returns the name of a service without the prefix of its stack. */
+export function shortName(name: string, stack: string): string {
+  return name.startsWith(`${stack}_`) ? name.slice(stack.length + 1) : name;
+}
+
+export function membersOf<T extends Named>(services: readonly T[], stack: string): T[] {
+  return services.filter(({ Spec }) => Spec.Labels?.[STACK_LABEL] === stack);
+}
+
+/** Returns the service of a stack that has the given full name, or else the given name in the Compose file. */
+export function memberNamed<T extends Named>(
+  services: readonly T[],
+  stack: string,
+  name: string,
+): T | undefined {
+  const members = membersOf(services, stack);
+  const named = (full: string) => members.find(({ Spec }) => Spec.Name === full);
+  return named(name) ?? named(`${stack}_${validServiceKey(name)}`);
+}
