@@ -1,10 +1,10 @@
 import { DRILL_TEXT, SUSPENDED_TEXT } from '../../shared/backups/messages.ts';
 import { BACKUP_CONTENT_TYPE, backupFrame, backupFrames } from '../../shared/backups/wire.ts';
+import type { BackupJson } from '../../shared/docker/api/backup.ts';
 import { messageOf } from '../../shared/errors.ts';
 import { BackupMessage } from '../../shared/gen/shoal/v1/control.ts';
 import type { RecoveryStart } from '../../shared/process/manager-start.ts';
 import { type Engine, EngineError } from '../engine/io/engine.ts';
-import type { BackupJson } from './backup.ts';
 import { openBackup, type Progress, writeBackup } from './io/backup-file.ts';
 import type { Passphrase } from './passphrase-variants.ts';
 

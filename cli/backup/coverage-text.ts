@@ -1,5 +1,6 @@
 // Describes which data the backup schedule leaves out.
 import { exclusionsOf } from '../../shared/backups/volume-selection.ts';
+import type { BackupJson } from '../../shared/docker/api/backup.ts';
 import type {
   Omission,
   VolumeOverviewJson,
@@ -7,7 +8,6 @@ import type {
 } from '../../shared/docker/api/volume-overview.ts';
 import { printable } from '../../shared/text/text.ts';
 import { ageText } from '../terminal/table.ts';
-import type { BackupJson } from './backup.ts';
 
 const MAX_LINES = 20;
 /** These volumes have no data of their own. */

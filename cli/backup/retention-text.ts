@@ -1,8 +1,8 @@
 import { expiryOf, RETENTION_REASONS } from '../../shared/backups/expiry.ts';
 import { isFutureBackup, parseBackupName, type StoredFile } from '../../shared/backups/names.ts';
 import { clusterSeries, localSeries } from '../../shared/backups/series.ts';
+import type { BackupJson } from '../../shared/docker/api/backup.ts';
 import type { VolumeRowJson } from '../../shared/docker/api/volume-overview.ts';
-import type { BackupJson } from './backup.ts';
 
 export type Retention = Readonly<{ Kept: boolean; Reason: string }>;
 

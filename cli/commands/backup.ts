@@ -1,7 +1,9 @@
 import { SUSPENDED_TEXT, shrunkText } from '../../shared/backups/messages.ts';
+import { backupProblems } from '../../shared/backups/status-lines.ts';
+import type { BackupJson } from '../../shared/docker/api/backup.ts';
 import { parseDuration } from '../../shared/docker/duration.ts';
 import { printable } from '../../shared/text/text.ts';
-import { type BackupJson, backupProblems, backupText } from '../backup/backup.ts';
+import { backupText } from '../backup/backup.ts';
 import { coverageWarnings, omittedLines } from '../backup/coverage-text.ts';
 import { readCoverage } from '../backup/io/coverage.ts';
 import { runBackup } from '../backup/io/run-backup.ts';

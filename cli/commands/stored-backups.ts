@@ -6,9 +6,9 @@ import {
   parseBackupName,
   type StoredFile,
 } from '../../shared/backups/names.ts';
+import type { BackupJson } from '../../shared/docker/api/backup.ts';
 import { messageOf } from '../../shared/errors.ts';
 import { printable } from '../../shared/text/text.ts';
-import type { BackupJson } from '../backup/backup.ts';
 import { readCoverage } from '../backup/io/coverage.ts';
 import { passphrase } from '../backup/io/passphrase.ts';
 import { timeText } from '../backup/recovery/point-in-time.ts';

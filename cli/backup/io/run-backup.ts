@@ -1,8 +1,9 @@
+import { delayText } from '../../../shared/backups/status-lines.ts';
+import type { BackupJson } from '../../../shared/docker/api/backup.ts';
 import type { Engine } from '../../engine/io/engine.ts';
 import { follow } from '../../follow/io/follow.ts';
 import { repeat } from '../../follow/io/repeat.ts';
 import { reasonPrinter } from '../../output/io/output.ts';
-import { type BackupJson, delayText } from '../backup.ts';
 
 const OPERATION = { subject: 'the backup', check: 'shoal backup status', intervalMs: 500 };
 const TIMEOUT_MS = 3600_000;

@@ -1,11 +1,11 @@
 import { basename } from 'node:path';
 import { Readable } from 'node:stream';
+import type { BackupJson } from '../../../shared/docker/api/backup.ts';
 import type { InfoJson } from '../../../shared/docker/api/engine.ts';
 import type { NodeJson } from '../../../shared/docker/api/swarm.ts';
 import { compareVersions, debianArchitecture } from '../../../shared/maintenance/selection.ts';
 import { printable } from '../../../shared/text/text.ts';
 import { SHOAL_VERSION } from '../../../shared/version.ts';
-import type { BackupJson } from '../../backup/backup.ts';
 import { clusterBackup } from '../../backup/cluster.ts';
 import { passphrase } from '../../backup/io/passphrase.ts';
 import { runBackup } from '../../backup/io/run-backup.ts';

@@ -1,5 +1,4 @@
 import test from 'ava';
-import type { BackupJson } from '../../../cli/backup/backup.ts';
 import { coverageCells, coverageWarnings } from '../../../cli/backup/coverage-text.ts';
 import { retentionOf } from '../../../cli/backup/retention-text.ts';
 import {
@@ -9,6 +8,7 @@ import {
   parseBackupName,
   volumeStem,
 } from '../../../shared/backups/names.ts';
+import type { BackupJson } from '../../../shared/docker/api/backup.ts';
 import {
   Volume,
   VolumeBackupSettings,

@@ -1,0 +1,107 @@
+// Describes the backup schedule and its last run for `shoal backup status` and the dashboard.
+
+import type { BackupJson } from '../docker/api/backup.ts';
+import type { ProblemJson } from '../docker/api/problems.ts';
+import type { ProblemKind } from '../problems/kinds.ts';
+import { printable } from '../text/text.ts';
+import { SUSPENDED_TEXT, shrunkText } from './messages.ts';
+
+const DAY_MS = 24 * 3600_000;
+/** The result of the last run is not among these kinds, because the list follows it with a short delay. */
+const PROBLEM_KINDS: readonly string[] = [
+  'backup-overdue',
+  'backup-suspended',
+  'backup-unreadable',
+] satisfies ProblemKind[];
+
+/** Returns the problems, other than a failed run, because of which the backups cannot be relied on. */
+export function backupProblems(problems: readonly ProblemJson[]): ProblemJson[] {
+  return problems.filter(({ Kind }) => PROBLEM_KINDS.includes(Kind));
+}
+
+/** Returns pairs of a title and a text. The title of a fault is in capitals. `omitted` is the data that is left out. */
+export function backupLines(
+  backup: BackupJson,
+  ago: (atMs: number) => string,
+  omitted: readonly string[],
+  problems: readonly ProblemJson[],
+): string[][] {
+  const { Schedule, TimeZone, Target, Endpoint, KeepCount, KeepForMs, Status } = backup;
+  const limits = [
+    ...(KeepCount > 0 ? [`the last ${KeepCount}`] : []),
+    ...(KeepForMs > 0 ? [`the last ${KeepForMs / DAY_MS} days`] : []),
+  ];
+  return [
+    ...(backup.Suspended ? [['SUSPENDED', SUSPENDED_TEXT]] : []),
+    ['schedule', `${Schedule} ${TimeZone || 'UTC'}`],
+    ['target', Endpoint === '' ? Target : `${Target} at ${Endpoint}`],
+    ['retention', limits.join(', within ') || 'all'],
+    [
+      'last backup',
+      Status.MadeAtMs === 0
+        ? 'none yet'
+        : `${ago(Status.MadeAtMs)}: ${Status.Name} (${Status.Bytes} bytes)`,
+    ],
+    ...(Status.Run ? [['next backup', delayText(backup) ?? 'running']] : []),
+    ...problems.flatMap(({ Kind, Cause }) =>
+      Kind === 'backup-overdue' ? [['OVERDUE', printable(Cause)]] : [],
+    ),
+    ...(Status.Error === '' ? [] : [['FAILED', `${ago(Status.FailedAtMs)}: ${Status.Error}`]]),
+    ...volumeLines(backup),
+    ...omitted.map((line) => ['LEFT OUT', line]),
+    ...imageLines(backup),
+    ...verificationLines(backup, ago),
+    ...(Status.Shrunk ?? []).map((name) => ['SHRUNK', shrunkText(name)]),
+  ];
+}
+
+/** Returns why a backup that is due has not started, or undefined if nothing delays it. */
+export function delayText({ Status: { Run } }: BackupJson): string | undefined {
+  if (!Run?.AwaitedNode) return undefined;
+  return `waiting for the reboot or upgrade of ${printable(Run.AwaitedNode)}: see "shoal cluster maintenance"`;
+}
+
+function volumeLines({ Volumes: settings, Status: { Volumes: last } }: BackupJson): string[][] {
+  if (!settings) return [];
+  const { All, Stacks = [], Selected, Labeled, Excluded = [] } = settings;
+  const included = [
+    ...(All ? ['all'] : []),
+    ...Stacks.map((stack) => `stack ${stack}`),
+    ...Selected,
+    ...(Labeled ? ['labeled volumes'] : []),
+  ].join(', ');
+  const selection = printable(
+    Excluded.length === 0 ? included : `${included} except ${Excluded.join(', ')}`,
+  );
+  return [
+    [
+      'volumes',
+      last ? `${selection} (last run: ${last.Stored} stored, ${last.Failed} failed)` : selection,
+    ],
+    ...(last?.Errors ?? []).map((error) => ['FAILED', printable(error)]),
+    ...(last?.Warnings ?? []).map((warning) => ['WARNING', printable(warning)]),
+  ];
+}
+
+function imageLines({ Status: { Images: last } }: BackupJson): string[][] {
+  if (!last) return [];
+  return [
+    ['images', `last run: ${last.Stored} stored, ${last.Failed} failed`],
+    ...last.Errors.map((error) => ['FAILED', printable(error)]),
+  ];
+}
+
+function verificationLines(
+  { VerifySchedule, Status: { Verification: last } }: BackupJson,
+  ago: (atMs: number) => string,
+): string[][] {
+  if (!VerifySchedule) return [];
+  const result = last?.CheckedAtMs
+    ? `${ago(last.CheckedAtMs)}: ${last.Passed} passed, ${last.Failed} failed`
+    : 'not run yet';
+  return [
+    ['verification', `${VerifySchedule} (${result})`],
+    ...(last?.Errors ?? []).map((error) => ['FAILED', printable(error)]),
+    ...(last?.Damaged ?? []).map((name) => ['DAMAGED', printable(name)]),
+  ];
+}

@@ -1,0 +1,48 @@
+/** The fields of the `GET /cluster/backup-schedule` response that the CLI and the dashboard use. */
+export type BackupJson = Readonly<{
+  Schedule: string;
+  TimeZone: string;
+  Target: string;
+  Endpoint: string;
+  Region: string;
+  VirtualHosted?: boolean;
+  Volumes?: Readonly<{
+    Selected: readonly string[];
+    Labeled: boolean;
+    All?: boolean;
+    Stacks?: readonly string[];
+    Excluded?: readonly string[];
+  }>;
+  KeepCount: number;
+  KeepForMs: number;
+  Suspended?: boolean;
+  Accepted?: readonly string[];
+  /** The number of the last request for a backup. Absent in responses from older versions. */
+  Requests?: number;
+  VerifySchedule?: string;
+  Status: Readonly<{
+    Requests: number;
+    MadeAtMs: number;
+    Name: string;
+    Bytes: number;
+    FailedAtMs: number;
+    Error: string;
+    /** Present while a backup is due or running. */
+    Run?: Readonly<{ AwaitedNode: string }>;
+    Verification?: Readonly<{
+      CheckedAtMs: number;
+      Passed: number;
+      Damaged?: readonly string[];
+      Failed: number;
+      Errors: readonly string[];
+    }>;
+    Images?: Readonly<{ Stored: number; Failed: number; Errors: readonly string[] }>;
+    Shrunk?: readonly string[];
+    Volumes?: Readonly<{
+      Stored: number;
+      Failed: number;
+      Errors: readonly string[];
+      Warnings?: readonly string[];
+    }>;
+  }>;
+}>;
