@@ -14,6 +14,7 @@ import {
   DISK,
   EVENTS,
   HEALTH,
+  KEPT_LOGS,
   PLUGINS,
   RUNTIME,
   UNWRITTEN_VOLUMES,
@@ -173,6 +174,7 @@ function createMembership(context: DaemonContext): NodeMembership {
     cancelJoin,
     stopManager: () => stopLeftoverManager(context),
     removeTasks: (record) => removeTasks(host, record),
+    removeTaskLogs: () => resolve(KEPT_LOGS).clear(),
     startMember: (record, identity, mode) =>
       startMember(
         {

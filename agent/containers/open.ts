@@ -10,6 +10,7 @@ import type { ProxySettings } from '../../shared/model/network/http-proxy.ts';
 import { DOCKER_PLUGIN_DIRECTORIES, PluginClient } from '../../shared/plugins/io/plugin-client.ts';
 import { provide, resolve, token } from '../../shared/process/open.ts';
 import { ContainerdClient } from '../host/containerd/io/containerd.ts';
+import { taskLogInodes } from '../host/disk/limits.ts';
 import type { PressureSettings } from '../host/disk/pressure.ts';
 import { CONTAINERD, FILE_TOOL, FREE_SPACE, type OpenContext } from '../host/open.ts';
 import { cpuDemandMs } from '../host/process/io/cpu-demand.ts';
@@ -56,6 +57,9 @@ import { StandaloneContainers } from './standalone/containers.ts';
 import { PendingOperationFiles } from './standalone/io/pending-operations.ts';
 import { Lifecycle } from './standalone/lifecycle.ts';
 import { removeStandalone } from './standalone/removal.ts';
+import { KeptLogs } from './task-logs/io/kept-logs.ts';
+import { NodeTaskLogs } from './task-logs/io/node-task-logs.ts';
+import type { TaskLogs } from './task-logs/types.ts';
 import { readCounters, usageFile } from './usage/io/host-usage.ts';
 import { UsageRecorder } from './usage/recorder.ts';
 import { isPlainDirectory, LocalVolumes } from './volume/io/local-volumes.ts';
@@ -73,10 +77,12 @@ export const DISK = token<DiskMonitor>('Disk');
 export const EVENTS = token<EventBus>('Events');
 export const FILES = token<ContainerFiles>('Files');
 export const HEALTH = token<HealthStore>('Health');
+export const KEPT_LOGS = token<KeptLogs>('KeptLogs');
 export const LIFECYCLE = token<Lifecycle>('Lifecycle');
 export const PLUGINS = token<ManagedPlugins>('Plugins');
 export const RUNTIME = token<ContainerdRuntime>('Runtime');
 export const STANDALONE = token<StandaloneContainers>('Standalone');
+export const TASK_LOGS = token<TaskLogs>('TaskLogs');
 export const USAGE = token<UsageRecorder>('Usage');
 export const VOLUMES = token<LocalVolumes>('Volumes');
 export const VOLUME_ARCHIVES = token<VolumeArchives>('VolumeArchives');
@@ -131,6 +137,7 @@ type Context = OpenContext<
   | 'runcRoot'
   | 'serviceUsage'
   | 'stateDir'
+  | 'taskLogs'
   | 'volumeMounts'
   | 'volumes'
 >;
@@ -156,6 +163,7 @@ export function openContainers(context: Context, ports: ContainersPorts) {
   const { lifetime, log } = context;
   const { signal } = lifetime;
   registerRuntime(context);
+  registerTaskLogs(context);
   registerPlugins(context);
   registerStorage(context);
   registerStandalone(context);
@@ -166,7 +174,13 @@ export function openContainers(context: Context, ports: ContainersPorts) {
 
     startRuntime: () => startRuntime(context, ports),
 
+    /** Monitors the free space, and applies the limits of the kept task logs. */
     monitorDisk(): void {
+      const kept = resolve(KEPT_LOGS);
+      resolve(FREE_SPACE).addCollector('task logs', context.paths.taskLogs, (missingBytes) =>
+        kept.free(missingBytes),
+      );
+      lifetime.background(kept.run(signal), 'cannot delete old logs of tasks');
       lifetime.background(
         resolve(DISK).run(signal),
         'cannot monitor the free space of the state directory',
@@ -315,6 +329,7 @@ function registerRuntime({ flags, paths, log }: Context): void {
       volumes: resolve(MOUNTED_VOLUMES),
       defaults: flags.taskDefaults,
       logFollower: resolve(LOG_FORWARDERS),
+      keepLog: (container, directory) => resolve(KEPT_LOGS).keep(container, directory),
       dockerRoot: paths.stateDir,
       bindSource: bindSourceOf(paths),
       shimGroup: shimGroups(
@@ -336,6 +351,18 @@ function registerRuntime({ flags, paths, log }: Context): void {
     const deps = { runtime: resolve(RUNTIME), events: resolve(EVENTS), log };
     return new HealthStore((id, status) => void publishHealth(deps, id, status));
   });
+}
+
+function registerTaskLogs({ paths, log }: Context): void {
+  provide(KEPT_LOGS, () => {
+    const space = resolve(FREE_SPACE);
+    const limits = () => ({
+      sizeBytes: space.limitBytes('task-logs', paths.taskLogs),
+      inodes: taskLogInodes(space.of(paths.taskLogs).totalInodes),
+    });
+    return new KeptLogs({ directory: paths.taskLogs, limits, clock, log });
+  });
+  provide(TASK_LOGS, () => new NodeTaskLogs(resolve(RUNTIME), resolve(KEPT_LOGS)));
 }
 
 /** Returns a function that redirects bind mounts of Docker's socket and data directory to Shoal's. */

@@ -35,6 +35,7 @@ export function hostPaths(
     serviceUsage: state('service-usage.json'),
     shippedBlobs: state('shipped'),
     signatures: state('signatures'),
+    taskLogs: state('containers', 'task-logs'),
     upgrade: state('upgrade'),
     volumes: state('volumes'),
 

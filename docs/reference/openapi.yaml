@@ -5041,7 +5041,7 @@ paths:
                                 type: object
                                 properties:
                                   Name:
-                                    description: One of container-images, service-images, unused-images, build-cache, build-contexts, build-history, shipped-files, container-files, container-logs, access-log, volumes, cluster-state, restic-cache, packages, plugins. Later versions can add names.
+                                    description: One of container-images, service-images, unused-images, build-cache, build-contexts, build-history, shipped-files, container-files, container-logs, task-logs, access-log, volumes, cluster-state, restic-cache, packages, plugins. Later versions can add names.
                                     type: string
                                   UsedBytes:
                                     description: Absent if the size could not be measured in time.

@@ -21,6 +21,7 @@ const STORES: Readonly<Record<StoreName, readonly [title: string, remedy: string
   'shipped-files': ['shipped files', 'shoal stack prune STACK'],
   'container-files': ['files of containers', 'docker container prune'],
   'container-logs': ['logs of containers', 'docker container prune'],
+  'task-logs': ['logs of ended tasks', ''],
   'access-log': ['access log', ''],
   volumes: ['volumes', 'shoal volume ls'],
   'cluster-state': ['cluster state', ''],

@@ -141,5 +141,7 @@ export type MembershipDeps = Readonly<{
   stopManager(): Promise<void>;
   /** Stops and removes the containers of a membership that is not running because it is locked or damaged. */
   removeTasks(record: NodeRecord): Promise<void>;
+  /** Deletes the kept logs of tasks, which the users of the next cluster must not read. */
+  removeTaskLogs(): Promise<void>;
   startMember(record: NodeRecord, identity: TlsIdentity, mode: ManagerMode): Promise<Member>;
 }>;

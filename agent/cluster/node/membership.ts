@@ -281,6 +281,7 @@ export class NodeMembership implements Membership {
         // A manager process can outlive the daemon that started it.
         if (this.#damage !== undefined) await this.#deps.stopManager();
         await this.#deps.removeTasks(this.#locked ?? UNKNOWN_NODE);
+        await this.#deps.removeTaskLogs();
         await this.#deps.store.clear();
         this.#locked = undefined;
         this.#damage = undefined;
@@ -309,6 +310,7 @@ export class NodeMembership implements Membership {
 
   async #clearMembership(member: Member): Promise<void> {
     await member.tearDown();
+    await this.#deps.removeTaskLogs();
     await this.#deps.store.clear();
     this.#member = undefined;
     this.#state = 'inactive';

@@ -190,6 +190,7 @@ export function containerConfig(inputs: ConfigInputs): ContainerConfig {
     imageId: image.id,
     chainId: image.chainId,
     createdAtMs: inputs.nowMs,
+    serviceLabels: task.serviceLabels,
     ...merged,
     groups: spec.groups,
     tty: spec.tty,

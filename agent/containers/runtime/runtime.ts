@@ -113,6 +113,8 @@ export type RuntimeOptions = Readonly<{
   /** Mounts volumes on demand. If undefined, volumes are treated as plain directories. */
   volumes?: VolumeMounter;
   logFollower?: LogFollower;
+  /** Called before a container's files are deleted. It can move the log directory away, and must not reject. */
+  keepLog?: (container: Container, logDirectory: string) => Promise<void>;
   /**
    * Maximum number of concurrent container starts. Defaults to two per core. In measurements, a higher limit only made
    * each start slower.
@@ -519,6 +521,10 @@ export class ContainerdRuntime implements Runtime {
     return this.#directories.directory(id);
   }
 
+  logDirectoryOf(id: string): string {
+    return this.#directories.logs(id);
+  }
+
   async writtenBytes(id: string): Promise<number> {
     this.#table.need(id);
     return this.#store.writtenBytes(id);
@@ -616,6 +622,7 @@ export class ContainerdRuntime implements Runtime {
   async #discard(entry: Entry): Promise<void> {
     const { id } = entry.config;
     await this.#options.logFollower?.release(id);
+    await this.#options.keepLog?.(entry, this.#directories.logs(id));
     await this.#directories.remove(id);
     await this.#sharedMemory.remove(id);
     await this.#imageMounts.remove(id);

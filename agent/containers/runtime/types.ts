@@ -168,6 +168,8 @@ export type ContainerConfig = Readonly<{
    * container's files are not synced to disk, so the container counts as exited in any later boot.
    */
   bootId?: string;
+  /** The labels of a task's service, which decide who is allowed to read the log after the service is gone. */
+  serviceLabels?: Readonly<Record<string, string>>;
   entrypoint: readonly string[];
   cmd: readonly string[];
   env: readonly string[];

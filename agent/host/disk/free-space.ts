@@ -6,7 +6,7 @@ import type { Log } from '../../../shared/log.ts';
 import { type LimitedStore, limitBytes } from './limits.ts';
 import { type DiskSpace, keptFree, nearlyFullLevels, type PressureSettings } from './pressure.ts';
 
-/** The data that can be rebuilt or fetched again, starting with the data that is cheapest to replace. */
+/** The data that is removed to free space, starting with the data that is cheapest to replace. */
 const COLLECTION_ORDER = [
   'unused shipped files',
   'context chunks',
@@ -14,9 +14,12 @@ const COLLECTION_ORDER = [
   'build cache',
   'unused images',
   'unsubmitted images',
+  'task logs',
 ] as const;
 
 type Collectable = (typeof COLLECTION_ORDER)[number];
+/** This data cannot be replaced, so it is removed only shortly before writes would fail. */
+const LAST_RESORT: Collectable = 'task logs';
 /** Removes data. `missingBytes` returns how much space is still needed, which is infinite if inodes are needed. */
 type Collect = (missingBytes: () => number) => Promise<unknown>;
 
@@ -167,10 +170,15 @@ export class FreeSpace {
     );
   }
 
-  /** Returns the space that is missing until `factor` times the level of a nearly full disk is free after a write. */
-  #missingBytes(path: string, factor: number, writtenBytes = 0): number {
+  /**
+   * Returns the space that is missing until `factor` times a level is free after a write. The level is that of a nearly
+   * full disk, or for the last resort that at which writes fail.
+   */
+  #missingBytes(path: string, factor: number, writtenBytes = 0, isLastResort = false): number {
     const disk = this.of(path);
-    const levels = nearlyFullLevels(disk, this.#deps.settings);
+    const levels = isLastResort
+      ? { bytes: 0, inodes: 0 }
+      : nearlyFullLevels(disk, this.#deps.settings);
     if (disk.freeInodes < Math.max(levels.inodes, disk.keptInodes) * factor && disk.totalInodes > 0)
       return Number.POSITIVE_INFINITY;
     const wantedBytes = Math.max(levels.bytes, disk.keptBytes) * factor + writtenBytes;
@@ -189,8 +197,9 @@ export class FreeSpace {
   async #runCollectors(path: string, writtenBytes: number): Promise<void> {
     const { read, clock, log } = this.#deps;
     const before = read(path);
-    const missingBytes = () => this.#missingBytes(path, COLLECT_UNTIL, writtenBytes);
     for (const name of COLLECTION_ORDER) {
+      const missingBytes = () =>
+        this.#missingBytes(path, COLLECT_UNTIL, writtenBytes, name === LAST_RESORT);
       const collector = this.#collectors.get(name);
       if (collector === undefined || missingBytes() === 0) continue;
       try {

@@ -11,6 +11,7 @@ export const STORE_NAMES = [
   'shipped-files',
   'container-files',
   'container-logs',
+  'task-logs',
   'access-log',
   'volumes',
   'cluster-state',

@@ -42,6 +42,7 @@ const LIMITS: Readonly<Partial<Record<StoreName, readonly LimitedStore[]>>> = {
   'build-contexts': ['buildx-contexts', 'context-chunks'],
   'build-history': ['build-history'],
   'shipped-files': ['shipped-files'],
+  'task-logs': ['task-logs'],
   'access-log': ['access-log'],
 };
 
@@ -130,6 +131,7 @@ export class HostUsage {
       one('shipped-files', bytesIn(paths.shippedBlobs)),
       one('container-files', this.#writtenBytes()),
       one('container-logs', this.#logBytes()),
+      one('task-logs', bytesIn(paths.taskLogs)),
       one('access-log', bytesIn(paths.accessLog)),
       one('cluster-state', bytesIn(join(manager, 'raft'), join(manager, 'audit'))),
       one('restic-cache', bytesIn(join(manager, 'restic-cache'))),

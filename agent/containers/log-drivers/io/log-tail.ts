@@ -1,7 +1,7 @@
 import { Limiter } from '../../../../shared/async/limiter.ts';
 import { type LogFile, readBlock } from '../../runtime/streams/io/log-file.ts';
 import { openFiles } from '../../runtime/streams/io/log-files.ts';
-import { parseLogLine } from '../../runtime/streams/logs.ts';
+import { parseLogLines } from '../../runtime/streams/logs.ts';
 import type { LogLine } from '../../runtime/types.ts';
 
 /**
@@ -76,7 +76,9 @@ export class LogTail {
       const block = await readBlock(await file.text(), offset);
       const end = block.lastIndexOf(NEWLINE) + 1;
       if (end > 0) {
-        const lines = linesIn(block.subarray(0, end)).filter(({ at }) => at >= this.#seenUntil);
+        const lines = parseLogLines(block.subarray(0, end)).filter(
+          ({ at }) => at >= this.#seenUntil,
+        );
         const at = lines.at(-1)?.at ?? this.#position.at;
         this.#position = { inode: file.inode, offset: offset + end, at };
         return { lines, place: this.#position };
@@ -124,15 +126,4 @@ export class LogTail {
   async close(): Promise<void> {
     await Promise.all(this.#files.splice(0).map((file) => file.close()));
   }
-}
-
-function linesIn(block: Uint8Array): LogLine[] {
-  const lines: LogLine[] = [];
-  for (let from = 0; from < block.length; ) {
-    const end = block.indexOf(NEWLINE, from);
-    const line = parseLogLine(block.subarray(from, end));
-    if (line !== undefined) lines.push(line);
-    from = end + 1;
-  }
-  return lines;
 }

@@ -4,6 +4,7 @@ import type { LogLine, LogQuery } from '../types.ts';
 // part of a longer line, and E for a final line that the process did not terminate with a newline.
 const TIME_LENGTH = 30;
 const HEAD_LENGTH = TIME_LENGTH + ' stdout F '.length;
+const HEAD_END = / std(?:out|err) [FPE] $/;
 const NEWLINE = 10;
 /**
  * Maximum length of a line in a log file. The log helper writes at most 16 KiB plus the timestamp, stream and flag, so
@@ -13,18 +14,49 @@ const MAX_LINE_BYTES = 64 << 10;
 
 /** Parses one log line without its newline. Returns undefined for a malformed line, such as one from a torn write. */
 export function parseLogLine(line: Uint8Array): LogLine | undefined {
-  if (line.length < HEAD_LENGTH) return undefined;
-  const head = String.fromCharCode(...line.subarray(0, HEAD_LENGTH));
-  const at = head.slice(0, TIME_LENGTH);
-  const match = / (stdout|stderr) ([FPE]) $/.exec(head);
-  if (match === null || Number.isNaN(Date.parse(at))) return undefined;
-  return {
-    stream: match[1] === 'stdout' ? 1 : 2,
+  return parseRange(asBuffer(line), 0, line.length, '');
+}
+
+/** Parses a block of complete lines and skips the malformed ones. The returned lines share memory with the block. */
+export function parseLogLines(block: Uint8Array): LogLine[] {
+  const bytes = asBuffer(block);
+  const lines: LogLine[] = [];
+  let validAt = '';
+  for (let from = 0, end = 0; ; from = end + 1) {
+    end = bytes.indexOf(NEWLINE, from);
+    if (end < 0) return lines;
+    const line = parseRange(bytes, from, end, validAt);
+    if (line === undefined) continue;
+    lines.push(line);
+    validAt = line.at;
+  }
+}
+
+/** `validAt` is a timestamp that needs no validation. The lines of one write share their timestamp. */
+function parseRange(
+  bytes: Buffer,
+  from: number,
+  end: number,
+  validAt: string,
+): LogLine | undefined {
+  if (end - from < HEAD_LENGTH) return undefined;
+  const head = bytes.toString('latin1', from, from + HEAD_LENGTH);
+  if (!HEAD_END.test(head)) return undefined;
+  const isKnown = validAt !== '' && head.startsWith(validAt);
+  const at = isKnown ? validAt : head.slice(0, TIME_LENGTH);
+  if (!isKnown && Number.isNaN(Date.parse(at))) return undefined;
+  const flag = head[HEAD_LENGTH - 2];
+  const line: LogLine = {
+    stream: head.startsWith(' stdout', TIME_LENGTH) ? 1 : 2,
     at,
-    data: line.subarray(HEAD_LENGTH),
-    partial: match[2] === 'P',
-    ...(match[2] === 'E' && { isOpen: true }),
+    data: bytes.subarray(from + HEAD_LENGTH, end),
+    partial: flag === 'P',
   };
+  return flag === 'E' ? { ...line, isOpen: true } : line;
+}
+
+function asBuffer(bytes: Uint8Array): Buffer {
+  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }
 
 /** Converts a log timestamp to fractional Unix milliseconds. */
@@ -93,12 +125,15 @@ export function findTail(
   return { found };
 }
 
-/** Returns the index of the oldest log file among `names`. `log` is 0, and `log.3` or `log.3.gz` is 3. */
+/** Returns 0 for `log`, 3 for `log.3` or `log.3.gz`, and undefined for a name that is not a log file's. */
+export function logFileNumber(name: string): number | undefined {
+  const match = /^log(?:\.([1-9]\d*)(?:\.gz)?)?$/.exec(name);
+  return match === null ? undefined : Number(match[1] ?? 0);
+}
+
+/** Returns the number of the oldest log file among `names`. */
 export function oldestLogFile(names: readonly string[]): number {
-  return Math.max(
-    0,
-    ...names.map((name) => Number(/^log\.([1-9]\d*)(\.gz)?$/.exec(name)?.[1] ?? 0)),
-  );
+  return Math.max(0, ...names.map((name) => logFileNumber(name) ?? 0));
 }
 
 function join(a: Uint8Array, b: Uint8Array): Uint8Array {

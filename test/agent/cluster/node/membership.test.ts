@@ -64,6 +64,7 @@ function newNode(member: Partial<Member> = {}, more: Partial<MembershipDeps> = {
     cancelJoin: does('cancel join'),
     stopManager: does('end manager'),
     removeTasks: does('end tasks'),
+    removeTaskLogs: does('remove logs'),
     startMember: does(
       'start',
       partialFake<Member>({
@@ -155,7 +156,7 @@ test("a joining node gets the cluster's address ranges, and its own range for ta
 test('a forced leave on a locked node stops its containers, then clears the cluster state', async (t) => {
   const { node, done } = lockedNode();
   await node.leave(true, signal);
-  t.deepEqual(done, ['end tasks', 'clear']);
+  t.deepEqual(done, ['end tasks', 'remove logs', 'clear']);
   t.is(node.localStatus().localState, 'inactive');
 });
 
@@ -252,7 +253,7 @@ test("a manager's leave is rejected after a bounded wait without quorum, and imm
 });
 
 for (const [appearsMs, expected] of [
-  [5_000, ['tear down', 'clear', 'save identity', 'save record', 'start']],
+  [5_000, ['tear down', 'remove logs', 'clear', 'save identity', 'save record', 'start']],
   [700_000, []],
 ] as const) {
   test(`a handover to a cluster that appears after ${appearsMs} ms has ${expected.length} steps`, async (t) => {

@@ -74,6 +74,17 @@ test('a collection starts before the disk is nearly full, and is not repeated wi
   t.is(await runs(), 3);
 });
 
+test('the logs of tasks are removed last, and only shortly before writes would fail', async (t) => {
+  const { disk, space, cache, collected } = start(200);
+  cache('task logs', 100);
+  cache('unsubmitted images', 0);
+  await space.collectIfLow('/state');
+  t.deepEqual(collected.splice(0), ['unsubmitted images']);
+  disk.freeBytes = 150 * MIB;
+  await t.notThrowsAsync(space.require('/state', 'the image', 50 * MIB));
+  t.deepEqual(collected, ['unsubmitted images', 'task logs']);
+});
+
 test('a lack of inodes also starts a collection and stops writes', async (t) => {
   const { disk, space, cache, collected } = start(1500);
   cache('build cache', 0);
