@@ -1,9 +1,9 @@
 import type { NodeJson } from '../../shared/docker/api/swarm.ts';
+import { changeLocation, readLocations } from '../../shared/stack/volume-locations.ts';
 import { UsageError } from '../command-line/arguments.ts';
 import { command } from '../command-line/command.ts';
 import { hostnameOf } from '../output/hostname.ts';
 import { printLine, warn } from '../output/io/output.ts';
-import { changeLocation, readLocations } from '../volume/io/locations.ts';
 import { queryVolume } from '../volume/io/move-volume.ts';
 import { outdatedWarning } from '../volume/move-progress.ts';
 import { findNode } from '../volume/volume-move.ts';

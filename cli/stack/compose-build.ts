@@ -1,11 +1,11 @@
 import { ALL_COMPOSE } from '../../shared/compose/meaning.ts';
 import { messageOf } from '../../shared/errors.ts';
+import { usersOfBuilds, withBuiltImages } from '../../shared/stack/built-images.ts';
 import type { Output } from '../autoscale/autoscale.ts';
 import type { BuildPlace } from '../build/build-options.ts';
 import { checkBuild } from '../build/io/build-files.ts';
 import type { ServiceBuilder } from '../build/io/service-builder.ts';
 import { yamlText } from '../files/io/yaml-file.ts';
-import { usersOfBuilds, withBuiltImages } from './built-images.ts';
 import { buildsOfCompose, type ComposeBuild } from './compose-file.ts';
 import { readProject } from './io/compose-files.ts';
 

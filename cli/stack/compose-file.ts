@@ -1,6 +1,7 @@
 import { hostsOf, ulimitsOf } from '../../shared/compose/read-service.ts';
 import { Entry, invalidValue, PlaceError, type Tree } from '../../shared/compose/reader.ts';
 import { splitReference } from '../../shared/docker/reference.ts';
+import { defaultImageName } from '../../shared/stack/built-images.ts';
 import type { BuildOptions, BuildSecret } from '../build/build-options.ts';
 import { contextPathOf } from '../files/io/local-system.ts';
 
@@ -40,11 +41,6 @@ export function buildsOfCompose(tree: Tree, project: string, variables: Variable
   };
   for (const build of builds) add(build, []);
   return [...ordered];
-}
-
-/** Returns the name of the image of a service without `image:`. */
-export function defaultImageName(project: string, service: string): string {
-  return `${project.replace(/[^\w-]/g, '')}-${service}`.toLowerCase();
 }
 
 function buildOf(

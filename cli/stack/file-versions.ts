@@ -8,13 +8,11 @@ import {
   VERSION_OF_LABEL,
 } from '../../shared/labels/names.ts';
 import { sameValue } from '../../shared/model/equal.ts';
+import type { FileVersion } from '../../shared/stack/file-version.ts';
 import { type Engine, EngineError } from '../engine/io/engine.ts';
 import { repeat, updateOnce } from '../follow/io/repeat.ts';
-import { contentVersion } from './io/content-version.ts';
 
 export type FileKind = 'secret' | 'config';
-
-export const originalName = ({ Spec }: FileJson) => Spec.Labels?.[VERSION_OF_LABEL] ?? Spec.Name;
 
 /** Returns the user-defined labels of an object, without the versioning labels. */
 export function ownLabels({ Spec }: Pick<FileJson, 'Spec'>): Readonly<Record<string, string>> {
@@ -25,65 +23,6 @@ export function ownLabels({ Spec }: Pick<FileJson, 'Spec'>): Readonly<Record<str
     ...labels
   } = Spec.Labels ?? {};
   return labels;
-}
-
-/** The desired content and settings of a secret or config. */
-export type DesiredFile = Readonly<{
-  kind: FileKind;
-  name: string;
-  labels: Readonly<Record<string, string>>;
-  template: string;
-  data: Uint8Array;
-  driver?: FileBody['Driver'];
-}>;
-
-/**
- * The existing versions of a secret or config. The objects in `found` already have the desired content. `isUnknown` is
- * set if a secret has no version label, in which case only the managers can compare its content.
- */
-export type FileVersion = Readonly<{
-  found: readonly FileJson[];
-  others: readonly FileJson[];
-  isUnknown: boolean;
-  body: (name: string) => FileBody;
-  version: string;
-}>;
-
-/** Compares the existing versions of a secret or config with the desired content. */
-export async function fileVersion(
-  { kind, name, labels, template, data, driver }: DesiredFile,
-  objects: readonly FileJson[],
-): Promise<FileVersion> {
-  // A secret driver looks up the value by the labels, so the labels count as the content.
-  const content = driver
-    ? Buffer.from(JSON.stringify([driver, Object.entries(labels).sort()]))
-    : data;
-  const version = await contentVersion(name, template, content);
-  const Data = Buffer.from(data).toString('base64');
-  const family = objects.filter((each) => originalName(each) === name || each.Spec.Name === name);
-  const has = ({ Spec }: FileJson) => {
-    const known = Spec.Labels?.[VERSION_LABEL];
-    if (known !== undefined) return known === version;
-    return kind === 'config' && Spec.Data === Data && (Spec.Templating?.Name ?? '') === template;
-  };
-  return {
-    version,
-    found: family.filter(has),
-    others: family.filter((each) => !has(each)),
-    isUnknown:
-      kind === 'secret' && family.some(({ Spec }) => Spec.Labels?.[VERSION_LABEL] === undefined),
-    body: (own) => ({
-      Name: own,
-      Labels: {
-        ...labels,
-        [VERSION_LABEL]: version,
-        ...(own !== name && { [VERSION_OF_LABEL]: name }),
-      },
-      Data,
-      ...(driver && { Driver: driver }),
-      ...(template !== '' && { Templating: { Name: template } }),
-    }),
-  };
 }
 
 /**

@@ -1,6 +1,7 @@
 import type { ServiceSpecJson } from '../../shared/docker/api/service-spec.ts';
 import type { FileJson, ServiceJson } from '../../shared/docker/api/swarm.ts';
 import { routeSecrets, routesOf, withRouteSecrets } from '../../shared/model/http/routes.ts';
+import { fileVersion, originalName } from '../../shared/stack/file-version.ts';
 import { type Engine, EngineError } from '../engine/io/engine.ts';
 import { createOnce, repeat } from '../follow/io/repeat.ts';
 import { printLine, warn } from '../output/io/output.ts';
@@ -9,13 +10,12 @@ import { type WatchOptions, watchServices } from '../service/io/service-watch.ts
 import { replaceVolumeSecrets } from '../volume/io/volume-update.ts';
 import {
   type FileKind,
-  fileVersion,
   matchingVersion,
   obsoleteVersions,
-  originalName,
   ownLabels,
   removeUnused,
 } from './file-versions.ts';
+import { contentVersion } from './io/content-version.ts';
 
 /** Maximum length of a secret or config name. A version suffix adds a dot and ten digits. */
 const MAX_NAME_LENGTH = 64;
@@ -47,7 +47,7 @@ export async function rotate(
   const name = originalName(known);
   const template = known.Spec.Templating?.Name ?? '';
   const wanted = { kind, name, labels: ownLabels(known), template, data };
-  const version = await fileVersion(wanted, objects);
+  const version = await fileVersion(wanted, objects, contentVersion);
   const services = await engine.get<ServiceJson[]>('/services');
   const usedIds = (spec: ServiceSpecJson) => idsIn(spec, kind, objects);
   const isUsed = ({ ID }: FileJson) => services.some(({ Spec }) => usedIds(Spec).includes(ID));

@@ -9,7 +9,6 @@ import { planOf, recordingMeaning, type Step } from '../../shared/compose/plan.t
 import { clusterVolumesIn, planVolumes, withVolumes } from '../../shared/compose/plan-volumes.ts';
 import { PlaceError } from '../../shared/compose/reader.ts';
 import { type Need, readStack, type Stack } from '../../shared/compose/stack.ts';
-import { updatingVolumePolicy, withVolumePolicy } from '../../shared/compose/volume-policy.ts';
 import { writeStack } from '../../shared/compose/write-stack.ts';
 import type { ClusterVolumeBody } from '../../shared/docker/api/cluster-volume.ts';
 import type { NetworkJson, VolumeJson } from '../../shared/docker/api/engine.ts';
@@ -19,33 +18,28 @@ import { isSameImageName, withoutDigest } from '../../shared/docker/reference.ts
 import { messageOf } from '../../shared/errors.ts';
 import { STACK_IMAGE_LABEL, STACK_LABEL } from '../../shared/labels/names.ts';
 import { parseAutoscaleLabels } from '../../shared/model/autoscale/labels.ts';
-import {
-  routeAddresses,
-  routeErrors,
-  routesOf,
-  withRouteSecrets,
-} from '../../shared/model/http/routes.ts';
+import { routeAddresses, routeErrors, routesOf } from '../../shared/model/http/routes.ts';
 import { parseCronLabels } from '../../shared/model/jobs/cron-labels.ts';
 import { rolloutErrors } from '../../shared/model/service/rollout-labels.ts';
 import { labelWarnings } from '../../shared/model/service/service-labels.ts';
+import { defaultImageName, staleImageNotes } from '../../shared/stack/built-images.ts';
+import type { Project } from '../../shared/stack/client.ts';
+import { StackConverter } from '../../shared/stack/converter.ts';
+import { desiredFiles, namesOfFiles, withFileVersions } from '../../shared/stack/desired-files.ts';
+import { type DesiredFile, fileVersion } from '../../shared/stack/file-version.ts';
+import { withLiveSettings } from '../../shared/stack/live-settings.ts';
+import { publishedServices, withoutBuilds } from '../../shared/stack/published-images.ts';
+import { socketNotes } from '../../shared/stack/socket-notes.ts';
+import type { StorageChange } from '../../shared/stack/stack-binds.ts';
 import { printable } from '../../shared/text/text.ts';
 import { type Engine, EngineError } from '../engine/io/engine.ts';
-import { staleImageNotes, usersOfBuilds, withBuiltImages } from './built-images.ts';
-import { buildsOfCompose, type ComposeBuild, defaultImageName } from './compose-file.ts';
-import { desiredFiles, namesOfFiles } from './desired-files.ts';
-import {
-  type DesiredFile,
-  fileVersion,
-  matchingVersion,
-  obsoleteVersions,
-} from './file-versions.ts';
-import { ImageVolumes } from './image-volumes.ts';
-import type { Project, ProjectFiles } from './io/compose-files.ts';
-import { publishedServices, withoutBuilds } from './published-images.ts';
+import { buildsOfCompose, type ComposeBuild } from './compose-file.ts';
+import { matchingVersion, obsoleteVersions } from './file-versions.ts';
+import { bytesIn, type ProjectFiles } from './io/compose-files.ts';
+import { contentVersion } from './io/content-version.ts';
+import { localBindFiles } from './io/project-files.ts';
 import { rerunSteps } from './rerun-steps.ts';
 import { shipmentSteps } from './shipments.ts';
-import { socketNotes } from './socket-notes.ts';
-import { StackBinds, type StorageChange } from './stack-binds.ts';
 import { chooseMeanings, type HeldChange } from './stack-meanings.ts';
 
 export type StackChange = Readonly<{
@@ -110,32 +104,25 @@ export async function stackChange(
     (image) => imageExists(engine, image),
   );
   const load = (meaningOf: MeaningOf) => withoutBuilds(source.load(meaningOf, stack), published);
-  const binds = new StackBinds(engine, stack, source.directory);
-  const imageVolumes = new ImageVolumes(engine, stack, resolveImage === 'always');
-  /** Converts the project without changing the cluster. Every step that depends on a meaning belongs here. */
-  const convert = async (meaningOf: MeaningOf, images?: ReadonlyMap<string, string>) => {
+  const converter = new StackConverter(engine, {
+    stack,
+    directory: source.directory,
+    files: localBindFiles(engine.isRemote),
+    updatesImages: resolveImage === 'always',
+  });
+  const convert = async (meaningOf: MeaningOf, built?: ReadonlyMap<string, string>) => {
     const project = load(meaningOf);
     const builds = buildsOf(project, stack, source.name);
-    const built = images ?? currentImages(builds, stack, specs);
-    const tree = withBuiltImages(project.tree, builds, built, meaningOf);
-    const unbuilt = images ? new Map() : usersOfBuilds(tree, built);
-    const read = project.reading(() => withCheckedLabels(readStack(tree, stack, meaningOf), stack));
-    const { services, summary, notes } = await imageVolumes.resolve(read.services, {
+    const images = built ?? currentImages(builds, stack, specs);
+    const check = (read: Stack) => withCheckedLabels(read, stack);
+    return converter.convert(project, {
       meaningOf,
-      unbuilt,
       live: specs,
+      builds,
+      images,
+      isUnbuilt: built === undefined,
+      check,
     });
-    const { storage, ...bound } = await binds.resolve(
-      { ...read, services },
-      project,
-      meaningOf,
-      specs,
-    );
-    const lines = {
-      summary: [...storage.summary, ...summary].map(printable),
-      notes: [...storage.notes, ...notes].map(printable),
-    };
-    return { ...bound, storage: { ...storage, ...lines } };
   };
   const features = await clusterFeatures(engine);
   const situation = { stack, live: specs, features, acceptChanges };
@@ -154,19 +141,15 @@ export async function stackChange(
   const before = withLiveImages(stackOf(specs, stack, networkNames), specs);
   const files = await fileChange(
     engine,
-    desiredFiles(wanted, project),
+    desiredFiles(wanted, project, bytesIn),
     specs,
     images !== undefined,
   );
   const { storage } = wanted;
   const shipped = await shipmentSteps(engine, stack, storage.shipments);
-  const renamed = {
-    ...wanted,
-    services: wanted.services.map((spec) => withFiles(spec, files.names)),
-    volumes: wanted.volumes.map((volume) => withSecrets(volume, files.names)),
-  };
+  const renamed = withFileVersions(wanted, files.names);
   const { stack: pinned, warnings } = await withWantedImages(engine, renamed, specs, resolveImage);
-  const after = withVolumePolicies(withLiveCounts(pinned, specs), specs, features);
+  const after = withLiveSettings(pinned, specs, features);
   const inFile = new Set(after.services.map(({ Name }) => Name));
   const others = specs.map(({ Name }) => Name).filter((name) => !inFile.has(name));
   const kept =
@@ -242,21 +225,6 @@ async function imageExists(engine: Engine, image: string): Promise<boolean> {
 
 async function clusterVolumes(engine: Engine): Promise<ClusterVolumeBody[]> {
   return clusterVolumesIn((await engine.get<{ Volumes: VolumeJson[] }>('/volumes')).Volumes);
-}
-
-/** Returns a volume that refers to the current versions of its secrets. */
-function withSecrets(
-  volume: ClusterVolumeBody,
-  names: ReadonlyMap<string, string>,
-): ClusterVolumeBody {
-  const Secrets = volume.ClusterVolumeSpec.Secrets?.map(({ Key, Secret }) => ({
-    Key,
-    Secret: names.get(`secret ${Secret}`) ?? Secret,
-  }));
-  return {
-    ...volume,
-    ClusterVolumeSpec: { ...volume.ClusterVolumeSpec, ...(Secrets && { Secrets }) },
-  };
 }
 
 /**
@@ -361,33 +329,6 @@ function withLiveImages(
   );
 }
 
-/** Keeps the current replica count of each autoscaled service for which the file specifies no count. */
-function withLiveCounts(after: Stack, specs: readonly ServiceSpecJson[]): Stack {
-  const scaled = new Map(specs.filter(isScaled).map(({ Name, Mode }) => [Name, Mode]));
-  const services = after.services.map((spec) => {
-    const Mode = after.uncounted.has(spec.Name) ? scaled.get(spec.Name) : undefined;
-    return Mode?.Replicated && spec.Mode?.Replicated ? { ...spec, Mode } : spec;
-  });
-  return { ...after, services };
-}
-
-/** Gives new services the default volume policy, and lets existing services keep theirs. */
-function withVolumePolicies(
-  after: Stack,
-  specs: readonly ServiceSpecJson[],
-  features: ReadonlySet<string>,
-): Stack {
-  const services = after.services.map((spec) => {
-    const live = specs.find(({ Name }) => Name === spec.Name);
-    return live ? updatingVolumePolicy(spec, live, features) : withVolumePolicy(spec, features);
-  });
-  return { ...after, services };
-}
-
-const isScaled = (spec: ServiceSpecJson) =>
-  'Autoscale' in spec ||
-  Object.keys(spec.Labels ?? {}).some((key) => /^(swarm\.)?autoscale/.test(key));
-
 /** Resolves images to digests according to `resolve`. A tag that moved in the registry counts as a changed image. */
 async function withWantedImages(
   engine: Engine,
@@ -455,7 +396,7 @@ async function fileChange(
     if (own.length === 0) continue;
     const objects = await engine.get<FileJson[]>(`/${kind}s`);
     for (const file of own) {
-      const version = await fileVersion(file, objects);
+      const version = await fileVersion(file, objects, contentVersion);
       const first = objects.find(({ Spec }) => Spec.Name === file.name);
       const isUsed = ({ Spec }: FileJson) => used.has(`${kind} ${Spec.Name}`);
       const isOpen = !canWrite && version.found.length === 0 && version.isUnknown;
@@ -480,20 +421,4 @@ async function fileChange(
     }
   }
   return { steps, names, notes, outdated };
-}
-
-/** Returns a spec that refers to the current versions of its secrets and configs. */
-function withFiles(spec: ServiceSpecJson, names: ReadonlyMap<string, string>): ServiceSpecJson {
-  const { ContainerSpec } = spec.TaskTemplate;
-  const Secrets = ContainerSpec?.Secrets?.map((each) => ({
-    ...each,
-    SecretName: names.get(`secret ${each.SecretName}`) ?? each.SecretName ?? '',
-  }));
-  const Configs = ContainerSpec?.Configs?.map((each) => ({
-    ...each,
-    ConfigName: names.get(`config ${each.ConfigName}`) ?? each.ConfigName ?? '',
-  }));
-  const next = { ...ContainerSpec, ...(Secrets && { Secrets }), ...(Configs && { Configs }) };
-  const Labels = withRouteSecrets(spec.Labels ?? {}, (name) => names.get(`secret ${name}`) ?? name);
-  return { ...spec, Labels, TaskTemplate: { ...spec.TaskTemplate, ContainerSpec: next } };
 }

@@ -16,12 +16,12 @@ import {
 import type { ServiceStates } from '../../shared/deploy/service-state.ts';
 import type { ReleaseJson } from '../../shared/docker/api/release.ts';
 import { messageOf } from '../../shared/errors.ts';
+import { changeLocation } from '../../shared/stack/volume-locations.ts';
 import { printable } from '../../shared/text/text.ts';
 import type { Engine } from '../engine/io/engine.ts';
 import { createOnce, repeat } from '../follow/io/repeat.ts';
 import { printLine, warn } from '../output/io/output.ts';
 import { type WatchOptions, watchServices } from '../service/io/service-watch.ts';
-import { changeLocation } from '../volume/io/locations.ts';
 import { replaceVolumeSecrets } from '../volume/io/volume-update.ts';
 import { printReadyStack, printRelease } from './deployment-result.ts';
 import { removeUnused } from './file-versions.ts';

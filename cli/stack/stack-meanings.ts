@@ -9,8 +9,8 @@ import { meaningDifference } from '../../shared/compose/meaning-difference.ts';
 import type { Stack } from '../../shared/compose/stack.ts';
 import type { ServiceSpecJson } from '../../shared/docker/api/service-spec.ts';
 import { isShoalError, messageOf, ShoalError } from '../../shared/errors.ts';
+import { imageVolumePaths } from '../../shared/stack/image-volumes.ts';
 import { FEATURES, VERSION_GATES } from '../../shared/version-gates/table.ts';
-import { imageVolumePaths } from './image-volumes.ts';
 
 /** A service that keeps an older meaning, with the changes that `--accept-changes` would apply. */
 export type HeldChange = Readonly<{ service: string; changes: readonly string[] }>;

@@ -29,6 +29,16 @@ export type ShippedEntry = Readonly<{
   data: Uint8Array;
 }>;
 
+type ShippedBlob = Readonly<{ digest: string; data: Uint8Array }>;
+
+export type ShippedPackage = Readonly<{
+  /** Identifies the content. */
+  version: string;
+  /** The value of the secret. */
+  value: Uint8Array;
+  blob?: ShippedBlob;
+}>;
+
 type IndexEntry = Omit<ShippedEntry, 'data'> & Readonly<{ size: number }>;
 
 const isIndex = arrayOf(
@@ -61,26 +71,32 @@ export function isLinkInside(path: string, target: string): boolean {
 }
 
 /** Encodes entries, which must list each directory before its content. Throws ShoalError `invalid-argument`. */
-export function encodeArchive(entries: readonly ShippedEntry[]): Uint8Array {
+export function encodeArchive(entries: readonly ShippedEntry[]): Uint8Array<ArrayBuffer> {
   checkEntries(entries);
-  const index = Buffer.from(
+  const index = new TextEncoder().encode(
     JSON.stringify(
       entries.map(({ data, ...rest }): IndexEntry => ({ ...rest, size: data.length })),
     ),
   );
   if (index.length > MAX_INDEX_BYTES) throw invalid('its file names are too long');
-  const header = Buffer.alloc(HEADER_BYTES);
-  header.writeUInt32BE(index.length);
-  return Buffer.concat([header, index, ...entries.map(({ data }) => data)]);
+  let offset = HEADER_BYTES + index.length;
+  const archive = new Uint8Array(entries.reduce((sum, { data }) => sum + data.length, offset));
+  new DataView(archive.buffer).setUint32(0, index.length);
+  archive.set(index, HEADER_BYTES);
+  for (const { data } of entries) {
+    archive.set(data, offset);
+    offset += data.length;
+  }
+  return archive;
 }
 
 /** Decodes and validates an untrusted archive. Throws ShoalError `invalid-argument`. */
-export function decodeArchive(archive: Uint8Array): ShippedEntry[] {
-  const bytes = Buffer.from(archive.buffer, archive.byteOffset, archive.length);
-  if (bytes.length < HEADER_BYTES || bytes.readUInt32BE() > MAX_INDEX_BYTES)
+export function decodeArchive(bytes: Uint8Array): ShippedEntry[] {
+  const header = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
+  if (bytes.length < HEADER_BYTES || header.getUint32(0) > MAX_INDEX_BYTES)
     throw invalid('its header is malformed');
-  let offset = HEADER_BYTES + bytes.readUInt32BE();
-  const index = parseJson(bytes.toString('utf8', HEADER_BYTES, offset));
+  let offset = HEADER_BYTES + header.getUint32(0);
+  const index = parseJson(textOf(bytes.subarray(HEADER_BYTES, offset)));
   if (!isIndex(index)) throw invalid('its index is malformed');
   const entries = (index as IndexEntry[]).map(({ path, type, mode, uid, gid, size }) => {
     if (!isUpTo(size, MAX_SHIPPED_BYTES)) throw invalid('its index is malformed');
@@ -109,7 +125,7 @@ function checkEntries(entries: readonly ShippedEntry[]): void {
       !isUpTo(gid, MAX_OWNER_ID)
     )
       throw invalid(`the mode or owner of ${name} is not allowed`);
-    if (type === 'link' && !isLinkInside(path, Buffer.from(data).toString()))
+    if (type === 'link' && !isLinkInside(path, textOf(data)))
       throw invalid(`the link ${name} leads outside of it`);
     types.set(path, type);
   }
@@ -121,6 +137,8 @@ function isPlainPath(path: string): boolean {
   if (!path.isWellFormed() || path.includes('\0') || parts.length > MAX_DEPTH) return false;
   return parts.every((part) => part !== '' && part !== '.' && part !== '..');
 }
+
+const textOf = (bytes: Uint8Array) => new TextDecoder('utf-8', { ignoreBOM: true }).decode(bytes);
 
 const isUpTo = (value: number, max: number) =>
   Number.isInteger(value) && value >= 0 && value <= max;

@@ -5,6 +5,7 @@ import type { VolumeLocationJson } from '../../../shared/docker/api/volume-locat
 import type { VolumeOverviewJson } from '../../../shared/docker/api/volume-overview.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import { isAvailabilityReason } from '../../../shared/model/service/waiting.ts';
+import { readLocations } from '../../../shared/stack/volume-locations.ts';
 import { addressesOfNode, OtherClusterError, withoutNode } from '../../engine/cluster-tie.ts';
 import { requireContext } from '../../engine/io/contexts.ts';
 import type { Engine } from '../../engine/io/engine.ts';
@@ -16,7 +17,6 @@ import { printLine, printNote, reasonPrinter, warn } from '../../output/io/outpu
 import { waitForDrain } from '../../service/io/wait-for-tasks.ts';
 import type { DatedTask } from '../../service/replacements.ts';
 import { waitForVolumes } from '../../volume/io/follow-moves.ts';
-import { readLocations } from '../../volume/io/locations.ts';
 import {
   addressesToTry,
   findNode,

@@ -1,10 +1,10 @@
 // Replaces the old node of a reinstalled server during `node add`.
 import type { NodeJson } from '../../../shared/docker/api/swarm.ts';
+import { readLocations } from '../../../shared/stack/volume-locations.ts';
 import type { Engine } from '../../engine/io/engine.ts';
 import { sshAddress } from '../../engine/io/ssh.ts';
 import { hostnameOf } from '../../output/hostname.ts';
 import { confirm } from '../../terminal/io/confirm.ts';
-import { readLocations } from '../../volume/io/locations.ts';
 import { earlierNodes, inheritedLabels } from '../reinstalled.ts';
 import { updateNode } from './nodes.ts';
 import { demote } from './remove.ts';

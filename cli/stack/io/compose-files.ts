@@ -4,16 +4,14 @@ import type { Note } from '../../../shared/compose/check.ts';
 import { parseDotenv } from '../../../shared/compose/dotenv.ts';
 import { atFile } from '../../../shared/compose/environment.ts';
 import { interpolated, type Variables } from '../../../shared/compose/interpolate.ts';
-import { type Loaded, loadCompose } from '../../../shared/compose/load.ts';
+import { loadCompose } from '../../../shared/compose/load.ts';
 import { ALL_COMPOSE, type Meaning, type MeaningOf } from '../../../shared/compose/meaning.ts';
 import { childOf, type Node } from '../../../shared/compose/node.ts';
 import { ShoalError } from '../../../shared/errors.ts';
+import type { Project } from '../../../shared/stack/client.ts';
 import { fileReason } from '../../../shared/text/io/text-file.ts';
 import { decodeText } from '../../../shared/text/text.ts';
 import { inputFile } from '../../files/io/input-file.ts';
-
-export type Project = Loaded &
-  Readonly<{ variables: Readonly<Record<string, string | undefined>> }>;
 
 export type ProjectNames = Readonly<{
   /** `COMPOSE_PROJECT_NAME`, or else `fileName`. */

@@ -10,17 +10,18 @@ import {
   SHIPPED_MODE_BITS,
   type ShippedEntry,
 } from '../../../shared/shipped/archive.ts';
+import { pack } from '../../../shared/shipped/io/package.ts';
+import type { BindFiles, LocalFiles } from '../../../shared/stack/client.ts';
 import { fileReason } from '../../../shared/text/io/text-file.ts';
 import { IS_WINDOWS, linkTargetOf, modeOf } from '../../files/io/local-system.ts';
 
-export type LocalFiles = Readonly<{
-  entries: readonly ShippedEntry[];
-  /** Describes each file that is omitted or changed. */
-  notes: readonly string[];
-}>;
+/** Returns the bind sources of this machine. `isRemote` is true if the daemon is on another one. */
+export function localBindFiles(isRemote: boolean): BindFiles {
+  return { isRemote, exists: existsLocally, read: readLocalFiles, pack };
+}
 
 /** Reports whether a mount path exists on this machine. A path that cannot be accessed counts as existing. */
-export function existsLocally(mountPath: string): boolean {
+function existsLocally(mountPath: string): boolean {
   const path = localPathOf(mountPath);
   if (path === undefined) return false;
   try {
@@ -34,11 +35,7 @@ export function existsLocally(mountPath: string): boolean {
  * Reads a file or directory of the project in `directory`. The paths in `hollow` are read without their content. Throws
  * ShoalError `invalid-argument` if the files are unreadable or too large, or if a link leads `root` out of the project.
  */
-export function readLocalFiles(
-  directory: string,
-  root: string,
-  hollow: readonly string[],
-): LocalFiles {
+function readLocalFiles(directory: string, root: string, hollow: readonly string[]): LocalFiles {
   const found: (Omit<ShippedEntry, 'data'> & { read: () => Uint8Array })[] = [];
   const notes: string[] = [];
   let sizeBytes = 0;

@@ -1,10 +1,10 @@
 import type { VolumeLocationJson } from '../../../shared/docker/api/volume-location.ts';
 import { isAvailabilityReason } from '../../../shared/model/service/waiting.ts';
+import { readLocations } from '../../../shared/stack/volume-locations.ts';
 import type { Engine } from '../../engine/io/engine.ts';
 import { follow } from '../../follow/io/follow.ts';
 import { printNote } from '../../output/io/output.ts';
 import { moveLine } from '../move-progress.ts';
-import { readLocations } from './locations.ts';
 
 /**
  * Prints the progress of the moves that match `filters` until `isDone` returns true, and returns the records at that

@@ -1,40 +1,9 @@
 import type { InfoJson } from '../../../shared/docker/api/engine.ts';
-import type { VolumeLocationJson } from '../../../shared/docker/api/volume-location.ts';
 import { messageOf } from '../../../shared/errors.ts';
-import { type Engine, EngineError } from '../../engine/io/engine.ts';
+import { changeLocation, readLocations } from '../../../shared/stack/volume-locations.ts';
+import type { Engine } from '../../engine/io/engine.ts';
 import { repeat } from '../../follow/io/repeat.ts';
 import { warn } from '../../output/io/output.ts';
-
-const PATH = '/cluster/volume-locations';
-
-export type LocationChange = Readonly<{
-  Action: 'use' | 'restored' | 'empty' | 'move' | 'cancel';
-  Node?: string | undefined;
-  From?: string | undefined;
-  AllowDowntime?: true | undefined;
-}>;
-
-/** Returns the managers' records of local volumes. A daemon of an earlier release has none. */
-export async function readLocations(
-  engine: Pick<Engine, 'get'>,
-  filters: Readonly<{ volume?: string; node?: string }>,
-): Promise<readonly VolumeLocationJson[]> {
-  try {
-    return await engine.get<VolumeLocationJson[]>(`${PATH}?${new URLSearchParams(filters)}`);
-  } catch (error) {
-    if (error instanceof EngineError && error.status === 404) return [];
-    throw error;
-  }
-}
-
-/** Returns the records that changed. */
-export function changeLocation(
-  engine: Engine,
-  volume: string,
-  change: LocationChange,
-): Promise<readonly VolumeLocationJson[]> {
-  return engine.post(`${PATH}/${encodeURIComponent(volume)}`, change);
-}
 
 /**
  * Records that a node, by default the daemon's, now has the data of a local volume. Warns if services continue to use

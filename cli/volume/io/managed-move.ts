@@ -1,11 +1,11 @@
 import type { NodeJson } from '../../../shared/docker/api/swarm.ts';
 import type { VolumeLocationJson } from '../../../shared/docker/api/volume-location.ts';
+import { changeLocation, readLocations } from '../../../shared/stack/volume-locations.ts';
 import type { Engine } from '../../engine/io/engine.ts';
 import { requiringSupport } from '../../engine/io/unsupported-flag.ts';
 import { repeat } from '../../follow/io/repeat.ts';
 import { hostnameOf } from '../../output/hostname.ts';
 import { followMoves } from './follow-moves.ts';
-import { changeLocation, readLocations } from './locations.ts';
 
 const CLEANUP_TIMEOUT_MS = 30_000;
 

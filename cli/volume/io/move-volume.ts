@@ -1,5 +1,6 @@
 import { addAbortSignal } from 'node:stream';
 import type { NodeJson, ServiceJson, TaskJson } from '../../../shared/docker/api/swarm.ts';
+import { readLocations } from '../../../shared/stack/volume-locations.ts';
 import { type Engine, EngineError } from '../../engine/io/engine.ts';
 import { follow, OutageError } from '../../follow/io/follow.ts';
 import { isOutage } from '../../follow/io/repeat.ts';
@@ -18,7 +19,7 @@ import {
   type VolumeStateJson,
 } from '../volume-move.ts';
 import { type Route, whileHeld } from './hold.ts';
-import { readLocations, recordCopy } from './locations.ts';
+import { recordCopy } from './locations.ts';
 import { moveRecorded } from './managed-move.ts';
 import { countBytes, hasUploadedFiles, pathAt, TAR } from './volume-file.ts';
 

@@ -1,5 +1,4 @@
 import { ShoalError } from '../../errors.ts';
-import { type Node, NodeRole } from '../../gen/shoal/v1/objects.ts';
 import { type Cidr, cidrContains, parseCidr, parseIp } from '../network/cidr.ts';
 
 /** The node attribute that a constraint tests. For labels, it includes the label key. */
@@ -9,11 +8,24 @@ export type Subject =
   | Readonly<{ kind: 'node.labels' | 'engine.labels'; label: string }>;
 /** A placement constraint that tests for equality or inequality. The whole value is compared, ignoring case. */
 export type Constraint = Readonly<{ subject: Subject; negated: boolean; value: string }>;
-/** The node fields that constraints can test. */
-export type ConstrainedNode = Pick<
-  Node,
-  'id' | 'spec' | 'description' | 'status' | 'certificateRole'
->;
+type Labels = Readonly<Record<string, string>>;
+/** The fields of a stored node that constraints can test. They are declared here, because the dashboard cannot import generated code. */
+export type ConstrainedNode = Readonly<{
+  id: string;
+  spec: Readonly<{ labels: Labels }> | undefined;
+  description:
+    | Readonly<{
+        hostname: string;
+        platform: Readonly<{ os: string; architecture: string }> | undefined;
+        engineLabels: Labels;
+      }>
+    | undefined;
+  status: Readonly<{ address: string }> | undefined;
+  certificateRole: number;
+}>;
+
+/** The values of the enum `NodeRole`. */
+export const NODE_ROLES = { worker: 0, manager: 1 } as const;
 
 const PLAIN_KINDS = [
   'node.id',
@@ -95,7 +107,7 @@ export function subjectValue(subject: Subject, node: ConstrainedNode): string {
     case 'node.ip':
       return node.status?.address ?? '';
     case 'node.role':
-      return node.certificateRole === NodeRole.MANAGER ? 'manager' : 'worker';
+      return node.certificateRole === NODE_ROLES.manager ? 'manager' : 'worker';
     case 'node.platform.os':
       return node.description?.platform?.os ?? '';
     case 'node.platform.arch':

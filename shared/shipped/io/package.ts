@@ -4,7 +4,13 @@ import { createCipheriv, createDecipheriv, createHash, scrypt } from 'node:crypt
 import { promisify } from 'node:util';
 import { gunzip, gzip } from 'node:zlib';
 import { messageOf, ShoalError } from '../../errors.ts';
-import { decodeArchive, encodeArchive, MAX_ARCHIVE_BYTES, type ShippedEntry } from '../archive.ts';
+import {
+  decodeArchive,
+  encodeArchive,
+  MAX_ARCHIVE_BYTES,
+  type ShippedEntry,
+  type ShippedPackage,
+} from '../archive.ts';
 
 /** Maximum compressed size of an archive that is stored in its secret. */
 const MAX_INLINE_BYTES = 64 << 10;
@@ -21,16 +27,6 @@ const VERSION_BYTES = 8;
 const NONCE = Buffer.alloc(12);
 /** The version and the blob are not confidential, so the cost keeps them from revealing a short password in a file. */
 const COST = { N: 2 ** 15, r: 8, p: 1, maxmem: 64 << 20 };
-
-export type ShippedBlob = Readonly<{ digest: string; data: Uint8Array }>;
-
-export type ShippedPackage = Readonly<{
-  /** Identifies the content. */
-  version: string;
-  /** The value of the secret. */
-  value: Uint8Array;
-  blob?: ShippedBlob;
-}>;
 
 export const digestOf = (data: Uint8Array) => createHash('sha256').update(data).digest('hex');
 

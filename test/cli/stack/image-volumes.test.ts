@@ -1,7 +1,5 @@
 import test from 'ava';
 import { EngineError } from '../../../cli/engine/io/engine.ts';
-import { mountsOf } from '../../../cli/stack/bind-records.ts';
-import { ImageVolumes } from '../../../cli/stack/image-volumes.ts';
 import { chooseMeanings } from '../../../cli/stack/stack-meanings.ts';
 import { ALL_COMPOSE, type MeaningOf, withMeaning } from '../../../shared/compose/meaning.ts';
 import { readStack } from '../../../shared/compose/stack.ts';
@@ -9,6 +7,8 @@ import { updatingVolumePolicy, withVolumePolicy } from '../../../shared/compose/
 import { writeStack } from '../../../shared/compose/write-stack.ts';
 import type { ServiceSpecJson } from '../../../shared/docker/api/service-spec.ts';
 import { anonymousVolumeSource } from '../../../shared/model/volume/derived-volumes.ts';
+import { mountsOf } from '../../../shared/stack/bind-records.ts';
+import { ImageVolumes } from '../../../shared/stack/image-volumes.ts';
 import { FEATURES } from '../../../shared/version-gates/table.ts';
 
 type Options = Readonly<{

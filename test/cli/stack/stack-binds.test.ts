@@ -1,18 +1,20 @@
 // Resolves the binds of Compose projects in a temporary directory, against a described cluster of three nodes.
+
 import { execFileSync } from 'node:child_process';
 import { mkdtempSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { readProject } from '../../../cli/stack/io/compose-files.ts';
-import { socketNotes } from '../../../cli/stack/socket-notes.ts';
-import { StackBinds } from '../../../cli/stack/stack-binds.ts';
+import { localBindFiles } from '../../../cli/stack/io/project-files.ts';
 import type { MeaningOf } from '../../../shared/compose/meaning.ts';
 import { readStack } from '../../../shared/compose/stack.ts';
 import type { SourceState } from '../../../shared/docker/api/bind-sources.ts';
 import type { ServiceSpecJson } from '../../../shared/docker/api/service-spec.ts';
 import { derivedVolumeKey } from '../../../shared/model/volume/derived-volumes.ts';
 import { unpack } from '../../../shared/shipped/io/package.ts';
+import { socketNotes } from '../../../shared/stack/socket-notes.ts';
+import { StackBinds } from '../../../shared/stack/stack-binds.ts';
 
 type Cluster = Readonly<{
   /** The states of a source on the nodes n1, n2 and n3. Other sources are missing. `.` is the project's directory. */
@@ -66,9 +68,10 @@ function project(t: ExecutionContext, script = '') {
       };
     };
     const binds = new StackBinds(
-      { get: get as never, isRemote: cluster.isRemote === true },
+      { get: get as never },
       'app',
       directory,
+      localBindFiles(cluster.isRemote === true),
     );
     const stack = await binds.resolve(
       readStack(loaded.tree, 'app', meaningOf),

@@ -37,7 +37,7 @@ function forged(entries: readonly ShippedEntry[]): Uint8Array {
 }
 
 test('decodeArchive() returns the encoded entries', (t) => {
-  t.deepEqual(decodeArchive(encodeArchive(SAMPLE)), SAMPLE);
+  t.deepEqual(decodeArchive(Buffer.from(encodeArchive(SAMPLE))), SAMPLE);
   t.deepEqual(decodeArchive(forged(SAMPLE)), SAMPLE);
 });
 

@@ -1,10 +1,10 @@
 import { BackupFileError } from '../../../../shared/backups/format.ts';
+import { changeLocation } from '../../../../shared/stack/volume-locations.ts';
 import { printable } from '../../../../shared/text/text.ts';
 import { type Engine, EngineError } from '../../../engine/io/engine.ts';
 import { repeat } from '../../../follow/io/repeat.ts';
 import { transfer } from '../../../follow/io/transfer.ts';
 import { clearProgress, printLine, showBytes, warn } from '../../../output/io/output.ts';
-import { changeLocation } from '../../../volume/io/locations.ts';
 import { hasUploadedFiles, pathAt } from '../../../volume/io/volume-file.ts';
 import type { VolumeStateJson } from '../../../volume/volume-move.ts';
 import type { BackupSource } from '../../io/backup-source.ts';

@@ -1,13 +1,12 @@
-import type { MeaningOf } from '../../shared/compose/meaning.ts';
-import { absolutePath, mountPathOf } from '../../shared/compose/paths.ts';
-import { Entry } from '../../shared/compose/reader.ts';
-import type { Stack } from '../../shared/compose/stack.ts';
-import type { BindSourcesJson } from '../../shared/docker/api/bind-sources.ts';
-import type { ServiceSpecJson } from '../../shared/docker/api/service-spec.ts';
-import type { NodeJson } from '../../shared/docker/api/swarm.ts';
-import { isWithin } from '../../shared/model/volume/bind-paths.ts';
-import { bindVolumeName } from '../../shared/model/volume/derived-volumes.ts';
-import type { Engine } from '../engine/io/engine.ts';
+import type { MeaningOf } from '../compose/meaning.ts';
+import { absolutePath, mountPathOf } from '../compose/paths.ts';
+import { Entry } from '../compose/reader.ts';
+import type { Stack } from '../compose/stack.ts';
+import type { BindSourcesJson } from '../docker/api/bind-sources.ts';
+import type { ServiceSpecJson } from '../docker/api/service-spec.ts';
+import type { NodeJson } from '../docker/api/swarm.ts';
+import { isWithin } from '../model/volume/bind-paths.ts';
+import { bindVolumeName } from '../model/volume/derived-volumes.ts';
 import { withNamedVolumes } from './anonymous-volumes.ts';
 import {
   type BindDecision,
@@ -18,11 +17,10 @@ import {
   isOfProject,
 } from './bind-decisions.ts';
 import { volumesBelow, withBinds } from './bind-plan.ts';
-import { recordsOf } from './bind-records.ts';
+import { type BindRecord, recordsOf } from './bind-records.ts';
 import { bindSourcesOf, sourcePathOf } from './bind-sources.ts';
+import type { BindFiles, ClusterReader, Project } from './client.ts';
 import { type Adoption, findExistingVolumes, withGroupVolumes } from './existing-volumes.ts';
-import type { Project } from './io/compose-files.ts';
-import { existsLocally } from './io/project-files.ts';
 import { checkNamedNode, namedNodeOf, sharingOf, withGroups } from './place-groups.ts';
 import { type Shipment, type ShipmentRequest, shipmentOf } from './shipments.ts';
 import { lookUpSources } from './source-lookup.ts';
@@ -44,14 +42,16 @@ type Resolved = Omit<StorageChange, 'adoptions'> &
  * several times, so each lookup and each archive is computed once.
  */
 export class StackBinds {
-  readonly #engine: Pick<Engine, 'get' | 'isRemote'>;
+  readonly #engine: ClusterReader;
   readonly #stack: string;
   readonly #directory: string;
+  readonly #files: BindFiles;
   readonly #lookups = new Map<string, Promise<BindSourcesJson>>();
   readonly #shipments = new Map<string, Promise<Shipment>>();
 
   /** `directory` is the project's directory. */
-  constructor(engine: Pick<Engine, 'get' | 'isRemote'>, stack: string, directory: string) {
+  constructor(engine: ClusterReader, stack: string, directory: string, files: BindFiles) {
+    this.#files = files;
     this.#engine = engine;
     this.#stack = stack;
     this.#directory = mountPathOf(directory);
@@ -74,7 +74,7 @@ export class StackBinds {
     const existing = await findExistingVolumes(this.#engine, current, live, (names) =>
       this.#lookUp(names),
     );
-    const { isRemote } = this.#engine;
+    const { isRemote, exists: existsLocally } = this.#files;
     const inputs = { ...project, stack, directory, live, existsLocally, isRemote };
     const bound = await this.#binds(bindSourcesOf({ ...inputs, services: current }), current, live);
     const services = read.services.map(
@@ -125,7 +125,12 @@ export class StackBinds {
     const [stack, directory] = [this.#stack, this.#directory];
     const unchanged = { services, sources: [], shipments: [], summary: [], notes: [] };
     if (sources.length === 0) return unchanged;
-    const records = live.flatMap(recordsOf);
+    const recorded = live.flatMap(recordsOf);
+    const kept = sources
+      .filter(({ isDeployed }) => isDeployed && this.#files.deployedSecret !== undefined)
+      .filter(({ source }) => !recorded.some((record) => record.source === source))
+      .map(({ source, path }): BindRecord => ({ source, kind: 'host', path }));
+    const records = [...recorded, ...kept];
     const found = await this.#lookUp([
       ...[...sources, ...records].flatMap(({ source, path }) => [
         ...(path === undefined ? [] : [path]),
@@ -162,7 +167,7 @@ export class StackBinds {
         ),
         hollow: volumesBelow({ directory, volumes }, root, decision).map(({ path }) => path),
       };
-      const ship = () => shipmentOf(request, { ...facts, live });
+      const ship = () => shipmentOf(request, { ...facts, live, files: this.#files });
       shipments.push(await once(this.#shipments, request, ship));
     }
     const plan: Parameters<typeof withBinds>[1] = {

@@ -1,14 +1,14 @@
 // Finds the volumes that exist before a stack first mounts them, such as those that `docker compose up` created.
 
-import { hasOneTask } from '../../shared/compose/one-task.ts';
-import type { BindSourcesJson } from '../../shared/docker/api/bind-sources.ts';
-import type { VolumeJson } from '../../shared/docker/api/engine.ts';
-import type { MountJson, ServiceSpecJson } from '../../shared/docker/api/service-spec.ts';
-import { ShoalError } from '../../shared/errors.ts';
-import { PLACE_GROUP_LABEL, PLACE_VOLUME_LABEL, STACK_LABEL } from '../../shared/labels/names.ts';
-import type { Engine } from '../engine/io/engine.ts';
-import { readLocations } from '../volume/io/locations.ts';
+import { hasOneTask } from '../compose/one-task.ts';
+import type { BindSourcesJson } from '../docker/api/bind-sources.ts';
+import type { VolumeJson } from '../docker/api/engine.ts';
+import type { MountJson, ServiceSpecJson } from '../docker/api/service-spec.ts';
+import { ShoalError } from '../errors.ts';
+import { PLACE_GROUP_LABEL, PLACE_VOLUME_LABEL, STACK_LABEL } from '../labels/names.ts';
 import { mountsOf } from './bind-records.ts';
+import type { ClusterReader } from './client.ts';
+import { readLocations } from './volume-locations.ts';
 
 /** A local volume whose node the deployment records, so that its tasks start there. */
 export type Adoption = Readonly<{ volume: string; nodeId: string }>;
@@ -37,7 +37,7 @@ const staysWithVolume = (spec: ServiceSpecJson) =>
  * volume exists on no node. Without the hosts permission, the nodes cannot be asked and nothing is found.
  */
 export async function findExistingVolumes(
-  engine: Pick<Engine, 'get'>,
+  engine: ClusterReader,
   services: readonly ServiceSpecJson[],
   live: readonly ServiceSpecJson[],
   lookUp: (names: readonly string[]) => Promise<BindSourcesJson>,
@@ -85,7 +85,7 @@ export async function findExistingVolumes(
  * first, which would otherwise create these volumes on any node.
  */
 export async function withGroupVolumes(
-  engine: Pick<Engine, 'get'>,
+  engine: ClusterReader,
   adoptions: readonly Adoption[],
   services: readonly ServiceSpecJson[],
   live: readonly ServiceSpecJson[],
@@ -111,7 +111,7 @@ export async function withGroupVolumes(
 }
 
 /** A cluster volume exists without being on a node. */
-async function requireClusterVolume(engine: Pick<Engine, 'get'>, volume: string): Promise<void> {
+async function requireClusterVolume(engine: ClusterReader, volume: string): Promise<void> {
   const { Volumes } = await engine.get<{ Volumes: VolumeJson[] }>('/volumes');
   if (Volumes.some(({ Name }) => Name === volume)) return;
   throw new ShoalError(

@@ -1,10 +1,10 @@
 // Decides for each bind source whether it is a path on the nodes, files that are shipped, or a volume.
 
-import { absolutePath } from '../../shared/compose/paths.ts';
-import type { NodeSourcesJson } from '../../shared/docker/api/bind-sources.ts';
-import { ShoalError } from '../../shared/errors.ts';
-import { isSystemPath, isWithin } from '../../shared/model/volume/bind-paths.ts';
-import { bindVolumeName } from '../../shared/model/volume/derived-volumes.ts';
+import { absolutePath } from '../compose/paths.ts';
+import type { NodeSourcesJson } from '../docker/api/bind-sources.ts';
+import { ShoalError } from '../errors.ts';
+import { isSystemPath, isWithin } from '../model/volume/bind-paths.ts';
+import { bindVolumeName } from '../model/volume/derived-volumes.ts';
 import type { BindRecord } from './bind-records.ts';
 
 /** A source that at least one service of the file mounts. */

@@ -1,8 +1,8 @@
 import test from 'ava';
 import { buildOptions } from '../../../cli/build/build-options.ts';
-import { staleImageNotes, withBuiltImages } from '../../../cli/stack/built-images.ts';
 import { builtImages } from '../../../cli/stack/compose-build.ts';
 import { ALL_COMPOSE } from '../../../shared/compose/meaning.ts';
+import { staleImageNotes, withBuiltImages } from '../../../shared/stack/built-images.ts';
 
 const DIGEST = `@sha256:${'0'.repeat(64)}`;
 const BUILDS = [

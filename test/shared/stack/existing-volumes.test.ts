@@ -1,6 +1,6 @@
 import test from 'ava';
-import { withGroupVolumes } from '../../../cli/stack/existing-volumes.ts';
 import type { ServiceSpecJson } from '../../../shared/docker/api/service-spec.ts';
+import { withGroupVolumes } from '../../../shared/stack/existing-volumes.ts';
 
 const service = (group: string | undefined, ...volumes: string[]): ServiceSpecJson => ({
   Name: 'any',

@@ -1,5 +1,5 @@
-import { SINGLE_NODE_KEY, singleNodeOf } from '../../shared/compose/single-node.ts';
-import type { ServiceSpecJson } from '../../shared/docker/api/service-spec.ts';
+import { SINGLE_NODE_KEY, singleNodeOf } from '../compose/single-node.ts';
+import type { ServiceSpecJson } from '../docker/api/service-spec.ts';
 import { mountsOf } from './bind-records.ts';
 
 const DOCKER_SOCKET = /^\/+(var\/)?run\/docker\.sock$/;

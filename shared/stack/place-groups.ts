@@ -1,14 +1,13 @@
 // Finds the services of a stack that must run on one node, and labels them for the scheduler.
-import { hasOneTask } from '../../shared/compose/one-task.ts';
-import { PlaceError } from '../../shared/compose/reader.ts';
-import { ANY_NODE, SINGLE_NODE_KEY, singleNodeOf } from '../../shared/compose/single-node.ts';
-import type { MountJson, ServiceSpecJson } from '../../shared/docker/api/service-spec.ts';
-import type { NodeJson } from '../../shared/docker/api/swarm.ts';
-import { NANO_CPUS_PER_CPU } from '../../shared/docker/units.ts';
-import { Node, NodeRole } from '../../shared/gen/shoal/v1/objects.ts';
-import { PLACE_GROUP_LABEL, PLACE_GROUP_RESERVE_LABEL } from '../../shared/labels/names.ts';
-import { meetsConstraints, parseConstraints } from '../../shared/model/service/constraint.ts';
-import { isSystemPath, isWithin } from '../../shared/model/volume/bind-paths.ts';
+import { hasOneTask } from '../compose/one-task.ts';
+import { PlaceError } from '../compose/reader.ts';
+import { ANY_NODE, SINGLE_NODE_KEY, singleNodeOf } from '../compose/single-node.ts';
+import type { MountJson, ServiceSpecJson } from '../docker/api/service-spec.ts';
+import type { NodeJson } from '../docker/api/swarm.ts';
+import { NANO_CPUS_PER_CPU } from '../docker/units.ts';
+import { PLACE_GROUP_LABEL, PLACE_GROUP_RESERVE_LABEL } from '../labels/names.ts';
+import { meetsConstraints, NODE_ROLES, parseConstraints } from '../model/service/constraint.ts';
+import { isSystemPath, isWithin } from '../model/volume/bind-paths.ts';
 import { constraintsOf, withConstraints } from './bind-plan.ts';
 import { mountsOf } from './bind-records.ts';
 
@@ -176,7 +175,7 @@ function eligible(expressions: readonly string[], nodes: readonly NodeJson[]): N
   const constraints = parseConstraints(expressions);
   return nodes.filter(({ ID, Spec, Description, Status }) => {
     const { Hostname: hostname = '', Platform, Engine } = Description;
-    const node = Node.fromPartial({
+    const node = {
       id: ID,
       spec: { labels: { ...Spec.Labels } },
       description: {
@@ -185,8 +184,8 @@ function eligible(expressions: readonly string[], nodes: readonly NodeJson[]): N
         engineLabels: { ...Engine?.Labels },
       },
       status: { address: Status.Addr ?? '' },
-      certificateRole: Spec.Role === 'manager' ? NodeRole.MANAGER : NodeRole.WORKER,
-    });
+      certificateRole: NODE_ROLES[Spec.Role === 'manager' ? 'manager' : 'worker'],
+    };
     return meetsConstraints(constraints, node);
   });
 }

@@ -1,10 +1,10 @@
 // Names the anonymous volumes of a stack, because Compose keeps their data when it recreates a container.
 
-import { hasOneTask } from '../../shared/compose/one-task.ts';
-import { absolutePath } from '../../shared/compose/paths.ts';
-import type { MountJson, ServiceSpecJson } from '../../shared/docker/api/service-spec.ts';
-import { STACK_LABEL } from '../../shared/labels/names.ts';
-import { anonymousVolumeSource } from '../../shared/model/volume/derived-volumes.ts';
+import { hasOneTask } from '../compose/one-task.ts';
+import { absolutePath } from '../compose/paths.ts';
+import type { MountJson, ServiceSpecJson } from '../docker/api/service-spec.ts';
+import { STACK_LABEL } from '../labels/names.ts';
+import { anonymousVolumeSource } from '../model/volume/derived-volumes.ts';
 import { mountsOf } from './bind-records.ts';
 
 const isAnonymous = ({ Type, Source }: MountJson) => Type === 'volume' && !Source;

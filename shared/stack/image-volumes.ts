@@ -1,14 +1,16 @@
 // Gives each `VOLUME` of a service's image a named volume, because Compose keeps its data when it recreates a container.
-import type { MeaningOf } from '../../shared/compose/meaning.ts';
-import { hasTmpfsOptions } from '../../shared/compose/mount-options.ts';
-import { hasOneTask } from '../../shared/compose/one-task.ts';
-import { absolutePath } from '../../shared/compose/paths.ts';
-import type { MountJson, ServiceSpecJson } from '../../shared/docker/api/service-spec.ts';
-import { isSameImageName, withoutDigest } from '../../shared/docker/reference.ts';
-import { IMAGE_VOLUME_LABEL, STACK_LABEL } from '../../shared/labels/names.ts';
-import { anonymousVolumeSource } from '../../shared/model/volume/derived-volumes.ts';
-import { type Engine, EngineError } from '../engine/io/engine.ts';
+
+import type { MeaningOf } from '../compose/meaning.ts';
+import { hasTmpfsOptions } from '../compose/mount-options.ts';
+import { hasOneTask } from '../compose/one-task.ts';
+import { absolutePath } from '../compose/paths.ts';
+import type { MountJson, ServiceSpecJson } from '../docker/api/service-spec.ts';
+import { isSameImageName, withoutDigest } from '../docker/reference.ts';
+import { messageOf } from '../errors.ts';
+import { IMAGE_VOLUME_LABEL, STACK_LABEL } from '../labels/names.ts';
+import { anonymousVolumeSource } from '../model/volume/derived-volumes.ts';
 import { mountsOf } from './bind-records.ts';
+import { type ClusterReader, statusOfError } from './client.ts';
 
 /** The paths that an image declares, or why they are unknown. An empty problem causes no warning. */
 type Declared = Readonly<{ paths: readonly string[] } | { problem: string }>;
@@ -35,13 +37,13 @@ export function imageVolumePaths(spec: ServiceSpecJson): string[] {
 
 /** Adds the volumes of images to a stack. A deployment converts its file several times, so each image is read once. */
 export class ImageVolumes {
-  readonly #engine: Pick<Engine, 'get'>;
+  readonly #engine: ClusterReader;
   readonly #stack: string;
   readonly #updatesImages: boolean;
   readonly #lookups = new Map<string, Promise<Declared>>();
 
   /** `updatesImages` is false if a service whose image name is unchanged keeps its digest. */
-  constructor(engine: Pick<Engine, 'get'>, stack: string, updatesImages: boolean) {
+  constructor(engine: ClusterReader, stack: string, updatesImages: boolean) {
     this.#engine = engine;
     this.#stack = stack;
     this.#updatesImages = updatesImages;
@@ -89,8 +91,8 @@ export class ImageVolumes {
       this.#engine.get<{ Volumes: string[] }>(`/distribution/${image}/volumes`).then(
         ({ Volumes }) => ({ paths: Volumes }),
         (error: unknown) => {
-          if (!(error instanceof EngineError)) throw error;
-          return { problem: error.message };
+          if (statusOfError(error) === undefined) throw error;
+          return { problem: messageOf(error) };
         },
       );
     this.#lookups.set(image, lookup);

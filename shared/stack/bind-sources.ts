@@ -1,8 +1,8 @@
-import { hasOneTask } from '../../shared/compose/one-task.ts';
-import { absolutePath } from '../../shared/compose/paths.ts';
-import { Entry, type Tree } from '../../shared/compose/reader.ts';
-import type { MountJson, ServiceSpecJson } from '../../shared/docker/api/service-spec.ts';
-import { isOnEveryNode, isWithin, relativeSource } from '../../shared/model/volume/bind-paths.ts';
+import { hasOneTask } from '../compose/one-task.ts';
+import { absolutePath } from '../compose/paths.ts';
+import { Entry, type Tree } from '../compose/reader.ts';
+import type { MountJson, ServiceSpecJson } from '../docker/api/service-spec.ts';
+import { isOnEveryNode, isWithin, relativeSource } from '../model/volume/bind-paths.ts';
 import type { BindSource } from './bind-decisions.ts';
 import { mountsOf } from './bind-records.ts';
 

@@ -1,7 +1,7 @@
-import type { MountJson, ServiceSpecJson } from '../../shared/docker/api/service-spec.ts';
-import { parseJson } from '../../shared/json/fields.ts';
-import { arrayOf, isString, objectWith, optional } from '../../shared/json/shape.ts';
-import { BINDS_LABEL } from '../../shared/labels/names.ts';
+import type { MountJson, ServiceSpecJson } from '../docker/api/service-spec.ts';
+import { parseJson } from '../json/fields.ts';
+import { arrayOf, isString, objectWith, optional } from '../json/shape.ts';
+import { BINDS_LABEL } from '../labels/names.ts';
 
 /**
  * The decision for one source, as stored in a label of each service that mounts it. `source` is relative for a path of

@@ -1,10 +1,11 @@
 // Some projects name their released image in `image` and also have a `build` section for developers. As in Compose, such a
 // service uses the image if it exists.
-import { Entry, isTree } from '../../shared/compose/reader.ts';
-import type { ServiceSpecJson } from '../../shared/docker/api/service-spec.ts';
-import { splitReference } from '../../shared/docker/reference.ts';
-import { STACK_IMAGE_LABEL } from '../../shared/labels/names.ts';
-import type { Project } from './io/compose-files.ts';
+
+import { Entry, isTree } from '../compose/reader.ts';
+import type { ServiceSpecJson } from '../docker/api/service-spec.ts';
+import { splitReference } from '../docker/reference.ts';
+import { STACK_IMAGE_LABEL } from '../labels/names.ts';
+import type { Project } from './client.ts';
 
 /** The tag that a `ServiceBuilder` gives an image. */
 const BUILT_TAG = /^[0-9a-f]{12}$/;

@@ -1,12 +1,10 @@
-// A build gets a tag that is derived from its content, and never the name that the Compose file gives it. Every
-// reference to that name must therefore be replaced, or it would select an older image.
-import { ALL_COMPOSE, type MeaningOf } from '../../shared/compose/meaning.ts';
-import { Entry, isTree, type Tree } from '../../shared/compose/reader.ts';
-import { isSameImageName, withoutDigest } from '../../shared/docker/reference.ts';
-import { sameValue } from '../../shared/model/equal.ts';
-import type { ComposeBuild } from './compose-file.ts';
+import { ALL_COMPOSE, type MeaningOf } from '../compose/meaning.ts';
+import { Entry, isTree, type Tree } from '../compose/reader.ts';
+import { isSameImageName, withoutDigest } from '../docker/reference.ts';
+import { sameValue } from '../model/equal.ts';
 
-type Build = Pick<ComposeBuild, 'service' | 'names'>;
+/** A service with `build`, and the names that `docker compose build` gives its image. */
+export type Build = Readonly<{ service: string; names: readonly string[] }>;
 
 /**
  * Returns the file with the built images in the services that have `build`, and in the services and `pre_start` steps
@@ -81,4 +79,9 @@ export function staleImageNotes(
       ([name]) =>
         `${name} or one of its steps names an image that this file builds, but runs an existing image of that name until you deploy with --accept-changes`,
     );
+}
+
+/** Returns the name of the image of a service without `image:`. */
+export function defaultImageName(project: string, service: string): string {
+  return `${project.replace(/[^\w-]/g, '')}-${service}`.toLowerCase();
 }

@@ -1,6 +1,7 @@
 import test from 'ava';
-import { desiredFiles } from '../../../cli/stack/desired-files.ts';
+import { bytesIn } from '../../../cli/stack/io/compose-files.ts';
 import { readStack } from '../../../shared/compose/stack.ts';
+import { desiredFiles } from '../../../shared/stack/desired-files.ts';
 import { loadFiles } from '../../support/compose.ts';
 
 function stored(used: string) {
@@ -17,7 +18,7 @@ secrets:
   unset: {environment: UNSET}
 `;
   const loaded = loadFiles({ 'compose.yaml': file });
-  return desiredFiles(readStack(loaded.tree, 'shop'), { ...loaded, variables: {} });
+  return desiredFiles(readStack(loaded.tree, 'shop'), { ...loaded, variables: {} }, bytesIn);
 }
 
 test('build secrets and unused secrets without a source are not stored', (t) => {

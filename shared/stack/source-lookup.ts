@@ -2,15 +2,15 @@ import {
   type BindSourcesJson,
   MAX_BIND_SOURCES,
   type NodeSourcesJson,
-} from '../../shared/docker/api/bind-sources.ts';
-import { type Engine, EngineError } from '../engine/io/engine.ts';
+} from '../docker/api/bind-sources.ts';
+import { type ClusterReader, statusOfError } from './client.ts';
 
 /** Keeps a request below the server's limit for the size of HTTP headers. */
 const MAX_QUERY_CHARS = 8_000;
 
 /** Asks a manager which nodes have the given paths and volumes. An older manager counts as supporting no feature. */
 export async function lookUpSources(
-  engine: Pick<Engine, 'get'>,
+  engine: ClusterReader,
   sources: readonly string[],
 ): Promise<BindSourcesJson> {
   let batch: string[] = [];
@@ -29,7 +29,7 @@ export async function lookUpSources(
     for (const each of batches)
       responses.push(await engine.get(`/cluster/bind-sources?${each.join('&')}`));
   } catch (error) {
-    if (error instanceof EngineError && error.status === 404) return { Features: [] };
+    if (statusOfError(error) === 404) return { Features: [] };
     throw error;
   }
   const byNode = Map.groupBy(

@@ -1,16 +1,12 @@
 // Replaces the binds of a stack's services according to the decisions of `bind-decisions.ts`.
 
-import { absolutePath } from '../../shared/compose/paths.ts';
-import type {
-  FileReferenceJson,
-  MountJson,
-  ServiceSpecJson,
-} from '../../shared/docker/api/service-spec.ts';
-import { ShoalError } from '../../shared/errors.ts';
-import { BINDS_LABEL, STACK_LABEL } from '../../shared/labels/names.ts';
-import { below, isWithin } from '../../shared/model/volume/bind-paths.ts';
-import { bindVolumeName } from '../../shared/model/volume/derived-volumes.ts';
-import { CONTENT_PATH } from '../../shared/shipped/archive.ts';
+import { absolutePath } from '../compose/paths.ts';
+import type { FileReferenceJson, MountJson, ServiceSpecJson } from '../docker/api/service-spec.ts';
+import { ShoalError } from '../errors.ts';
+import { BINDS_LABEL, STACK_LABEL } from '../labels/names.ts';
+import { below, isWithin } from '../model/volume/bind-paths.ts';
+import { bindVolumeName } from '../model/volume/derived-volumes.ts';
+import { CONTENT_PATH } from '../shipped/archive.ts';
 import { type BindDecision, isOfProject } from './bind-decisions.ts';
 import { type BindRecord, mountsOf } from './bind-records.ts';
 

@@ -1,7 +1,7 @@
 import test from 'ava';
-import { publishedServices } from '../../../cli/stack/published-images.ts';
 import type { Tree } from '../../../shared/compose/reader.ts';
 import { STACK_IMAGE_LABEL } from '../../../shared/labels/names.ts';
+import { publishedServices } from '../../../shared/stack/published-images.ts';
 
 const EXISTING = ['app', 'app:latest', 'app:1'];
 
