@@ -1,3 +1,5 @@
+import type { StringMap } from '../../shared/docker/api/common.ts';
+
 /** Invalid command-line usage. The CLI exits with code 2. */
 export class UsageError extends Error {}
 
@@ -23,4 +25,28 @@ export function positiveInteger(flag: string, text: string | undefined): number 
   if (!/^[1-9]\d{0,4}$/.test(text))
     throw new UsageError(`invalid ${flag} "${text}": expected a positive integer`);
   return Number(text);
+}
+
+/** Parses `KEY=VALUE` arguments. A missing value is empty. */
+export function pairsOf(flag: string, texts: readonly string[] = []): StringMap {
+  return Object.fromEntries(
+    texts.map((text) => {
+      const [key = '', ...value] = text.split('=');
+      if (key === '') throw new UsageError(`invalid ${flag} "${text}": expected KEY=VALUE`);
+      return [key, value.join('=')];
+    }),
+  );
+}
+
+/** Returns `--filter` values as the encoded query parameter `filters`. */
+export function filtersOf(pairs: readonly string[], expected: string): string {
+  const filters = new Map<string, string[]>();
+  for (const pair of pairs) {
+    const [, key, value] = /^([^=]+)=(.+)$/.exec(pair) ?? [];
+    if (key === undefined || value === undefined) {
+      throw new UsageError(`invalid --filter "${pair}": expected ${expected}`);
+    }
+    filters.set(key, [...(filters.get(key) ?? []), value]);
+  }
+  return encodeURIComponent(JSON.stringify(Object.fromEntries(filters)));
 }

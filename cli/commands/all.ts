@@ -9,18 +9,20 @@ import { context } from './context.ts';
 import { cp } from './cp.ts';
 import { dashboard } from './dashboard.ts';
 import { doctor } from './doctor.ts';
+import { events } from './events.ts';
 import { exec } from './exec.ts';
 import { local, setup } from './host.ts';
 import { image } from './image.ts';
 import { info } from './info.ts';
 import { ingress } from './ingress.ts';
+import { login, logout } from './login.ts';
 import { migrate } from './migrate.ts';
 import { network } from './network.ts';
 import { node } from './node.ts';
 import { portForward } from './port-forward.ts';
 import { ps } from './ps.ts';
-import { config, secret } from './rotation.ts';
 import { route } from './route.ts';
+import { config, secret } from './secret-config.ts';
 import { service } from './service.ts';
 import { stack } from './stack.ts';
 import { status } from './status.ts';
@@ -57,6 +59,7 @@ export const COMMANDS: readonly (Command | Group)[] = [
   user,
   token,
   audit,
+  events,
   cluster,
   backup,
   compose,
@@ -64,4 +67,6 @@ export const COMMANDS: readonly (Command | Group)[] = [
   doctor,
   ps,
   image,
+  login,
+  logout,
 ];

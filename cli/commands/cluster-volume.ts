@@ -4,7 +4,7 @@ import type { VolumeJson } from '../../shared/docker/api/engine.ts';
 import type { NodeJson } from '../../shared/docker/api/swarm.ts';
 import { formatExactSize } from '../../shared/docker/size.ts';
 import { REPLICATED_DRIVER } from '../../shared/model/volume/cluster-mounts.ts';
-import { oneArgument, requireArguments, UsageError } from '../command-line/arguments.ts';
+import { oneArgument, pairsOf, requireArguments, UsageError } from '../command-line/arguments.ts';
 import { command } from '../command-line/command.ts';
 import { type Engine, EngineError } from '../engine/io/engine.ts';
 import { createOnce, repeat } from '../follow/io/repeat.ts';
@@ -21,7 +21,6 @@ import {
   AVAILABILITY_FLAG,
   CLUSTER_FLAGS,
   clusterSpecOf,
-  pairsOf,
   sizeOf,
   snapshotSourceOf,
 } from '../volume/volume-flags.ts';

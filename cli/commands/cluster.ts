@@ -4,6 +4,7 @@ import { oneArgument, UsageError } from '../command-line/arguments.ts';
 import { command, type Flags, type Group } from '../command-line/command.ts';
 import { inputFile } from '../files/io/input-file.ts';
 import { printLine, printOutput, showProgress } from '../output/io/output.ts';
+import { clusterCa } from './cluster-ca.ts';
 import { clusterMaintenance, clusterReboot, clusterUpgrade } from './maintenance.ts';
 import { clusterInit } from './provision.ts';
 import { DRILL, PASSPHRASE } from './stored-backups.ts';
@@ -191,6 +192,7 @@ export const cluster: Group = {
     clusterMaintenance,
     backup,
     restore,
+    clusterCa,
     policy,
     hosts,
   ],

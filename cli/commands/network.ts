@@ -1,7 +1,8 @@
 import type { NetworkJson } from '../../shared/docker/api/engine.ts';
 import { oneArgument, requireArguments } from '../command-line/arguments.ts';
 import { command, type Group, STALE } from '../command-line/command.ts';
-import { printLine, printList } from '../output/io/output.ts';
+import { networkDetails } from '../output/details.ts';
+import { printLine, printList, printOutput } from '../output/io/output.ts';
 import { networkRows } from '../output/rows.ts';
 
 const ls = command({
@@ -31,6 +32,19 @@ const create = command({
   },
 });
 
+const inspect = command({
+  name: 'inspect',
+  about: 'Show the subnets, options and labels of a network',
+  takes: 'NAME',
+  flags: STALE,
+  examples: ['shoal network inspect backend'],
+  async run({ engine, flags, rest }) {
+    const name = oneArgument(rest, 'a network');
+    const json = await engine.get<NetworkJson>(`/networks/${encodeURIComponent(name)}`);
+    printOutput(flags, { json, text: networkDetails(json) });
+  },
+});
+
 const rm = command({
   name: 'rm',
   about: 'Remove one or more networks',
@@ -47,5 +61,5 @@ const rm = command({
 export const network: Group = {
   name: 'network',
   about: 'Manage networks',
-  commands: [ls, create, rm],
+  commands: [ls, create, inspect, rm],
 };

@@ -14,6 +14,14 @@ import { waitForDrain, waitForMovedTasks } from '../service/io/wait-for-tasks.ts
 import { waitForVolumes } from '../volume/io/follow-moves.ts';
 import { stayingLine } from '../volume/move-progress.ts';
 import { nodeDf } from './node-df.ts';
+import {
+  nodeActivate,
+  nodeDemote,
+  nodeInspect,
+  nodeLabel,
+  nodePause,
+  nodePromote,
+} from './node-settings.ts';
 import { nodeAdd } from './provision.ts';
 
 const ls = command({
@@ -145,5 +153,17 @@ const remove = command({
 export const node: Group = {
   name: 'node',
   about: 'Manage nodes',
-  commands: [ls, nodeDf, nodeAdd, drain, remove],
+  commands: [
+    ls,
+    nodeInspect,
+    nodeDf,
+    nodeAdd,
+    nodeLabel,
+    drain,
+    nodeActivate,
+    nodePause,
+    nodePromote,
+    nodeDemote,
+    remove,
+  ],
 };

@@ -1,7 +1,7 @@
 import { addressText } from '../../shared/dashboard/route-text.ts';
 import { MAX_ACCESS_LOG_TAIL } from '../../shared/docker/api/access-log.ts';
 import type { RoutesJson } from '../../shared/docker/api/routes.ts';
-import { UsageError } from '../command-line/arguments.ts';
+import { filtersOf, UsageError } from '../command-line/arguments.ts';
 import { command, type Group } from '../command-line/command.ts';
 import { readProblems } from '../engine/io/problems.ts';
 import { printLine, printList, warn } from '../output/io/output.ts';
@@ -73,18 +73,6 @@ const logs = command({
     await printAccessLog(engine, { follow: follow === true, tail, since, until, filters, format });
   },
 });
-
-function filtersOf(pairs: readonly string[], expected: string): string {
-  const filters = new Map<string, string[]>();
-  for (const pair of pairs) {
-    const [, key, value] = /^([^=]+)=(.+)$/.exec(pair) ?? [];
-    if (key === undefined || value === undefined) {
-      throw new UsageError(`invalid --filter "${pair}": expected ${expected}`);
-    }
-    filters.set(key, [...(filters.get(key) ?? []), value]);
-  }
-  return encodeURIComponent(JSON.stringify(Object.fromEntries(filters)));
-}
 
 export const route: Group = {
   name: 'route',

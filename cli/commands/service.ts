@@ -1,4 +1,5 @@
 import { creationRefusal } from '../../shared/compose/check-steps.ts';
+import type { NetworkJson } from '../../shared/docker/api/engine.ts';
 import type { ServiceJson, TaskJson } from '../../shared/docker/api/swarm.ts';
 import { serviceExplain } from '../autoscale/autoscale.ts';
 import {
@@ -16,6 +17,7 @@ import { requiringSupport } from '../engine/io/unsupported-flag.ts';
 import { envFile } from '../files/io/input-file.ts';
 import { yamlFile } from '../files/io/yaml-file.ts';
 import { cronText, hasSchedule, withForceUpdate } from '../jobs/cron.ts';
+import { serviceDetails } from '../output/details.ts';
 import { printLine, printList, printOutput, warn } from '../output/io/output.ts';
 import { serviceRows, taskRows } from '../output/rows.ts';
 import { failuresText, serviceFailures } from '../service/failures.ts';
@@ -23,6 +25,7 @@ import {
   createService,
   hasImage,
   rebalanceService,
+  rollBackService,
   updateService,
 } from '../service/io/change-service.ts';
 import { converge, followChange, followScaling } from '../service/io/converge.ts';
@@ -151,6 +154,40 @@ const ps = command({
     const tasks = await engine.get<TaskJson[]>('/tasks', { service: [service.ID] });
     const nodes = await nodesOfTasks(engine, tasks);
     printList(flags, tasks, taskRows(tasks, nodes, [service], Date.now()));
+  },
+});
+
+const inspect = command({
+  name: 'inspect',
+  about: 'Show the settings of a service, and the state of its update',
+  takes: 'SERVICE',
+  flags: STALE,
+  examples: ['shoal service inspect web', 'shoal service inspect web --format json'],
+  async run({ engine, flags, rest }) {
+    const name = oneArgument(rest, 'a service');
+    const json = await engine.get<ServiceJson>(`/services/${encodeURIComponent(name)}`);
+    const networks = await engine.get<NetworkJson[]>('/networks');
+    printOutput(flags, { json, text: serviceDetails(json, networks) });
+  },
+});
+
+const rollback = command({
+  name: 'rollback',
+  about: 'Return a service to its previous spec',
+  takes: 'SERVICE',
+  flags: DETACH,
+  waits: true,
+  examples: ['shoal service rollback web'],
+  async run({ engine, flags, rest }) {
+    const name = oneArgument(rest, 'a service');
+    const path = `/services/${encodeURIComponent(name)}`;
+    const service = await engine.getForUpdate<ServiceJson>(path);
+    if (service.PreviousSpec === undefined)
+      throw new Error(`cannot roll back service ${name}: it has no previous spec`);
+    (await rollBackService(engine, service)).forEach(warn);
+    if (flags.detach) return printLine(`started the rollback of ${name}`);
+    await followChange(engine, service.ID, 'rollback');
+    printLine(`rolled back ${name}`);
   },
 });
 
@@ -292,24 +329,14 @@ const abort = command({
   examples: ['shoal service abort web'],
   async run({ engine, flags, rest }) {
     const name = oneArgument(rest, 'a service');
-    const { ID, Spec, UpdateStatus } = await engine.getForUpdate<ServiceJson>(
-      `/services/${encodeURIComponent(name)}`,
-    );
+    const service = await engine.getForUpdate<ServiceJson>(`/services/${encodeURIComponent(name)}`);
+    const { ID, UpdateStatus } = service;
     if (!['updating', 'paused'].includes(UpdateStatus?.State ?? '')) {
       throw new UsageError(
-        `service ${name} has no update in progress: to revert the last update, run "docker service rollback ${name}"`,
+        `service ${name} has no update in progress: to revert the last update, run "shoal service rollback ${name}"`,
       );
     }
-    await updateService(engine, ID, {
-      query: '&rollback=previous',
-      change(current) {
-        // A second rollback would return to the update.
-        if (JSON.stringify(current.Spec.TaskTemplate) !== JSON.stringify(Spec.TaskTemplate))
-          throw new Error(`service ${name} has changed meanwhile: see "shoal service ps ${name}"`);
-        return current.Spec;
-      },
-      isApplied: (current) => current.UpdateStatus?.State?.startsWith('rollback') === true,
-    });
+    await rollBackService(engine, service);
     printLine(`aborted the update of ${name}`);
     if (!flags.detach) await followChange(engine, ID, 'rollback');
   },
@@ -450,8 +477,10 @@ export const service: Group = {
     create,
     ls,
     ps,
+    inspect,
     scale,
     update,
+    rollback,
     pause,
     resume,
     promote,

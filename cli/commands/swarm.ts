@@ -37,6 +37,10 @@ const init = command({
     },
     ...ADDRESS_RANGE_FLAG,
     mesh: { about: 'Encrypt the traffic between nodes with a WireGuard mesh' },
+    'force-new-cluster': {
+      about:
+        "Keep this manager's state and make it the only manager, after the majority is permanently lost",
+    },
   },
   failover: 'never',
   examples: [
@@ -51,10 +55,13 @@ const init = command({
       ListenAddr: flags['listen-addr'] ?? LISTEN_ADDRESS,
       AdvertiseAddr: flags['advertise-addr'] ?? '',
       DataPathPort: positiveInteger('--data-path-port', flags['data-path-port']),
+      ForceNewCluster: flags['force-new-cluster'] === true,
       ...initialSpec(flags.mesh === true, ranges),
     });
     await checkNewRanges(ranges, () => engine.get<ClusterJson>('/swarm'));
     await engine.adoptCluster();
+    if (flags['force-new-cluster'])
+      return printLine(`This node (${id}) is now the only manager of the cluster.`);
     printLine(
       `This node (${id}) is the first manager of a new cluster. To add nodes, run "shoal swarm join-token worker|manager".`,
     );
@@ -118,7 +125,7 @@ const joinToken = command({
     else if (role === 'worker') printLine(tokenWithLabels(JoinTokens, labels));
     else
       throw new UsageError(
-        '--label applies only to worker tokens: to label a manager, use "docker node update"',
+        '--label applies only to worker tokens: to label a manager, use "shoal node label"',
       );
   },
 });

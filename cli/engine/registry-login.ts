@@ -21,3 +21,11 @@ export function registryOf(image: string): string {
   const { domain } = qualifyReference(image);
   return domain === DEFAULT_DOMAIN ? DOCKER_HUB : domain;
 }
+
+/** Returns the key for a registry that a user names, with or without a scheme and a path. */
+export function loginKey(address: string): string {
+  const host = address.replace(/^https?:\/\//, '').replace(/\/.*/s, '');
+  return [DEFAULT_DOMAIN, 'index.docker.io', 'registry-1.docker.io'].includes(host)
+    ? DOCKER_HUB
+    : host;
+}

@@ -2,7 +2,7 @@ import { isEnded } from '../../shared/dashboard/tasks.ts';
 import type { ContainerJson } from '../../shared/docker/api/container.ts';
 import type { ImageJson, NetworkJson } from '../../shared/docker/api/engine.ts';
 import type { PortJson } from '../../shared/docker/api/service-spec.ts';
-import type { NodeJson, ServiceJson, TaskJson } from '../../shared/docker/api/swarm.ts';
+import type { FileJson, NodeJson, ServiceJson, TaskJson } from '../../shared/docker/api/swarm.ts';
 import { withoutDigest } from '../../shared/docker/reference.ts';
 import { joinHostPort } from '../../shared/model/network/host-port.ts';
 import { hostAddressesOf } from '../../shared/model/network/port-address.ts';
@@ -29,14 +29,31 @@ export function nodeRows(nodes: readonly NodeJson[], ownId: string): Listing {
         `${node.ID}${node.ID === ownId ? ' *' : ''}`,
         node.Description.Hostname ?? '',
         node.Status.Addr ?? '',
-        `${capital(node.Status.State)}${node.Status.DiskPressure ? ' (disk pressure)' : ''}${node.Status.Joining ? ' (joining)' : node.Status.OutwardOnly ? ' (outward only)' : ''}`,
+        nodeStatusText(node),
         capital(node.Spec.Availability),
-        node.ManagerStatus === undefined
-          ? ''
-          : node.ManagerStatus.Leader
-            ? 'Leader'
-            : capital(node.ManagerStatus.Reachability),
+        managerStatusText(node),
         node.Description.Engine?.EngineVersion ?? '',
+      ]),
+  };
+}
+
+export function nodeStatusText({ Status }: NodeJson): string {
+  return `${capital(Status.State)}${Status.DiskPressure ? ' (disk pressure)' : ''}${Status.Joining ? ' (joining)' : Status.OutwardOnly ? ' (outward only)' : ''}`;
+}
+
+export function managerStatusText({ ManagerStatus }: NodeJson): string {
+  return ManagerStatus?.Leader ? 'Leader' : capital(ManagerStatus?.Reachability ?? '');
+}
+
+export function fileRows(objects: readonly FileJson[], nowMs: number): Listing {
+  return {
+    headings: ['ID', 'NAME', 'CREATED'],
+    rows: objects
+      .toSorted((a, b) => a.Spec.Name.localeCompare(b.Spec.Name, 'en'))
+      .map(({ ID, Spec, CreatedAt = '' }) => [
+        short(ID),
+        Spec.Name,
+        `${ageText(nowMs - Date.parse(CreatedAt))} ago`,
       ]),
   };
 }
@@ -61,7 +78,7 @@ export function serviceRows(services: readonly ServiceJson[]): Listing {
   };
 }
 
-function portTexts({ Name, PublishedPort = 0, TargetPort, Protocol }: PortJson): string[] {
+export function portTexts({ Name, PublishedPort = 0, TargetPort, Protocol }: PortJson): string[] {
   const addresses = hostAddressesOf({ name: Name });
   return (addresses.length > 0 ? addresses : ['*']).map(
     (address) => `${joinHostPort(address, PublishedPort)}->${TargetPort}/${Protocol}`,

@@ -37,7 +37,7 @@ export async function rotate(
     objects.find(({ Spec }) => Spec.Name === given) ??
     objects.find((each) => originalName(each) === given);
   if (known === undefined) {
-    throw new Error(`${kind} "${given}" not found: create it with "docker ${kind} create"`);
+    throw new Error(`${kind} "${given}" not found: create it with "shoal ${kind} create"`);
   }
   if (known.Spec.Driver) {
     throw new Error(
@@ -154,7 +154,7 @@ async function updateBackupSchedule(
 }
 
 /** Returns the IDs of the secrets or configs that a service mounts, or that its HTTP routes use. */
-function idsIn(
+export function idsIn(
   { Labels, TaskTemplate }: ServiceSpecJson,
   kind: FileKind,
   objects: readonly FileJson[],

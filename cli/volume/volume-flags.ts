@@ -1,7 +1,6 @@
 import type { ClusterVolumeSpecJson } from '../../shared/docker/api/cluster-volume.ts';
-import type { StringMap } from '../../shared/docker/api/common.ts';
 import { parseSize } from '../../shared/docker/size.ts';
-import { UsageError } from '../command-line/arguments.ts';
+import { pairsOf, UsageError } from '../command-line/arguments.ts';
 import type { Flags, Values } from '../command-line/command.ts';
 
 export const AVAILABILITY_FLAG = {
@@ -102,15 +101,4 @@ export function sizeOf(text: string): number {
   const bytes = parseSize(text);
   if (bytes !== undefined && Number.isSafeInteger(bytes)) return bytes;
   throw new UsageError(`invalid size "${text}": expected a size such as 10G`);
-}
-
-/** Parses `KEY=VALUE` arguments. A missing value is empty. */
-export function pairsOf(flag: string, texts: readonly string[] = []): StringMap {
-  return Object.fromEntries(
-    texts.map((text) => {
-      const [key = '', ...value] = text.split('=');
-      if (key === '') throw new UsageError(`invalid ${flag} "${text}": expected KEY=VALUE`);
-      return [key, value.join('=')];
-    }),
-  );
 }

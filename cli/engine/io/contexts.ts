@@ -111,7 +111,10 @@ export async function writeContext(
   validateContextName(name);
   const path = metaPath(directory, idOf(name));
   const stored = readObject(path) ?? {};
-  await writeFile(path, metaText(stored, name, { managers, tie: tieIn(stored, managers) }, true));
+  await writeSettings(
+    path,
+    metaText(stored, name, { managers, tie: tieIn(stored, managers) }, true),
+  );
 }
 
 /**
@@ -183,7 +186,7 @@ function readCurrent(path: string): string | undefined {
 
 function writeCurrent(path: string, currentContext: string | undefined): Promise<void> {
   const config = { ...readObject(path), currentContext };
-  return writeFile(path, `${JSON.stringify(config, undefined, '\t')}\n`);
+  return writeSettings(path, `${JSON.stringify(config, undefined, '\t')}\n`);
 }
 
 function contextAt(directory: string, id: string): Context | undefined {
@@ -260,7 +263,8 @@ function readObject(path: string): Tree | undefined {
 }
 
 /** Replaces a file atomically. A symbolic link, such as one into a repository of dotfiles, is preserved. */
-async function writeFile(path: string, text: string): Promise<void> {
+/** Replaces a file of the client's settings. If the file is a symbolic link, its target changes. */
+export async function writeSettings(path: string, text: string): Promise<void> {
   mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
   await replaceFile(existsSync(path) ? realpathSync(path) : path, text);
 }

@@ -1,6 +1,7 @@
 import { open } from 'node:fs/promises';
 import type { Readable } from 'node:stream';
 import { envOfFile } from '../../../shared/compose/env-file.ts';
+import { MIB } from '../../../shared/docker/units.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import { readTextFile } from '../../../shared/text/io/text-file.ts';
 
@@ -44,6 +45,15 @@ export async function inputStream(path: string): Promise<Readable> {
 /** Reads the data of a secret or config byte for byte, without decoding it. `-` means standard input. */
 export async function readPayload(path: string): Promise<Uint8Array> {
   const parts: Uint8Array[] = [];
-  for await (const part of path === '-' ? process.stdin : await inputStream(path)) parts.push(part);
+  let size = 0;
+  for await (const part of path === '-' ? process.stdin : await inputStream(path)) {
+    size += part.length;
+    // The managers check the exact limits, which are lower.
+    if (size > MIB)
+      throw new Error(
+        `${path === '-' ? 'the input' : path} is too large: a secret must be smaller than 500 KiB, and a config smaller than 1000 KiB`,
+      );
+    parts.push(part);
+  }
   return Buffer.concat(parts);
 }

@@ -2,7 +2,7 @@ import { execFile } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { isTree, type Tree } from '../../../shared/compose/reader.ts';
-import { dockerDirectory } from '../../engine/io/contexts.ts';
+import { dockerDirectory, writeSettings } from '../../engine/io/contexts.ts';
 import { registryOf } from '../../engine/registry-login.ts';
 import { inputFile } from '../../files/io/input-file.ts';
 import { IS_WINDOWS } from '../../files/io/local-system.ts';
@@ -39,18 +39,49 @@ export async function buildLogins(): Promise<string | undefined> {
   return logins.length === 0 ? undefined : encoded(Object.fromEntries(logins));
 }
 
+/** Stores credentials where `docker login` does. Returns the file's path if no credential helper has taken the password. */
+export async function storeLogin(
+  registry: string,
+  Username: string,
+  Secret: string,
+): Promise<string | undefined> {
+  const config = await dockerConfig();
+  const helper = helperFor(config, registry);
+  if (helper)
+    await runHelper(helper, 'store', JSON.stringify({ ServerURL: registry, Username, Secret }));
+  const entry = helper ? {} : { auth: Buffer.from(`${Username}:${Secret}`).toString('base64') };
+  await writeConfig({ ...config, auths: { ...config.auths, [registry]: entry } });
+  return helper ? undefined : configPath();
+}
+
+/** Removes stored credentials, and reports whether there were any. */
+export async function removeLogin(registry: string): Promise<boolean> {
+  const config = await dockerConfig();
+  const helper = helperFor(config, registry);
+  const isInHelper = helper && (await readFromHelper(helper, registry)) !== undefined;
+  if (isInHelper) await runHelper(helper, 'erase', registry);
+  const { [registry]: entry, ...auths } = config.auths ?? {};
+  if (entry !== undefined) await writeConfig({ ...config, auths });
+  return entry !== undefined || isInHelper === true;
+}
+
+const configPath = (): string => join(dockerDirectory(), 'config.json');
+
+const helperFor = ({ credsStore, credHelpers }: Config, registry: string): string | undefined =>
+  credHelpers?.[registry] || credsStore;
+
+const writeConfig = (config: Config): Promise<void> =>
+  writeSettings(configPath(), `${JSON.stringify(config, undefined, '\t')}\n`);
+
 async function dockerConfig(): Promise<Config> {
-  const path = join(dockerDirectory(), 'config.json');
+  const path = configPath();
   const text = existsSync(path) ? (await inputFile(path)).text : '{}';
   return objectIn(text, `${path} is not valid JSON`);
 }
 
-async function loginFor(
-  { auths, credsStore, credHelpers }: Config,
-  registry: string,
-): Promise<object | undefined> {
-  const helper = credHelpers?.[registry] || credsStore;
-  const login = helper ? await runCredentialHelper(helper, registry) : auths?.[registry];
+async function loginFor(config: Config, registry: string): Promise<object | undefined> {
+  const helper = helperFor(config, registry);
+  const login = helper ? await readFromHelper(helper, registry) : config.auths?.[registry];
   return login && { ...login, serveraddress: registry };
 }
 
@@ -72,37 +103,37 @@ function objectIn(text: string, errorMessage: string): Tree {
 
 const HELPER_TIMEOUT_MS = 30_000;
 
-/**
- * Runs `docker-credential-NAME get`, which reads a registry name from stdin and prints JSON. The helper fails if it has
- * no credentials, and the result is then undefined.
- */
-function runCredentialHelper(
+/** Returns the credentials that a helper has. The helper fails if it has none, and the result is then undefined. */
+async function readFromHelper(
   name: string,
   registry: string,
 ): Promise<Readonly<Record<string, string>> | undefined> {
+  const output = await runHelper(name, 'get', registry).catch(() => undefined);
+  if (output === undefined) return undefined;
+  const answer = objectIn(output, `docker-credential-${name} returned invalid JSON`);
+  const { Username = '', Secret = '' } = answer as Record<string, string>;
+  return Username === '<token>'
+    ? { identitytoken: Secret }
+    : { username: Username, password: Secret };
+}
+
+/** Runs `docker-credential-NAME ACTION` with `input` on stdin, and returns its output. */
+function runHelper(
+  name: string,
+  action: 'get' | 'store' | 'erase',
+  input: string,
+): Promise<string> {
   return new Promise((resolve, reject) => {
     const program = `docker-credential-${name}`;
     // Some helpers for Windows are batch files, which only a shell can run. The shell must not interpret the name.
     const shell = IS_WINDOWS && /^[\w.-]+$/.test(name);
-    const [file, args] = shell ? [`${program} get`, []] : [program, ['get']];
+    const [file, args] = shell ? [`${program} ${action}`, []] : [program, [action]];
     const child = execFile(file, args, { shell, timeout: HELPER_TIMEOUT_MS }, (error, stdout) => {
-      if (error) {
-        resolve(undefined);
-        return;
-      }
-      try {
-        const answer = objectIn(stdout, `${program} returned invalid JSON`);
-        const { Username = '', Secret = '' } = answer as Record<string, string>;
-        resolve(
-          Username === '<token>'
-            ? { identitytoken: Secret }
-            : { username: Username, password: Secret },
-        );
-      } catch (wrong) {
-        reject(wrong);
-      }
+      if (error)
+        reject(new Error(`${program} ${action} failed: ${stdout.trim() || error.message}`));
+      else resolve(stdout);
     });
     child.stdin?.on('error', () => undefined); // The execFile callback handles an early exit.
-    child.stdin?.end(registry);
+    child.stdin?.end(input);
   });
 }

@@ -3,10 +3,10 @@
 import type { InfoJson } from '../../../shared/docker/api/engine.ts';
 import type { NodeJson, SwarmJson } from '../../../shared/docker/api/swarm.ts';
 import { messageOf } from '../../../shared/errors.ts';
-import { RAFT_PORT } from '../../../shared/process/manager-start.ts';
 import type { Engine } from '../../engine/io/engine.ts';
 import { isMember } from '../facts.ts';
-import { type Api, apiOf, updateNode, waitFor } from './nodes.ts';
+import { type Api, apiOf, waitFor } from './nodes.ts';
+import { isReachable, promote } from './roles.ts';
 import { callApi, report, type Server, step } from './server.ts';
 
 const READY_TIMEOUT_MS = 180_000;
@@ -60,23 +60,11 @@ export async function joinServer(
   }
 }
 
-/** Promotes a node unless it has the manager role, and waits until it votes. A node that gets no vote is demoted again. */
+/** Promotes a server's node, and waits until it votes. */
 export async function makeVoter(api: Api, server: Server, id: string): Promise<void> {
   const before = await api.get<NodeJson>(`/nodes/${id}`);
-  if (before.Spec.Role !== 'manager') {
-    report(server, 'promoting the node');
-    await updateNode(api, id, (spec) => ({ ...spec, Role: 'manager' }));
-  }
-  try {
-    await waitFor('the manager to vote', READY_TIMEOUT_MS, () => isVoter(api, server, id));
-  } catch (cause) {
-    if (before.Spec.Role === 'manager') throw cause;
-    await updateNode(api, id, (spec) => ({ ...spec, Role: 'worker' }));
-    throw new Error(
-      `${messageOf(cause)}\nThe node is a worker again. Check that the managers can connect to ${server.advertise} on ${RAFT_PORT}/tcp`,
-      { cause },
-    );
-  }
+  if (before.Spec.Role !== 'manager') report(server, 'promoting the node');
+  await promote(api, before, () => isVoter(api, server, id));
 }
 
 /** Waits until a manager has been a voter for a few seconds without an interruption. */
@@ -91,9 +79,7 @@ export async function confirmVoter(api: Api, server: Server, id: string): Promis
 
 /** Also asks the new manager, because an older manager shows a node as reachable before Raft has reached it. */
 async function isVoter(api: Api, server: Server, id: string): Promise<boolean> {
-  const isReachableFor = async (one: Api) =>
-    (await one.get<NodeJson>(`/nodes/${id}`)).ManagerStatus?.Reachability === 'reachable';
-  if (!(await isReachableFor(api))) return false;
+  if (!(await isReachable(api, id))) return false;
   // The server rejects the request until its manager has started and caught up.
-  return isReachableFor(apiOf(server)).catch(() => false);
+  return isReachable(apiOf(server), id).catch(() => false);
 }

@@ -7,7 +7,6 @@ import { ConnectionLostError } from '../../engine/io/connection.ts';
 import { type Engine, EngineError } from '../../engine/io/engine.ts';
 import { follow, followUntil } from '../../follow/io/follow.ts';
 import { repeatIdempotent } from '../../follow/io/repeat.ts';
-import { warn } from '../../output/io/output.ts';
 import { healthProblem } from '../health.ts';
 import { callApi, report, type Server } from './server.ts';
 
@@ -80,11 +79,4 @@ export async function examine(server: Server, hasMeshPeers: boolean): Promise<st
     if (Remedy !== '') report(server, `  -> ${Remedy}`);
   }
   return healthProblem(findings, hasMeshPeers);
-}
-
-/** Warns if the cluster has two managers, because it then needs both. */
-export async function warnAboutQuorum(api: Api): Promise<void> {
-  const nodes = await api.get<NodeJson[]>('/nodes');
-  if (nodes.filter(({ ManagerStatus }) => ManagerStatus).length !== 2) return;
-  warn('the cluster has two managers, and accepts no changes if either fails: add a third');
 }

@@ -28,11 +28,11 @@ import {
   waitingReplacements,
 } from '../removal.ts';
 import { sharedTarget } from '../shared-target.ts';
-import { updateNode, waitFor, warnAboutQuorum } from './nodes.ts';
+import { updateNode, waitFor } from './nodes.ts';
 import { previewRemoval } from './preview.ts';
+import { demote, warnAboutQuorum } from './roles.ts';
 import { updateContext } from './stored-addresses.ts';
 
-const DEMOTION_TIMEOUT_MS = 120_000;
 /** A replacement that has waited for this long is reported, because the wait can last until the drain's deadline. */
 const QUIET_MS = 5_000;
 
@@ -272,14 +272,4 @@ async function waitForReplacements(
     return waiting.length === 0 || waitedMs >= withinMs;
   });
   return waiting;
-}
-
-export async function demote(engine: Engine, node: NodeJson): Promise<void> {
-  const { ID } = node;
-  printNote(`demoting ${hostnameOf(node)}\n`);
-  await updateNode(engine, ID, (spec) => ({ ...spec, Role: 'worker' }));
-  await waitFor('the demotion', DEMOTION_TIMEOUT_MS, async () => {
-    const { ManagerStatus } = await engine.get<NodeJson>(`/nodes/${ID}`);
-    return ManagerStatus === undefined;
-  });
 }

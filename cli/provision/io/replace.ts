@@ -7,7 +7,7 @@ import { hostnameOf } from '../../output/hostname.ts';
 import { confirm } from '../../terminal/io/confirm.ts';
 import { earlierNodes, inheritedLabels } from '../reinstalled.ts';
 import { updateNode } from './nodes.ts';
-import { demote } from './remove.ts';
+import { demote } from './roles.ts';
 import { nameOf, report, type Server, step } from './server.ts';
 import { sharedAddress } from './stored-addresses.ts';
 

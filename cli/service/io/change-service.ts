@@ -41,6 +41,25 @@ export function updateService(
   return updateOnce(engine, `/services/${id}`, update);
 }
 
+/** Returns a service to its previous spec, and returns the warnings. Throws if its tasks' spec has changed since it was read. */
+export function rollBackService(
+  engine: Engine,
+  { ID, Spec }: ServiceJson,
+): Promise<readonly string[]> {
+  return updateService(engine, ID, {
+    query: '&rollback=previous',
+    change(current) {
+      // A second rollback would return to the update.
+      if (JSON.stringify(current.Spec.TaskTemplate) !== JSON.stringify(Spec.TaskTemplate))
+        throw new Error(
+          `service ${Spec.Name} has changed meanwhile: see "shoal service ps ${Spec.Name}"`,
+        );
+      return current.Spec;
+    },
+    isApplied: (current) => current.UpdateStatus?.State?.startsWith('rollback') === true,
+  });
+}
+
 /** Requests that up to `budget` tasks move to other nodes, and returns their IDs. */
 export async function rebalanceService(
   engine: Engine,

@@ -2,6 +2,8 @@ import type { ClosedPortFields } from './closed-ports.ts';
 import type { DriverJson, StringMap, SwarmObjectJson } from './common.ts';
 import type { PortJson, ResourcesJson, ServiceSpecJson, TaskSpecJson } from './service-spec.ts';
 
+export type TlsInfoJson = Readonly<{ TrustRoot: string }>;
+
 export type SwarmJson = Readonly<{ JoinTokens: Readonly<{ Worker: string; Manager: string }> }>;
 
 export type ClusterJson = SwarmJson &
@@ -32,6 +34,8 @@ export type NodeJson = SwarmObjectJson &
       Resources?: ResourcesJson;
       Platform?: Readonly<{ Architecture?: string; OS?: string }>;
       Engine?: Readonly<{ EngineVersion?: string; Labels?: StringMap }>;
+      TLSInfo?: TlsInfoJson;
+      CSIInfo?: readonly Readonly<{ PluginName: string }>[];
     }>;
     Status: Readonly<{
       State: string;

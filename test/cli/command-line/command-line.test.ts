@@ -219,7 +219,7 @@ for (const [line, message] of [
   ],
   [
     'node ls -d',
-    'unknown flag -d for "shoal node ls": it is a flag of "service create" and "service scale" and "service update" and "service abort" and "service rebalance" and "service run-now" and "stack deploy" and "stack rollback" and "exec" and "volume create" and "volume rm" and "volume expand" and "volume snapshot" and "cluster upgrade" and "cluster reboot" and "cluster maintenance"',
+    'unknown flag -d for "shoal node ls": it is a flag of "service create" and "service scale" and "service update" and "service rollback" and "service abort" and "service rebalance" and "service run-now" and "stack deploy" and "stack rollback" and "exec" and "volume create" and "volume rm" and "volume expand" and "volume snapshot" and "cluster upgrade" and "cluster reboot" and "cluster maintenance"',
   ],
   ['node ls --zebra', 'unknown flag --zebra: see "shoal node ls --help"'],
   ['--zebra node ls', 'unknown flag --zebra: see "shoal node ls --help"'],
@@ -234,7 +234,10 @@ for (const [line, message] of [
   ['srvice ls', 'unknown command "srvice ls": did you mean "shoal service"?'],
   ['service creat', 'unknown command "service creat": did you mean "shoal service create"?'],
   ['zebra', 'unknown command "zebra"'],
-  ['node', '"shoal node" requires a subcommand: ls, df, add, drain, remove'],
+  [
+    'node',
+    '"shoal node" requires a subcommand: ls, inspect, df, add, label, drain, activate, pause, promote, demote, remove',
+  ],
 ] as const) {
   test(`the parser rejects "${line}"`, (t) => {
     t.throws(() => read(line), { message });

@@ -153,6 +153,28 @@ function plans(existing?: string): Script {
 const shows = (call: string, pattern: RegExp) => (_: EngineHost, script: Script) =>
   pattern.test(JSON.stringify(script(call, {})));
 
+/** A node whose Raft membership follows its role after a few reads. */
+function roleChange(verb: 'promote' | 'demote', after: object | undefined): Scenario {
+  return {
+    line: `node ${verb} n2`,
+    script() {
+      const hasFinished = thirdTime();
+      const [Role, before] = after
+        ? ['worker', undefined]
+        : ['manager', { Reachability: 'reachable' }];
+      let Spec: Record<string, unknown> = { Role };
+      return (call, body) => {
+        if (call === 'POST /nodes/n2/update') Spec = body;
+        else if (call !== 'GET /nodes/n2') return undefined;
+        const ManagerStatus = Spec.Role !== Role && hasFinished() ? after : before;
+        const Status = { State: 'ready' };
+        return { ID: 'n2', Version: { Index: 1 }, Description: {}, Spec, Status, ManagerStatus };
+      };
+    },
+    isDone: shows('GET /nodes/n2', after ? /reachable/ : /"ready"}}$/),
+  };
+}
+
 async function createVolume({ host, shoal }: Setting): Promise<void> {
   await shoal('volume create --driver disk --required-bytes 1G --detach data');
   await provision(host, 'data');
@@ -192,6 +214,33 @@ export const SCENARIOS: readonly Scenario[] = [
     },
     once: UPDATE,
     isDone: (host) => service(host)?.updateStatus?.state === 'rollback_completed',
+  },
+  {
+    line: 'service rollback web',
+    prepare: (setting) =>
+      createWeb(setting).then(() => setting.shoal('service update web --image web:2')),
+    once: UPDATE,
+    isDone: (host) =>
+      imageOf(host) === 'web:1' && service(host)?.updateStatus?.state === 'rollback_completed',
+  },
+  roleChange('promote', { Reachability: 'reachable' }),
+  roleChange('demote', undefined),
+  {
+    line: 'cluster ca --rotate',
+    script() {
+      const hasFinished = thirdTime();
+      let [Spec, Index, TrustRoot] = [{}, 1, 'old'];
+      return (call, body) => {
+        if (call === 'GET /nodes') return [];
+        if (call === 'POST /swarm/update') [Spec, Index] = [body, Index + 1];
+        else if (call !== 'GET /swarm') return undefined;
+        else if (Index > 1 && hasFinished()) TrustRoot = 'new';
+        const RootRotationInProgress = Index > 1 && TrustRoot === 'old';
+        return { Spec, Version: { Index }, TLSInfo: { TrustRoot }, RootRotationInProgress };
+      };
+    },
+    once: /^POST \/swarm\/update$/,
+    isDone: shows('GET /swarm', /"new"/),
   },
   {
     line: 'service rebalance web',

@@ -1,0 +1,41 @@
+import { createInterface } from 'node:readline';
+import type { EventJson } from '../../shared/docker/api/engine.ts';
+import { printable } from '../../shared/text/text.ts';
+import { filtersOf, UsageError } from '../command-line/arguments.ts';
+import { command } from '../command-line/command.ts';
+import { printBatch } from '../output/io/output.ts';
+
+export const events = command({
+  name: 'events',
+  about: "Follow the events of the cluster's objects, and of this host's containers",
+  flags: {
+    filter: {
+      value: 'KEY=VALUE',
+      many: true,
+      about: 'Show only matching events, for example type=node or service=shop_web',
+    },
+    since: {
+      value: 'TIME',
+      about: 'Start with the recent events since a timestamp or a relative time, for example 10m',
+    },
+    until: { value: 'TIME', about: 'Stop at a timestamp or a relative time. 0s means now' },
+  },
+  examples: ['shoal events --filter type=service', 'shoal events --since 1h --until 0s'],
+  async run({ engine, flags: { filter = [], since = '', until = '', format = 'table' } }) {
+    if (format !== 'table' && format !== 'json')
+      throw new UsageError(`invalid --format "${format}": expected table or json`);
+    const filters = filtersOf(filter, 'KEY=VALUE, such as type=node');
+    const range = new URLSearchParams({ since, until });
+    const input = await engine.stream(`/events?${range}&filters=${filters}`);
+    for await (const line of createInterface({ input }))
+      await printBatch([printable(format === 'json' ? line : eventLine(JSON.parse(line)))]);
+    if (until === '') throw new Error('the daemon has closed the stream of events');
+  },
+});
+
+function eventLine({ Type, Action, Actor, timeNano }: EventJson): string {
+  const { name = Actor.ID, ...others } = Actor.Attributes ?? {};
+  const attributes = Object.entries(others).map(([key, value]) => `${key}=${value}`);
+  const time = new Date(timeNano / 1e6).toISOString();
+  return `${time} ${Type} ${Action} ${name}${attributes.length > 0 ? ` (${attributes.join(', ')})` : ''}`;
+}
