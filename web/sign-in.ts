@@ -8,7 +8,7 @@ const LINK = '#link=';
 
 const form = document.querySelector('form');
 const button = document.querySelector('button');
-const other = document.querySelector('.other');
+const other = document.querySelector<HTMLElement>('.other');
 const problem = document.querySelector('p');
 
 /** Opens the dashboard with a separate same-site navigation, so that the browser sends the SameSite cookie. */
@@ -57,6 +57,15 @@ async function redirectToProvider(answer: Response): Promise<void> {
   location.assign(((await answer.json()) as { url: string }).url);
 }
 
+/** Shows the button for single sign-on if the cluster has an identity provider. */
+async function offerProvider(): Promise<void> {
+  const answer = await fetch('sign-in/methods');
+  const body = (await answer.json()) as { hasProvider?: boolean; message?: string };
+  if (other) other.hidden = body.hasProvider !== true;
+  if (!answer.ok) showError(body.message ?? '');
+}
+
+offerProvider().catch(() => showError('Cannot connect to the server. Reload the page.'));
 other?.addEventListener('click', () => void signIn({}, redirectToProvider, 'sign-in/provider'));
 
 if (location.hash.startsWith(LINK)) {

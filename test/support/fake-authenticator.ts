@@ -6,6 +6,7 @@ import { ShoalError } from '../../shared/errors.ts';
 export class FakeAuthenticator implements Authenticator {
   readonly sessions = new Map<string, Caller>();
   readonly tokens = new Map<string, Caller>();
+  isProviderConfigured = false;
   readonly #passwords = new Map([
     ['ann', 'ann'],
     ['vera', 'vera'],
@@ -45,6 +46,10 @@ export class FakeAuthenticator implements Authenticator {
     await this.signIn({ kind: 'password', name, password }, from);
     this.#passwords.set(name, wanted);
     return await this.signIn({ kind: 'password', name, password: wanted }, from);
+  }
+
+  async hasProvider(): Promise<boolean> {
+    return this.isProviderConfigured;
   }
 
   async beginProviderSignIn(): Promise<undefined> {

@@ -44,6 +44,8 @@ export interface Authenticator {
   signIn(proof: SignIn, from: string, signal?: AbortSignal): Promise<Session>;
   /** Changes the password, ends all sessions of the user, and starts a new one. Throws the same errors as `signIn`. */
   changePassword(change: PasswordChange, from: string, signal?: AbortSignal): Promise<Session>;
+  /** Reports whether the cluster has an identity provider, without contacting the provider. */
+  hasProvider(signal?: AbortSignal): Promise<boolean>;
   /**
    * Starts a sign-in at the identity provider, or returns undefined if the cluster has none. `redirectUrl` is the URL
    * on this server to which the browser returns.

@@ -48,6 +48,7 @@ const PASSED_HEADERS = ['content-type', 'content-length', 'transfer-encoding'];
 export function dashboardDispatch(deps: DashboardDeps): Dispatch {
   const own = engineDispatch([
     ['POST /sign-in', (call) => withRateLimitStatus(signIn(deps, call))],
+    ['GET /sign-in/methods', (call) => signInMethods(deps, call)],
     ['POST /sign-in/provider', (call) => beginProviderSignIn(deps, call)],
     ['GET /sign-in/back', (call) => providerCallback(deps, call)],
     ['POST /password', (call) => withRateLimitStatus(changePassword(deps, call))],
@@ -116,6 +117,7 @@ async function handleRequest(
 const REDIRECT_PATH = '/sign-in/back';
 const OWN: ReadonlySet<string> = new Set([
   '/sign-in',
+  '/sign-in/methods',
   '/sign-in/provider',
   REDIRECT_PATH,
   '/password',
@@ -210,6 +212,10 @@ async function changePassword(deps: DashboardDeps, call: Call): Promise<Reply> {
       throw error;
     });
   return cookie(sessionCookie(secret, expiresAtMs - clock.now()));
+}
+
+async function signInMethods({ authenticator }: DashboardDeps, call: Call): Promise<Reply> {
+  return json({ hasProvider: await authenticator.hasProvider(call.signal) });
 }
 
 const ownUrl = ({ headers }: Call, path: string) => `https://${headers.host ?? ''}${path}`;

@@ -11,6 +11,7 @@ import type {
   Password,
   ProviderAnswer,
   ProviderRequest,
+  SignInMethods,
   SignInRequest,
   UpdateUserRequest,
 } from '../../../shared/gen/shoal/v1/access.ts';
@@ -78,6 +79,10 @@ export class AccessControl {
       await this.#deps.consensus.readBarrier(signal);
     }
     return identityOf(callerWithSecret(this.#deps, kind, secret));
+  }
+
+  signInMethods(): SignInMethods {
+    return { hasProvider: this.#deps.provider.isConfigured() };
   }
 
   beginProviderSignIn(redirectUrl: string, signal?: AbortSignal): Promise<ProviderRequest> {

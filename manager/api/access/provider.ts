@@ -1,6 +1,6 @@
 import { isShoalError, ShoalError } from '../../../shared/errors.ts';
 import type { ProviderAnswer, ProviderRequest } from '../../../shared/gen/shoal/v1/access.ts';
-import type { ProviderAccount, UserSpec } from '../../../shared/gen/shoal/v1/objects.ts';
+import type { Config, ProviderAccount, UserSpec } from '../../../shared/gen/shoal/v1/objects.ts';
 import { exact, flag, list, text, texts } from '../../../shared/json/codec.ts';
 import { isObject } from '../../../shared/json/fields.ts';
 import { SIGN_IN_LABEL } from '../../../shared/labels/names.ts';
@@ -82,6 +82,10 @@ export class ProviderSignIn {
     this.#client = client;
   }
 
+  isConfigured(): boolean {
+    return this.#config() !== undefined;
+  }
+
   /**
    * Starts a sign-in and returns the URL to redirect the browser to. The URL is empty if the cluster has no identity
    * provider.
@@ -125,10 +129,15 @@ export class ProviderSignIn {
   }
 
   #settings(): ProviderSettings | undefined {
+    const spec = this.#config()?.spec;
+    return spec && parseProvider(spec.data);
+  }
+
+  #config(): Config | undefined {
     const [config] = [...this.#view.all('config')]
       .filter(({ spec }) => spec?.labels[SIGN_IN_LABEL] !== undefined)
       .sort((a, b) => ((a.spec?.name ?? '') < (b.spec?.name ?? '') ? -1 : 1));
-    return config?.spec && parseProvider(config.spec.data);
+    return config;
   }
 
   #secretOf({ clientSecret }: ProviderSettings): string {

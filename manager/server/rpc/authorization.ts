@@ -99,6 +99,7 @@ export const ACCESS: Readonly<Record<MethodPath, readonly CallerKind[]>> = {
 
   // Calls on behalf of a user are also authorized by manager/api/control/permissions/method-permissions.ts.
   '/shoal.v1.Access/Identify': ADMINISTRATORS,
+  '/shoal.v1.Access/GetSignInMethods': ADMINISTRATORS,
   '/shoal.v1.Access/BeginProviderSignIn': ADMINISTRATORS,
   '/shoal.v1.Access/SignIn': ADMINISTRATORS,
   '/shoal.v1.Access/ChangePassword': ADMINISTRATORS,

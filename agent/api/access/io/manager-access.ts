@@ -77,6 +77,11 @@ export class ManagerAccess implements Authenticator {
     await this.#link.unary(AccessService.signOut, { secret }, write(signal));
   }
 
+  async hasProvider(signal?: AbortSignal): Promise<boolean> {
+    this.#checkManager();
+    return (await this.#link.unary(AccessService.getSignInMethods, {}, read(signal))).hasProvider;
+  }
+
   async beginProviderSignIn(
     redirectUrl: string,
     signal?: AbortSignal,

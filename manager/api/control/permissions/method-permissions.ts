@@ -73,6 +73,7 @@ export const METHOD_PERMISSIONS: Readonly<Record<AuthorizedPath, Rule>> = {
   '/shoal.v1.Control/ListOperations': 'by-object',
 
   '/shoal.v1.Access/Identify': 'nobody',
+  '/shoal.v1.Access/GetSignInMethods': 'nobody',
   '/shoal.v1.Access/BeginProviderSignIn': 'nobody',
   '/shoal.v1.Access/SignIn': 'nobody',
   '/shoal.v1.Access/ChangePassword': 'nobody',

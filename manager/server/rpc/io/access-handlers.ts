@@ -38,6 +38,9 @@ export function accessHandlers(methods: Methods, deps: AccessHandlerDeps) {
     identify: handleUnary(
       methods.here(service.identify.path, (request, signal) => access.identify(request, signal)),
     ),
+    getSignInMethods: handleUnary(
+      methods.here(service.getSignInMethods.path, async () => access.signInMethods()),
+    ),
     beginProviderSignIn: handleUnary(
       methods.here(service.beginProviderSignIn.path, ({ redirectUrl }, signal) =>
         access.beginProviderSignIn(redirectUrl, signal),

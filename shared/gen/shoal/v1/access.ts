@@ -32,6 +32,13 @@ export interface Identity {
   credentialId: string;
 }
 
+export interface SignInMethodsRequest {
+}
+
+export interface SignInMethods {
+  hasProvider: boolean;
+}
+
 export interface BeginProviderRequest {
   /** URL to which the identity provider redirects the browser. */
   redirectUrl: string;
@@ -353,6 +360,104 @@ export const Identity: MessageFns<Identity> = {
     message.scope = object.scope?.map((e) => AccessLimit.fromPartial(e)) || [];
     message.mayUseHosts = object.mayUseHosts ?? false;
     message.credentialId = object.credentialId ?? "";
+    return message;
+  },
+};
+
+function createBaseSignInMethodsRequest(): SignInMethodsRequest {
+  return {};
+}
+
+export const SignInMethodsRequest: MessageFns<SignInMethodsRequest> = {
+  encode(_: SignInMethodsRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): SignInMethodsRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseSignInMethodsRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<SignInMethodsRequest>): SignInMethodsRequest {
+    return SignInMethodsRequest.fromPartial(base ?? {});
+  },
+  fromPartial(_: DeepPartial<SignInMethodsRequest>): SignInMethodsRequest {
+    const message = createBaseSignInMethodsRequest();
+    return message;
+  },
+};
+
+function createBaseSignInMethods(): SignInMethods {
+  return { hasProvider: false };
+}
+
+export const SignInMethods: MessageFns<SignInMethods> = {
+  encode(message: SignInMethods, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.hasProvider !== false) {
+      writer.uint32(8).bool(message.hasProvider);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): SignInMethods {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseSignInMethods();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.hasProvider = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<SignInMethods>): SignInMethods {
+    return SignInMethods.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<SignInMethods>): SignInMethods {
+    const message = createBaseSignInMethods();
+    message.hasProvider = object.hasProvider ?? false;
     return message;
   },
 };
@@ -1921,6 +2026,16 @@ export const AccessService = {
     responseSerialize: (value: Identity): Buffer => Buffer.from(Identity.encode(value).finish()),
     responseDeserialize: (value: Buffer): Identity => Identity.decode(value),
   },
+  /** Reports whether the cluster has an identity provider, without contacting the provider. */
+  getSignInMethods: {
+    path: "/shoal.v1.Access/GetSignInMethods" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: SignInMethodsRequest): Buffer => Buffer.from(SignInMethodsRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): SignInMethodsRequest => SignInMethodsRequest.decode(value),
+    responseSerialize: (value: SignInMethods): Buffer => Buffer.from(SignInMethods.encode(value).finish()),
+    responseDeserialize: (value: Buffer): SignInMethods => SignInMethods.decode(value),
+  },
   /** Returns the URL at which a browser signs in to the cluster's identity provider. */
   beginProviderSignIn: {
     path: "/shoal.v1.Access/BeginProviderSignIn" as const,
@@ -2035,6 +2150,8 @@ export const AccessService = {
 export interface AccessServer extends UntypedServiceImplementation {
   /** Returns the user that a credential belongs to, with the user's current permissions. */
   identify: handleUnaryCall<IdentifyRequest, Identity>;
+  /** Reports whether the cluster has an identity provider, without contacting the provider. */
+  getSignInMethods: handleUnaryCall<SignInMethodsRequest, SignInMethods>;
   /** Returns the URL at which a browser signs in to the cluster's identity provider. */
   beginProviderSignIn: handleUnaryCall<BeginProviderRequest, ProviderRequest>;
   /** Starts a session. */
@@ -2070,6 +2187,22 @@ export interface AccessClient extends Client {
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: Identity) => void,
+  ): ClientUnaryCall;
+  /** Reports whether the cluster has an identity provider, without contacting the provider. */
+  getSignInMethods(
+    request: SignInMethodsRequest,
+    callback: (error: ServiceError | null, response: SignInMethods) => void,
+  ): ClientUnaryCall;
+  getSignInMethods(
+    request: SignInMethodsRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: SignInMethods) => void,
+  ): ClientUnaryCall;
+  getSignInMethods(
+    request: SignInMethodsRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: SignInMethods) => void,
   ): ClientUnaryCall;
   /** Returns the URL at which a browser signs in to the cluster's identity provider. */
   beginProviderSignIn(

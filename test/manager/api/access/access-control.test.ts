@@ -224,6 +224,11 @@ async function withProvider(features: string[], more: object = {}) {
   return { ...the, enter, account: () => the.store.byName('user', 'ann')?.providerAccount };
 }
 
+test('signInMethods() reports a provider only if one is configured', async (t) => {
+  t.false((await setUp()).access.signInMethods().hasProvider);
+  t.true((await withProvider(['users'])).access.signInMethods().hasProvider);
+});
+
 const BINDING = ['users', 'provider-accounts'];
 
 test('a user is bound to issuer and subject at the next sign-in, until an admin unbinds it', async (t) => {

@@ -87,6 +87,7 @@ const EXPECTED: Readonly<Record<string, string>> = {
   'Control/FindTaskContainer': '                      no  no  no  yes',
   'Control/FindVolumeHost': '                         no  no  no  yes',
   'Access/Identify': '                             no  no  yes yes',
+  'Access/GetSignInMethods': '                     no  no  yes yes',
   'Access/BeginProviderSignIn': '                  no  no  yes yes',
   'Access/SignIn': '                               no  no  yes yes',
   'Access/ChangePassword': '                               no  no  yes yes',

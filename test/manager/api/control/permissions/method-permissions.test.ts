@@ -29,6 +29,7 @@ const ALLOWED: Readonly<Record<string, string>> = {
   'Control/ListVolumeLocations': 'admin',
   'Control/IssueServerCertificate': '',
   'Access/Identify': '',
+  'Access/GetSignInMethods': '',
   'Access/BeginProviderSignIn': '',
   'Access/SignIn': '',
   'Access/ChangePassword': '',
