@@ -6,6 +6,8 @@ export type Action = Readonly<{
   title: string;
   /** Describes the action's effect on the users of the service. */
   effect: (count: number) => string;
+  /** Risks beyond the effect, such as losing access. */
+  warnings?: readonly string[];
   button: string;
   /** Whether the action is irreversible. */
   isDanger?: boolean;

@@ -35,3 +35,7 @@ export function changeDeniedReason(
 export function canUseHosts(caller: Caller): boolean {
   return can(caller, 'change', { kind: 'host', name: '', labels: {} });
 }
+
+export function canManageUsers(caller: Caller): boolean {
+  return can(caller, 'change', { kind: 'user', name: '', labels: {} });
+}

@@ -10,6 +10,7 @@ export const PAGES = [
   'secrets',
   'containers',
   'events',
+  'users',
 ] as const;
 export type PageName = (typeof PAGES)[number];
 

@@ -1,3 +1,4 @@
+import type { ScopeJson } from '../../shared/docker/api/users.ts';
 import type { Flags } from './command.ts';
 
 /** Flags that restrict a user or token to certain objects. */
@@ -15,17 +16,10 @@ export const SCOPE_FLAGS = {
   },
 } as const satisfies Flags;
 
-type Scope = Readonly<{ Prefixes: readonly string[]; Labels: readonly string[] }>;
-
 export function scopeBody(
   flags: Readonly<{ prefix?: readonly string[]; label?: readonly string[] }>,
-): Scope {
+): ScopeJson {
   return { Prefixes: flags.prefix ?? [], Labels: flags.label ?? [] };
-}
-
-export function scopeText({ Prefixes, Labels }: Scope): string {
-  const parts = [...Prefixes.map((prefix) => `${prefix}*`), ...Labels];
-  return parts.length === 0 ? 'all' : parts.join(', ');
 }
 
 /** Formats a timestamp as `2026-12-23 04:05:06`, in UTC like the logs. */

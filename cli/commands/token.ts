@@ -1,18 +1,9 @@
+import { scopeText, type TokenJson } from '../../shared/docker/api/users.ts';
 import { parseDuration } from '../../shared/docker/duration.ts';
 import { oneArgument, requireArguments, UsageError } from '../command-line/arguments.ts';
 import { command, type Group } from '../command-line/command.ts';
-import { SCOPE_FLAGS, scopeBody, scopeText, timeText } from '../command-line/scope.ts';
+import { SCOPE_FLAGS, scopeBody, timeText } from '../command-line/scope.ts';
 import { printLine, printList } from '../output/io/output.ts';
-
-type Token = Readonly<{
-  ID: string;
-  Name: string;
-  User: string;
-  Role: string;
-  Prefixes: readonly string[];
-  Labels: readonly string[];
-  ExpiresAt: string | null;
-}>;
 
 const create = command({
   name: 'create',
@@ -57,7 +48,7 @@ const ls = command({
   about: 'List API tokens',
   examples: ['shoal token ls'],
   async run({ engine, flags }) {
-    const tokens = await engine.get<readonly Token[]>('/tokens');
+    const tokens = await engine.get<readonly TokenJson[]>('/tokens');
     printList(flags, tokens, {
       headings: ['ID', 'NAME', 'USER', 'ROLE', 'SCOPE', 'EXPIRES'],
       rows: tokens.map((token) => [

@@ -1,18 +1,9 @@
+import { scopeText, type UserJson } from '../../shared/docker/api/users.ts';
 import { oneArgument, requireArguments, UsageError } from '../command-line/arguments.ts';
 import { command, type Flags, type Group } from '../command-line/command.ts';
-import { SCOPE_FLAGS, scopeBody, scopeText, timeText } from '../command-line/scope.ts';
+import { SCOPE_FLAGS, scopeBody, timeText } from '../command-line/scope.ts';
 import { readToken } from '../files/io/input-file.ts';
 import { printLine, printList, warn } from '../output/io/output.ts';
-
-type User = Readonly<{
-  Name: string;
-  Role: string;
-  Prefixes: readonly string[];
-  Labels: readonly string[];
-  Hosts: boolean;
-  Tokens: number;
-  IsFirst?: boolean;
-}>;
 
 const PERMISSION_FLAGS = {
   ...SCOPE_FLAGS,
@@ -46,7 +37,7 @@ const add = command({
   async run({ engine, flags, rest }) {
     const name = oneArgument(rest, 'a name');
     const file = flags['password-file'];
-    const created = await engine.post<User>('/users/create', {
+    const created = await engine.post<UserJson>('/users/create', {
       Name: name,
       Role: flags.role ?? 'viewer',
       ...scopeBody(flags),
@@ -65,7 +56,7 @@ const ls = command({
   about: 'List users',
   examples: ['shoal user ls'],
   async run({ engine, flags }) {
-    const users = await engine.get<readonly User[]>('/users');
+    const users = await engine.get<readonly UserJson[]>('/users');
     printList(flags, users, {
       headings: ['NAME', 'ROLE', 'SCOPE', 'HOSTS', 'TOKENS'],
       rows: users.map((user) => [

@@ -5,6 +5,8 @@ export type PageRoute =
   | Readonly<{ kind: 'refuse'; status: number; message: string }>;
 
 const NAME = '[\\w.-]+';
+/** A user name can be an email address. */
+const USER = '[\\w.@+-]+';
 
 /**
  * The allowlist of Engine API requests. It limits what a bug in the page can do, by excluding images, builds, secret
@@ -15,6 +17,7 @@ const CALLS: Readonly<Record<string, readonly string[]>> = {
     'nodes|services|tasks|autoscale|routes|problems|events|networks|volumes|secrets|configs',
     'cluster/(load|maintenance|operations|task-summary|task-page|volumes)',
     'containers/json',
+    'users|tokens',
     `services/${NAME}(/logs|/autoscale|/failures)?`,
     `(tasks|containers)/${NAME}/logs`,
     `nodes/${NAME}`,
@@ -31,9 +34,13 @@ const CALLS: Readonly<Record<string, readonly string[]>> = {
     `volumes/${NAME}/expand`,
     `containers/${NAME}/exec`,
     `exec/${NAME}/resize`,
+    '(users|tokens)/create',
+    `users/${USER}/(update|link|unbind)`,
   ],
   DELETE: [
     `(services|networks|volumes|secrets|configs|containers)/${NAME}`,
+    `users/${USER}`,
+    `tokens/${NAME}`,
     `nodes/${NAME}/volumes/${NAME}`,
     `stacks/${NAME}/releases`,
   ],

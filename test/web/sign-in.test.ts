@@ -1,34 +1,62 @@
-// Tests signing in to a host's dashboard in a real browser.
+// Tests a host's dashboard in a real browser, as the users who sign in to it.
 
-import test from 'ava';
+import anyTest, { type ExecutionContext, type TestFn } from 'ava';
+import type { Browser, Page } from 'playwright-core';
+import { CreateUserRequest } from '../../shared/gen/shoal/v1/access.ts';
 import { BROWSER_WITHIN_MS, openBrowser } from '../support/browser.ts';
 import { openHostDashboard } from '../support/dashboard.ts';
 import { EngineHost } from '../support/engine-host.ts';
+import { administerUsers } from '../support/user-administration.ts';
+import { opened, row } from './jobs/job.ts';
 
-test('users can sign in, change their password and sign out', async (t) => {
-  const host = await EngineHost.start();
-  t.teardown(() => host.close());
-  const dashboard = await openHostDashboard(host);
-  t.teardown(() => dashboard.close());
-  const browser = await openBrowser();
-  t.teardown(() => browser.close());
+type Context = {
+  host: EngineHost;
+  dashboard: Awaited<ReturnType<typeof openHostDashboard>>;
+  browser: Browser;
+};
+const test = anyTest as TestFn<Context>;
+
+test.before(async (t) => {
+  t.context.host = await EngineHost.start();
+  t.context.dashboard = await openHostDashboard(t.context.host);
+  t.context.browser = await openBrowser();
+});
+test.after.always(async (t) => {
+  await t.context.browser?.close();
+  await t.context.dashboard?.close();
+  await t.context.host?.close();
+});
+
+async function newPage(t: ExecutionContext<Context>): Promise<Page> {
   // The browser does not trust the cluster's root CA.
-  const visitor = await browser.newContext({ ignoreHTTPSErrors: true });
+  const visitor = await t.context.browser.newContext({ ignoreHTTPSErrors: true });
+  t.teardown(() => visitor.close());
   visitor.setDefaultTimeout(BROWSER_WITHIN_MS);
-  const page = await visitor.newPage();
+  return await visitor.newPage();
+}
 
-  const signIn = async (password: string) => {
-    await page.getByLabel('Name').fill('vera');
-    await page.getByLabel('Password').fill(password);
-    await page.getByRole('button', { name: 'Sign in', exact: true }).click();
-  };
-  await page.goto(dashboard.url);
-  await signIn('guess');
+async function signIn(page: Page, name: string, password: string): Promise<void> {
+  await page.getByLabel('Name').fill(name);
+  await page.getByLabel('Password').fill(password);
+  await page.getByRole('button', { name: 'Sign in', exact: true }).click();
+}
+
+test.serial('users can sign in, change their password and sign out', async (t) => {
+  const { dashboard } = t.context;
+  const page = await newPage(t);
+  const provider = page.getByRole('button', { name: 'single sign-on' });
+  await Promise.all([page.waitForResponse('**/sign-in/methods'), page.goto(dashboard.url)]);
+  await signIn(page, 'vera', 'guess');
   await page.getByRole('alert').getByText('wrong name or password').waitFor();
-  await signIn('vera');
+  t.false(await provider.isVisible());
+  await signIn(page, 'vera', 'vera');
+
+  await page.getByRole('link', { name: 'Secrets' }).click();
+  t.true(await page.getByRole('button', { name: 'New secret' }).isDisabled());
+  t.is(await page.getByRole('link', { name: 'Users' }).count(), 0);
 
   await page.getByRole('button', { name: 'Change your password' }).click();
-  const form = page.getByRole('dialog', { name: 'Change your password' });
+  const form = opened(page, 'Change your password');
   const change = async (current: string, wanted: string, again: string) => {
     await form.getByLabel('Current password').fill(current);
     await form.getByLabel('New password').fill(wanted);
@@ -42,8 +70,86 @@ test('users can sign in, change their password and sign out', async (t) => {
   await change('vera', 'new one', 'new one');
   await form.waitFor({ state: 'detached' });
 
+  dashboard.people.isProviderConfigured = true;
   await page.getByRole('button', { name: 'Sign out' }).click();
-  await signIn('new one');
+  await provider.waitFor();
+  await signIn(page, 'vera', 'new one');
   await page.getByRole('button', { name: 'Sign out' }).waitFor();
   t.is(dashboard.people.sessions.size, 1);
+});
+
+test.serial('an admin manages users, tokens and secrets, and is warned of a lockout', async (t) => {
+  const { host, dashboard } = t.context;
+  const access = administerUsers(host);
+  const BEN = 'ben+ops@example.org';
+  for (const name of ['ann', BEN]) {
+    await access.createUser(CreateUserRequest.fromPartial({ spec: { name, role: 'admin' } }));
+  }
+  const page = await newPage(t);
+  const click = (dialog: string, name: string) =>
+    opened(page, dialog).getByRole('button', { name, exact: true }).click();
+  await page.goto(`${dashboard.url}#users`);
+  await signIn(page, 'ann', 'ann');
+
+  await row(page, 'users', BEN).click();
+  await page.getByRole('radio', { name: 'operator' }).click();
+  await click(`User ${BEN}`, 'Save');
+  await row(page, 'users', BEN).getByText('operator').waitFor();
+  t.like(host.store.byName('user', BEN)?.spec, { role: 'operator', mayUseHosts: false });
+
+  await page.getByRole('button', { name: 'New token' }).click();
+  const form = opened(page, 'Create a token');
+  await form.getByLabel('Name').fill('deploy');
+  await form.getByRole('combobox', { name: /^User/ }).selectOption(BEN);
+  await form.getByRole('combobox', { name: /^Role/ }).selectOption('viewer');
+  await form.getByLabel('Prefixes').fill('shop_');
+  await form.getByLabel('Valid for days').fill('30');
+  await click('Create a token', 'Create');
+  const secret = await opened(page, 'Token deploy').locator('code').innerText();
+  const identify = () => access.identify({ kind: 'token', secret });
+  const scope = [{ prefixes: ['shop_'], labels: [] }];
+  t.like(await identify(), { name: BEN, role: 'viewer', scope });
+  await click('Token deploy', 'Done');
+  await opened(page, 'Token deploy').waitFor({ state: 'detached' });
+  const token = row(page, 'tokens', 'deploy');
+  await token.getByText(/expires \d{4}/).waitFor();
+  t.false((await page.content()).includes(secret));
+  await token.getByRole('button').click();
+  await click('Revoke deploy', 'Revoke');
+  await token.waitFor({ state: 'detached' });
+  await t.throwsAsync(identify, { code: 'unauthenticated' });
+
+  await row(page, 'users', BEN).click();
+  await click(`User ${BEN}`, 'Sign-in link…');
+  await click(`Sign-in link for ${BEN}`, 'Create');
+  const [address, value = ''] = (await page.locator('dialog code').innerText()).split('#link=');
+  t.is(address, dashboard.url);
+  t.is((await access.signIn({ proof: { $case: 'link', value }, from: '' })).identity?.name, BEN);
+  await click(`Sign-in link for ${BEN}`, 'Done');
+
+  await row(page, 'users', 'ann').click();
+  await page.getByRole('radio', { name: 'viewer' }).click();
+  await opened(page, 'User ann').getByText('ann is the last administrator').waitFor();
+  await click('User ann', 'Remove…');
+  await opened(page, 'Remove ann').getByText('This is your own user').waitFor();
+  await click('Remove ann', 'Cancel');
+  await row(page, 'users', BEN).click();
+  await click(`User ${BEN}`, 'Remove…');
+  await click(`Remove ${BEN}`, 'Remove');
+  await row(page, 'users', BEN).waitFor({ state: 'detached' });
+  t.like([...host.store.all('user')], [{ spec: { name: 'ann', role: 'admin' } }]);
+
+  await page.getByRole('link', { name: 'Secrets' }).click();
+  await page.getByRole('button', { name: 'New secret' }).click();
+  const editor = opened(page, 'Create a secret');
+  const text = ' pä$$wört 🔑\n';
+  await editor.getByLabel('Name').fill('no spaces');
+  await editor.getByLabel('Value').fill(text);
+  await editor.getByText('line break, which is kept').waitFor();
+  await click('Create a secret', 'Create');
+  await editor.getByRole('alert').waitFor();
+  await editor.getByLabel('Name').fill('password');
+  await click('Create a secret', 'Create');
+  await row(page, 'secrets', 'password').waitFor();
+  t.is(Buffer.from(host.store.byName('secret', 'password')?.spec?.data ?? []).toString(), text);
 });

@@ -28,6 +28,7 @@ import { TaskTable } from './task-table.ts';
 const Editor = lazy(async () => (await import('./editor.ts')).Editor);
 const HttpRoutes = lazy(async () => (await import('./http-routes.ts')).HttpRoutes);
 const Volumes = lazy(async () => (await import('./volumes.ts')).Volumes);
+const Users = lazy(async () => (await import('./users.ts')).Users);
 const NewService = lazy(async () => (await import('./new-service.ts')).NewService);
 
 export function App() {
@@ -151,6 +152,8 @@ function Page({ route, shared, scaled, events, problem }: PageProps) {
       return h(Nodes, { shared });
     case 'volumes':
       return h(Volumes, { shared });
+    case 'users':
+      return h(Users, { shared });
     case 'events':
       return h(Events, { shared, events });
     default:

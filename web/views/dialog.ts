@@ -35,6 +35,12 @@ export function field(label: string, control: ComponentChildren) {
   return h('label', { class: 'field' }, h('span', null, label), control);
 }
 
+export function Warnings({ warnings }: Readonly<{ warnings: readonly string[] }>) {
+  return warnings.length === 0
+    ? null
+    : h('p', { class: 'problem', role: 'status' }, warnings.join(' '));
+}
+
 export function Confirm({ action, close }: Readonly<{ action: Action; close: () => void }>) {
   const [count, setCount] = useState(action.count ?? 0);
   const [problem, setProblem] = useState('');
@@ -79,6 +85,7 @@ export function Confirm({ action, close }: Readonly<{ action: Action; close: () 
           }),
         ),
       h('p', null, isValid ? action.effect(count) : 'Enter a whole number of 0 or more.'),
+      h(Warnings, { warnings: action.warnings ?? [] }),
       problem !== '' && h('p', { class: 'problem', role: 'alert' }, problem),
       h(
         'div',

@@ -2,7 +2,7 @@ import { h } from 'preact';
 import { useState } from 'preact/hooks';
 import { signOut } from '../io/session.ts';
 import { savedTheme, showTheme } from '../io/theme.ts';
-import type { SessionInfo } from '../permissions.ts';
+import { canManageUsers, type SessionInfo } from '../permissions.ts';
 import { hashOf, PAGES, type PageName } from '../route.ts';
 import { nextTheme } from '../theme.ts';
 import { Icon } from './icons.ts';
@@ -20,6 +20,7 @@ export const TITLES: Readonly<Record<PageName, string>> = {
   secrets: 'Secrets',
   containers: 'Containers',
   events: 'Events',
+  users: 'Users',
 };
 
 type Props = Readonly<{
@@ -47,18 +48,19 @@ export function Navigation({ page, badges, session }: Props) {
       h('img', { src: './web/icon.svg', alt: '' }),
       'Shoal',
     ),
-    PAGES.map((name) =>
-      h(
-        'a',
-        {
-          key: name,
-          href: hashOf({ page: name }),
-          'aria-current': name === page ? 'page' : undefined,
-        },
-        h(Icon, { name }),
-        h('span', null, TITLES[name]),
-        Boolean(badges[name]) && h('span', { class: 'badge' }, badges[name]),
-      ),
+    PAGES.filter((name) => name !== 'users' || (session && canManageUsers(session.caller))).map(
+      (name) =>
+        h(
+          'a',
+          {
+            key: name,
+            href: hashOf({ page: name }),
+            'aria-current': name === page ? 'page' : undefined,
+          },
+          h(Icon, { name }),
+          h('span', null, TITLES[name]),
+          Boolean(badges[name]) && h('span', { class: 'badge' }, badges[name]),
+        ),
     ),
     h(
       'div',

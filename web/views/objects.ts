@@ -5,6 +5,7 @@ import { watchObjects } from '../io/feeds.ts';
 import type { ObjectRow } from '../objects.ts';
 import { canUseHosts, changeDeniedReason } from '../permissions.ts';
 import { List } from './list.ts';
+import { NewSecret } from './new-secret.ts';
 import { matches } from './overview.ts';
 import { ActionButton, Age, Panel, StatusDot, type ViewContext } from './parts.ts';
 
@@ -60,7 +61,11 @@ export function Objects({
       name: 'page',
       title,
       ...(rows && { count: found.length }),
-      aside: [isLocal && h('small', { class: 'note' }, `on host ${session.host}`), aside],
+      aside: [
+        isLocal && h('small', { class: 'note' }, `on host ${session.host}`),
+        page === 'secrets' && h(NewSecret, { caller: session.caller }),
+        aside,
+      ],
     },
     problem !== '' && h('p', { class: 'problem', role: 'alert' }, problem),
     h(List<ObjectRow>, {

@@ -23,6 +23,8 @@ for (const [method, path, wanted] of [
   ['POST', 'api/services/check', 'api'],
   ['POST', 'api/containers/create', 403],
   ['POST', 'api/images/create', 403],
+  ['POST', 'api/users/ann+ops@example.org/update', 'api'],
+  ['DELETE', 'api/users/..', 403],
   ['DELETE', 'api/nodes/h2', 403],
   ['POST', 'web/main.js', 405],
 ] as const) {
