@@ -1,19 +1,32 @@
 import type { FindingJson } from '../../shared/docker/api/extensions.ts';
 
-/** The checks of the cluster's workloads. Their problems can be the reason for adding a node, such as a lost volume. */
-const WORKLOAD_CHECKS = ['data', 'volumes', 'https'];
+/** The checks of the whole cluster. Their problems can be the reason for adding a node, such as a lost volume or manager. */
+const CLUSTER_CHECKS = ['data', 'volumes', 'https', 'quorum'];
+
+/** The other nodes of the cluster. */
+export type Peers = Readonly<{
+  hasMesh: boolean;
+  /** The `HOST:PORT` of each manager that the leader cannot reach either. */
+  downManagers: readonly string[];
+}>;
+
+export const NO_PEERS: Peers = { hasMesh: false, downManagers: [] };
 
 /**
- * Returns why the findings of `shoal doctor` do not show a working node. A node with `hasMeshPeers` must report its paths,
+ * Returns why the findings of `shoal doctor` do not show a working node. A node with peers in a mesh must report its paths,
  * and none of them can be unknown, which the doctor reports as a warning.
  */
 export function healthProblem(
   findings: readonly FindingJson[],
-  hasMeshPeers: boolean,
+  { hasMesh, downManagers }: Peers,
 ): string | undefined {
-  const ofNode = findings.filter(({ Check }) => !WORKLOAD_CHECKS.includes(Check));
+  const isOfDownManager = ({ Check, Text }: FindingJson) =>
+    Check === 'managers' && downManagers.some((address) => Text.startsWith(`${address} `));
+  const ofNode = findings.filter(
+    (one) => !CLUSTER_CHECKS.includes(one.Check) && !isOfDownManager(one),
+  );
   if (ofNode.some(({ Level }) => Level === 'problem')) return 'shoal doctor found a problem';
-  if (!hasMeshPeers) return undefined;
+  if (!hasMesh) return undefined;
   const paths = findings.filter(({ Check }) => Check === 'mesh');
   if (paths.length > 0 && paths.every(({ Level }) => Level === 'ok')) return undefined;
   return 'the mesh has not connected this node to all other nodes';

@@ -10,6 +10,7 @@ import { formatBinarySize } from '../docker/size.ts';
 import { printable } from '../text/text.ts';
 
 export const USAGE_HEADINGS = ['DATA', 'USED', 'LIMIT', 'TO FREE IT'];
+const STOPPED = 'docker container prune (only stopped containers)';
 /** The title of each store, and the command that frees it. */
 const STORES: Readonly<Record<StoreName, readonly [title: string, remedy: string]>> = {
   'container-images': ['images of containers', ''],
@@ -19,8 +20,8 @@ const STORES: Readonly<Record<StoreName, readonly [title: string, remedy: string
   'build-contexts': ['build contexts', 'docker builder prune'],
   'build-history': ['build history', 'docker buildx history rm REF'],
   'shipped-files': ['shipped files', 'shoal stack prune STACK'],
-  'container-files': ['files of containers', 'docker container prune'],
-  'container-logs': ['logs of containers', 'docker container prune'],
+  'container-files': ['files of containers', STOPPED],
+  'container-logs': ['logs of containers', STOPPED],
   'task-logs': ['logs of ended tasks', ''],
   'access-log': ['access log', ''],
   volumes: ['volumes', 'shoal volume ls'],

@@ -56,7 +56,7 @@ export async function learnCluster(
   const save = (next: ContextState) =>
     update(name, directory, warn, (stored) => (isUnchanged(stored, context) ? next : undefined));
   const canList = isShoal && contact.activeManagers.has(url);
-  const nodes = canList ? await listManagers(contact) : undefined;
+  const nodes = canList ? await listManagers(contact, warn) : undefined;
   if (nodes === undefined) {
     // With several addresses, only the list of managers shows that the first one is still in the right cluster.
     if (context.tie === undefined && managers.length === 1) await save({ managers, tie });
@@ -99,11 +99,21 @@ const isUnchanged = (stored: ContextState, { managers, tie }: ContextState) =>
   sameValue(stored.managers, managers) && sameValue(stored.tie, tie);
 
 /** Returns undefined during an outage, and an empty list if the user is not allowed to see the managers. */
-async function listManagers({ connection, daemon }: Contact): Promise<NodeJson[] | undefined> {
+async function listManagers(
+  { connection, daemon }: Contact,
+  warn: Warn,
+): Promise<NodeJson[] | undefined> {
   const response = await query(connection, MANAGERS_PATH, LIST_TIMEOUT_MS).catch(() => undefined);
   if (response?.status === 403) return [];
-  const body = response?.status === 200 ? parseJson(response.text) : undefined;
-  if (!Array.isArray(body)) return undefined;
+  // The command itself reports an outage, or rejected credentials.
+  if (response === undefined || response.status >= 500 || response.status === 401) return undefined;
+  const body = response.status === 200 ? parseJson(response.text) : undefined;
+  if (!Array.isArray(body)) {
+    warn(
+      `cannot check the managers of the context: unexpected response with status ${response.status}`,
+    );
+    return undefined;
+  }
   const nodes = (body as NodeJson[]).filter(({ ManagerStatus }) => ManagerStatus);
   if (nodes.some(({ ID }) => ID === daemon.nodeId)) return nodes;
   return nodes.length === 0 ? [] : undefined;

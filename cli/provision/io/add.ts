@@ -88,10 +88,13 @@ export async function addNodes(
       ids.set(server, id);
     });
     await usePrivateNetworks(api, privateMembers, ids);
+    const downManagers = nodes.flatMap(({ ManagerStatus }) =>
+      ManagerStatus?.Reachability === 'unreachable' ? (ManagerStatus.Addr ?? []) : [],
+    );
     const healthy = await eachServer(added, async (server) => {
       // A repeated command can name the only node of the cluster.
       const hasPeers = nodes.some(({ ID }) => ID !== server.facts.membership?.NodeID);
-      const problem = await examine(server, hasMesh && hasPeers);
+      const problem = await examine(server, { hasMesh: hasMesh && hasPeers, downManagers });
       if (problem !== undefined) throw new Error(problem);
     });
     for (const { target } of added) printLine(`${nameOf(target)} is a node of the cluster.`);

@@ -14,6 +14,7 @@ import { type SshTarget, sshAddress } from '../../engine/io/ssh.ts';
 import { printLine, warn } from '../../output/io/output.ts';
 import { adoptionProblem, checkNewRanges, rangesOf } from '../adoption.ts';
 import { type Facts, isMember } from '../facts.ts';
+import { NO_PEERS } from '../health.ts';
 import { nodePorts } from '../ports.ts';
 import { install, needsPackage, type SetupOptions } from './install.ts';
 import { apiOf, examine, updateNode } from './nodes.ts';
@@ -83,7 +84,7 @@ export async function initCluster(target: SshTarget, options: InitOptions): Prom
     if (listed === undefined || listed.length === 1) await tieContext(name, address, info);
     await useContext(name);
     if (options.acme !== undefined) await enableAcme(server, options.acme);
-    const problem = await examine(server, false);
+    const problem = await examine(server, NO_PEERS);
     printLine(
       `${nameOf(target)} is a manager of the cluster. The current context of shoal is "${name}".`,
     );

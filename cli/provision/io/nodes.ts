@@ -7,7 +7,7 @@ import { ConnectionLostError } from '../../engine/io/connection.ts';
 import { type Engine, EngineError } from '../../engine/io/engine.ts';
 import { follow, followUntil } from '../../follow/io/follow.ts';
 import { repeatIdempotent } from '../../follow/io/repeat.ts';
-import { healthProblem } from '../health.ts';
+import { healthProblem, type Peers } from '../health.ts';
 import { callApi, report, type Server } from './server.ts';
 
 const POLL_MS = 500;
@@ -55,7 +55,7 @@ export function waitFor(
 }
 
 /** Runs `shoal doctor` on a server and prints its warnings and problems. Returns why the node is not healthy, if it is not. */
-export async function examine(server: Server, hasMeshPeers: boolean): Promise<string | undefined> {
+export async function examine(server: Server, peers: Peers): Promise<string | undefined> {
   report(server, 'running shoal doctor');
   const startMs = performance.now();
   const isWithin = (limitMs: number) => performance.now() < startMs + limitMs;
@@ -68,8 +68,8 @@ export async function examine(server: Server, hasMeshPeers: boolean): Promise<st
   const findings = await follow(operation, async () => {
     const { Findings } = await callApi<{ Findings: readonly FindingJson[] }>(server, '/doctor');
     const isSettling =
-      healthProblem(Findings, hasMeshPeers) !== undefined &&
-      isWithin(hasMeshPeers ? MESH_SETTLE_MS : SETTLE_MS);
+      healthProblem(Findings, peers) !== undefined &&
+      isWithin(peers.hasMesh ? MESH_SETTLE_MS : SETTLE_MS);
     return isSettling ? undefined : Findings;
   }).catch((cause: unknown) => {
     throw new Error(`running shoal doctor failed: ${messageOf(cause)}`, { cause });
@@ -78,5 +78,5 @@ export async function examine(server: Server, hasMeshPeers: boolean): Promise<st
     report(server, `${Level === 'problem' ? 'PROBLEM' : Level} ${Check}: ${Text}`);
     if (Remedy !== '') report(server, `  -> ${Remedy}`);
   }
-  return healthProblem(findings, hasMeshPeers);
+  return healthProblem(findings, peers);
 }

@@ -1,7 +1,7 @@
 import test from 'ava';
 import { networkFindings } from '../../../agent/api/doctor/network-findings.ts';
 import type { MeshPeerStatus } from '../../../agent/network/model/mesh.ts';
-import { healthProblem } from '../../../cli/provision/health.ts';
+import { healthProblem, NO_PEERS } from '../../../cli/provision/health.ts';
 
 const UP: MeshPeerStatus = {
   hostname: 'h1',
@@ -37,16 +37,28 @@ for (const [title, peers, isHealthy] of [
   ['a mesh that has not started', [], false],
 ] as const) {
   test(`healthProblem() ${isHealthy ? 'accepts' : 'rejects'} ${title}`, (t) => {
-    t.is(healthProblem(findings(peers), true) === undefined, isHealthy);
+    t.is(healthProblem(findings(peers), { ...NO_PEERS, hasMesh: true }) === undefined, isHealthy);
   });
 }
 
 test('healthProblem() needs no paths on a node without mesh peers', (t) => {
-  t.is(healthProblem([], false), undefined);
+  t.is(healthProblem([], NO_PEERS), undefined);
 });
 
 test("healthProblem() rejects a problem of the node, but not of a service's data", (t) => {
   const problemIn = (Check: string) => [{ Check, Level: 'problem', Text: '', Remedy: '' }];
-  t.is(healthProblem(problemIn('data'), false), undefined);
-  t.is(healthProblem(problemIn('disk'), false), 'shoal doctor found a problem');
+  t.is(healthProblem(problemIn('data'), NO_PEERS), undefined);
+  t.is(healthProblem(problemIn('disk'), NO_PEERS), 'shoal doctor found a problem');
+});
+
+test('healthProblem() accepts an unreachable manager only if the leader cannot reach it either', (t) => {
+  const Text = '10.0.0.2:2377 is unreachable: timed out';
+  const found = ['managers', 'quorum'].map((Check) => ({
+    Check,
+    Level: 'problem',
+    Text,
+    Remedy: '',
+  }));
+  t.is(healthProblem(found, { ...NO_PEERS, downManagers: ['10.0.0.2:2377'] }), undefined);
+  t.truthy(healthProblem(found, { ...NO_PEERS, downManagers: ['10.0.0.3:2377'] }));
 });
