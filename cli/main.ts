@@ -1,4 +1,4 @@
-import { UnknownFlagError, UsageError } from './command-line/arguments.ts';
+import { UnknownWordError, UsageError } from './command-line/arguments.ts';
 import { errorText } from './files/io/file-error.ts';
 import { printText, warn } from './output/io/output.ts';
 import { InterruptedError } from './terminal/interrupted-error.ts';
@@ -34,7 +34,7 @@ process.on('uncaughtExceptionMonitor', ({ code }: NodeJS.ErrnoException) => {
 function report(error: unknown): void {
   const isUsage = error instanceof UsageError;
   warn(errorText(error));
-  if (isUsage && !(error instanceof UnknownFlagError))
+  if (isUsage && !(error instanceof UnknownWordError))
     process.stderr.write('See "shoal --help".\n');
   process.exitCode ??= isUsage ? 2 : 1;
   // Do not wait for a connection attempt that is still in progress.

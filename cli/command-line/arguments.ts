@@ -3,8 +3,8 @@ import type { StringMap } from '../../shared/docker/api/common.ts';
 /** Invalid command-line usage. The CLI exits with code 2. */
 export class UsageError extends Error {}
 
-/** An unknown flag. The message already suggests a fix, so the CLI does not add a pointer to `--help`. */
-export class UnknownFlagError extends UsageError {}
+/** An unknown command or flag. The message already suggests a fix, so the CLI does not add a pointer to `--help`. */
+export class UnknownWordError extends UsageError {}
 
 export function oneArgument(rest: readonly string[], what: string): string {
   const [only, ...more] = rest;

@@ -56,6 +56,7 @@ export type Call<F extends Flags> = Readonly<{
 }>;
 
 export type Command<F extends Flags = Flags> = Readonly<{
+  /** The name within the group. It has two words if the group has several subjects, as in `alert sink add`. */
   name: string;
   about: string;
   /** The positional arguments as shown in the usage line. If absent, the command rejects all arguments. */

@@ -1,6 +1,10 @@
-import { nearest } from '../../shared/text/nearest.ts';
-import { UnknownFlagError, UsageError } from './arguments.ts';
-import type { Entry, Flags } from './command.ts';
+import { UnknownWordError, UsageError } from './arguments.ts';
+import type { Flags } from './command.ts';
+import { commandAdvice, flagAdvice, similarWord } from './guesses.ts';
+import { lookUp, type NamedCommand } from './lookup.ts';
+
+/** A longer list of the commands that have a flag does not help to find the intended one. */
+const MAX_OWNERS = 3;
 
 /** A flag as the user typed it. `rawName` includes the dashes, and `inlineValue` is true if the value followed `=`. */
 export type GivenFlag = Readonly<{
@@ -18,13 +22,13 @@ export function flagError(
   given: readonly GivenFlag[],
   path: string,
   flags: Flags,
-  entries: readonly Entry[],
+  commands: readonly NamedCommand[],
 ): UsageError | undefined {
   for (const { name, rawName, value, inlineValue } of given) {
     const flag = Object.hasOwn(flags, name) ? flags[name] : undefined;
     if (flag === undefined) {
-      const hint = hintFor(name, path, Object.keys(flags), entries);
-      return new UnknownFlagError(`unknown flag ${rawName}${hint}`);
+      const hint = hintFor(name, path, Object.keys(flags), commands);
+      return new UnknownWordError(`unknown flag ${rawName}${hint}`);
     }
     if (flag.value === undefined) {
       if (value !== undefined) return new UsageError(`--${name} takes no value`);
@@ -40,35 +44,31 @@ function hintFor(
   name: string,
   path: string,
   known: readonly string[],
-  entries: readonly Entry[],
+  commands: readonly NamedCommand[],
 ): string {
   if (name === 'stale') return ` for "${path}": only list commands accept --stale`;
-  const suggestion = nearest(name, known);
+  const advice = flagAdvice(path.replace('shoal ', ''), [name]);
+  if (advice !== undefined) return ` for "${path}": ${advice}`;
+  const suggestion = similarWord(name, known);
   if (suggestion !== undefined) return `: did you mean --${suggestion}?`;
-  const owners = entries.flatMap((entry) =>
-    ('commands' in entry ? entry.commands : [entry])
-      .filter(({ flags = {} }) => Object.hasOwn(flags, name))
-      .map((command) => `"${entry === command ? '' : `${entry.name} `}${command.name}"`),
-  );
-  if (owners.length === 0) return `: see "${path} --help"`;
+  const owners = commands
+    .filter(({ command: { flags = {} } }) => Object.hasOwn(flags, name))
+    .map((owner) => `"${owner.path}"`);
+  if (owners.length === 0 || owners.length > MAX_OWNERS) return `: see "${path} --help"`;
   return ` for "${path}": it is a flag of ${owners.join(' and ')}`;
 }
 
-/** Returns the error for an unknown command, with a suggestion if a similar command exists. */
+/** Returns the error for `words`, which name no command, with the command that the user probably means. */
 export function unknownCommand(
-  entries: readonly Entry[],
-  noun: string,
-  verb: string | undefined,
+  words: readonly string[],
+  given: readonly GivenFlag[],
+  commands: readonly NamedCommand[],
 ): UsageError {
-  const group = entries.find(({ name }) => name === noun);
-  const typed = [noun, verb].filter((word) => word !== undefined).join(' ');
-  const [given = '', known] =
-    group !== undefined && 'commands' in group ? [verb, group.commands] : [noun, entries];
-  const suggestion = nearest(
-    given,
-    known.map(({ name }) => name),
-  );
-  const path = group === undefined ? '' : `${noun} `;
-  const hint = suggestion === undefined ? '' : `: did you mean "shoal ${path}${suggestion}"?`;
-  return new UsageError(`unknown command "${typed}"${hint}`);
+  const { path, length } = lookUp(words, commands);
+  const typed = words.slice(0, Math.max(length, 1) + 1).join(' ');
+  const flags = given.map(({ name }) => name);
+  const advice =
+    commandAdvice(words, flags, commands) ??
+    `see "shoal ${path === '' ? 'help --all' : `${path} --help`}"`;
+  return new UnknownWordError(`unknown command "${typed}": ${advice}`);
 }

@@ -7,7 +7,7 @@ import {
 } from '../../shared/model/cluster/alert-sink.ts';
 import { SEVERITIES, type Severity } from '../../shared/problems/kinds.ts';
 import { oneArgument, requireArguments, UsageError } from '../command-line/arguments.ts';
-import { command, type Flags, type Group, type Values } from '../command-line/command.ts';
+import { command, type Flags, type Values } from '../command-line/command.ts';
 import { type Engine, EngineError } from '../engine/io/engine.ts';
 import { inputFile } from '../files/io/input-file.ts';
 import { printLine, printList } from '../output/io/output.ts';
@@ -66,17 +66,17 @@ const FLAGS_OF_TYPE: Readonly<Record<AlertSinkType, readonly string[]>> = {
   heartbeat: ['url-file', 'ca-root'],
 };
 
-const add = command({
-  name: 'add',
+export const sinkAdd = command({
+  name: 'sink add',
   about: 'Add a sink, store its credentials as secrets, and send a test message from the cluster',
   takes: `${ALERT_SINK_TYPES.join('|')} [NAME]`,
   flags: ADD_FLAGS,
   examples: [
-    'shoal alert-sink add slack',
-    'shoal alert-sink add discord production --url-file webhook.txt',
-    'shoal alert-sink add ntfy --url-file topic.txt --token-file token.txt --min-severity critical',
-    'shoal alert-sink add email --smtp smtp://mail.example.com:587 --username shoal --from shoal@example.com --to ops@example.com',
-    'shoal alert-sink add heartbeat --url-file ping-url.txt',
+    'shoal alert sink add slack',
+    'shoal alert sink add discord production --url-file webhook.txt',
+    'shoal alert sink add ntfy --url-file topic.txt --token-file token.txt --min-severity critical',
+    'shoal alert sink add email --smtp smtp://mail.example.com:587 --username shoal --from shoal@example.com --to ops@example.com',
+    'shoal alert sink add heartbeat --url-file ping-url.txt',
   ],
   async run({ engine, flags, rest }) {
     const [type, name = type ?? '', ...more] = rest;
@@ -111,10 +111,10 @@ const add = command({
   },
 });
 
-const ls = command({
-  name: 'ls',
+export const sinkLs = command({
+  name: 'sink ls',
   about: 'List the sinks, with the error of the last attempt to send a message',
-  examples: ['shoal alert-sink ls'],
+  examples: ['shoal alert sink ls'],
   async run({ engine, flags }) {
     const sinks = await listSinks(engine);
     printList(flags, sinks, {
@@ -124,11 +124,11 @@ const ls = command({
   },
 });
 
-const test = command({
-  name: 'test',
+export const sinkTest = command({
+  name: 'sink test',
   about: 'Send a test message from the cluster',
   takes: 'NAME',
-  examples: ['shoal alert-sink test slack'],
+  examples: ['shoal alert sink test slack'],
   async run({ engine, rest }) {
     const name = oneArgument(rest, 'a name');
     await sendTest(engine, name);
@@ -136,11 +136,11 @@ const test = command({
   },
 });
 
-const rm = command({
-  name: 'rm',
+export const sinkRm = command({
+  name: 'sink rm',
   about: 'Remove one or more sinks, and the secrets that "add" created for them',
   takes: 'NAME...',
-  examples: ['shoal alert-sink rm slack'],
+  examples: ['shoal alert sink rm slack'],
   async run({ engine, rest }) {
     for (const name of requireArguments(rest, 'a name')) {
       const sinks = await listSinks(engine);
@@ -155,13 +155,6 @@ const rm = command({
     }
   },
 });
-
-export const alertSink: Group = {
-  name: 'alert-sink',
-  about:
-    'Send alerts to Slack, Discord, ntfy or email, and heartbeats to a monitor (managers only)',
-  commands: [add, ls, test, rm],
-};
 
 function filterText({ Type, MinSeverity, Previews }: Sink): string {
   if (Type === 'heartbeat') return 'heartbeats';
@@ -224,7 +217,7 @@ async function addSink(
     const result = await removeSink(engine, id, created).then(
       () => 'The sink was not added.',
       (failure) =>
-        `The sink could not be removed (${messageOf(failure)}): run "shoal alert-sink rm ${name}".`,
+        `The sink could not be removed (${messageOf(failure)}): run "shoal alert sink rm ${name}".`,
     );
     throw new Error(`${messageOf(error)}\n${result}`, { cause: error });
   }

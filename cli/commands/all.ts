@@ -1,8 +1,9 @@
 import type { Command, Group } from '../command-line/command.ts';
-import { alertSink } from './alert-sink.ts';
+import { alert } from './alert.ts';
 import { attach } from './attach.ts';
 import { audit } from './audit.ts';
 import { backup } from './backup.ts';
+import { cert } from './cert.ts';
 import { cluster } from './cluster.ts';
 import { compose } from './compose.ts';
 import { context } from './context.ts';
@@ -11,22 +12,21 @@ import { dashboard } from './dashboard.ts';
 import { doctor } from './doctor.ts';
 import { events } from './events.ts';
 import { exec } from './exec.ts';
-import { local, setup } from './host.ts';
+import { local } from './host.ts';
 import { image } from './image.ts';
 import { info } from './info.ts';
-import { ingress } from './ingress.ts';
 import { login, logout } from './login.ts';
 import { migrate } from './migrate.ts';
 import { network } from './network.ts';
 import { node } from './node.ts';
 import { portForward } from './port-forward.ts';
 import { ps } from './ps.ts';
+import { rollout } from './rollout.ts';
 import { route } from './route.ts';
 import { config, secret } from './secret-config.ts';
 import { service } from './service.ts';
 import { stack } from './stack.ts';
 import { status } from './status.ts';
-import { swarm } from './swarm.ts';
 import { token } from './token.ts';
 import { top } from './top.ts';
 import { user } from './user.ts';
@@ -34,14 +34,12 @@ import { volume } from './volume.ts';
 
 /** All commands, in the order in which the help lists them. */
 export const COMMANDS: readonly (Command | Group)[] = [
-  setup,
-  local,
-  migrate,
   context,
   status,
-  swarm,
+  cluster,
   node,
   service,
+  rollout,
   stack,
   exec,
   attach,
@@ -51,16 +49,15 @@ export const COMMANDS: readonly (Command | Group)[] = [
   config,
   network,
   route,
-  ingress,
+  cert,
   volume,
   top,
   dashboard,
-  alertSink,
+  alert,
   user,
   token,
   audit,
   events,
-  cluster,
   backup,
   compose,
   info,
@@ -69,4 +66,6 @@ export const COMMANDS: readonly (Command | Group)[] = [
   image,
   login,
   logout,
+  migrate,
+  local,
 ];

@@ -13,6 +13,12 @@ import type { Engine } from '../engine/io/engine.ts';
 import { readProblems } from '../engine/io/problems.ts';
 import { requireSettings } from '../engine/known-settings.ts';
 import { exitWith, printLine, printOutput, warn } from '../output/io/output.ts';
+import {
+  createClusterFile,
+  createVolumeFile,
+  restoreClusterFile,
+  restoreVolumeFile,
+} from './backup-files.ts';
 import { recover } from './recover.ts';
 import { ls, restore, verify } from './stored-backups.ts';
 
@@ -246,6 +252,21 @@ const off = command({
 
 export const backup: Group = {
   name: 'backup',
-  about: 'Manage scheduled backups (for a single backup to a file, see "shoal cluster backup")',
-  commands: [schedule, now, status, ls, verify, restore, recover, accept, resume, off],
+  about: 'Back up and restore the cluster and its volumes, on a schedule or with single files',
+  commands: [
+    schedule,
+    now,
+    status,
+    ls,
+    verify,
+    restore,
+    recover,
+    accept,
+    resume,
+    off,
+    createClusterFile,
+    createVolumeFile,
+    restoreClusterFile,
+    restoreVolumeFile,
+  ],
 };

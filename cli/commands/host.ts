@@ -2,13 +2,13 @@ import { command } from '../command-line/command.ts';
 import type { Engine } from '../engine/io/engine.ts';
 
 /**
- * `setup` and `local` are shell scripts that the `deploy/shoal` wrapper runs itself. These entries provide their help.
+ * `node setup` and `local` are shell scripts that the `deploy/shoal` wrapper runs itself. These entries provide their help.
  */
 export const setup = command({
   name: 'setup',
   about: 'Install the dependencies and the shoald service on this host',
-  examples: ['sudo shoal setup'],
-  run: ({ engine }) => rejectMisplacedCommand('setup', engine),
+  examples: ['sudo shoal node setup'],
+  run: ({ engine }) => rejectMisplacedCommand('node setup', engine),
 });
 
 export const local = command({
@@ -24,5 +24,5 @@ async function rejectMisplacedCommand(name: string, engine: Engine): Promise<voi
     throw new Error(
       `"shoal ${name}" cannot use the remote address ${engine.url}: run it on the host`,
     );
-  throw new Error(`"${name}" must be the first argument: run "shoal ${name}"`);
+  throw new Error(`"${name}" must come first: run "shoal ${name}"`);
 }

@@ -9,6 +9,7 @@ import { createFile } from '../files/io/create-file.ts';
 import { inputFile, inputStream } from '../files/io/input-file.ts';
 import { printLine, printList, printText, warn } from '../output/io/output.ts';
 import { imageRows } from '../output/rows.ts';
+import { policy } from './image-policy.ts';
 
 const ls = command({
   name: 'ls',
@@ -183,6 +184,6 @@ const verify = command({
 
 export const image: Group = {
   name: 'image',
-  about: 'Manage the images on this host',
-  commands: [ls, load, build, sbom, scan, generateKey, sign, verify],
+  about: 'Manage the images on this host, and the image policy of the cluster',
+  commands: [ls, load, build, sbom, scan, generateKey, sign, verify, policy],
 };

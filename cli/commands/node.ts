@@ -13,6 +13,8 @@ import { nodeRows } from '../output/rows.ts';
 import { waitForDrain, waitForMovedTasks } from '../service/io/wait-for-tasks.ts';
 import { waitForVolumes } from '../volume/io/follow-moves.ts';
 import { stayingLine } from '../volume/move-progress.ts';
+import { setup } from './host.ts';
+import { nodeAutoscale } from './node-autoscale.ts';
 import { nodeDf } from './node-df.ts';
 import {
   nodeActivate,
@@ -23,6 +25,7 @@ import {
   nodePromote,
 } from './node-settings.ts';
 import { nodeAdd } from './provision.ts';
+import { nodeJoin, nodeLeave, nodeUnlock } from './swarm.ts';
 
 const ls = command({
   name: 'ls',
@@ -123,8 +126,8 @@ const drain = command({
   },
 });
 
-const remove = command({
-  name: 'remove',
+const rm = command({
+  name: 'rm',
   about: 'Drain a node, wait until its volumes have moved, and remove it from the cluster',
   takes: 'NODE',
   flags: {
@@ -136,7 +139,7 @@ const remove = command({
     ...ALLOW_DOWNTIME,
   },
   waits: true,
-  examples: ['shoal node remove h3', 'shoal node remove root@203.0.113.3'],
+  examples: ['shoal node rm h3', 'shoal node rm root@203.0.113.3'],
   async run({ engine, flags, rest }) {
     const name = oneArgument(rest, 'a node');
     const withinMs = deadlineMs(flags.deadline);
@@ -164,6 +167,11 @@ export const node: Group = {
     nodePause,
     nodePromote,
     nodeDemote,
-    remove,
+    rm,
+    nodeAutoscale,
+    setup,
+    nodeJoin,
+    nodeLeave,
+    nodeUnlock,
   ],
 };

@@ -7,6 +7,7 @@ import { readProblems } from '../engine/io/problems.ts';
 import { printLine, printList, warn } from '../output/io/output.ts';
 import { routeRows, routeWarnings } from '../output/route-rows.ts';
 import { printAccessLog } from '../route/io/access-log.ts';
+import { proxyInspect, proxyUpdate } from './route-proxy.ts';
 
 const ls = command({
   name: 'ls',
@@ -76,6 +77,6 @@ const logs = command({
 
 export const route: Group = {
   name: 'route',
-  about: 'Show HTTP routes and their requests',
-  commands: [ls, logs],
+  about: 'Show HTTP routes and their requests, and configure their proxies',
+  commands: [ls, logs, proxyInspect, proxyUpdate],
 };

@@ -1,14 +1,14 @@
+// The commands that call the `/swarm` routes of the Engine API, which create a cluster and change its membership.
 import type { SwarmJson } from '../../shared/docker/api/swarm.ts';
 import { type ClusterJson, initialSpec } from '../../shared/docker/api/swarm.ts';
 import { labelledToken } from '../../shared/pki/io/labelled-token.ts';
 import { formatJoinToken, parseJoinToken } from '../../shared/pki/join-token.ts';
 import { oneArgument, positiveInteger, UsageError } from '../command-line/arguments.ts';
-import { command, type Flags, type Group } from '../command-line/command.ts';
+import { command, type Flags } from '../command-line/command.ts';
 import { readToken } from '../files/io/input-file.ts';
 import { printLine, warn } from '../output/io/output.ts';
 import { checkNewRanges } from '../provision/adoption.ts';
 import { ADDRESS_RANGE_FLAG, addressRangesOf } from './address-ranges.ts';
-import { update } from './swarm-update.ts';
 
 const ADVERTISE = {
   'advertise-addr': {
@@ -25,9 +25,9 @@ const LISTEN = {
 } as const satisfies Flags;
 const LISTEN_ADDRESS = '0.0.0.0:2377';
 
-const init = command({
-  name: 'init',
-  about: 'Initialize a cluster with this host as its first manager',
+export const clusterCreate = command({
+  name: 'create',
+  about: 'Create a cluster on this host, where Shoal is already installed',
   flags: {
     ...ADVERTISE,
     ...LISTEN,
@@ -44,10 +44,10 @@ const init = command({
   },
   failover: 'never',
   examples: [
-    'shoal swarm init',
-    'shoal swarm init --advertise-addr 10.0.0.1',
-    'shoal swarm init --mesh',
-    'shoal swarm init --listen-addr 0.0.0.0:3377 --data-path-port 4790',
+    'shoal cluster create',
+    'shoal cluster create --advertise-addr 10.0.0.1',
+    'shoal cluster create --mesh',
+    'shoal cluster create --listen-addr 0.0.0.0:3377 --data-path-port 4790',
   ],
   async run({ engine, flags }) {
     const ranges = addressRangesOf(flags['address-range']);
@@ -63,14 +63,14 @@ const init = command({
     if (flags['force-new-cluster'])
       return printLine(`This node (${id}) is now the only manager of the cluster.`);
     printLine(
-      `This node (${id}) is the first manager of a new cluster. To add nodes, run "shoal swarm join-token worker|manager".`,
+      `This node (${id}) is the first manager of a new cluster. To add nodes, run "shoal cluster join-token worker|manager".`,
     );
   },
 });
 
-const join = command({
+export const nodeJoin = command({
   name: 'join',
-  about: 'Join a cluster as a worker or manager',
+  about: 'Join this host to a cluster, as a worker or manager',
   takes: 'HOST:PORT',
   flags: {
     token: {
@@ -86,7 +86,7 @@ const join = command({
     ...LISTEN,
   },
   failover: 'never',
-  examples: ['shoal swarm join --token-file token.txt 10.0.0.1:2377'],
+  examples: ['shoal node join --token-file token.txt 10.0.0.1:2377'],
   async run({ engine, flags, rest }) {
     const remote = oneArgument(rest, 'HOST:PORT');
     const file = flags['token-file'];
@@ -103,7 +103,7 @@ const join = command({
   },
 });
 
-const joinToken = command({
+export const joinToken = command({
   name: 'join-token',
   about: 'Print the join token for workers or managers',
   takes: 'worker|manager',
@@ -114,7 +114,7 @@ const joinToken = command({
       about: 'Set a node label on the workers that join with this token',
     },
   },
-  examples: ['shoal swarm join-token worker', 'shoal swarm join-token worker --label zone=b'],
+  examples: ['shoal cluster join-token worker', 'shoal cluster join-token worker --label zone=b'],
   async run({ engine, flags, rest }) {
     const role = oneArgument(rest, 'worker or manager');
     const { JoinTokens } = await engine.get<SwarmJson>('/swarm');
@@ -145,16 +145,16 @@ function tokenWithLabels(
   return formatJoinToken(labelledToken(rootDigest, secrets, Object.fromEntries(labels)));
 }
 
-const unlockKey = command({
+export const unlockKey = command({
   name: 'unlock-key',
   about: 'Print the key that unlocks a manager after a restart',
-  examples: ['shoal swarm unlock-key'],
+  examples: ['shoal cluster unlock-key'],
   async run({ engine }) {
     printLine((await engine.get<{ UnlockKey: string }>('/swarm/unlockkey')).UnlockKey);
   },
 });
 
-const unlock = command({
+export const nodeUnlock = command({
   name: 'unlock',
   about: 'Unlock this manager after a restart',
   flags: {
@@ -164,26 +164,20 @@ const unlock = command({
     },
   },
   failover: 'never',
-  examples: ['shoal swarm unlock --key-file key.txt'],
+  examples: ['shoal node unlock --key-file key.txt'],
   async run({ engine, flags }) {
     if (flags['key-file'] === undefined) throw new UsageError('"swarm unlock" requires --key-file');
     await engine.post('/swarm/unlock', { UnlockKey: await readToken(flags['key-file']) });
   },
 });
 
-const leave = command({
+export const nodeLeave = command({
   name: 'leave',
-  about: 'Leave the cluster',
+  about: 'Make this host leave its cluster',
   flags: { force: { about: 'Leave even if this node is a manager' } },
   failover: 'never',
-  examples: ['shoal swarm leave', 'shoal swarm leave --force'],
+  examples: ['shoal node leave', 'shoal node leave --force'],
   async run({ engine, flags }) {
     await engine.post(`/swarm/leave${flags.force ? '?force=1' : ''}`);
   },
 });
-
-export const swarm: Group = {
-  name: 'swarm',
-  about: 'Manage cluster membership',
-  commands: [init, update, join, joinToken, unlockKey, unlock, leave],
-};

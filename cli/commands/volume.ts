@@ -7,9 +7,7 @@ import { ALLOW_DOWNTIME } from '../command-line/downtime-flag.ts';
 import { EngineError } from '../engine/io/engine.ts';
 import { clearProgress, printLine, printList, showBytes, warn } from '../output/io/output.ts';
 import { untilStopped } from '../output/io/until-stopped.ts';
-import { recordCopy } from '../volume/io/locations.ts';
 import { moveVolume } from '../volume/io/move-volume.ts';
-import { backupVolume, restoreVolume } from '../volume/io/volume-file.ts';
 import { create, detach, expand, inspect, promote, rm, update } from './cluster-volume.ts';
 import { snapshot } from './volume-snapshot.ts';
 import { use } from './volume-use.ts';
@@ -58,36 +56,6 @@ const ls = command({
   },
 });
 
-const backup = command({
-  name: 'backup',
-  about: 'Back up a volume on this host to an archive',
-  takes: 'VOLUME FILE',
-  flags: { pause: { about: 'Pause the containers that use the volume during the backup' } },
-  failover: 'never',
-  examples: ['shoal volume backup data data.tar.gz --pause'],
-  async run({ engine, flags, rest }) {
-    const [name, file] = volumeAndFile(rest);
-    const bytes = await backupVolume(engine, name, file, flags.pause === true, showBytes('read'));
-    clearProgress();
-    printLine(`backed up volume ${name} (${bytes} bytes) to ${file}`);
-  },
-});
-
-const restore = command({
-  name: 'restore',
-  about: 'Restore an archive into a new volume, or into an empty volume that no container uses',
-  takes: 'VOLUME FILE',
-  failover: 'never',
-  examples: ['shoal volume restore data data.tar.gz'],
-  async run({ engine, rest }) {
-    const [name, file] = volumeAndFile(rest);
-    await restoreVolume(engine, name, file, showBytes('sent'));
-    clearProgress();
-    printLine(`restored volume ${name} from ${file}`);
-    await recordCopy(engine, name);
-  },
-});
-
 const move = command({
   name: 'move',
   about: 'Move a local volume to another node, together with its tasks and their other volumes',
@@ -129,29 +97,8 @@ const move = command({
   },
 });
 
-function volumeAndFile([name, file, ...more]: readonly string[]): readonly [string, string] {
-  if (name === undefined || file === undefined || more.length > 0) {
-    throw new UsageError('this command requires exactly two arguments: a volume and a file');
-  }
-  return [name, file];
-}
-
 export const volume: Group = {
   name: 'volume',
   about: 'Manage volumes',
-  commands: [
-    ls,
-    create,
-    inspect,
-    update,
-    rm,
-    expand,
-    snapshot,
-    backup,
-    restore,
-    move,
-    use,
-    detach,
-    promote,
-  ],
+  commands: [ls, create, inspect, update, rm, expand, snapshot, move, use, detach, promote],
 };

@@ -5,7 +5,8 @@ const { engines } = require('../package.json');
 const versionOf = (text) => text.match(/\d+/g).map(Number);
 const [major, minor] = versionOf(process.versions.node);
 const [minMajor, minMinor] = versionOf(engines.node);
-const command = process.argv[2];
+const [first, second] = process.argv.slice(2);
+const command = first === 'node' ? `${first} ${second}` : first;
 
 function fail(message) {
   console.error(`shoal: ${message}`);
@@ -14,7 +15,7 @@ function fail(message) {
 
 if ((major - minMajor || minor - minMinor) < 0) {
   fail(`this is Node ${process.versions.node}: install Node ${minMajor}.${minMinor} or later`);
-} else if (command === 'setup' || command === 'local') {
+} else if (['node setup', 'setup', 'local'].includes(command)) {
   fail(
     `"shoal ${command}" runs only on a Linux host with the server package, and this is the client. ` +
       'To set up a server, run "shoal cluster init USER@HOST".',

@@ -1,10 +1,11 @@
+import { ALIASES } from '../../cli/command-line/aliases.ts';
 import { type Command, type Flags, GLOBAL_FLAGS } from '../../cli/command-line/command.ts';
 import { COMMANDS } from '../../cli/commands/all.ts';
 import { code, fromTemplate, plainText, table } from './page.ts';
 
 /** Where to read more about the commands that are shell scripts, whose flags the CLI does not declare. */
 const SCRIPTS: Readonly<Record<string, string>> = {
-  'shoal setup':
+  'shoal node setup':
     'This command runs [`deploy/setup.sh --host`](../../deploy/setup.sh). See [Shoal under systemd](../guides/systemd.md).',
   'shoal local':
     'This command runs [`deploy/local-cluster`](../../deploy/local-cluster). `shoal local help` lists its subcommands and flags.',
@@ -24,6 +25,10 @@ export function renderCli(): string {
   return fromTemplate('cli.md.in', {
     index: index('shoal', COMMANDS),
     'global-flags': flagTable(GLOBAL_FLAGS),
+    aliases: table(
+      ['Alias', 'Command'],
+      Object.entries(ALIASES).map((names) => names.map((name) => code(`shoal ${name}`))),
+    ),
     commands: sections.join('\n\n'),
   });
 }

@@ -7,6 +7,7 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import test from 'ava';
 import { readCommandLine } from '../../cli/command-line/io/command-line.ts';
+import { namedCommands } from '../../cli/command-line/lookup.ts';
 import { COMMANDS } from '../../cli/commands/all.ts';
 
 const SHOAL = fileURLToPath(new URL('../../deploy/shoal', import.meta.url));
@@ -27,17 +28,16 @@ test('shoal local prints help for --help in any position, and creates nothing', 
 });
 
 test('shoal setup prints help for --help after other arguments', async (t) => {
-  const { stdout } = await run(SHOAL, ['setup', 'now', '--help']);
-  t.regex(stdout, /^Usage: shoal setup/);
+  for (const name of [['node', 'setup'], ['setup']]) {
+    const { stdout } = await run(SHOAL, [...name, 'now', '--help']);
+    t.regex(stdout, /^Usage: shoal node setup/);
+  }
 });
 
 test('--help of every other command prints its usage instead of running it', (t) => {
-  const paths = COMMANDS.flatMap((entry) =>
-    'commands' in entry ? entry.commands.map(({ name }) => [entry.name, name]) : [[entry.name]],
-  );
-  for (const path of paths) {
-    const request = readCommandLine([...path, '--help'], COMMANDS);
-    const usage = `Usage: shoal ${path.join(' ')}`;
+  for (const { path } of namedCommands(COMMANDS)) {
+    const request = readCommandLine([...path.split(' '), '--help'], COMMANDS);
+    const usage = `Usage: shoal ${path}`;
     t.true(request.kind === 'print' && request.text.startsWith(usage), usage);
   }
 });

@@ -10,9 +10,11 @@ import {
   GLOBAL_FLAGS,
   type Values,
 } from '../command.ts';
+import { commandsBelow, lookUp, type NamedCommand, namedCommands, nextWords } from '../lookup.ts';
+import { allCommandsHelp, DESCRIPTION, everydayHelp } from '../overview.ts';
 import { flagError, unknownCommand } from '../usage-errors.ts';
 
-const DESCRIPTION = 'Run containers on a cluster of hosts';
+const HELP_FLAGS = { all: { short: 'a', about: 'List all commands' } } as const satisfies Flags;
 
 /** A parsed command line: either a command to run, or the help or version text to print. */
 export type Request =
@@ -31,63 +33,58 @@ export type Request =
  * own flags. Node's tokenizer therefore finds the command name first, and commander parses the remaining arguments.
  */
 export function readCommandLine(args: readonly string[], entries: readonly Entry[]): Request {
-  const all = flagsOf(entries);
-  const [word] = tokensOf(args, all).filter((token) => token.kind === 'positional');
-  const named = entries.find(({ name }) => name === word?.value);
-  if (named === undefined || !('run' in named) || named.passesAfter === undefined) {
-    return parseOwnArguments(args, entries, all);
-  }
-  const flags = { ...named.flags, ...GLOBAL_FLAGS };
-  const positionals = tokensOf(args, flags).filter(({ kind }) => kind === 'positional');
-  const end = positionals[1 + named.passesAfter]?.index ?? args.length;
-  const request = parseOwnArguments(args.slice(0, end), entries, flags);
-  if (request.kind === 'print') return request;
-  return { ...request, rest: [...request.rest, ...args.slice(end)] };
-}
-
-/**
- * Parses the arguments that are not passed through to another program. `known` lists the flags that are used to
- * distinguish command names from flag values.
- */
-function parseOwnArguments(
-  args: readonly string[],
-  entries: readonly Entry[],
-  known: Flags,
-): Request {
-  const tokens = tokensOf(args, known);
-  const given = tokens.filter((token) => token.kind === 'option');
-  const positionals = tokens.filter((token) => token.kind === 'positional');
-  const help = positionals[0]?.value === 'help' ? positionals.shift() : undefined;
-  const [first, second] = positionals;
-  const entry = entries.find(({ name }) => name === first?.value);
-  const group = entry !== undefined && 'commands' in entry ? entry : undefined;
-  const command =
-    entry === undefined || 'run' in entry
-      ? entry
-      : entry.commands.find(({ name }) => name === second?.value);
-  if (command === undefined && (group === undefined ? first : second) !== undefined) {
+  const commands = namedCommands(entries);
+  const { path, command, isHelp, nameIndexes, words, tokens } = splitCommandLine(args, commands);
+  const title = `shoal ${path}`.trim();
+  const options = tokens.filter((token) => token.kind === 'option');
+  const [unknown, ...others] = tokens.filter(
+    ({ kind, index }) => kind === 'positional' && !nameIndexes.includes(index),
+  );
+  if (command === undefined && unknown !== undefined) {
+    // The word can be the value of a misspelled flag that precedes it.
+    const before = options.filter(({ index }) => index < unknown.index);
     throw (
-      flagError(given, 'shoal', flagsOf(entries), entries) ??
-      unknownCommand(entries, first?.value ?? '', second?.value)
+      flagError(before, 'shoal', flagsOf(commands), commands) ??
+      unknownCommand(words, options, commands)
     );
   }
 
-  const path = ['shoal', entry?.name, group && command?.name].filter(Boolean).join(' ');
-  const flags = { ...command?.flags, ...GLOBAL_FLAGS };
-  const refusal = flagError(given, path, flags, entries);
+  const passed = [unknown, ...others][command?.passesAfter ?? args.length];
+  const end = passed?.index ?? args.length;
+  const flags = { ...(path === '' ? HELP_FLAGS : command?.flags), ...GLOBAL_FLAGS };
+  const given = options.filter(({ index }) => index < end);
+  const refusal = flagError(given, title, flags, commands);
   if (refusal !== undefined) throw refusal;
-  const taken = [help, first, group && second].map((word) => word?.index);
-  const others = args.filter((_, index) => !taken.includes(index));
-  if (help !== undefined || first === undefined) others.unshift('--help');
+  const has = (flag: string) => given.some(({ name }) => name === flag);
+  if (path === '' && !has('version'))
+    return { kind: 'print', text: has('all') ? fullHelp(entries) : everydayHelp() };
 
-  const parser = parserOf(path, command ?? group ?? { about: DESCRIPTION, commands: entries });
-  const printed = parse(parser, others);
+  const own = args.slice(0, end).filter((_, index) => !nameIndexes.includes(index));
+  const below = commandsBelow(path, commands);
+  const about = entries.find(({ name }) => name === path.split(' ')[0])?.about ?? '';
+  const parser = command ? commandParser(title, command, below) : groupParser(title, about, below);
+  const printed = parse(withGlobalFlags(parser), isHelp ? ['--help', ...own] : own);
   if (printed !== undefined) return { kind: 'print', text: printed };
-  if (command !== undefined) {
-    return { kind: 'run', command, flags: valuesOf(parser, flags), rest: parser.args };
-  }
-  const verbs = group?.commands.map(({ name }) => name).join(', ');
-  throw new UsageError(`"${path}" requires a subcommand: ${verbs}`);
+  if (command === undefined)
+    throw new UsageError(
+      `"${title}" requires a subcommand: ${nextWords(path, commands).join(', ')}`,
+    );
+  const rest = [...parser.args, ...args.slice(end)];
+  return { kind: 'run', command, flags: valuesOf(parser, flags), rest };
+}
+
+/** Finds the name in a command line, and splits the line into tokens according to the flags of that command. */
+export function splitCommandLine(args: readonly string[], commands: readonly NamedCommand[]) {
+  const all = flagsOf(commands);
+  const positionals = tokensOf(args, all).filter((token) => token.kind === 'positional');
+  const isHelp = positionals[0]?.value === 'help';
+  const words = positionals.slice(Number(isHelp)).map(({ value }) => value);
+  const { path, command, length } = lookUp(words, commands);
+  const nameIndexes = positionals.slice(0, Number(isHelp) + length).map(({ index }) => index);
+  // The command's own flags come first, because the first declaration of a short form applies.
+  const own = { ...command?.flags, ...GLOBAL_FLAGS };
+  const known = command?.passesAfter === undefined ? { ...own, ...all, ...own } : own;
+  return { path, command, isHelp, nameIndexes, words, tokens: tokensOf(args, known) };
 }
 
 /** Splits the arguments into flags and positional arguments. `known` determines which flags take a value. */
@@ -106,49 +103,65 @@ function tokensOf(args: readonly string[], known: Flags) {
 }
 
 /**
- * Returns the flags of all commands except those with `passesAfter`, which are tokenized separately. All declarations
- * of a flag name must agree on its short form and on whether it takes a value.
+ * Returns the flags of all commands except those with `passesAfter`. They distinguish the words of a name from the
+ * values of the flags that precede those words.
  */
-function flagsOf(entries: readonly Entry[]): Flags {
-  const commands = entries
-    .flatMap((entry) => ('commands' in entry ? entry.commands : [entry]))
-    .filter(({ passesAfter }) => passesAfter === undefined);
-  return Object.assign({}, ...commands.map(({ flags }) => flags), GLOBAL_FLAGS);
+function flagsOf(commands: readonly NamedCommand[]): Flags {
+  const parsed = commands.filter(({ command }) => command.passesAfter === undefined);
+  return Object.assign({}, ...parsed.map(({ command }) => command.flags), GLOBAL_FLAGS);
 }
 
-type HelpSubject = Readonly<{ about: string; commands: readonly Entry[] }> | Command;
+function fullHelp(entries: readonly Entry[]): string {
+  const parser = newParser('shoal', DESCRIPTION).usage('[flags] COMMAND');
+  parser.addHelpText('after', `\n${allCommandsHelp(entries)}\n${moreHelp('shoal')}`);
+  return parse(withGlobalFlags(parser), ['--help']) ?? '';
+}
 
-function parserOf(path: string, shown: HelpSubject): Parser {
-  const parser = new Parser(path)
-    .description(shown.about)
+function groupParser(title: string, about: string, below: readonly NamedCommand[]): Parser {
+  const parser = newParser(title, about).usage('[flags] COMMAND');
+  // The help of each command lists the global flags.
+  parser.configureHelp({ visibleOptions: () => [] });
+  // The help is the only use of these subcommands. Commander would read a space in a name as the start of an argument.
+  for (const { path, command } of below)
+    parser.addCommand(new Parser(path).description(command.about));
+  return parser.addHelpText('after', `\n${moreHelp(title)}`);
+}
+
+/** `below` lists the commands whose names continue the name of `command`. */
+function commandParser(title: string, command: Command, below: readonly NamedCommand[]): Parser {
+  const { about, takes, flags = {}, examples } = command;
+  const parser = newParser(title, about).usage(['[flags]', takes].filter(Boolean).join(' '));
+  if (takes !== undefined) parser.argument('[args...]');
+  for (const [name, flag] of Object.entries(flags))
+    parser.addOption(optionOf(name, flag).helpGroup('Flags:'));
+  const list = (heading: string, lines: readonly string[]) =>
+    parser.addHelpText('after', ['', heading, ...lines.map((line) => `  ${line}`)].join('\n'));
+  list('Examples:', examples);
+  const related = below.map(({ path, command }) => `${title} ${path} ${command.takes ?? ''}`);
+  return related.length > 0 ? list('See also:', related) : parser;
+}
+
+function newParser(title: string, about: string): Parser {
+  return new Parser(title)
+    .description(about)
     .exitOverride()
     .helpCommand(false)
     .configureHelp({ optionTerm: ({ flags }) => flags.replace(/[<>]/g, '') })
     .allowExcessArguments(false)
     .action(() => undefined);
-  if ('commands' in shown) {
-    parser.usage('[flags] COMMAND');
-    for (const { name, about } of shown.commands)
-      parser.command(name).description(about).usage(' ');
-    parser.addHelpText(
-      'after',
-      `\nRun "${path} COMMAND --help" for the flags and examples of a command.`,
-    );
-  } else {
-    parser.usage(['[flags]', shown.takes].filter(Boolean).join(' '));
-    if (shown.takes !== undefined) parser.argument('[args...]');
-    for (const [name, flag] of Object.entries(shown.flags ?? {})) {
-      parser.addOption(optionOf(name, flag).helpGroup('Flags:'));
-    }
-    const examples = shown.examples.map((line) => `  ${line}\n`).join('');
-    parser.addHelpText('after', `\nExamples:\n${examples.trimEnd()}`);
-  }
+}
+
+function withGlobalFlags(parser: Parser): Parser {
   const { help, version, ...others } = GLOBAL_FLAGS;
   parser.optionsGroup('Global flags:');
   for (const [name, flag] of Object.entries(others)) parser.addOption(optionOf(name, flag));
   return parser
     .version(`shoal ${SHOAL_VERSION}`, `-${version.short}, --version`, version.about)
     .helpOption(`-${help.short}, --help`, help.about);
+}
+
+function moreHelp(title: string): string {
+  return `Run "${title} COMMAND --help" for the flags and examples of a command.`;
 }
 
 function optionOf(name: string, { short, value, many, about }: Flag): Option {

@@ -2,14 +2,14 @@ import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import test from 'ava';
 import { readCommandLine } from '../../../cli/command-line/io/command-line.ts';
+import { lookUp, namedCommands } from '../../../cli/command-line/lookup.ts';
 import { COMMANDS } from '../../../cli/commands/all.ts';
 import { CLI } from '../../support/cli.ts';
 
-/**
- * Every command, flag and short flag of the released versions, with positional arguments after `|`. Never remove a
- * line.
- */
-const RELEASED = `
+const NAMED = namedCommands(COMMANDS);
+
+/** Command lines with their positional arguments after `|`. `aliases.test.ts` checks the complete list of each release. */
+const LINES = `
 info
 doctor
 swarm init --advertise-addr=A --listen-addr=A --data-path-port=1 --mesh
@@ -145,7 +145,7 @@ const MANY = [
   ...['redis-list', 'redis-stream', 'nats', 'prometheus', 'http'],
 ];
 
-for (const line of RELEASED.trim().split('\n')) {
+for (const line of LINES.trim().split('\n')) {
   const [before = '', after = ''] = line.split(' | ');
   const words = before.split(' ').filter((word) => !word.startsWith('-'));
   const typed = before.split(' ').filter((word) => word.startsWith('-'));
@@ -167,7 +167,7 @@ for (const line of RELEASED.trim().split('\n')) {
       ]) {
         const request = readCommandLine(args, COMMANDS);
         if (request.kind !== 'run') return t.fail(`printed a text for ${args.join(' ')}`);
-        t.is(request.command.name, words.at(-1) ?? '', args.join(' '));
+        t.is<unknown, unknown>(request.command, lookUp(words, NAMED).command, args.join(' '));
         t.deepEqual({ ...request.flags }, expected, args.join(' '));
         t.deepEqual(request.rest, rest, args.join(' '));
       }
@@ -217,10 +217,7 @@ for (const [line, message] of [
     'node ls --replicas 5',
     'unknown flag --replicas for "shoal node ls": it is a flag of "service create"',
   ],
-  [
-    'node ls -d',
-    'unknown flag -d for "shoal node ls": it is a flag of "service create" and "service scale" and "service update" and "service rollback" and "service abort" and "service rebalance" and "service run-now" and "stack deploy" and "stack rollback" and "exec" and "volume create" and "volume rm" and "volume expand" and "volume snapshot" and "cluster upgrade" and "cluster reboot" and "cluster maintenance"',
-  ],
+  ['node ls -d', 'unknown flag -d: see "shoal node ls --help"'],
   ['node ls --zebra', 'unknown flag --zebra: see "shoal node ls --help"'],
   ['--zebra node ls', 'unknown flag --zebra: see "shoal node ls --help"'],
   [
@@ -231,13 +228,10 @@ for (const [line, message] of [
   ['service create web --name', '--name needs a value: --name=VALUE'],
   ['swarm leave --force=yes', '--force takes no value'],
   ['swarm leave h2', 'this command accepts no arguments, but got "h2"'],
-  ['srvice ls', 'unknown command "srvice ls": did you mean "shoal service"?'],
-  ['service creat', 'unknown command "service creat": did you mean "shoal service create"?'],
-  ['zebra', 'unknown command "zebra"'],
-  [
-    'node',
-    '"shoal node" requires a subcommand: ls, inspect, df, add, label, drain, activate, pause, promote, demote, remove',
-  ],
+  ['--hots h1 node ls', 'unknown flag --hots: did you mean --host?'],
+  ['rollout', '"shoal rollout" requires a subcommand: pause, resume, promote, abort'],
+  ['alert', '"shoal alert" requires a subcommand: ls, sink'],
+  ['alert-sink', '"shoal alert sink" requires a subcommand: add, ls, test, rm'],
 ] as const) {
   test(`the parser rejects "${line}"`, (t) => {
     t.throws(() => read(line), { message });
@@ -249,7 +243,16 @@ test('help lists the commands of a group, or the flags of a single command', (t)
     const request = read(line);
     return request.kind === 'print' ? request.text : t.fail(`"${line}" is no call for help`);
   };
-  for (const { name } of COMMANDS) t.true(text('').includes(`\n  ${name} `), name);
+  for (const { path } of NAMED) t.true(text('help --all').includes(`\n  ${path} `), path);
+  t.regex(text('help --all'), /Global flags:\n {2}-H, --host/);
+  t.is(text('--help --all'), text('help --all'));
+  t.regex(
+    text(''),
+    /^Usage: .*\n\n.*\n\nFirst steps:\n {2}shoal cluster init .*\n {2}shoal deploy /,
+  );
+  t.regex(text('--version'), /^shoal \d/);
+  t.regex(text('alert --help'), /\n {2}sink add {2,}Add a sink/);
+  t.regex(text('backup restore --help'), /See also:\n {2}shoal backup restore cluster FILE\n/);
   t.is(text('--help'), text(''));
   t.is(text('help service ps'), text('service ps --help'));
   t.is(text('-h service'), text('service --help'));
@@ -297,7 +300,12 @@ test("no command's flag hides the short form of another command's flag", (t) => 
     for (const { name, flags = {} } of group.commands) {
       for (const [long, { short, value }] of Object.entries(flags)) {
         if (short === undefined) continue;
-        const args = [group.name, name, `-${short}`, ...(value === undefined ? [] : ['x'])];
+        const args = [
+          group.name,
+          ...name.split(' '),
+          `-${short}`,
+          ...(value === undefined ? [] : ['x']),
+        ];
         const request = readCommandLine(args, COMMANDS);
         t.true(request.kind === 'run' && long in request.flags, args.join(' '));
       }

@@ -205,7 +205,7 @@ export const SCENARIOS: readonly Scenario[] = [
     isDone: (host) => Number(service(host, 'job')?.spec?.task?.forceUpdate) === 1,
   },
   {
-    line: 'service abort web',
+    line: 'rollout abort web',
     async prepare(setting) {
       const { shoal, host } = setting;
       await createWeb(setting, { 'shoal.update-canary': '1' });
@@ -279,7 +279,7 @@ export const SCENARIOS: readonly Scenario[] = [
     isDone: (host) => runningOn(host, 'h1') === 2 && runningOn(host, 'h2') === 0,
   },
   {
-    line: 'node remove h2 --force',
+    line: 'node rm h2 --force',
     prepare: createWeb,
     once: /^DELETE \/nodes\//,
     isDone: (host) => nodeId(host, 'h2') === '',
@@ -296,7 +296,7 @@ export const SCENARIOS: readonly Scenario[] = [
     isDone: (host) => host.store.get('node', nodeId(host, 'h2'))?.spec?.labels.added === '',
   },
   {
-    line: 'swarm update --no-mesh',
+    line: 'cluster update --no-mesh',
     script() {
       const hasFinished = thirdTime();
       return (call) =>
@@ -347,7 +347,7 @@ export const SCENARIOS: readonly Scenario[] = [
     isDone: shows(MAINTENANCE, /cancelled/),
   },
   {
-    line: 'ingress certificate renew shop.test',
+    line: 'cert renew shop.test',
     script() {
       let isRequested = false;
       const hasFinished = thirdTime();

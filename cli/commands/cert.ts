@@ -2,8 +2,8 @@ import { ShoalError } from '../../shared/errors.ts';
 import { systemClock } from '../../shared/io/system.ts';
 import { directoryUrl, isLetsEncrypt } from '../../shared/model/http/acme.ts';
 import { printable } from '../../shared/text/text.ts';
-import { UsageError } from '../command-line/arguments.ts';
-import { type Call, command, type Flags } from '../command-line/command.ts';
+import { oneArgument, UsageError } from '../command-line/arguments.ts';
+import { type Call, command, type Flags, type Group } from '../command-line/command.ts';
 import type { Engine } from '../engine/io/engine.ts';
 import { requireSettings } from '../engine/known-settings.ts';
 import { follow } from '../follow/io/follow.ts';
@@ -54,28 +54,28 @@ const ENABLE_FLAGS = {
   },
 } as const satisfies Flags;
 
-export const acme = command({
+const acme = command({
   name: 'acme',
   about:
     "Obtain the routes' certificates from an ACME certificate authority, such as Let's Encrypt",
   takes: 'enable|disable|inspect',
   flags: ENABLE_FLAGS,
   examples: [
-    'shoal ingress acme enable --directory letsencrypt --email ops@example.com --accept-terms',
-    'shoal ingress acme enable --directory https://ca.example.com/acme/directory --ca-root root.pem --email ops@example.com --accept-terms',
-    'shoal ingress acme inspect',
-    'shoal ingress acme disable',
+    'shoal cert acme enable --directory letsencrypt --email ops@example.com --accept-terms',
+    'shoal cert acme enable --directory https://ca.example.com/acme/directory --ca-root root.pem --email ops@example.com --accept-terms',
+    'shoal cert acme inspect',
+    'shoal cert acme disable',
   ],
   async run(call) {
     const { engine, flags, rest } = call;
     const action = rest.join(' ');
     if (action === 'enable') return enable(call);
     if (action !== 'disable' && action !== 'inspect') {
-      throw new UsageError('"shoal ingress acme" requires one of: enable, disable, inspect');
+      throw new UsageError('"shoal cert acme" requires one of: enable, disable, inspect');
     }
     const misplaced = Object.entries(flags).find(([name, value]) => value && name in ENABLE_FLAGS);
     if (misplaced)
-      throw new UsageError(`--${misplaced[0]} applies only to "shoal ingress acme enable"`);
+      throw new UsageError(`--${misplaced[0]} applies only to "shoal cert acme enable"`);
     if (action === 'disable') await engine.remove(ACME_PATH);
     const settings = await engine.get<AcmeJson>(ACME_PATH);
     printOutput(flags, { json: settings, text: settingsText(settings) });
@@ -85,7 +85,7 @@ export const acme = command({
 async function enable({ engine, flags }: Call<typeof ENABLE_FLAGS>): Promise<void> {
   const { directory, email, 'ca-root': rootPath } = flags;
   if (!directory || !email)
-    throw new UsageError('"shoal ingress acme enable" requires --directory and --email');
+    throw new UsageError('"shoal cert acme enable" requires --directory and --email');
   if (!flags['accept-terms']) {
     // The certificate authority is not contacted before its terms are accepted, not even to look them up.
     const where = isLetsEncrypt(directoryUrl(directory))
@@ -135,32 +135,12 @@ function settingsText({
   ].join('\n');
 }
 
-export const certificate = command({
-  name: 'certificate',
-  about: "List or renew the routes' certificates, or print the root of the cluster's CA",
-  takes: 'ls|renew HOST|ca',
-  waits: true,
-  examples: [
-    'shoal ingress certificate ls',
-    'shoal ingress certificate renew shop.example.com',
-    'shoal ingress certificate ca > root.pem',
-  ],
-  async run({ engine, flags, rest }) {
-    const [action, host] = rest;
-    if (action === 'renew' && host && rest.length === 2) {
-      const renewed = await renew(engine, host.toLowerCase());
-      if (flags.format === 'json') printOutput(flags, { json: renewed, text: '' });
-      else
-        printLine(
-          `Renewed the certificate of ${renewed.Host}. It expires at ${timeOf(renewed.NotAfter)}.`,
-        );
-      return;
-    }
-    if ((action !== 'ls' && action !== 'ca') || rest.length > 1) {
-      throw new UsageError('"shoal ingress certificate" requires one of: ls, renew HOST, ca');
-    }
-    const { Roots, Certificates } = await engine.get<CertificatesJson>(CERTIFICATES_PATH);
-    if (action === 'ca') return printOutput(flags, { json: { Roots }, text: Roots });
+const ls = command({
+  name: 'ls',
+  about: 'List the certificates of the routes, with their expiry and their last error',
+  examples: ['shoal cert ls'],
+  async run({ engine, flags }) {
+    const { Certificates } = await engine.get<CertificatesJson>(CERTIFICATES_PATH);
     printList(flags, Certificates, {
       headings: ['HOST', 'SOURCE', 'ISSUER', 'EXPIRES', 'NEXT ATTEMPT', 'ERROR'],
       rows: Certificates.map((one) => [
@@ -175,11 +155,43 @@ export const certificate = command({
   },
 });
 
+const renew = command({
+  name: 'renew',
+  about: 'Renew the certificate of a host name now',
+  takes: 'HOST',
+  waits: true,
+  examples: ['shoal cert renew shop.example.com'],
+  async run({ engine, flags, rest }) {
+    const renewed = await renewCertificate(engine, oneArgument(rest, 'a host name').toLowerCase());
+    if (flags.format === 'json') printOutput(flags, { json: renewed, text: '' });
+    else
+      printLine(
+        `Renewed the certificate of ${renewed.Host}. It expires at ${timeOf(renewed.NotAfter)}.`,
+      );
+  },
+});
+
+const ca = command({
+  name: 'ca',
+  about: "Print the root of the cluster's CA, which issues the routes' certificates without ACME",
+  examples: ['shoal cert ca > root.pem'],
+  async run({ engine, flags }) {
+    const { Roots } = await engine.get<CertificatesJson>(CERTIFICATES_PATH);
+    printOutput(flags, { json: { Roots }, text: Roots });
+  },
+});
+
+export const cert: Group = {
+  name: 'cert',
+  about: 'Manage the HTTPS certificates of the routes',
+  commands: [ls, renew, ca, acme],
+};
+
 /** Requests a renewal and waits for its outcome. */
-async function renew(engine: Engine, host: string): Promise<CertificateJson> {
+async function renewCertificate(engine: Engine, host: string): Promise<CertificateJson> {
   const operation = {
     subject: `the certificate of ${host}`,
-    check: 'shoal ingress certificate ls',
+    check: 'shoal cert ls',
   };
   const read = async () => {
     const { Certificates } = await engine.get<CertificatesJson>(CERTIFICATES_PATH);

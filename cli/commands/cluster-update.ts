@@ -21,7 +21,7 @@ type SwarmSpec = Readonly<{
 const LISTEN_TIMEOUT_MS = 5_000;
 const SWITCH_TIMEOUT_MS = 120_000;
 
-export const update = command({
+export const clusterUpdate = command({
   name: 'update',
   about: 'Turn the encrypted mesh or the token API on or off, and wait for the nodes',
   flags: {
@@ -34,9 +34,9 @@ export const update = command({
   },
   waits: true,
   examples: [
-    'shoal swarm update --mesh',
-    'shoal swarm update --no-mesh',
-    'shoal swarm update --token-api',
+    'shoal cluster update --mesh',
+    'shoal cluster update --no-mesh',
+    'shoal cluster update --token-api',
   ],
   async run({ engine, flags }) {
     const mesh = switchOf('mesh', flags.mesh, flags['no-mesh']);
@@ -111,7 +111,7 @@ async function awaitSwitch(engine: Engine, isEnabled: boolean): Promise<void> {
       const why = problems.join('; ') || `${pending.length} nodes have not completed it`;
       throw new ShoalError(
         'failed-precondition',
-        `the switch is still in progress: ${why}. It continues once that is fixed. To cancel it, run "shoal swarm update ${isEnabled ? '--no-mesh' : '--mesh'}"`,
+        `the switch is still in progress: ${why}. It continues once that is fixed. To cancel it, run "shoal cluster update ${isEnabled ? '--no-mesh' : '--mesh'}"`,
       );
     }
     return undefined;

@@ -1,8 +1,7 @@
 import { UsageError } from '../command-line/arguments.ts';
-import { command, type Flags, type Group, type Values } from '../command-line/command.ts';
+import { command, type Flags, type Values } from '../command-line/command.ts';
 import { requireSettings } from '../engine/known-settings.ts';
 import { printOutput } from '../output/io/output.ts';
-import { acme, certificate } from './ingress-certificates.ts';
 
 const PATH = '/cluster/ingress';
 
@@ -21,10 +20,10 @@ type Settings = Readonly<{
   AccessLogOptions?: Readonly<Record<string, string>>;
 }>;
 
-const inspect = command({
-  name: 'inspect',
+export const proxyInspect = command({
+  name: 'proxy inspect',
   about: 'Show the settings of the HTTP proxies',
-  examples: ['shoal ingress inspect'],
+  examples: ['shoal route proxy inspect'],
   async run({ engine, flags }) {
     const settings = await engine.get<Settings>(PATH);
     printOutput(flags, { json: settings, text: settingsText(settings) });
@@ -72,17 +71,17 @@ const UPDATE_FLAGS = {
   'access-log-opt': { value: 'KEY=VALUE', many: true, about: 'Options of that log driver' },
 } as const satisfies Flags;
 
-const update = command({
-  name: 'update',
+export const proxyUpdate = command({
+  name: 'proxy update',
   about: 'Change the settings of the HTTP proxies. A repeatable flag replaces its whole list',
   flags: UPDATE_FLAGS,
   examples: [
-    'shoal ingress update --constraint node.labels.edge==true',
-    'shoal ingress update --trusted-proxy 10.0.8.0/24 --proxy-protocol yes',
-    'shoal ingress update --http-port 8080 --https-port 8443',
-    'shoal ingress update --default-route shop.example.com --default-certificate shop.example.com',
-    'shoal ingress update --access-log yes',
-    'shoal ingress update --constraint ""',
+    'shoal route proxy update --constraint node.labels.edge==true',
+    'shoal route proxy update --trusted-proxy 10.0.8.0/24 --proxy-protocol yes',
+    'shoal route proxy update --http-port 8080 --https-port 8443',
+    'shoal route proxy update --default-route shop.example.com --default-certificate shop.example.com',
+    'shoal route proxy update --access-log yes',
+    'shoal route proxy update --constraint ""',
   ],
   async run({ engine, flags }) {
     const changed = changedSettings(flags);
@@ -150,9 +149,3 @@ function settingsText(settings: Settings): string {
     '',
   ].join('\n');
 }
-
-export const ingress: Group = {
-  name: 'ingress',
-  about: 'Manage the proxies that serve HTTP routes',
-  commands: [inspect, update, acme, certificate],
-};

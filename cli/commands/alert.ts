@@ -1,0 +1,35 @@
+import { causeText, objectText } from '../../shared/dashboard/problem-text.ts';
+import { command, type Group } from '../command-line/command.ts';
+import { readProblems } from '../engine/io/problems.ts';
+import { printList, warn } from '../output/io/output.ts';
+import { ageText } from '../terminal/table.ts';
+import { sinkAdd, sinkLs, sinkRm, sinkTest } from './alert-sink.ts';
+
+const ls = command({
+  name: 'ls',
+  about: 'List the active alerts, which are the problems of the cluster. A sink can filter them',
+  examples: ['shoal alert ls', 'shoal alert ls --format json'],
+  async run({ engine, flags }) {
+    const found = await readProblems(engine);
+    if (found === undefined)
+      throw new Error('listing alerts requires Shoal 0.4.0: run "shoal cluster upgrade"');
+    const { Problems, Now, Current } = found;
+    printList(flags, Problems, {
+      headings: ['SEVERITY', 'KIND', 'OBJECT', 'FOR', 'CAUSE'],
+      rows: Problems.map((problem) => [
+        problem.Severity,
+        problem.Kind,
+        objectText(problem),
+        ageText(Date.parse(Now) - Date.parse(problem.Since)),
+        causeText(problem),
+      ]),
+    });
+    if (!Current) warn('this manager cannot reach a leader, so the list may be outdated');
+  },
+});
+
+export const alert: Group = {
+  name: 'alert',
+  about: 'List alerts, and send them to Slack, Discord, ntfy or email (managers only)',
+  commands: [ls, sinkAdd, sinkLs, sinkTest, sinkRm],
+};
